@@ -23,23 +23,25 @@ class Bytes {
  public:
   Bytes() = default;
   // Copies `content`. Use this constructor for long-lived data, such as a log entry. For
-  // short-lived data, use passing().
+  // short-lived data, use short_lived().
   explicit Bytes(std::string_view content) {
     if (content.empty()) return;
     size_ = static_cast<uint32_t>(content.size());
-    char* memory = size_ > kSmall ? make_block(size_) : take_shared(log_block(), kSharedBytes);
+    char* memory = size_ > kSmallBytesMax
+                       ? make_block(size_)
+                       : allocate_shared(long_lived_block(), kLongLivedBlockBytes);
     std::memcpy(memory, content.data(), size_);
   }
   // Returns a copy of short-lived data, such as the name in a request. The copy is stored apart
   // from long-lived data, so that its memory can be freed sooner.
-  static Bytes passing(std::string_view content) {
+  static Bytes short_lived(std::string_view content) {
     Bytes bytes;
     if (content.empty()) return bytes;
     bytes.size_ = static_cast<uint32_t>(content.size());
-    const bool small = bytes.size_ <= std::min(kSmall, kPassingSmall);
+    const bool small = bytes.size_ <= std::min(kSmallBytesMax, kShortLivedSmallBytesMax);
     // Small values share a memory block, which is freed only when all of them are gone. So do not
     // put short-lived values into the same block as log entries, which stay for a long time.
-    char* memory = small ? bytes.take_shared(passing_block(), kPassingSharedBytes)
+    char* memory = small ? bytes.allocate_shared(short_lived_block(), kShortLivedBlockBytes)
                          : bytes.make_block(bytes.size_);
     std::memcpy(memory, content.data(), bytes.size_);
     return bytes;
@@ -78,25 +80,25 @@ class Bytes {
 #ifdef TALLY_SANITIZED
   // In a sanitizer build, give every Bytes object its own allocation, so that the sanitizer can
   // detect out-of-bounds accesses.
-  static constexpr uint32_t kSmall = 0;
+  static constexpr uint32_t kSmallBytesMax = 0;
 #else
-  static constexpr uint32_t kSmall = 512;
+  static constexpr uint32_t kSmallBytesMax = 512;
 #endif
   // Small log entries are packed together into memory blocks of this many bytes.
-  static constexpr uint32_t kSharedBytes = 16 << 10;
+  static constexpr uint32_t kLongLivedBlockBytes = 16 << 10;
   // Short-lived Bytes objects are packed together into memory blocks of this many bytes. The blocks
   // are small, because a block cannot be freed while even one of its objects is in use.
-  static constexpr uint32_t kPassingSharedBytes = 1 << 10;
+  static constexpr uint32_t kShortLivedBlockBytes = 1 << 10;
   // Short-lived values of up to this many bytes are packed together into shared memory blocks, to
   // save allocations. A larger value gets its own block.
-  static constexpr uint32_t kPassingSmall = 256;
+  static constexpr uint32_t kShortLivedSmallBytesMax = 256;
   // A memory block in which small values are stored one after the other, so that they need no
   // allocation of their own. The next value goes at the offset `used`.
-  struct Shared {
+  struct SharedBlock {
     Block* block = nullptr;
     uint32_t used = 0;
 
-    ~Shared() {
+    ~SharedBlock() {
       if (block != nullptr) release(block);
     }
   };
@@ -112,15 +114,15 @@ class Bytes {
     block_ = allocate(size);
     return data(block_);
   }
-  static Shared& log_block() {
-    thread_local Shared shared;
+  static SharedBlock& long_lived_block() {
+    thread_local SharedBlock shared;
     return shared;
   }
-  static Shared& passing_block() {
-    thread_local Shared shared;
+  static SharedBlock& short_lived_block() {
+    thread_local SharedBlock shared;
     return shared;
   }
-  char* take_shared(Shared& shared, uint32_t block_bytes) {
+  char* allocate_shared(SharedBlock& shared, uint32_t block_bytes) {
     if (shared.block == nullptr || block_bytes - shared.used < size_) {
       if (shared.block != nullptr) release(shared.block);
       // Clear `shared` first. Otherwise, it would still point to the released block if allocate()

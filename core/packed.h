@@ -22,7 +22,7 @@
 namespace tally {
 
 inline constexpr size_t kPackedNumberBytesMax = 10;
-inline constexpr size_t kPackedBitsBytes = 2 * sizeof(uint64_t);
+inline constexpr size_t kPackedBits128Bytes = 2 * sizeof(uint64_t);
 
 // These two functions write to a buffer, which must have enough room. They return the end of what
 // they have written. For many values in a row, this is faster than appending each to a string.
@@ -34,7 +34,7 @@ inline char* put_number(uint64_t value, char* out) {
 inline char* put_bits(const Bits128& bits, char* out) {
   put_little_endian(bits.high, out);
   put_little_endian(bits.low, out + sizeof(uint64_t));
-  return out + kPackedBitsBytes;
+  return out + kPackedBits128Bytes;
 }
 
 inline void put_number(uint64_t value, std::string& out) {
@@ -52,7 +52,7 @@ inline void put_text(std::string_view text, std::string& out) {
 }
 
 inline void put_bits(const Bits128& bits, std::string& out) {
-  char bytes[kPackedBitsBytes];
+  char bytes[kPackedBits128Bytes];
   put_bits(bits, bytes);
   out.append(bytes, sizeof(bytes));
 }
@@ -108,13 +108,13 @@ class PackedReader {
   }
 
   Bits128 bits() {
-    if (rest_.size() < kPackedBitsBytes) {
+    if (rest_.size() < kPackedBits128Bytes) {
       fail();
       return {};
     }
     const Bits128 bits{get_little_endian<uint64_t>(rest_.data()),
                        get_little_endian<uint64_t>(rest_.data() + sizeof(uint64_t))};
-    rest_.remove_prefix(kPackedBitsBytes);
+    rest_.remove_prefix(kPackedBits128Bytes);
     return bits;
   }
 

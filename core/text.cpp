@@ -12,7 +12,7 @@
 namespace tally {
 namespace {
 
-std::string with_groups(std::string digits) {
+std::string insert_commas(std::string digits) {
   const size_t first = digits[0] == '-' ? 1 : 0;
   for (size_t end = digits.size(); end > first + 3; end -= 3) digits.insert(end - 3, 1, ',');
   return digits;
@@ -94,11 +94,11 @@ std::string json_string(std::string_view text) {
   return out;
 }
 
-std::string grouped(uint64_t number) { return with_groups(fmt::format("{}", number)); }
+std::string with_commas(uint64_t number) { return insert_commas(fmt::format("{}", number)); }
 
-std::string grouped(int64_t number) { return with_groups(fmt::format("{}", number)); }
+std::string with_commas(int64_t number) { return insert_commas(fmt::format("{}", number)); }
 
-std::optional<std::chrono::seconds> parse_time(std::string_view text) {
+std::optional<std::chrono::seconds> parse_time_span(std::string_view text) {
   constexpr int64_t kDay = 24 * 3600;
   int64_t value = 0;
   const auto [end, code] = std::from_chars(text.data(), text.data() + text.size(), value);
@@ -121,10 +121,10 @@ std::string closest_word(std::string_view word, std::span<const std::string> can
   size_t closest_distance = 0;
   for (const std::string& candidate : candidates) {
     const size_t shorter = std::min(word.size(), candidate.size());
-    const bool is_beginning =
+    const bool is_prefix =
         shorter >= kPrefixBytesMin &&
         word.substr(0, shorter) == std::string_view(candidate).substr(0, shorter);
-    const size_t distance = is_beginning ? 1 : edit_distance(word, candidate);
+    const size_t distance = is_prefix ? 1 : edit_distance(word, candidate);
     if (distance > 1 + shorter / 5) continue;
     if (!closest.empty() && distance >= closest_distance) continue;
     closest = candidate;

@@ -26,13 +26,13 @@ void append_json_string(std::string_view text, std::string& out);
 std::string json_string(std::string_view text);
 
 // Formats a number with a comma before every group of three digits: "12,345,678".
-std::string grouped(uint64_t number);
-std::string grouped(int64_t number);
+std::string with_commas(uint64_t number);
+std::string with_commas(int64_t number);
 
 // Parses a duration such as "90s", "10m", "24h" or "7d". Returns nullopt if `text` has another
 // form, or if the duration is 0 or longer than 100 years. The unit is required, because "24" alone
 // could mean seconds or hours.
-std::optional<std::chrono::seconds> parse_time(std::string_view text);
+std::optional<std::chrono::seconds> parse_time_span(std::string_view text);
 
 // Returns the candidate that somebody who wrote `word` probably meant, such as "inc" for "incr".
 // Returns an empty string if no candidate is similar enough.

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <compare>
 #include <cstdint>
+#include <string_view>
 
 namespace tally {
 
@@ -85,6 +86,20 @@ constexpr bool is_client(Endpoint endpoint) { return endpoint >= kFirstClient; }
 // Returns the node that `endpoint` stands for.
 // REQUIRES: !is_client(endpoint)
 constexpr NodeId node_of(Endpoint endpoint) { return NodeId(endpoint.value()); }
+
+// The roles of Raft. A pre-candidate asks the other nodes whether they would vote for it, before it
+// starts a real election.
+enum class NodeRole : uint8_t { kFollower, kPreCandidate, kCandidate, kLeader };
+
+constexpr std::string_view to_string(NodeRole role) {
+  switch (role) {
+    case NodeRole::kFollower: return "follower";
+    case NodeRole::kPreCandidate: return "pre-candidate";
+    case NodeRole::kCandidate: return "candidate";
+    case NodeRole::kLeader: return "leader";
+  }
+  return "?";
+}
 
 // The monotonic clock of a node. Every node has its own, so times of different nodes must never be
 // compared.

@@ -64,15 +64,15 @@ class Dump {
       : bytes_(bytes),
         owner_(owner),
         directory_id_(owner.directory_id),
-        number_(segment_number(name).value_or(0)),
-        last_(snapshot_index(name)) {}
+        segment_number_(segment_number(name).value_or(0)),
+        snapshot_index_(snapshot_index(name)) {}
 
-  std::string run(size_t& wrong);
+  std::string run(size_t& problem_count);
 
  private:
   size_t next_record(size_t from) const;
-  void gap(size_t from, size_t to);
-  void end();
+  void dump_gap(size_t from, size_t to);
+  void check_file_end();
   void record(size_t at, const RecordView& record);
   std::string describe(size_t at, const RecordView& record);
   std::string describe_segment(size_t at, const SegmentHeader& header);
@@ -81,17 +81,17 @@ class Dump {
   std::string describe_snapshot_header(size_t at, const RecordView& record);
   void check_owner(const Identity& found);
   // Marks the current record as faulty. The dump prints `what` at the end of that record's line.
-  void blame(std::string what) { blame_ = std::move(what); }
+  void flag_problem(std::string what) { problem_ = std::move(what); }
 
   const std::string_view bytes_;
   Identity& owner_;
   // The data directory's id, or 0 if it is not known yet.
   uint64_t directory_id_;
   // The number in the name of a segment file. 0 if this is another kind of file.
-  const uint64_t number_;
+  const uint64_t segment_number_;
   // For a snapshot file: the index of the last log entry that the snapshot covers, taken from the
   // file's name. Empty for all other files.
-  const std::optional<LogIndex> last_;
+  const std::optional<LogIndex> snapshot_index_;
   // A batch is a group of records that were written together, and its header says how long it is.
   // This is the offset at which the current batch ends.
   size_t batch_end_ = 0;
@@ -99,12 +99,12 @@ class Dump {
   uint64_t hash_ = 0;
   // True: the record that ends a snapshot was found.
   bool ended_ = false;
-  std::string blame_;
+  std::string problem_;
   std::string out_;
-  size_t wrong_ = 0;
+  size_t problem_count_ = 0;
 };
 
-std::string Dump::run(size_t& wrong) {
+std::string Dump::run(size_t& problem_count) {
   size_t at = 0;
   while (at < bytes_.size()) {
     RecordView view;
@@ -115,11 +115,11 @@ std::string Dump::run(size_t& wrong) {
       continue;
     }
     const size_t next = next_record(at + kRecordAlignment);
-    gap(at, next);
+    dump_gap(at, next);
     at = next;
   }
-  end();
-  wrong = wrong_;
+  check_file_end();
+  problem_count = problem_count_;
   return std::move(out_);
 }
 
@@ -131,7 +131,7 @@ size_t Dump::next_record(size_t from) const {
     const auto type = static_cast<uint8_t>(head[kRecordTypeAt]);
     // Compute the checksum only where the bytes look like a record header. Computing it at every
     // offset could take quadratic time.
-    const bool plausible = type != 0 && type <= static_cast<uint8_t>(RecordType::kWhole) &&
+    const bool plausible = type != 0 && type <= static_cast<uint8_t>(RecordType::kRepairComplete) &&
                            head[kRecordTypeAt + 1] == 0 && head[kRecordTypeAt + 2] == 0 &&
                            head[kRecordTypeAt + 3] == 0;
     RecordView view;
@@ -143,17 +143,17 @@ size_t Dump::next_record(size_t from) const {
 
 // Describes a part of the file that is not a valid record, and appends this description to the
 // output. The part consists of the bytes between `from` and `to`.
-void Dump::gap(size_t from, size_t to) {
+void Dump::dump_gap(size_t from, size_t to) {
   const std::string_view bytes = bytes_.substr(from, to - from);
   // `used` is the length of `bytes` without trailing zeros. If all bytes are zero,
   // find_last_not_of() returns npos, and npos + 1 wraps around to 0.
   const size_t used = bytes.find_last_not_of('\0') + 1;
-  const bool expected = used == 0 && from >= batch_end_ && !last_;
+  const bool expected = used == 0 && from >= batch_end_ && !snapshot_index_;
   if (expected) {
     out_ += fmt::format("{:>9}  {} zeros\n", from, bytes.size());
     return;
   }
-  ++wrong_;
+  ++problem_count_;
   if (used == 0) {
     out_ += fmt::format("!!{:>7}  {} zeros where a record should be\n", from, bytes.size());
     return;
@@ -166,12 +166,12 @@ void Dump::gap(size_t from, size_t to) {
 }
 
 // If the end of the file is missing, adds a line to the output that reports this problem.
-void Dump::end() {
+void Dump::check_file_end() {
   std::string_view what;
-  if (number_ != 0 && bytes_.size() < kSegmentBytesMin) what = "shorter than any segment";
-  if (last_ && !ended_) what = "without the snapshot's end";
+  if (segment_number_ != 0 && bytes_.size() < kSegmentBytesMin) what = "shorter than any segment";
+  if (snapshot_index_ && !ended_) what = "without the snapshot's end";
   if (what.empty()) return;
-  ++wrong_;
+  ++problem_count_;
   out_ += fmt::format("!!{:>7}  the file ends here, {}\n", bytes_.size(), what);
 }
 
@@ -183,19 +183,19 @@ void Dump::check_owner(const Identity& found) {
   if (found.node_id != owner_.node_id) what = "node";
   if (found.group_id != owner_.group_id) what = "group";
   if (found.cluster_id != owner_.cluster_id) what = "cluster";
-  blame(fmt::format("of another {} than the files before", what));
+  flag_problem(fmt::format("of another {} than the files before", what));
 }
 
 void Dump::record(size_t at, const RecordView& record) {
-  blame_.clear();
+  problem_.clear();
   const bool inside = at < batch_end_;
   const std::string text = describe(at, record);
-  if (blame_.empty()) {
+  if (problem_.empty()) {
     out_ += fmt::format("{:>9}  {}{}\n", at, inside ? "  " : "", text);
     return;
   }
-  ++wrong_;
-  out_ += fmt::format("!!{:>7}  {}{}: {}\n", at, inside ? "  " : "", text, blame_);
+  ++problem_count_;
+  out_ += fmt::format("!!{:>7}  {}{}: {}\n", at, inside ? "  " : "", text, problem_);
 }
 
 std::string Dump::describe(size_t at, const RecordView& record) {
@@ -205,8 +205,9 @@ std::string Dump::describe(size_t at, const RecordView& record) {
   EntryMark base;
   const uint64_t version = segment_format_version(record);
   if (version != 0 && version != kLogFormatVersion) {
-    blame(fmt::format("log format {}, this program reads {}: dump it by the release that wrote it",
-                      version, kLogFormatVersion));
+    flag_problem(
+        fmt::format("log format {}, this program reads {}: dump it by the release that wrote it",
+                    version, kLogFormatVersion));
     return fmt::format("segment {:x}", record.index);
   }
   if (to_segment_header(record, segment)) return describe_segment(at, segment);
@@ -216,7 +217,7 @@ std::string Dump::describe(size_t at, const RecordView& record) {
     return fmt::format("reset: the log goes on behind {} of term {}", base.index.value(),
                        base.term.value());
   }
-  if (is_whole_mark(record)) return "whole: the repair is complete";
+  if (is_repair_complete_record(record)) return "whole: the repair is complete";
   if (Entry entry; to_entry(record, entry)) {
     std::string content = "no-op";
     if (entry.type == EntryType::kMembers) {
@@ -234,10 +235,12 @@ std::string Dump::describe_segment(size_t at, const SegmentHeader& header) {
   const Identity& identity = header.identity;
   check_owner(identity);
   if (at == 0 && header.file_bytes > bytes_.size()) {
-    blame(fmt::format("the file was cut: it had {} bytes and has {}", header.file_bytes,
-                      bytes_.size()));
+    flag_problem(fmt::format("the file was cut: it had {} bytes and has {}", header.file_bytes,
+                             bytes_.size()));
   }
-  if (number_ != 0 && (at != 0 || header.number != number_)) blame("in the wrong place");
+  if (segment_number_ != 0 && (at != 0 || header.number != segment_number_)) {
+    flag_problem("in the wrong place");
+  }
   return fmt::format(
       "segment {:x}: cluster {:#x}, group {:#x}, node {}, directory {:#x}; goes on from segment "
       "{:x} "
@@ -249,18 +252,19 @@ std::string Dump::describe_segment(size_t at, const SegmentHeader& header) {
 }
 
 std::string Dump::describe_batch(size_t at, const BatchHeader& header) {
-  const bool here = header.own.offset == at && (number_ == 0 || header.own.segment == number_);
-  if (!here) blame("in the wrong place");
+  const bool here = header.position.offset == at &&
+                    (segment_number_ == 0 || header.position.segment == segment_number_);
+  if (!here) flag_problem("in the wrong place");
   if (directory_id_ != 0 && header.directory_id != directory_id_) {
-    blame(fmt::format("of the data directory {:#x}", header.directory_id));
+    flag_problem(fmt::format("of the data directory {:#x}", header.directory_id));
   }
   if (here) batch_end_ = at + kBatchRecordBytes + header.body_bytes;
-  if (here && batch_end_ > bytes_.size()) blame("the file ends before it does");
+  if (here && batch_end_ > bytes_.size()) flag_problem("the file ends before it does");
   return fmt::format(
       "batch {} at segment {:x} offset {}: {} bytes follow; synced before: segment {:x} offset {}; "
       "{}",
-      header.number, header.own.segment, header.own.offset, header.body_bytes,
-      header.proven.segment, header.proven.offset, hard_state_text(header.hard_state));
+      header.number, header.position.segment, header.position.offset, header.body_bytes,
+      header.synced_up_to.segment, header.synced_up_to.offset, hard_state_text(header.hard_state));
 }
 
 std::string Dump::describe_snapshot(size_t at, const RecordView& record) {
@@ -268,17 +272,21 @@ std::string Dump::describe_snapshot(size_t at, const RecordView& record) {
     case RecordType::kSnapshot: return describe_snapshot_header(at, record);
     case RecordType::kPiece:
       hash_ = snapshot_hash(hash_, record.payload);
-      if (record.index != piece_count_ || record.term != hash_) blame("not the piece that follows");
+      if (record.index != piece_count_ || record.term != hash_) {
+        flag_problem("not the piece that follows");
+      }
       ++piece_count_;
       // Print only the size, not the content, because a snapshot can contain the clients' session
       // secrets.
       return fmt::format("piece {}: {} bytes", record.index, record.payload.size());
     case RecordType::kSnapshotEnd:
-      if (record.index != piece_count_ || record.term != hash_) blame("not the end that follows");
+      if (record.index != piece_count_ || record.term != hash_) {
+        flag_problem("not the end that follows");
+      }
       ended_ = true;
       return fmt::format("end of {} pieces with hash {:016x}", record.index, record.term);
     default:
-      blame("of no known type or shape");
+      flag_problem("of no known type or shape");
       return fmt::format("a record of type {} and index {}", static_cast<unsigned>(record.type),
                          record.index);
   }
@@ -290,12 +298,14 @@ std::string Dump::describe_snapshot_header(size_t at, const RecordView& record) 
   SnapshotContent content;
   const std::string error = parse_snapshot_header(record, content);
   if (!error.empty()) {
-    blame(error);
+    flag_problem(error);
     return text;
   }
   const Identity& identity = content.identity;
   check_owner(identity);
-  if (at != 0 || (last_ && last_->value() != record.index)) blame("in the wrong place");
+  if (at != 0 || (snapshot_index_ && snapshot_index_->value() != record.index)) {
+    flag_problem("in the wrong place");
+  }
   return fmt::format("{}: cluster {:#x}, group {:#x}, node {}, directory {:#x}", text,
                      identity.cluster_id, identity.group_id, identity.node_id.value(),
                      identity.directory_id);
@@ -304,8 +314,8 @@ std::string Dump::describe_snapshot_header(size_t at, const RecordView& record) 
 }  // namespace
 
 std::string dump_file(std::string_view name, std::string_view bytes, Identity& owner,
-                      size_t& wrong) {
-  return Dump(name, bytes, owner).run(wrong);
+                      size_t& problem_count) {
+  return Dump(name, bytes, owner).run(problem_count);
 }
 
 }  // namespace tally

@@ -17,12 +17,12 @@ namespace tally {
 // problem begins with "!!".
 //
 // `name` is the file's name without directories. It shows which kind of file this should be.
-// `wrong` is set to the number of lines that report a problem.
+// `problem_count` is set to the number of lines that report a problem.
 //
 // `owner` is used to check that all files of a directory belong to the same node. Pass the same
 // object for all files, and leave it empty before the first call. The first record that names its
 // node sets `owner`. If a later record names another node, this is reported as a problem.
 std::string dump_file(std::string_view name, std::string_view bytes, Identity& owner,
-                      size_t& wrong);
+                      size_t& problem_count);
 
 }  // namespace tally

@@ -7,18 +7,18 @@
 namespace tally {
 namespace {
 
-constexpr size_t kWord = sizeof(uint64_t);
+constexpr size_t kWordBytes = sizeof(uint64_t);
 constexpr uint64_t kSegmentNumberMax = uint64_t{1} << 62;
 
 // The payload of a record, which consists of `kCount` 64-bit integers.
 template <size_t kCount>
 class Words {
  public:
-  static constexpr size_t kBytes = kCount * kWord;
+  static constexpr size_t kBytes = kCount * kWordBytes;
 
   void push(uint64_t value) {
     put_little_endian(value, bytes_ + at_);
-    at_ += kWord;
+    at_ += kWordBytes;
   }
   std::string_view view() const { return {bytes_, kBytes}; }
 
@@ -33,7 +33,7 @@ static_assert(record_bytes(SegmentWords::kBytes) == kSegmentRecordBytes);
 static_assert(record_bytes(BatchWords::kBytes) == kBatchRecordBytes);
 
 uint64_t word(std::string_view payload, size_t position) {
-  return get_little_endian<uint64_t>(payload.data() + position * kWord);
+  return get_little_endian<uint64_t>(payload.data() + position * kWordBytes);
 }
 
 }  // namespace
@@ -41,8 +41,9 @@ uint64_t word(std::string_view payload, size_t position) {
 std::string name_with_number(std::string_view prefix, uint64_t number) {
   std::string name(prefix.size() + 16, '0');
   prefix.copy(name.data(), prefix.size());
-  for (size_t at = name.size(); number > 0; number >>= 4)
+  for (size_t at = name.size(); number > 0; number >>= 4) {
     name[--at] = "0123456789abcdef"[number & 0xf];
+  }
   return name;
 }
 
@@ -93,15 +94,15 @@ void append_segment_record(const SegmentHeader& header, std::string& out) {
 void append_batch_record(const BatchHeader& header, std::string& out) {
   BatchWords words;
   words.push(header.body_bytes);
-  words.push(header.proven.segment);
-  words.push(header.proven.offset);
+  words.push(header.synced_up_to.segment);
+  words.push(header.synced_up_to.offset);
   words.push(header.hard_state.term.value());
   words.push(header.hard_state.voted_for.value());
   words.push(header.number);
   RecordView record;
   record.type = RecordType::kBatch;
-  record.index = header.own.segment;
-  record.term = header.own.offset;
+  record.index = header.position.segment;
+  record.term = header.position.offset;
   record.log_time_ns = header.directory_id;
   record.payload = words.view();
   append_record(record, out);
@@ -115,9 +116,9 @@ void append_hard_state_record(const HardState& hard_state, std::string& out) {
   append_record(record, out);
 }
 
-void append_whole_record(std::string& out) {
+void append_repair_complete_record(std::string& out) {
   RecordView record;
-  record.type = RecordType::kWhole;
+  record.type = RecordType::kRepairComplete;
   append_record(record, out);
 }
 
@@ -130,8 +131,8 @@ void append_reset_record(const EntryMark& base, std::string& out) {
   append_record(record, out);
 }
 
-bool is_whole_mark(const RecordView& record) {
-  return record.type == RecordType::kWhole && record.index == 0 && record.term == 0 &&
+bool is_repair_complete_record(const RecordView& record) {
+  return record.type == RecordType::kRepairComplete && record.index == 0 && record.term == 0 &&
          record.log_time_ns == 0 && record.payload.empty();
 }
 
@@ -143,7 +144,7 @@ std::string hard_state_text(const HardState& hard_state) {
 }
 
 uint64_t segment_format_version(const RecordView& record) {
-  if (record.type != RecordType::kSegment || record.payload.size() < kWord) return 0;
+  if (record.type != RecordType::kSegment || record.payload.size() < kWordBytes) return 0;
   return word(record.payload, 0);
 }
 
@@ -172,12 +173,12 @@ bool to_segment_header(const RecordView& record, SegmentHeader& header) {
 bool to_batch_header(const RecordView& record, BatchHeader& header) {
   if (record.type != RecordType::kBatch) return false;
   if (record.payload.size() != BatchWords::kBytes) return false;
-  header.own.segment = record.index;
-  header.own.offset = record.term;
+  header.position.segment = record.index;
+  header.position.offset = record.term;
   header.directory_id = record.log_time_ns;
   header.body_bytes = word(record.payload, 0);
-  header.proven.segment = word(record.payload, 1);
-  header.proven.offset = word(record.payload, 2);
+  header.synced_up_to.segment = word(record.payload, 1);
+  header.synced_up_to.offset = word(record.payload, 2);
   header.hard_state.term = Term(word(record.payload, 3));
   header.hard_state.voted_for = NodeId(word(record.payload, 4));
   header.number = word(record.payload, 5);

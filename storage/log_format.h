@@ -26,7 +26,7 @@ inline constexpr size_t kSegmentRecordBytes = record_bytes(112);
 inline constexpr size_t kBatchRecordBytes = record_bytes(48);
 inline constexpr size_t kHardStateRecordBytes = record_bytes(0);
 inline constexpr size_t kResetRecordBytes = record_bytes(0);
-inline constexpr size_t kWholeRecordBytes = record_bytes(0);
+inline constexpr size_t kRepairCompleteRecordBytes = record_bytes(0);
 
 // The position of a byte in the log. Segments are numbered from 1. Segment 0 stands for a position
 // before the beginning of the log.
@@ -62,13 +62,13 @@ struct SegmentHeader {
 struct BatchHeader {
   // A faulty disk can write data to the wrong place. To detect this, each header stores its own
   // position in the log. Recovery rejects a header that it finds anywhere else.
-  LogPosition own;
+  LogPosition position;
   // Clients' commands are stored in the log, so a client could embed a fake header in one. Recovery
   // recognises real headers by this id of the data directory, which clients do not know.
   uint64_t directory_id = 0;
   // Everything before this position was already synced when this header was written. If recovery
   // finds bad data there, the cause must be disk corruption, and not an interrupted write.
-  LogPosition proven;
+  LogPosition synced_up_to;
   // The total size of the records that follow this header in the batch.
   uint64_t body_bytes = 0;
   // The node's term and vote after this batch of records. Every batch header repeats them, even if
@@ -100,11 +100,11 @@ void append_segment_record(const SegmentHeader& header, std::string& out);
 // 1. The batch header, always.
 // 2. kHardState, to store a term and vote.
 // 3. kReset, to discard the existing log.
-// 4. kWhole, to note that a damaged log has been repaired.
+// 4. kRepairComplete, to note that a damaged log has been repaired.
 // 5. The log entries, if any.
 void append_batch_record(const BatchHeader& header, std::string& out);
 void append_hard_state_record(const HardState& hard_state, std::string& out);
-void append_whole_record(std::string& out);
+void append_repair_complete_record(std::string& out);
 void append_reset_record(const EntryMark& base, std::string& out);
 
 // Each of these functions decodes `record` into its second argument. It returns false if the record
@@ -115,7 +115,7 @@ bool to_hard_state(const RecordView& record, HardState& hard_state);
 bool to_reset(const RecordView& record, EntryMark& base);
 // Returns true if `record` says that the repair of the node's damaged log is complete: the leader
 // has sent the lost data again.
-bool is_whole_mark(const RecordView& record);
+bool is_repair_complete_record(const RecordView& record);
 // Returns the term and the vote as a text for people, for example "term 5, vote for 3".
 std::string hard_state_text(const HardState& hard_state);
 // Returns the format version in a kSegment record, even if this program cannot read that version.

@@ -32,7 +32,7 @@ uint64_t used_bytes(std::string_view bytes) {
 
 // A node with a damaged log needs help from other nodes to repair it. This function returns a
 // message that explains this to the operator.
-std::string_view outlook(const HardState& hard_state) {
+std::string_view repair_advice(const HardState& hard_state) {
   return hard_state.voted_for == kForgottenVote
              ? "term and vote are lost, too, so the node is repaired as soon as all other voters "
                "answer. Leave its files as they are"
@@ -61,28 +61,28 @@ class LogRecovery {
     std::string name;
     uint64_t size = 0;
     // True if the file has a valid segment header.
-    bool started = false;
+    bool has_valid_header = false;
     SegmentHeader header;
     // True if the file has lost its end: it is smaller than its header says, or smaller than any
     // segment can be.
-    bool shortened = false;
+    bool is_truncated = false;
     // What is wrong with the file's header or size. Empty if nothing is.
     std::string damage;
   };
-  enum class Batch : uint8_t {
+  enum class BatchStatus : uint8_t {
     kValid,
     // This batch of log records is incomplete or invalid. There are two possible causes: a crash
     // has interrupted the write, or the data was damaged later.
-    kBroken,
+    kTornOrDamaged,
     // The records have correct checksums, but do not belong at this place in the log. A write that
     // a crash has interrupted cannot produce such records, so the file must have been damaged.
-    kWrong,
+    kInconsistent,
   };
   // Each write to the log begins with a header that says how far the log was already synced. This
   // struct holds that statement, so that recovery can check it.
-  struct Claim {
+  struct SyncClaim {
     // According to the header, everything in the log before this position has been synced.
-    LogPosition proven;
+    LogPosition synced_up_to;
     // Where the header was found. Used only in error messages.
     std::string file;
     uint64_t offset = 0;
@@ -104,24 +104,24 @@ class LogRecovery {
   void check_identity(const SegmentFile& file);
   bool check_chain();
   bool replay_segment(size_t position);
-  bool judge_rest(LogTail& tail);
+  bool check_tail(LogTail& tail);
 
-  void read_range(const SegmentFile& file, uint64_t length);
-  void find_repair();
+  void read_file_start(const SegmentFile& file, uint64_t length);
+  void find_first_log_file();
   bool check_readable();
-  bool check_reach();
-  void tell_damage();
-  std::string index_before(uint64_t segment);
+  bool check_reaches_known_batch();
+  void set_damage_message();
+  std::string damage_index_text(uint64_t segment);
   void prepare_repair(LogTail& tail);
-  void see_header(LogPosition at, const HardState& hard_state, uint64_t batch);
-  Batch parse_batch(LogPosition at, uint64_t limit);
-  Batch parse_body(std::string_view body);
+  void track_newest_header(LogPosition at, const HardState& hard_state, uint64_t batch);
+  BatchStatus parse_batch(LogPosition at, uint64_t limit);
+  BatchStatus parse_body(std::string_view body);
   void apply_batch();
-  void collect_claims(const SegmentFile& file, uint64_t from);
-  void cut(const SegmentFile& file, uint64_t offset, uint64_t bytes);
-  static std::string missing_before(const SegmentFile& file);
-  bool damaged(std::string_view file, uint64_t offset, std::string_view reason);
-  bool refused(std::string reason);
+  void scan_batch_headers(const SegmentFile& file, uint64_t from);
+  void report_torn_write(const SegmentFile& file, uint64_t offset, uint64_t bytes);
+  static std::string missing_segment_text(const SegmentFile& file);
+  bool mark_damaged(std::string_view file, uint64_t offset, std::string_view reason);
+  bool mark_refused(std::string reason);
 
   Disk& disk_;
   const Identity& expected_;
@@ -140,15 +140,15 @@ class LogRecovery {
   // Everything before this position has been replayed.
   LogPosition end_;
   // The newest entry that has been replayed.
-  EntryMark last_;
+  EntryMark last_entry_;
   // How far the log is known to have been synced. If this says byte 800, but the valid data ends at
   // byte 500, the log is damaged.
-  Claim claim_;
+  SyncClaim sync_claim_;
   // The position in files_ of the first file that belongs to the log. Earlier files belong to a
   // damaged log that was replaced.
-  size_t first_ = 0;
+  size_t first_log_file_ = 0;
   // True once recovery has started reading log entries. From then on, the error report can assume
-  // that any damage begins right after the last entry read (`last_`).
+  // that any damage begins right after the last entry read (`last_entry_`).
   bool replaying_ = false;
   // The positions at which the disk has reported a read error.
   std::vector<LogPosition> unreadable_;
@@ -161,7 +161,7 @@ class LogRecovery {
 
   // A node must remember its term and vote even if its log is damaged. Every header in the log
   // repeats both. So we track the newest valid header: its position, and its term and vote.
-  LogPosition newest_;
+  LogPosition newest_header_position_;
   HardState newest_hard_state_;
   // The highest batch number in any valid header.
   uint64_t newest_batch_ = 0;
@@ -170,7 +170,7 @@ class LogRecovery {
   uint64_t batch_number_ = 0;
   HardState batch_hard_state_;
   std::optional<EntryMark> batch_reset_;
-  bool batch_whole_ = false;
+  bool batch_completes_repair_ = false;
   std::vector<Entry> batch_entries_;
   uint64_t batch_bytes_ = 0;
   std::string batch_error_;
@@ -178,24 +178,24 @@ class LogRecovery {
 
 Recovered LogRecovery::run(LogTail& tail) {
   tail = LogTail{};
-  bool sound = read_headers() && check_chain();
-  replaying_ = sound;
-  for (size_t i = 0; sound && i < chain_.size(); ++i) sound = replay_segment(i);
-  sound = sound && judge_rest(tail) && check_readable() && check_reach();
+  bool is_intact = read_headers() && check_chain();
+  replaying_ = is_intact;
+  for (size_t i = 0; is_intact && i < chain_.size(); ++i) is_intact = replay_segment(i);
+  is_intact = is_intact && check_tail(tail) && check_readable() && check_reaches_known_batch();
   if (result_.outcome == Recovered::Outcome::kRefused) return std::move(result_);
-  if (!sound) {
-    tell_damage();
+  if (!is_intact) {
+    set_damage_message();
     prepare_repair(tail);
   } else if (!repairing_) {
-    result_.outcome = chain_.empty() ? Recovered::Outcome::kEmpty : Recovered::Outcome::kWhole;
+    result_.outcome = chain_.empty() ? Recovered::Outcome::kEmpty : Recovered::Outcome::kIntact;
   } else {
     result_.outcome = Recovered::Outcome::kDamaged;
     result_.message = fmt::format("damaged earlier, not yet repaired{}{}; {}",
                                   result_.message.empty() ? "" : "; ", result_.message,
-                                  outlook(result_.hard_state));
+                                  repair_advice(result_.hard_state));
   }
   tail.last_batch = std::max({last_batch_, newest_batch_, known_batch_});
-  for (size_t i = 0; i < first_; ++i) tail.obsolete.push_back(files_[i].number);
+  for (size_t i = 0; i < first_log_file_; ++i) tail.obsolete.push_back(files_[i].number);
   return std::move(result_);
 }
 
@@ -203,12 +203,12 @@ Recovered LogRecovery::run(LogTail& tail) {
 
 // Every header in the log contains the node's term and vote. Call this for each valid header that
 // could be the newest, so that recovery ends up with the latest values.
-void LogRecovery::see_header(LogPosition at, const HardState& hard_state, uint64_t batch) {
+void LogRecovery::track_newest_header(LogPosition at, const HardState& hard_state, uint64_t batch) {
   // Each write to the log (a batch) has a number. Remember the highest one. The header at the start
   // of a file has no such number, so its `batch` is 0.
   newest_batch_ = std::max(newest_batch_, batch);
-  if (at < newest_) return;
-  newest_ = at;
+  if (at < newest_header_position_) return;
+  newest_header_position_ = at;
   newest_hard_state_ = hard_state;
 }
 
@@ -216,17 +216,17 @@ void LogRecovery::see_header(LogPosition at, const HardState& hard_state, uint64
 // marks the log as damaged.
 bool LogRecovery::check_readable() {
   for (const LogPosition& place : unreadable_) {
-    if (place.segment < files_[first_].number) continue;
-    return damaged(segment_name(place.segment), place.offset, "the disk cannot read it");
+    if (place.segment < files_[first_log_file_].number) continue;
+    return mark_damaged(segment_name(place.segment), place.offset, "the disk cannot read it");
   }
   return true;
 }
 
 // Checks that the log has not lost its end. We know that batch number known_batch_ was written, so
 // a log that stops earlier is damaged.
-bool LogRecovery::check_reach() {
+bool LogRecovery::check_reaches_known_batch() {
   if (last_batch_ >= known_batch_) return true;
-  return damaged(
+  return mark_damaged(
       segment_name(std::max<uint64_t>(end_.segment, 1)), end_.offset,
       last_batch_ == 0
           ? "the log is gone"
@@ -241,60 +241,64 @@ void LogRecovery::prepare_repair(LogTail& tail) {
   // The node must not forget its term and vote when it discards the damaged log. Every header in
   // the log contains both. So scan all files for the newest header that is still valid.
   for (const SegmentFile& file : files_) {
-    if (file.started) see_header({file.number, 0}, file.header.hard_state, 0);
-    read_range(file, file.size);
-    claim_ = {};
-    collect_claims(file, 0);
+    if (file.has_valid_header) track_newest_header({file.number, 0}, file.header.hard_state, 0);
+    read_file_start(file, file.size);
+    sync_claim_ = {};
+    scan_batch_headers(file, 0);
   }
-  // Set `lost` if we cannot be sure how the node last voted. Votes are stored in the log's headers.
-  // So we cannot be sure if we found no valid header, or if the end of the log is missing or
-  // unreadable.
-  bool lost = newest_ == LogPosition{} || newest_batch_ < known_batch_;
+  // Set `votes_lost` if we cannot be sure how the node last voted. Votes are stored in the log's
+  // headers. So we cannot be sure if we found no valid header, or if the end of the log is missing
+  // or unreadable.
+  bool votes_lost = newest_header_position_ == LogPosition{} || newest_batch_ < known_batch_;
   for (const SegmentFile& file : files_) {
-    lost = lost || (file.shortened && file.number >= newest_.segment);
+    votes_lost =
+        votes_lost || (file.is_truncated && file.number >= newest_header_position_.segment);
   }
-  for (const LogPosition& place : unreadable_) lost = lost || place > newest_;
+  for (const LogPosition& place : unreadable_) {
+    votes_lost = votes_lost || place > newest_header_position_;
+  }
   for (size_t i = 1; i < files_.size(); ++i) {
     const bool gap = files_[i].number != files_[i - 1].number + 1;
-    lost = lost || (gap && files_[i].number > newest_.segment + 1);
+    votes_lost = votes_lost || (gap && files_[i].number > newest_header_position_.segment + 1);
   }
   tail = LogTail{};
   result_.base = {};
   result_.entries.clear();
   result_.hard_state = newest_hard_state_;
-  if (lost) result_.hard_state.voted_for = kForgottenVote;
-  result_.message += fmt::format("; {}", outlook(result_.hard_state));
+  if (votes_lost) result_.hard_state.voted_for = kForgottenVote;
+  result_.message += fmt::format("; {}", repair_advice(result_.hard_state));
   result_.identity = expected_;
-  tail.repair_owed = true;
-  tail.last_number = files_.empty() ? 0 : files_.back().number;
-  first_ = files_.size();
+  tail.needs_new_log = true;
+  tail.last_segment = files_.empty() ? 0 : files_.back().number;
+  first_log_file_ = files_.size();
 }
 
-bool LogRecovery::damaged(std::string_view file, uint64_t offset, std::string_view reason) {
+bool LogRecovery::mark_damaged(std::string_view file, uint64_t offset, std::string_view reason) {
   // Report only the first damage that is found. Further damage makes no difference, because any
   // damage makes the node discard its whole log and fetch the entries from the leader again.
   if (result_.outcome == Recovered::Outcome::kDamaged) return false;
   result_.outcome = Recovered::Outcome::kDamaged;
   result_.torn_bytes = 0;
   damage_ = {std::string(file), offset, std::string(reason), std::nullopt};
-  if (replaying_) damage_.index = last_.index + 1;
+  if (replaying_) damage_.index = last_entry_.index + 1;
   return false;
 }
 
-void LogRecovery::tell_damage() {
-  const std::string index = damage_.index ? fmt::format("at index {}", damage_.index->value())
-                                          : index_before(segment_number(damage_.file).value_or(1));
+void LogRecovery::set_damage_message() {
+  const std::string index = damage_.index
+                                ? fmt::format("at index {}", damage_.index->value())
+                                : damage_index_text(segment_number(damage_.file).value_or(1));
   result_.message =
       fmt::format("{} offset {}, {}: {}", damage_.file, damage_.offset, index, damage_.reason);
 }
 
 // Returns a text such as "at index 42", which tells the user where in the log the damaged `segment`
 // begins.
-std::string LogRecovery::index_before(uint64_t segment) {
+std::string LogRecovery::damage_index_text(uint64_t segment) {
   chain_.clear();
   const SegmentFile* next = nullptr;
-  for (size_t i = first_; i < files_.size(); ++i) {
-    if (!files_[i].started) continue;
+  for (size_t i = first_log_file_; i < files_.size(); ++i) {
+    if (!files_[i].has_valid_header) continue;
     if (files_[i].number < segment) chain_.push_back(i);
     if (files_[i].number > segment && next == nullptr) next = &files_[i];
   }
@@ -302,13 +306,13 @@ std::string LogRecovery::index_before(uint64_t segment) {
   // log files that come before the damaged one.
   for (size_t i = 0; i < chain_.size() && replay_segment(i);) ++i;
   if (!chain_.empty() || segment == 1) {
-    return fmt::format("at index {}", last_.index.value() + 1);
+    return fmt::format("at index {}", last_entry_.index.value() + 1);
   }
   if (next == nullptr) return "at an index that is not known";
   return fmt::format("at or before index {}", next->header.last.index.value());
 }
 
-bool LogRecovery::refused(std::string reason) {
+bool LogRecovery::mark_refused(std::string reason) {
   result_.outcome = Recovered::Outcome::kRefused;
   result_.message = std::move(reason);
   return false;
@@ -334,19 +338,19 @@ bool LogRecovery::read_headers() {
     read_header(file);
     if (result_.outcome == Recovered::Outcome::kRefused) return false;
   }
-  find_repair();
-  for (size_t i = first_; i < files_.size(); ++i) {
+  find_first_log_file();
+  for (size_t i = first_log_file_; i < files_.size(); ++i) {
     const SegmentFile& file = files_[i];
     if (file.damage.empty()) continue;
-    return damaged(file.name, file.shortened ? file.size : 0, file.damage);
+    return mark_damaged(file.name, file.is_truncated ? file.size : 0, file.damage);
   }
   return true;
 }
 
 void LogRecovery::read_header(SegmentFile& file) {
-  read_range(file, std::min<uint64_t>(kHeaderReadBytes, file.size));
+  read_file_start(file, std::min<uint64_t>(kHeaderReadBytes, file.size));
   if (file.size < kSegmentBytesMin) {
-    file.shortened = true;
+    file.is_truncated = true;
     file.damage = "the file is shorter than any segment";
     return;
   }
@@ -356,7 +360,7 @@ void LogRecovery::read_header(SegmentFile& file) {
   if (record.type != RecordType::kSegment) return;
   const uint64_t version = segment_format_version(record);
   if (version != 0 && version != kLogFormatVersion) {
-    refused(
+    mark_refused(
         fmt::format("{} has log format {}, this program reads {}: start the release that wrote it",
                     file.name, version, kLogFormatVersion));
   } else if (!to_segment_header(record, file.header)) {
@@ -364,31 +368,31 @@ void LogRecovery::read_header(SegmentFile& file) {
   } else if (file.header.number != file.number) {
     file.damage = fmt::format("the header of segment {}", segment_name(file.header.number));
   } else if (file.size < file.header.file_bytes) {
-    file.shortened = true;
+    file.is_truncated = true;
     file.damage = fmt::format("the file had {} bytes and is shorter now", file.header.file_bytes);
   } else {
-    file.started = true;
+    file.has_valid_header = true;
     check_identity(file);
   }
 }
 
 void LogRecovery::check_identity(const SegmentFile& file) {
   const Identity& found = file.header.identity;
-  const auto differs = [&](std::string_view what, uint64_t here, uint64_t wanted) {
-    refused(fmt::format("{} belongs to {} {:#x}, this is {:#x}: wrong data directory?", file.name,
-                        what, here, wanted));
+  const auto refuse_mismatch = [&](std::string_view what, uint64_t here, uint64_t wanted) {
+    mark_refused(fmt::format("{} belongs to {} {:#x}, this is {:#x}: wrong data directory?",
+                             file.name, what, here, wanted));
   };
   if (found.cluster_id != expected_.cluster_id) {
-    return differs("cluster", found.cluster_id, expected_.cluster_id);
+    return refuse_mismatch("cluster", found.cluster_id, expected_.cluster_id);
   }
   if (found.group_id != expected_.group_id) {
-    return differs("group", found.group_id, expected_.group_id);
+    return refuse_mismatch("group", found.group_id, expected_.group_id);
   }
   if (found.node_id != expected_.node_id) {
-    return differs("node", found.node_id.value(), expected_.node_id.value());
+    return refuse_mismatch("node", found.node_id.value(), expected_.node_id.value());
   }
   if (found.directory_id != expected_.directory_id) {
-    refused(
+    mark_refused(
         fmt::format("{} is of the data directory with id {:016x}, and this one has id {:016x}: "
                     "files of two directories were mixed. Bring back all files of one of them",
                     file.name, found.directory_id, expected_.directory_id));
@@ -400,32 +404,33 @@ void LogRecovery::check_identity(const SegmentFile& file) {
 // previous one. Skips files without a valid header, because a crash can leave such a file behind.
 bool LogRecovery::check_chain() {
   // The first segment of a log can have any number, because compaction removes the oldest segments.
-  uint64_t expected_number = files_.empty() ? 1 : files_[first_].number;
-  for (size_t i = first_; i < files_.size(); ++i) {
+  uint64_t expected_number = files_.empty() ? 1 : files_[first_log_file_].number;
+  for (size_t i = first_log_file_; i < files_.size(); ++i) {
     const SegmentFile& file = files_[i];
     if (file.number != expected_number) {
-      return damaged(segment_name(expected_number), 0, missing_before(file));
+      return mark_damaged(segment_name(expected_number), 0, missing_segment_text(file));
     }
     ++expected_number;
   }
-  const bool begun = std::any_of(files_.begin(), files_.end(),
-                                 [](const SegmentFile& file) { return file.started; });
-  if (!begun && !files_.empty() && files_.front().number != 1) {
-    return damaged(segment_name(1), 0, missing_before(files_.front()));
+  const bool any_has_header = std::any_of(
+      files_.begin(), files_.end(), [](const SegmentFile& file) { return file.has_valid_header; });
+  if (!any_has_header && !files_.empty() && files_.front().number != 1) {
+    return mark_damaged(segment_name(1), 0, missing_segment_text(files_.front()));
   }
   uint64_t previous = 0;
-  for (size_t i = first_; i < files_.size(); ++i) {
+  for (size_t i = first_log_file_; i < files_.size(); ++i) {
     const SegmentFile& file = files_[i];
-    if (!file.started) continue;
+    if (!file.has_valid_header) continue;
     const uint64_t claimed = file.header.previous_end.segment;
-    const bool compacted = chain_.empty() && claimed < files_[first_].number;
+    const bool compacted = chain_.empty() && claimed < files_[first_log_file_].number;
     if (claimed != previous && !compacted) {
       if (claimed > previous && claimed < file.number) {
-        return damaged(segment_name(claimed), 0,
-                       fmt::format("the header is invalid, but {} goes on from it", file.name));
+        return mark_damaged(
+            segment_name(claimed), 0,
+            fmt::format("the header is invalid, but {} goes on from it", file.name));
       }
-      return damaged(file.name, 0,
-                     fmt::format("goes on from segment {}, not from {}", claimed, previous));
+      return mark_damaged(file.name, 0,
+                          fmt::format("goes on from segment {}, not from {}", claimed, previous));
     }
     chain_.push_back(i);
     previous = file.number;
@@ -433,17 +438,17 @@ bool LogRecovery::check_chain() {
   return true;
 }
 
-std::string LogRecovery::missing_before(const SegmentFile& file) {
+std::string LogRecovery::missing_segment_text(const SegmentFile& file) {
   return fmt::format("the segment is missing, and {} is there{}", file.name,
-                     file.started ? "" : ", which holds no segment");
+                     file.has_valid_header ? "" : ", which holds no segment");
 }
 
 // When a log is damaged, the node starts a new log in a new file. The old files may still be on
-// disk. This function sets first_ to the file where the newest log begins, so that recovery skips
-// them.
-void LogRecovery::find_repair() {
+// disk. This function sets first_log_file_ to the file where the newest log begins, so that
+// recovery skips them.
+void LogRecovery::find_first_log_file() {
   for (size_t i = 0; i < files_.size(); ++i) {
-    if (files_[i].started && files_[i].header.begins_repair) first_ = i;
+    if (files_[i].has_valid_header && files_[i].header.begins_repair) first_log_file_ = i;
   }
 }
 
@@ -451,7 +456,7 @@ void LogRecovery::find_repair() {
 
 // Reads the first `length` bytes of the file into content_. Each 512-byte piece that the disk
 // cannot read is filled with zeros in content_, and its position is added to unreadable_.
-void LogRecovery::read_range(const SegmentFile& file, uint64_t length) {
+void LogRecovery::read_file_start(const SegmentFile& file, uint64_t length) {
   if (disk_.read(file.name, 0, length, content_) == DiskStatus::kOk) return;
   constexpr uint64_t kPieceBytes = 512;
   std::string whole;
@@ -473,16 +478,16 @@ bool LogRecovery::replay_segment(size_t position) {
   if (position == 0) {
     result_.hard_state = header.hard_state;
     result_.base = header.last;
-    last_ = header.last;
+    last_entry_ = header.last;
     last_batch_ = 0;
     repairing_ = header.begins_repair;
-  } else if (header.hard_state != result_.hard_state || header.last != last_) {
-    return damaged(file.name, 0,
-                   fmt::format("the header says {} last {}, the log before it {} last {}",
-                               hard_state_text(header.hard_state), describe(header.last),
-                               hard_state_text(result_.hard_state), describe(last_)));
+  } else if (header.hard_state != result_.hard_state || header.last != last_entry_) {
+    return mark_damaged(file.name, 0,
+                        fmt::format("the header says {} last {}, the log before it {} last {}",
+                                    hard_state_text(header.hard_state), describe(header.last),
+                                    hard_state_text(result_.hard_state), describe(last_entry_)));
   }
-  read_range(file, file.size);
+  read_file_start(file, file.size);
   end_ = {file.number, kSegmentRecordBytes};
 
   const bool last = position + 1 == chain_.size();
@@ -493,17 +498,19 @@ bool LogRecovery::replay_segment(size_t position) {
     next_name = next.name;
     limit = next.header.previous_end.offset;
     if (limit < kSegmentRecordBytes || limit > content_.size()) {
-      return damaged(file.name, content_.size(),
-                     fmt::format("{} says that this segment ends at {}", next_name, limit));
+      return mark_damaged(file.name, content_.size(),
+                          fmt::format("{} says that this segment ends at {}", next_name, limit));
     }
   }
   while (end_.offset < limit) {
-    const Batch batch = parse_batch(end_, limit);
-    if (batch == Batch::kWrong) return damaged(file.name, end_.offset, batch_error_);
-    if (batch == Batch::kBroken) {
-      if (last) return true;  // judge_rest() decides whether this is damage
-      return damaged(file.name, end_.offset,
-                     fmt::format("{}; {} proves that it was synced", batch_error_, next_name));
+    const BatchStatus batch = parse_batch(end_, limit);
+    if (batch == BatchStatus::kInconsistent) {
+      return mark_damaged(file.name, end_.offset, batch_error_);
+    }
+    if (batch == BatchStatus::kTornOrDamaged) {
+      if (last) return true;  // check_tail() decides whether this is damage
+      return mark_damaged(file.name, end_.offset,
+                          fmt::format("{}; {} proves that it was synced", batch_error_, next_name));
     }
     apply_batch();
     end_.offset += batch_bytes_;
@@ -511,53 +518,54 @@ bool LogRecovery::replay_segment(size_t position) {
   return true;
 }
 
-LogRecovery::Batch LogRecovery::parse_batch(LogPosition at, uint64_t limit) {
+LogRecovery::BatchStatus LogRecovery::parse_batch(LogPosition at, uint64_t limit) {
   const std::string_view rest = std::string_view(content_).substr(at.offset, limit - at.offset);
   RecordView record;
   size_t consumed = 0;
   batch_error_ = "no valid batch";
-  if (read_record(rest, record, consumed) != RecordStatus::kOk) return Batch::kBroken;
+  if (read_record(rest, record, consumed) != RecordStatus::kOk) return BatchStatus::kTornOrDamaged;
   BatchHeader header;
   if (!to_batch_header(record, header)) {
     batch_error_ =
         fmt::format("a record of type {} where a batch begins", static_cast<unsigned>(record.type));
-    return Batch::kWrong;
+    return BatchStatus::kInconsistent;
   }
-  if (header.own != at || header.directory_id != expected_.directory_id) {
-    batch_error_ = fmt::format("a batch that belongs to segment {:x} offset {} of directory {:x}",
-                               header.own.segment, header.own.offset, header.directory_id);
-    return Batch::kWrong;
+  if (header.position != at || header.directory_id != expected_.directory_id) {
+    batch_error_ =
+        fmt::format("a batch that belongs to segment {:x} offset {} of directory {:x}",
+                    header.position.segment, header.position.offset, header.directory_id);
+    return BatchStatus::kInconsistent;
   }
-  if (header.proven > at) {
+  if (header.synced_up_to > at) {
     batch_error_ = "a batch that claims a later one to be synced";
-    return Batch::kWrong;
+    return BatchStatus::kInconsistent;
   }
   if (header.number <= last_batch_) {
     batch_error_ = fmt::format("batch {} behind batch {}", header.number, last_batch_);
-    return Batch::kWrong;
+    return BatchStatus::kInconsistent;
   }
   batch_number_ = header.number;
   // The header may announce more bytes than the file holds. This happens if a crash interrupts a
   // large write that was growing the file.
-  if (header.body_bytes > rest.size() - consumed) return Batch::kBroken;
+  if (header.body_bytes > rest.size() - consumed) return BatchStatus::kTornOrDamaged;
   batch_bytes_ = consumed + header.body_bytes;
-  const Batch body = parse_body(rest.substr(consumed, header.body_bytes));
-  if (body == Batch::kValid && batch_hard_state_ != header.hard_state) {
+  const BatchStatus body = parse_body(rest.substr(consumed, header.body_bytes));
+  if (body == BatchStatus::kValid && batch_hard_state_ != header.hard_state) {
     batch_error_ =
         fmt::format("a batch whose header says {}, and whose records say {}",
                     hard_state_text(header.hard_state), hard_state_text(batch_hard_state_));
-    return Batch::kWrong;
+    return BatchStatus::kInconsistent;
   }
   return body;
 }
 
-LogRecovery::Batch LogRecovery::parse_body(std::string_view body) {
+LogRecovery::BatchStatus LogRecovery::parse_body(std::string_view body) {
   batch_hard_state_ = result_.hard_state;
   batch_entries_.clear();
   batch_reset_.reset();
-  batch_whole_ = false;
-  Batch status = Batch::kValid;
-  LogIndex next = last_.index + 1;
+  batch_completes_repair_ = false;
+  BatchStatus status = BatchStatus::kValid;
+  LogIndex next = last_entry_.index + 1;
   const size_t parsed = for_each_record(body, [&](size_t offset, const RecordView& record) {
     if (offset == 0 && to_hard_state(record, batch_hard_state_)) return true;
     EntryMark reset;
@@ -566,8 +574,8 @@ LogRecovery::Batch LogRecovery::parse_body(std::string_view body) {
       next = reset.index + 1;
       return true;
     }
-    if (batch_entries_.empty() && is_whole_mark(record)) {
-      batch_whole_ = true;
+    if (batch_entries_.empty() && is_repair_complete_record(record)) {
+      batch_completes_repair_ = true;
       return true;
     }
     Entry entry;
@@ -578,16 +586,16 @@ LogRecovery::Batch LogRecovery::parse_body(std::string_view body) {
     if (!is_entry || !follows) {
       batch_error_ = fmt::format("a record of type {} and index {} where index {} is next",
                                  static_cast<unsigned>(record.type), record.index, next.value());
-      status = Batch::kWrong;
+      status = BatchStatus::kInconsistent;
       return false;
     }
     next = entry.index + 1;
     batch_entries_.push_back(std::move(entry));
     return true;
   });
-  if (status == Batch::kValid && parsed != body.size()) {
+  if (status == BatchStatus::kValid && parsed != body.size()) {
     batch_error_ = fmt::format("a batch with an invalid record {} bytes behind its header", parsed);
-    return Batch::kBroken;
+    return BatchStatus::kTornOrDamaged;
   }
   return status;
 }
@@ -595,11 +603,11 @@ LogRecovery::Batch LogRecovery::parse_body(std::string_view body) {
 void LogRecovery::apply_batch() {
   last_batch_ = batch_number_;
   result_.hard_state = batch_hard_state_;
-  if (batch_whole_) repairing_ = false;
+  if (batch_completes_repair_) repairing_ = false;
   if (batch_reset_) {
     result_.base = *batch_reset_;
     result_.entries.clear();
-    last_ = *batch_reset_;
+    last_entry_ = *batch_reset_;
   }
   if (batch_entries_.empty()) return;
   const LogIndex first = batch_entries_.front().index;
@@ -607,7 +615,7 @@ void LogRecovery::apply_batch() {
   // existing entries from that index onwards, so discard those.
   if (first <= result_.base.index) {
     // The entry before `first` was compacted, so its term is unknown. Use 0 for now.
-    // join_snapshot() corrects it later.
+    // reconcile_with_snapshot() corrects it later.
     result_.base = EntryMark{first - 1, Term(0), LogTime(0)};
     result_.entries.clear();
   } else {
@@ -615,20 +623,20 @@ void LogRecovery::apply_batch() {
   }
   for (Entry& entry : batch_entries_) result_.entries.push_back(std::move(entry));
   const Entry& newest = result_.entries.back();
-  last_ = {newest.index, newest.term, newest.log_time};
+  last_entry_ = {newest.index, newest.term, newest.log_time};
 }
 
 // ---- What follows the last valid batch ----
 
-// Finds out how far the log is known to have been synced, and stores the result in claim_. Each
-// batch header contains the position up to which the log was synced before that batch was written.
-// The function searches content_ for headers from the offset `from` on, and keeps the highest
-// position.
+// Finds out how far the log is known to have been synced, and stores the result in sync_claim_.
+// Each batch header contains the position up to which the log was synced before that batch was
+// written. The function searches content_ for headers from the offset `from` on, and keeps the
+// highest position.
 //
 // The search also passes over clients' commands, which could contain a forged header. So a header
 // is accepted only if it contains its own file offset and the id of the data directory. Clients do
 // not know this id.
-void LogRecovery::collect_claims(const SegmentFile& file, uint64_t from) {
+void LogRecovery::scan_batch_headers(const SegmentFile& file, uint64_t from) {
   const std::string_view content = content_;
   for (uint64_t at = from; at + kBatchRecordBytes <= content.size(); at += kRecordAlignment) {
     const char* bytes = content.data() + at;
@@ -639,60 +647,62 @@ void LogRecovery::collect_claims(const SegmentFile& file, uint64_t from) {
     size_t consumed = 0;
     BatchHeader header;
     if (read_record(content.substr(at, kBatchRecordBytes), record, consumed) != RecordStatus::kOk ||
-        !to_batch_header(record, header) || header.proven > header.own) {
+        !to_batch_header(record, header) || header.synced_up_to > header.position) {
       continue;
     }
     if (header.directory_id != expected_.directory_id) continue;
-    see_header(header.own, header.hard_state, header.number);
-    if (header.proven > claim_.proven) claim_ = {header.proven, file.name, at};
+    track_newest_header(header.position, header.hard_state, header.number);
+    if (header.synced_up_to > sync_claim_.synced_up_to) {
+      sync_claim_ = {header.synced_up_to, file.name, at};
+    }
   }
 }
 
-void LogRecovery::cut(const SegmentFile& file, uint64_t offset, uint64_t bytes) {
+void LogRecovery::report_torn_write(const SegmentFile& file, uint64_t offset, uint64_t bytes) {
   result_.torn_bytes += bytes;
   if (!result_.message.empty()) result_.message += "; ";
   result_.message +=
       fmt::format("cut {} bytes of an unfinished write at {} offset {}, after index {}", bytes,
-                  file.name, offset, last_.index.value());
+                  file.name, offset, last_entry_.index.value());
 }
 
 // Checks the bytes after the last complete write to the log. Returns false if they show that the
 // log is damaged.
-bool LogRecovery::judge_rest(LogTail& tail) {
+bool LogRecovery::check_tail(LogTail& tail) {
   // Tell the caller where the log ends, so that the node can continue writing there.
   tail.end = end_;
-  tail.last = last_;
-  tail.last_number = files_.empty() ? 0 : files_.back().number;
-  tail.first_number = files_.empty() ? 1 : files_[first_].number;
+  tail.last = last_entry_;
+  tail.last_segment = files_.empty() ? 0 : files_.back().number;
+  tail.first_segment = files_.empty() ? 1 : files_[first_log_file_].number;
   for (const size_t i : chain_) {
-    tail.begun.push_back({files_[i].number, files_[i].header.last.index});
+    tail.segments.push_back({files_[i].number, files_[i].header.last.index});
   }
-  const size_t first = chain_.empty() ? first_ : chain_.back();
+  const size_t first = chain_.empty() ? first_log_file_ : chain_.back();
   for (size_t i = first; i < files_.size(); ++i) {
     const SegmentFile& file = files_[i];
     // We have just read the file that contains the end of the log, and it is still in memory. Only
     // the other files need to be read.
-    if (file.number != end_.segment) read_range(file, file.size);
+    if (file.number != end_.segment) read_file_start(file, file.size);
     const uint64_t from = file.number == end_.segment ? end_.offset : 0;
     const uint64_t rest_bytes = used_bytes(std::string_view(content_).substr(from));
     if (rest_bytes > 0) {
-      collect_claims(file, from);
-      cut(file, from, rest_bytes);
+      scan_batch_headers(file, from);
+      report_torn_write(file, from, rest_bytes);
     } else if (file.number == end_.segment) {
       // The rest of this file contains only zeros, so the node can safely keep appending to it.
       tail.capacity = file.size;
     } else if (i + 1 == files_.size() && file.size == segment_bytes_) {
       tail.has_spare = true;
-      --tail.last_number;
+      --tail.last_segment;
     }
   }
   // Check that all synced data is still there. If the log was synced up to byte 800, but is valid
   // only up to byte 500, it is damaged.
-  if (claim_.proven <= end_) return true;
-  const bool in_last = claim_.proven.segment == end_.segment;
-  return damaged(segment_name(claim_.proven.segment), in_last ? end_.offset : 0,
-                 fmt::format("invalid, but {} offset {} proves that it was synced", claim_.file,
-                             claim_.offset));
+  if (sync_claim_.synced_up_to <= end_) return true;
+  const bool in_last = sync_claim_.synced_up_to.segment == end_.segment;
+  return mark_damaged(segment_name(sync_claim_.synced_up_to.segment), in_last ? end_.offset : 0,
+                      fmt::format("invalid, but {} offset {} proves that it was synced",
+                                  sync_claim_.file, sync_claim_.offset));
 }
 
 }  // namespace
@@ -705,14 +715,14 @@ Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_byt
 namespace {
 
 // Describes a new, empty log that will replace a damaged one. `tail` describes the damaged log.
-LogTail begin_anew(LogTail&& tail) {
+LogTail tail_for_new_log(LogTail&& tail) {
   LogTail fresh;
-  fresh.repair_owed = true;
-  fresh.last_number = tail.last_number + (tail.has_spare ? 1 : 0);
+  fresh.needs_new_log = true;
+  fresh.last_segment = tail.last_segment + (tail.has_spare ? 1 : 0);
   fresh.last_batch = tail.last_batch;
   fresh.obsolete = std::move(tail.obsolete);
   // List the damaged log's files as obsolete. They are deleted later, when the repair is complete.
-  for (uint64_t number = tail.first_number; number <= fresh.last_number; ++number) {
+  for (uint64_t number = tail.first_segment; number <= fresh.last_segment; ++number) {
     fresh.obsolete.push_back(number);
   }
   return fresh;
@@ -720,43 +730,44 @@ LogTail begin_anew(LogTail&& tail) {
 
 }  // namespace
 
-void join_snapshot(const Identity& expected, const std::string& damage, LogTail& tail,
-                   Recovered& result) {
-  const EntryMark covered = result.snapshot ? result.snapshot->last : EntryMark{};
-  if (tail.repair_owed) {
+void reconcile_with_snapshot(const Identity& expected, const std::string& damage, LogTail& tail,
+                             Recovered& result) {
+  const EntryMark snapshot_last = result.snapshot ? result.snapshot->last : EntryMark{};
+  if (tail.needs_new_log) {
     if (!damage.empty()) result.message += "; " + damage;
-    result.base = covered;
+    result.base = snapshot_last;
     return;
   }
-  if (covered.index < result.base.index) {
+  if (snapshot_last.index < result.base.index) {
     // The log must continue where the snapshot ends, but here there is a gap. For example, the
     // snapshot ends at entry 100 and the log starts at entry 151, so entries 101 to 150 are lost.
     result.outcome = Recovered::Outcome::kDamaged;
     result.message = fmt::format(
         "{}: the log begins behind index {}, and no snapshot covers what came before{}{}; {}",
-        tail.first_number > 1 ? segment_name(tail.first_number - 1) + " is missing"
-                              : snapshot_name(result.base.index) + " is missing",
-        result.base.index.value(), damage.empty() ? "" : ": ", damage, outlook(result.hard_state));
-    result.base = covered;
+        tail.first_segment > 1 ? segment_name(tail.first_segment - 1) + " is missing"
+                               : snapshot_name(result.base.index) + " is missing",
+        result.base.index.value(), damage.empty() ? "" : ": ", damage,
+        repair_advice(result.hard_state));
+    result.base = snapshot_last;
     result.entries.clear();
     result.torn_bytes = 0;
-    tail = begin_anew(std::move(tail));
+    tail = tail_for_new_log(std::move(tail));
     return;
   }
   if (!damage.empty()) {
     if (!result.message.empty()) result.message += "; ";
-    result.message +=
-        fmt::format("using the snapshot up to {}, and the log: {}", covered.index.value(), damage);
+    result.message += fmt::format("using the snapshot up to {}, and the log: {}",
+                                  snapshot_last.index.value(), damage);
   }
   if (!result.snapshot) return;
   if (result.outcome == Recovered::Outcome::kEmpty) {
     result.outcome = Recovered::Outcome::kDamaged;
-    result.hard_state = {covered.term, kForgottenVote};
+    result.hard_state = {snapshot_last.term, kForgottenVote};
     result.message = fmt::format("a snapshot up to {}, and no log beside it; {}",
-                                 covered.index.value(), outlook(result.hard_state));
+                                 snapshot_last.index.value(), repair_advice(result.hard_state));
     result.identity = expected;
-    result.base = covered;
-    tail = begin_anew(std::move(tail));
+    result.base = snapshot_last;
+    tail = tail_for_new_log(std::move(tail));
     return;
   }
   const LogIndex last = result.base.index + result.entries.size();
@@ -764,21 +775,22 @@ void join_snapshot(const Identity& expected, const std::string& damage, LogTail&
     return index == result.base.index ? result.base.term
                                       : result.entries[index - result.base.index - 1].term;
   };
-  const bool holds = covered.index <= last && term_at(covered.index) == covered.term;
-  if (!holds) {
+  const bool matches_snapshot =
+      snapshot_last.index <= last && term_at(snapshot_last.index) == snapshot_last.term;
+  if (!matches_snapshot) {
     // The log ends before the snapshot's last entry, or has a different entry there. Drop all
     // entries, so that the next one directly follows the snapshot.
-    result.base = covered;
+    result.base = snapshot_last;
     result.entries.clear();
-    tail.reset_owed = true;
+    tail.needs_reset = true;
   } else if (result.base.index > LogIndex(0) && result.base.term == Term(0)) {
     // If the log starts at entry 51, Raft needs the term of entry 50. Here, that term is unknown.
     // But a snapshot records the term of its last entry, say entry 80. So drop the entries that the
     // snapshot covers, and start the log at entry 81.
-    result.entries.erase(
-        result.entries.begin(),
-        result.entries.begin() + static_cast<std::ptrdiff_t>(covered.index - result.base.index));
-    result.base = covered;
+    result.entries.erase(result.entries.begin(),
+                         result.entries.begin() +
+                             static_cast<std::ptrdiff_t>(snapshot_last.index - result.base.index));
+    result.base = snapshot_last;
   }
 }
 

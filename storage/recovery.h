@@ -39,16 +39,16 @@ struct LogTail {
   // - A crash has left an unfinished write in the current file.
   uint64_t capacity = 0;
   // The number of the newest log file. A preallocated file that is still unused does not count.
-  uint64_t last_number = 0;
+  uint64_t last_segment = 0;
   // One segment of the log: its number, and the index of the last log entry before this segment.
-  struct Begun {
+  struct SegmentInfo {
     uint64_t number = 0;
-    LogIndex last_before;
+    LogIndex prev_log_index;
   };
   // All segments of the log, oldest first.
-  std::vector<Begun> begun;
+  std::vector<SegmentInfo> segments;
   // The lowest segment number for which a file exists.
-  uint64_t first_number = 1;
+  uint64_t first_segment = 1;
   // The node numbers its writes to the log, and must never use a number twice. This is the highest
   // number that it is known to have used.
   uint64_t last_batch = 0;
@@ -56,13 +56,13 @@ struct LogTail {
   EntryMark last;
   // True if the log ends before the snapshot's last entry, or has a different entry at that index.
   // The next write must then discard the log, and begin a new one right after the snapshot.
-  bool reset_owed = false;
+  bool needs_reset = false;
   // True if recovery found a spare file: the next log file, already filled with zeros but not used
   // yet.
   bool has_spare = false;
   // True if the log is damaged, so the next write must start a fresh log instead of appending to
   // the old one.
-  bool repair_owed = false;
+  bool needs_new_log = false;
   // A node replaces a damaged log with a new one, but keeps the old files until the repair is
   // complete. These are the numbers of the old files.
   std::vector<uint64_t> obsolete;
@@ -81,7 +81,7 @@ Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_byt
 // - If entries are missing between the snapshot and the log, the outcome is kDamaged.
 //
 // `damage` is a message that names the damaged snapshot files. It is empty if there are none.
-void join_snapshot(const Identity& expected, const std::string& damage, LogTail& tail,
-                   Recovered& result);
+void reconcile_with_snapshot(const Identity& expected, const std::string& damage, LogTail& tail,
+                             Recovered& result);
 
 }  // namespace tally

@@ -15,42 +15,42 @@ constexpr uint64_t fill_chunk_bytes(uint64_t segment_bytes) {
   // While the node appends to one log file, it prepares the next one by filling it with zeros. Both
   // files are on the same disk, so one large write of zeros would hold up the syncs of the log.
   // That is why the zeros are written in small chunks.
-  constexpr uint64_t kMost = uint64_t{128} << 10;
-  return std::min(kMost, segment_bytes / 4);
+  constexpr uint64_t kBytesMax = uint64_t{128} << 10;
+  return std::min(kBytesMax, segment_bytes / 4);
 }
 
 }  // namespace
 
 void SegmentFiles::start(const LogTail& tail) {
-  open_number_ = tail.end.segment;
-  open_name_ = segment_name(open_number_);
-  resumed_at_ = tail.end.offset;
-  last_number_ = tail.last_number;
-  spare_ = tail.has_spare ? Spare::kReady : Spare::kNone;
-  begun_.assign(tail.begun.begin(), tail.begun.end());
-  first_number_ = tail.repair_owed ? tail.last_number + 1 : tail.first_number;
+  current_number_ = tail.end.segment;
+  current_name_ = segment_name(current_number_);
+  resume_offset_ = tail.end.offset;
+  last_segment_ = tail.last_segment;
+  spare_state_ = tail.has_spare ? SpareState::kReady : SpareState::kNone;
+  segments_.assign(tail.segments.begin(), tail.segments.end());
+  first_segment_ = tail.needs_new_log ? tail.last_segment + 1 : tail.first_segment;
   obsolete_.assign(tail.obsolete.begin(), tail.obsolete.end());
 }
 
 // ---- Adding segments
 
-uint64_t SegmentFiles::add(const LogPosition& log_end, LogIndex last_before) {
-  // Choose the number of the new log file. If files up to 7 exist (last_number_), and the current
+uint64_t SegmentFiles::add(const LogPosition& log_end, LogIndex prev_log_index) {
+  // Choose the number of the new log file. If files up to 7 exist (last_segment_), and the current
   // write is about to create file 8 (log_end.segment), we choose 9.
-  const uint64_t number = std::max(last_number_, log_end.segment) + 1;
-  begun_.push_back({number, last_before});
+  const uint64_t number = std::max(last_segment_, log_end.segment) + 1;
+  segments_.push_back({number, prev_log_index});
   return number;
 }
 
 bool SegmentFiles::open_next(const LogPosition& log_end) {
-  if (spare_ != Spare::kReady) {
+  if (spare_state_ != SpareState::kReady) {
     prepare_spare(log_end);
     return false;
   }
-  spare_ = Spare::kNone;
-  open_number_ = ++last_number_;
-  open_name_ = segment_name(open_number_);
-  resumed_at_ = 0;
+  spare_state_ = SpareState::kNone;
+  current_number_ = ++last_segment_;
+  current_name_ = segment_name(current_number_);
+  resume_offset_ = 0;
   return true;
 }
 
@@ -58,10 +58,10 @@ bool SegmentFiles::open_next(const LogPosition& log_end) {
 // file, fill it with zeros, sync it, rename it, and sync the directory. This function starts or
 // resumes that work.
 void SegmentFiles::prepare_spare(const LogPosition& log_end) {
-  if (spare_ == Spare::kNone) {
+  if (spare_state_ == SpareState::kNone) {
     create_spare();
-  } else if (spare_ == Spare::kPaused && spare_is_due(log_end)) {
-    spare_ = Spare::kPreparing;
+  } else if (spare_state_ == SpareState::kPaused && should_fill_spare(log_end)) {
+    spare_state_ = SpareState::kPreparing;
     fill_spare();
   }
 }
@@ -72,27 +72,28 @@ void SegmentFiles::prepare_spare(const LogPosition& log_end) {
 // Writing all the zeros at once could delay a sync of the log by almost a second, so they are
 // written little by little as the log grows. The aim is to have the next file ready when the log
 // has used about half of the room that it had in the current one.
-bool SegmentFiles::spare_is_due(const LogPosition& log_end) const {
-  if (log_end.segment > last_number_) return true;
+bool SegmentFiles::should_fill_spare(const LogPosition& log_end) const {
+  if (log_end.segment > last_segment_) return true;
   // After a restart, the current log file may be almost full, so the node will need the next file
   // soon. To have that file ready in time, we prepare it faster when little room is left.
-  const uint64_t left = segment_bytes_ - std::min(segment_bytes_ - 1, resumed_at_);
+  const uint64_t left = segment_bytes_ - std::min(segment_bytes_ - 1, resume_offset_);
   const uint64_t pace = 2 * segment_bytes_ / left;
-  return spare_filled_ < pace * (log_end.offset - resumed_at_);
+  return spare_filled_bytes_ < pace * (log_end.offset - resume_offset_);
 }
 
 void SegmentFiles::create_spare() {
-  spare_ = Spare::kPreparing;
-  spare_filled_ = 0;
-  spare_name_ = segment_temporary_name(last_number_ + 1);
+  spare_state_ = SpareState::kPreparing;
+  spare_filled_bytes_ = 0;
+  spare_name_ = segment_temporary_name(last_segment_ + 1);
   disk_.create(spare_name_, kCreate);
 }
 
 void SegmentFiles::fill_spare() {
   if (zeros_.empty()) zeros_.assign(fill_chunk_bytes(segment_bytes_), '\0');
-  const uint64_t bytes = std::min<uint64_t>(zeros_.size(), segment_bytes_ - spare_filled_);
-  disk_.write(spare_name_, spare_filled_, std::as_bytes(std::span(zeros_.data(), bytes)), kFill);
-  spare_filled_ += bytes;
+  const uint64_t bytes = std::min<uint64_t>(zeros_.size(), segment_bytes_ - spare_filled_bytes_);
+  disk_.write(spare_name_, spare_filled_bytes_, std::as_bytes(std::span(zeros_.data(), bytes)),
+              kFill);
+  spare_filled_bytes_ += bytes;
 }
 
 // ---- Removing segments
@@ -103,13 +104,14 @@ void SegmentFiles::maybe_remove() {
   if (!obsolete_.empty()) {
     removing_ = Removing::kObsolete;
   } else {
-    while (begun_.size() >= 2 && begun_[1].last_before <= released_ &&
-           begun_[1].number <= first_number_) {
-      begun_.pop_front();
+    while (segments_.size() >= 2 && segments_[1].prev_log_index <= released_index_ &&
+           segments_[1].number <= first_segment_) {
+      segments_.pop_front();
     }
-    const bool free = begun_.size() >= 2 && begun_[1].last_before <= released_ &&
-                      begun_[1].number <= open_number_;
-    if (!free) return;
+    const bool can_remove_oldest = segments_.size() >= 2 &&
+                                   segments_[1].prev_log_index <= released_index_ &&
+                                   segments_[1].number <= current_number_;
+    if (!can_remove_oldest) return;
     // Remove the oldest log file, because we no longer need any entry in it. (It may have no
     // entries at all, if a crash left it without a valid header.)
     removing_ = Removing::kOldest;
@@ -121,7 +123,7 @@ void SegmentFiles::maybe_remove() {
 
 SegmentFiles::Result SegmentFiles::on_disk_done(DiskToken token, DiskStatus status,
                                                 const LogPosition& log_end) {
-  if (token == kGiveBack) return Result::kNothing;
+  if (token == kFreeSpace) return Result::kNothing;
   if (token == kCreate && status == DiskStatus::kExists) {
     // The file for the next part of the log already exists, because the node was stopped while
     // preparing it. It holds no log entries, so empty it and use it again.
@@ -133,11 +135,11 @@ SegmentFiles::Result SegmentFiles::on_disk_done(DiskToken token, DiskStatus stat
   const bool can_repeat =
       token == kCreate || token == kTruncate || token == kFill || token == kRename;
   if (status == DiskStatus::kNoSpace && can_repeat) {
-    spare_ = Spare::kNoRoom;
+    spare_state_ = SpareState::kNoRoom;
     // On a full disk, a snapshot is more urgent than a spare log file, because only a snapshot lets
     // the node delete old log entries and make room. So empty the spare file, and leave its space
     // to the snapshot.
-    if (spare_filled_ > 0) disk_.truncate(spare_name_, 0, kGiveBack);
+    if (spare_filled_bytes_ > 0) disk_.truncate(spare_name_, 0, kFreeSpace);
     return Result::kNothing;
   }
   // A failed sync is always fatal, even on a full disk. Retrying it is unsafe, because the unsynced
@@ -147,22 +149,22 @@ SegmentFiles::Result SegmentFiles::on_disk_done(DiskToken token, DiskStatus stat
     case kCreate:
     case kTruncate: fill_spare(); break;
     case kFill:
-      if (spare_filled_ == segment_bytes_) {
+      if (spare_filled_bytes_ == segment_bytes_) {
         disk_.sync(spare_name_, kSync);
       } else {
-        spare_ = Spare::kPaused;
+        spare_state_ = SpareState::kPaused;
         prepare_spare(log_end);
       }
       break;
-    case kSync: disk_.rename(spare_name_, segment_name(last_number_ + 1), kRename); break;
+    case kSync: disk_.rename(spare_name_, segment_name(last_segment_ + 1), kRename); break;
     case kRename: disk_.sync_directory(kSyncDirectory); break;
-    case kSyncDirectory: spare_ = Spare::kReady; return Result::kReady;
+    case kSyncDirectory: spare_state_ = SpareState::kReady; return Result::kReady;
     case kRemove: disk_.sync_directory(kSyncRemoval); break;
     case kSyncRemoval:
       if (removing_ == Removing::kObsolete) {
         obsolete_.pop_front();
       } else {
-        ++first_number_;
+        ++first_segment_;
       }
       removing_ = Removing::kNothing;
       return Result::kRemoved;

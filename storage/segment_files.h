@@ -28,13 +28,13 @@ class SegmentFiles {
   // ---- Adding segments
 
   // Returns the number of the segment to which the log is being written. 0: no segment is open.
-  uint64_t open_number() const { return open_number_; }
+  uint64_t current_number() const { return current_number_; }
   // Returns the name of the file to which the log is being written.
-  const std::string& open_name() const { return open_name_; }
+  const std::string& current_name() const { return current_name_; }
   // Adds a segment to the log, and returns its number. `log_end` is the current end of the log, and
-  // `last_before` is the index of the log's last entry. Call open_next() before writing to the new
-  // segment.
-  uint64_t add(const LogPosition& log_end, LogIndex last_before);
+  // `prev_log_index` is the index of the log's last entry. Call open_next() before writing to the
+  // new segment.
+  uint64_t add(const LogPosition& log_end, LogIndex prev_log_index);
   // Opens the next segment file for writing. Returns false if the file is still being prepared in
   // the background. In that case, try again after on_disk_done() reports that the file is ready.
   bool open_next(const LogPosition& log_end);
@@ -46,7 +46,7 @@ class SegmentFiles {
 
   // Records that the log entries up to `base` are no longer needed. maybe_remove() can then remove
   // the segments that contain only such entries.
-  void release(LogIndex base) { released_ = std::max(released_, base); }
+  void release(LogIndex base) { released_index_ = std::max(released_index_, base); }
   // When a node finds its log damaged, it starts a new one. It keeps the old files until it has
   // fetched the lost entries from the leader. This function returns true while those files exist.
   bool has_obsolete() const { return !obsolete_.empty(); }
@@ -57,11 +57,11 @@ class SegmentFiles {
   // ---- A full disk
 
   // Returns true if the disk has no room for the next file of the log (the spare segment).
-  bool lacks_room() const { return spare_ == Spare::kNoRoom; }
+  bool lacks_room() const { return spare_state_ == SpareState::kNoRoom; }
   // Tries again to prepare the next file of the log, after a full disk has made the last attempt
   // fail.
   // REQUIRES: lacks_room().
-  void try_again() { create_spare(); }
+  void retry_if_room() { create_spare(); }
 
   // ---- Disk calls
 
@@ -94,7 +94,7 @@ class SegmentFiles {
     kSync,
     kRename,
     kSyncDirectory,
-    kGiveBack,
+    kFreeSpace,
     kRemove,
     kSyncRemoval,
   };
@@ -104,34 +104,34 @@ class SegmentFiles {
   // - kPaused: partly filled, and waiting for the log to grow.
   // - kReady: finished.
   // - kNoRoom: stopped because the disk is full.
-  enum class Spare : uint8_t { kNone, kPreparing, kPaused, kReady, kNoRoom };
+  enum class SpareState : uint8_t { kNone, kPreparing, kPaused, kReady, kNoRoom };
   // Says which log file is being removed: none, the oldest file of the current log, or a file left
   // over from a damaged log (the first in obsolete_).
   enum class Removing : uint8_t { kNothing, kOldest, kObsolete };
 
-  bool spare_is_due(const LogPosition& log_end) const;
+  bool should_fill_spare(const LogPosition& log_end) const;
   void create_spare();
   void fill_spare();
   std::string removing_name() const {
-    return segment_name(removing_ == Removing::kObsolete ? obsolete_.front() : first_number_);
+    return segment_name(removing_ == Removing::kObsolete ? obsolete_.front() : first_segment_);
   }
 
   Disk& disk_;
   const uint64_t segment_bytes_;
 
-  uint64_t open_number_ = 0;
-  std::string open_name_;
+  uint64_t current_number_ = 0;
+  std::string current_name_;
   // The offset in the current file at which writing resumed after a restart. 0 if this process
   // began the file itself.
-  uint64_t resumed_at_ = 0;
+  uint64_t resume_offset_ = 0;
   // The number of the log's newest segment file. The spare segment, which is prepared in advance
-  // and not in use yet, has the number last_number_ + 1.
-  uint64_t last_number_ = 0;
+  // and not in use yet, has the number last_segment_ + 1.
+  uint64_t last_segment_ = 0;
 
-  Spare spare_ = Spare::kNone;
+  SpareState spare_state_ = SpareState::kNone;
   // The next log file is prepared in advance by filling it with zeros. This is how many bytes of
   // zeros have been written to it so far.
-  uint64_t spare_filled_ = 0;
+  uint64_t spare_filled_bytes_ = 0;
   // The temporary name of the next log file while it is being filled with zeros.
   std::string spare_name_;
   // A block of zeros. It is written again and again to fill the next log file before that file is
@@ -139,11 +139,11 @@ class SegmentFiles {
   std::string zeros_;
 
   // All segments of the log, oldest first.
-  std::deque<LogTail::Begun> begun_;
+  std::deque<LogTail::SegmentInfo> segments_;
   // The lowest segment number for which a file exists.
-  uint64_t first_number_ = 1;
+  uint64_t first_segment_ = 1;
   // Entries up to this index are no longer needed, so their segments may be removed.
-  LogIndex released_;
+  LogIndex released_index_;
   // The numbers of the files left over from a damaged log. We delete these files once the leader
   // has sent us the lost entries again.
   std::deque<uint64_t> obsolete_;

@@ -15,23 +15,23 @@ namespace {
 
 constexpr std::string_view kSnapshotPrefix = "snapshot-";
 constexpr std::string_view kTemporaryName = "snapshot.new";
-constexpr size_t kHeaderWord = sizeof(uint64_t);
-constexpr size_t kHeaderWords = 5;
-constexpr size_t kEndBytes = record_bytes(0);
+constexpr size_t kHeaderWordBytes = sizeof(uint64_t);
+constexpr size_t kHeaderWordCount = 5;
+constexpr size_t kEndRecordBytes = record_bytes(0);
 // A new snapshot file is synced each time it has grown by this many bytes. Otherwise, a lot of
 // unsynced data could pile up and delay the syncs of the log, which uses the same disk.
-constexpr uint64_t kSyncBytes = uint64_t{1} << 20;
+constexpr uint64_t kSyncIntervalBytes = uint64_t{1} << 20;
 // Each disk call has a numeric id (a token). Only read_piece() uses ids from this value upwards, so
 // that we can recognise its calls when they complete.
-constexpr DiskToken kFirstRead = DiskToken{1} << 62;
+constexpr DiskToken kFirstReadToken = DiskToken{1} << 62;
 
 void append_header(const Identity& identity, const EntryMark& last, std::string& out) {
-  char payload[sizeof(uint64_t[kHeaderWords])];
+  char payload[sizeof(uint64_t[kHeaderWordCount])];
   put_little_endian(kSnapshotFormatVersion, payload);
-  put_little_endian(identity.cluster_id, payload + kHeaderWord);
-  put_little_endian(identity.group_id, payload + 2 * kHeaderWord);
-  put_little_endian(identity.node_id.value(), payload + 3 * kHeaderWord);
-  put_little_endian(identity.directory_id, payload + 4 * kHeaderWord);
+  put_little_endian(identity.cluster_id, payload + kHeaderWordBytes);
+  put_little_endian(identity.group_id, payload + 2 * kHeaderWordBytes);
+  put_little_endian(identity.node_id.value(), payload + 3 * kHeaderWordBytes);
+  put_little_endian(identity.directory_id, payload + 4 * kHeaderWordBytes);
   append_record({.type = RecordType::kSnapshot,
                  .index = last.index.value(),
                  .term = last.term.value(),
@@ -51,9 +51,9 @@ std::optional<LogIndex> snapshot_index(std::string_view name) {
 
 std::string parse_snapshot_header(const RecordView& record, SnapshotContent& content) {
   const auto word = [&](size_t i) {
-    return get_little_endian<uint64_t>(record.payload.data() + i * kHeaderWord);
+    return get_little_endian<uint64_t>(record.payload.data() + i * kHeaderWordBytes);
   };
-  if (record.type != RecordType::kSnapshot || record.payload.size() < kHeaderWord) {
+  if (record.type != RecordType::kSnapshot || record.payload.size() < kHeaderWordBytes) {
     return "offset 0: no snapshot's header";
   }
   content.format = word(0);
@@ -61,7 +61,7 @@ std::string parse_snapshot_header(const RecordView& record, SnapshotContent& con
     return fmt::format("snapshot format {}, this program reads {}", content.format,
                        kSnapshotFormatVersion);
   }
-  if (record.payload.size() != sizeof(uint64_t[kHeaderWords])) {
+  if (record.payload.size() != sizeof(uint64_t[kHeaderWordCount])) {
     return "offset 0: a snapshot's header of an unknown shape";
   }
   content.identity = {word(1), word(2), NodeId(word(3)), word(4)};
@@ -72,12 +72,14 @@ std::string parse_snapshot_header(const RecordView& record, SnapshotContent& con
 std::string parse_snapshot(std::string_view bytes, SnapshotContent& content) {
   content = {};
   uint64_t offset = 0;
-  const auto at = [&](std::string_view what) { return fmt::format("offset {}: {}", offset, what); };
+  const auto error_at = [&](std::string_view what) {
+    return fmt::format("offset {}: {}", offset, what);
+  };
   while (true) {
     RecordView record;
     size_t consumed = 0;
     if (read_record(bytes.substr(offset), record, consumed) != RecordStatus::kOk) {
-      return at("no valid record");
+      return error_at("no valid record");
     }
     if (offset == 0) {
       std::string error = parse_snapshot_header(record, content);
@@ -85,7 +87,7 @@ std::string parse_snapshot(std::string_view bytes, SnapshotContent& content) {
     } else if (record.type == RecordType::kPiece) {
       content.id.hash = snapshot_hash(content.id.hash, record.payload);
       if (record.index != content.id.piece_count || record.term != content.id.hash) {
-        return at("not the piece that follows");
+        return error_at("not the piece that follows");
       }
       ++content.id.piece_count;
       content.offsets.push_back(offset);
@@ -93,9 +95,10 @@ std::string parse_snapshot(std::string_view bytes, SnapshotContent& content) {
       content.pieces.emplace_back(record.payload);
     } else {
       content.offsets.push_back(offset);
-      const bool end = record.type == RecordType::kSnapshotEnd &&
-                       record.index == content.id.piece_count && record.term == content.id.hash;
-      return end ? std::string() : at("not the end that follows");
+      const bool is_end_record = record.type == RecordType::kSnapshotEnd &&
+                                 record.index == content.id.piece_count &&
+                                 record.term == content.id.hash;
+      return is_end_record ? std::string() : error_at("not the end that follows");
     }
     offset += consumed;
   }
@@ -113,7 +116,7 @@ std::string SnapshotStore::recover(const Identity& expected, Recovered& result) 
   // last.
   for (auto name = names.rbegin(); name != names.rend(); ++name) {
     if (newest_) {
-      older_.push_back(*name);
+      obsolete_files_.push_back(*name);
       continue;
     }
     std::string bytes;
@@ -144,7 +147,7 @@ std::string SnapshotStore::recover(const Identity& expected, Recovered& result) 
     }
     if (!error.empty()) {
       damage += fmt::format("{}{} {}", damage.empty() ? "" : "; ", *name, error);
-      older_.push_back(*name);
+      obsolete_files_.push_back(*name);
       continue;
     }
     newest_ = content.id;
@@ -169,13 +172,13 @@ void SnapshotStore::begin(const EntryMark& last) {
   // If the disk is still writing the previous snapshot from this buffer, keep the buffer alive, and
   // use a new one for this snapshot.
   if (in_flight_) {
-    retired_.emplace(generation_, std::move(buffer_));
+    retired_buffers_.emplace(generation_, std::move(buffer_));
     buffer_ = std::make_unique<std::string>();
     in_flight_ = false;
   }
   ++generation_;
   created_ = false;
-  writing_ = SnapshotId{last, 0, 0};
+  writing_id_ = SnapshotId{last, 0, 0};
   writing_offsets_.clear();
   writing_hashes_.clear();
   buffer_->clear();
@@ -189,16 +192,16 @@ void SnapshotStore::write_piece(std::string_view piece) {
     offset_ += buffer_->size();
     buffer_->clear();
   }
-  writing_.hash = snapshot_hash(writing_.hash, piece);
+  writing_id_.hash = snapshot_hash(writing_id_.hash, piece);
   writing_offsets_.push_back(offset_ + buffer_->size());
-  writing_hashes_.push_back(writing_.hash);
+  writing_hashes_.push_back(writing_id_.hash);
   append_record({.type = RecordType::kPiece,
-                 .index = writing_.piece_count,
-                 .term = writing_.hash,
+                 .index = writing_id_.piece_count,
+                 .term = writing_id_.hash,
                  .log_time_ns = 0,
                  .payload = piece},
                 *buffer_);
-  ++writing_.piece_count;
+  ++writing_id_.piece_count;
   if (created_) {
     write_buffer(Step::kWrite);
   } else {
@@ -212,8 +215,8 @@ void SnapshotStore::finish() {
   buffer_->clear();
   writing_offsets_.push_back(offset_);
   append_record({.type = RecordType::kSnapshotEnd,
-                 .index = writing_.piece_count,
-                 .term = writing_.hash,
+                 .index = writing_id_.piece_count,
+                 .term = writing_id_.hash,
                  .log_time_ns = 0,
                  .payload = {}},
                 *buffer_);
@@ -226,14 +229,14 @@ void SnapshotStore::write_buffer(Step step) {
 }
 
 void SnapshotStore::on_disk_done(DiskToken token, DiskStatus status) {
-  if (token >= kFirstRead) {
+  if (token >= kFirstReadToken) {
     on_read(token, status);
     return;
   }
-  if (static_cast<Step>(token & 0xff) == Step::kGiveBack) return;
+  if (static_cast<Step>(token & 0xff) == Step::kFreeSpace) return;
   const uint64_t generation = (token - kFirstToken) >> 8;
   if (generation != generation_) {  // the snapshot of this call was dropped
-    retired_.erase(generation);
+    retired_buffers_.erase(generation);
     return;
   }
   in_flight_ = false;
@@ -241,7 +244,7 @@ void SnapshotStore::on_disk_done(DiskToken token, DiskStatus status) {
 }
 
 bool SnapshotStore::is_sync(DiskToken token) {
-  if (token >= kFirstRead) return false;
+  if (token >= kFirstReadToken) return false;
   switch (static_cast<Step>(token & 0xff)) {
     case Step::kSync:
     case Step::kEndSync:
@@ -260,9 +263,9 @@ void SnapshotStore::on_step(Step step, DiskStatus status) {
   // back successfully, so it does not matter if an older file stays behind or is already gone.
   const bool removing = step == Step::kRemove || step == Step::kRemoveSync;
   if (status != DiskStatus::kOk && !removing) {
-    done(false,
-         fmt::format("snapshot up to {}: {}", writing_.last.index.value(), to_string(status)));
-    if (status == DiskStatus::kNoSpace) give_back();
+    report_write_result(false, fmt::format("snapshot up to {}: {}", writing_id_.last.index.value(),
+                                           to_string(status)));
+    if (status == DiskStatus::kNoSpace) free_disk_space();
     return;
   }
   switch (step) {
@@ -272,14 +275,14 @@ void SnapshotStore::on_step(Step step, DiskStatus status) {
       write_buffer(Step::kWrite);
       return;
     case Step::kWrite:
-      if (unsynced_bytes_ < kSyncBytes) return done(true, {});
+      if (unsynced_bytes_ < kSyncIntervalBytes) return report_write_result(true, {});
       unsynced_bytes_ = 0;
       disk_.sync(kTemporaryName, token_for(Step::kSync));
       return;
-    case Step::kSync: return done(true, {});
+    case Step::kSync: return report_write_result(true, {});
     case Step::kEnd: disk_.sync(kTemporaryName, token_for(Step::kEndSync)); return;
     case Step::kEndSync:
-      disk_.rename(kTemporaryName, snapshot_name(writing_.last.index), token_for(Step::kRename));
+      disk_.rename(kTemporaryName, snapshot_name(writing_id_.last.index), token_for(Step::kRename));
       return;
     case Step::kRename: disk_.sync_directory(token_for(Step::kRenameSync)); return;
     case Step::kRenameSync:
@@ -288,27 +291,28 @@ void SnapshotStore::on_step(Step step, DiskStatus status) {
       read_back();
       return;
     case Step::kReadBack:
-      if (!is_as_written()) {
-        done(false,
-             fmt::format("{} offset {}: not as it was written", snapshot_name(writing_.last.index),
-                         writing_offsets_[read_back_count_]));
+      if (!verify_read_back()) {
+        report_write_result(false, fmt::format("{} offset {}: not as it was written",
+                                               snapshot_name(writing_id_.last.index),
+                                               writing_offsets_[read_back_count_]));
         return;
       }
       if (++read_back_count_ < writing_offsets_.size()) return read_back();
       // The whole file was read back without errors. So the new snapshot replaces the previous one.
-      if (newest_) older_.push_back(snapshot_name(newest_->last.index));
-      std::erase(older_, snapshot_name(writing_.last.index));  // an older file of this name is gone
-      newest_ = writing_;
+      if (newest_) obsolete_files_.push_back(snapshot_name(newest_->last.index));
+      std::erase(obsolete_files_,
+                 snapshot_name(writing_id_.last.index));  // an older file of this name is gone
+      newest_ = writing_id_;
       offsets_ = std::move(writing_offsets_);
       hashes_ = std::move(writing_hashes_);
-      remove_older();
+      remove_obsolete_files();
       return;
     case Step::kRemove: disk_.sync_directory(token_for(Step::kRemoveSync)); return;
     case Step::kRemoveSync:
-      older_.pop_back();
-      remove_older();
+      obsolete_files_.pop_back();
+      remove_obsolete_files();
       return;
-    case Step::kGiveBack: break;
+    case Step::kFreeSpace: break;
   }
   CHECK(false, "disk call {} is none of a snapshot's", static_cast<unsigned>(step));
 }
@@ -316,36 +320,37 @@ void SnapshotStore::on_step(Step step, DiskStatus status) {
 // Reads the next record of the new file, to check that the disk contains what was written.
 void SnapshotStore::read_back() {
   const uint64_t begin = writing_offsets_[read_back_count_];
-  const bool end = read_back_count_ + 1 == writing_offsets_.size();
-  const uint64_t bytes = end ? kEndBytes : writing_offsets_[read_back_count_ + 1] - begin;
-  disk_.start_read(snapshot_name(writing_.last.index), begin, bytes, buffer_.get(),
+  const bool is_end_record = read_back_count_ + 1 == writing_offsets_.size();
+  const uint64_t bytes =
+      is_end_record ? kEndRecordBytes : writing_offsets_[read_back_count_ + 1] - begin;
+  disk_.start_read(snapshot_name(writing_id_.last.index), begin, bytes, buffer_.get(),
                    token_for(Step::kReadBack));
 }
 
 // After writing a snapshot, we read it back to verify it. Returns true if the record just read
 // matches what we wrote.
-bool SnapshotStore::is_as_written() {
+bool SnapshotStore::verify_read_back() {
   RecordView record;
   size_t consumed = 0;
   if (read_record(*buffer_, record, consumed) != RecordStatus::kOk) return false;
-  const bool end = read_back_count_ + 1 == writing_offsets_.size();
-  if (!end) read_back_hash_ = snapshot_hash(read_back_hash_, record.payload);
+  const bool is_end_record = read_back_count_ + 1 == writing_offsets_.size();
+  if (!is_end_record) read_back_hash_ = snapshot_hash(read_back_hash_, record.payload);
   return record.index == read_back_count_ && record.term == read_back_hash_ &&
-         (!end || read_back_hash_ == writing_.hash);
+         (!is_end_record || read_back_hash_ == writing_id_.hash);
 }
 
-void SnapshotStore::remove_older() {
-  if (older_.empty()) return done(true, {});
-  disk_.remove(older_.back(), token_for(Step::kRemove));
+void SnapshotStore::remove_obsolete_files() {
+  if (obsolete_files_.empty()) return report_write_result(true, {});
+  disk_.remove(obsolete_files_.back(), token_for(Step::kRemove));
 }
 
 // Called when the disk is full. Frees the disk space of the unfinished snapshot, because the log
 // may need it.
-void SnapshotStore::give_back() {
-  disk_.truncate(kTemporaryName, 0, kFirstToken + static_cast<DiskToken>(Step::kGiveBack));
+void SnapshotStore::free_disk_space() {
+  disk_.truncate(kTemporaryName, 0, kFirstToken + static_cast<DiskToken>(Step::kFreeSpace));
 }
 
-void SnapshotStore::done(bool ok, std::string error) {
+void SnapshotStore::report_write_result(bool ok, std::string error) {
   if (!ok) ++generation_;
   client_->on_snapshot_written(ok, error);
 }
@@ -356,7 +361,7 @@ void SnapshotStore::read_piece(const SnapshotId& id, uint64_t piece) {
   const bool known = newest_ == id && piece < id.piece_count;
   const uint64_t begin = known ? offsets_[piece] : 0;
   const uint64_t bytes = known ? offsets_[piece + 1] - begin : 0;
-  reads_.push_back({kFirstRead + ++read_count_, id, piece, known ? hashes_[piece] : 0, {}});
+  reads_.push_back({kFirstReadToken + ++read_count_, id, piece, known ? hashes_[piece] : 0, {}});
   disk_.start_read(snapshot_name(id.last.index), begin, bytes, &reads_.back().bytes,
                    reads_.back().token);
 }
@@ -370,11 +375,11 @@ void SnapshotStore::on_read(DiskToken token, DiskStatus status) {
   // A faulty disk could return damaged data, or even a valid record from another snapshot. So check
   // both that the record is intact and that it has the number and hash that we expect. Despite its
   // name, `record.term` holds the hash in snapshot records.
-  const bool whole = status == DiskStatus::kOk &&
-                     read_record(found->bytes, record, consumed) == RecordStatus::kOk &&
-                     record.type == RecordType::kPiece && record.index == found->piece &&
-                     record.term == found->hash;
-  std::string data(whole ? record.payload : std::string_view());
+  const bool is_intact = status == DiskStatus::kOk &&
+                         read_record(found->bytes, record, consumed) == RecordStatus::kOk &&
+                         record.type == RecordType::kPiece && record.index == found->piece &&
+                         record.term == found->hash;
+  std::string data(is_intact ? record.payload : std::string_view());
   const SnapshotId id = found->id;
   const uint64_t piece = found->piece;
   // Mark this read as finished by setting its token to 0. Then remove all finished reads from the

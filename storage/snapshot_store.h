@@ -99,7 +99,7 @@ class SnapshotStore {
     kReadBack,
     kRemove,
     kRemoveSync,
-    kGiveBack,
+    kFreeSpace,
   };
   // An unfinished disk read of one piece of a snapshot, started by read_piece().
   struct Read {
@@ -119,10 +119,10 @@ class SnapshotStore {
   void on_step(Step step, DiskStatus status);
   void write_buffer(Step step);
   void read_back();
-  bool is_as_written();
-  void remove_older();
-  void give_back();
-  void done(bool ok, std::string error);
+  bool verify_read_back();
+  void remove_obsolete_files();
+  void free_disk_space();
+  void report_write_result(bool ok, std::string error);
   void on_read(DiskToken token, DiskStatus status);
 
   Disk& disk_;
@@ -137,7 +137,7 @@ class SnapshotStore {
   std::vector<uint64_t> hashes_;
   // The names of old or damaged snapshot files. The store removes these files as soon as it has
   // written a new snapshot and read it back without errors.
-  std::vector<std::string> older_;
+  std::vector<std::string> obsolete_files_;
 
   // ---- The snapshot that is being written
 
@@ -146,7 +146,7 @@ class SnapshotStore {
   uint64_t generation_ = 0;
   // True once the temporary file for the new snapshot has been created.
   bool created_ = false;
-  SnapshotId writing_;
+  SnapshotId writing_id_;
   std::vector<uint64_t> writing_offsets_;
   std::vector<uint64_t> writing_hashes_;
   // True while the store is writing a snapshot and waits for one of its disk calls to complete.
@@ -165,8 +165,8 @@ class SnapshotStore {
 
   // The store numbers its attempts to write a snapshot. Suppose that it cancels attempt 5 while a
   // disk call is still using that attempt's buffer. The buffer must not be freed yet, so it is kept
-  // in retired_[5] until the call completes.
-  std::map<uint64_t, std::unique_ptr<std::string>> retired_;
+  // in retired_buffers_[5] until the call completes.
+  std::map<uint64_t, std::unique_ptr<std::string>> retired_buffers_;
 
   // The reads that are in progress. The disk writes the data of each read into Read::bytes, so the
   // elements must not move in memory when another read is added. A deque guarantees this, but a

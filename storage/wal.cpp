@@ -31,17 +31,17 @@ Recovered Wal::recover(const Identity& expected, StorageClient* client) {
   if (result.outcome == Recovered::Outcome::kRefused) return result;
   const std::string damage = snapshots_.recover(expected, result);
   if (result.outcome == Recovered::Outcome::kRefused) return result;
-  join_snapshot(expected, damage, tail, result);
+  reconcile_with_snapshot(expected, damage, tail, result);
   writable_ = true;
   repairing_ = result.outcome == Recovered::Outcome::kDamaged;
-  repair_owed_ = tail.repair_owed;
+  needs_new_log_ = tail.needs_new_log;
 
   identity_ = expected;
   hard_state_ = result.hard_state;
   last_batch_ = tail.last_batch;
   durable_batch_ = tail.last_batch;
-  last_ = repair_owed_ ? result.base : tail.last;
-  if (tail.reset_owed) reset_owed_ = result.base;
+  last_entry_ = needs_new_log_ ? result.base : tail.last;
+  if (tail.needs_reset) pending_reset_ = result.base;
   segments_.start(tail);
   snapshots_.start(identity_, client);
   end_ = tail.end;
@@ -57,11 +57,11 @@ void Wal::write(const StorageWrite& write) {
     // The log has already failed, so this write must fail too. The caller expects the result in a
     // later callback, and not during this call. So start a harmless disk operation, and report the
     // failure when it completes.
-    disk_.sync_directory(kRefusal);
+    disk_.sync_directory(kReportFailure);
     return;
   }
   encode(write);
-  part_ = 0;
+  part_index_ = 0;
   write_part();
 }
 
@@ -90,11 +90,11 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   const uint64_t reserved = may_use_reserve ? 0 : segment_reserve_bytes(config_.segment_bytes);
   const uint64_t bytes_max =
       std::min(config_.batch_bytes_max, config_.segment_bytes - kSegmentRecordBytes - reserved);
-  const std::optional<EntryMark> reset = first == 0 ? reset_of(write) : std::nullopt;
+  const std::optional<EntryMark> reset = first == 0 ? take_reset(write) : std::nullopt;
   uint64_t body_bytes = with_hard_state ? kHardStateRecordBytes : 0;
   if (reset) body_bytes += kResetRecordBytes;
-  const bool whole = first == 0 && write.whole;
-  if (whole) body_bytes += kWholeRecordBytes;
+  const bool completes_repair = first == 0 && write.completes_repair;
+  if (completes_repair) body_bytes += kRepairCompleteRecordBytes;
   size_t last = first;
   for (; last < write.entries.size(); ++last) {
     const uint64_t bytes = record_bytes(write.entries[last].data.size());
@@ -106,7 +106,7 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
 
   Part part;
   part.begin = buffer_.size();
-  const LogPosition proven = end_;
+  const LogPosition synced_up_to = end_;
   // Normally, we start a new log file if the batch does not fit into the current one. But a huge
   // batch would not fit into the new file either. So a file without any batches always accepts the
   // batch, and grows as needed.
@@ -116,9 +116,9 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   part.at = {end_.segment, fits ? end_.offset : 0};
 
   BatchHeader header;
-  header.own = end_;
+  header.position = end_;
   header.directory_id = identity_.directory_id;
-  header.proven = proven;
+  header.synced_up_to = synced_up_to;
   header.body_bytes = body_bytes;
   if (with_hard_state) hard_state_ = *write.hard_state;
   header.hard_state = hard_state_;
@@ -127,20 +127,20 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   if (with_hard_state) append_hard_state_record(hard_state_, buffer_);
   if (reset) {
     append_reset_record(*reset, buffer_);
-    last_ = *reset;
+    last_entry_ = *reset;
   }
-  if (whole) {
-    append_whole_record(buffer_);
+  if (completes_repair) {
+    append_repair_complete_record(buffer_);
     repairing_ = false;
   }
   for (size_t i = first; i < last; ++i) {
     const Entry& entry = write.entries[i];
-    const LogIndex next = last_.index + 1;
+    const LogIndex next = last_entry_.index + 1;
     CHECK(
         i == 0 && !reset ? entry.index >= LogIndex(1) && entry.index <= next : entry.index == next,
         "entry {} where {} is next", entry.index.value(), next.value());
     append_entry_record(entry, buffer_);
-    last_ = {entry.index, entry.term, entry.log_time};
+    last_entry_ = {entry.index, entry.term, entry.log_time};
   }
   part.bytes = buffer_.size() - part.begin;
   end_.offset += kBatchRecordBytes + body_bytes;
@@ -150,23 +150,23 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
 
 // Returns the snapshot's last entry if this write replaces the whole log with a snapshot. Returns
 // nullopt for an ordinary write.
-std::optional<EntryMark> Wal::reset_of(const StorageWrite& write) {
+std::optional<EntryMark> Wal::take_reset(const StorageWrite& write) {
   // Discard the log if the leader has just sent us a snapshot (write.reset), or if we found at
-  // startup that the log does not match our own snapshot (reset_owed_).
-  const std::optional<EntryMark> reset = write.reset ? write.reset : reset_owed_;
-  reset_owed_.reset();
+  // startup that the log does not match our own snapshot (pending_reset_).
+  const std::optional<EntryMark> reset = write.reset ? write.reset : pending_reset_;
+  pending_reset_.reset();
   return reset;
 }
 
 void Wal::encode_segment_header() {
   SegmentHeader header;
-  header.number = segments_.add(end_, last_.index);
+  header.number = segments_.add(end_, last_entry_.index);
   header.identity = identity_;
   header.previous_end = end_;
   header.hard_state = hard_state_;
-  header.last = last_;
+  header.last = last_entry_;
   header.file_bytes = config_.segment_bytes;
-  header.begins_repair = std::exchange(repair_owed_, false);
+  header.begins_repair = std::exchange(needs_new_log_, false);
   append_segment_record(header, buffer_);
   end_ = {header.number, kSegmentRecordBytes};
   capacity_ = config_.segment_bytes;
@@ -175,25 +175,25 @@ void Wal::encode_segment_header() {
 // ---- Writing the log: each batch is written and synced before the next one begins ----
 
 void Wal::write_part() {
-  const Part& part = parts_[part_];
-  if (part.at.segment != segments_.open_number()) {
+  const Part& part = parts_[part_index_];
+  if (part.at.segment != segments_.current_number()) {
     if (!segments_.open_next(end_)) return;  // on_segment_done() will call write_part() again
-    CHECK(part.at.segment == segments_.open_number(),
+    CHECK(part.at.segment == segments_.current_number(),
           "a write to segment {}, but segment {} is open", part.at.segment,
-          segments_.open_number());
+          segments_.current_number());
   }
-  disk_.write(segments_.open_name(), part.at.offset,
+  disk_.write(segments_.current_name(), part.at.offset,
               std::as_bytes(std::span(buffer_.data() + part.begin, part.bytes)), kLogWrite);
 }
 
 void Wal::on_log_done(Token token) {
   if (token == kLogWrite) {
-    disk_.sync(segments_.open_name(), kLogSync);
+    disk_.sync(segments_.current_name(), kLogSync);
     return;
   }
   segments_.prepare_spare(end_);
-  ++part_;
-  if (part_ < parts_.size()) {
+  ++part_index_;
+  if (part_index_ < parts_.size()) {
     write_part();
   } else {
     finish(true);
@@ -239,7 +239,7 @@ void Wal::on_disk_done(DiskToken disk_token, DiskStatus status) {
     return;
   }
   if (!failure_.empty()) {
-    if (disk_token == kRefusal) finish(false);
+    if (disk_token == kReportFailure) finish(false);
     return;
   }
   if (disk_token >= SegmentFiles::kFirstToken) {
@@ -248,16 +248,16 @@ void Wal::on_disk_done(DiskToken disk_token, DiskStatus status) {
   }
   const Token token = static_cast<Token>(disk_token);
   if (token == kLogWrite && status == DiskStatus::kNoSpace) {
-    // The disk is full, so wait until try_again() repeats the write. Waiting is safe, because the
-    // node has not told anybody yet that the data is stored.
-    log_waits_ = true;
+    // The disk is full, so wait until retry_if_room() repeats the write. Waiting is safe, because
+    // the node has not told anybody yet that the data is stored.
+    write_waits_for_room_ = true;
     return;
   }
   if (status != DiskStatus::kOk) {
     // Give up on the log for good. Retrying a failed sync is unsafe, because the retry can succeed
     // even though the data is gone.
     stop(fmt::format("{} of {} failed: {}", token == kLogWrite ? "write" : "sync",
-                     segments_.open_name(), to_string(status)));
+                     segments_.current_name(), to_string(status)));
     return;
   }
   on_log_done(token);
@@ -281,22 +281,22 @@ void Wal::on_segment_done(DiskToken token, DiskStatus status) {
 
 // ---- A full disk ----
 
-void Wal::try_again() {
+void Wal::retry_if_room() {
   if (!failure_.empty()) return;
   const uint64_t free_bytes = disk_.free_bytes();
-  if (log_waits_ && free_bytes > 0) {
+  if (write_waits_for_room_ && free_bytes > 0) {
     // The last write failed because the disk was full, and now there is room. Write the same bytes
     // to the same position again. This is safe even if the failed write stored some of them,
     // because they were never synced.
-    log_waits_ = false;
+    write_waits_for_room_ = false;
     write_part();
   }
-  if (segments_.lacks_room() && free_bytes >= config_.segment_bytes) segments_.try_again();
+  if (segments_.lacks_room() && free_bytes >= config_.segment_bytes) segments_.retry_if_room();
 }
 
 uint64_t Wal::room_needed_bytes() const {
   if (segments_.lacks_room()) return config_.segment_bytes;
-  return log_waits_ ? parts_[part_].bytes : 0;
+  return write_waits_for_room_ ? parts_[part_index_].bytes : 0;
 }
 
 // Stops the log permanently, because after a failed disk call nobody knows which data was lost.

@@ -12,7 +12,7 @@
 // - It never continues after a failed disk call (fail-stop). After a failed sync, the data may be
 //   lost, even if a later sync succeeds.
 //
-// A full disk is not a failure. A write that finds no disk space waits until try_again() finds
+// A full disk is not a failure. A write that finds no disk space waits until retry_if_room() finds
 // some. Each segment also has a reserve, which is used only for the hard state (term and vote) and
 // for no-ops.
 //
@@ -40,8 +40,8 @@ namespace tally {
 // Returns how many bytes at the end of each log file are reserved for elections. A node must be
 // able to save its term and vote even when the disk is full.
 constexpr uint64_t segment_reserve_bytes(uint64_t segment_bytes) {
-  constexpr uint64_t kMost = uint64_t{64} << 10;  // enough for some hundred hard states
-  return segment_bytes / 4 < kMost ? segment_bytes / 4 : kMost;
+  constexpr uint64_t kBytesMax = uint64_t{64} << 10;  // enough for some hundred hard states
+  return segment_bytes / 4 < kBytesMax ? segment_bytes / 4 : kBytesMax;
 }
 
 struct WalConfig {
@@ -87,8 +87,8 @@ class Wal final : public Storage, private DiskClient {
   // made durable before the next one begins, so that a crash cannot leave a gap in the log.
   void compact(LogIndex base) override;
 
-  bool is_full() const override { return segments_.lacks_room() || log_waits_; }
-  void try_again() override;
+  bool is_full() const override { return segments_.lacks_room() || write_waits_for_room_; }
+  void retry_if_room() override;
 
   // If the disk is full, returns how many bytes must be free before the log can be written again.
   // Otherwise, returns 0.
@@ -103,7 +103,7 @@ class Wal final : public Storage, private DiskClient {
  private:
   // Identifies a disk call, so that Wal knows which call has completed. Only one of these calls is
   // in flight at a time.
-  enum Token : DiskToken { kLogWrite = 1, kLogSync, kRefusal };
+  enum Token : DiskToken { kLogWrite = 1, kLogSync, kReportFailure };
   // One disk write. It contains one batch of log records, preceded by the file header if it starts
   // a new file.
   struct Part {
@@ -118,13 +118,13 @@ class Wal final : public Storage, private DiskClient {
   void encode(const StorageWrite& write);
   size_t encode_batch(const StorageWrite& write, size_t first);
   void encode_segment_header();
-  std::optional<EntryMark> reset_of(const StorageWrite& write);
+  std::optional<EntryMark> take_reset(const StorageWrite& write);
   void write_part();
   void maybe_remove_segment();
   // When a log file (segment) is full, a write must continue in the next one. That file may not be
   // ready yet. This function returns true while the write is waiting for it.
   bool waits_for_segment() const {
-    return busy_ && parts_[part_].at.segment != segments_.open_number();
+    return busy_ && parts_[part_index_].at.segment != segments_.current_number();
   }
   void stop(std::string failure);
   void finish(bool durable);
@@ -139,7 +139,7 @@ class Wal final : public Storage, private DiskClient {
   // record.
   bool repairing_ = false;
   // True if the next write must start a new log, because the old log is damaged.
-  bool repair_owed_ = false;
+  bool needs_new_log_ = false;
   // True while a write is in flight.
   bool busy_ = false;
   // The error message of the failure that has stopped the log. Since then, the log refuses all
@@ -151,11 +151,11 @@ class Wal final : public Storage, private DiskClient {
   Identity identity_;
   HardState hard_state_;
   uint64_t last_batch_ = 0;  // the number of the newest batch
-  EntryMark last_;           // the newest entry
+  EntryMark last_entry_;     // the newest entry
   // Set only if the log did not contain the snapshot's last entry at startup. For example, the
   // snapshot ends at entry 100 while the log ends at entry 80. We then store entry 100 here. It
   // tells the next write to discard the log and continue at 101.
-  std::optional<EntryMark> reset_owed_;
+  std::optional<EntryMark> pending_reset_;
   // The position of the next batch.
   LogPosition end_;
   // How many bytes the current log file can hold in total. If 0, the next write must start a new
@@ -172,10 +172,10 @@ class Wal final : public Storage, private DiskClient {
   std::vector<Part> parts_;
   // Writing buffer_ can take several disk writes, which are listed in parts_. This is the index of
   // the one in progress.
-  size_t part_ = 0;
-  // True while a write to the log is waiting because the disk was full. try_again() repeats the
+  size_t part_index_ = 0;
+  // True while a write to the log is waiting because the disk was full. retry_if_room() repeats the
   // write as soon as the disk has room.
-  bool log_waits_ = false;
+  bool write_waits_for_room_ = false;
 };
 
 }  // namespace tally

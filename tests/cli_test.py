@@ -135,7 +135,7 @@ class CliTest(unittest.TestCase):
 
     # ---- invalid input
 
-    def test_dump(self):
+    def test_dump_reports_damaged_missing_and_unreadable_files(self):
         noise = self.write("wal-0000000000000001",
                            "no log at all, but forty-eight bytes of a text!!")
         ran = Ran("dump", noise)
@@ -152,7 +152,7 @@ class CliTest(unittest.TestCase):
         # /proc/self/mem can be opened, but not read, like a file on a damaged disk.
         self.expect_usage(Ran("dump", "/proc/self/mem"), "/proc/self/mem cannot be read")
 
-    def test_flags_and_subcommands_that_do_not_exist(self):
+    def test_unknown_flags_and_subcommands_are_rejected(self):
         self.expect_usage(Ran("run", "--sed", "1"), "--sed")
         self.expect_usage(Ran("fly"), "fly")
         self.expect_usage(Ran(), "subcommand")
@@ -165,31 +165,31 @@ class CliTest(unittest.TestCase):
         self.assertEqual(Ran("run", "--seed", "9007199254740991", *SMALL).code, OK)
         self.expect_usage(Ran("replay", "9007199254740992"), "9007199254740992")
 
-    def test_seed_ranges(self):
+    def test_invalid_seed_ranges_are_rejected(self):
         for seeds in ("1", "1..", "..2", "2..1", "1...2", "a..b", "-1..2", "1..9007199254740992"):
             with self.subTest(seeds=seeds):
                 self.expect_usage(Ran("sweep", f"--seeds={seeds}"), "--seeds")
         self.expect_usage(Ran("sweep"), "--seeds")
 
-    def test_durations_and_jobs(self):
+    def test_invalid_durations_and_job_counts_are_rejected(self):
         for time in ("0s", "60", "x", "5w", "-1s", "s", "99999999999999999999s"):
             with self.subTest(time=time):
                 self.expect_usage(Ran("sweep", "--seeds", "1..2", f"--for={time}"), "--for")
         self.expect_usage(Ran("sweep", "--seeds", "1..2", "--jobs", "0"), "--jobs")
 
-    def test_assignments(self):
+    def test_invalid_set_options_are_rejected(self):
         for text, named in (("nodes", "nodes"), ("nodes=x", "x"), ("nodes=0", "1 .. 9"),
                             ("no.such=1", "no"), ("network.no_such=1", "no_such")):
             with self.subTest(text=text):
                 self.expect_usage(Ran("run", "--seed", "1", "--set", text), named)
                 self.expect_usage(Ran("sweep", "--seeds", "1..2", "--set", text), named)
 
-    def test_options_that_do_not_fit_together(self):
+    def test_conflicting_parameters_are_rejected(self):
         both = ["--set", "raft.election_timeout_ms=100", "--set", "raft.heartbeat_ms=200"]
         self.expect_usage(Ran("run", "--seed", "1", *both), "heartbeat_ms", "election_timeout_ms")
         self.expect_usage(Ran("sweep", "--seeds", "1..2", *both), "heartbeat_ms")
 
-    def test_options_that_fit_some_seeds_only(self):
+    def test_seeds_with_conflicting_parameters_are_undecided(self):
         # Each seed picks a random election timeout, and some timeouts are too short for a heartbeat
         # interval of 60 ms. tallysim must report those seeds, not silently skip them.
         for first in range(1, 40):
@@ -204,7 +204,7 @@ class CliTest(unittest.TestCase):
         self.assertGreater(ran.json()["undecided"], 0)
         self.assertIn("raft.heartbeat_ms", json.loads(ran.out.splitlines()[0])["reason"])
 
-    def test_scenarios(self):
+    def test_missing_or_invalid_scenarios_are_rejected(self):
         self.expect_usage(Ran("run", "--scenario", "no-such-scenario"), "no-such-scenario", "list")
         # A shell script may pass an empty scenario name by mistake, because one of its variables is
         # not set. The program must then report an error, and must not fall back to a default
@@ -217,12 +217,12 @@ class CliTest(unittest.TestCase):
         misfit = self.write("misfit.txtpb", "healed: 7\n")
         self.expect_usage(Ran("run", "--scenario", misfit), "misfit.txtpb", "node 7")
 
-    def test_histories(self):
+    def test_check_rejects_missing_or_malformed_history_files(self):
         self.expect_usage(Ran("check", str(self.directory / "none.jsonl")), "none.jsonl")
         bad = self.write("bad.jsonl", GOOD_HISTORY + "{}\n")
         self.expect_usage(Ran("check", bad), "bad.jsonl:3")
 
-    def test_places_that_cannot_be_written(self):
+    def test_unwritable_output_paths_are_environment_errors(self):
         self.assertEqual(
             Ran("sweep", "--seeds", "1..1", "--out", "/proc/none/such", *SMALL).code, ENVIRONMENT)
         self.assertEqual(
@@ -230,7 +230,7 @@ class CliTest(unittest.TestCase):
 
     # ---- run
 
-    def test_run_tells_who_it_is_first_and_how_to_repeat_it_last(self):
+    def test_run_prints_the_seed_first_and_the_replay_line_last(self):
         ran = Ran("run", "--seed", "7", *SMALL)
         self.assertEqual(ran.code, OK)
         self.assertEqual(ran.err, "")
@@ -264,7 +264,7 @@ class CliTest(unittest.TestCase):
         self.assertEqual(ran.json()["verdict"], "vacuous")
         self.assertTrue(ran.json()["reason"])
 
-    def test_the_replay_command_replays(self):
+    def test_the_printed_replay_command_repeats_the_run(self):
         first = Ran("run", "--seed", "11", "--json", "--set", "nodes=5", *SMALL).json()
         command = first["replay"].split()
         self.assertEqual(command[0], "tallysim")
@@ -276,7 +276,7 @@ class CliTest(unittest.TestCase):
         self.assertEqual(Ran("replay", "5", "--json", *SMALL).json()["digest"],
                          Ran("run", "--seed", "5", "--json", *SMALL).json()["digest"])
 
-    def test_a_result_that_cannot_be_written(self):
+    def test_unwritable_stdout_is_an_environment_error(self):
         for command in (["run", "--seed", "7"], ["run", "--seed", "7", "--json"], ["list"],
                         ["sweep", "--seeds", "1..2"]):
             with self.subTest(command=command), open("/dev/full", "w") as full:
@@ -296,15 +296,15 @@ class CliTest(unittest.TestCase):
             with self.subTest(seed=seed):
                 self.expect_usage(Ran("run", f"--seed={seed}"), "--seed")
 
-    def test_replay_of_nothing(self):
+    def test_replay_rejects_an_empty_argument(self):
         self.expect_usage(Ran("replay", ""), "a capsule", "a seed")
 
-    def test_replay_of_a_number_that_is_no_seed(self):
+    def test_replay_rejects_a_seed_that_is_too_large(self):
         for seed in ("9007199254740992", "18446744073709551616", "99999999999999999999999"):
             with self.subTest(seed=seed):
                 self.expect_usage(Ran("replay", seed), seed, "2^53")
 
-    def test_trace_goes_beside_the_json_and_changes_nothing(self):
+    def test_trace_with_json_goes_to_stderr_and_keeps_the_digest(self):
         plain = Ran("run", "--seed", "3", "--json", *SMALL)
         traced = Ran("run", "--seed", "3", "--json", "--trace", "text", *SMALL)
         self.assertEqual(traced.json()["digest"], plain.json()["digest"])
@@ -387,7 +387,7 @@ class CliTest(unittest.TestCase):
         self.assertEqual(elsewhere("list"), Ran("list").out)
         self.assertIn("verdict ok", elsewhere("run", "--scenario", "bridge-node"))
 
-    def test_the_list_is_grouped(self):
+    def test_scenarios_are_listed_by_group(self):
         listed = [json.loads(line) for line in Ran("list", "--json").out.splitlines()]
         groups = [line["group"] for line in listed]
         self.assertEqual(groups, sorted(groups))
@@ -396,13 +396,13 @@ class CliTest(unittest.TestCase):
         self.assertEqual([line for line in text if not line.startswith(" ")], sorted(set(groups)))
         self.assertEqual(len(text), len(listed) + len(set(groups)))
 
-    def test_a_path_is_printed_as_the_shell_takes_it(self):
+    def test_paths_in_the_replay_command_are_shell_quoted(self):
         path = self.write("it's a scenario.txtpb", "swarm: true\n")
         replay = Ran("run", "--scenario", path, "--seed", "1", "--json", *SMALL).json()["replay"]
         self.assertEqual(shlex.split(replay),
                          ["tallysim", "run", "--seed", "1", "--scenario", path, *SMALL])
 
-    def test_json_is_utf_8_whatever_a_file_is_called(self):
+    def test_json_is_valid_utf_8_even_if_a_file_name_is_not(self):
         path = os.fsencode(self.directory) + b"/\xff.txtpb"
         with open(path, "wb") as file:
             file.write(b"swarm: true\n")
@@ -412,12 +412,12 @@ class CliTest(unittest.TestCase):
         self.assertIn("\ufffd.txtpb", replay)
 
     @unittest.skipIf(os.geteuid() == 0, "root may read everything")
-    def test_a_file_that_may_not_be_read_is_told_by_name(self):
+    def test_a_permission_error_names_the_file(self):
         path = self.write("secret.txtpb", "swarm: true\n")
         os.chmod(path, 0)
         self.expect_usage(Ran("run", "--scenario", path), f"{path}: Permission denied")
 
-    def test_an_expectation_that_does_not_hold(self):
+    def test_an_unmet_expectation_is_a_violation(self):
         path = self.write("hopeful.txtpb", 'swarm: true\nexpect { committed_min: 10000000 }\n')
         ran = Ran("run", "--scenario", path, "--seed", "1", "--json", *SMALL)
         self.assertEqual(ran.code, VIOLATION)
@@ -451,7 +451,7 @@ class CliTest(unittest.TestCase):
 
     # ---- sweep
 
-    def test_sweep_says_the_summary_and_nothing_else(self):
+    def test_a_clean_sweep_prints_only_the_summary(self):
         ran = Ran("sweep", "--seeds", "1..6", "--jobs", "2", *SMALL)
         self.assertEqual((ran.code, ran.err), (OK, ""))
         lines = ran.out.splitlines()
@@ -471,7 +471,7 @@ class CliTest(unittest.TestCase):
         for name in ("fault_crash", "fault_write_lost", "fault_write_torn", "fault_name_lost"):
             self.assertIn(name, set(value["seen"]) | set(value["never_seen"]))
 
-    def test_sweep_sums_up_the_same_with_any_number_of_jobs(self):
+    def test_sweep_totals_do_not_depend_on_the_number_of_jobs(self):
         one, three = (Ran("sweep", "--seeds", "1..4", "--jobs", jobs, "--json", *SMALL).json()
                       for jobs in ("1", "3"))
         for name in ("seeds", "ok", "events", "events_median", "seen", "never_seen"):
@@ -493,13 +493,13 @@ class CliTest(unittest.TestCase):
         self.assertEqual(ran.code, VIOLATION)
         self.assertLess(ran.json()["seeds"], 5000)
 
-    def test_sweep_ends_by_time(self):
+    def test_sweep_stops_at_its_time_limit(self):
         ran = Ran("sweep", "--seeds", "1..9007199254740991", "--for", "1s", "--json", *HANGS)
         self.assertEqual(ran.code, VIOLATION)
         self.assertGreater(ran.json()["seeds"], 0)
         self.assertGreaterEqual(ran.json()["wall_ns"], 1_000_000_000)
 
-    def test_what_a_sweep_writes_repeats_its_runs(self):
+    def test_capsules_written_by_a_sweep_reproduce_its_failures(self):
         out = self.directory / "failures"
         ran = Ran("sweep", "--seeds", "21..24", "--out", str(out), *HANGS)
         self.assertEqual(ran.code, VIOLATION)
@@ -523,7 +523,7 @@ class CliTest(unittest.TestCase):
 
     # ---- diverge
 
-    def test_diverge_finds_one_byte_of_nondeterminism_at_its_event(self):
+    def test_diverge_pinpoints_an_event_delayed_by_a_nanosecond(self):
         disturbed = pathlib.Path(TALLYSIM).parent.parent / "tests" / "tallysim_disturbed"
         for what in (["--seed", "3"], ["--scenario", "bridge-node"]):
             with self.subTest(what=what):
@@ -568,7 +568,7 @@ class CliTest(unittest.TestCase):
         self.assertIn("from events 1473..1536 on", told)
         self.assertIn("--trail 1473..1536", told)
 
-    def test_a_capsule_survives_changes_that_no_run_notices(self):
+    def test_a_capsule_replays_after_unrelated_code_changes(self):
         """Repeats a run with a program that differs from tallysim in details that no run should
         notice: it knows one more kind of event, and has one more statistic and one more random
         choice. The run must be the same. The program must also accept capsules with fields that it
@@ -609,7 +609,7 @@ class CliTest(unittest.TestCase):
         self.assertEqual(ran.code, VIOLATION)
         self.assertIn(f"the first event that differs is {4 * 64 + 11}\n", ran.out)
 
-    def test_diverge_says_which_run_nobody_named(self):
+    def test_diverge_defaults_to_seed_1_and_says_so(self):
         ran = Ran("diverge", TALLYSIM, TALLYSIM)
         self.assertEqual(ran.code, OK)
         self.assertIn("seed 1,", ran.err)
@@ -637,13 +637,13 @@ class CliTest(unittest.TestCase):
         self.assertEqual(ran.returncode, VIOLATION, ran.stderr)
         return sorted(json.loads(line)["seed"] for line in ran.stdout.splitlines()[:-1])
 
-    def test_shards_share_the_seeds_out(self):
+    def test_shards_cover_each_seed_exactly_once(self):
         shards = [self.seeds_of("--seeds", "10..20", "--shard", f"{i}/3") for i in (1, 2, 3)]
         self.assertEqual(sum(shards, []), list(range(10, 21)))
         self.assertEqual(self.seeds_of("--seeds", "10..20", "--shard", "1/1"),
                          list(range(10, 21)))
 
-    def test_shards_of_array_jobs(self):
+    def test_auto_shard_is_taken_from_the_array_job_environment(self):
         def part(shard, **environment):
             return self.seeds_of("--seeds", "10..20", "--shard", shard, environment=environment)
 
@@ -680,12 +680,12 @@ class CliTest(unittest.TestCase):
         refused("auto/3", "JOB_COMPLETION_INDEX is '', which is not a number",
                 JOB_COMPLETION_INDEX="")
 
-    def test_shards_that_do_not_exist(self):
+    def test_invalid_shards_are_rejected(self):
         for shard in ("0/3", "4/3", "1", "1/0", "x/3", "1/x", "/", "auto", "1/12", "-1/3"):
             with self.subTest(shard=shard):
                 self.expect_usage(Ran("sweep", "--seeds", "10..20", f"--shard={shard}"), "--shard")
 
-    def test_seeds_of_a_commit(self):
+    def test_a_commit_hash_selects_a_fixed_range_of_seeds(self):
         first = self.seeds_of("--seeds", "0123abcd+3")
         self.assertEqual(first, self.seeds_of("--seeds", "0123abcdef99+3"))
         self.assertEqual(first, list(range(first[0], first[0] + 3)))
@@ -694,7 +694,7 @@ class CliTest(unittest.TestCase):
             with self.subTest(seeds=seeds):
                 self.expect_usage(Ran("sweep", f"--seeds={seeds}"), "--seeds")
 
-    def test_merge_sums_up_shards_and_tells_each_kind_once(self):
+    def test_merge_sums_shards_and_groups_identical_failures(self):
         paths = [self.write(f"{i}.json",
                             Ran("sweep", "--seeds", "10..20", "--shard", f"{i}/2", "--json",
                                 *HANGS).out) for i in (1, 2)]
@@ -759,23 +759,23 @@ class CliTest(unittest.TestCase):
         self.assertEqual(ran.code, 1)
         self.assertIn("reproduced: hang: the event budget is spent, event for event", ran.out)
 
-    def test_replay_says_gone(self):
+    def test_replay_says_gone_if_the_run_no_longer_fails(self):
         text = self.capsule().replace("event_count_max: 1000", "event_count_max: 2000000")
         ran = Ran("replay", self.write("a.capsule", text))
         self.assertEqual(ran.code, 0)
         self.assertIn("gone: no hang", ran.out)
 
-    def test_replay_says_diverged(self):
+    def test_replay_says_diverged_if_the_failure_is_different(self):
         text = self.capsule().replace('clause: "the event', 'clause: "another')
         ran = Ran("replay", self.write("a.capsule", text))
         self.assertEqual(ran.code, 4)
         self.assertIn("diverged: ends as hang", ran.out)
 
-    def test_a_capsule_reproduces_whatever_else_it_says(self):
+    def test_replay_ignores_unknown_fields_in_a_capsule(self):
         text = self.capsule() + "weather: \"fair\"\nnew_note { times: 3 }\n"
         self.assertEqual(Ran("replay", self.write("a.capsule", text)).code, 1)
 
-    def test_capsules_that_cannot_be_read(self):
+    def test_replay_rejects_invalid_capsules(self):
         text = self.capsule()
         place = next(number for number, line in enumerate(text.splitlines(), 1)
                      if line.startswith("format_version"))
@@ -788,12 +788,12 @@ class CliTest(unittest.TestCase):
                 path = self.write("a.capsule", text.replace(old, new, 1))
                 self.expect_usage(Ran("replay", path), path + ":", *named)
 
-    def test_an_empty_file_is_no_success(self):
+    def test_an_empty_capsule_or_scenario_is_rejected(self):
         path = self.write("empty.capsule", "\n")
         for command in (("replay", path), ("run", "--scenario", path)):
             self.expect_usage(Ran(*command), f"{path}: the file is empty")
 
-    def test_misfits_in_scenarios_are_told_in_place(self):
+    def test_scenario_errors_give_the_line_and_column(self):
         path = self.write("a.txtpb", "name: \"a\"\n  fault {\n  kind: CRASH target { node: 9 }\n"
                                      "  trigger { at_ms: 3 } }\n")
         self.expect_usage(Ran("run", "--scenario", path), f"{path}:3:24: fault 1", "node 9")
@@ -828,7 +828,7 @@ class CliTest(unittest.TestCase):
         self.assertEqual(ran.code, VIOLATION)
         self.assertNotIn("shorter story", ran.out)
 
-    def test_explain_tells_the_past_of_a_violation(self):
+    def test_explain_summarises_a_violation_if_there_is_one(self):
         for ran in (Ran("explain", "--seed", "21", *HANGS),
                     Ran("explain", self.write("a.capsule", self.capsule()))):
             self.assertEqual((ran.code, ran.err), (VIOLATION, ""))
@@ -867,13 +867,13 @@ class CliTest(unittest.TestCase):
         self.expect_fields(summary, SWEEP_FIELDS)
         return summary
 
-    def test_ctrl_c_ends_a_sweep_with_what_it_has(self):
+    def test_ctrl_c_stops_a_sweep_and_prints_a_partial_summary(self):
         # A second is enough for dozens of seeds.
         sweep = self.start_endless_sweep(*SMALL, busy_seconds=1)
         self.assertGreater(self.interrupt(sweep)["ok"], 0)
         self.assertEqual(sweep.returncode, OK)
 
-    def test_a_sweep_that_is_interrupted_in_its_first_seed_proves_nothing(self):
+    def test_a_sweep_interrupted_in_its_first_seed_is_undecided(self):
         sweep = self.start_endless_sweep(*LONG)
         self.assertEqual(self.interrupt(sweep)["seeds"], 0)
         self.assertEqual(sweep.returncode, UNDECIDED)
@@ -923,7 +923,7 @@ class CliTest(unittest.TestCase):
 class PlanTest(unittest.TestCase):
     """Tests the plan of a change of the members, as scripts read it. Starts two real nodes."""
 
-    def test_a_plan_as_json(self):
+    def test_a_membership_change_plan_is_printed_as_json(self):
         with Cluster(BIN, nodes=2, starts=1) as cluster:
             cluster.wait_leader()
             cluster.join(2)
@@ -969,7 +969,7 @@ class MistakesTest(unittest.TestCase):
             for word in words:
                 self.assertIn(word, done.stderr)
 
-    def test_words_that_mean_nothing(self):
+    def test_unknown_arguments_are_reported_with_suggestions(self):
         self.expect("tallyctl incr hits", "no subcommand 'incr'", "Did you mean 'inc'?")
         self.expect("tallyctl log dmp", "no subcommand 'dmp'", "'dump'", "tallyctl log --help")
         self.expect("tallyctl inc hits --mim 0", "no flag '--mim'", "Did you mean '--min'?")
@@ -979,7 +979,7 @@ class MistakesTest(unittest.TestCase):
         self.expect("tallysim fly", "no subcommand 'fly'", "tallysim --help")
         self.expect("tallyproxy --contrl x", "no flag '--contrl'", "'--control'")
 
-    def test_words_that_are_missing(self):
+    def test_missing_arguments_are_named(self):
         self.expect("tallyctl", "a subcommand is missing", "inc, outcome, get")
         self.expect("tallyctl inc", "'name' is missing", "tallyctl inc --help")
         self.expect("tallyctl --timeout-ms", "--timeout-ms needs a value")
@@ -988,7 +988,7 @@ class MistakesTest(unittest.TestCase):
         self.expect("tallyd --id 1", "--data is missing")
         self.expect("tallyd --id 1 --data x", "--peers is missing", "1=HOST:PORT")
 
-    def test_a_cluster_that_nobody_has_named(self):
+    def test_tallyctl_asks_for_peers_if_no_local_cluster_runs(self):
         default_ports = (8081, 8082, 8083)
         for port in default_ports:
             with socket.socket() as probe:
@@ -1000,14 +1000,14 @@ class MistakesTest(unittest.TestCase):
                           "bench"):
                 self.expect(f"tallyctl {words}", "--peers is missing", "TALLY_PEERS")
 
-    def test_a_cluster_whose_names_are_unknown(self):
+    def test_tallyctl_fails_early_on_unresolvable_host_names(self):
         for words in ("inc hits", "get hits", "counters"):
             began = time.monotonic()
             self.expect(f"tallyctl --timeout-ms 19000 --peers 1=nohost.invalid:1 {words}",
                         "--peers: node 1 at nohost.invalid:1: cannot look up")
             self.assertLess(time.monotonic() - began, 19, "tallyctl waits for the timeout")
 
-    def test_values_that_cannot_be(self):
+    def test_invalid_or_conflicting_values_are_explained(self):
         node = "tallyd --id 1 --data x --peers 1=127.0.0.1:9"
         self.expect(f"{node} --id 2", "--id was given twice")
         self.expect(f"{node},2=127.0.0.1", "--peers: node 2: '127.0.0.1' has no port", "HOST:PORT")

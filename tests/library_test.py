@@ -100,7 +100,7 @@ class LibraryTest(unittest.TestCase):
     def build(self):
         run("cmake", "--build", "build", "--parallel", os.cpu_count(), cwd=self.example)
 
-    def test_nothing_is_wrong_with_the_example(self):
+    def test_the_lock_example_passes_a_sweep(self):
         summary = json.loads(run(self.example / "build" / "locksim", "sweep", "--seeds", "1..300",
                                  "--json").splitlines()[-1])
         self.assertEqual(summary["ok"], 300)
@@ -125,18 +125,18 @@ class LibraryTest(unittest.TestCase):
         finally:
             run("patch", "-R", "-p1", "-i", patch, cwd=self.example)
 
-    def test_a_mistake_that_shows_only_under_faults(self):
+    def test_the_simulator_finds_a_snapshot_bug_that_needs_faults(self):
         violation, scenario, explanation = self.find_mistake("lease-missing-in-snapshot")
         self.assertIn("fault {", scenario)
         self.assertIn(violation["oracle"], explanation)
 
-    def test_a_mistake_in_apply(self):
+    def test_the_simulator_finds_a_bug_in_apply_without_faults(self):
         violation, scenario, explanation = self.find_mistake("anybody-can-free")
         self.assertEqual(violation["oracle"], "witness")
         self.assertNotIn("fault {", scenario)
         self.assertIn("free ", explanation)
 
-    def test_a_real_node(self):
+    def test_the_lock_example_runs_as_a_real_node(self):
         address = f"1=127.0.0.1:{free_ports(1)[0]}"
         node = subprocess.Popen([self.example / "build" / "lockd", "--id", "1", "--data",
                                  self.home / "data", "--peers", address, "--bootstrap"],
@@ -157,7 +157,7 @@ class LibraryTest(unittest.TestCase):
             node.terminate()
             self.assertEqual(node.wait(), 0)
 
-    def test_a_listener_hears_of_the_leader(self):
+    def test_a_leader_listener_is_notified_of_the_new_leader(self):
         source = self.example / "lockd.cpp"
         self.addCleanup(source.write_text, source.read_text(encoding="utf-8"), encoding="utf-8")
         source.write_text(LISTENING_SERVER, encoding="utf-8")
@@ -166,7 +166,7 @@ class LibraryTest(unittest.TestCase):
             self.home / "listener", "--peers", f"1=127.0.0.1:{free_ports(1)[0]}", "--bootstrap",
             code=42)
 
-    def test_a_state_machine_in_python(self):
+    def test_a_python_state_machine_passes_a_sweep(self):
         environment = dict(os.environ, TALLY_LIBRARY=str(self.prefix / "lib" / "libtally.so"))
         done = subprocess.run([sys.executable, self.example / "locks.py", "simulate", "sweep",
                                "--seeds", "1..10", "--json"], env=environment, text=True,
@@ -213,7 +213,7 @@ class LibraryTest(unittest.TestCase):
             run(*tallyctl, "execute", f"take c {70_000 * 'x'} 1", code=2)
             self.assertIsNone(node.poll())
 
-    def test_another_system_that_crashes(self):
+    def test_crashes_of_a_third_party_system_are_violations(self):
         project = self.home / "crashing"
         shutil.copytree(OTHER_SYSTEM, project)
         source = project / "singlesim.cpp"
@@ -235,7 +235,7 @@ class LibraryTest(unittest.TestCase):
                     run(*program, "shrink", "--seed", "1", "--for", "2s", "--out", scenario)
                     self.assertIn(named, run(*program, "explain", scenario, code=1))
 
-    def test_another_system_in_the_simulator(self):
+    def test_the_simulator_finds_a_bug_in_a_third_party_system(self):
         project = self.home / "single"
         shutil.copytree(OTHER_SYSTEM, project)
         run("cmake", "-B", "build", f"-DCMAKE_PREFIX_PATH={self.prefix}", cwd=project)
@@ -253,7 +253,7 @@ class LibraryTest(unittest.TestCase):
         self.assertLessEqual(scenario.read_text(encoding="utf-8").count("operation {"), 5)
         self.assertIn("linearizability", run(*hasty, "explain", scenario, code=1))
 
-    def test_the_core_needs_few_packages(self):
+    def test_the_core_is_usable_without_tls_json_or_cli_packages(self):
         project = self.home / "core"
         project.mkdir()
         (project / "CMakeLists.txt").write_text(CORE_PROJECT, encoding="utf-8")
@@ -271,7 +271,7 @@ class LibraryTest(unittest.TestCase):
 
 
 class PageTest(unittest.TestCase):
-    def test_the_pages_show_the_code_of_their_examples(self):
+    def test_code_in_the_docs_matches_the_example_sources(self):
         for name, example in (("library.md", EXAMPLE), ("own-system.md", OTHER_SYSTEM)):
             page = (TOP / "docs" / name).read_text(encoding="utf-8")
             shown = re.findall(r"```(?:cpp|cmake)\n(.*?)```", page, re.S)

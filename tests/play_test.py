@@ -60,7 +60,7 @@ class DebuggerTest(unittest.TestCase):
 
 
 class Server(DebuggerTest):
-    def test_refuses_requests_from_elsewhere(self):
+    def test_cross_origin_requests_are_refused(self):
         ask = self.debugger.ask
         self.assertEqual(ask("/run/0")[0], 200)
         self.assertEqual(ask("/run/0", Origin="http://example.com")[0], 403)
@@ -78,7 +78,7 @@ class Server(DebuggerTest):
         self.assertEqual(self.debugger.ask("/run/999")[0], 404)
         self.assertEqual(self.debugger.ask("/elsewhere")[0], 404)
 
-    def test_a_saved_run_is_the_same_run(self):
+    def test_a_saved_scenario_or_capsule_reproduces_the_run(self):
         def digest(scenario):
             done = tallysim("run", "--json", "--scenario", scenario)
             return json.loads(done.stdout.splitlines()[-1])["digest"]
@@ -125,7 +125,7 @@ class Page(DebuggerTest):
             time.sleep(0.1)
         self.fail(f"never true: {script}")
 
-    def test_a_change_of_the_past_changes_the_verdict(self):
+    def test_editing_faults_reruns_and_updates_the_verdict(self):
         self.open(self.debugger.url)
         self.assertEqual(self.browser.text("#verdict"), "vacuous")
         self.browser.evaluate("goTo(run.lines.at(-1)[0])")
@@ -145,7 +145,7 @@ class Page(DebuggerTest):
         # 400 to 600 ms of simulated time.
         self.browser.click("#all")
         self.browser.click("button[title^='The node loses its power']")
-        y = self.browser.evaluate("lanes[1].top") + 5
+        y = self.browser.evaluate("endpointRows[1].top") + 5
         self.browser.at(self.browser.evaluate("xOf(400000)"), y, "pointerDown")
         self.browser.at(self.browser.evaluate("xOf(600000)"), y, "pointerUp")
         self.wait_for("faults.length === 1 && earlier !== null")
@@ -172,7 +172,7 @@ class Page(DebuggerTest):
             self.wait_for(f"document.querySelector('.news').textContent.includes('{told}')")
         # Try to add a crash of n2 near the end of the run, where faults are no longer allowed.
         self.browser.click("button[title^='The node loses its power']")
-        x, y = self.browser.evaluate("[xOf((faultsEnd + run.end) / 2), lanes[1].top + 5]")
+        x, y = self.browser.evaluate("[xOf((faultsEnd + run.end) / 2), endpointRows[1].top + 5]")
         self.browser.at(x, y, "pointerDown", "pointerUp")
         self.wait_for("document.querySelector('.news').textContent.includes('duration_ms')")
         self.assertEqual(["400" in error for error in self.browser.errors()], [True, True])
@@ -200,7 +200,7 @@ class Page(DebuggerTest):
         # fail, and the browser would report an error.
         self.open("about:blank")
 
-    def test_the_tour_leads_through_an_election(self):
+    def test_the_tour_shows_an_election_and_finds_its_events(self):
         debugger = Debugger()
         self.addCleanup(debugger.close)
         self.open(debugger.url)

@@ -146,12 +146,12 @@ class Command(unittest.TestCase):
         self.assertTrue(counts)
         self.assertNotIn("1", counts)
 
-    def test_a_stale_read_is_explained_by_the_commit_that_it_has_missed(self):
+    def test_explain_traces_a_stale_read_to_its_causes(self):
         told = tallysim("explain", "scenarios/lease-with-wrong-clocks.txtpb").stdout
         self.assertIn("elected leader of term 2", told)
         self.assertRegex(told, "fault 2: .*clock")
 
-    def test_says_what_is_missing(self):
+    def test_missing_arguments_and_bad_paths_are_errors(self):
         for arguments, told in [(["--out", self.out], "--seed N"), (["--seed", "1"], "--out"),
                                 (["no-such-run", "--out", self.out], "no-such-run")]:
             done = tallysim("report", *arguments)
@@ -200,7 +200,7 @@ class Formats(unittest.TestCase):
         self.assertEqual(ignored, {(one["event"], one["at_ns"]) for one in lines
                                    if one.get("text", "").startswith("ignores ")})
 
-    def test_chrome(self):
+    def test_chrome_trace_output_is_well_formed(self):
         """See https://docs.google.com/document/d/1CvAClvFfyA5R-PhYUmn5OOQtYMH4h6I0nSsKchNAySU"""
         trace = json.loads(self.written("chrome"))
         self.assertEqual(trace["displayTimeUnit"], "ms")
@@ -235,7 +235,7 @@ class Formats(unittest.TestCase):
             for (begin, length), (following, _) in zip(all_spans, all_spans[1:]):
                 self.assertLessEqual(begin + length, following)
 
-    def test_shiviz(self):
+    def test_shiviz_output_has_valid_vector_clocks(self):
         """See "What is the input log format to the tool?" in index.html of ShiViz."""
         form, delimiter, log = self.written("shiviz").split("\n", 2)
         self.assertEqual(delimiter, "")
@@ -254,7 +254,7 @@ class Formats(unittest.TestCase):
                 self.assertGreater(clock[voter[1]], 1, "a leader knows who has voted for it")
         self.assertTrue(learned)
 
-    def test_mermaid(self):
+    def test_mermaid_output_is_a_valid_sequence_diagram(self):
         """See https://mermaid.js.org/syntax/sequenceDiagram.html"""
         short = self.written("mermaid", RUN[:2])
         self.assertIn("isolate the leader", short)
@@ -409,7 +409,7 @@ class Page(unittest.TestCase):
         self.assertEqual(tallysim("report", *arguments, "--out", page).returncode, 0)
         self.browser.open(page)
 
-    def test_a_small_failure_opens_with_its_fault_and_its_final_state(self):
+    def test_a_short_failing_run_opens_with_fault_and_end_in_view(self):
         scenario = self.page.with_name("small.txtpb")
         scenario.write_text("params { event_count_max: 1000 workload { clients: 1 } } "
                             "fault { kind: PAUSE target { node: 1 } trigger { at_ms: 100 } "
@@ -423,7 +423,7 @@ class Page(unittest.TestCase):
             return pixels;
         })()"""), 30)
 
-    def test_the_messages_of_a_story_can_be_clicked_in_the_whole_run(self):
+    def test_story_messages_are_clickable_when_zoomed_out(self):
         self.open_run("--scenario", "lease-with-wrong-clocks")
         self.browser.click("#all")
         self.view()
@@ -439,7 +439,7 @@ class Page(unittest.TestCase):
                                     for at in range(100, 120)), encoding="utf-8")
         self.open_run(scenario)
         self.assertEqual(self.browser.evaluate("faults.length"), 20)
-        self.assertLess(self.browser.evaluate("lanes[0].top"), 150)
+        self.assertLess(self.browser.evaluate("endpointRows[0].top"), 150)
 
     def test_shows_sessions_and_what_is_not_synced(self):
         self.browser.open(self.page)
@@ -452,14 +452,14 @@ class Page(unittest.TestCase):
         self.assertRegex(details, rf"Open sessions on n{node}[n\d, ]*: \d")
         self.assertRegex(details, rf"Not synced on n{node}[n\d, ]*: entr.*{last}; writes to .*wal-")
 
-    def test_tells_the_steps_of_a_change_of_members_apart(self):
+    def test_membership_change_steps_have_distinct_labels(self):
         self.open_run("removed-leader-hands-over")
         entries = "\n".join(self.browser.evaluate("run.log.map((row) => textIn(row, 5))"))
         self.assertRegex(entries, r"(?s)joint consensus; still voting: n\d.*new members: ")
         self.assertIn("not a member",
                       self.browser.evaluate("statesOf.flat().map((state) => ROLES[state.role])"))
 
-    def test_searches_for_fates_and_for_several_parts(self):
+    def test_search_finds_corrupted_messages_and_combines_terms(self):
         def found(query):
             return set(self.browser.evaluate(f"searchFor('{query}'), found.map((row) => row[0])"))
 
@@ -531,10 +531,10 @@ class Page(unittest.TestCase):
         self.browser.click("#back")
         self.assertIn("campaigns in term 1", self.browser.text("#details"))
 
-    def test_a_click_shows_what_is_there(self):
+    def test_clicking_a_node_or_message_shows_its_details(self):
         self.browser.open(self.page)
-        lane = self.browser.evaluate("lanes[1].top") + 5
-        self.browser.at(500, lane, "pointerDown", "pointerUp")
+        row = self.browser.evaluate("endpointRows[1].top") + 5
+        self.browser.at(500, row, "pointerDown", "pointerUp")
         self.assertRegex(self.view()["s"], r"^n2@\d+$")
         self.assertIn("committed", self.browser.text("#details"))
         # The page draws each message as an arrow. A click on the middle of the arrow selects the

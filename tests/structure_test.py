@@ -30,8 +30,11 @@ LAYERS = {
 # The folders whose code runs in the simulator. This code must be deterministic: the same inputs
 # must lead to the same outputs in every build.
 DETERMINISTIC = {"core", "storage", "sim"}
+# The simulated world must work for any system, so it may not include these files.
+SYSTEMS_UNDER_TEST = ("sim/tally/", "sim/foreign/", "core/node/", "core/raft/raft.h")
 GENERATED_HEADERS = {"tally_commit.h"}
 LINE_COLUMNS_MAX = 100
+MUTANTS = "tests/checker/mutants.txt"
 
 OS_HEADERS = re.compile(
     r"^(sys|arpa|net|netinet|linux|asm)/|"
@@ -133,6 +136,7 @@ class Checker:
                 self.check_determinism(source)
         self.check_raft_is_plain()
         self.check_texts()
+        self.check_mutants()
         return sorted(set(self.findings))
 
     # ---- Includes ----
@@ -150,6 +154,8 @@ class Checker:
             elif quoted and folder not in LAYERS[source.folder]:
                 allowed = ", ".join(sorted(LAYERS[source.folder]))
                 report("include-direction", f"{source.folder}/ may include only {allowed}")
+            if source.directory == "sim/world" and name.startswith(SYSTEMS_UNDER_TEST):
+                report("include-direction", "sim/world/ reaches nodes only through its cluster.h")
             if quoted or source.folder not in DETERMINISTIC:
                 continue
             if OS_HEADERS.search(name):
@@ -268,6 +274,21 @@ class Checker:
                     self.report(name, number, "proto-map",
                                 "map fields have no order on the wire: repeat a message", lines)
 
+    def check_mutants(self):
+        """Checks that each line that `./dev mutants` changes still exists in the source code. That
+        command is too slow for CI, so nobody else would notice.
+        """
+        if not (self.top / MUTANTS).exists():
+            return
+        code = []
+        for number, line in enumerate((self.top / MUTANTS).read_text("utf-8").split("\n"), 1):
+            if line.startswith("sim/"):
+                source = self.sources.get(line)
+                code = [one.strip() for one in source.lines] if source else []
+            elif line.startswith("-") and code.count(line[1:].strip()) != 1:
+                self.report(MUTANTS, number, "stale-mutant",
+                            "this line must occur exactly once in its file: update the entry")
+
 
 def unordered_names(code):
     """Returns the names of all variables, members and parameters whose type is an unordered
@@ -303,6 +324,7 @@ BAD = [
     ("net/a.cpp", '#include "sim/world/world.h"', ["include-direction"]),
     ("core/a.cpp", '#include "tally_commit.h"', ["include-direction"]),
     ("tools/a.cpp", '#include "tests/fixture.h"', ["include-direction"]),
+    ("sim/world/a.cpp", '#include "sim/tally/tally_host.h"', ["include-direction"]),
     ("core/a.cpp", '#include "log.h"', ["include-path"]),
     ("core/a.cpp", '#include "../core/raft/log.h"', ["include-path"]),
     ("core/a.cpp", "#include <unistd.h>", ["os-header"]),
@@ -340,6 +362,7 @@ BAD = [
     ("tools/dev/a.py", "# TO" "DO later", ["unfinished"]),
     ("README.md", "FIX" "ME: write this", ["unfinished"]),
     ("README.md", "cd /ho" "me/someone/tally", ["computer-path"]),
+    (MUTANTS, "sim/a.cpp\n-int gone;\n+int changed;", ["stale-mutant"]),
     ("core/a.proto", "  map<string, int64> values = 1;", ["proto-map"]),
     # A comment `// allow(rule): reason` suppresses an error only if it names the right rule and
     # gives a reason. The first example has no reason, and the second names the wrong rule.

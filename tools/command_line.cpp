@@ -64,13 +64,13 @@ std::vector<std::string> protect_negative_numbers(const CLI::App& app,
 
 // The innermost subcommand that the user has typed, such as `dump` in `tallyctl log dump`. If there
 // is no subcommand, this is the program itself.
-struct Reached {
+struct InnermostCommand {
   const CLI::App* command;
   std::string name;  // the full name, such as "tallyctl log dump"
 };
 
-Reached reached(const CLI::App& app) {
-  Reached last{&app, app.get_name()};
+InnermostCommand innermost_command(const CLI::App& app) {
+  InnermostCommand last{&app, app.get_name()};
   while (!last.command->get_subcommands().empty()) {
     last.command = last.command->get_subcommands().front();
     last.name += " " + last.command->get_name();
@@ -92,7 +92,8 @@ std::string suggestion(const std::string& word, const std::vector<std::string>& 
 
 // Returns an error message for a word on the command line that is neither a known flag nor a known
 // subcommand.
-std::string explain_leftover(const CLI::App& app, const Reached& at, const std::string& word) {
+std::string explain_leftover(const CLI::App& app, const InnermostCommand& at,
+                             const std::string& word) {
   if (!is_flag(word)) {
     const std::vector<std::string> names = subcommand_names(*at.command);
     if (names.empty()) return fmt::format("unexpected argument '{}'.", word);
@@ -111,7 +112,7 @@ std::string explain_leftover(const CLI::App& app, const Reached& at, const std::
 
 // Returns a message that explains `error` to the user. Where the command-line parser CLI11 has a
 // message that is hard to understand, a clearer one is returned instead.
-std::string explain(const CLI::App& app, const Reached& at, const CLI::ParseError& error) {
+std::string explain(const CLI::App& app, const InnermostCommand& at, const CLI::ParseError& error) {
   for (const std::string& word : app.remaining(/*recurse=*/true)) {
     if (word != "--") return explain_leftover(app, at, word);
   }
@@ -141,7 +142,7 @@ std::optional<int> parse_command_line(CLI::App& app, int argc, char** argv, int 
     return std::nullopt;
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return app.exit(error);
-    const Reached at = reached(app);
+    const InnermostCommand at = innermost_command(app);
     const std::string text =
         fmt::format("{}: {} See '{} --help'.\n", app.get_name(), explain(app, at, error), at.name);
     std::fputs(text.c_str(), stderr);  // fmt::print would throw an exception if stderr is closed

@@ -41,9 +41,9 @@ bool add_files_of(const fs::path& directory, std::vector<fs::path>& files) {
 bool read_file(const fs::path& path, std::string& bytes) {
   std::FILE* file = std::fopen(path.c_str(), "rb");
   if (file == nullptr) return false;
-  char room[65536];
+  char buffer[65536];
   size_t count = 0;
-  while ((count = std::fread(room, 1, sizeof(room), file)) > 0) bytes.append(room, count);
+  while ((count = std::fread(buffer, 1, sizeof(buffer), file)) > 0) bytes.append(buffer, count);
   const int error = std::ferror(file) != 0 ? errno : 0;
   std::fclose(file);
   errno = error;
@@ -64,8 +64,8 @@ size_t print_missing(const fs::path& before, const fs::path& path) {
 
 }  // namespace
 
-std::string dump_paths(const std::vector<std::string>& paths, size_t& wrong) {
-  wrong = 0;
+std::string dump_paths(const std::vector<std::string>& paths, size_t& problem_count) {
+  problem_count = 0;
   std::vector<fs::path> files;
   for (const std::string& path : paths) {
     std::error_code code;
@@ -83,7 +83,7 @@ std::string dump_paths(const std::vector<std::string>& paths, size_t& wrong) {
   fs::path before;
   for (const fs::path& path : files) {
     if (path.parent_path() != before.parent_path()) owner = Identity{};
-    wrong += print_missing(before, path);
+    problem_count += print_missing(before, path);
     before = path;
     std::string bytes;
     if (!read_file(path, bytes)) {
@@ -93,7 +93,7 @@ std::string dump_paths(const std::vector<std::string>& paths, size_t& wrong) {
     const std::string text = dump_file(path.filename().string(), bytes, owner, marked);
     fmt::print("{}: {} bytes{}\n{}", path.string(), bytes.size(),
                marked == 0 ? "" : fmt::format(", {} places marked !!", marked), text);
-    wrong += marked;
+    problem_count += marked;
   }
   return {};
 }

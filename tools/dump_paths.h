@@ -10,8 +10,8 @@ namespace tally::tools {
 // Prints log files and snapshots in readable form. Each path is a file or a directory of such
 // files.
 //
-// Problems, such as damaged records or missing files, are marked with "!!" and counted in `wrong`.
-// Returns an empty string, or an error message if a path cannot be read.
-std::string dump_paths(const std::vector<std::string>& paths, size_t& wrong);
+// Problems, such as damaged records or missing files, are marked with "!!" and counted in
+// `problem_count`. Returns an empty string, or an error message if a path cannot be read.
+std::string dump_paths(const std::vector<std::string>& paths, size_t& problem_count);
 
 }  // namespace tally::tools

@@ -31,7 +31,7 @@ constexpr int kExitEnvironment = 3;
 
 // Prints a line to stderr, and ignores any failure. fmt::print is not used here, because it throws
 // an exception if stderr is closed.
-void say(const std::string& program, const std::string& text) {
+void print_error(const std::string& program, const std::string& text) {
   std::fputs(fmt::format("{}: {}\n", program, printable(text)).c_str(), stderr);
 }
 
@@ -74,8 +74,8 @@ void add_flags(CLI::App& app, Flags& flags) {
 
 // Reads the configuration file, and then applies the command-line flags, which override the file.
 // Returns an empty string on success, and otherwise an error message.
-std::string take(const Flags& flags, ServerOptions& options) {
-  OptionPlaces places;
+std::string apply_config_and_flags(const Flags& flags, ServerOptions& options) {
+  OptionPositions places;
   if (!flags.config.empty()) {
     const std::string error = load_config(flags.config, options, places);
     if (!error.empty()) return error;
@@ -94,13 +94,13 @@ std::string take(const Flags& flags, ServerOptions& options) {
 // The number of file descriptors that are reserved, so that clients cannot use them. The process
 // needs them for connections to other nodes, for new connections whose handshake is not complete,
 // for the metrics port, and for log files.
-constexpr size_t kOwnDescriptors = 320;
+constexpr size_t kReservedDescriptors = 320;
 // A process can run several Raft groups, and each group opens its own files. So reserve this many
 // extra file descriptors for every group after the first.
 constexpr size_t kGroupDescriptors = 20;
 
-size_t own_descriptors(const ServerOptions& options) {
-  return kOwnDescriptors + kGroupDescriptors * (groups_of(options).size() - 1);
+size_t reserved_descriptors(const ServerOptions& options) {
+  return kReservedDescriptors + kGroupDescriptors * (groups_of(options).size() - 1);
 }
 
 // Opens /dev/null in place of stdin, stdout or stderr if they are closed. Without this, a Raft log
@@ -131,12 +131,12 @@ std::string make_options(const Flags& flags, size_t descriptor_limit, ServerOpti
   if (const char* version = std::getenv("TALLY_WIRE_VERSION")) {
     options.wire_version = static_cast<uint16_t>(std::atoi(version));
   }
-  const std::string error = take(flags, options);
+  const std::string error = apply_config_and_flags(flags, options);
   if (!error.empty()) return error;
   // Limit the client connections of each port, so that all ports together cannot use up the file
   // descriptors.
   const size_t descriptors =
-      descriptor_limit - std::min(descriptor_limit, own_descriptors(options));
+      descriptor_limit - std::min(descriptor_limit, reserved_descriptors(options));
   size_t port_count = 1;
   if (!options.redis_listen.empty()) ++port_count;
   if (!options.http_listen.empty()) ++port_count;
@@ -158,14 +158,15 @@ int run(int argc, char** argv, const StateMachine& machine, LeaderListener* list
   const size_t descriptor_limit = raise_descriptor_limit();
   const std::string error = make_options(flags, descriptor_limit, options);
   if (!error.empty()) {
-    say(program, error);
+    print_error(program, error);
     return kExitUsage;
   }
-  if (descriptor_limit <= own_descriptors(options)) {
-    say(program,
+  if (descriptor_limit <= reserved_descriptors(options)) {
+    print_error(
+        program,
         fmt::format("this process may open only {} files, but needs at least {}. Raise the limit "
                     "with 'ulimit -n'",
-                    descriptor_limit, own_descriptors(options) + 1));
+                    descriptor_limit, reserved_descriptors(options) + 1));
     return kExitEnvironment;
   }
   // Block these signals, so that they do not end the process. The server reads them from a file
@@ -180,7 +181,7 @@ int run(int argc, char** argv, const StateMachine& machine, LeaderListener* list
                 [&](ServerOptions& fresh) { return make_options(flags, descriptor_limit, fresh); });
   const std::string failure = server.run();
   if (failure.empty()) return kExitOk;
-  say(program, failure);
+  print_error(program, failure);
   return kExitEnvironment;
 }
 

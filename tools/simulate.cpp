@@ -37,7 +37,7 @@ namespace fs = std::filesystem;
 // Parses the value of the flag --for. Returns an empty string on success, and otherwise an error
 // message.
 std::string parse_duration(const std::string& text, uint64_t& ns) {
-  const auto time = parse_time(text);
+  const auto time = parse_time_span(text);
   if (!time) return fmt::format("--for {}: give a time such as 60s, 10m or 2h", text);
   ns = static_cast<uint64_t>(std::chrono::nanoseconds(*time).count());
   return {};
@@ -46,7 +46,7 @@ std::string parse_duration(const std::string& text, uint64_t& ns) {
 // Rejects an empty scenario or file name, which usually comes from an unset variable in a shell
 // script. If it were accepted, the simulator would silently run with random parameters instead of
 // the intended scenario.
-const CLI::Validator is_named(
+const CLI::Validator non_empty_name(
     [](std::string& text) -> std::string {
       return text.empty() ? "'' names nothing; leave it out for a run of the swarm" : "";
     },
@@ -74,7 +74,7 @@ CLI::Option* add_scenario(CLI::App& command, std::string& scenario, const std::s
       "varies one of Tally's scenarios";
   return command.add_option("--scenario", scenario, help + like)
       ->type_name("NAME|FILE")
-      ->check(is_named);
+      ->check(non_empty_name);
 }
 // Adds the option --set, which several subcommands have.
 CLI::Option* add_set(CLI::App& command, std::vector<std::string>& assignments,
@@ -106,7 +106,7 @@ int sweep_command(const SweepFlags& flags, SweepOptions& options) {
     if (!error.empty()) return usage_error(error);
   }
   options.scenario_name = flags.scenario;
-  Loaded loaded;
+  LoadedRun loaded;
   error = load(flags.scenario, loaded);
   if (!error.empty()) return usage_error(error);
   options.scenario = loaded.scenario;
@@ -133,7 +133,7 @@ int list_command(bool json) {
   // The lines to print for each group of scenarios. The map sorts the groups by their names.
   std::map<std::string, std::vector<std::string>> lines;
   for (const std::string& name : scenario_names()) {
-    Loaded loaded;
+    LoadedRun loaded;
     const std::string error = load(name, loaded);
     if (!error.empty()) {
       exit = usage_error(error);
@@ -316,7 +316,7 @@ int run_program(int argc, char** argv, bool simulates_counters) {
       report_app
           .add_option("capsule", report.scenario, "A file that 'sweep' or 'shrink' has written")
           ->type_name("CAPSULE")
-          ->check(is_named);
+          ->check(non_empty_name);
   auto* report_seed = add_seed(report_app, report.seed, "Use this seed, instead of a file");
   auto* report_scenario =
       add_scenario(report_app, report.scenario, "A scenario: a file, or a name that 'list' prints");
@@ -335,7 +335,7 @@ int run_program(int argc, char** argv, bool simulates_counters) {
                   "Draw a whole sweep: the directory that 'sweep --out' has written, or a "
                   "file with the output of 'sweep --json'")
       ->type_name("DIR|FILE")
-      ->check(is_named)
+      ->check(non_empty_name)
       ->excludes(report_capsule)
       ->excludes(report_seed)
       ->excludes(report_scenario)
@@ -353,7 +353,7 @@ int run_program(int argc, char** argv, bool simulates_counters) {
                                    "A seed, or a file that 'sweep' or 'shrink' has "
                                    "written [a guided tour]")
                        ->type_name("SEED|CAPSULE")
-                       ->check(is_named);
+                       ->check(non_empty_name);
   add_scenario(play_app, play.scenario, "A scenario: a file, or a name that 'list' prints")
       ->excludes(play_run);
   add_set(play_app, play.assignments, "Set a parameter");
@@ -426,10 +426,10 @@ int run_program(int argc, char** argv, bool simulates_counters) {
   if (list_app.parsed()) return list_command(list_json);
   if (check_app != nullptr && check_app->parsed()) return check_command(check);
   if (dump_app.parsed()) {
-    size_t wrong = 0;
-    const std::string error = dump_paths(dumped, wrong);
+    size_t problem_count = 0;
+    const std::string error = dump_paths(dumped, problem_count);
     if (!error.empty()) return usage_error(error);
-    return wrong == 0 ? kExitOk : kExitViolation;
+    return problem_count == 0 ? kExitOk : kExitViolation;
   }
   run.seed_given = seed->count() > 0;
   if (!trail.empty()) {

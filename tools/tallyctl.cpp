@@ -45,24 +45,24 @@ namespace {
 // tallyctl sends an idempotency key with each increment, so that a retry is not executed twice.
 // Unless the user gives a key with --once, tallyctl generates one. The cluster remembers a
 // generated key for this long.
-constexpr Duration kOwnKeyLifetime = std::chrono::minutes(10);
+constexpr Duration kGeneratedKeyLifetime = std::chrono::minutes(10);
 
 // The prefix of the idempotency keys that tallyctl generates, so that it can tell them from the
 // user's keys. The prefix is followed by the key's creation time in seconds since 1970, and by a
 // random number.
-constexpr std::string_view kOwnKeyPrefix = "tallyctl-";
+constexpr std::string_view kGeneratedKeyPrefix = "tallyctl-";
 
-constexpr std::string_view kExpiredKey =
+constexpr std::string_view kExpiredKeyMessage =
     "tallyctl: the key has expired, so nobody knows whether the increment was applied. Look at the "
     "counter\n";
 
 // If tallyctl has found no leader after this time, it asks the nodes for the current members of the
 // group. The leader may be a new node that is not listed in --peers.
-constexpr Duration kLookUpAfter = std::chrono::milliseconds(500);
+constexpr Duration kMemberLookupDelay = std::chrono::milliseconds(500);
 
 // How long `get` keeps trying when most nodes are down. This is enough time for nodes that have
 // just restarted to elect a leader.
-constexpr Duration kNoMajorityPatience = std::chrono::seconds(1);
+constexpr Duration kNoMajorityTimeout = std::chrono::seconds(1);
 
 struct IncFlags {
   std::string name;
@@ -105,13 +105,13 @@ int64_t seconds_since_1970() {
 
 // Returns true if `key` is an idempotency key that tallyctl generated so long ago that the cluster
 // may have forgotten it.
-bool is_expired_own_key(std::string_view key) {
-  if (!key.starts_with(kOwnKeyPrefix)) return false;
-  key.remove_prefix(kOwnKeyPrefix.size());
-  const auto generated_at = parse_time(fmt::format("{}s", key.substr(0, key.find('-'))));
+bool is_expired_generated_key(std::string_view key) {
+  if (!key.starts_with(kGeneratedKeyPrefix)) return false;
+  key.remove_prefix(kGeneratedKeyPrefix.size());
+  const auto generated_at = parse_time_span(fmt::format("{}s", key.substr(0, key.find('-'))));
   // Leave a 10% safety margin. If the leader's clock runs faster than ours, the cluster forgets the
   // idempotency key earlier than we expect.
-  constexpr Duration kSafeLifetime = kOwnKeyLifetime * 9 / 10;
+  constexpr Duration kSafeLifetime = kGeneratedKeyLifetime * 9 / 10;
   return generated_at && std::chrono::seconds(seconds_since_1970()) - *generated_at > kSafeLifetime;
 }
 
@@ -148,10 +148,10 @@ void warn_of_age(const Client::Done& done, NodeId node) {
 // Prints the result of `tallyctl inc` or `tallyctl get`, and returns the exit code. For `get`, pass
 // null as `inc`. `refused` is true if the cluster denied this client access: a majority of the
 // nodes refused its connection, and no node accepted it.
-int tell(const ClusterFlags& flags, const CtlClient& client, const Client::Done& done,
-         const IncFlags* inc, bool refused) {
+int print_counter_result(const ClusterFlags& flags, const CtlClient& client,
+                         const Client::Done& done, const IncFlags* inc, bool refused) {
   const Reason reason = client.reason_of(done);
-  const std::string troubles = client.troubles();
+  const std::string node_errors = client.node_errors();
   const CounterAnswer answer = first_answer(done.reply);
   std::string_view reason_text = refused ? "refused" : to_string(reason);
   if (reason == Reason::kRefused) reason_text = to_string(answer.error);
@@ -165,7 +165,7 @@ int tell(const ClusterFlags& flags, const CtlClient& client, const Client::Done&
         "\"token\":{},\"age_ms\":{},\"confirmed_by\":{}}}\n",
         json_string(to_string(done.outcome)), ok ? std::to_string(answer.value) : "null",
         json_string(reason_text), answered ? std::to_string(client.last_node().value()) : "null",
-        ok || troubles.empty() ? "null" : json_string(troubles),
+        ok || node_errors.empty() ? "null" : json_string(node_errors),
         inc == nullptr ? "null" : json_string(inc->key),
         ok ? fmt::format("\"{}:{}\"", done.term.value(), done.index.value()) : "null",
         knows_age ? std::to_string(std::chrono::ceil<std::chrono::milliseconds>(done.age).count())
@@ -175,11 +175,11 @@ int tell(const ClusterFlags& flags, const CtlClient& client, const Client::Done&
         : done.by_lease           ? "\"lease\""
                                   : "\"majority\"");
   }
-  if (refused) return usage_error(fmt::format("no node accepts this client: {}", troubles));
+  if (refused) return usage_error(fmt::format("no node accepts this client: {}", node_errors));
   // The request itself is wrong, or this client is not allowed to make it. Trying again would not
   // help, so report a usage error.
   if (reason == Reason::kBadRequest && done.outcome == Outcome::kNotApplied) {
-    return usage_error(troubles);
+    return usage_error(node_errors);
   }
   const std::string failure = describe_failure(client, reason);
   switch (done.outcome) {
@@ -210,7 +210,7 @@ int tell(const ClusterFlags& flags, const CtlClient& client, const Client::Done&
   }
   // The cluster remembers that it refused the increment with this idempotency key, and will refuse
   // every retry with the same key. So if the user chose the key, tell them to use a new one.
-  if (reason == Reason::kRefused && inc != nullptr && !inc->key.starts_with(kOwnKeyPrefix)) {
+  if (reason == Reason::kRefused && inc != nullptr && !inc->key.starts_with(kGeneratedKeyPrefix)) {
     why +=
         ". This is the answer to the first increment with this key. It stays the same, even if the "
         "counter changes. To try again, use a new key";
@@ -222,8 +222,8 @@ int tell(const ClusterFlags& flags, const CtlClient& client, const Client::Done&
 
 // Prints the result of `tallyctl outcome`, and returns the exit code. `key` is the idempotency key
 // of the increment that the user asks about.
-int tell_outcome(const ClusterFlags& flags, const CtlClient& client, const Client::Done& done,
-                 std::string_view key, bool no_access) {
+int print_outcome(const ClusterFlags& flags, const CtlClient& client, const Client::Done& done,
+                  std::string_view key, bool no_access) {
   const bool applied = done.outcome == Outcome::kOk;
   // True if the cluster does not know the key.
   const bool absent = done.reason == Reason::kNeverApplied;
@@ -232,7 +232,7 @@ int tell_outcome(const ClusterFlags& flags, const CtlClient& client, const Clien
   //   the increment was never applied.
   // - The user chose the key. The increment may have been applied, and the key may have expired
   //   since.
-  const bool never = absent && key.starts_with(kOwnKeyPrefix);
+  const bool never = absent && key.starts_with(kGeneratedKeyPrefix);
   const bool refused = done.reason == Reason::kRefused;
   const bool expired = done.reason == Reason::kExpired;
   const CounterAnswer answer = first_answer(done.reply);
@@ -248,11 +248,11 @@ int tell_outcome(const ClusterFlags& flags, const CtlClient& client, const Clien
                applied || absent || refused ? std::to_string(done.index.value()) : "null");
   }
   if (no_access) {
-    return usage_error(fmt::format("no node accepts this client: {}", client.troubles()));
+    return usage_error(fmt::format("no node accepts this client: {}", client.node_errors()));
   }
-  if (done.reason == Reason::kBadRequest) return usage_error(client.troubles());
+  if (done.reason == Reason::kBadRequest) return usage_error(client.node_errors());
   if (expired) {
-    fmt::print(stderr, "{}", kExpiredKey);
+    fmt::print(stderr, "{}", kExpiredKeyMessage);
     return kExitUnknown;
   }
   if (!applied && !absent && !refused) {
@@ -286,23 +286,23 @@ int tell_outcome(const ClusterFlags& flags, const CtlClient& client, const Clien
 
 // Prints the state machine's reply as plain text, or the reason for the failure, and returns the
 // exit code. Used for all state machines other than counters.
-int tell_reply(const ClusterFlags& flags, const CtlClient& client, const Client::Done& done,
-               bool refused) {
+int print_reply(const ClusterFlags& flags, const CtlClient& client, const Client::Done& done,
+                bool refused) {
   const Reason reason = client.reason_of(done);
-  const std::string troubles = client.troubles();
+  const std::string node_errors = client.node_errors();
   const bool ok = done.outcome == Outcome::kOk;
   if (flags.json) {
     fmt::print("{{\"outcome\":{},\"reply\":{},\"reason\":{},\"trouble\":{},\"token\":{}}}\n",
                json_string(to_string(done.outcome)),
                ok || reason == Reason::kRefused ? json_string(done.reply) : "null",
                json_string(refused ? "refused" : to_string(reason)),
-               ok || troubles.empty() ? "null" : json_string(troubles),
+               ok || node_errors.empty() ? "null" : json_string(node_errors),
                ok ? fmt::format("\"{}:{}\"", done.term.value(), done.index.value()) : "null");
   }
-  if (refused) return usage_error(fmt::format("no node accepts this client: {}", troubles));
+  if (refused) return usage_error(fmt::format("no node accepts this client: {}", node_errors));
   // The command or the query is not valid. The node has said what is wrong.
   if (reason == Reason::kBadRequest && done.outcome != Outcome::kUnknown) {
-    return usage_error(troubles);
+    return usage_error(node_errors);
   }
   switch (done.outcome) {
     case Outcome::kOk:
@@ -319,18 +319,19 @@ int tell_reply(const ClusterFlags& flags, const CtlClient& client, const Client:
     case Outcome::kRejected: break;
   }
   fmt::print(stderr, "tallyctl: rejected: {}\n",
-             reason == Reason::kRefused ? printable(done.reply) : troubles);
+             reason == Reason::kRefused ? printable(done.reply) : node_errors);
   return kExitRejected;
 }
 
 // A callback that prints the result of an operation and returns the exit code. `refused` is true if
 // the cluster denied this client access.
-using Show = std::function<int(const CtlClient& client, const Client::Done& done, bool refused)>;
+using ResultPrinter =
+    std::function<int(const CtlClient& client, const Client::Done& done, bool refused)>;
 
-// Executes one operation, waits until its outcome is known, calls `show`, and returns the exit
-// code.
-int operate(const ClusterFlags& flags, const Cluster& cluster, Client::Operation operation,
-            const Show& show) {
+// Executes one operation, waits until its outcome is known, calls `print_result`, and returns the
+// exit code.
+int run_operation(const ClusterFlags& flags, const Cluster& cluster, Client::Operation operation,
+                  const ResultPrinter& print_result) {
   const bool reads = std::holds_alternative<Client::Query>(operation);
   Loop loop;
   std::optional<Client::Done> result;
@@ -339,26 +340,26 @@ int operate(const ClusterFlags& flags, const Cluster& cluster, Client::Operation
   const Time begun = monotonic_now();
   bool may_look_up = flags.finds_members;
   client.start(begun, 1, std::move(operation));
-  for (client.settle(); !result; client.settle()) {
+  for (client.process_pending(); !result; client.process_pending()) {
     if (client.is_refused_by_all()) break;
     const std::string error = client.peers_error(flags.has_peers);
     if (!error.empty()) return usage_error(error);
-    loop.turn(client.due());
+    loop.turn(client.next_wake_at());
     // If we cannot find the leader, our list of nodes may be outdated. Ask the nodes for the
     // current members.
-    if (may_look_up && client.finds_no_leader() && monotonic_now() - begun >= kLookUpAfter) {
+    if (may_look_up && client.finds_no_leader() && monotonic_now() - begun >= kMemberLookupDelay) {
       // Ask for the member list only once. Otherwise, a faulty node could keep us busy by returning
       // new, false addresses each time.
       may_look_up = false;
-      client.learn_nodes(with_new_members(cluster).nodes);
+      client.learn_nodes(with_current_members(cluster).nodes);
     }
-    const bool is_late = monotonic_now() - begun >= kNoMajorityPatience;
+    const bool is_late = monotonic_now() - begun >= kNoMajorityTimeout;
     if (reads && is_late && client.finds_no_majority()) break;
   }
   if (!result) result = {1, Outcome::kNotApplied, Reason::kTimedOut};
   const bool refused = result->outcome == Outcome::kNotApplied && client.is_refused_by_most();
-  const int exit = show(client, *result, refused);
-  client.leave();
+  const int exit = print_result(client, *result, refused);
+  client.close_session();
   return exit;
 }
 
@@ -378,27 +379,29 @@ int records_command(const ClusterFlags& flags, const Cluster& cluster, const std
     const std::string text = last.empty() ? request : fmt::format("{} after {}", request, last);
     last.clear();
     const auto operation = reads ? Client::Operation(Client::Query{.query = text})
-                                 : Client::Operation(Client::Execute{Bytes::passing(text)});
+                                 : Client::Operation(Client::Execute{Bytes::short_lived(text)});
     const int exit =
-        operate(flags, cluster, operation,
-                [&](const CtlClient& client, const Client::Done& done, bool refused) {
-                  if (done.outcome != Outcome::kOk) return tell_reply(flags, client, done, refused);
-                  last = next_record(done.reply);
-                  std::string_view lines = done.reply;
-                  if (flags.json) {
-                    fmt::print("{}\n", printable(record_reply_json(done.reply, done.index)));
-                    return kExitDone;
-                  }
-                  // The reply to a `select` query lists the matching records, and ends with a
-                  // summary line. Print only the records.
-                  if (reads) lines = lines.substr(0, lines.rfind('\n') + 1);
-                  while (!lines.empty()) {
-                    const std::string_view line = lines.substr(0, lines.find('\n'));
-                    fmt::print("{}\n", printable(line));
-                    lines.remove_prefix(std::min(line.size() + 1, lines.size()));
-                  }
-                  return kExitDone;
-                });
+        run_operation(flags, cluster, operation,
+                      [&](const CtlClient& client, const Client::Done& done, bool refused) {
+                        if (done.outcome != Outcome::kOk) {
+                          return print_reply(flags, client, done, refused);
+                        }
+                        last = next_page_cursor(done.reply);
+                        std::string_view lines = done.reply;
+                        if (flags.json) {
+                          fmt::print("{}\n", printable(record_reply_json(done.reply, done.index)));
+                          return kExitDone;
+                        }
+                        // The reply to a `select` query lists the matching records, and ends with a
+                        // summary line. Print only the records.
+                        if (reads) lines = lines.substr(0, lines.rfind('\n') + 1);
+                        while (!lines.empty()) {
+                          const std::string_view line = lines.substr(0, lines.find('\n'));
+                          fmt::print("{}\n", printable(line));
+                          lines.remove_prefix(std::min(line.size() + 1, lines.size()));
+                        }
+                        return kExitDone;
+                      });
     if (exit != kExitDone || last.empty()) return exit;
   }
 }
@@ -408,27 +411,29 @@ int increment(const ClusterFlags& flags, const Cluster& cluster, const IncFlags&
               const Client::Execute::Keyed& keyed) {
   const Bytes command = increment_command(
       {.name = inc.name, .delta = inc.delta, .lower = inc.lower, .upper = inc.upper});
-  const Show tell_value = [&](const CtlClient& client, const Client::Done& done, bool refused) {
-    return tell(flags, client, done, &inc, refused);
+  const ResultPrinter print_value = [&](const CtlClient& client, const Client::Done& done,
+                                        bool refused) {
+    return print_counter_result(flags, client, done, &inc, refused);
   };
-  return operate(flags, cluster, Client::Execute{.command = command, .identity = keyed},
-                 [&](const CtlClient& client, const Client::Done& done, bool refused) {
-                   // If the cluster cannot store any more idempotency keys, retry without a key. Do
-                   // this only if tallyctl generated the key, not the user.
-                   if (done.reason == Reason::kKeysFull && done.outcome == Outcome::kNotApplied &&
-                       inc.key.starts_with(kOwnKeyPrefix)) {
-                     return operate(flags, cluster, Client::Execute{command}, tell_value);
-                   }
-                   return tell_value(client, done, refused);
-                 });
+  return run_operation(
+      flags, cluster, Client::Execute{.command = command, .identity = keyed},
+      [&](const CtlClient& client, const Client::Done& done, bool refused) {
+        // If the cluster cannot store any more idempotency keys, retry without a key. Do
+        // this only if tallyctl generated the key, not the user.
+        if (done.reason == Reason::kKeysFull && done.outcome == Outcome::kNotApplied &&
+            inc.key.starts_with(kGeneratedKeyPrefix)) {
+          return run_operation(flags, cluster, Client::Execute{command}, print_value);
+        }
+        return print_value(client, done, refused);
+      });
 }
 
 // Implements --node. Looks up the current address of `node`, and drops all other nodes from
 // `cluster`. Returns an empty string, or an error message if `node` is not a member of the group.
-std::string keep_only(uint64_t node, Cluster& cluster) {
-  cluster = with_new_members(std::move(cluster));
+std::string restrict_to_node(uint64_t node, Cluster& cluster) {
+  cluster = with_current_members(std::move(cluster));
   std::string role;
-  for (const NodeAnswer& answer : ask_status(cluster, kLookUpPatience)) {
+  for (const NodeAnswer& answer : ask_status(cluster, kMemberLookupTimeout)) {
     if (answer.id == NodeId(node)) role = answer.message.status().role();
   }
   std::erase_if(cluster.nodes, [&](const PeerAddress& each) { return each.id != NodeId(node); });
@@ -465,9 +470,9 @@ std::string parse_key(const IncFlags& flags, Client::Execute::Keyed& keyed) {
   if (flags.key.empty()) {
     return "--once is empty: give a key that belongs to this increment alone";
   }
-  keyed = {counter_key(flags.name, flags.key), kDefaultKeyLifetime};
+  keyed = {idempotency_key_for(flags.name, flags.key), kDefaultKeyLifetime};
   if (flags.lifetime.empty()) return {};
-  const auto time = parse_time(flags.lifetime);
+  const auto time = parse_time_span(flags.lifetime);
   if (!time || *time > kKeyLifetimeMax) {
     return fmt::format(
         "--for {}: give a number with a unit, such as 90s, 10m, 24h or 7d; at most 30d",
@@ -664,11 +669,11 @@ int run(int argc, char** argv) {
   add_bench_flags(*bench_verb, bench_options);
   if (const auto exit = parse_command_line(app, argc, argv, kExitUsage)) return *exit;
   if (*log) {
-    size_t wrong = 0;
+    size_t problem_count = 0;
     for (std::string& path : dumped) path = find_group_directory(path, flags.group);
-    const std::string error = dump_paths(dumped, wrong);
+    const std::string error = dump_paths(dumped, problem_count);
     if (!error.empty()) return usage_error(error);
-    return wrong == 0 ? kExitDone : kExitViolation;
+    return problem_count == 0 ? kExitDone : kExitViolation;
   }
   if (*recover) return unsafe_recover(flags, recover_flags);
   flags.has_peers = app.get_option("--peers")->count() > 0;
@@ -689,12 +694,12 @@ int run(int argc, char** argv) {
       return usage_error(fmt::format("the request has {} bytes, and at most {} are allowed",
                                      text.size(), kCommandBytesMax));
     }
-    const auto operation = *execute ? Client::Operation(Client::Execute{Bytes::passing(text)})
+    const auto operation = *execute ? Client::Operation(Client::Execute{Bytes::short_lived(text)})
                                     : Client::Operation(Client::Query{.query = text});
-    return operate(flags, cluster, operation,
-                   [&](const CtlClient& client, const Client::Done& done, bool refused) {
-                     return tell_reply(flags, client, done, refused);
-                   });
+    return run_operation(flags, cluster, operation,
+                         [&](const CtlClient& client, const Client::Done& done, bool refused) {
+                           return print_reply(flags, client, done, refused);
+                         });
   }
   if (*counters) {
     if (counters_flags.prefix.size() > kCounterNameBytesMax) {
@@ -712,15 +717,15 @@ int run(int argc, char** argv) {
   if (*outcome) {
     const std::string wrong = parse_key(asked, keyed);
     if (!wrong.empty()) return usage_error(wrong);
-    if (is_expired_own_key(asked.key)) {
+    if (is_expired_generated_key(asked.key)) {
       if (flags.json) fmt::print("{{\"outcome\":\"expired\",\"value\":null,\"index\":null}}\n");
-      fmt::print(stderr, "{}", kExpiredKey);
+      fmt::print(stderr, "{}", kExpiredKeyMessage);
       return kExitUnknown;
     }
-    return operate(flags, cluster, Client::Execute{.command = {}, .identity = keyed},
-                   [&](const CtlClient& client, const Client::Done& done, bool refused) {
-                     return tell_outcome(flags, client, done, asked.key, refused);
-                   });
+    return run_operation(flags, cluster, Client::Execute{.command = {}, .identity = keyed},
+                         [&](const CtlClient& client, const Client::Done& done, bool refused) {
+                           return print_outcome(flags, client, done, asked.key, refused);
+                         });
   }
   if (*inc) {
     if (inc_flags.lower && inc_flags.upper && *inc_flags.lower > *inc_flags.upper) {
@@ -729,8 +734,8 @@ int run(int argc, char** argv) {
     }
     if (inc->count("--once") == 0) {
       inc_flags.key =
-          fmt::format("{}{}-{:016x}", kOwnKeyPrefix, seconds_since_1970(), random_word());
-      keyed = {counter_key(name, inc_flags.key), kOwnKeyLifetime};
+          fmt::format("{}{}-{:016x}", kGeneratedKeyPrefix, seconds_since_1970(), random_word());
+      keyed = {idempotency_key_for(name, inc_flags.key), kGeneratedKeyLifetime};
     } else {
       const std::string wrong = parse_key(inc_flags, keyed);
       if (!wrong.empty()) return usage_error(wrong);
@@ -738,7 +743,7 @@ int run(int argc, char** argv) {
     return increment(flags, cluster, inc_flags, keyed);
   }
   if (get_flags.node != 0) {
-    const std::string wrong = keep_only(get_flags.node, cluster);
+    const std::string wrong = restrict_to_node(get_flags.node, cluster);
     if (!wrong.empty()) return usage_error(wrong);
     // Turn forwarding on, so that the read also works if the requested node is not the leader.
     flags.forward = true;
@@ -749,17 +754,17 @@ int run(int argc, char** argv) {
     flags.finds_members = false;
   }
   if (*get) {
-    Client::Query query{.query = get_query(name), .stale = get_flags.stale};
+    Client::Query query{.query = value_query(name), .stale = get_flags.stale};
     if (get->count("--at-least") > 0) {
       const std::string wrong = parse_token(get_flags.at_least, query.at_least);
       if (!wrong.empty()) return usage_error(wrong);
     }
-    return operate(flags, cluster, std::move(query),
-                   [&](const CtlClient& client, const Client::Done& done, bool refused) {
-                     return tell(flags, client, done, nullptr, refused);
-                   });
+    return run_operation(flags, cluster, std::move(query),
+                         [&](const CtlClient& client, const Client::Done& done, bool refused) {
+                           return print_counter_result(flags, client, done, nullptr, refused);
+                         });
   }
-  if (!*bench_verb) cluster = with_new_members(std::move(cluster));
+  if (!*bench_verb) cluster = with_current_members(std::move(cluster));
   if (*status) return status_command(flags, cluster);
   if (*watch) return watch_command(flags, std::move(cluster));
   if (*members && change.verb.empty()) return members_command(flags, cluster);

@@ -55,7 +55,7 @@ constexpr int kProbeMs = 5;
 
 // What a link does with its connections: forward the data, close the connections, or keep them open
 // without forwarding any data.
-enum class Mode { kPass, kCut, kHole };
+enum class Mode { kPass, kCut, kBlackHole };
 
 struct Link {
   std::string address;  // the address at which the link accepts connections
@@ -110,7 +110,7 @@ class Pipe {
   }
   ~Pipe() {
     for (End& end : ends_) {
-      loop_.forget(end.fd, end);
+      loop_.unwatch(end.fd, end);
       close(end.fd);
     }
   }
@@ -125,7 +125,7 @@ class Pipe {
 
   // The proxy holds data back to simulate a slow network. This function sends the data that is now
   // due. It then tells the event loop which sockets to watch for reading and writing.
-  void settle(Time now) {
+  void flush_and_rewatch(Time now) {
     for (const size_t end : {size_t{0}, size_t{1}}) {
       write_due(end, now);
       // Keep reading from this socket only if its queue has room and its input has not ended.
@@ -143,7 +143,7 @@ class Pipe {
   // that no wake-up is needed.
   Time deadline() const {
     Time deadline = kNever;
-    if (link_.mode == Mode::kHole) return deadline;
+    if (link_.mode == Mode::kBlackHole) return deadline;
     for (const size_t end : {size_t{0}, size_t{1}}) {
       if (!streams_[end].chunks.empty() && !blocked_[end]) {
         deadline = std::min(deadline, streams_[end].chunks.front().due);
@@ -171,7 +171,7 @@ class Pipe {
     if (count < 0 && (errno == EAGAIN || errno == EINTR)) return;
     if (count <= 0) {
       stream.ended = true;
-      if (count < 0 || link_.mode == Mode::kHole || stream.chunks.empty()) broken_ = true;
+      if (count < 0 || link_.mode == Mode::kBlackHole || stream.chunks.empty()) broken_ = true;
       return;
     }
     bytes.resize(static_cast<size_t>(count));
@@ -181,7 +181,7 @@ class Pipe {
 
   void write_due(size_t index, Time now) {
     Stream& stream = streams_[index];
-    if (link_.mode == Mode::kHole) return;
+    if (link_.mode == Mode::kBlackHole) return;
     const int fd = ends_[1 - index].fd;
     while (!stream.chunks.empty() && stream.chunks.front().due <= now && !blocked_[index]) {
       const std::string& bytes = stream.chunks.front().bytes;
@@ -248,7 +248,7 @@ class Proxy {
       Time deadline = kNever;
       for (const auto& pipe : pipes_) {
         if (pipe->link().mode == Mode::kCut) pipe->abort();
-        pipe->settle(now);
+        pipe->flush_and_rewatch(now);
         deadline = std::min(deadline, pipe->deadline());
         // If the real server has died, close the proxy's port before disconnecting the client.
         // Otherwise, the client could reconnect at once and think that the server is up.
@@ -294,26 +294,26 @@ class Proxy {
       proxy_.loop_.watch(fd_, EPOLLIN, *this);
     }
     ~Control() override {
-      proxy_.loop_.forget(fd_, *this);
+      proxy_.loop_.unwatch(fd_, *this);
       close(fd_);
     }
     bool ended() const { return ended_; }
 
    private:
     void on_ready(uint32_t /*events*/) override {
-      char room[512];
-      const ssize_t count = recv(fd_, room, sizeof(room), 0);
+      char buffer[512];
+      const ssize_t count = recv(fd_, buffer, sizeof(buffer), 0);
       if (count <= 0) {
         ended_ = count == 0 || (errno != EAGAIN && errno != EINTR);
         return;
       }
-      line_.append(room, static_cast<size_t>(count));
+      line_.append(buffer, static_cast<size_t>(count));
       for (size_t end = line_.find('\n'); end != std::string::npos; end = line_.find('\n')) {
-        const std::string answer = proxy_.obey(line_.substr(0, end)) + "\n";
+        const std::string answer = proxy_.execute_command(line_.substr(0, end)) + "\n";
         line_.erase(0, end + 1);
         if (send(fd_, answer.data(), answer.size(), MSG_NOSIGNAL) < 0) ended_ = true;
       }
-      if (line_.size() > sizeof(room)) ended_ = true;
+      if (line_.size() > sizeof(buffer)) ended_ = true;
     }
 
     Proxy& proxy_;
@@ -337,7 +337,7 @@ class Proxy {
   }
 
   // Executes one command, and returns the answer.
-  std::string obey(const std::string& line) {
+  std::string execute_command(const std::string& line) {
     std::vector<std::string> words;
     for (size_t begin = 0; begin < line.size();) {
       const size_t end = std::min(line.find(' ', begin), line.size());
@@ -345,21 +345,22 @@ class Proxy {
       begin = end + 1;
     }
     if (words == std::vector<std::string>{"heal"}) {
-      for (auto& [name, link] : links_) mend(link);
+      for (auto& [name, link] : links_) heal(link);
       return "ok";
     }
-    if (words.size() < 2)
+    if (words.size() < 2) {
       return fmt::format("'{}' is not complete. Give a command and a link", line);
+    }
     const auto found = links_.find(words[1]);
     if (found == links_.end()) return fmt::format("there is no link '{}'", words[1]);
     Link& link = found->second;
     if (words[0] == "bytes") return fmt::format("ok {}", link.passed_bytes);
     if (words[0] == "heal") {
-      mend(link);
+      heal(link);
     } else if (words[0] == "cut") {
       link.mode = Mode::kCut;
     } else if (words[0] == "hole") {
-      link.mode = Mode::kHole;
+      link.mode = Mode::kBlackHole;
     } else if (words[0] == "delay" && words.size() == 3) {
       uint64_t ms = 0;
       const std::string& text = words[2];
@@ -374,7 +375,7 @@ class Proxy {
     return "ok";
   }
 
-  static void mend(Link& link) {
+  static void heal(Link& link) {
     link.mode = Mode::kPass;
     link.delay = Duration(0);
   }

@@ -7,14 +7,14 @@
 
 namespace tally::tools {
 
-bool is_screen(int fd) {
+bool is_ansi_terminal(int fd) {
   const char* type = std::getenv("TERM");
   return isatty(fd) != 0 && type != nullptr && std::string_view(type) != "dumb";
 }
 
 bool has_colours(int fd) {
   const char* unwanted = std::getenv("NO_COLOR");
-  return is_screen(fd) && (unwanted == nullptr || *unwanted == '\0');
+  return is_ansi_terminal(fd) && (unwanted == nullptr || *unwanted == '\0');
 }
 
 TerminalSize terminal_size(int fd) {

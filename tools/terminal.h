@@ -8,7 +8,7 @@
 namespace tally::tools {
 
 // Returns true if `fd` is a terminal that understands escape sequences, such as those for colours.
-bool is_screen(int fd);
+bool is_ansi_terminal(int fd);
 // Returns true if text for `fd` should contain colours: `fd` is a terminal, and the environment
 // variable NO_COLOR is not set (see https://no-color.org).
 bool has_colours(int fd);

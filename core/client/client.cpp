@@ -17,8 +17,8 @@ constexpr uint64_t kBackoffDoublingsMax = 4;
 Client::Client(const ClientConfig& config) : config_(config) {
   CHECK(!config_.nodes.empty());
   CHECK(config_.operations_max > 0 && config_.operations_max <= kSessionWindow);
-  node_ = scale(draw(config_.seed, 0), config_.nodes.size());
-  prefer(config_.first);
+  target_index_ = scale(draw(config_.seed, 0), config_.nodes.size());
+  set_target(config_.first_node);
 }
 
 void Client::start(Time now, uint64_t operation_id, Operation operation) {
@@ -27,29 +27,29 @@ void Client::start(Time now, uint64_t operation_id, Operation operation) {
   Request& request = add_request();
   request.operation_id = operation_id;
   request.operation = std::move(operation);
-  request.ends_at = now + config_.operation_timeout;
+  request.times_out_at = now + config_.operation_timeout;
   request.wake_at = now;
   // Fast path: if no earlier request is due for a retry or a timeout, we can handle the new request
   // without looping over them all.
-  if (now < due_) {
-    maybe_leave_session(now);
+  if (now < next_wake_at_) {
+    maybe_close_idle_session(now);
     maybe_open_session();
-    if (now < due_) {
-      be_due(request.ends_at);
+    if (now < next_wake_at_) {
+      schedule_wake(request.times_out_at);
       if (!waits_for_session(request)) send(now, request);
       return;
     }
   }
-  be_due(now);
-  settle(now);
+  schedule_wake(now);
+  process_requests(now);
 }
 
 Client::Request& Client::add_request() {
-  if (free_.empty()) {
+  if (free_requests_.empty()) {
     requests_.push_back(std::make_unique<Request>());
   } else {
-    requests_.push_back(std::move(free_.back()));
-    free_.pop_back();
+    requests_.push_back(std::move(free_requests_.back()));
+    free_requests_.pop_back();
     // This is faster than assigning Request{}, which would build a temporary object and move it.
     std::destroy_at(requests_.back().get());
     new (requests_.back().get()) Request;
@@ -75,7 +75,7 @@ void Client::forget_finished() {
   if (finished_count_ == 0) return;
   const auto kept = std::stable_partition(requests_.begin(), requests_.end(),
                                           [](const auto& request) { return !request->finished; });
-  std::move(kept, requests_.end(), std::back_inserter(free_));
+  std::move(kept, requests_.end(), std::back_inserter(free_requests_));
   requests_.erase(kept, requests_.end());
   finished_count_ = 0;
 }
@@ -91,7 +91,7 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
     case Outcome::kRejected: on_rejection(now, request, response); break;
     case Outcome::kUnknown:
     case Outcome::kNotApplied:
-      if (refuses_one_copy(response.reason)) {
+      if (may_have_been_executed(response.reason)) {
         // The command may have been applied even though the leader refused it. The network can
         // duplicate a forwarded command, and the leader may have refused only the second copy.
         request.maybe_applied = true;
@@ -101,23 +101,23 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
       // Only a failure of the newest attempt matters. The client has already handled the earlier
       // attempts, for example when they timed out.
       if (!newest) return;
-      if (!request.operation) table_full_ = false;
+      if (!request.operation) sessions_full_ = false;
       if (response.outcome == Outcome::kUnknown) request.maybe_applied = true;
       if (response.leader_hint != kNoNode) {
-        prefer(response.leader_hint);
-      } else if (config_.nodes[node_] == from) {
-        node_ = (node_ + 1) % config_.nodes.size();
+        set_target(response.leader_hint);
+      } else if (config_.nodes[target_index_] == from) {
+        target_index_ = (target_index_ + 1) % config_.nodes.size();
       }
-      if (request.operation && is_last_attempt(request, response)) {
+      if (request.operation && should_give_up(request, response)) {
         request.in_flight = false;
-        finish_undecided(request, response.reason);
+        give_up(request, response.reason);
         break;
       }
-      try_again(now, request, /*at_once=*/false);
+      schedule_retry(now, request, /*at_once=*/false);
       break;
   }
   if (finished_count_ == 1 && request.finished) {
-    free_.push_back(std::move(*found));
+    free_requests_.push_back(std::move(*found));
     if (found == requests_.begin()) {
       requests_.pop_front();  // the usual case, and faster than erase()
     } else {
@@ -125,12 +125,12 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
     }
     finished_count_ = 0;
   }
-  settle(now);
+  process_requests(now);
 }
 
 // The newest attempt to send `request` has failed: `response` says kNotApplied or kUnknown. Returns
 // true if the client should give up, and false if it should try again.
-bool Client::is_last_attempt(const Request& request, const ClientResponse& response) const {
+bool Client::should_give_up(const Request& request, const ClientResponse& response) const {
   // This combination means that the command was executed, but its reply was too long to send. Do
   // not retry, because the reply would be too long again.
   if (response.outcome == Outcome::kUnknown && response.reason == Reason::kBadRequest) return true;
@@ -167,25 +167,25 @@ void Client::on_rejection(Time now, Request& request, const ClientResponse& resp
       // Stop waiting for this attempt. Its session has expired, so the nodes will never execute it.
       request.in_flight = false;
       request.wake_at = now;  // send it again as soon as the next session is open
-      be_due(now);
-      lose_session();
+      schedule_wake(now);
+      drop_expired_session();
       // If the command may have been executed before the session expired, report an unknown
       // outcome. Resending it in a new session could execute it twice.
-      if (request.maybe_applied && !request.finished) finish_undecided(request, reason);
+      if (request.maybe_applied && !request.finished) give_up(request, reason);
       return;
     case Reason::kSessionsFull:
       if (request.operation) return finish(request, Outcome::kRejected, reason);
-      table_full_ = true;
-      try_again(now, request, /*at_once=*/false);
+      sessions_full_ = true;
+      schedule_retry(now, request, /*at_once=*/false);
       return;
     default:
       request.in_flight = false;
-      if (request.operation) return finish_undecided(request, reason);
+      if (request.operation) return give_up(request, reason);
       // The request to open a session was refused, for example because this client has no
       // permission to change anything. So the commands that wait for the session cannot be
       // executed.
       for (const auto& each : requests_) {
-        if (!each->finished && waits_for_session(*each)) finish_undecided(*each, reason);
+        if (!each->finished && waits_for_session(*each)) give_up(*each, reason);
       }
       return;
   }
@@ -194,90 +194,99 @@ void Client::on_rejection(Time now, Request& request, const ClientResponse& resp
 // Forgets the expired session. Commands that were certainly not applied are sent again in the next
 // session. The other unfinished commands end with an unknown outcome, because sending them again in
 // a new session could apply them twice.
-void Client::lose_session() {
+void Client::drop_expired_session() {
   session_ = {};
   next_sequence_ = 1;
   first_outstanding_ = 0;
   for (const auto& request : requests_) {
     if (request->finished || request->sequence == 0) continue;
     if (request->in_flight || request->maybe_applied) {
-      finish_undecided(*request, Reason::kExpired);
+      give_up(*request, Reason::kExpired);
     } else {
       request->sequence = 0;
     }
   }
 }
 
-void Client::on_broken(Time now, NodeId node) { on_lost(now, node, /*maybe_arrived=*/true); }
+void Client::on_connection_lost(Time now, NodeId node) {
+  retry_requests_to(now, node, /*maybe_arrived=*/true);
+}
 
-void Client::on_unreached(Time now, NodeId node) { on_lost(now, node, /*maybe_arrived=*/false); }
+void Client::on_connect_failed(Time now, NodeId node) {
+  retry_requests_to(now, node, /*maybe_arrived=*/false);
+}
 
 // Called when the connection to `node` fails. Schedules a retry of all requests in flight to that
 // node. `maybe_arrived` says whether it may have received them.
-void Client::on_lost(Time now, NodeId node, bool maybe_arrived) {
+void Client::retry_requests_to(Time now, NodeId node, bool maybe_arrived) {
   for (const auto& request : requests_) {
     if (!request->in_flight || request->target != node) continue;
     if (maybe_arrived) request->maybe_applied = true;
-    try_again(now, *request, /*at_once=*/false);
+    schedule_retry(now, *request, /*at_once=*/false);
   }
-  if (config_.nodes[node_] == node) node_ = (node_ + 1) % config_.nodes.size();
-  settle(now);
+  if (config_.nodes[target_index_] == node) {
+    target_index_ = (target_index_ + 1) % config_.nodes.size();
+  }
+  process_requests(now);
 }
 
-void Client::wake(Time now) { settle(now); }
+void Client::wake(Time now) { process_requests(now); }
 
 // Ends the operations whose time is up, sends the requests that are due, and removes finished
 // requests from requests_.
-void Client::settle(Time now) {
-  if (now >= due_) {
+void Client::process_requests(Time now) {
+  if (now >= next_wake_at_) {
     for (const auto& request : requests_) {
-      if (request->finished || !request->operation || now < request->ends_at) continue;
-      const bool no_session = waits_for_session(*request) && table_full_;
-      finish_undecided(*request, no_session ? Reason::kSessionsFull : Reason::kTimedOut);
+      if (request->finished || !request->operation || now < request->times_out_at) continue;
+      const bool no_session = waits_for_session(*request) && sessions_full_;
+      give_up(*request, no_session ? Reason::kSessionsFull : Reason::kTimedOut);
     }
   }
-  maybe_leave_session(now);
+  maybe_close_idle_session(now);
   maybe_open_session();
-  if (now >= due_) send_due(now);
+  if (now >= next_wake_at_) send_due_requests(now);
   forget_finished();
 }
 
-// Sends every request that is due, and sets due_ to the time at which the next request will be due.
-void Client::send_due(Time now) {
-  due_ = kNever;
+// Sends every request that is due, and sets next_wake_at_ to the time at which the next request
+// will be due.
+void Client::send_due_requests(Time now) {
+  next_wake_at_ = kNever;
   for (const auto& each : requests_) {
     Request& request = *each;
     if (request.finished) continue;
     if (now >= request.wake_at) {
       if (request.in_flight) {
         request.maybe_applied = true;
-        if (config_.nodes[node_] == request.target) node_ = (node_ + 1) % config_.nodes.size();
-        try_again(now, request, /*at_once=*/true);
+        if (config_.nodes[target_index_] == request.target) {
+          target_index_ = (target_index_ + 1) % config_.nodes.size();
+        }
+        schedule_retry(now, request, /*at_once=*/true);
         if (request.finished) continue;
       }
       if (!waits_for_session(request)) send(now, request);
     }
-    be_due(request.ends_at);
-    if (!waits_for_session(request)) be_due(request.wake_at);
+    schedule_wake(request.times_out_at);
+    if (!waits_for_session(request)) schedule_wake(request.wake_at);
   }
 }
 
 // Closes the client's session if it has not been used for `session_idle_max`. The session stays
 // open while it has an unfinished request, because that request may still be applied.
-void Client::maybe_leave_session(Time now) {
+void Client::maybe_close_idle_session(Time now) {
   if (!has_session() || now - session_used_at_ < config_.session_idle_max) return;
   const bool in_use = std::any_of(requests_.begin(), requests_.end(), [](const auto& request) {
     return !request->finished && request->sequence != 0;
   });
-  if (!in_use) leave_session();
+  if (!in_use) close_session();
 }
 
 // Asks a node to close the client's session. The node forwards this request to the leader if
 // necessary. The request is not added to requests_, because nobody waits for its answer.
-void Client::leave_session() {
+void Client::close_session() {
   if (!has_session()) return;
   Send out;
-  out.to = config_.nodes[node_];
+  out.to = config_.nodes[target_index_];
   out.request.request_id = ++request_count_ << kAttemptBits | 1;
   out.request.operation = CloseSessionRequest{std::exchange(session_, {})};
   sends_.push_back(std::move(out));
@@ -286,14 +295,14 @@ void Client::leave_session() {
 // Starts opening a session if a command needs one and we have none. Stops trying when no command
 // needs it any more.
 void Client::maybe_open_session() {
-  if (has_session() && !opening_) return;
+  if (has_session() && !is_opening_session_) return;
   const bool wanted =
       !has_session() && std::any_of(requests_.begin(), requests_.end(), [](const auto& request) {
         return !request->finished && needs_session(*request);
       });
-  if (wanted == opening_) return;
-  opening_ = wanted;
-  table_full_ = false;
+  if (wanted == is_opening_session_) return;
+  is_opening_session_ = wanted;
+  sessions_full_ = false;
   if (!wanted) {
     const auto opener = std::find_if(requests_.begin(), requests_.end(), [](const auto& request) {
       return !request->finished && !request->operation;
@@ -302,15 +311,15 @@ void Client::maybe_open_session() {
     ++finished_count_;
     return;
   }
-  add_request().ends_at = kNever;
-  due_ = Time::min();
+  add_request().times_out_at = kNever;
+  next_wake_at_ = Time::min();
 }
 
 void Client::send(Time now, Request& request) {
   ++request.attempt_count;
   CHECK(request.attempt_count < uint64_t{1} << kAttemptBits);
   Send& out = sends_.emplace_back();
-  out.to = config_.nodes[node_];
+  out.to = config_.nodes[target_index_];
   out.request.request_id = (request.number << kAttemptBits) | request.attempt_count;
   out.request.forward = config_.forward;
   if (!request.operation) {
@@ -336,17 +345,17 @@ void Client::send(Time now, Request& request) {
   request.in_flight = true;
   request.target = out.to;
   request.wake_at = now + config_.attempt_timeout;
-  be_due(request.wake_at);
+  schedule_wake(request.wake_at);
   if (!request.first_sent_at) request.first_sent_at = now;
 }
 
-void Client::try_again(Time now, Request& request, bool at_once) {
+void Client::schedule_retry(Time now, Request& request, bool at_once) {
   request.in_flight = false;
-  if (!config_.repeats_unknown && request.maybe_applied && is_write(request)) {
-    return finish_undecided(request, Reason::kTimedOut);
+  if (!config_.retry_if_maybe_applied && request.maybe_applied && is_write(request)) {
+    return give_up(request, Reason::kTimedOut);
   }
   request.wake_at = now;
-  be_due(now);
+  schedule_wake(now);
   if (at_once) return;
   // The waiting time doubles with each attempt. Otherwise, many clients that repeat their requests
   // at the same time could overload a cluster that has just elected its leader.
@@ -361,9 +370,11 @@ void Client::add_node(NodeId node) {
   if (found == config_.nodes.end()) config_.nodes.push_back(node);
 }
 
-void Client::prefer(NodeId node) {
+void Client::set_target(NodeId node) {
   const auto found = std::find(config_.nodes.begin(), config_.nodes.end(), node);
-  if (found != config_.nodes.end()) node_ = static_cast<size_t>(found - config_.nodes.begin());
+  if (found != config_.nodes.end()) {
+    target_index_ = static_cast<size_t>(found - config_.nodes.begin());
+  }
 }
 
 void Client::finish(Request& request, Outcome outcome, Reason reason,
@@ -383,21 +394,21 @@ void Client::finish(Request& request, Outcome outcome, Reason reason,
     session_ = SessionId(response.index.value(), config_.secret);
     next_sequence_ = 1;
     first_outstanding_ = 0;
-    opening_ = false;
-    table_full_ = false;
+    is_opening_session_ = false;
+    sessions_full_ = false;
     // The session is open, so the commands that were waiting for it can be sent. Move the client's
     // next deadline into the past, so that it sends them at the next opportunity.
-    due_ = Time::min();
+    next_wake_at_ = Time::min();
     return;
   }
   --open_count_;
-  dones_.push_back({request.operation_id, outcome, reason, response.index, response.term,
-                    response.age, response.by_lease, response.reply, request.first_sent_at});
+  results_.push_back({request.operation_id, outcome, reason, response.index, response.term,
+                      response.age, response.by_lease, response.reply, request.first_sent_at});
 }
 
 // Gives up on a request, for example after a timeout. Reports kNotApplied if we are sure that it
 // was not applied and never will be, and kUnknown otherwise.
-void Client::finish_undecided(Request& request, Reason reason) {
+void Client::give_up(Request& request, Reason reason) {
   const bool unknown = is_write(request) && (request.in_flight || request.maybe_applied);
   finish(request, unknown ? Outcome::kUnknown : Outcome::kNotApplied, reason);
 }
@@ -435,7 +446,7 @@ std::optional<Time> Client::first_sent_at(uint64_t operation_id) const {
 Time Client::deadline() const {
   Time deadline = kNever;
   for (const auto& request : requests_) {
-    deadline = std::min(deadline, request->ends_at);
+    deadline = std::min(deadline, request->times_out_at);
     if (!waits_for_session(*request)) deadline = std::min(deadline, request->wake_at);
   }
   return deadline;

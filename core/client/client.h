@@ -48,7 +48,7 @@ struct ClientConfig {
   // take it from the operating system's random source.
   Bits128 secret;
   // The node that gets the first request. If this is kNoNode, the client picks one at random.
-  NodeId first{};
+  NodeId first_node{};
   // If an attempt is not answered within this time, the request is sent to the next node.
   Duration attempt_timeout = std::chrono::seconds(1);
   // An operation ends after this time at the latest, even if its outcome is not known.
@@ -65,7 +65,7 @@ struct ClientConfig {
   // True: the client resends a command even if it may already have been executed.
   // False: the client gives up and reports kUnknown. The simulator uses false for systems that
   // would execute a resent command twice.
-  bool repeats_unknown = true;
+  bool retry_if_maybe_applied = true;
   // True: a follower that receives a request asks the leader on the client's behalf (see
   // ClientRequest::forward). False: the follower only says which node leads, and the client sends
   // the request there itself.
@@ -87,7 +87,7 @@ class Client {
   // Executes a command exactly once.
   struct Execute {
     // The encoded command. It is needed only until the request ends, so create it with
-    // Bytes::passing(), the factory function for short-lived data.
+    // Bytes::short_lived(), the factory function for short-lived data.
     Bytes command;
     // Identifies a command by its session and its sequence number. Use this if you have opened the
     // session yourself.
@@ -149,7 +149,7 @@ class Client {
   Client(const Client&) = delete;
 
   // Starts an operation. The caller chooses `operation_id`, and later uses it to find the
-  // operation's result (see dones()).
+  // operation's result (see results()).
   // REQUIRES: the number of unfinished operations is below the configured limit, operations_max.
   void start(Time now, uint64_t operation_id, Operation operation);
   // Handles a response from the node `from`. Pass in late responses too, because they can still
@@ -157,10 +157,11 @@ class Client {
   void on_response(Time now, NodeId from, const ClientResponse& response);
   // Handles the loss of the connection to `node`. Requests that were sent there will not be
   // answered any more, but they may have been applied.
-  void on_broken(Time now, NodeId node);
+  void on_connection_lost(Time now, NodeId node);
   // Call this when the client could not connect to `node`, or the node has refused the handshake.
-  // Unlike with on_broken(), the client then knows that its requests never reached this node.
-  void on_unreached(Time now, NodeId node);
+  // Unlike with on_connection_lost(), the client then knows that its requests never reached this
+  // node.
+  void on_connect_failed(Time now, NodeId node);
   // Handles timeouts, and sends requests again if necessary. The caller must call this function at
   // the time that deadline() returns.
   void wake(Time now);
@@ -179,19 +180,19 @@ class Client {
   // sessions. The client does not wait for an answer. If the request is lost, the session expires
   // by itself.
   // REQUIRES: open_count() == 0.
-  void leave_session();
+  void close_session();
 
-  // sends() returns the requests that the caller must send, and dones() the operations that have
+  // sends() returns the requests that the caller must send, and results() the operations that have
   // ended. The Client only adds to these two lists. The caller has to empty them.
   std::vector<Send>& sends() { return sends_; }
-  std::vector<Done>& dones() { return dones_; }
+  std::vector<Done>& results() { return results_; }
 
   // Returns the time at which the caller must next call wake(), or kNever. Slow, because it loops
   // over all open requests.
   Time deadline() const;
   // Returns when the caller should next call wake(). deadline() computes the exact time, but is
   // slow. This function is fast, and at worst causes a harmless early wake-up.
-  Time due() const { return due_; }
+  Time next_wake_at() const { return next_wake_at_; }
   // Returns true if another command can be started now.
   bool has_room() const {
     return open_count_ < config_.operations_max &&
@@ -218,7 +219,7 @@ class Client {
     // client opens its own session.
     std::optional<Operation> operation;
     // When the operation's time is up.
-    Time ends_at;
+    Time times_out_at;
     // The command's number within the client's own session. Retries reuse it, so that the nodes can
     // detect duplicates. 0 means not assigned yet.
     uint64_t sequence = 0;
@@ -243,32 +244,32 @@ class Client {
   Request& add_request();
   Requests::iterator find(uint64_t number);
   void forget_finished();
-  void settle(Time now);
-  void send_due(Time now);
-  void be_due(Time at) { due_ = std::min(due_, at); }
+  void process_requests(Time now);
+  void send_due_requests(Time now);
+  void schedule_wake(Time at) { next_wake_at_ = std::min(next_wake_at_, at); }
   bool has_session() const { return session_.number != 0; }
   bool waits_for_session(const Request& request) const {
     return needs_session(request) && !has_session();
   }
-  void on_lost(Time now, NodeId node, bool maybe_arrived);
-  void maybe_leave_session(Time now);
+  void retry_requests_to(Time now, NodeId node, bool maybe_arrived);
+  void maybe_close_idle_session(Time now);
   void maybe_open_session();
   void send(Time now, Request& request);
-  void try_again(Time now, Request& request, bool at_once);
-  void prefer(NodeId node);
-  bool is_last_attempt(const Request& request, const ClientResponse& response) const;
+  void schedule_retry(Time now, Request& request, bool at_once);
+  void set_target(NodeId node);
+  bool should_give_up(const Request& request, const ClientResponse& response) const;
   void on_rejection(Time now, Request& request, const ClientResponse& response);
-  void lose_session();
+  void drop_expired_session();
   void finish(Request& request, Outcome outcome, Reason reason,
               const ClientResponse& response = {});
-  void finish_undecided(Request& request, Reason reason);
+  void give_up(Request& request, Reason reason);
   uint64_t first_outstanding() const;
   static bool is_write(const Request& request);
   static bool needs_session(const Request& request);
 
   ClientConfig config_;
   // The node to which requests are sent, as a position in config_.nodes.
-  size_t node_ = 0;
+  size_t target_index_ = 0;
   // The session that the client has opened automatically in order to send commands.
   // `session_.number` is 0 while no such session is open.
   SessionId session_;
@@ -283,21 +284,21 @@ class Client {
   // The requests that are under way, oldest first.
   Requests requests_;
   // Request objects that can be used again, which saves memory allocations.
-  std::vector<std::unique_ptr<Request>> free_;
+  std::vector<std::unique_ptr<Request>> free_requests_;
   // How many requests in requests_ are finished and must still be removed.
   size_t finished_count_ = 0;
   // True while the client waits for the cluster to open a session for it.
-  bool opening_ = false;
+  bool is_opening_session_ = false;
   // True if the last attempt to open a session was refused because too many sessions are open.
-  bool table_full_ = false;
+  bool sessions_full_ = false;
   // The earliest time at which a request may time out or have to be sent again. Until then, the
   // client has nothing to do.
-  Time due_ = kNever;
+  Time next_wake_at_ = kNever;
   // Caches the lowest sequence number that has no answer yet, because finding it is slow. The value
   // 0 means that it must be recomputed.
   mutable uint64_t first_outstanding_ = 0;
   std::vector<Send> sends_;
-  std::vector<Done> dones_;
+  std::vector<Done> results_;
 };
 
 }  // namespace tally

@@ -16,7 +16,7 @@ constexpr size_t kFreeNodesMax = 64;
 
 // Once the reply to a list_query() has this many bytes, no more counters are added to it. Replies
 // are kept small to save memory, because a client can send many queries at once.
-constexpr size_t kListBytes = size_t{8} << 10;
+constexpr size_t kListReplyBytesLimit = size_t{8} << 10;
 
 }  // namespace
 
@@ -56,14 +56,14 @@ std::string Counters::command_error(std::string_view command) const {
   return {};
 }
 
-uint64_t Counters::added_record_count(std::string_view command, uint64_t enough) const {
+uint64_t Counters::added_record_count(std::string_view command, uint64_t room) const {
   // A command is a list of operations. Each takes at least 4 bytes and creates at most one counter.
   // So a command creates at most size / 4 counters.
   constexpr size_t kOperationBytesMin = 4;
   const uint64_t upper_bound = command.size() / kOperationBytesMin;
-  // The caller only needs to know whether the count exceeds `enough`. If even the upper bound does
+  // The caller only needs to know whether the count exceeds `room`. If even the upper bound does
   // not, return that bound, because exact counting is slow.
-  if (upper_bound <= enough) return upper_bound;
+  if (upper_bound <= room) return upper_bound;
   uint64_t count = 0;
   Increment increment;
   while (!command.empty() && take_operation(command, increment)) {
@@ -116,8 +116,9 @@ CounterAnswer Counters::add(const Increment& increment) {
 
 // Sets the value of the counter `name`. `found` is the result of counters_.find(name).
 void Counters::store(std::string_view name, Capture::Map::iterator found, int64_t value) {
-  if (capture_ != nullptr)
-    capture_->keep(name, found == counters_.end() ? nullptr : &found->second);
+  if (capture_ != nullptr) {
+    capture_->save_old_value(name, found == counters_.end() ? nullptr : &found->second);
+  }
   if (found == counters_.end()) {
     if (value == 0) return;
     if (free_nodes_.empty()) {
@@ -167,11 +168,12 @@ bool Counters::read(std::string_view query, std::string& reply) const {
 }
 
 // Appends to `reply` the counters whose names begin with `prefix` and sort after the name `after`.
-// Stops after kListCountMax counters, or once the reply has reached kListBytes bytes (see
+// Stops after kListCountMax counters, or once the reply has reached kListReplyBytesLimit bytes (see
 // list_query()).
 void Counters::list(std::string_view prefix, std::string_view after, std::string& reply) const {
   auto counter = after < prefix ? counters_.lower_bound(prefix) : counters_.upper_bound(after);
-  for (size_t count = 0; count < kListCountMax && reply.size() < kListBytes; ++count, ++counter) {
+  for (size_t count = 0; count < kListCountMax && reply.size() < kListReplyBytesLimit;
+       ++count, ++counter) {
     if (counter == counters_.end() || !counter->first.starts_with(prefix)) return;
     append_counter({.name = counter->first, .value = counter->second.value}, reply);
   }

@@ -33,7 +33,7 @@ class Counters final : public StateMachine {
 
   std::string command_error(std::string_view command) const override;
   uint64_t record_count() const override { return counters_.size(); }
-  uint64_t added_record_count(std::string_view command, uint64_t enough) const override;
+  uint64_t added_record_count(std::string_view command, uint64_t room) const override;
   // Executes the command's increments in order, and appends one answer for each to `reply`. A
   // failed increment changes nothing, and the others still run.
   // For a single increment, returns whether it succeeded. For several, always returns true, so
@@ -75,8 +75,8 @@ class Counters final : public StateMachine {
   // creating a counter reuses one, which saves an allocation.
   std::vector<Capture::Map::node_type> free_nodes_;
   uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all counters
-  // Null unless a snapshot is being taken. Call capture_->keep() before changing a counter, so that
-  // the snapshot still sees the old value.
+  // Null unless a snapshot is being taken. Call capture_->save_old_value() before changing a
+  // counter, so that the snapshot still sees the old value.
   Capture* capture_ = nullptr;
 };
 

@@ -63,7 +63,7 @@ Bytes increment_command(const Increment& increment) {
   thread_local std::string command;
   command.clear();
   append_operation(increment, command);
-  return Bytes::passing(command);
+  return Bytes::short_lived(command);
 }
 
 void append_operation(const Increment& increment, std::string& command) {
@@ -90,14 +90,14 @@ bool take_operation(std::string_view& command, Increment& increment) {
   return reader.ok() && flags <= (kHasLower | kHasUpper | kWantsNameHash);
 }
 
-std::string get_query(std::string_view name) {
+std::string value_query(std::string_view name) {
   std::string query;
   put_text(name, query);
   return query;
 }
 
-// A list query begins with an empty string, which tells it apart from a get_query(). A get_query()
-// begins with the name of a counter, and names are never empty.
+// A list query begins with an empty string, which tells it apart from a value_query(). A
+// value_query() begins with the name of a counter, and names are never empty.
 std::string list_query(std::string_view prefix, std::string_view after) {
   std::string query;
   put_text({}, query);
@@ -114,7 +114,7 @@ bool read_list_query(std::string_view query, std::string_view& prefix, std::stri
   return reader.is_complete();
 }
 
-Bits128 counter_key(std::string_view name, std::string_view text) {
+Bits128 idempotency_key_for(std::string_view name, std::string_view text) {
   std::string key;
   put_text(name, key);
   put_text(text, key);
@@ -147,11 +147,11 @@ CounterAnswer first_answer(std::string_view reply) { return take_answer(reply); 
 
 CounterAnswer take_answer(std::string_view& reply) {
   PackedReader reader(reply);
-  const uint64_t start = reader.number();
-  const uint64_t error = start & ~kHasNameHash;
+  const uint64_t flags = reader.number();
+  const uint64_t error = flags & ~kHasNameHash;
   CounterAnswer answer;
   if (error == 0) answer.value = reader.signed_number();
-  if ((start & kHasNameHash) != 0) answer.name_hash = static_cast<uint32_t>(reader.number());
+  if ((flags & kHasNameHash) != 0) answer.name_hash = static_cast<uint32_t>(reader.number());
   if (!reader.ok() || error > static_cast<uint64_t>(CounterAnswer::Error::kOverflow)) {
     return {.error = CounterAnswer::Error::kUnreadable};
   }

@@ -41,7 +41,7 @@ Bytes increment_command(const Increment& increment);
 void append_operation(const Increment& increment, std::string& command);
 // Returns the query for the value of a single counter. Concatenate such queries to ask for several
 // counters at once. The reply has one answer for each name.
-std::string get_query(std::string_view name);
+std::string value_query(std::string_view name);
 // Returns a query for the next few counters whose names begin with `prefix`, sorted by name. Start
 // with an empty `after`. Then pass the last name of each reply, until a reply is empty.
 std::string list_query(std::string_view prefix, std::string_view after);
@@ -51,7 +51,7 @@ inline constexpr size_t kListCountMax = 256;
 
 // Returns an idempotency key: a hash of the counter's `name` and a `text` that the client chooses,
 // such as an order number.
-Bits128 counter_key(std::string_view name, std::string_view text);
+Bits128 idempotency_key_for(std::string_view name, std::string_view text);
 // Returns a short hash of a counter's name (see CounterAnswer::name_hash).
 uint32_t counter_name_hash(std::string_view name);
 // How long the nodes remember an idempotency key, unless the client asks for a different lifetime.

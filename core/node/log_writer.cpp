@@ -16,47 +16,47 @@ void LogWriter::on_storage_done(bool durable, const std::string& error) {
     return;
   }
   phase_ = Phase::kSynced;
-  durable_number_ = written_number_;
+  durable_persist_number_ = started_persist_number_;
 }
 
 bool LogWriter::report_synced(Time now) {
   if (phase_ != Phase::kSynced) return false;
   phase_ = Phase::kIdle;
   idle_since_ = now;
-  while (!send_after_.empty() && send_after_.front().number <= durable_number_) {
-    node_.network.send(std::move(send_after_.front().envelope));
-    send_after_.pop_front();
+  while (!held_messages_.empty() && held_messages_.front().number <= durable_persist_number_) {
+    node_.network.send(std::move(held_messages_.front().envelope));
+    held_messages_.pop_front();
   }
-  node_.inputs.emplace_back(Synced{durable_number_});
+  node_.inputs.emplace_back(Synced{durable_persist_number_});
   return true;
 }
 
 void LogWriter::persist(Output& output, Time now) {
-  for (Envelope& envelope : output.send_after) {
-    send_after_.push_back({output.persist_number, std::move(envelope)});
+  for (Envelope& envelope : output.send_when_durable) {
+    held_messages_.push_back({output.persist_number, std::move(envelope)});
   }
-  if (!output.persist.empty()) owed_.merge(output.persist);
-  requested_number_ = output.persist_number;
+  if (!output.persist.empty()) next_write_.merge(output.persist);
+  requested_persist_number_ = output.persist_number;
   // Only one disk write can run at a time.
   if (is_writing()) return;
   // If there is no new data, write nothing until it is time for the "seal": a record that marks the
   // previous write as complete.
-  if (owed_.empty() && now < seal_due_at()) return;
+  if (next_write_.empty() && now < seal_due_at()) return;
   const Log& log = node_.raft->log();
   write_.hard_state.reset();
   write_.reset.reset();
-  write_.whole = owed_.whole;
+  write_.completes_repair = next_write_.completes_repair;
   write_.entries.clear();
-  if (owed_.hard_state) write_.hard_state = node_.raft->hard_state();
-  if (owed_.reset) write_.reset = log.base();
-  if (owed_.first_index != LogIndex(0)) {
-    for (LogIndex i = owed_.first_index; i <= log.last_index(); ++i) {
+  if (next_write_.hard_state) write_.hard_state = node_.raft->hard_state();
+  if (next_write_.reset) write_.reset = log.base();
+  if (next_write_.first_index != LogIndex(0)) {
+    for (LogIndex i = next_write_.first_index; i <= log.last_index(); ++i) {
       write_.entries.push_back(log.at(i));
     }
   }
-  seal_owed_ = !owed_.empty();
-  owed_ = {};
-  written_number_ = requested_number_;
+  needs_seal_ = !next_write_.empty();
+  next_write_ = {};
+  started_persist_number_ = requested_persist_number_;
   phase_ = Phase::kWriting;
   node_.storage.write(write_);
 }
@@ -69,7 +69,7 @@ void LogWriter::persist(Output& output, Time now) {
 // previous one is durable, so any later write proves that the disk is at fault. An idle log gets no
 // later write, so the node adds an empty one. This empty write is the seal.
 Time LogWriter::seal_due_at() const {
-  if (!seal_owed_ || is_writing() || node_.storage.is_full()) return kNever;
+  if (!needs_seal_ || is_writing() || node_.storage.is_full()) return kNever;
   return idle_since_ + node_.config.raft.election_timeout_min;
 }
 

@@ -35,7 +35,7 @@ class LogWriter {
 
   // Raft numbers its write requests (see Output::persist_number). Returns the number of the newest
   // request that is on disk. All earlier requests are on disk too.
-  uint64_t durable_number() const { return durable_number_; }
+  uint64_t durable_persist_number() const { return durable_persist_number_; }
   // Returns when the next "seal" must be written, or kNever if none is needed. A seal is a record
   // that tells crash recovery that the last write was completed.
   Time seal_due_at() const;
@@ -52,7 +52,7 @@ class LogWriter {
   };
   // A node must not announce a new term or vote before it is on disk. Such a message waits here
   // until the write request with this `number` is durable.
-  struct SendAfter {
+  struct HeldMessage {
     uint64_t number;
     Envelope envelope;
   };
@@ -64,18 +64,18 @@ class LogWriter {
   StorageWrite write_;
   // The content of the next write: everything that Raft has asked this node to make durable since
   // the last write began.
-  Output::Persist owed_;
+  Output::Persist next_write_;
   // How many disk writes Raft has requested so far, including those that have not started yet.
-  uint64_t requested_number_ = 0;
+  uint64_t requested_persist_number_ = 0;
   // Raft numbers its write requests. Writing has started for all requests up to and including this
   // number, but may not have finished.
-  uint64_t written_number_ = 0;
+  uint64_t started_persist_number_ = 0;
   // Raft numbers its write requests. All requests up to and including this number are on disk.
-  uint64_t durable_number_ = 0;
-  std::deque<SendAfter> send_after_;
+  uint64_t durable_persist_number_ = 0;
+  std::deque<HeldMessage> held_messages_;
   // True if the log does not yet end with a "seal", the marker that tells a restarted node that the
   // last write was not interrupted.
-  bool seal_owed_ = false;
+  bool needs_seal_ = false;
   // The time at which the last write became durable. The log has been idle since then.
   Time idle_since_;
 };

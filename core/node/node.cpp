@@ -10,7 +10,7 @@ namespace {
 
 // A follower may wait a little before it applies committed entries. But it should not wait when it
 // is far behind. So once more than this many entries pile up, it applies them immediately.
-constexpr uint64_t kPutOffMax = 64;
+constexpr uint64_t kPostponedEntriesMax = 64;
 // A node refuses to start if its stored term is above this limit, because future elections could
 // overflow the term.
 constexpr Term kTermMax{uint64_t{1} << 63};
@@ -55,17 +55,17 @@ Recovered::Outcome Node::start() {
     return Recovered::Outcome::kRefused;
   }
   for (const Entry& entry : recovered.entries) {
-    const std::string unknown =
+    const std::string apply_error =
         entry.index > parts_.state.applied_index() ? parts_.state.entry_error(entry) : "";
-    if (unknown.empty()) continue;
+    if (apply_error.empty()) continue;
     parts_.message = fmt::format(
         "this release cannot apply entry {} of the log: {}. A newer release has written the entry. "
         "Start that release again",
-        entry.index.value(), unknown);
+        entry.index.value(), apply_error);
     return Recovered::Outcome::kRefused;
   }
   const Time now = clock_.now();
-  snapshots_.set_due_time(now);
+  snapshots_.schedule_next(now);
   const Raft& raft = parts_.raft.emplace(
       parts_.config.raft, recovered.hard_state, Log(recovered.base, std::move(recovered.entries)),
       recovered.snapshot, now, damaged ? parts_.config.incarnation | 1 : 0, parts_.state.members());
@@ -85,7 +85,7 @@ Recovered::Outcome Node::start() {
 
 void Node::set_limits(const NodeLimits& limits) {
   static_cast<NodeLimits&>(parts_.config) = limits;
-  snapshots_.set_due_time(clock_.now());
+  snapshots_.schedule_next(clock_.now());
 }
 
 std::string Node::change_members(const std::vector<Member>& from, std::vector<Member> to) {
@@ -95,7 +95,7 @@ std::string Node::change_members(const std::vector<Member>& from, std::vector<Me
   };
   if (are_current(to)) return {};
   if (!are_current(from)) return "the members have changed in the meantime: look at them again";
-  std::string error = raft().change_error(to);
+  std::string error = raft().members_change_error(to);
   if (error.empty()) members_requested_ = std::move(to);
   return error;
 }
@@ -126,11 +126,11 @@ void Node::wake() {
   // messages.
   parts_.notes.clear();
   parts_.inputs.clear();
-  for (const NodeId node : gone_) parts_.inputs.emplace_back(PeerGone{node});
-  gone_.clear();
+  for (const NodeId node : gone_peers_) parts_.inputs.emplace_back(PeerGone{node});
+  gone_peers_.clear();
   const bool synced = log_writer_.report_synced(now);
   snapshots_.make_room(now);
-  if (!inbox_.empty()) take_inbox();
+  if (!inbox_.empty()) process_inbox();
   requests_.ask_for_read_index();
   snapshots_.advance(now);
   if (transfer_requested_) parts_.inputs.emplace_back(Transfer{*transfer_requested_});
@@ -145,25 +145,25 @@ void Node::wake() {
   // Do everything that Raft has decided.
   for (const Note& note : output_.notes) parts_.notes.push_back(note);
   for (Envelope& envelope : output_.send_now) parts_.network.send(std::move(envelope));
-  if (output_.restored) snapshots_.restore();
+  if (output_.must_restore_snapshot) snapshots_.restore();
   log_writer_.persist(output_, now);
-  const bool has_requests = requests_.are_waiting();
-  if (has_requests) requests_.settle(output_);
-  if (!puts_off_apply(now, synced)) apply_committed();
+  const bool has_requests = requests_.has_waiting();
+  if (has_requests) requests_.handle_raft_output(output_);
+  if (!should_postpone_apply(now, synced)) apply_committed();
   if (has_requests) requests_.serve_reads();
   if (!output_.snapshot_sends.empty() || !output_.snapshot_pieces.empty()) {
     snapshots_.handle_pieces(output_);
   }
-  requests_.give_up();
+  requests_.fail_stuck_requests();
   update_deadline(now);
-  tell_leader();
+  notify_leader_listener();
 }
 
-void Node::take_inbox() {
-  const bool followers_full = parts_.raft->lacks_room();
+void Node::process_inbox() {
+  const bool quorum_disk_full = parts_.raft->is_quorum_disk_full();
   for (Envelope& envelope : inbox_) {
     if (std::holds_alternative<ClientRequest>(envelope.message)) {
-      requests_.admit(std::move(envelope), followers_full);
+      requests_.admit(std::move(envelope), quorum_disk_full);
     } else if (auto* response = std::get_if<ClientResponse>(&envelope.message)) {
       requests_.on_leader_answer(envelope.from, *response);
     } else if (!is_client(envelope.from) && can_apply_entries(envelope)) {
@@ -204,16 +204,16 @@ bool Node::can_apply_entries(const Envelope& envelope) {
 // a disk can hang.
 //
 // `synced` says whether a write has become durable since the last wake-up.
-bool Node::puts_off_apply(Time now, bool synced) {
+bool Node::should_postpone_apply(Time now, bool synced) {
   const uint64_t behind = parts_.raft->commit_index() - parts_.state.applied_index();
   const bool waited_for = parts_.raft->is_leader() || requests_.waits_for_apply();
-  if (waited_for || behind == 0 || behind > kPutOffMax || log_writer_.is_writing() == synced ||
-      parts_.storage.is_full()) {
-    apply_put_off_at_ = kNever;
+  if (waited_for || behind == 0 || behind > kPostponedEntriesMax ||
+      log_writer_.is_writing() == synced || parts_.storage.is_full()) {
+    apply_postponed_since_ = kNever;
     return false;
   }
-  apply_put_off_at_ = std::min(apply_put_off_at_, now);
-  return now - apply_put_off_at_ < parts_.config.raft.heartbeat_interval;
+  apply_postponed_since_ = std::min(apply_postponed_since_, now);
+  return now - apply_postponed_since_ < parts_.config.raft.heartbeat_interval;
 }
 
 void Node::apply_committed() {
@@ -234,12 +234,14 @@ void Node::update_deadline(Time now) {
   clock_.set_deadline(deadline);
 }
 
-void Node::tell_leader() {
+void Node::notify_leader_listener() {
   const NodeId leader = parts_.raft->leader();
-  if (leader == told_leader_ && (leader == kNoNode || parts_.raft->term() == told_term_)) return;
-  told_leader_ = leader;
-  told_term_ = parts_.raft->term();
-  if (leader_listener_ != nullptr) leader_listener_->on_leader(told_leader_, told_term_);
+  if (leader == reported_leader_ && (leader == kNoNode || parts_.raft->term() == reported_term_)) {
+    return;
+  }
+  reported_leader_ = leader;
+  reported_term_ = parts_.raft->term();
+  if (leader_listener_ != nullptr) leader_listener_->on_leader(reported_leader_, reported_term_);
 }
 
 }  // namespace tally

@@ -92,7 +92,7 @@ class Node final : public StorageClient {
 
   // Reports that the process of another node has ended. If that node was the leader, this node can
   // then help to elect a new one without waiting for a timeout (see PeerGone in core/raft/raft.h).
-  void report_gone(NodeId node) { gone_.push_back(node); }
+  void report_gone(NodeId node) { gone_peers_.push_back(node); }
 
   // Asks this leader to change the members of the group from `from` to `to`.
   //
@@ -133,7 +133,7 @@ class Node final : public StorageClient {
   const std::vector<Note>& last_notes() const { return parts_.notes; }
   // Raft numbers its write requests (see Output::persist_number). Returns the number of the newest
   // request that is on disk. All earlier requests are on disk too.
-  uint64_t durable_number() const { return log_writer_.durable_number(); }
+  uint64_t durable_persist_number() const { return log_writer_.durable_persist_number(); }
   // Returns the number of client requests that wait for an answer.
   size_t waiting_count() const { return requests_.waiting_count(); }
   // These two functions count commands since the start of this node. proposed_count() returns how
@@ -143,12 +143,12 @@ class Node final : public StorageClient {
   uint64_t applied_count() const { return applied_count_; }
 
  private:
-  void take_inbox();
+  void process_inbox();
   bool can_apply_entries(const Envelope& envelope);
-  bool puts_off_apply(Time now, bool synced);
+  bool should_postpone_apply(Time now, bool synced);
   void apply_committed();
   void update_deadline(Time now);
-  void tell_leader();
+  void notify_leader_listener();
 
   Clock& clock_;
   NodeParts parts_;
@@ -168,16 +168,16 @@ class Node final : public StorageClient {
   std::optional<std::vector<Member>> members_requested_;
   // The other nodes whose processes have ended, as reported by report_gone(). The next Raft step
   // handles them and clears the list.
-  std::vector<NodeId> gone_;
+  std::vector<NodeId> gone_peers_;
   uint64_t applied_count_ = 0;
   // When this follower began to postpone applying committed entries, or kNever if it is not
   // postponing any. Used to limit the delay.
-  Time apply_put_off_at_ = kNever;
+  Time apply_postponed_since_ = kNever;
 
   LeaderListener* leader_listener_ = nullptr;
   // The leader and the term that were last reported to the listener.
-  NodeId told_leader_;
-  Term told_term_;
+  NodeId reported_leader_;
+  Term reported_term_;
 };
 
 }  // namespace tally

@@ -11,27 +11,27 @@ namespace {
 
 // Several commands can share one log entry. As soon as the commands in an entry have this many
 // bytes together, the entry is full, and the next command begins a new one.
-constexpr size_t kEntryBytes = 16 << 10;
+constexpr size_t kEntryFullBytes = 16 << 10;
 
 // After this many election timeouts without a read, a node checks with the leader that its data is
 // still up to date.
-constexpr int kUpToDateTimeouts = 10;
+constexpr int kDummyReadTimeouts = 10;
 
 // After this many election timeouts without a leader, a node refuses requests with the reason
 // kNoMajority. An election normally takes less time, so the likely cause is that too many voters
 // are down.
-constexpr int kElectionTimeouts = 5;
+constexpr int kNoMajorityTimeouts = 5;
 
 // Returns the range of all requests in `waiting` whose `context` field has the given value. There
 // may be several, or none if they were already answered.
 // REQUIRES: `waiting` is sorted by context.
 template <class Waiting>
-auto find_context(std::deque<Waiting>& waiting, uint64_t context) {
-  struct Before {
+auto find_by_context(std::deque<Waiting>& waiting, uint64_t context) {
+  struct ByContext {
     bool operator()(const Waiting& request, uint64_t wanted) { return request.context < wanted; }
     bool operator()(uint64_t wanted, const Waiting& request) { return wanted < request.context; }
   };
-  return std::equal_range(waiting.begin(), waiting.end(), context, Before());
+  return std::equal_range(waiting.begin(), waiting.end(), context, ByContext());
 }
 
 }  // namespace
@@ -44,7 +44,7 @@ Requests::Requests(NodeParts& node)
           draw(node.config.raft.seed, node.config.raft.id.value(), node.config.incarnation) >> 1 |
           1) {}
 
-void Requests::admit(Envelope&& envelope, bool followers_full) {
+void Requests::admit(Envelope&& envelope, bool quorum_disk_full) {
   auto& request = std::get<ClientRequest>(envelope.message);
   const Endpoint client = envelope.from;
   uint64_t added_record_count = 0;
@@ -87,7 +87,7 @@ void Requests::admit(Envelope&& envelope, bool followers_full) {
   const bool can_ask_leader =
       node_.raft->leader() != kNoNode && !request.forwarded && request.forward;
   if (is_read(request)) {
-    if (!answer_follower(client, request)) {
+    if (!try_answer_read_index(client, request)) {
       admit_read(client, std::move(request), leads || can_ask_leader);
     }
     return;
@@ -100,7 +100,7 @@ void Requests::admit(Envelope&& envelope, bool followers_full) {
     }
     return;
   }
-  if (node_.storage.is_full() || followers_full) {
+  if (node_.storage.is_full() || quorum_disk_full) {
     node_.note(node_.storage.is_full() ? NoteKind::request_refused_disk_full
                                        : NoteKind::request_refused_followers_full);
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kDiskFull);
@@ -120,17 +120,17 @@ std::string Requests::command_error(std::string_view command) const {
 uint64_t Requests::room_for_records() const {
   // Count the existing records, plus those that commands in progress may add. Otherwise, many
   // commands that arrive at once could each pass the check, and together exceed the limit.
-  const uint64_t used = node_.state.machine().record_count() + awaited_record_count_;
+  const uint64_t used = node_.state.machine().record_count() + pending_record_count_;
   return node_.config.record_count_max - std::min(node_.config.record_count_max, used);
 }
 
 // Tries to answer a follower's request for a read index at once. Returns true on success.
-bool Requests::answer_follower(Endpoint from, const ClientRequest& request) {
-  const auto* question = std::get_if<ReadIndexRequest>(&request.operation);
-  if (question == nullptr || is_client(from)) return false;
+bool Requests::try_answer_read_index(Endpoint from, const ClientRequest& request) {
+  const auto* index_request = std::get_if<ReadIndexRequest>(&request.operation);
+  if (index_request == nullptr || is_client(from)) return false;
   // A read needs a quorum to confirm the leader. In a group of three, the leader and the asking
   // follower are a quorum, so we can answer at once.
-  const LogIndex index = node_.raft->read_index_for(node_of(from), question->term);
+  const LogIndex index = node_.raft->read_index_for(node_of(from), index_request->term);
   if (index == LogIndex(0)) return false;
   answer(from, request.request_id, {.index = index});
   return true;
@@ -150,25 +150,25 @@ void Requests::admit_read(Endpoint client, ClientRequest&& request, bool can_con
   read.deadline = node_.now + node_.config.request_timeout;
   if (auto* query = std::get_if<QueryRequest>(&request.operation)) read.query = std::move(*query);
   const bool has_token = read.query && read.query->at_least.index != LogIndex(0);
-  if (has_token && includes(read.query->at_least)) return answer_read(read);
+  if (has_token && has_applied(read.query->at_least)) return answer_read(read);
   if (!can_confirm) {
-    if (!answer_stale(read)) answer_refused(client, request.request_id);
+    if (!try_answer_stale(read)) answer_refused(client, request.request_id);
     return;
   }
   if (new_reads_context_ == 0) new_reads_context_ = next_context_++;
   read.context = new_reads_context_;
   reads_.push_back(std::move(read));
-  ask_at_ = node_.now + kUpToDateTimeouts * node_.config.raft.election_timeout_min;
+  dummy_read_due_at_ = node_.now + kDummyReadTimeouts * node_.config.raft.election_timeout_min;
 }
 
 // All new reads share one request for the read index.
 void Requests::ask_for_read_index() {
   const Raft& raft = *node_.raft;
-  if (node_.now >= ask_at_ && raft.leader() != kNoNode) {
+  if (node_.now >= dummy_read_due_at_ && raft.leader() != kNoNode) {
     // No client has read for a while, so do a dummy read. Each read that the leader confirms
     // records "our data was current at this time". If the leader becomes unreachable, we use that
     // time to tell clients how old our data may be.
-    admit_read(kNobody, ClientRequest{.operation = ReadIndexRequest{}}, /*can_confirm=*/true);
+    admit_read(kNoClient, ClientRequest{.operation = ReadIndexRequest{}}, /*can_confirm=*/true);
   }
   const uint64_t context = std::exchange(new_reads_context_, 0);
   if (context == 0) return;
@@ -179,16 +179,16 @@ void Requests::ask_for_read_index() {
   // The leader wants our promise that we have not voted for a newer leader. We give it only once
   // our current term is on disk. We cannot give it while our log is damaged, because we may have
   // voted for a newer leader and lost the record of that vote.
-  const bool promises = raft.is_term_durable() && !raft.is_repairing();
-  ClientRequest question;
-  question.request_id = context;
-  question.forwarded = true;
+  const bool can_vouch_for_term = raft.is_term_durable() && !raft.is_repairing();
+  ClientRequest index_request;
+  index_request.request_id = context;
+  index_request.forwarded = true;
   // The term in this request has one of two meanings:
   // - Our current term: "I promise that I have not voted in any later term". If a quorum says so,
   //   the leader knows that it has not been replaced.
   // - 0: "I cannot promise that".
-  question.operation = ReadIndexRequest{promises ? raft.term() : Term(0)};
-  node_.send(endpoint_of(raft.leader()), std::move(question));
+  index_request.operation = ReadIndexRequest{can_vouch_for_term ? raft.term() : Term(0)};
+  node_.send(endpoint_of(raft.leader()), std::move(index_request));
 }
 
 void Requests::add_write(Endpoint client, const ClientRequest& request,
@@ -200,10 +200,10 @@ void Requests::add_write(Endpoint client, const ClientRequest& request,
   if (command_count_ == 0) commands_context_ = next_context_++;
   writes_.push_back({commands_context_, client, request.request_id,
                      node_.now + node_.config.request_timeout, LogIndex(0), added_record_count});
-  awaited_record_count_ += added_record_count;
+  pending_record_count_ += added_record_count;
   append_log_command(log_command_of(request, node_.config), commands_);
-  const bool full =
-      ++command_count_ >= node_.config.entry_command_count_max || commands_.size() >= kEntryBytes;
+  const bool full = ++command_count_ >= node_.config.entry_command_count_max ||
+                    commands_.size() >= kEntryFullBytes;
   if (opens || full) propose_commands();
 }
 
@@ -228,13 +228,13 @@ void Requests::forward(Endpoint client, ClientRequest&& request) {
 }
 
 // Handles the leader's answer to a request from this node. Answers from an earlier leader are
-// ignored, because give_up_old_leader() has already failed their requests.
+// ignored, because fail_old_leader_requests() has already failed their requests.
 void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
   if (from != endpoint_of(leader_)) {
     node_.note(NoteKind::forward_answer_late);
     return;
   }
-  const auto [forward, end] = find_context(forwards_, response.request_id);
+  const auto [forward, end] = find_by_context(forwards_, response.request_id);
   if (forward == end) {
     on_read_index(response);
     return;
@@ -243,10 +243,10 @@ void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
   relayed.request_id = forward->request_id;
   // If the leader answers "busy" or similar, tell the client "outcome unknown". The network may
   // have duplicated our forwarded request, and the leader may have executed the other copy.
-  const bool of_this_copy =
+  const bool other_copy_may_apply =
       relayed.outcome == Outcome::kNotApplied ||
-      (relayed.outcome == Outcome::kRejected && refuses_one_copy(relayed.reason));
-  if (of_this_copy) relayed.outcome = Outcome::kUnknown;
+      (relayed.outcome == Outcome::kRejected && may_have_been_executed(relayed.reason));
+  if (other_copy_may_apply) relayed.outcome = Outcome::kUnknown;
   node_.send(forward->client, std::move(relayed));
   forwards_.erase(forward);
 }
@@ -254,7 +254,7 @@ void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
 // This follower has asked the leader how far it must apply the log before it may answer its waiting
 // reads. This function handles the leader's answer.
 void Requests::on_read_index(const ClientResponse& response) {
-  const auto [first, end] = find_context(reads_, response.request_id);
+  const auto [first, end] = find_by_context(reads_, response.request_id);
   if (first == end || first->index != LogIndex(0)) {
     node_.note(NoteKind::forward_answer_late);
     return;
@@ -269,13 +269,13 @@ void Requests::on_read_index(const ClientResponse& response) {
   for (auto read = first_waiting; read != end; ++read) {
     read->index = response.index;
     read->by_lease = response.by_lease;
-    if (read->query || read->client == kNobody) continue;
+    if (read->query || read->client == kNoClient) continue;
     // Answer right away, because this client asked only for the read index. It wants no data, so we
     // need not wait until the log is applied up to that index.
     answer(read->client, read->request_id, {.index = response.index});
-    read->client = kNobody;
+    read->client = kNoClient;
   }
-  apply_wanted_ = std::max(apply_wanted_, response.index);
+  highest_read_index_ = std::max(highest_read_index_, response.index);
   node_.inputs.emplace_back(Committed{response.index, response.term});
 }
 
@@ -287,7 +287,7 @@ std::deque<Requests::WaitingRead>::iterator Requests::first_without_index() {
 
 // Fails the requests that wait for a former leader, so that their clients can try again without
 // waiting for a timeout.
-void Requests::give_up_old_leader() {
+void Requests::fail_old_leader_requests() {
   const NodeId leader = node_.raft->leader();
   leaderless_since_ = leader == kNoNode ? std::min(leaderless_since_, node_.now) : kNever;
   if (leader == leader_) return;
@@ -304,29 +304,29 @@ void Requests::give_up_old_leader() {
   forwards_.clear();
 }
 
-void Requests::settle(const Output& output) {
+void Requests::handle_raft_output(const Output& output) {
   for (const Output::Accepted& accepted : output.accepted) {
-    const auto [first, end] = find_context(writes_, accepted.context);
+    const auto [first, end] = find_by_context(writes_, accepted.context);
     for (auto write = first; write != end; ++write) write->index = accepted.index;
     proposed_count_ += static_cast<uint64_t>(end - first);
   }
   for (const uint64_t context : output.refused) {
-    const auto [first, end] = find_context(writes_, context);
+    const auto [first, end] = find_by_context(writes_, context);
     for (auto write = first; write != end; ++write) {
       answer_refused(write->client, write->request_id);
-      awaited_record_count_ -= write->added_record_count;
+      pending_record_count_ -= write->added_record_count;
     }
     writes_.erase(first, end);
   }
   for (const Output::ReadReady& ready : output.reads_ready) {
-    const auto [first, end] = find_context(reads_, ready.context);
+    const auto [first, end] = find_by_context(reads_, ready.context);
     for (auto read = first; read != end; ++read) {
       read->index = ready.index;
       read->by_lease = ready.by_lease;
     }
   }
   for (const uint64_t context : output.reads_refused) {
-    const auto [first, end] = find_context(reads_, context);
+    const auto [first, end] = find_by_context(reads_, context);
     fail_reads(first, end, Reason::kLeadershipLost);
   }
   if (!output.lost_leadership || writes_.empty()) return;
@@ -337,7 +337,7 @@ void Requests::settle(const Output& output) {
     answer_failure(write.client, write.request_id, Outcome::kUnknown, Reason::kLeadershipLost);
   }
   writes_.clear();
-  awaited_record_count_ = 0;
+  pending_record_count_ = 0;
 }
 
 void Requests::on_applied(LogIndex index, std::span<const Answer> answers) {
@@ -353,13 +353,13 @@ void Requests::on_applied(LogIndex index, std::span<const Answer> answers) {
                                  "be sent",
                                  each.reply.size(), kReplyBytesMax));
     }
-    forget_write();
+    pop_oldest_write();
   }
 }
 
 // Removes the oldest write from writes_, because its client was answered.
-void Requests::forget_write() {
-  awaited_record_count_ -= writes_.front().added_record_count;
+void Requests::pop_oldest_write() {
+  pending_record_count_ -= writes_.front().added_record_count;
   writes_.pop_front();
 }
 
@@ -393,13 +393,13 @@ void Requests::answer_read(const WaitingRead& read) {
   const LogIndex applied = node_.state.applied_index();
   const bool linearizable = read.index != LogIndex(0) && read.index <= applied;
   if (linearizable) up_to_date_at_ = std::max(up_to_date_at_, read.arrived_at);
-  if (read.client == kNobody) return;
+  if (read.client == kNoClient) return;
   if (!read.query) {
     answer(read.client, read.request_id, {.index = read.index}, {}, read.by_lease);
     return;
   }
   const Token& token = read.query->at_least;
-  if (!includes(token)) {
+  if (!has_applied(token)) {
     answer_failure(read.client, read.request_id, Outcome::kRejected, Reason::kBadRequest,
                    fmt::format("the log has no entry {} of term {}, which the token names. The "
                                "token comes from another cluster, or this cluster has lost data",
@@ -426,8 +426,8 @@ void Requests::answer_read(const WaitingRead& read) {
 
 // Answers a read from this node's current state, which may be out of date, provided that the client
 // allows this. Returns true if the read was answered.
-bool Requests::answer_stale(const WaitingRead& read) {
-  if (!read.query || !read.query->stale || !includes(read.query->at_least)) return false;
+bool Requests::try_answer_stale(const WaitingRead& read) {
+  if (!read.query || !read.query->stale || !has_applied(read.query->at_least)) return false;
   answer_read(read);
   return true;
 }
@@ -438,7 +438,7 @@ void Requests::fail_reads(std::deque<WaitingRead>::iterator first,
                           std::deque<WaitingRead>::iterator end, Reason reason,
                           const std::string& error) {
   for (auto read = first; read != end; ++read) {
-    if (read->client == kNobody || answer_stale(*read)) continue;
+    if (read->client == kNoClient || try_answer_stale(*read)) continue;
     answer_failure(read->client, read->request_id, Outcome::kNotApplied, reason, error);
   }
   reads_.erase(first, end);
@@ -446,7 +446,7 @@ void Requests::fail_reads(std::deque<WaitingRead>::iterator first,
 
 // Returns true if this node has already applied the log entry with the index and term given in
 // `token`.
-bool Requests::includes(const Token& token) const {
+bool Requests::has_applied(const Token& token) const {
   const Term term = term_of(token.index);
   return token.index <= node_.state.applied_index() &&
          // The entry's term in our log must match the term in the token. Skip this check if either
@@ -455,15 +455,15 @@ bool Requests::includes(const Token& token) const {
          (term == token.term || term == Term(0) || token.term == Term(0));
 }
 
-void Requests::give_up() {
+void Requests::fail_stuck_requests() {
   const Time now = node_.now;
-  give_up_old_leader();
-  if (!are_waiting()) return;
+  fail_old_leader_requests();
+  if (!has_waiting()) return;
   while (!writes_.empty() && writes_.front().deadline <= now) {
     node_.note(NoteKind::request_timed_out);
     answer_failure(writes_.front().client, writes_.front().request_id, Outcome::kUnknown,
                    Reason::kTimedOut);
-    forget_write();
+    pop_oldest_write();
   }
   while (!reads_.empty() && reads_.front().deadline <= now) {
     const WaitingRead& read = reads_.front();
@@ -542,8 +542,8 @@ void Requests::answer_refused(Endpoint client, uint64_t request_id) {
   } else {
     node_.note(NoteKind::request_refused_redirect, node_.raft->leader());
   }
-  const Duration election = kElectionTimeouts * node_.config.raft.election_timeout_min;
-  const bool no_majority = leaderless_since_ <= node_.now - election;
+  const Duration no_majority_timeout = kNoMajorityTimeouts * node_.config.raft.election_timeout_min;
+  const bool no_majority = leaderless_since_ <= node_.now - no_majority_timeout;
   answer_failure(client, request_id, Outcome::kNotApplied,
                  no_majority ? Reason::kNoMajority : Reason::kNotLeader);
 }

@@ -35,9 +35,9 @@ class Requests {
   // ---- Before a Raft step
 
   // Handles a new request from a client: accepts it, forwards it to the leader, or refuses it.
-  // `followers_full` is true if too few nodes have free disk space to commit a new command (see
-  // Raft::lacks_room()).
-  void admit(Envelope&& envelope, bool followers_full);
+  // `quorum_disk_full` is true if too few nodes have free disk space to commit a new command (see
+  // Raft::is_quorum_disk_full()).
+  void admit(Envelope&& envelope, bool quorum_disk_full);
   // Proposes all commands that have arrived since the last call, together in a single log entry.
   // This saves work, because replicating an entry costs more than executing a typical command.
   void propose_commands();
@@ -53,7 +53,7 @@ class Requests {
 
   // Handles the results in the output of a Raft step: which proposals were accepted or refused, and
   // which reads may be answered or have failed.
-  void settle(const Output& output);
+  void handle_raft_output(const Output& output);
   // Call this when the state machine has applied the log entry `index`. `answers` contains one
   // answer for each command in the entry. This function sends the answers to the clients that wait
   // for them.
@@ -63,16 +63,16 @@ class Requests {
   void serve_reads();
   // Sends an error to each client whose request has timed out, or is stuck because the leader has
   // changed.
-  void give_up();
+  void fail_stuck_requests();
 
-  // Returns the time at which the next waiting request reaches its timeout. give_up() must be
-  // called at that time. Returns kNever if no request is waiting.
+  // Returns the time at which the next waiting request reaches its timeout. fail_stuck_requests()
+  // must be called at that time. Returns kNever if no request is waiting.
   Time deadline() const;
   // Returns the number of client requests that wait for an answer.
   size_t waiting_count() const { return writes_.size() + reads_.size() + forwards_.size(); }
-  bool are_waiting() const { return !writes_.empty() || !reads_.empty() || !forwards_.empty(); }
+  bool has_waiting() const { return !writes_.empty() || !reads_.empty() || !forwards_.empty(); }
   // Returns true if at least one read is waiting for this node to apply more log entries.
-  bool waits_for_apply() const { return apply_wanted_ > node_.state.applied_index(); }
+  bool waits_for_apply() const { return highest_read_index_ > node_.state.applied_index(); }
   // Returns how many commands of clients this node has appended to the log since it was started.
   // Only a leader appends commands.
   uint64_t proposed_count() const { return proposed_count_; }
@@ -93,7 +93,7 @@ class Requests {
     uint64_t added_record_count;
   };
   // The address that means "no client". If a read has this address, the node sends no answer.
-  static constexpr Endpoint kNobody{0};
+  static constexpr Endpoint kNoClient{0};
   // A read that cannot be answered yet. The node must first learn the read index from the leader,
   // and then apply the log up to that index.
   struct WaitingRead {
@@ -124,19 +124,19 @@ class Requests {
 
   std::string command_error(std::string_view command) const;
   uint64_t room_for_records() const;
-  bool answer_follower(Endpoint from, const ClientRequest& request);
+  bool try_answer_read_index(Endpoint from, const ClientRequest& request);
   void admit_read(Endpoint client, ClientRequest&& request, bool can_confirm);
   void on_read_index(const ClientResponse& response);
   std::deque<WaitingRead>::iterator first_without_index();
   void answer_read(const WaitingRead& read);
-  bool answer_stale(const WaitingRead& read);
+  bool try_answer_stale(const WaitingRead& read);
   void fail_reads(std::deque<WaitingRead>::iterator first, std::deque<WaitingRead>::iterator end,
                   Reason reason, const std::string& error = {});
-  bool includes(const Token& token) const;
+  bool has_applied(const Token& token) const;
   void add_write(Endpoint client, const ClientRequest& request, uint64_t added_record_count);
-  void forget_write();
+  void pop_oldest_write();
   void forward(Endpoint client, ClientRequest&& request);
-  void give_up_old_leader();
+  void fail_old_leader_requests();
   void note_answer(const Answer& answer);
   void answer(Endpoint client, uint64_t request_id, const Answer& answer, Duration age = {},
               bool by_lease = false);
@@ -162,7 +162,7 @@ class Requests {
   std::deque<WaitingWrite> writes_;
   // An upper bound on how many records the pending writes will add to the state machine. Used to
   // enforce the limit on the number of records.
-  uint64_t awaited_record_count_ = 0;
+  uint64_t pending_record_count_ = 0;
   // The reads that wait for an answer, oldest first. Each read first waits to learn its read index:
   // the last log entry that its answer must include. It then waits until this node has applied that
   // entry.
@@ -172,7 +172,7 @@ class Requests {
   uint64_t new_reads_context_ = 0;
   // The time of the next dummy read. When no clients are reading, the node does such a read from
   // time to time, to confirm that it has not fallen behind the leader (see ask_for_read_index()).
-  Time ask_at_ = Time::min();
+  Time dummy_read_due_at_ = Time::min();
   // The last time at which this node's state was known to be up to date, or Time::min() if never.
   // The node uses it to tell clients how old its data may be (ClientResponse::age).
   Time up_to_date_at_ = Time::min();
@@ -184,7 +184,7 @@ class Requests {
   Time leaderless_since_ = kNever;
   // A follower may normally postpone applying committed entries. It must not postpone those up to
   // this index, because reads are waiting for them.
-  LogIndex apply_wanted_;
+  LogIndex highest_read_index_;
 };
 
 }  // namespace tally

@@ -10,10 +10,10 @@ namespace {
 
 // Roughly how many bytes of a snapshot the node reads from the state machine at a time. The number
 // is small, so that the node can serve clients in between.
-constexpr size_t kFillBytes = 2 << 10;
+constexpr size_t kEncodeStepBytes = 2 << 10;
 // While its disk is full, a node keeps taking snapshots so that it can delete old log entries. This
 // is the pause between them, as a multiple of election_timeout_min.
-constexpr int64_t kRoomSnapshotTimeouts = 10;
+constexpr int64_t kFullDiskSnapshotTimeouts = 10;
 
 }  // namespace
 
@@ -31,17 +31,17 @@ std::string Snapshots::load(const Recovered& recovered) {
     return fmt::format("it has the state after entry {}", loader.applied_index().value());
   }
   node_.state = loader.take_state();
-  tried_at_ = node_.state.applied_index();
+  last_attempt_index_ = node_.state.applied_index();
   return {};
 }
 
-void Snapshots::set_due_time(Time now) {
+void Snapshots::schedule_next(Time now) {
   due_at_ = std::min(due_at_, now + node_.config.snapshot_interval);
 }
 
 void Snapshots::on_written(bool ok, const std::string& error) {
   CHECK(is_storage_busy());
-  written_ = ok;
+  write_result_ = ok;
   if (!ok) node_.message = error;
 }
 
@@ -53,9 +53,9 @@ void Snapshots::advance(Time now) {
                node_.raft->commit_index().value());
     drop();
   }
-  if (written_) {
-    const bool ok = *written_;
-    written_.reset();
+  if (write_result_) {
+    const bool ok = *write_result_;
+    write_result_.reset();
     if (!ok) {
       // The storage could not write the snapshot, so give it up. Nothing is lost, because the log
       // and the previous snapshot are unchanged.
@@ -64,11 +64,11 @@ void Snapshots::advance(Time now) {
     } else if (incoming_) {
       on_incoming_written();
     } else {
-      on_own_written();
+      on_own_snapshot_written();
     }
   }
-  if (is_reading_state()) read_state();
-  maybe_adopt();
+  if (is_encoding_state()) encode_state();
+  maybe_compact_log();
   maybe_begin(now);
 }
 
@@ -76,33 +76,33 @@ void Snapshots::advance(Time now) {
 // the node begins another snapshot.
 void Snapshots::drop() {
   phase_ = Phase::kNone;
-  written_.reset();
-  reader_.reset();
+  write_result_.reset();
+  encoder_.reset();
   incoming_.reset();
 }
 
 Time Snapshots::deadline(Time now) const {
-  if (is_reading_state()) return now;
+  if (is_encoding_state()) return now;
   Time deadline = kNever;
   // Wake up when the next snapshot is due, but only if that time is in the future. A past deadline
   // would cause a busy loop. An overdue snapshot is waiting for another event, such as the end of
   // an earlier snapshot, and that event wakes the node.
   if (due_at_ > now) deadline = due_at_;
-  if (node_.storage.is_full()) deadline = std::min(deadline, std::max(room_due_at_, now));
+  if (node_.storage.is_full()) deadline = std::min(deadline, std::max(disk_check_due_at_, now));
   return deadline;
 }
 
 // ---- Deleting old log entries
 
 // Tells Raft and the storage how much of the log they can delete, once a new snapshot is durable.
-void Snapshots::maybe_adopt() {
-  const std::optional<SnapshotId>& held = node_.storage.snapshot();
+void Snapshots::maybe_compact_log() {
+  const std::optional<SnapshotId>& stored = node_.storage.snapshot();
   // Do nothing if there is no snapshot on disk, or if the snapshot is ahead of the state machine.
   // The latter happens when the leader has sent us a snapshot that we have not loaded yet.
-  if (!held || held->last.index > node_.state.applied_index()) return;
-  if (node_.raft->snapshot() && node_.raft->snapshot()->last.index >= held->last.index) return;
-  const LogIndex base = log_base_after(held->last.index);
-  node_.inputs.emplace_back(SnapshotSaved{*held, base});
+  if (!stored || stored->last.index > node_.state.applied_index()) return;
+  if (node_.raft->snapshot() && node_.raft->snapshot()->last.index >= stored->last.index) return;
+  const LogIndex base = log_base_after(stored->last.index);
+  node_.inputs.emplace_back(SnapshotSaved{*stored, base});
   node_.storage.compact(base);
 }
 
@@ -129,68 +129,67 @@ LogIndex Snapshots::log_base_after(LogIndex last) const {
 // send those from memory until it restarts.
 void Snapshots::make_room(Time now) {
   const bool is_full = node_.storage.is_full();
-  if (!is_full && !full_) return;
-  if (is_full && now >= room_due_at_) {
-    room_due_at_ = now + node_.config.raft.heartbeat_interval;
-    if (const std::optional<SnapshotId>& held = node_.raft->snapshot()) {
-      node_.storage.compact(std::min(held->last.index, node_.raft->durable_index()));
+  if (!is_full && !disk_full_) return;
+  if (is_full && now >= disk_check_due_at_) {
+    disk_check_due_at_ = now + node_.config.raft.heartbeat_interval;
+    if (const std::optional<SnapshotId>& stored = node_.raft->snapshot()) {
+      node_.storage.compact(std::min(stored->last.index, node_.raft->durable_index()));
     }
-    node_.storage.try_again();
+    node_.storage.retry_if_room();
   }
-  if (node_.storage.is_full() == full_) return;
-  full_ = !full_;
-  room_snapshot_due_at_ = now;
-  node_.note(full_ ? NoteKind::disk_full : NoteKind::disk_has_room);
-  node_.inputs.emplace_back(StorageFull{full_});
+  if (node_.storage.is_full() == disk_full_) return;
+  disk_full_ = !disk_full_;
+  full_disk_snapshot_at_ = now;
+  node_.note(disk_full_ ? NoteKind::disk_full : NoteKind::disk_has_room);
+  node_.inputs.emplace_back(StorageFull{disk_full_});
 }
 
 // ---- Snapshots of this node's own state
 
 void Snapshots::maybe_begin(Time now) {
-  const bool for_room = full_ && now >= room_snapshot_due_at_;
-  const bool due = for_room || requested_ || unreadable_ || now >= due_at_ ||
+  const bool to_free_space = disk_full_ && now >= full_disk_snapshot_at_;
+  const bool due = to_free_space || requested_ || unreadable_ || now >= due_at_ ||
                    applied_bytes_ >= node_.config.snapshot_log_bytes;
   if (!due || phase_ != Phase::kNone) return;
   // Do not replace the current snapshot while a follower is downloading it, unless the snapshot is
   // unreadable and so of no use to the follower.
-  const bool again = std::exchange(unreadable_, false);
-  if (!again && node_.raft->is_sending_snapshot()) return;
+  const bool replace_unreadable = std::exchange(unreadable_, false);
+  if (!replace_unreadable && node_.raft->is_sending_snapshot()) return;
   requested_ = false;
   due_at_ = now + node_.config.snapshot_interval;
-  room_snapshot_due_at_ = now + kRoomSnapshotTimeouts * node_.config.raft.election_timeout_min;
+  full_disk_snapshot_at_ = now + kFullDiskSnapshotTimeouts * node_.config.raft.election_timeout_min;
   applied_bytes_ = 0;
   const LogIndex applied = node_.state.applied_index();
   const std::optional<SnapshotId>& old = node_.storage.snapshot();
-  const LogIndex held = old ? old->last.index : LogIndex(0);
-  if (applied < held) return;
-  if (again) node_.note(NoteKind::snapshot_unreadable, kNoNode, held.value());
-  if (!again && applied == held) return;
-  // If nothing was applied since the last snapshot attempt, do not try again, unless:
-  // - the snapshot is unreadable and needs replacing (`again`), or
-  // - we need a snapshot to free space on a full disk (`for_room`). It may fit now, even if it did
-  //   not last time.
-  if (!again && !for_room && applied <= tried_at_) return;
-  tried_at_ = applied;
+  const LogIndex old_index = old ? old->last.index : LogIndex(0);
+  if (applied < old_index) return;
+  if (replace_unreadable) node_.note(NoteKind::snapshot_unreadable, kNoNode, old_index.value());
+  if (!replace_unreadable && applied == old_index) return;
+  // If nothing was applied since the last attempt, try again only to replace an unreadable
+  // snapshot, or to free space. On a full disk, the snapshot may fit now, even if it did not
+  // before.
+  if (!replace_unreadable && !to_free_space && applied <= last_attempt_index_) return;
+  last_attempt_index_ = applied;
   node_.note(NoteKind::snapshot_begun, kNoNode, applied.value());
   phase_ = Phase::kCollecting;
-  reader_.emplace(node_.state, node_.config.snapshot_piece_bytes);
+  encoder_.emplace(node_.state, node_.config.snapshot_piece_bytes);
   node_.storage.begin_snapshot(node_.raft->log().mark_at(applied));
-  read_state();
+  encode_state();
 }
 
 // Copying the whole state into a snapshot at once would block the node. So each call copies only a
 // little into a buffer. When the buffer holds a full piece of the snapshot, the storage writes it.
-void Snapshots::read_state() {
-  if (!reader_->fill(kFillBytes)) return;
-  if (reader_->take_piece(own_piece_)) reader_.reset();
+void Snapshots::encode_state() {
+  if (!encoder_->encode_some(kEncodeStepBytes)) return;
+  if (encoder_->take_piece(own_piece_)) encoder_.reset();
   phase_ = Phase::kWriting;
   node_.storage.write_piece(own_piece_);
 }
 
-void Snapshots::on_own_written() {
+void Snapshots::on_own_snapshot_written() {
   if (phase_ == Phase::kFinishing) {
     phase_ = Phase::kNone;
-  } else if (reader_) {
+  } else if (encoder_) {
     phase_ = Phase::kCollecting;
   } else {
     phase_ = Phase::kFinishing;
@@ -243,9 +242,9 @@ void Snapshots::receive_piece(SnapshotRequest&& request) {
     incoming_.emplace(request.id, node_.state.machine());
     node_.storage.begin_snapshot(request.id.last);
   }
-  const bool known = incoming_ && incoming_->id == request.id;
-  if (!known || incoming_->next_piece != request.piece) {
-    const uint64_t next_piece = known ? incoming_->next_piece : 0;
+  const bool is_same_snapshot = incoming_ && incoming_->id == request.id;
+  if (!is_same_snapshot || incoming_->next_piece != request.piece) {
+    const uint64_t next_piece = is_same_snapshot ? incoming_->next_piece : 0;
     if (next_piece > 0) {
       node_.note(NoteKind::snapshot_resumed, kNoNode, next_piece, request.id.piece_count);
     }
@@ -310,7 +309,7 @@ void Snapshots::restore() {
   CHECK(phase_ == Phase::kInstalling);
   node_.state = incoming_->loader.take_state();
   drop();
-  tried_at_ = node_.state.applied_index();
+  last_attempt_index_ = node_.state.applied_index();
   applied_bytes_ = 0;
   node_.storage.compact(node_.raft->log().base_index());
 }

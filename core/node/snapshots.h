@@ -24,7 +24,7 @@ class Snapshots {
   std::string load(const Recovered& recovered);
   // Schedules the next snapshot for `now` + snapshot_interval, unless it is already due earlier.
   // Call this at startup, and whenever snapshot_interval changes.
-  void set_due_time(Time now);
+  void schedule_next(Time now);
   // Asks for a new snapshot, which the node begins as soon as possible.
   void request() { requested_ = true; }
 
@@ -100,17 +100,17 @@ class Snapshots {
 
   // Returns true while we are waiting for the storage to complete a snapshot write.
   bool is_storage_busy() const {
-    return (phase_ == Phase::kWriting || phase_ == Phase::kFinishing) && !written_;
+    return (phase_ == Phase::kWriting || phase_ == Phase::kFinishing) && !write_result_;
   }
   void drop();
 
-  void maybe_adopt();
+  void maybe_compact_log();
   LogIndex log_base_after(LogIndex last) const;
 
   void maybe_begin(Time now);
-  bool is_reading_state() const { return phase_ == Phase::kCollecting && !incoming_; }
-  void read_state();
-  void on_own_written();
+  bool is_encoding_state() const { return phase_ == Phase::kCollecting && !incoming_; }
+  void encode_state();
+  void on_own_snapshot_written();
 
   void receive_piece(SnapshotRequest&& request);
   void reply_to_piece(const SnapshotId& id, Term term, uint64_t next_piece, uint64_t round,
@@ -123,10 +123,10 @@ class Snapshots {
   // The storage writes snapshots in the background. When a write finishes, its result is saved
   // here: true for success, false for failure. advance() later acts on the result and clears this
   // field.
-  std::optional<bool> written_;
+  std::optional<bool> write_result_;
   // While the node takes a snapshot, this object turns the node's state into snapshot pieces. It is
   // reset to nullopt after the last piece.
-  std::optional<SnapshotReader> reader_;
+  std::optional<SnapshotEncoder> encoder_;
   // The node writes its own snapshot one piece at a time. Allocating memory for each piece would be
   // wasteful, so all pieces use this buffer.
   std::string own_piece_;
@@ -141,20 +141,20 @@ class Snapshots {
   uint64_t applied_bytes_ = 0;
   // How far the log had been applied when the node last tried to take a snapshot. Used to avoid
   // saving the same state twice.
-  LogIndex tried_at_;
+  LogIndex last_attempt_index_;
   Time due_at_ = kNever;
 
   // ---- Handling a full disk
 
   // True if the disk was full when this node last checked. Whenever this value changes, the node
   // tells Raft.
-  bool full_ = false;
+  bool disk_full_ = false;
   // Used only while the disk is full: the time at which make_room() checks again whether the disk
   // has room.
-  Time room_due_at_;
+  Time disk_check_due_at_;
   // Used only while the disk is full: when to take the next snapshot. A new snapshot can free disk
   // space, because the log entries that the snapshot covers can then be deleted.
-  Time room_snapshot_due_at_;
+  Time full_disk_snapshot_at_;
 };
 
 }  // namespace tally

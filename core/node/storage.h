@@ -35,7 +35,7 @@ struct Recovered {
     // Nothing was ever stored durably in this directory: the node starts for the first time.
     kEmpty,
     // The stored data is undamaged: everything that was ever reported as durable is still there.
-    kWhole,
+    kIntact,
     // The disk has lost data, and `message` says what. The node can start with the remaining data,
     // but takes no part in elections or commits until the leader has repaired its log.
     kDamaged,
@@ -84,8 +84,8 @@ struct StorageWrite {
   // REQUIRES: the snapshot is already durable.
   std::optional<EntryMark> reset = {};
   // If true, this write records that the node's damaged log has been fully repaired. After a
-  // restart, the storage then reports the log as undamaged (kWhole).
-  bool whole = false;
+  // restart, the storage then reports the log as undamaged (kIntact).
+  bool completes_repair = false;
 };
 
 // Receives the results of a Storage's asynchronous operations. Node implements this interface.
@@ -153,7 +153,7 @@ class Storage {
   virtual bool is_full() const = 0;
   // Checks whether the disk has room again, and continues a write that has waited for room. The
   // node must call this from time to time while is_full() is true.
-  virtual void try_again() = 0;
+  virtual void retry_if_room() = 0;
 };
 
 }  // namespace tally

@@ -26,8 +26,8 @@ void Raft::start_election(bool transfer) {
   role_ = Role::kCandidate;
   leader_ = kNoNode;
   set_hard_state(term() + 1, config_.id);
-  // The candidate's own vote is not durable yet, so it does not count. maybe_win() adds it as soon
-  // as it is durable.
+  // The candidate's own vote is not durable yet, so it does not count. maybe_become_leader() adds
+  // it as soon as it is durable.
   votes_.clear();
   reset_election_deadline();
   note(NoteKind::became_candidate, kNoNode, term().value());
@@ -42,12 +42,14 @@ void Raft::request_votes(bool pre_vote, bool transfer) {
   request.last_log_term = log_.last_term();
   request.transfer = transfer;
   for (const Member& member : members().all()) {
-    if (member.id != config_.id && members().is_voter(member.id)) send_durable(member.id, request);
+    if (member.id != config_.id && members().is_voter(member.id)) {
+      send_when_state_durable(member.id, request);
+    }
   }
 }
 
 // Makes this candidate the leader if it has the votes of a quorum.
-void Raft::maybe_win() {
+void Raft::maybe_become_leader() {
   // A vote counts only if it is durable. Otherwise the voter could forget it in a crash and vote
   // for another candidate in the same term (thesis §3.8). This is also true for the candidate's own
   // vote.
@@ -67,7 +69,7 @@ bool Raft::is_up_to_date(const VoteRequest& request) const {
 
 // Returns true if this node believes that a node other than `candidate` still leads. It then
 // refuses to vote (thesis §4.2.3).
-bool Raft::hears_other_leader(NodeId candidate) const {
+bool Raft::has_other_live_leader(NodeId candidate) const {
   // A leader can assume that it still leads: it would have stepped down if it had lost contact with
   // a quorum.
   if (is_leader()) return true;
@@ -79,7 +81,8 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
   const bool pre_vote = request.pre_vote;
   const auto refuse = [&](NoteKind why, uint64_t a, uint64_t b) {
     note(why, from, a, b);
-    send_durable(from, VoteReply{.term = term(), .pre_vote = pre_vote, .granted = false});
+    send_when_state_durable(from,
+                            VoteReply{.term = term(), .pre_vote = pre_vote, .granted = false});
   };
   const bool stale = pre_vote ? request.term <= term() : request.term < term();
   if (stale) {
@@ -88,7 +91,7 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
         request.term.value(), term().value());
   }
   if (is_repairing()) return refuse(NoteKind::vote_refused_damaged, 0, 0);
-  if (!request.transfer && hears_other_leader(from)) {
+  if (!request.transfer && has_other_live_leader(from)) {
     return refuse(
         pre_vote ? NoteKind::pre_vote_refused_leader_alive : NoteKind::vote_refused_leader_alive, 0,
         0);
@@ -98,7 +101,7 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
   const Term candidate_term = pre_vote ? request.term - 1 : request.term;
   // Ignore a candidate whose term is implausibly high. Otherwise, an attacker could send the
   // highest possible term, leaving no higher term for future elections.
-  if (!is_in_reach(from, candidate_term)) return;
+  if (!check_term_jump(from, candidate_term)) return;
   if (!pre_vote && request.term > term()) {
     note(NoteKind::higher_term_seen, from, request.term.value(), term().value());
     become_follower(request.term, kNoNode);
@@ -112,7 +115,8 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
     // A granted pre-vote promises nothing: this node's term, vote and timers do not change. The
     // reply repeats the term of the request, so that the candidate knows which election it is for.
     note(NoteKind::pre_vote_granted, from, request.term.value());
-    send_durable(from, VoteReply{.term = request.term, .pre_vote = true, .granted = true});
+    send_when_state_durable(from,
+                            VoteReply{.term = request.term, .pre_vote = true, .granted = true});
     return;
   }
   const NodeId voted_for = hard_state_.voted_for;
@@ -129,12 +133,12 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
   // stops, because it could otherwise become a rival of that candidate.
   if (role_ == Role::kPreCandidate) become_follower(term(), kNoNode);
   reset_election_deadline();
-  send_durable(from, VoteReply{.term = term(), .pre_vote = false, .granted = true});
+  send_when_state_durable(from, VoteReply{.term = term(), .pre_vote = false, .granted = true});
 }
 
 void Raft::on_vote_reply(NodeId from, const VoteReply& reply) {
   if (!reply.granted && reply.term > term()) {
-    if (!is_in_reach(from, reply.term)) return;
+    if (!check_term_jump(from, reply.term)) return;
     note(is_leader() ? NoteKind::stepped_down_higher_term : NoteKind::higher_term_seen, from,
          reply.term.value(), term().value());
     become_follower(reply.term, kNoNode);
@@ -150,7 +154,7 @@ void Raft::on_vote_reply(NodeId from, const VoteReply& reply) {
   }
   if (std::find(votes_.begin(), votes_.end(), from) == votes_.end()) votes_.push_back(from);
   if (!reply.pre_vote) {
-    maybe_win();
+    maybe_become_leader();
   } else if (members().has_quorum(votes_)) {
     start_election(/*transfer=*/false);
   }
@@ -160,7 +164,7 @@ void Raft::on_vote_reply(NodeId from, const VoteReply& reply) {
 // This node normally wins, since it already has the leader's whole log.
 void Raft::on_timeout_now(NodeId from, const TimeoutNow& timeout_now) {
   const bool follows = role_ == Role::kFollower && leader_ == from && timeout_now.term == term();
-  if (!follows || is_repairing() || full_ || !may_campaign()) {
+  if (!follows || is_repairing() || disk_full_ || !may_campaign()) {
     note(NoteKind::transfer_ignored, from, timeout_now.term.value(), term().value());
     return;
   }
@@ -177,17 +181,17 @@ void Raft::on_timeout_now(NodeId from, const TimeoutNow& timeout_now) {
 
 void Raft::on_peer_gone(NodeId node) {
   constexpr int kQuickAttempts = 4;
-  Progress* follower = is_leader() ? leading_->find(node) : nullptr;
+  Progress* follower = is_leader() ? leadership_->find(node) : nullptr;
   if (follower != nullptr) follower->gone_at = now_;
-  if (role_ != Role::kFollower || leader_ != node || quick_attempts_ > 0) return;
+  if (role_ != Role::kFollower || leader_ != node || quick_elections_left_ > 0) return;
   note(NoteKind::leader_gone, node);
-  quick_attempts_ = kQuickAttempts;
+  quick_elections_left_ = kQuickAttempts;
   // A node refuses to vote if it has heard from its leader recently. Pretend that the last contact
   // was an election timeout ago, so that this node can vote at once.
   leader_heard_at_ = std::min(leader_heard_at_, now_ - config_.election_timeout_min);
   // The code below shortens the election timeout. Skip it if this node's disk is full, so that a
   // node with free disk space can win first.
-  if (full_) return;
+  if (disk_full_) return;
   // The followers start their elections one after the other, in the order of their ids. Otherwise,
   // they would all start at about the same time and split the votes.
   int64_t earlier_count = 0;
@@ -203,17 +207,17 @@ void Raft::become_leader() {
   role_ = Role::kLeader;
   leader_ = config_.id;
   votes_.clear();
-  leading_.emplace();
-  leading_->commits_from = leases_end_at_;
+  leadership_.emplace();
+  leadership_->no_commit_before = leases_end_at_;
   update_followers(/*loss_known_at=*/Time::min());
-  leading_->heartbeat_due_at = now_;
-  leading_->log_time_base = log_.last_log_time();
-  leading_->log_time_anchor = now_;
+  leadership_->heartbeat_due_at = now_;
+  leadership_->log_time_base = log_.last_log_time();
+  leadership_->elected_at = now_;
   note(NoteKind::became_leader, kNoNode, term().value(), log_.last_index().value());
   // A new leader does not know which entries are committed until an entry of its own term is
   // committed. So it appends an entry without data (a no-op) at once (thesis §6.4).
   append_to_log(EntryType::kNoop, Bytes());
-  leading_->term_start_index = log_.last_index();
+  leadership_->term_start_index = log_.last_index();
 }
 
 }  // namespace tally

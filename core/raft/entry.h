@@ -59,8 +59,9 @@ struct SnapshotId {
 };
 
 // Computes the hash of a snapshot piece by piece. Returns the hash of all pieces up to and
-// including `piece`. `before` is the hash of all pieces before it, or 0 if `piece` is the first.
-uint64_t snapshot_hash(uint64_t before, std::string_view piece);
+// including `piece`. `previous_hash` is the hash of all pieces before it, or 0 if `piece` is the
+// first.
+uint64_t snapshot_hash(uint64_t previous_hash, std::string_view piece);
 
 // A special value for HardState::voted_for. It means that the node no longer knows for whom it has
 // voted, because its disk was damaged.

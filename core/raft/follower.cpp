@@ -24,17 +24,17 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
     refuse_stale_term(from, request.term);
     return;
   }
-  if (!can_lead(from, request.term)) return;
+  if (!can_accept_leader(from, request.term)) return;
   skip_compacted(request);
-  if (!is_possible(request)) {
+  if (!is_plausible(request)) {
     note(NoteKind::impossible_append, from, request.prev_log_index.value());
     distrust(from);
     return;
   }
   if (from == distrusted()) return;
   follow(from, request.term);
-  expect_lease(request.lease);
-  hear_of_repair(from, request);
+  record_leader_lease(request.lease);
+  update_repair_index(from, request);
   const LogIndex prev = request.prev_log_index;
   // If compaction has removed the entry `prev`, the logs need not be compared. Compaction removes
   // only committed entries, and these are the same on all nodes.
@@ -43,22 +43,22 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
     refuse_append(from, request);
     return;
   }
-  if (!can_change_members(request)) {
+  if (!has_valid_member_changes(request)) {
     note(NoteKind::impossible_append, from, prev.value());
     distrust(from);
     return;
   }
-  if (full_) leave_new_entries(from, request);
+  if (disk_full_) drop_new_entries(from, request);
   const LogIndex verified = prev + request.entries.size();
   const LogIndex leader_commit = request.commit_index;
   if (append_entries(request)) {
-    note(NoteKind::entries_appended, from, persist_owed_.first_index.value(),
+    note(NoteKind::entries_appended, from, next_persist_.first_index.value(),
          log_.last_index().value());
   } else if (!request.entries.empty()) {
     note(NoteKind::entries_already_held, from, verified.value());
   }
   verified_index_ = std::max(verified_index_, verified);
-  maybe_be_whole();
+  maybe_complete_repair();
   // Commit only up to the last entry of the leader's request (thesis, figure 3.1). Any later
   // entries in this node's log have not been compared with the leader's log, and may differ from
   // it.
@@ -74,25 +74,25 @@ void Raft::refuse_stale_term(NodeId from, Term stale) {
   // `round` and `sent_at` into the reply, because a leader takes them as proof that we follow it.
   // If the sender were re-elected before the reply arrives, this false proof could let it serve
   // reads without a real quorum.
-  send_durable(from, AppendReply{.term = term(),
-                                 .success = false,
-                                 .match_index = LogIndex(0),
-                                 .conflict_index = LogIndex(0),
-                                 .conflict_term = Term(0),
-                                 .prev_log_index = LogIndex(0),
-                                 .round = 0,
-                                 .sent_at = Time::min(),
-                                 .full = false,
-                                 .repair = repair_,
-                                 .votes_lost = votes_lost(),
-                                 .priority = priority()});
+  send_when_state_durable(from, AppendReply{.term = term(),
+                                            .success = false,
+                                            .match_index = LogIndex(0),
+                                            .conflict_index = LogIndex(0),
+                                            .conflict_term = Term(0),
+                                            .prev_log_index = LogIndex(0),
+                                            .round = 0,
+                                            .sent_at = Time::min(),
+                                            .full = false,
+                                            .repair = repair_id_,
+                                            .votes_lost = votes_lost(),
+                                            .priority = priority()});
 }
 
 // Returns true if this node can accept `from` as the leader of `term`. It cannot, for example, if
 // it already knows another leader for that term (thesis §3.4).
 // REQUIRES: `term` is not lower than the current term.
-bool Raft::can_lead(NodeId from, Term term) {
-  if (!is_in_reach(from, term)) return false;
+bool Raft::can_accept_leader(NodeId from, Term term) {
+  if (!check_term_jump(from, term)) return false;
   const bool other_leads = term == hard_state_.term && leader_ != kNoNode && leader_ != from;
   if (term != Term(0) && !other_leads) return true;
   note(NoteKind::impossible_leader, from, term.value(), leader_.value());
@@ -109,7 +109,7 @@ void Raft::distrust(NodeId from) {
 
 // Returns false if `request` cannot come from a correct leader: its entries are out of order, or it
 // contradicts a committed entry (thesis §3.6.3).
-bool Raft::is_possible(const AppendRequest& request) const {
+bool Raft::is_plausible(const AppendRequest& request) const {
   if (contradicts_committed(request.prev_log_index, request.prev_log_term)) return false;
   LogIndex index = request.prev_log_index;
   Term term = std::max(request.prev_log_term, Term(1));
@@ -127,30 +127,32 @@ bool Raft::is_possible(const AppendRequest& request) const {
 // Returns false if `request` contains an illegal membership change, such as replacing the voters
 // without joint consensus.
 // REQUIRES: the log contains the entry at request.prev_log_index.
-bool Raft::can_change_members(const AppendRequest& request) const {
+bool Raft::has_valid_member_changes(const AppendRequest& request) const {
   const auto is_change = [](const Entry& entry) { return entry.type == EntryType::kMembers; };
   if (std::none_of(request.entries.begin(), request.entries.end(), is_change)) return true;
   // The log index of the last committed membership change. We only need to validate the changes
   // that come after it.
-  const LogIndex settled = members_at_.front().index;
+  const LogIndex committed_change_index = members_history_.front().index;
   Members before;
-  for (const MembersAt& each : members_at_) {
-    if (each.index <= std::max(settled, request.prev_log_index)) before = each.members;
+  for (const MembersAt& each : members_history_) {
+    if (each.index <= std::max(committed_change_index, request.prev_log_index)) {
+      before = each.members;
+    }
   }
   for (const Entry& entry : request.entries) {
-    if (entry.type != EntryType::kMembers || entry.index <= settled) continue;
+    if (entry.type != EntryType::kMembers || entry.index <= committed_change_index) continue;
     std::optional<Members> next = Members::decode(entry.data.view());
     // Check that `next` is a legal membership change from `before`. Without this check, an attacker
     // could send a list that throws out all honest nodes in one step. That list would take effect
     // at once, because Raft does not wait for a member list to be committed.
-    if (!next || !next->can_follow(before)) return false;
+    if (!next || !next->is_valid_change_from(before)) return false;
     before = *std::move(next);
   }
   return true;
 }
 
 // Accepts `leader` as the leader of `term`. Called when a message from this leader has arrived.
-// REQUIRES: can_lead(leader, term)
+// REQUIRES: can_accept_leader(leader, term)
 void Raft::follow(NodeId leader, Term term) {
   if (term > hard_state_.term || leader_ != leader) {
     const bool campaigns = role_ == Role::kPreCandidate || role_ == Role::kCandidate;
@@ -162,7 +164,7 @@ void Raft::follow(NodeId leader, Term term) {
   if (term > hard_state_.term || role_ != Role::kFollower) become_follower(term, leader);
   leader_ = leader;
   leader_heard_at_ = now_;
-  quick_attempts_ = 0;
+  quick_elections_left_ = 0;
   reset_election_deadline();
 }
 
@@ -181,7 +183,7 @@ void Raft::skip_compacted(AppendRequest& request) const {
 }
 
 // Removes the new entries from `request`, because our disk is full and we cannot store them.
-void Raft::leave_new_entries(NodeId from, AppendRequest& request) {
+void Raft::drop_new_entries(NodeId from, AppendRequest& request) {
   const auto is_new = [&](const Entry& entry) {
     return entry.index > log_.last_index() || log_.term_at(entry.index) != entry.term;
   };
@@ -205,7 +207,7 @@ bool Raft::append_entries(AppendRequest& request) {
       // Skip an entry that the log already has. Replacing it would delete all later entries, which
       // this node may already have acknowledged.
       if (log_.term_at(entry.index) == entry.term) continue;
-      CHECK(entry.index > commit_index_);  // is_possible() has made sure of this
+      CHECK(entry.index > commit_index_);  // is_plausible() has made sure of this
       note(NoteKind::log_truncated, kNoNode, entry.index.value(),
            log_.last_index() - entry.index + 1);
       log_.truncate_from(entry.index);
@@ -213,10 +215,12 @@ bool Raft::append_entries(AppendRequest& request) {
       forget_members_after(kept);
       durable_index_ = std::min(durable_index_, kept);
       verified_index_ = std::min(verified_index_, kept);
-      for (Persisting& write : persisting_) write.last_index = std::min(write.last_index, kept);
+      for (PendingWrite& write : pending_writes_) {
+        write.last_index = std::min(write.last_index, kept);
+      }
     }
-    persist_owed_.merge({.first_index = entry.index});
-    learn_members(entry);
+    next_persist_.merge({.first_index = entry.index});
+    adopt_members_from(entry);
     log_.append(std::move(entry));
     changed = true;
   }
@@ -234,8 +238,8 @@ void Raft::refuse_append(NodeId from, const AppendRequest& request) {
   reply.prev_log_index = prev;
   reply.round = request.round;
   reply.sent_at = request.sent_at;
-  reply.full = full_;
-  reply.repair = repair_;
+  reply.full = disk_full_;
+  reply.repair = repair_id_;
   reply.votes_lost = votes_lost();
   reply.priority = priority();
   if (prev > log_.last_index()) {
@@ -243,9 +247,9 @@ void Raft::refuse_append(NodeId from, const AppendRequest& request) {
   } else {
     note(NoteKind::append_refused_term_differs, from, prev.value());
   }
-  reply.conflict_index = log_.last_index_not_above(prev, request.prev_log_term);
+  reply.conflict_index = log_.find_last_possible_match(prev, request.prev_log_term);
   reply.conflict_term = log_.term_at(reply.conflict_index);
-  send_durable(from, reply);
+  send_when_state_durable(from, reply);
 }
 
 // Returns true if it is safe to acknowledge entries. It is not safe while our current term is still
@@ -255,9 +259,9 @@ bool Raft::may_acknowledge() const {
   // Installing a snapshot replaces our old log, but deleting that log from disk (a "reset") takes
   // time. Suppose we restart before then, and the snapshot file is damaged. We would load the old
   // log, and never notice that entries are missing. So acknowledge nothing until the reset is done.
-  const auto is_reset = [](const Persisting& write) { return write.reset; };
-  return durable_hard_state_.term == term() && !persist_owed_.reset &&
-         std::none_of(persisting_.begin(), persisting_.end(), is_reset);
+  const auto is_reset = [](const PendingWrite& write) { return write.reset; };
+  return durable_hard_state_.term == term() && !next_persist_.reset &&
+         std::none_of(pending_writes_.begin(), pending_writes_.end(), is_reset);
 }
 
 // Tells the leader that our log matches its log up to the index `verified`. If some of those
@@ -268,11 +272,8 @@ void Raft::acknowledge(const AppendRequest& request, LogIndex verified) {
     // We cannot acknowledge the entries until the disk write is done, and more requests may arrive
     // meanwhile. One reply will answer them all. It must echo the newest request's `round` and
     // `sent_at`, so save these.
-    owed_round_ = acknowledge_owed_ ? std::max(owed_round_, request.round) : request.round;
-    owed_sent_at_ = acknowledge_owed_ ? std::max(owed_sent_at_, request.sent_at) : request.sent_at;
-    // Remember to send the acknowledgement after the disk write. A new term clears this flag, so a
-    // new leader never gets an answer that was meant for the old one.
-    acknowledge_owed_ = true;
+    if (!pending_ack_) pending_ack_ = RequestStamp{};
+    pending_ack_->advance(request.round, request.sent_at);
     if (!may_answer) return;
     // If the request has entries, reply after the disk write. If it is only a heartbeat, reply now,
     // so that a slow disk does not make us seem dead.
@@ -292,8 +293,8 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
                             .prev_log_index = prev,
                             .round = round,
                             .sent_at = sent_at,
-                            .full = full_,
-                            .repair = repair_,
+                            .full = disk_full_,
+                            .repair = repair_id_,
                             .votes_lost = votes_lost(),
                             .priority = priority()});
 }
@@ -301,11 +302,11 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
 // After disk damage, a node repairs its log by copying entries from the leader. The leader's
 // `request` says when the repair is complete, for example "once you have everything up to index
 // 100". This function remembers that index. It does nothing if no repair is under way.
-void Raft::hear_of_repair(NodeId from, const AppendRequest& request) {
+void Raft::update_repair_index(NodeId from, const AppendRequest& request) {
   if (!is_repairing()) return;
   // Ignore a delayed request from an earlier repair of our log. It could make us stop repairing
   // before we have all committed entries.
-  const bool is_for_this_repair = request.repair == repair_;
+  const bool is_for_this_repair = request.repair == repair_id_;
   if (!is_for_this_repair || request.repair_index == LogIndex(0)) return;
   if (repair_index_ != request.repair_index) {
     note(NoteKind::repair_index_known, from, request.repair_index.value());
@@ -315,21 +316,22 @@ void Raft::hear_of_repair(NodeId from, const AppendRequest& request) {
 
 // A node with a damaged log fetches the lost entries from the leader. This function checks whether
 // they are all back on disk. If so, it marks the log as repaired.
-void Raft::maybe_be_whole() {
-  if (!is_repairing() || repair_index_ == LogIndex(0) || persist_owed_.whole) return;
+void Raft::maybe_complete_repair() {
+  if (!is_repairing() || repair_index_ == LogIndex(0) || next_persist_.completes_repair) return;
   if (verified_index_ < repair_index_ || durable_index_ < repair_index_) return;
-  const bool under_way = std::any_of(persisting_.begin(), persisting_.end(),
-                                     [](const Persisting& write) { return write.whole; });
-  persist_owed_.whole = !under_way;
+  const bool under_way =
+      std::any_of(pending_writes_.begin(), pending_writes_.end(),
+                  [](const PendingWrite& write) { return write.completes_repair; });
+  next_persist_.completes_repair = !under_way;
 }
 
 // Called after a sync. Sends the acknowledgement that had to wait until its entries were durable.
 void Raft::maybe_acknowledge_synced() {
-  if (!acknowledge_owed_ || role_ != Role::kFollower || leader_ == kNoNode) return;
+  if (!pending_ack_ || role_ != Role::kFollower || leader_ == kNoNode) return;
   if (!may_acknowledge()) return;
   const LogIndex match = std::min(durable_index_, verified_index_);
-  if (match == verified_index_) acknowledge_owed_ = false;
-  send_success(match, match, owed_round_, owed_sent_at_);
+  send_success(match, match, pending_ack_->round, pending_ack_->sent_at);
+  if (match == verified_index_) pending_ack_.reset();
 }
 
 // ---- Snapshots (thesis §5.2)
@@ -339,7 +341,7 @@ void Raft::on_snapshot_request(NodeId from, SnapshotRequest& request) {
     refuse_stale_term(from, request.term);
     return;
   }
-  if (!can_lead(from, request.term)) return;
+  if (!can_accept_leader(from, request.term)) return;
   const EntryMark& last = request.id.last;
   const bool in_order = last.term > Term(0) && last.term <= request.term;
   if (!in_order || last.index > kSnapshotIndexMax || contradicts_committed(last.index, last.term)) {
@@ -349,20 +351,19 @@ void Raft::on_snapshot_request(NodeId from, SnapshotRequest& request) {
   }
   if (from == distrusted()) return;
   follow(from, request.term);
-  expect_lease(request.lease);
-  snapshot_round_ = std::max(snapshot_round_, request.round);
-  snapshot_sent_at_ = std::max(snapshot_sent_at_, request.sent_at);
+  record_leader_lease(request.lease);
+  snapshot_stamp_.advance(request.round, request.sent_at);
   const LogIndex end = last.index;
   if (end <= commit_index_) {
     note(NoteKind::snapshot_piece_not_wanted, from, end.value(), commit_index_.value());
     // This node does not need the snapshot, because it has already committed all entries that the
     // snapshot covers. Acknowledge these entries as if they had arrived in an append.
     verified_index_ = std::max(verified_index_, end);
-    AppendRequest held;
-    held.prev_log_index = end;
-    held.round = request.round;
-    held.sent_at = request.sent_at;
-    acknowledge(held, end);
+    AppendRequest empty_append;
+    empty_append.prev_log_index = end;
+    empty_append.round = request.round;
+    empty_append.sent_at = request.sent_at;
+    acknowledge(empty_append, end);
     return;
   }
   note(NoteKind::snapshot_piece_received, from, request.piece + 1, request.id.piece_count);
@@ -379,8 +380,8 @@ void Raft::on_snapshot_installed(const SnapshotInstalled& installed) {
     note(NoteKind::snapshot_abandoned, kNoNode, last.index.value(), commit_index_.value());
     return;
   }
-  const bool is_held = log_.holds(last) && durable_index_ >= last.index;
-  if (!is_held && is_leader()) {
+  const bool log_has_last_entry = log_.contains(last) && durable_index_ >= last.index;
+  if (!log_has_last_entry && is_leader()) {
     // This should be impossible: a leader never needs another node's snapshot to catch up. Only a
     // forged message can lead here, so report it and step down.
     note(NoteKind::impossible_snapshot, kNoNode, last.index.value());
@@ -388,28 +389,28 @@ void Raft::on_snapshot_installed(const SnapshotInstalled& installed) {
   }
   // Cancel any election that this node is running. The snapshot brings its own list of members, so
   // the set of voters may change.
-  if (!is_held && role_ != Role::kFollower) become_follower(term(), kNoNode);
+  if (!log_has_last_entry && role_ != Role::kFollower) become_follower(term(), kNoNode);
   note(NoteKind::snapshot_installed, kNoNode, last.index.value(), log_.base_index().value() + 1);
-  if (is_held) {
+  if (log_has_last_entry) {
     log_.compact(last.index);
   } else {
     log_.reset(last);
     durable_index_ = last.index;
-    for (Persisting& write : persisting_) write.last_index = last.index;
-    persist_owed_.merge({.reset = true});
+    for (PendingWrite& write : pending_writes_) write.last_index = last.index;
+    next_persist_.merge({.reset = true});
     forget_members_after(commit_index_);
-    if (!installed.members.list().empty()) members_at_ = {{last.index, installed.members}};
+    if (!installed.members.list().empty()) members_history_ = {{last.index, installed.members}};
   }
   commit_index_ = last.index;
   verified_index_ = std::max(verified_index_, last.index);
-  maybe_be_whole();
-  out_->restored = true;
+  maybe_complete_repair();
+  out_->must_restore_snapshot = true;
   if (role_ != Role::kFollower || leader_ == kNoNode) return;
-  AppendRequest held;
-  held.prev_log_index = last.index;
-  held.round = snapshot_round_;
-  held.sent_at = snapshot_sent_at_;
-  acknowledge(held, last.index);
+  AppendRequest empty_append;
+  empty_append.prev_log_index = last.index;
+  empty_append.round = snapshot_stamp_.round;
+  empty_append.sent_at = snapshot_stamp_.sent_at;
+  acknowledge(empty_append, last.index);
 }
 
 // Handles the news that the leader has committed an entry.
@@ -417,7 +418,7 @@ void Raft::on_committed(const Committed& committed) {
   // The leader has named the index and term of a committed entry. If our log has an entry with that
   // index and term, both logs are identical up to there (thesis §3.5). So we can safely commit that
   // far.
-  if (log_.holds({committed.index, committed.term, LogTime()})) advance_commit(committed.index);
+  if (log_.contains({committed.index, committed.term, LogTime()})) advance_commit(committed.index);
 }
 
 // Raises the commit index to `index`. Does nothing if it is already that high.
@@ -425,8 +426,8 @@ void Raft::advance_commit(LogIndex index) {
   if (index <= commit_index_) return;
   CHECK(index <= log_.last_index());
   commit_index_ = index;
-  while (members_at_.size() > 1 && members_at_[1].index <= index) {
-    members_at_.erase(members_at_.begin());
+  while (members_history_.size() > 1 && members_history_[1].index <= index) {
+    members_history_.erase(members_history_.begin());
   }
   note(NoteKind::committed, kNoNode, index.value());
 }

@@ -13,11 +13,11 @@ namespace {
 
 // After trying to hand leadership to a node with a higher priority, the leader waits at least this
 // many election timeouts before trying again.
-constexpr int kYieldPauseMin = 4;
+constexpr int kHandoverBackoffMin = 4;
 // A leader tries to hand leadership over to a node with a higher priority. If that fails, it tries
 // again later, and doubles the pause each time. The pause never grows beyond this many election
 // timeouts.
-constexpr int kYieldPauseMax = 256;
+constexpr int kHandoverBackoffMax = 256;
 
 }  // namespace
 
@@ -25,7 +25,7 @@ template <class Value, class Get>
 Value Raft::quorum_value(Value own, Value least, Get get) const {
   return members().quorum_value<Value>([&](NodeId id) {
     if (id == config_.id) return own;
-    const Progress& progress = *leading_->find(id);
+    const Progress& progress = *leadership_->find(id);
     // While a follower is repairing its damaged log, treat it as if it had never answered. It must
     // not help to form a quorum.
     return progress.repair == 0 ? get(progress) : least;
@@ -47,21 +47,21 @@ void Raft::on_transfer(const Transfer& transfer) {
   if (transfer_to() != kNoNode) return;
   const Progress* chosen = nullptr;
   if (is_leader()) {
-    chosen = transfer.to == kNoNode ? best_successor() : leading_->find(transfer.to);
+    chosen = transfer.to == kNoNode ? best_successor() : leadership_->find(transfer.to);
   }
   if (chosen == nullptr || chosen->repair != 0 || !members().is_voter(chosen->id)) {
     note(NoteKind::transfer_refused, transfer.to);
     return;
   }
-  leading_->transfer_to = chosen->id;
-  leading_->transfer_until = now_ + config_.election_timeout_min;
-  leading_->transfer_sent = false;
+  leadership_->transfer_to = chosen->id;
+  leadership_->transfer_deadline = now_ + config_.election_timeout_min;
+  leadership_->transfer_sent = false;
   note(NoteKind::transfer_begun, chosen->id, log_.last_index().value());
 }
 
 // Returns true if this follower has almost the whole log: it lacks no more entries than one append
 // message can contain.
-bool Raft::is_close(const Progress& progress) const {
+bool Raft::is_nearly_caught_up(const Progress& progress) const {
   return log_.last_index() - progress.match_index <= config_.append_entry_count_max;
 }
 
@@ -75,17 +75,18 @@ bool Raft::is_close(const Progress& progress) const {
 // priorities do not count, and the follower with the longest log is the best.
 //
 // There is one exception. A leader that was removed from the group steps down at once, and does not
-// wait until its successor has caught up (see maybe_end_change()). A successor that lacks committed
-// entries could then not win the election. So in this case, priorities count only among followers
-// that have everything that is committed.
+// wait until its successor has caught up (see advance_members_change()). A successor that lacks
+// committed entries could then not win the election. So in this case, priorities count only among
+// followers that have everything that is committed.
 const Raft::Progress* Raft::best_successor() const {
-  const bool waits = members().is_voter(config_.id);
+  const bool waits_for_successor = members().is_voter(config_.id);
   const auto rank = [&](const Progress& progress) {
-    const bool ready = waits ? is_close(progress) : progress.match_index >= commit_index_;
+    const bool ready =
+        waits_for_successor ? is_nearly_caught_up(progress) : progress.match_index >= commit_index_;
     return std::tuple(ready, ready ? progress.priority : 0, progress.match_index);
   };
   const Progress* best = nullptr;
-  for (const Progress& progress : leading_->followers) {
+  for (const Progress& progress : leadership_->followers) {
     const bool can_lead = !is_silent(progress) && progress.repair == 0 && !progress.full;
     if (!can_lead || !members().is_voter(progress.id)) continue;
     if (best == nullptr || rank(progress) > rank(*best)) best = &progress;
@@ -95,45 +96,48 @@ const Raft::Progress* Raft::best_successor() const {
 
 // Hands leadership over to a follower that has caught up and has a higher priority than this
 // leader.
-void Raft::maybe_yield() {
+void Raft::maybe_hand_over() {
   const auto is_preferred = [&](const Progress& each) { return each.priority > priority(); };
-  if (std::none_of(leading_->followers.begin(), leading_->followers.end(), is_preferred)) return;
-  const bool is_settled = commit_index_ >= leading_->term_start_index && !is_changing_members();
-  if (transfer_to() != kNoNode || now_ < yields_from_ || !is_settled) return;
+  if (std::none_of(leadership_->followers.begin(), leadership_->followers.end(), is_preferred)) {
+    return;
+  }
+  const bool is_settled = commit_index_ >= leadership_->term_start_index && !is_changing_members();
+  if (transfer_to() != kNoNode || now_ < next_handover_at_ || !is_settled) return;
   const Progress* best = best_successor();
-  if (best == nullptr || best->priority <= priority() || !is_close(*best)) return;
+  if (best == nullptr || best->priority <= priority() || !is_nearly_caught_up(*best)) return;
   // Pause between attempts to hand leadership over, because the leader accepts no commands during
   // an attempt. Attempts can keep failing, for example if the chosen successor cannot reach a
   // quorum.
-  const Duration least = kYieldPauseMin * config_.election_timeout_min;
-  const Duration most = kYieldPauseMax * config_.election_timeout_min;
-  const bool is_recent = now_ - yields_from_ < most;
+  const Duration backoff_min = kHandoverBackoffMin * config_.election_timeout_min;
+  const Duration backoff_max = kHandoverBackoffMax * config_.election_timeout_min;
+  const bool is_recent = now_ - next_handover_at_ < backoff_max;
   // Exponential backoff: each attempt to hand leadership over doubles the pause before the next
-  // attempt, from `least` up to `most`. If there was no recent attempt, the pause goes back to
-  // `least`.
-  yield_pause_ = std::clamp(is_recent ? 2 * yield_pause_ : least, least, most);
-  yields_from_ = now_ + yield_pause_;
+  // attempt, from `backoff_min` up to `backoff_max`. If there was no recent attempt, the pause goes
+  // back to `backoff_min`.
+  handover_backoff_ =
+      std::clamp(is_recent ? 2 * handover_backoff_ : backoff_min, backoff_min, backoff_max);
+  next_handover_at_ = now_ + handover_backoff_;
   on_transfer(Transfer{best->id});
 }
 
 // Completes a transfer of leadership by asking the chosen follower to start an election. Cancels
 // the transfer if it takes too long.
-void Raft::maybe_transfer() {
+void Raft::advance_transfer() {
   if (transfer_to() == kNoNode) return;
-  const Progress* chosen = leading_->find(transfer_to());
-  if (chosen == nullptr || now_ >= leading_->transfer_until) {
+  const Progress* chosen = leadership_->find(transfer_to());
+  if (chosen == nullptr || now_ >= leadership_->transfer_deadline) {
     note(NoteKind::transfer_given_up, transfer_to());
     // Cancel the leadership transfer. If we have already told the follower to take over, it may
     // still do so. Reads must therefore keep asking a quorum whether we still lead.
-    leading_->transfer_to = kNoNode;
+    leadership_->transfer_to = kNoNode;
     return;
   }
   const LogIndex last = log_.last_index();
   // Hand leadership over only when all entries are committed and the chosen successor has them all.
   // Then no write is lost, and the successor can win the election.
-  if (leading_->transfer_sent || chosen->match_index < last || commit_index_ < last) return;
-  leading_->transfer_sent = true;
-  leading_->lease_given_up = true;
+  if (leadership_->transfer_sent || chosen->match_index < last || commit_index_ < last) return;
+  leadership_->transfer_sent = true;
+  leadership_->lease_given_up = true;
   note(NoteKind::transfer_sent, transfer_to());
   send(transfer_to(), TimeoutNow{term()});
 }
@@ -146,20 +150,21 @@ bool Raft::is_silent(const Progress& progress) const {
          now_ - progress.contact_at >= config_.election_timeout_min;
 }
 
-std::string Raft::change_error(const std::vector<Member>& next) const {
+std::string Raft::members_change_error(const std::vector<Member>& next) const {
   if (std::string error = members_error(next); !error.empty()) return error;
   if (is_changing_members()) {
     return "another change of the members is under way: wait until it is complete";
   }
-  if (commit_index_ < leading_->term_start_index || transfer_to() != kNoNode) {
+  if (commit_index_ < leadership_->term_start_index || transfer_to() != kNoNode) {
     return "the leader has just changed, or is about to change: try again in a moment";
   }
   size_t voter_count = 0;
   std::vector<uint64_t> silent;  // includes damaged voters, because their answers do not count
-  size_t doubtful_count = 0;  // voters that may be down, although they do not count as silent yet
+  size_t unanswered_count = 0;  // voters that may be down, although they do not count as silent yet
   for (const Member& member : next) {
-    const Member* now = members().find(member.id);
-    if (now != nullptr && now->directory_id != 0 && now->directory_id != member.directory_id) {
+    const Member* existing = members().find(member.id);
+    if (existing != nullptr && existing->directory_id != 0 &&
+        existing->directory_id != member.directory_id) {
       return fmt::format(
           "node {} is a member with another data directory: remove that member first, and then add "
           "the node again",
@@ -168,7 +173,7 @@ std::string Raft::change_error(const std::vector<Member>& next) const {
     if (!member.votes) continue;
     ++voter_count;
     if (member.id == config_.id) continue;
-    const Progress* progress = leading_->find(member.id);
+    const Progress* progress = leadership_->find(member.id);
     if (progress == nullptr) {
       return fmt::format(
           "node {} has none of the log yet: add it as a learner first, and let it vote when it has "
@@ -178,21 +183,21 @@ std::string Raft::change_error(const std::vector<Member>& next) const {
     if (is_silent(*progress) || progress->repair != 0) {
       silent.push_back(member.id.value());
     } else if (!progress->has_answered) {
-      ++doubtful_count;
+      ++unanswered_count;
     }
     const uint64_t lag = log_.last_index() - progress->match_index;
     // A learner may become a voter once it has almost the whole log. But if the log is short, that
     // is true even for an empty learner. So it must also have acknowledged at least one entry.
-    const bool has_caught_up =
-        progress->match_index > LogIndex(0) && is_close(*progress) && progress->repair == 0;
-    if (!now->votes && !has_caught_up) {
+    const bool has_caught_up = progress->match_index > LogIndex(0) &&
+                               is_nearly_caught_up(*progress) && progress->repair == 0;
+    if (!existing->votes && !has_caught_up) {
       return fmt::format("node {} lacks {} of {} log entries: let it vote when it has caught up",
                          member.id.value(), lag, log_.last_index().value());
     }
   }
-  const size_t may_fail = (voter_count - 1) / 2;
-  if (silent.size() + doubtful_count <= may_fail) return {};
-  if (silent.size() <= may_fail) {
+  const size_t tolerated_failure_count = (voter_count - 1) / 2;
+  if (silent.size() + unanswered_count <= tolerated_failure_count) return {};
+  if (silent.size() <= tolerated_failure_count) {
     return "the leader is new, and has not heard from enough voters yet: try again in a moment";
   }
   return fmt::format(
@@ -202,7 +207,7 @@ std::string Raft::change_error(const std::vector<Member>& next) const {
 }
 
 void Raft::on_change_members(const ChangeMembers& change) {
-  if (!is_leader() || !change_error(change.members).empty()) {
+  if (!is_leader() || !members_change_error(change.members).empty()) {
     note(NoteKind::members_change_refused);
     return;
   }
@@ -213,7 +218,7 @@ void Raft::on_change_members(const ChangeMembers& change) {
 // even before the entry is committed (thesis §4.1).
 void Raft::append_members(const Members& members) {
   append_to_log(EntryType::kMembers, Bytes(members.encode()));
-  learn_members(log_.at(log_.last_index()));
+  adopt_members_from(log_.at(log_.last_index()));
   note(members.is_changing() ? NoteKind::members_change_begun : NoteKind::members_changed, kNoNode,
        log_.last_index().value());
   update_followers(/*loss_known_at=*/now_);
@@ -228,8 +233,8 @@ void Raft::append_members(const Members& members) {
 //
 // When the whole change is committed, the leader may no longer be a voter. This function then asks
 // the best suited voter to become the next leader, and steps down (§4.2.2).
-void Raft::maybe_end_change() {
-  if (members_at_.back().index > commit_index_ || now_ < leading_->commits_from) return;
+void Raft::advance_members_change() {
+  if (members_history_.back().index > commit_index_ || now_ < leadership_->no_commit_before) return;
   if (members().is_changing()) {
     append_members(members().without_previous());
     return;
@@ -243,10 +248,10 @@ void Raft::maybe_end_change() {
 
 // Starts tracking the nodes that have joined the group, and stops tracking those that have left.
 void Raft::update_followers(Time loss_known_at) {
-  std::erase_if(leading_->followers,
+  std::erase_if(leadership_->followers,
                 [&](const Progress& each) { return members().find(each.id) == nullptr; });
   for (const Member& member : members().all()) {
-    if (member.id == config_.id || leading_->find(member.id) != nullptr) continue;
+    if (member.id == config_.id || leadership_->find(member.id) != nullptr) continue;
     Progress progress;
     progress.id = member.id;
     progress.next_index = log_.last_index() + 1;
@@ -257,7 +262,7 @@ void Raft::update_followers(Time loss_known_at) {
     // acknowledgement from the old node must not count for the new one. So the leader ignores
     // answers to messages that it sent before `loss_known_at`.
     progress.loss_known_at = loss_known_at;
-    leading_->followers.push_back(std::move(progress));
+    leadership_->followers.push_back(std::move(progress));
   }
 }
 
@@ -268,7 +273,7 @@ void Raft::append_to_log(EntryType type, Bytes data) {
   entry.log_time = log_time_now();
   entry.type = type;
   entry.data = std::move(data);
-  persist_owed_.merge({.first_index = entry.index});
+  next_persist_.merge({.first_index = entry.index});
   log_.append(std::move(entry));
 }
 
@@ -277,8 +282,8 @@ LogTime Raft::log_time_now() const {
   // The clocks of different nodes may disagree, so the leader does not use the time of day. It
   // starts from the last timestamp that was in its log when it was elected. To this, it adds the
   // time since the election.
-  const auto elapsed = static_cast<uint64_t>((now_ - leading_->log_time_anchor).count());
-  return std::max(log_.last_log_time(), leading_->log_time_base + elapsed);
+  const auto elapsed = static_cast<uint64_t>((now_ - leadership_->elected_at).count());
+  return std::max(log_.last_log_time(), leadership_->log_time_base + elapsed);
 }
 
 // Starts a read. The leader may answer it only after making sure that it is still the leader,
@@ -290,10 +295,10 @@ void Raft::on_read_request(const ReadRequest& request) {
   }
   // The read must see everything that is committed now. A new leader does not know yet what is
   // committed, so the read also waits for the leader's own first entry.
-  const LogIndex index = std::max(commit_index_, leading_->term_start_index);
+  const LogIndex index = std::max(commit_index_, leadership_->term_start_index);
   const bool by_lease = has_lease();
-  const uint64_t round = by_lease ? leading_->read_round : leading_->begin_read_round();
-  leading_->pending_reads.push_back({request.context, index, round});
+  const uint64_t round = by_lease ? leadership_->read_round : leadership_->begin_read_round();
+  leadership_->pending_reads.push_back({request.context, index, round});
   if (by_lease) confirm_reads();
 }
 
@@ -320,12 +325,11 @@ void Raft::on_read_request(const ReadRequest& request) {
 // could append entries to renew the lease, but every node would have to write them to its disk.
 bool Raft::has_lease() const {
   const EntryMark newest = log_.mark_at(commit_index_);
-  if (newest.term != term() || leading_->lease_given_up) return false;
+  if (newest.term != term() || leadership_->lease_given_up) return false;
   // Work out when we appended the newest committed entry. Log timestamps have a different starting
   // point from this node's clock, so we must convert.
-  const uint64_t since_election = newest.log_time - leading_->log_time_base;
-  const Time appended_at =
-      leading_->log_time_anchor + Duration(static_cast<int64_t>(since_election));
+  const uint64_t since_election = newest.log_time - leadership_->log_time_base;
+  const Time appended_at = leadership_->elected_at + Duration(static_cast<int64_t>(since_election));
   return now_ - appended_at < config_.lease / 2;
 }
 
@@ -338,19 +342,19 @@ Duration Raft::longest_lease() const {
 // Called when a follower asks this leader for a read index. Returns 0 if this leader cannot name
 // the index at once.
 //
-// `its_term` is the term of the follower. If it is also the term of this leader, the follower still
-// followed this leader when it sent its request. If the two nodes together are a quorum, no newer
-// leader can have been elected before that time. So this leader knows everything that was committed
-// when the read began (thesis §6.4). In a group of three voters, a follower's read therefore takes
-// a single round trip.
+// `follower_term` is the term of the follower. If it is also the term of this leader, the follower
+// still followed this leader when it sent its request. If the two nodes together are a quorum, no
+// newer leader can have been elected before that time. So this leader knows everything that was
+// committed when the read began (thesis §6.4). In a group of three voters, a follower's read
+// therefore takes a single round trip.
 //
 // This function also returns 0 if the leader has not sent all committed entries to the follower
 // yet. The follower could not answer the read soon, even with a read index. So the leader asks its
 // followers to confirm that it still leads, and the same messages bring them the missing entries.
-LogIndex Raft::read_index_for(NodeId from, Term its_term) const {
-  const Progress* follower = is_leader() ? leading_->find(from) : nullptr;
-  if (follower == nullptr || its_term != term()) return LogIndex(0);
-  if (commit_index_ < leading_->term_start_index || follower->next_index <= commit_index_) {
+LogIndex Raft::read_index_for(NodeId from, Term follower_term) const {
+  const Progress* follower = is_leader() ? leadership_->find(from) : nullptr;
+  if (follower == nullptr || follower_term != term()) return LogIndex(0);
+  if (commit_index_ < leadership_->term_start_index || follower->next_index <= commit_index_) {
     return LogIndex(0);
   }
   return members().has_quorum({config_.id, from}) ? commit_index_ : LogIndex(0);
@@ -358,20 +362,20 @@ LogIndex Raft::read_index_for(NodeId from, Term its_term) const {
 
 // Called for each reply from a follower. If the reply is outdated or invalid, returns null.
 // Otherwise, records that we have heard from the follower, and returns its Progress.
-Raft::Progress* Raft::find_contact(NodeId from, Term reply_term, uint64_t round, Time sent_at) {
-  if (reply_term > term() && !is_in_reach(from, reply_term)) return nullptr;
+Raft::Progress* Raft::record_reply(NodeId from, Term reply_term, uint64_t round, Time sent_at) {
+  if (reply_term > term() && !check_term_jump(from, reply_term)) return nullptr;
   if (reply_term > term()) {
     note(is_leader() ? NoteKind::stepped_down_higher_term : NoteKind::higher_term_seen, from,
          reply_term.value(), term().value());
     become_follower(reply_term, kNoNode);
     return nullptr;
   }
-  Progress* progress = is_leader() ? leading_->find(from) : nullptr;
+  Progress* progress = is_leader() ? leadership_->find(from) : nullptr;
   if (reply_term < term() || progress == nullptr) {
     note(NoteKind::append_reply_ignored_stale, from, reply_term.value(), term().value());
     return nullptr;
   }
-  if (round > leading_->read_round || sent_at > now_) {
+  if (round > leadership_->read_round || sent_at > now_) {
     note(NoteKind::impossible_reply, from, round);
     return nullptr;
   }
@@ -384,9 +388,9 @@ Raft::Progress* Raft::find_contact(NodeId from, Term reply_term, uint64_t round,
 }
 
 void Raft::on_append_reply(NodeId from, const AppendReply& reply) {
-  Progress* progress = find_contact(from, reply.term, reply.round, reply.sent_at);
+  Progress* progress = record_reply(from, reply.term, reply.round, reply.sent_at);
   if (progress == nullptr) return;
-  if (!is_possible(reply)) {
+  if (!is_plausible(reply)) {
     note(NoteKind::impossible_reply, from, reply.prev_log_index.value());
     return;
   }
@@ -398,7 +402,7 @@ void Raft::on_append_reply(NodeId from, const AppendReply& reply) {
   }
   if (is_from_before_loss(*progress, reply)) return;
   const bool is_repaired = progress->repair != 0 && reply.repair == 0;
-  if (reply.repair != progress->repair) begin_repair(*progress, reply);
+  if (reply.repair != progress->repair) on_repair_changed(*progress, reply);
   if (reply.success) {
     on_append_success(*progress, reply);
   } else {
@@ -412,7 +416,7 @@ void Raft::on_append_reply(NodeId from, const AppendReply& reply) {
 
 // Returns false if `reply` names an index beyond the end of this leader's log. No honest follower
 // can send such a reply, because a leader never shortens its log during its term.
-bool Raft::is_possible(const AppendReply& reply) const {
+bool Raft::is_plausible(const AppendReply& reply) const {
   const LogIndex last = log_.last_index();
   return reply.match_index <= last && reply.conflict_index <= last && reply.prev_log_index <= last;
 }
@@ -438,7 +442,7 @@ bool Raft::is_from_before_loss(Progress& progress, const AppendReply& reply) {
 // candidate, and votes for it may still be on their way. If it becomes a candidate in the same term
 // again, these votes count. But the voters have compared their logs with the follower's old log. So
 // its new log must be at least as up-to-date as the old one.
-void Raft::begin_repair(Progress& progress, const AppendReply& reply) {
+void Raft::on_repair_changed(Progress& progress, const AppendReply& reply) {
   progress.repair = reply.repair;
   progress.votes_lost = reply.votes_lost;
   progress.repair_index = LogIndex(0);
@@ -448,9 +452,9 @@ void Raft::begin_repair(Progress& progress, const AppendReply& reply) {
   }
   note(NoteKind::follower_damaged, progress.id);
   progress.loss_known_at = now_;
-  progress.repair_round = leading_->begin_read_round();
-  progress.repair_asked =
-      reply.votes_lost ? log_.last_index() : std::max(commit_index_, leading_->term_start_index);
+  progress.repair_round = leadership_->begin_read_round();
+  progress.unconfirmed_repair_index =
+      reply.votes_lost ? log_.last_index() : std::max(commit_index_, leadership_->term_start_index);
   progress.match_index = LogIndex(0);
   progress.state = Progress::State::kProbe;
   progress.inflight.clear();
@@ -462,7 +466,7 @@ void Raft::begin_repair(Progress& progress, const AppendReply& reply) {
 // Sets the repair target (repair_index) for each follower with a damaged log. The follower's repair
 // is complete once it has the leader's entries up to that index.
 void Raft::confirm_repairs() {
-  for (Progress& progress : leading_->followers) {
+  for (Progress& progress : leadership_->followers) {
     if (progress.repair == 0 || progress.repair_index != LogIndex(0)) continue;
     // A follower that has forgotten its vote could vote twice in an unfinished election. So wait
     // until all other voters follow us: then none is still a candidate. For any other follower, a
@@ -472,7 +476,7 @@ void Raft::confirm_repairs() {
     // Wait until the other nodes confirm that we still lead. If we had been replaced, our commit
     // index could be outdated, and the follower would repair too little of its log.
     if (progress.repair_round > confirmed) continue;
-    progress.repair_index = progress.repair_asked;
+    progress.repair_index = progress.unconfirmed_repair_index;
     note(NoteKind::follower_repair_index, progress.id, progress.repair_index.value());
   }
 }
@@ -482,11 +486,11 @@ void Raft::on_append_success(Progress& progress, const AppendReply& reply) {
   const bool advanced = reply.match_index > progress.match_index;
   if (advanced) {
     progress.match_index = reply.match_index;
-    progress.matched_at = now_;
+    progress.match_advanced_at = now_;
   }
   if (reply.full) {
     progress.next_index = std::max(progress.match_index, reply.prev_log_index) + 1;
-    wait_for_room(progress);
+    pause_for_full_disk(progress);
     if (advanced) maybe_commit();
     return;
   }
@@ -508,7 +512,7 @@ void Raft::on_append_refusal(Progress& progress, const AppendReply& reply) {
   // A follower that is receiving a snapshot lacks entries, so it refuses every append, even a
   // heartbeat. These refusals tell the leader nothing new, so ignore them.
   if (progress.state == Progress::State::kSnapshot) return;
-  const bool lost = forget_acknowledged(progress, reply);
+  const bool lost = detect_lost_entries(progress, reply);
   const bool probe = progress.state == Progress::State::kProbe;
   const bool stale = probe ? reply.prev_log_index + 1 != progress.next_index
                            : reply.prev_log_index <= progress.match_index ||
@@ -521,18 +525,19 @@ void Raft::on_append_refusal(Progress& progress, const AppendReply& reply) {
   // The follower refused the append because its log differs from ours. Go back to the last entry
   // that the two logs could have in common. Only entries that compaction has not deleted are
   // searched.
-  LogIndex agree = log_.last_index_not_above(reply.conflict_index, reply.conflict_term);
+  LogIndex possible_match =
+      log_.find_last_possible_match(reply.conflict_index, reply.conflict_term);
   const LogIndex last_deleted = log_.base_index();
-  if (agree == last_deleted && log_.term_at(last_deleted) > reply.conflict_term) {
+  if (possible_match == last_deleted && log_.term_at(last_deleted) > reply.conflict_term) {
     // The follower needs an entry that we have already deleted. Go back to before that entry, which
     // makes the leader send a snapshot instead.
-    agree = last_deleted - 1;
+    possible_match = last_deleted - 1;
   }
   progress.state = Progress::State::kProbe;
   progress.probe_outstanding = false;
   progress.inflight.clear();
-  progress.next_index = std::max(agree, progress.match_index) + 1;
-  if (reply.full) return wait_for_room(progress);
+  progress.next_index = std::max(possible_match, progress.match_index) + 1;
+  if (reply.full) return pause_for_full_disk(progress);
   note(NoteKind::probing, progress.id, progress.next_index.value());
 }
 
@@ -544,10 +549,10 @@ void Raft::on_append_refusal(Progress& progress, const AppendReply& reply) {
 // A refusal can also be outdated: the follower sent it first and the acknowledgement later, but the
 // acknowledgement arrived first. So the refusal proves a loss only if the leader sent the refused
 // message after the acknowledgement had arrived.
-bool Raft::forget_acknowledged(Progress& progress, const AppendReply& reply) {
-  const bool lacks =
+bool Raft::detect_lost_entries(Progress& progress, const AppendReply& reply) {
+  const bool lacks_acked_entries =
       reply.prev_log_index <= progress.match_index || reply.conflict_index < progress.match_index;
-  if (!lacks || reply.sent_at <= progress.matched_at) return false;
+  if (!lacks_acked_entries || reply.sent_at <= progress.match_advanced_at) return false;
   note(NoteKind::follower_lost_entries, progress.id, progress.match_index.value());
   progress.match_index = LogIndex(0);
   progress.loss_known_at = now_;
@@ -555,7 +560,7 @@ bool Raft::forget_acknowledged(Progress& progress, const AppendReply& reply) {
 }
 
 // Stops sending entries to a follower whose disk is full, because it would keep refusing them.
-void Raft::wait_for_room(Progress& progress) {
+void Raft::pause_for_full_disk(Progress& progress) {
   note(NoteKind::follower_full, progress.id, progress.next_index.value());
   // Send this follower only heartbeats for now. Its replies will tell us when its disk has free
   // space again.
@@ -565,10 +570,10 @@ void Raft::wait_for_room(Progress& progress) {
 }
 
 void Raft::on_snapshot_reply(NodeId from, const SnapshotReply& reply) {
-  Progress* progress = find_contact(from, reply.term, reply.round, reply.sent_at);
+  Progress* progress = record_reply(from, reply.term, reply.round, reply.sent_at);
   if (progress == nullptr) return;
   confirm_reads();
-  if (progress->state != Progress::State::kSnapshot || reply.id != progress->sending) return;
+  if (progress->state != Progress::State::kSnapshot || reply.id != progress->snapshot_id) return;
   // Ignore a second answer to the same piece of the snapshot. Otherwise, each of the two answers
   // would make the leader send the next piece, and all remaining pieces would be sent twice.
   const uint64_t next_piece = std::min(reply.next_piece, reply.id.piece_count - 1);
@@ -580,7 +585,7 @@ void Raft::on_snapshot_reply(NodeId from, const SnapshotReply& reply) {
 
 bool Raft::is_sending_snapshot() const {
   if (!is_leader()) return false;
-  const std::vector<Progress>& followers = leading_->followers;
+  const std::vector<Progress>& followers = leadership_->followers;
   return std::any_of(followers.begin(), followers.end(), [&](const Progress& progress) {
     return progress.state == Progress::State::kSnapshot &&
            now_ - progress.contact_at < config_.election_timeout_min;
@@ -589,17 +594,17 @@ bool Raft::is_sending_snapshot() const {
 
 // Sends every follower what it needs now: entries, a piece of the snapshot, or a heartbeat.
 void Raft::replicate() {
-  const bool heartbeat_due = now_ >= leading_->heartbeat_due_at;
+  const bool heartbeat_due = now_ >= leadership_->heartbeat_due_at;
   if (heartbeat_due) {
-    leading_->heartbeat_due_at = config_.aligns_heartbeats
-                                     ? next_multiple(now_, config_.heartbeat_interval)
-                                     : now_ + config_.heartbeat_interval;
+    leadership_->heartbeat_due_at = config_.aligns_heartbeats
+                                        ? next_multiple(now_, config_.heartbeat_interval)
+                                        : now_ + config_.heartbeat_interval;
   }
-  for (Progress& progress : leading_->followers) {
-    replicate_to(progress, heartbeat_due || leading_->read_round_new);
+  for (Progress& progress : leadership_->followers) {
+    replicate_to(progress, heartbeat_due || leadership_->read_round_unsent);
   }
-  if (leading_->read_round_new) {
-    leading_->read_round_new = false;
+  if (leadership_->read_round_unsent) {
+    leadership_->read_round_unsent = false;
     // If this node is the only voter, no answers from followers will arrive. So its reads are
     // confirmed at once.
     confirm_reads();
@@ -607,14 +612,14 @@ void Raft::replicate() {
 }
 
 void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
-  const bool held_back = hold_back(progress, heartbeat_due);
+  const bool defers_entries = should_defer_entries(progress, heartbeat_due);
   if (progress.state != Progress::State::kSnapshot && progress.next_index <= log_.base_index()) {
     CHECK(snapshot_, "the log begins at {} and there is no snapshot",
           log_.base_index().value() + 1);
     note(NoteKind::snapshot_needed, progress.id, snapshot_->last.index.value());
     progress.state = Progress::State::kSnapshot;
     progress.inflight.clear();
-    progress.sending = SnapshotId{};
+    progress.snapshot_id = SnapshotId{};
   }
   if (progress.state == Progress::State::kSnapshot) {
     send_snapshot_piece(progress);
@@ -635,7 +640,7 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
     }
     return;
   }
-  if (held_back) return;
+  if (defers_entries) return;
   bool sent = false;
   while (progress.next_index <= log_.last_index()) {
     if (progress.inflight.size() >= config_.inflight_append_count_max) {
@@ -651,18 +656,19 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
   // True if we sent entries so recently that they may not have reached the follower yet. In that
   // case, the heartbeat must not ask "do you have these entries?". It could arrive before them, and
   // the follower would say no although nothing was lost.
-  const bool fresh =
+  const bool sent_recently =
       !progress.inflight.empty() && now_ - progress.appended_at < config_.heartbeat_interval;
   // To detect lost messages, the heartbeat names an entry that the follower should have by now. The
   // follower refuses the heartbeat if that entry is missing.
-  const LogIndex known = fresh ? progress.match_index : progress.next_index - 1;
+  const LogIndex heartbeat_prev_index =
+      sent_recently ? progress.match_index : progress.next_index - 1;
   // The heartbeat has no entries, so the follower can answer without waiting for its disk.
-  send_append(progress, std::max(known, log_.base_index()), /*with_entries=*/false);
+  send_append(progress, std::max(heartbeat_prev_index, log_.base_index()), /*with_entries=*/false);
 }
 
 // Returns true if the leader should wait before sending new entries to this follower. Sending many
 // entries together saves disk syncs (see RaftConfig::deferral).
-bool Raft::hold_back(Progress& progress, bool heartbeat_due) {
+bool Raft::should_defer_entries(Progress& progress, bool heartbeat_due) {
   if (!progress.deferred || progress.state != Progress::State::kPipeline ||
       progress.next_index > log_.last_index()) {
     progress.entries_due_at = kNever;
@@ -678,22 +684,22 @@ bool Raft::hold_back(Progress& progress, bool heartbeat_due) {
 // one piece at a time keeps the snapshot from delaying other messages. A piece is sent again if it
 // gets no answer within election_timeout_min.
 void Raft::send_snapshot_piece(Progress& progress) {
-  if (progress.sending != *snapshot_) {
-    progress.sending = *snapshot_;
+  if (progress.snapshot_id != *snapshot_) {
+    progress.snapshot_id = *snapshot_;
     progress.next_piece = 0;
     progress.piece_sent_at = kNever;
   }
-  const bool waits = progress.piece_sent_at != kNever &&
-                     now_ - progress.piece_sent_at < config_.election_timeout_min;
-  if (waits) return;
+  const bool awaits_piece_reply = progress.piece_sent_at != kNever &&
+                                  now_ - progress.piece_sent_at < config_.election_timeout_min;
+  if (awaits_piece_reply) return;
   progress.piece_sent_at = now_;
   note(NoteKind::snapshot_piece_sent, progress.id, progress.next_piece + 1,
-       progress.sending.piece_count);
+       progress.snapshot_id.piece_count);
   SnapshotRequest request;
   request.term = term();
-  request.id = progress.sending;
+  request.id = progress.snapshot_id;
   request.piece = progress.next_piece;
-  request.round = leading_->read_round;
+  request.round = leadership_->read_round;
   request.sent_at = now_;
   request.lease = longest_lease();
   out_->snapshot_sends.push_back({progress.id, std::move(request)});
@@ -701,17 +707,18 @@ void Raft::send_snapshot_piece(Progress& progress) {
 
 // Returns true if some disk is full, and the reachable voters with free space are too few for a
 // quorum.
-bool Raft::lacks_room() const {
+bool Raft::is_quorum_disk_full() const {
   if (!is_leader()) return false;
   const auto is_full = [](const Progress& each) { return each.full; };
-  if (!full_ && std::none_of(leading_->followers.begin(), leading_->followers.end(), is_full)) {
+  if (!disk_full_ &&
+      std::none_of(leadership_->followers.begin(), leadership_->followers.end(), is_full)) {
     return false;
   }
   const Time silent_since = now_ - config_.election_timeout_min;
-  const Time heard_with_room = quorum_value(
-      full_ ? silent_since : now_, silent_since,
+  const Time quorum_with_room_at = quorum_value(
+      disk_full_ ? silent_since : now_, silent_since,
       [&](const Progress& progress) { return progress.full ? silent_since : progress.contact_at; });
-  return heard_with_room <= silent_since;
+  return quorum_with_room_at <= silent_since;
 }
 
 // Sends an append that begins after the entry `prev`. If `with_entries` is true, it contains as
@@ -722,7 +729,7 @@ void Raft::send_append(Progress& progress, LogIndex prev, bool with_entries) {
   request.prev_log_index = prev;
   request.prev_log_term = log_.term_at(request.prev_log_index);
   request.commit_index = commit_index_;
-  request.round = leading_->read_round;
+  request.round = leadership_->read_round;
   request.sent_at = now_;
   request.lease = longest_lease();
   request.repair = progress.repair;
@@ -750,45 +757,46 @@ void Raft::send_append(Progress& progress, LogIndex prev, bool with_entries) {
 // is from the leader's own term (thesis §3.6.2). Entries from older terms are committed only
 // together with a later entry from this term.
 void Raft::maybe_commit() {
-  const LogIndex reached = quorum_value(
+  const LogIndex quorum_index = quorum_value(
       durable_index_, LogIndex(0), [](const Progress& progress) { return progress.match_index; });
-  if (reached <= commit_index_) return;
-  if (log_.term_at(reached) != term()) {
-    note(NoteKind::commit_waits_for_own_term, kNoNode, reached.value(),
-         log_.term_at(reached).value());
+  if (quorum_index <= commit_index_) return;
+  if (log_.term_at(quorum_index) != term()) {
+    note(NoteKind::commit_waits_for_own_term, kNoNode, quorum_index.value(),
+         log_.term_at(quorum_index).value());
     return;
   }
-  if (now_ < leading_->commits_from) {
-    note(NoteKind::commit_waits_for_lease, kNoNode, reached.value());
+  if (now_ < leadership_->no_commit_before) {
+    note(NoteKind::commit_waits_for_lease, kNoNode, quorum_index.value());
     return;
   }
-  advance_commit(reached);
-  choose_deferred();
+  advance_commit(quorum_index);
+  choose_deferred_followers();
 }
 
 // Chooses just enough followers for a quorum, and these get new entries at once. The others are
 // marked as `deferred`: they get the entries later and in larger batches, which saves disk syncs.
-void Raft::choose_deferred() {
+void Raft::choose_deferred_followers() {
   if (config_.deferral == Duration(0)) return;
   // The number of followers that must get new entries right away, so that commits stay fast:
   // - All of them during a change of the voters, which needs both an old and a new majority.
   // - Otherwise, just enough for a majority. The leader counts too, unless its disk is slow.
   size_t wanted = members().is_changing()
-                      ? leading_->followers.size()
+                      ? leadership_->followers.size()
                       : members().majority_count() - (durable_index_ >= commit_index_ ? 1 : 0);
   const auto choose = [&](Progress& progress) {
-    const bool made_it = progress.repair == 0 && progress.match_index >= commit_index_ &&
-                         members().is_voter(progress.id);
-    progress.deferred = wanted == 0 || !made_it;
+    const bool has_committed_entries = progress.repair == 0 &&
+                                       progress.match_index >= commit_index_ &&
+                                       members().is_voter(progress.id);
+    progress.deferred = wanted == 0 || !has_committed_entries;
     if (!progress.deferred) --wanted;
   };
   // Choose the followers that get new entries immediately. The rest are marked `deferred`, and get
   // them later. The followers that we chose last time are considered first, so they are replaced
   // only if they become slow or fail.
-  for (Progress& progress : leading_->followers) {
+  for (Progress& progress : leadership_->followers) {
     if (!progress.deferred) choose(progress);
   }
-  for (Progress& progress : leading_->followers) {
+  for (Progress& progress : leadership_->followers) {
     if (progress.deferred) choose(progress);
   }
 }
@@ -801,7 +809,7 @@ LogIndex Raft::replicated_index() const {
 std::vector<Raft::Follower> Raft::followers() const {
   std::vector<Follower> result;
   if (!is_leader()) return result;
-  for (const Progress& progress : leading_->followers) {
+  for (const Progress& progress : leadership_->followers) {
     std::string_view state = "probe";
     if (progress.state == Progress::State::kPipeline) state = "pipeline";
     if (progress.state == Progress::State::kSnapshot) state = "snapshot";
@@ -812,7 +820,7 @@ std::vector<Raft::Follower> Raft::followers() const {
                       .match_index = progress.match_index,
                       .contact_at = progress.contact_at,
                       .is_silent = is_silent(progress),
-                      .piece_count = gets_snapshot ? progress.sending.piece_count : 0,
+                      .piece_count = gets_snapshot ? progress.snapshot_id.piece_count : 0,
                       .received_piece_count = gets_snapshot ? progress.next_piece : 0});
   }
   std::sort(result.begin(), result.end(),
@@ -825,12 +833,12 @@ void Raft::confirm_reads() {
   // Like reads, repairs of damaged follower logs need an up-to-date commit index. So they too wait
   // for a quorum to confirm that we still lead.
   confirm_repairs();
-  std::deque<Leadership::PendingRead>& reads = leading_->pending_reads;
+  std::deque<Leadership::PendingRead>& reads = leadership_->pending_reads;
   if (reads.empty()) return;
   const bool by_lease = has_lease();
   // While this leader has a lease, no other leader can commit. So the reads need not wait for a
   // quorum to confirm that this node still leads.
-  const uint64_t confirmed = by_lease ? leading_->read_round : round_confirmed();
+  const uint64_t confirmed = by_lease ? leadership_->read_round : round_confirmed();
   uint64_t count = 0;
   while (!reads.empty() && reads.front().round <= confirmed) {
     out_->reads_ready.push_back({reads.front().context, reads.front().index, by_lease});
@@ -845,7 +853,7 @@ void Raft::confirm_reads() {
 
 // Refuses all waiting reads. Called when this node is about to lose its leadership.
 void Raft::fail_reads() {
-  const std::deque<Leadership::PendingRead>& reads = leading_->pending_reads;
+  const std::deque<Leadership::PendingRead>& reads = leadership_->pending_reads;
   if (reads.empty()) return;
   note(NoteKind::read_failed, kNoNode, reads.size());
   for (const Leadership::PendingRead& read : reads) out_->reads_refused.push_back(read.context);
@@ -854,7 +862,7 @@ void Raft::fail_reads() {
 // Returns the latest heartbeat round that a quorum has answered. For example, if three voters have
 // answered rounds 9, 7 and 4, the result is 7.
 uint64_t Raft::round_confirmed() const {
-  return quorum_value<uint64_t>(leading_->read_round, 0, [](const Progress& progress) {
+  return quorum_value<uint64_t>(leadership_->read_round, 0, [](const Progress& progress) {
     return progress.round_acknowledged;
   });
 }
@@ -868,8 +876,8 @@ uint64_t Raft::round_confirmed() const {
 // is no such candidate any more, and the follower can safely vote again. A quorum would not be
 // enough, because the candidate may not belong to the quorum.
 uint64_t Raft::round_confirmed_by_all_except(const Progress& progress) const {
-  uint64_t round = leading_->read_round;
-  for (const Progress& other : leading_->followers) {
+  uint64_t round = leadership_->read_round;
+  for (const Progress& other : leadership_->followers) {
     if (&other == &progress || !members().is_voter(other.id)) continue;
     round = std::min(round, other.repair == 0 ? other.round_acknowledged : 0);
   }

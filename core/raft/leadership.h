@@ -42,7 +42,7 @@ struct Leadership {
     Time appended_at;
     // When match_index last increased. If the follower rejects a message that we sent before this
     // time, the rejection may just be outdated, and does not prove data loss.
-    Time matched_at;
+    Time match_advanced_at;
     // The time at which normal replication (kPipeline) began for this follower. It lets the leader
     // ignore late rejections of messages that were sent before then.
     Time pipeline_since;
@@ -54,7 +54,7 @@ struct Leadership {
     // waiting.
     Time entries_due_at = kNever;
     // Used only in the state kSnapshot: the snapshot that the leader is sending to this follower.
-    SnapshotId sending;
+    SnapshotId snapshot_id;
     // Used only in the state kSnapshot. The snapshot is sent in numbered pieces, and this is the
     // piece that the follower needs next.
     uint64_t next_piece = 0;
@@ -97,7 +97,7 @@ struct Leadership {
     // The follower must restore its damaged log up to this index, so that it has all committed
     // entries again. We tell it the index only after a quorum confirms that we are still the
     // leader. If we had been replaced, we might not know about the latest commits.
-    LogIndex repair_asked;
+    LogIndex unconfirmed_repair_index;
     // To repair its damaged log, the follower must fetch and save all entries up to this index. 0
     // means that the index is not known yet.
     LogIndex repair_index;
@@ -125,8 +125,8 @@ struct Leadership {
   // schedules a round and returns its number. If a round is already waiting to be sent, no second
   // one is needed.
   uint64_t begin_read_round() {
-    if (!read_round_new) ++read_round;
-    read_round_new = true;
+    if (!read_round_unsent) ++read_round;
+    read_round_unsent = true;
     return read_round;
   }
 
@@ -139,7 +139,7 @@ struct Leadership {
   // With leases, the old leader may keep answering reads for a while after it was replaced. If the
   // new leader committed a write now, those reads would miss it. So the new leader commits nothing
   // before this time (Time::min(): no wait).
-  Time commits_from = Time::min();
+  Time no_commit_before = Time::min();
 
   // The number of the newest round of heartbeats. Followers copy the number into their answers.
   //
@@ -148,14 +148,14 @@ struct Leadership {
   uint64_t read_round = 0;
   // True if the leader has just begun a new round of heartbeats (see read_round) to check that it
   // still leads. The leader must then send a heartbeat to every follower at once.
-  bool read_round_new = false;
+  bool read_round_unsent = false;
   std::deque<PendingRead> pending_reads;
 
   // The follower to which leadership is being handed over. kNoNode: no transfer is under way.
   NodeId transfer_to;
   // The deadline for a transfer of leadership. If the follower `transfer_to` has not taken over by
   // then, the leader cancels the transfer and accepts proposals again.
-  Time transfer_until;
+  Time transfer_deadline;
   // True once the leader has asked the chosen follower (`transfer_to`) to start an election.
   bool transfer_sent = false;
   // True once this leader has asked a follower to take over. It must then stop using its lease,
@@ -163,11 +163,11 @@ struct Leadership {
   bool lease_given_up = false;
 
   // The leader computes the timestamps of new entries from these two values. log_time_base is the
-  // timestamp of the last log entry when this node was elected. log_time_anchor is the time of the
+  // timestamp of the last log entry when this node was elected. elected_at is the time of the
   // election on this node's clock. For example, an entry that is appended 5 seconds after the
   // election gets the timestamp log_time_base + 5 seconds.
   LogTime log_time_base;
-  Time log_time_anchor;
+  Time elected_at;
 };
 
 }  // namespace tally

@@ -57,7 +57,7 @@ class Log {
   }
   // Returns true if the log has an entry with the same index and term as `mark`. The last entry
   // removed by compaction also counts.
-  bool holds(const EntryMark& mark) const {
+  bool contains(const EntryMark& mark) const {
     return mark.index >= base_.index && mark.index <= last_index() &&
            term_at(mark.index) == mark.term;
   }
@@ -111,7 +111,7 @@ class Log {
   // `term`. If there is none, returns min(base_index(), limit).
   // This lets a leader and a follower skip a whole term of conflicting entries at once (thesis
   // §3.5).
-  LogIndex last_index_not_above(LogIndex limit, Term term) const {
+  LogIndex find_last_possible_match(LogIndex limit, Term term) const {
     LogIndex high = limit < last_index() ? limit : last_index();
     // Use binary search, since the log is sorted by term. With a linear search, an attacker could
     // make us scan the whole log for every message.

@@ -16,7 +16,7 @@ const Member* find_in(const MemberList& list, NodeId id) {
 
 }  // namespace
 
-bool waits_to_join(const std::vector<Member>& members, NodeId id, uint64_t directory_id) {
+bool is_waiting_to_join(const std::vector<Member>& members, NodeId id, uint64_t directory_id) {
   return std::none_of(members.begin(), members.end(), [&](const Member& member) {
     return member.id == id && member.directory_id == directory_id && member.votes;
   });
@@ -30,7 +30,7 @@ void MemberLists::set_own(MemberList list) {
 void MemberLists::add_report(NodeId from, MemberList list) {
   // Ignore reports from non-members, so that strangers cannot fill the memory.
   if (!may_report(from)) return;
-  if (list.members.size() > kReportedMax) list.members.resize(kReportedMax);
+  if (list.members.size() > kReportedMembersMax) list.members.resize(kReportedMembersMax);
   reports_[from] = std::move(list);
 }
 

@@ -34,13 +34,13 @@ struct MemberList {
 // the log, it reads old lists, which can contain a lost node in place of the current leader. If the
 // node trusted such a list, it would refuse the leader, and could never catch up. An old list can
 // even contain the node itself as a learner, if an earlier attempt to add it was given up.
-bool waits_to_join(const std::vector<Member>& members, NodeId id, uint64_t directory_id);
+bool is_waiting_to_join(const std::vector<Member>& members, NodeId id, uint64_t directory_id);
 
 class MemberLists {
  public:
   // The size limit for a list of members that another node reports. It is twice the usual limit,
   // because during a change of the members, such a list contains both the old and the new members.
-  static constexpr size_t kReportedMax = 2 * kMembersMax;
+  static constexpr size_t kReportedMembersMax = 2 * kMembersMax;
 
   // The list from the node's own log.
   const MemberList& own() const { return own_; }

@@ -12,7 +12,7 @@ namespace {
 
 constexpr size_t kAddressBytesMax = 300;
 
-bool comes_first(const Member& a, const Member& b) { return a.id < b.id; }
+bool has_lower_id(const Member& a, const Member& b) { return a.id < b.id; }
 
 void put_members(const std::vector<Member>& members, std::string& out) {
   put_number(members.size(), out);
@@ -35,7 +35,7 @@ std::vector<Member> read_members(PackedReader& reader) {
     member.votes = votes == 1;
     member.directory_id = reader.number();
     member.address = std::string(reader.text());
-    const bool in_order = members.empty() || comes_first(members.back(), member);
+    const bool in_order = members.empty() || has_lower_id(members.back(), member);
     if (votes > 1 || !in_order) reader.fail();
     members.push_back(std::move(member));
   }
@@ -44,8 +44,8 @@ std::vector<Member> read_members(PackedReader& reader) {
 
 }  // namespace
 
-bool accepts_directory(uint64_t known, uint64_t found, bool was_added, bool waits) {
-  return (waits && was_added) || is_listed_node(known, found, was_added);
+bool accepts_directory(uint64_t known, uint64_t found, bool was_added, bool is_joining) {
+  return (is_joining && was_added) || is_listed_node(known, found, was_added);
 }
 
 std::string members_error(const std::vector<Member>& members) {
@@ -75,7 +75,7 @@ std::string members_error(const std::vector<Member>& members) {
 }
 
 Members::Members(std::vector<Member> members) : members_(std::move(members)) {
-  std::sort(members_.begin(), members_.end(), comes_first);
+  std::sort(members_.begin(), members_.end(), has_lower_id);
 }
 
 size_t Members::voter_count() const {
@@ -89,7 +89,7 @@ std::vector<Member> Members::all() const {
     const auto same_id = [&](const Member& other) { return other.id == member.id; };
     if (std::none_of(members_.begin(), members_.end(), same_id)) result.push_back(member);
   }
-  std::sort(result.begin(), result.end(), comes_first);
+  std::sort(result.begin(), result.end(), has_lower_id);
   return result;
 }
 
@@ -102,7 +102,7 @@ const Member* Members::find(NodeId id) const {
   return nullptr;
 }
 
-bool Members::votes_in(const std::vector<Member>& members, NodeId id) {
+bool Members::is_voter_in(const std::vector<Member>& members, NodeId id) {
   return std::any_of(members.begin(), members.end(),
                      [&](const Member& member) { return member.id == id && member.votes; });
 }
@@ -113,7 +113,7 @@ Members Members::change_to(std::vector<Member> next) const {
   const auto voters_are_in = [](const std::vector<Member>& some,
                                 const std::vector<Member>& others) {
     return std::all_of(some.begin(), some.end(), [&](const Member& member) {
-      return !member.votes || votes_in(others, member.id);
+      return !member.votes || is_voter_in(others, member.id);
     });
   };
   const bool same_voters =
@@ -122,7 +122,7 @@ Members Members::change_to(std::vector<Member> next) const {
   return result;
 }
 
-bool Members::can_follow(const Members& before) const {
+bool Members::is_valid_change_from(const Members& before) const {
   if (before.members_.empty()) return true;  // this node was not there when the group began
   return *this == (before.is_changing() ? before.without_previous() : before.change_to(members_));
 }

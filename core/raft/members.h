@@ -48,11 +48,11 @@ struct Member {
 // - `was_added`: true if the peer did not belong to the group at its beginning. This node then
 //   learns the right directory of the peer from the list of members. If `known` is still 0, the
 //   group may not have added this peer yet, so this node refuses it.
-// - `waits`: true if this node itself was added later, and has no vote yet. It then accepts every
-//   other peer that was added later. This is safe, because this node counts towards no quorum. It
-//   is also necessary: this node learns only from its peers which lost nodes were replaced, so the
-//   directories that it remembers may be out of date.
-bool accepts_directory(uint64_t known, uint64_t found, bool was_added, bool waits);
+// - `is_joining`: true if this node itself was added later, and has no vote yet. It then accepts
+//   every other peer that was added later. This is safe, because this node counts towards no
+//   quorum. It is also necessary: this node learns only from its peers which lost nodes were
+//   replaced, so the directories that it remembers may be out of date.
+bool accepts_directory(uint64_t known, uint64_t found, bool was_added, bool is_joining);
 
 // The largest numbers of voters and of members in a group.
 inline constexpr size_t kVotersMax = 16;
@@ -86,7 +86,7 @@ class Members {
   const Member* find(NodeId id) const;
   // Returns true if the node `id` is a voter. During a change of the voters, both the old and the
   // new voters are included.
-  bool is_voter(NodeId id) const { return votes_in(members_, id) || votes_in(previous_, id); }
+  bool is_voter(NodeId id) const { return is_voter_in(members_, id) || is_voter_in(previous_, id); }
 
   // Raft cannot switch to different voters in one step. So if `next` has different voters, this
   // function returns a transitional list with both the old and the new members. Otherwise, it
@@ -100,7 +100,7 @@ class Members {
   // Returns true if going from the member list `before` to this list is a legal step. For example,
   // going straight from the old voters to the new voters is illegal: a list with both must come in
   // between (joint consensus).
-  bool can_follow(const Members& before) const;
+  bool is_valid_change_from(const Members& before) const;
 
   // Returns the largest value that a quorum has reached, where get(id) is the value of one voter.
   // For example, if three voters have the log indexes 9, 7 and 4, the result is 7.
@@ -121,7 +121,7 @@ class Members {
   friend bool operator==(const Members&, const Members&) = default;
 
  private:
-  static bool votes_in(const std::vector<Member>& members, NodeId id);
+  static bool is_voter_in(const std::vector<Member>& members, NodeId id);
 
   // Returns the largest value that more than half of the voters in `members` have reached. For
   // example, if get() returns 9, 7 and 4 for three voters, the result is 7.

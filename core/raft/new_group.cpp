@@ -16,22 +16,22 @@ constexpr uint64_t kSkippedTerms = 1000;
 NewGroup form_new_group(Term term, const EntryMark& last, const Members& members,
                         const Member& self) {
   NewGroup group{.hard_state = {term + kSkippedTerms, self.id}, .entries = {}};
-  Members now = members;
+  Members current = members;
   const auto append = [&](Members next) {
-    now = std::move(next);
+    current = std::move(next);
     group.entries.push_back({.index = last.index + group.entries.size() + 1,
                              .term = group.hard_state.term,
                              .log_time = last.log_time,
                              .type = EntryType::kMembers,
-                             .data = Bytes(now.encode())});
+                             .data = Bytes(current.encode())});
   };
   // The group may have been in the middle of changing its voters. Complete that change, because a
   // new one cannot begin until then.
-  if (now.is_changing()) append(now.without_previous());
+  if (current.is_changing()) append(current.without_previous());
   // Make `self` the only voter. Like every change of voters, this must take two log entries (joint
   // consensus). Otherwise, nodes that join later would refuse the change.
-  append(now.change_to({self}));
-  if (now.is_changing()) append(now.without_previous());
+  append(current.change_to({self}));
+  if (current.is_changing()) append(current.without_previous());
   return group;
 }
 

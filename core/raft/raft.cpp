@@ -16,15 +16,15 @@ namespace {
 constexpr uint64_t kTermStepMax = uint64_t{1} << 12;
 // A node that has missed many elections may catch up by raising its term by at most this much in
 // one jump.
-constexpr uint64_t kTermLeapMax = uint64_t{1} << 32;
+constexpr uint64_t kTermJumpMax = uint64_t{1} << 32;
 // Each node has a priority, and a leader hands leadership over to a node with a higher one. So a
 // leader that steps down because of a slow disk could get leadership straight back. To prevent
 // this, it lowers its priority to 0 for this many election timeouts.
-constexpr int kUnfitTimeouts = 60;
+constexpr int kZeroPriorityTimeouts = 60;
 
 }  // namespace
 
-Members first_members(const RaftConfig& config) {
+Members initial_members(const RaftConfig& config) {
   std::vector<Member> members;
   for (NodeId voter : config.voters) members.push_back({.id = voter});
   return Members(std::move(members));
@@ -36,8 +36,9 @@ std::string config_error(const RaftConfig& config) {
     if (std::find(config.voters.begin(), config.voters.end(), config.id) == config.voters.end()) {
       return fmt::format("node {} is not among the voters", config.id.value());
     }
-    if (std::string error = members_error(first_members(config).list()); !error.empty())
+    if (std::string error = members_error(initial_members(config).list()); !error.empty()) {
       return error;
+    }
   }
   if (config.heartbeat_interval <= Duration(0)) return "the heartbeat interval must be above 0";
   if (config.election_timeout_min < 2 * config.heartbeat_interval) {
@@ -60,19 +61,9 @@ std::string config_error(const RaftConfig& config) {
   return {};
 }
 
-std::string_view to_string(Raft::Role role) {
-  switch (role) {
-    case Raft::Role::kFollower: return "follower";
-    case Raft::Role::kPreCandidate: return "pre-candidate";
-    case Raft::Role::kCandidate: return "candidate";
-    case Raft::Role::kLeader: return "leader";
-  }
-  return "?";
-}
-
 void Output::Persist::merge(const Persist& later) {
   hard_state |= later.hard_state;
-  whole |= later.whole;
+  completes_repair |= later.completes_repair;
   if (later.reset) {
     // We are merging two disk writes, and the later one deletes the whole log. So skip the entries
     // of the earlier write: they would be deleted anyway.
@@ -85,7 +76,7 @@ void Output::Persist::merge(const Persist& later) {
 
 void Output::clear() {
   send_now.clear();
-  send_after.clear();
+  send_when_durable.clear();
   persist = {};
   persist_number = 0;
   accepted.clear();
@@ -94,22 +85,22 @@ void Output::clear() {
   reads_refused.clear();
   snapshot_sends.clear();
   snapshot_pieces.clear();
-  restored = false;
+  must_restore_snapshot = false;
   lost_leadership = false;
   deadline = kNever;
   notes.clear();
 }
 
 Raft::Raft(const RaftConfig& config, HardState hard_state, Log log,
-           std::optional<SnapshotId> snapshot, Time now, uint64_t repair, const Members& members)
+           std::optional<SnapshotId> snapshot, Time now, uint64_t repair_id, const Members& members)
     : config_(config),
       now_(now),
       hard_state_(hard_state),
       log_(std::move(log)),
       snapshot_(snapshot),
       priority_(config.priority),
-      repair_(repair),
-      yields_from_(now) {
+      repair_id_(repair_id),
+      next_handover_at_(now) {
   const std::string error = config_error(config_);
   CHECK(error.empty(), "{}", error);
   if (snapshot_) commit_index_ = snapshot_->last.index;
@@ -117,11 +108,11 @@ Raft::Raft(const RaftConfig& config, HardState hard_state, Log log,
         "a snapshot up to {} beside a log of {}..{}", commit_index_.value(),
         log_.base_index().value() + 1, log_.last_index().value());
   if (members.list().empty()) {
-    members_at_.push_back({LogIndex(0), first_members(config_)});
+    members_history_.push_back({LogIndex(0), initial_members(config_)});
   } else {
-    members_at_.push_back({commit_index_, members});
+    members_history_.push_back({commit_index_, members});
   }
-  for (LogIndex i = commit_index_ + 1; i <= log_.last_index(); ++i) learn_members(log_.at(i));
+  for (LogIndex i = commit_index_ + 1; i <= log_.last_index(); ++i) adopt_members_from(log_.at(i));
   reset_election_deadline();
 }
 
@@ -153,20 +144,20 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
   }
   // Do whatever is due by now, such as starting an election, or stepping down after losing contact
   // with the quorum.
-  on_time();
+  handle_timeouts();
   for (Input& input : inputs) {
     if (const auto* change = std::get_if<ChangeMembers>(&input)) on_change_members(*change);
   }
   // Suppose the leader's clock suddenly jumps an hour ahead. New entries would be stamped with that
-  // time, and client sessions would expire an hour early. The call to on_time() above makes such a
-  // leader step down, so handle proposals only after that call.
+  // time, and client sessions would expire an hour early. The call to handle_timeouts() above makes
+  // such a leader step down, so handle proposals only after that call.
   for (Input& input : inputs) {
     if (auto* propose = std::get_if<Propose>(&input)) on_propose(*propose);
   }
-  if (is_leader()) maybe_end_change();
+  if (is_leader()) advance_members_change();
   if (is_leader()) {
-    maybe_yield();
-    maybe_transfer();
+    maybe_hand_over();
+    advance_transfer();
     replicate();
   }
   finish_step();
@@ -196,19 +187,19 @@ void Raft::on_received(Received& received) {
 // Called when all write requests up to the number `persist_number` are on disk (see
 // Output::persist).
 void Raft::on_synced(uint64_t persist_number) {
-  while (!persisting_.empty() && persisting_.front().number <= persist_number) {
-    durable_index_ = persisting_.front().last_index;
-    durable_hard_state_ = persisting_.front().hard_state;
-    if (persisting_.front().whole) {
+  while (!pending_writes_.empty() && pending_writes_.front().number <= persist_number) {
+    durable_index_ = pending_writes_.front().last_index;
+    durable_hard_state_ = pending_writes_.front().hard_state;
+    if (pending_writes_.front().completes_repair) {
       note(NoteKind::repair_complete, kNoNode, durable_index_.value());
-      repair_ = 0;
+      repair_id_ = 0;
       reset_election_deadline();
     }
-    persisting_.pop_front();
+    pending_writes_.pop_front();
   }
-  maybe_be_whole();
+  maybe_complete_repair();
   maybe_acknowledge_synced();
-  if (role_ == Role::kCandidate) maybe_win();
+  if (role_ == Role::kCandidate) maybe_become_leader();
   if (is_leader()) maybe_commit();
 }
 
@@ -228,14 +219,14 @@ void Raft::on_snapshot_saved(const SnapshotSaved& saved) {
 // A leader with a full disk steps down, so that a node with room on its disk can take over. If no
 // node has room, this node may be elected again. It can then answer reads, but takes no commands.
 void Raft::on_storage_full(bool full) {
-  full_ = full;
+  disk_full_ = full;
   if (!full || !is_leader()) return;
   note(NoteKind::stepped_down_full_disk, kNoNode, term().value());
   become_follower(term(), kNoNode);
 }
 
 // Does everything that is due because time has passed.
-void Raft::on_time() {
+void Raft::handle_timeouts() {
   if (!is_leader()) {
     if (now_ < election_deadline_) return;
     if (is_repairing() || !may_campaign()) {
@@ -250,17 +241,18 @@ void Raft::on_time() {
     return;
   }
   check_quorum_contact();
-  if (is_leader() && !persisting_.empty() &&
-      now_ - persisting_.front().since >= config_.election_timeout_min) {
+  if (is_leader() && !pending_writes_.empty() &&
+      now_ - pending_writes_.front().requested_at >= config_.election_timeout_min) {
     // The leader's disk has been busy with one write for too long. A leader that cannot write is
     // useless to its clients. It must step down by itself, because its heartbeats keep the other
     // nodes from electing a new leader.
     note(NoteKind::stepped_down_slow_disk, kNoNode, term().value());
     become_follower(term(), kNoNode);
-    unfit_until_ = now_ + kUnfitTimeouts * config_.election_timeout_min;
+    zero_priority_until_ = now_ + kZeroPriorityTimeouts * config_.election_timeout_min;
   }
-  if (is_leader() && leading_->commits_from != Time::min() && now_ >= leading_->commits_from) {
-    leading_->commits_from = Time::min();
+  if (is_leader() && leadership_->no_commit_before != Time::min() &&
+      now_ >= leadership_->no_commit_before) {
+    leadership_->no_commit_before = Time::min();
     maybe_commit();
   }
 }
@@ -268,11 +260,11 @@ void Raft::on_time() {
 // Runs at the end of step(). Tells the caller, through `out_`, what to make durable and when to
 // call step() again.
 void Raft::finish_step() {
-  if (!persist_owed_.empty()) {
-    out_->persist = std::exchange(persist_owed_, {});
+  if (!next_persist_.empty()) {
+    out_->persist = std::exchange(next_persist_, {});
     ++persist_number_;
-    persisting_.push_back({persist_number_, log_.last_index(), hard_state_, now_,
-                           out_->persist.whole, out_->persist.reset});
+    pending_writes_.push_back({persist_number_, log_.last_index(), hard_state_, now_,
+                               out_->persist.completes_repair, out_->persist.reset});
   }
   out_->persist_number = persist_number_;
   out_->deadline = next_deadline();
@@ -280,17 +272,20 @@ void Raft::finish_step() {
 
 Time Raft::next_deadline() const {
   if (!is_leader()) return election_deadline_;
-  Time deadline = leading_->heartbeat_due_at;
-  if (transfer_to() != kNoNode) deadline = std::min(deadline, leading_->transfer_until);
-  for (const Progress& progress : leading_->followers) {
+  Time deadline = leadership_->heartbeat_due_at;
+  if (transfer_to() != kNoNode) deadline = std::min(deadline, leadership_->transfer_deadline);
+  for (const Progress& progress : leadership_->followers) {
     if (progress.entries_due_at > now_) deadline = std::min(deadline, progress.entries_due_at);
   }
-  if (leading_->commits_from > now_) deadline = std::min(deadline, leading_->commits_from);
-  if (!leading_->followers.empty()) {
+  if (leadership_->no_commit_before > now_) {
+    deadline = std::min(deadline, leadership_->no_commit_before);
+  }
+  if (!leadership_->followers.empty()) {
     deadline = std::min(deadline, quorum_contact_at() + config_.election_timeout_min);
   }
-  if (!persisting_.empty()) {
-    deadline = std::min(deadline, persisting_.front().since + config_.election_timeout_min);
+  if (!pending_writes_.empty()) {
+    deadline =
+        std::min(deadline, pending_writes_.front().requested_at + config_.election_timeout_min);
   }
   return deadline;
 }
@@ -300,26 +295,26 @@ Time Raft::next_deadline() const {
 // In Raft, it is always safe to follow a higher term. But if a message could raise the term to any
 // value, a single forged message could use up all terms, and there could never be another election.
 // So a message can raise this node's term only by a limited number (see kTermStepMax and
-// kTermLeapMax). If the term of the message is still much higher than the raised term, the message
+// kTermJumpMax). If the term of the message is still much higher than the raised term, the message
 // is ignored.
 //
 // Honest nodes whose terms are far apart reach the same term again, because each message brings the
 // terms closer together. After an attack, this takes no longer than the attack itself. Even an
 // attacker who never stops needs decades to use up all terms.
-bool Raft::is_in_reach(NodeId from, Term term) {
+bool Raft::check_term_jump(NodeId from, Term term) {
   if (term <= hard_state_.term + kTermStepMax) return true;
   note(NoteKind::impossible_term, from, term.value(), hard_state_.term.value());
   // Allow only one large jump of our term per election timeout. Otherwise, forged messages could
   // quickly push the term to the largest 64-bit number.
-  if (now_ < next_leap_at_) return false;
-  next_leap_at_ = now_ + config_.election_timeout_min;
-  become_follower(std::min(term, hard_state_.term + kTermLeapMax), kNoNode);
+  if (now_ < next_term_jump_at_) return false;
+  next_term_jump_at_ = now_ + config_.election_timeout_min;
+  become_follower(std::min(term, hard_state_.term + kTermJumpMax), kNoNode);
   return term <= hard_state_.term + kTermStepMax;
 }
 
 std::vector<Member> Raft::reachable_members() const {
   std::vector<Member> result;
-  for (auto each = members_at_.rbegin(); each != members_at_.rend(); ++each) {
+  for (auto each = members_history_.rbegin(); each != members_history_.rend(); ++each) {
     for (const Member& member : each->members.all()) {
       const auto is_same = [&](const Member& other) { return other.id == member.id; };
       if (std::none_of(result.begin(), result.end(), is_same)) result.push_back(member);
@@ -344,30 +339,30 @@ bool Raft::may_campaign() const {
     return config_.directory_id == 0 ||
            is_listed_node(member.directory_id, config_.directory_id, config_.voters.empty());
   };
-  return std::any_of(members_at_.begin(), members_at_.end(), [&](const MembersAt& each) {
+  return std::any_of(members_history_.begin(), members_history_.end(), [&](const MembersAt& each) {
     return each.members.is_voter(config_.id) && is_self(*each.members.find(config_.id));
   });
 }
 
 // If `entry` contains a new list of the group's members, this node switches to that list at once.
-void Raft::learn_members(const Entry& entry) {
+void Raft::adopt_members_from(const Entry& entry) {
   if (entry.type != EntryType::kMembers) return;
   std::optional<Members> members = Members::decode(entry.data.view());
   CHECK(members, "the members in entry {} do not decode", entry.index.value());
-  members_at_.push_back({entry.index, *std::move(members)});
+  members_history_.push_back({entry.index, *std::move(members)});
 }
 
 // Call this after removing the log entries after the index `last`. If any of these entries changed
 // the group's members, this function undoes the change (thesis §4.1).
 // REQUIRES: `last` is not below the commit index.
 void Raft::forget_members_after(LogIndex last) {
-  while (members_at_.back().index > last) members_at_.pop_back();
+  while (members_history_.back().index > last) members_history_.pop_back();
 }
 
 // The leader has told us that it may answer reads on its own for the duration `lease`. If we won an
 // election and committed writes in that time, it would return stale data. So remember how long we
 // must wait.
-void Raft::expect_lease(Duration lease) {
+void Raft::record_leader_lease(Duration lease) {
   if (lease <= Duration(0)) return;
   // `lease` may come from a forged message. So cap it at one election timeout, the longest that a
   // real lease can last.
@@ -388,7 +383,7 @@ void Raft::become_follower(Term term, NodeId leader) {
   if (is_leader()) {
     fail_reads();
     out_->lost_leadership = true;
-    leading_.reset();
+    leadership_.reset();
     reset_election_deadline();
   }
   // Normally, a node starts a new term with no vote cast. But if disk damage has erased its votes,
@@ -405,28 +400,27 @@ void Raft::set_hard_state(Term term, NodeId voted_for) {
     // term, so they are reset.
     verified_index_ = LogIndex(0);
     repair_index_ = LogIndex(0);
-    acknowledge_owed_ = false;
-    owed_round_ = 0;
-    snapshot_round_ = 0;
-    snapshot_sent_at_ = Time::min();
+    pending_ack_.reset();  // the new leader must not get an answer meant for the old one
+    snapshot_stamp_ = {};
     election_attempt_ = 0;
   }
   hard_state_ = {term, voted_for};
-  persist_owed_.hard_state = true;
+  next_persist_.hard_state = true;
 }
 
 // Every election timeout is a new random number (thesis §3.4). Otherwise, two candidates that have
 // split the votes once could do so again and again.
 void Raft::reset_election_deadline() {
-  const bool quick = quick_attempts_ > 0;
-  if (quick) --quick_attempts_;
-  const Duration least = quick ? config_.heartbeat_interval / 2 : config_.election_timeout_min;
+  const bool quick = quick_elections_left_ > 0;
+  if (quick) --quick_elections_left_;
+  const Duration timeout_min =
+      quick ? config_.heartbeat_interval / 2 : config_.election_timeout_min;
   const uint64_t bits =
       draw(config_.seed, config_.id.value(), hard_state_.term.value(), ++election_attempt_);
-  const uint64_t more = scale(bits, static_cast<uint64_t>(least.count()));
-  election_deadline_ = now_ + least + Duration(static_cast<int64_t>(more));
+  const uint64_t jitter_ns = scale(bits, static_cast<uint64_t>(timeout_min.count()));
+  election_deadline_ = now_ + timeout_min + Duration(static_cast<int64_t>(jitter_ns));
   // A node with a full disk waits longer, so that nodes with room on their disks are elected first.
-  if (full_) election_deadline_ += 2 * config_.election_timeout_min;
+  if (disk_full_) election_deadline_ += 2 * config_.election_timeout_min;
 }
 
 void Raft::send(NodeId to, Message&& message) {
@@ -441,11 +435,11 @@ void Raft::send(NodeId to, Message&& message) {
 // them in a crash. This function holds `message` back until both are saved. It does not wait for
 // log entries to be saved.
 // REQUIRES: `message` does not acknowledge log entries.
-void Raft::send_durable(NodeId to, Message&& message) {
-  if (durable_hard_state_ == hard_state_ && !persist_owed_.hard_state) {
+void Raft::send_when_state_durable(NodeId to, Message&& message) {
+  if (durable_hard_state_ == hard_state_ && !next_persist_.hard_state) {
     send(to, std::move(message));
   } else {
-    out_->send_after.push_back(
+    out_->send_when_durable.push_back(
         Envelope{endpoint_of(config_.id), endpoint_of(to), std::move(message)});
   }
 }

@@ -25,8 +25,8 @@
 // How Raft ensures durability: Output::persist tells the caller what to make durable. Every such
 // request has a number, and the caller reports its completion with the input Synced. A new term or
 // a vote must be durable before any other node learns about it, so Raft returns the messages that
-// contain it in Output::send_after. An entry must be durable before this node acknowledges it, so
-// Raft creates the acknowledgement only when Synced arrives.
+// contain it in Output::send_when_durable. An entry must be durable before this node acknowledges
+// it, so Raft creates the acknowledgement only when Synced arrives.
 //
 // Deviation from figure 3.1: a leader sends new entries to its followers at once, while its own
 // disk is still writing them. This is safe because the leader counts its own copy of an entry
@@ -39,6 +39,7 @@
 // as a trace event (see is_impossible() in core/note.h).
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -114,7 +115,7 @@ std::string config_error(const RaftConfig& config);
 
 // Returns the members that the group had at its beginning. Returns an empty list if this node was
 // added to the group later, because such a node does not know the first members.
-Members first_members(const RaftConfig& config);
+Members initial_members(const RaftConfig& config);
 
 // ---- The inputs of Raft::step()
 
@@ -192,7 +193,7 @@ struct PeerGone {
   NodeId node;
 };
 // Asks this leader to change the members of the group to `members`. The request is ignored if this
-// node does not lead, or if Raft::change_error() returns an error.
+// node does not lead, or if Raft::members_change_error() returns an error.
 struct ChangeMembers {
   std::vector<Member> members;
 };
@@ -209,7 +210,7 @@ struct Output {
   std::vector<Envelope> send_now;
   // Messages that reveal this node's new term or vote. The caller must hold them back until the
   // term and the vote are on disk. `persist_number` identifies the disk write to wait for.
-  std::vector<Envelope> send_after;
+  std::vector<Envelope> send_when_durable;
 
   // What the caller must make durable after this step. The hard state (term and vote) must be
   // written before the entries.
@@ -225,9 +226,11 @@ struct Output {
     // True if this node has just finished repairing its damaged log. The caller must write to disk
     // that the log is whole again. Until that write is durable, the node does not vote and does not
     // count towards a quorum.
-    bool whole = false;
+    bool completes_repair = false;
 
-    bool empty() const { return !hard_state && !reset && !whole && first_index == LogIndex(0); }
+    bool empty() const {
+      return !hard_state && !reset && !completes_repair && first_index == LogIndex(0);
+    }
     // Combines this request with a later one, so that the storage needs only one write for both.
     void merge(const Persist& later);
   } persist;
@@ -274,7 +277,7 @@ struct Output {
   std::vector<SnapshotRequest> snapshot_pieces;
   // True: a snapshot from the leader was installed. Before the caller applies any further log
   // entry, it must replace the content of the state machine with the content of this snapshot.
-  bool restored = false;
+  bool must_restore_snapshot = false;
 
   // True: this node was the leader and lost its leadership in this step.
   bool lost_leadership = false;
@@ -291,7 +294,7 @@ struct Output {
 // used.
 class Raft {
  public:
-  enum class Role : uint8_t { kFollower, kPreCandidate, kCandidate, kLeader };
+  using Role = NodeRole;
 
   // Starts as a follower, with the state that the storage has recovered. The first step asks the
   // caller to write the term and the vote to disk again, and to sync them. Only this sync proves
@@ -302,9 +305,9 @@ class Raft {
   // log's base. `members` are the members of the group according to this snapshot, like
   // SnapshotInstalled::members.
   //
-  // `repair` is 0 if the log is complete. Any other value means that the log is damaged: it lacks
-  // entries that this node once held durably, and may have acknowledged. The value identifies this
-  // repair, so it must be different at each such start. A node under repair does not vote,
+  // `repair_id` is 0 if the log is complete. Any other value means that the log is damaged: it
+  // lacks entries that this node once held durably, and may have acknowledged. The value identifies
+  // this repair, so it must be different at each such start. A node under repair does not vote,
   // acknowledge entries, or ask for votes. Its repair ends when it durably holds the leader's log
   // up to an index that the leader chooses. Everything that was committed when the node reported
   // the damage lies at or before this index. Before the leader sends the index, a quorum of
@@ -317,7 +320,7 @@ class Raft {
   //
   // REQUIRES: config_error(config) is empty.
   Raft(const RaftConfig& config, HardState hard_state, Log log, std::optional<SnapshotId> snapshot,
-       Time now, uint64_t repair = 0, const Members& members = {});
+       Time now, uint64_t repair_id = 0, const Members& members = {});
 
   // Processes `inputs` at the time `now`, and overwrites `out` with what the caller must do next.
   // The inputs are moved from, so do not reuse them.
@@ -332,7 +335,7 @@ class Raft {
   void set_seed(uint64_t seed) { config_.seed = seed; }
   // Nodes with a higher priority are preferred as leader. A node that has just stepped down because
   // of a slow disk should not get leadership straight back. So its priority is 0 for a while.
-  uint64_t priority() const { return now_ < unfit_until_ ? 0 : priority_; }
+  uint64_t priority() const { return now_ < zero_priority_until_ ? 0 : priority_; }
 
   NodeId id() const { return config_.id; }
   Role role() const { return role_; }
@@ -348,29 +351,29 @@ class Raft {
   NodeId distrusted() const { return now_ < distrusted_until_ ? distrusted_ : kNoNode; }
   // Returns the follower to which this leader is handing leadership over. kNoNode: no transfer is
   // under way, or this node does not lead.
-  NodeId transfer_to() const { return leading_ ? leading_->transfer_to : kNoNode; }
+  NodeId transfer_to() const { return leadership_ ? leadership_->transfer_to : kNoNode; }
   // Returns the members of the group according to this node's log. A change of the members applies
   // as soon as it is in the log, even if it is not committed yet (thesis §4.1).
-  const Members& members() const { return members_at_.back().members; }
+  const Members& members() const { return members_history_.back().members; }
   // Returns the nodes that this node may need to contact: the current members, plus any whose
   // removal is not committed yet.
   std::vector<Member> reachable_members() const;
   // Returns the index of the newest log entry that has changed the group's membership, or 0 if the
   // membership has never changed.
-  LogIndex members_index() const { return members_at_.back().index; }
+  LogIndex members_index() const { return members_history_.back().index; }
   // Returns true if this node knows the members of its group, and false if it is still waiting to
   // be added. A founding member knows them from the start. Other nodes learn them from a committed
   // log entry.
-  bool has_joined() const { return !members_at_.front().members.list().empty(); }
+  bool has_joined() const { return !members_history_.front().members.list().empty(); }
   // Returns true while a change of the members is under way. A change can take several log entries,
   // and ends when the last of them is committed.
   bool is_changing_members() const {
-    return members().is_changing() || members_at_.back().index > commit_index_;
+    return members().is_changing() || members_history_.back().index > commit_index_;
   }
   // Returns an empty string if this leader can change the members to `next` now. Otherwise, returns
   // a message that says why this is not possible.
   // REQUIRES: is_leader()
-  std::string change_error(const std::vector<Member>& next) const;
+  std::string members_change_error(const std::vector<Member>& next) const;
   // Returns the newest durable snapshot on this node. It was taken by this node or came from a
   // leader.
   const std::optional<SnapshotId>& snapshot() const { return snapshot_; }
@@ -382,7 +385,7 @@ class Raft {
   bool is_sending_snapshot() const;
   // Returns true if this node has lost log entries through disk damage, and has not finished
   // getting them back from the leader.
-  bool is_repairing() const { return repair_ != 0; }
+  bool is_repairing() const { return repair_id_ != 0; }
   // Returns true if this node has lost its stored term and vote through disk damage, and has not
   // finished its repair yet.
   bool votes_lost() const { return is_repairing() && hard_state_.voted_for == kForgottenVote; }
@@ -391,15 +394,15 @@ class Raft {
   LogIndex repair_index() const { return is_repairing() ? repair_index_ : LogIndex(0); }
   // Returns true if this leader cannot take new commands because too many voters have a full disk.
   // Reads and no-op entries still work.
-  bool lacks_room() const;
+  bool is_quorum_disk_full() const;
   // A shortcut that lets the follower `from` answer a read without waiting for a round of
   // heartbeats. Returns the index up to which the follower must first apply the log. Returns 0 if
   // the shortcut is not possible. The caller must then pass a ReadRequest to step() instead.
   //
   // Heartbeats would prove that a quorum is still in this leader's term. The request proves the
-  // same for `from`, if its term, `its_term`, is the leader's term. That is enough only if these
-  // two nodes are a quorum, as in a group of three voters.
-  LogIndex read_index_for(NodeId from, Term its_term) const;
+  // same for `from`, if its term, `follower_term`, is the leader's term. That is enough only if
+  // these two nodes are a quorum, as in a group of three voters.
+  LogIndex read_index_for(NodeId from, Term follower_term) const;
   // Returns the highest log index that a quorum holds. This leader counts itself as holding an
   // entry as soon as it has appended it. It counts a follower only once the follower has synced the
   // entry to disk.
@@ -443,7 +446,7 @@ class Raft {
     Members members;
   };
   // A disk write that Raft has requested and that is not complete yet.
-  struct Persisting {
+  struct PendingWrite {
     uint64_t number;
     // The last log entry that will be on disk once this write completes. If the log is truncated in
     // the meantime, this index is lowered to match.
@@ -451,22 +454,35 @@ class Raft {
     HardState hard_state;
     // The time at which Raft asked the storage for this write. If the write takes longer than
     // election_timeout_min, a leader suspects that its disk hangs, and steps down.
-    Time since;
+    Time requested_at;
     // True if this storage request completes the repair of the node's damaged log.
-    bool whole;
+    bool completes_repair;
     // True if this write deletes the whole log on disk, because a snapshot from the leader replaces
     // it.
     bool reset;
   };
+  // The leader puts a heartbeat number and a send time into each request. The follower repeats both
+  // in its reply, so that the leader knows how recent the reply is.
+  struct RequestStamp {
+    uint64_t round = 0;
+    Time sent_at = Time::min();
+
+    // Requests can overtake each other, so keep the highest values.
+    void advance(uint64_t new_round, Time new_sent_at) {
+      round = std::max(round, new_round);
+      sent_at = std::max(sent_at, new_sent_at);
+    }
+  };
+
   // ---- Functions for all roles, defined in raft.cpp
   void on_received(Received& received);
   void on_synced(uint64_t persist_number);
   void on_snapshot_saved(const SnapshotSaved& saved);
   void on_storage_full(bool full);
-  void on_time();
+  void handle_timeouts();
   void finish_step();
   void become_follower(Term term, NodeId leader);
-  bool is_in_reach(NodeId from, Term term);
+  bool check_term_jump(NodeId from, Term term);
   bool contradicts_committed(LogIndex index, Term term) const;
   void set_hard_state(Term term, NodeId voted_for);
   void reset_election_deadline();
@@ -474,37 +490,37 @@ class Raft {
   // Sends `message` at once.
   void send(NodeId to, Message&& message);
   // Sends `message` as soon as the current term and vote are durable.
-  void send_durable(NodeId to, Message&& message);
+  void send_when_state_durable(NodeId to, Message&& message);
   void note(NoteKind kind, NodeId peer = kNoNode, uint64_t a = 0, uint64_t b = 0) {
     out_->notes.push_back(Note{kind, peer, a, b});
   }
   bool may_campaign() const;
-  void learn_members(const Entry& entry);
+  void adopt_members_from(const Entry& entry);
   void forget_members_after(LogIndex last);
-  void expect_lease(Duration lease);
+  void record_leader_lease(Duration lease);
 
   // ---- Elections, defined in election.cpp
   void start_pre_vote();
   void start_election(bool transfer);
   void request_votes(bool pre_vote, bool transfer);
-  void maybe_win();
+  void maybe_become_leader();
   void on_vote_request(NodeId from, const VoteRequest& request);
   void on_vote_reply(NodeId from, const VoteReply& reply);
   bool is_up_to_date(const VoteRequest& request) const;
-  bool hears_other_leader(NodeId candidate) const;
+  bool has_other_live_leader(NodeId candidate) const;
   void become_leader();
   void on_timeout_now(NodeId from, const TimeoutNow& timeout_now);
   void on_peer_gone(NodeId node);
 
   // ---- What a follower does, defined in follower.cpp
   void on_append_request(NodeId from, AppendRequest& request);
-  bool can_lead(NodeId from, Term term);
+  bool can_accept_leader(NodeId from, Term term);
   void distrust(NodeId from);
-  bool is_possible(const AppendRequest& request) const;
-  bool can_change_members(const AppendRequest& request) const;
+  bool is_plausible(const AppendRequest& request) const;
+  bool has_valid_member_changes(const AppendRequest& request) const;
   void follow(NodeId leader, Term term);
   void skip_compacted(AppendRequest& request) const;
-  void leave_new_entries(NodeId from, AppendRequest& request);
+  void drop_new_entries(NodeId from, AppendRequest& request);
   bool append_entries(AppendRequest& request);
   void refuse_append(NodeId from, const AppendRequest& request);
   void refuse_stale_term(NodeId from, Term stale);
@@ -514,43 +530,43 @@ class Raft {
   void on_snapshot_installed(const SnapshotInstalled& installed);
   bool may_acknowledge() const;
   void maybe_acknowledge_synced();
-  void hear_of_repair(NodeId from, const AppendRequest& request);
-  void maybe_be_whole();
+  void update_repair_index(NodeId from, const AppendRequest& request);
+  void maybe_complete_repair();
   void on_committed(const Committed& committed);
   void advance_commit(LogIndex index);
 
   // ---- What a leader does, defined in leader.cpp
   void on_propose(Propose& propose);
   void on_transfer(const Transfer& transfer);
-  void maybe_yield();
-  void maybe_transfer();
-  bool is_close(const Progress& progress) const;
+  void maybe_hand_over();
+  void advance_transfer();
+  bool is_nearly_caught_up(const Progress& progress) const;
   bool is_silent(const Progress& progress) const;
   const Progress* best_successor() const;
   void on_change_members(const ChangeMembers& change);
   void append_members(const Members& members);
-  void maybe_end_change();
+  void advance_members_change();
   void update_followers(Time loss_known_at);
   void on_read_request(const ReadRequest& request);
   void on_append_reply(NodeId from, const AppendReply& reply);
   void on_snapshot_reply(NodeId from, const SnapshotReply& reply);
-  Progress* find_contact(NodeId from, Term term, uint64_t round, Time sent_at);
+  Progress* record_reply(NodeId from, Term term, uint64_t round, Time sent_at);
   void on_append_success(Progress& progress, const AppendReply& reply);
   void on_append_refusal(Progress& progress, const AppendReply& reply);
-  void wait_for_room(Progress& progress);
-  bool is_possible(const AppendReply& reply) const;
+  void pause_for_full_disk(Progress& progress);
+  bool is_plausible(const AppendReply& reply) const;
   bool is_from_before_loss(Progress& progress, const AppendReply& reply);
-  bool forget_acknowledged(Progress& progress, const AppendReply& reply);
-  void begin_repair(Progress& progress, const AppendReply& reply);
+  bool detect_lost_entries(Progress& progress, const AppendReply& reply);
+  void on_repair_changed(Progress& progress, const AppendReply& reply);
   void confirm_repairs();
   void append_to_log(EntryType type, Bytes data);
   void replicate();
   void replicate_to(Progress& progress, bool heartbeat_due);
-  bool hold_back(Progress& progress, bool heartbeat_due);
+  bool should_defer_entries(Progress& progress, bool heartbeat_due);
   void send_append(Progress& progress, LogIndex prev, bool with_entries);
   void send_snapshot_piece(Progress& progress);
   void maybe_commit();
-  void choose_deferred();
+  void choose_deferred_followers();
   void confirm_reads();
   void fail_reads();
   bool has_lease() const;
@@ -582,7 +598,7 @@ class Raft {
   std::optional<SnapshotId> snapshot_;
   // The newest committed list of members, followed by any lists that are not committed yet, in log
   // order. The vector is never empty. This node uses the last list.
-  std::vector<MembersAt> members_at_;
+  std::vector<MembersAt> members_history_;
   Role role_ = Role::kFollower;
   // The leader of the current term. kNoNode: this node does not know it.
   NodeId leader_;
@@ -593,29 +609,29 @@ class Raft {
   // An attacker could send huge terms to make the term counter overflow. So after one very large
   // increase of its term, the node refuses another for an election timeout. This is when that pause
   // ends.
-  Time next_leap_at_ = Time::min();
+  Time next_term_jump_at_ = Time::min();
   // Counts how often this node has restarted its election timer in the current term. The count goes
   // into the pseudo-random length of the timeout, so that the length differs each time.
   uint64_t election_attempt_ = 0;
   // When this node learns that the leader has crashed, there is no point in waiting a full election
   // timeout. So its next few election attempts use a much shorter timeout. This counts the
   // remaining attempts.
-  int quick_attempts_ = 0;
+  int quick_elections_left_ = 0;
   // True: the storage has no room for new entries (see StorageFull).
-  bool full_ = false;
+  bool disk_full_ = false;
   uint64_t priority_;
   // After stepping down because of a slow disk, this node reports the lowest priority (0) until
   // this time. Otherwise, the new leader might hand leadership straight back.
-  Time unfit_until_ = Time::min();
+  Time zero_priority_until_ = Time::min();
 
   // The changes that Raft has not yet asked the caller to write to disk. `hard_state` starts as
   // true, to save the term and vote again at startup. The previous process may have written them
   // but crashed before syncing them to disk.
-  Output::Persist persist_owed_{.hard_state = true};
+  Output::Persist next_persist_{.hard_state = true};
   // The number of the newest persist request (see Output::persist).
   uint64_t persist_number_ = 0;
   // The disk writes that are still in progress, oldest first.
-  std::deque<Persisting> persisting_;
+  std::deque<PendingWrite> pending_writes_;
   // Disk writes take time, so the disk can be behind the state in memory. These fields say what is
   // safely on disk: the last log index, and the term and vote.
   LogIndex durable_index_;
@@ -623,7 +639,7 @@ class Raft {
 
   // While this node repairs its damaged log: an id that distinguishes this repair from earlier
   // ones. 0 if the log needs no repair.
-  uint64_t repair_;
+  uint64_t repair_id_;
   // This node's damaged log counts as repaired once all entries up to this index are on disk. 0
   // until the current leader tells us the index. Used only during a repair.
   LogIndex repair_index_;
@@ -636,22 +652,16 @@ class Raft {
 
   // This node's log is known to match the current leader's log up to this index. 0: not known.
   LogIndex verified_index_;
-  // True if this follower owes the leader an acknowledgement for entries that it has received. It
-  // sends the acknowledgement as soon as these entries are durable.
-  bool acknowledge_owed_ = false;
-  // The heartbeat number and send time from the leader's latest request. We keep them while writing
-  // the entries to disk, because our reply must repeat them. Valid only while acknowledge_owed_ is
-  // true.
-  uint64_t owed_round_ = 0;
-  Time owed_sent_at_;
+  // Set while this follower has received entries that are not on disk yet. Once they are, it
+  // acknowledges them, and repeats this stamp in its reply.
+  std::optional<RequestStamp> pending_ack_;
   // The last leader that sent us data contradicting our committed entries. We ignore its messages
   // until distrusted_until_.
   NodeId distrusted_;
   Time distrusted_until_ = Time::min();
-  // Two values copied from the leader's newest SnapshotRequest. After installing the snapshot, this
-  // node sends them back in its reply, so that the leader knows which request is being answered.
-  uint64_t snapshot_round_ = 0;
-  Time snapshot_sent_at_;
+  // The stamp of the leader's newest SnapshotRequest. This node repeats it in its reply after it
+  // has installed the snapshot.
+  RequestStamp snapshot_stamp_;
 
   // For candidates and pre-candidates: the nodes that have granted their vote. A candidate adds
   // itself as soon as its own vote is durable.
@@ -660,14 +670,12 @@ class Raft {
   // ---- State of a leader
 
   // What this node needs to remember only as the leader. Empty while it does not lead.
-  std::optional<Leadership> leading_;
+  std::optional<Leadership> leadership_;
   // A leader tries to hand leadership over to a follower with a higher priority. Each attempt
   // blocks writes, so the leader waits between attempts. These two fields say when the wait ends
   // and how long it is. They keep their values when this node steps down.
-  Time yields_from_;
-  Duration yield_pause_{};
+  Time next_handover_at_;
+  Duration handover_backoff_{};
 };
-
-std::string_view to_string(Raft::Role role);
 
 }  // namespace tally

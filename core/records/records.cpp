@@ -16,7 +16,7 @@ namespace tally {
 namespace {
 
 // When the reply to a query has this many bytes, no more records are added to it.
-constexpr size_t kReplyBytes = size_t{32} << 10;
+constexpr size_t kReplyBytesLimit = size_t{32} << 10;
 // The maximum work for one request, in points: enough to examine about 8,000 records, which takes a
 // few milliseconds. A command that needs more is refused. Do not change this limit or the costs
 // below, or old and new nodes would refuse different commands.
@@ -53,7 +53,7 @@ void for_each_label(std::string_view labels, Use use) {
 }
 
 // Returns the labels of a record after a command has changed them.
-std::string changed_labels(std::string_view labels, const RecordRequest& request) {
+std::string labels_after_command(std::string_view labels, const RecordRequest& request) {
   RecordRequest::Labels all = request.labels;
   if (request.verb == RecordRequest::Verb::kMerge) {
     for_each_label(labels, [&](std::string_view label) {
@@ -123,7 +123,7 @@ bool Records::apply(LogTime /*time*/, std::string_view command, std::string& rep
   std::string error = parse_record_request(command, request);
   CHECK(error.empty(), "a command in the log is not valid: {}", error);
   std::vector<Change> changes;
-  error = plan(request, changes);
+  error = plan_changes(request, changes);
   if (!error.empty()) {
     reply += error;
     return false;
@@ -136,13 +136,14 @@ bool Records::apply(LogTime /*time*/, std::string_view command, std::string& rep
 
 // Fills `changes` with the changes that a command would make, without making them. Returns an empty
 // string, or the reason why the command is refused.
-std::string Records::plan(const RecordRequest& request, std::vector<Change>& changes) const {
-  const Found found = find(request);
-  if (!found.last.empty()) {
+std::string Records::plan_changes(const RecordRequest& request,
+                                  std::vector<Change>& changes) const {
+  const SearchResult found = find(request);
+  if (!found.resume_after.empty()) {
     return fmt::format(
         "too many records for one command. It can change at most {}, or fewer if they have many "
         "labels, and examine at most {}. Use a selector with a label that fewer records have",
-        kRecordCountMax, kCostMax / kRecordCost);
+        kRequestRecordCountMax, kCostMax / kRecordCost);
   }
   const bool is_missing = !request.id.empty() && found.records.empty();
   if (is_missing && request.version.value_or(0) != 0) {
@@ -159,15 +160,15 @@ std::string Records::plan(const RecordRequest& request, std::vector<Change>& cha
                          id_in(key), *request.version, record->version);
     }
     changes.push_back({std::string(key), std::nullopt});
-    if (!deletes) changes.back().labels = changed_labels(record->labels, request);
+    if (!deletes) changes.back().labels = labels_after_command(record->labels, request);
   }
   if (is_missing && request.verb == RecordRequest::Verb::kPut) {
-    changes.push_back({key_of(request.table, request.id), changed_labels("", request)});
+    changes.push_back({key_of(request.table, request.id), labels_after_command("", request)});
   }
   for (const Change& change : changes) {
-    if (!change.labels || change.labels->size() <= kLabelBytesMax) continue;
+    if (!change.labels || change.labels->size() <= kRecordLabelsBytesMax) continue;
     return fmt::format("the record '{}' would have {} bytes of labels, and at most {} are allowed",
-                       id_in(change.key), change.labels->size(), kLabelBytesMax);
+                       id_in(change.key), change.labels->size(), kRecordLabelsBytesMax);
   }
   return {};
 }
@@ -180,7 +181,7 @@ void Records::store(Change&& change, uint64_t version) {
   // A snapshot may be in progress. It must show the record as it was when the snapshot began, so
   // save a copy before changing the record.
   if (capture_ != nullptr) {
-    capture_->keep(change.key, found == records_.end() ? nullptr : &found->second);
+    capture_->save_old_value(change.key, found == records_.end() ? nullptr : &found->second);
   }
   if (found != records_.end()) {
     hash_sum_ -= hash_of(found->first, found->second);
@@ -217,19 +218,19 @@ bool Records::read(std::string_view query, std::string& reply) const {
     reply = error;
     return false;
   }
-  const Found found = find(request);
+  const SearchResult found = find(request);
   for (const auto& [key, record] : found.records) {
     fmt::format_to(std::back_inserter(reply), "{}@{}{}\n", id_in(key), record->version,
                    record->labels);
   }
   reply += fmt::format("version={}", version_);
-  if (!found.last.empty()) reply.append(" next=").append(id_in(found.last));
+  if (!found.resume_after.empty()) reply.append(" next=").append(id_in(found.resume_after));
   return true;
 }
 
 // Returns the records that a request selects, in the order of their IDs.
-Records::Found Records::find(const RecordRequest& request) const {
-  Found found;
+Records::SearchResult Records::find(const RecordRequest& request) const {
+  SearchResult found;
   if (!request.id.empty()) {
     const auto record = records_.find(key_of(request.table, request.id));
     if (record != records_.end()) found.records.emplace_back(record->first, &record->second);
@@ -238,22 +239,22 @@ Records::Found Records::find(const RecordRequest& request) const {
   const bool reads = request.verb == RecordRequest::Verb::kSelect;
   uint64_t cost = 0;
   size_t reply_bytes = 0;
-  std::string_view last;
+  std::string_view resume_after;
   // Adds `record` to the result if the selector matches it. Returns false if the search must stop,
   // because the request has reached a limit.
   const auto examine = [&](std::string_view key, const Record& record) {
     if (cost >= kCostMax) {
-      found.last = last;
+      found.resume_after = resume_after;
       return false;
     }
     // Estimate the work of checking this record against all of the query's conditions, so that we
     // can stop a query that takes too long.
     cost += kRecordCost +
             (kRequirementCost + record.labels.size()) * request.selector.requirements().size();
-    last = key;
+    resume_after = key;
     if (!request.selector.matches(record.labels)) return true;
-    if (found.records.size() == request.limit || (reads && reply_bytes >= kReplyBytes)) {
-      found.last = found.records.back().first;
+    if (found.records.size() == request.limit || (reads && reply_bytes >= kReplyBytesLimit)) {
+      found.resume_after = found.records.back().first;
       return false;
     }
     found.records.emplace_back(key, &record);
@@ -308,7 +309,7 @@ std::optional<std::vector<const Records::Subset*>> Records::find_in_index(
   for (const Selector::Requirement& requirement : request.selector.requirements()) {
     using Operator = Selector::Operator;
     if (requirement.op == Operator::kNotIn || requirement.op == Operator::kNotExists) continue;
-    const std::string prefix = fmt::format("{}{}", request.table, requirement.label);
+    const std::string prefix = fmt::format("{}{}", request.table, requirement.key_pattern);
     std::vector<const Subset*> subsets;
     if (requirement.op == Operator::kIn) {
       for (const std::string& value : requirement.values) {
@@ -362,7 +363,7 @@ std::string Records::load(std::string_view item) {
   RecordRequest request;
   const bool is_valid = parse_record_request(command, request).empty() && !request.id.empty() &&
                         key_of(request.table, request.id) == key &&
-                        changed_labels("", request) == labels;
+                        labels_after_command("", request) == labels;
   const bool in_order = records_.empty() || records_.rbegin()->first < key;
   if (!is_valid || !in_order || version == 0 || version > version_) {
     return fmt::format("the record '{}' is not valid or out of order", key);

@@ -27,7 +27,7 @@ class Records final : public StateMachine {
  public:
   std::string command_error(std::string_view command) const override;
   uint64_t record_count() const override { return records_.size(); }
-  uint64_t added_record_count(std::string_view command, uint64_t enough) const override;
+  uint64_t added_record_count(std::string_view command, uint64_t room) const override;
   bool apply(LogTime time, std::string_view command, std::string& reply) override;
   bool read(std::string_view query, std::string& reply) const override;
   uint64_t hash() const override;
@@ -49,12 +49,12 @@ class Records final : public StateMachine {
   class Source;
 
   // The records that a request selects.
-  struct Found {
+  struct SearchResult {
     std::vector<Subset::value_type> records;
     // If a limit has stopped the search early, this is the key of the last record that the search
     // has covered. The next request should continue after this key. Empty if the search is
     // complete.
-    std::string_view last;
+    std::string_view resume_after;
   };
   // A change of one record. `labels` are its new labels, and nullopt means that the record is
   // deleted.
@@ -63,9 +63,9 @@ class Records final : public StateMachine {
     std::optional<std::string> labels;
   };
 
-  Found find(const RecordRequest& request) const;
+  SearchResult find(const RecordRequest& request) const;
   std::optional<std::vector<const Subset*>> find_in_index(const RecordRequest& request) const;
-  std::string plan(const RecordRequest& request, std::vector<Change>& changes) const;
+  std::string plan_changes(const RecordRequest& request, std::vector<Change>& changes) const;
   void store(Change&& change, uint64_t version);
   static uint64_t hash_of(std::string_view key, const Record& record);
 

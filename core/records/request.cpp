@@ -71,8 +71,9 @@ std::string parse_labels(std::string_view text, RecordRequest& request) {
     }
     bytes += word.size() + 1;
   }
-  if (bytes <= kLabelBytesMax) return {};
-  return fmt::format("the labels have {} bytes, and at most {} are allowed", bytes, kLabelBytesMax);
+  if (bytes <= kRecordLabelsBytesMax) return {};
+  return fmt::format("the labels have {} bytes, and at most {} are allowed", bytes,
+                     kRecordLabelsBytesMax);
 }
 
 // Parses the optional `limit N` and `after ID` at the end of a query, and stores them in `request`.
@@ -85,8 +86,9 @@ std::string parse_page(std::string_view text, RecordRequest& request) {
     } else if (word != "limit") {
       return fmt::format("'{} {}' is not valid. Write 'after ID' or 'limit N'", word, value);
     } else if (!parse_number(value, request.limit) || request.limit == 0 ||
-               request.limit > kRecordCountMax) {
-      return fmt::format("the limit '{}' is not a number from 1 to {}", value, kRecordCountMax);
+               request.limit > kRequestRecordCountMax) {
+      return fmt::format("the limit '{}' is not a number from 1 to {}", value,
+                         kRequestRecordCountMax);
     }
   }
   return {};
@@ -109,11 +111,11 @@ std::string parse_record_request(std::string_view text, RecordRequest& request) 
     return fmt::format("'{}' is none of put, merge, delete and select", verb);
   }
   request.table = take_word(text);
-  if (!is_record_name(request.table, kTableBytesMax)) {
+  if (!is_record_name(request.table, kTableNameBytesMax)) {
     return fmt::format(
         "'{}' is not the name of a table. A name has 1 to {} letters, digits, '-', '_' and '.', "
         "and begins and ends with a letter or a digit",
-        request.table, kTableBytesMax);
+        request.table, kTableNameBytesMax);
   }
   const std::string error = parse_target(take_word(text), request);
   if (!error.empty()) return error;
@@ -122,7 +124,7 @@ std::string parse_record_request(std::string_view text, RecordRequest& request) 
   return take_word(text).empty() ? "" : "nothing may follow the records that 'delete' deletes";
 }
 
-std::string_view next_record(std::string_view reply) {
+std::string_view next_page_cursor(std::string_view reply) {
   constexpr std::string_view kNext = " next=";
   const std::string_view last_line = reply.substr(reply.rfind('\n') + 1);
   const size_t at = last_line.find(kNext);
@@ -149,7 +151,7 @@ std::string record_reply_json(std::string_view reply, LogIndex index) {
                            target.substr(at + 1));
   }
   const auto after_equals = [](std::string_view word) { return word.substr(word.find('=') + 1); };
-  const std::string_view next = next_record(reply);
+  const std::string_view next = next_page_cursor(reply);
   const std::string_view version = after_equals(take_word(reply));
   const std::string_view count = take_word(reply);
   if (count.starts_with("count=")) {

@@ -40,13 +40,13 @@
 namespace tally {
 
 // The longest name of a table and the longest ID of a record, in bytes.
-inline constexpr size_t kTableBytesMax = 63;
+inline constexpr size_t kTableNameBytesMax = 63;
 inline constexpr size_t kRecordIdBytesMax = 253;
 // The maximum size of all labels of a record together, in bytes. Each label is stored as "
 // key=value", so the space and the '=' are included.
-inline constexpr size_t kLabelBytesMax = 2000;
+inline constexpr size_t kRecordLabelsBytesMax = 2000;
 // How many records a query returns at most, and how many records a command changes at most.
-inline constexpr uint64_t kRecordCountMax = 1000;
+inline constexpr uint64_t kRequestRecordCountMax = 1000;
 
 // A parsed command or query. Its string_views point into the text from which it was parsed.
 struct RecordRequest {
@@ -64,7 +64,7 @@ struct RecordRequest {
   Labels labels = {};
   // Used only by kSelect: return records whose IDs come after this one.
   std::string_view after = {};
-  uint64_t limit = kRecordCountMax;
+  uint64_t limit = kRequestRecordCountMax;
 };
 
 // Parses `text`, a command or a query, into `request`. Returns an empty string on success, and
@@ -73,7 +73,7 @@ std::string parse_record_request(std::string_view text, RecordRequest& request);
 
 // If the reply to a query says that more records follow, returns the ID after which the next query
 // must continue. Otherwise, returns an empty string.
-std::string_view next_record(std::string_view reply);
+std::string_view next_page_cursor(std::string_view reply);
 
 // Converts the reply to a command or a query into a JSON object. For a command, `index` is its log
 // index. For a query, it is the last index applied before the query ran.

@@ -43,11 +43,11 @@ bool parse_number(std::string_view text, int64_t& number) {
 }
 
 // Returns the value of one label in `labels`, or nullopt if there is no such label. For example, if
-// `labels` is " env=prod tier=db" and `start` is " env=", the result is "prod".
-std::optional<std::string_view> value_of(std::string_view labels, std::string_view start) {
-  const size_t at = labels.find(start);
+// `labels` is " env=prod tier=db" and `key_pattern` is " env=", the result is "prod".
+std::optional<std::string_view> value_of(std::string_view labels, std::string_view key_pattern) {
+  const size_t at = labels.find(key_pattern);
   if (at == std::string_view::npos) return {};
-  labels.remove_prefix(at + start.size());
+  labels.remove_prefix(at + key_pattern.size());
   return labels.substr(0, labels.find(' '));
 }
 
@@ -79,7 +79,7 @@ std::string parse_values(std::string_view& text, std::vector<std::string>& value
   if (end == std::string_view::npos) return "there is no ')' after '('";
   std::string_view list = text.substr(0, end);
   text.remove_prefix(end + 1);
-  size_t last_comma_count = 0;
+  size_t trailing_comma_count = 0;
   for (;;) {
     skip_spaces(list);
     const size_t comma = list.find(',');
@@ -87,15 +87,17 @@ std::string parse_values(std::string_view& text, std::vector<std::string>& value
     value = value.substr(0, value.find_last_not_of(kSpaces) + 1);
     const std::string error = label_value_error(value);
     if (!error.empty()) return error;
-    if (!value.empty()) last_comma_count = 0;
+    if (!value.empty()) trailing_comma_count = 0;
     values.emplace_back(value);
     if (comma == std::string_view::npos) break;
-    ++last_comma_count;
+    ++trailing_comma_count;
     list.remove_prefix(comma + 1);
   }
   // Copy an oddity of Kubernetes, which refuses a list that ends with an even number of commas. It
   // accepts "(a,)" and "(a,,,)", but not "(a,,)".
-  if (last_comma_count > 0 && last_comma_count % 2 == 0) return "there are too many ',' before ')'";
+  if (trailing_comma_count > 0 && trailing_comma_count % 2 == 0) {
+    return "there are too many ',' before ')'";
+  }
   std::sort(values.begin(), values.end());
   values.erase(std::unique(values.begin(), values.end()), values.end());
   return {};
@@ -107,7 +109,7 @@ std::string parse_requirement(std::string_view& text, Selector::Requirement& req
   const std::string_view key = take_word(text);
   std::string error = label_key_error(key);
   if (!error.empty()) return error;
-  requirement.label = fmt::format(" {}=", key);
+  requirement.key_pattern = fmt::format(" {}=", key);
   skip_spaces(text);
   if (text.empty() || text.front() == ',') {
     requirement.op = negated ? Operator::kNotExists : Operator::kExists;
@@ -194,7 +196,7 @@ std::string Selector::parse(std::string_view text, Selector& selector) {
 }
 
 bool Selector::Requirement::matches(std::string_view labels) const {
-  const std::optional<std::string_view> value = value_of(labels, label);
+  const std::optional<std::string_view> value = value_of(labels, key_pattern);
   const auto is_listed = [&] {
     return std::binary_search(values.begin(), values.end(), *value, std::less<>());
   };

@@ -33,7 +33,7 @@ class Selector {
     // The label's key with a space before it and '=' after it, such as " env=". This text is
     // searched for in a record's labels. The space keeps "env" from matching "myenv". Keys and
     // values never contain a space or '=', so there are no false matches.
-    std::string label;
+    std::string key_pattern;
     Operator op = Operator::kExists;
     // The allowed values (for kIn) or the forbidden values (for kNotIn), sorted. A simple = or !=
     // test has just one value.

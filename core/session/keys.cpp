@@ -22,9 +22,9 @@ class Keys::Source final : public SnapshotSource {
     return capture_.read([&](const Bits128& id, const Key& key) {
       put_bits(id, item);
       put_number(key.expires_at.value(), item);
-      put_number(key.forgotten_at.value(), item);
+      put_number(key.delete_at.value(), item);
       put_number(key.origin.value(), item);
-      key.remembered.write(item);
+      key.stored.write(item);
     });
   }
 
@@ -38,31 +38,31 @@ void Keys::set_time(LogTime now) {
   while (!deadlines_.empty() && deadlines_.front().at < now_) {
     std::pop_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());
     const auto key = keys_.find(deadlines_.back().key);
-    // Check `forgotten_at` again before removing the key. Since we scheduled the removal, a new
+    // Check `delete_at` again before removing the key. Since we scheduled the removal, a new
     // command may have reused the key and extended its life.
-    if (key != keys_.end() && key->second.forgotten_at < now_) remove(key);
+    if (key != keys_.end() && key->second.delete_at < now_) remove(key);
     deadlines_.pop_back();
   }
 }
 
 void Keys::remove(Capture::Map::iterator key) {
-  if (capture_ != nullptr) capture_->keep(key->first, &key->second);
+  if (capture_ != nullptr) capture_->save_old_value(key->first, &key->second);
   hash_sum_ -= hash_of(key->first, key->second);
-  const auto count = share_counts_.find(share_of(key->second));
-  if (count != share_counts_.end() && --count->second == 0) share_counts_.erase(count);
+  const auto count = quota_usage_.find(quota_of(key->second));
+  if (count != quota_usage_.end() && --count->second == 0) quota_usage_.erase(count);
   keys_.erase(key);
 }
 
-Keys::Share Keys::share_of(const Key& key) {
-  return {key.origin, key.remembered.answer.reason == Reason::kNeverApplied};
+Keys::Quota Keys::quota_of(const Key& key) {
+  return {key.origin, key.stored.answer.reason == Reason::kNeverApplied};
 }
 
 bool Keys::has_room_for(const LogCommand& request) const {
   if (keys_.contains(request.key)) return true;
   if (keys_.size() >= request.key_count_max) return false;
   if (request.origin == Origin(0)) return true;
-  const auto count = share_counts_.find({request.origin, request.command.empty()});
-  const uint64_t held = count == share_counts_.end() ? 0 : count->second;
+  const auto count = quota_usage_.find({request.origin, request.command.empty()});
+  const uint64_t held = count == quota_usage_.end() ? 0 : count->second;
   const uint64_t free_count = request.key_count_max - keys_.size();
   // One client must not be able to fill the table, so each IP address may take at most half of the
   // room that the others have left. Of 1,000 keys, the first address can take 500, the second 250,
@@ -76,7 +76,7 @@ void Keys::execute(const LogCommand& request, LogIndex index, StateMachine& mach
   const auto found = keys_.find(request.key);
   if (found != keys_.end()) {
     if (found->second.expires_at >= now_) {
-      return found->second.remembered.repeat(request.command, answer);
+      return found->second.stored.answer_retry(request.command, answer);
     }
     if (request.command.empty()) {
       answer.outcome = Outcome::kRejected;
@@ -91,11 +91,11 @@ void Keys::execute(const LogCommand& request, LogIndex index, StateMachine& mach
   }
   Key key;
   key.origin = request.origin;
-  key.expires_at = later(now_, request.key_lifetime_ns);
-  key.forgotten_at = later(key.expires_at, request.key_lifetime_ns);
-  key.remembered.execute(now_, request.command, index, machine);
-  answer = key.remembered.answer;
-  if (capture_ != nullptr) capture_->keep(request.key, nullptr);
+  key.expires_at = saturating_add(now_, request.key_lifetime_ns);
+  key.delete_at = saturating_add(key.expires_at, request.key_lifetime_ns);
+  key.stored.execute(now_, request.command, index, machine);
+  answer = key.stored.answer;
+  if (capture_ != nullptr) capture_->save_old_value(request.key, nullptr);
   add(request.key, std::move(key));
 }
 
@@ -104,15 +104,15 @@ void Keys::add(const Bits128& id, Key&& key) {
   // A single client could fill the whole table with its keys. To prevent that, we count and limit
   // the keys from each IP address (`origin`). Unknown and exempt addresses have origin 0, and are
   // not counted.
-  if (key.origin != Origin(0)) ++share_counts_[share_of(key)];
-  deadlines_.push_back({.at = key.forgotten_at, .key = id});
+  if (key.origin != Origin(0)) ++quota_usage_[quota_of(key)];
+  deadlines_.push_back({.at = key.delete_at, .key = id});
   std::push_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());
   keys_.emplace(id, std::move(key));
 }
 
 uint64_t Keys::hash_of(const Bits128& id, const Key& key) {
-  return draw(id.high, id.low, key.expires_at.value(), key.forgotten_at.value(), key.origin.value(),
-              key.remembered.hash());
+  return draw(id.high, id.low, key.expires_at.value(), key.delete_at.value(), key.origin.value(),
+              key.stored.hash());
 }
 
 std::unique_ptr<SnapshotSource> Keys::begin_snapshot() { return std::make_unique<Source>(*this); }
@@ -122,9 +122,9 @@ bool Keys::load(std::string_view item) {
   const Bits128 id = reader.bits();
   Key key;
   key.expires_at = LogTime(reader.number());
-  key.forgotten_at = LogTime(reader.number());
+  key.delete_at = LogTime(reader.number());
   key.origin = Origin(reader.number());
-  key.remembered.read(reader);
+  key.stored.read(reader);
   const bool in_order = keys_.empty() || keys_.rbegin()->first < id;
   if (!reader.is_complete() || !in_order) return false;
   add(id, std::move(key));

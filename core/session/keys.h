@@ -35,12 +35,13 @@ class Keys {
 
   // Answers a request. The result is written to `answer`, whose memory is reused. `index` is the
   // log entry of the request.
-  // - If the key is in the table and has not expired, the answer is that of Remembered::repeat().
+  // - If the key is in the table and has not expired, the answer is that of
+  //   StoredAnswer::answer_retry().
   // - If the key has expired, and the client only asks what became of its request, the answer is
   //   kRejected with the reason kExpired.
   // - If the key is new, but has_room_for() is false, the answer is kNotApplied with the reason
   //   kKeysFull.
-  // - Otherwise Remembered::execute() executes the command on `machine`, and the key is stored
+  // - Otherwise StoredAnswer::execute() executes the command on `machine`, and the key is stored
   //   together with the answer.
   // REQUIRES: request.kind == kExecuteOnce.
   void execute(const LogCommand& request, LogIndex index, StateMachine& machine, Answer& answer);
@@ -68,20 +69,20 @@ class Keys {
     // The time at which this key is deleted. It is kept for a while after it expires, so that late
     // queries get "expired" instead of a misleading "never applied". After this time, they get
     // "never applied" even if the command was applied.
-    LogTime forgotten_at;
+    LogTime delete_at;
     // The IP address of the client that first used this idempotency key.
     Origin origin;
-    Remembered remembered;
+    StoredAnswer stored;
   };
   // Each client address may store only a limited number of idempotency keys. This struct identifies
   // one such quota. Commands and "was my command executed?" questions have separate quotas, so a
   // client can still ask after sending too many commands.
-  struct Share {
+  struct Quota {
     Origin origin;
     // True for requests that only ask "was my command executed?". If the answer is no, the nodes
     // store the key, so that they can refuse the command if it arrives late.
-    bool is_question = false;
-    auto operator<=>(const Share&) const = default;
+    bool is_outcome_lookup = false;
+    auto operator<=>(const Quota&) const = default;
   };
   using Capture = MapCapture<Bits128, Key>;
   class Source;
@@ -92,7 +93,7 @@ class Keys {
     auto operator<=>(const Deadline&) const = default;
   };
 
-  static Share share_of(const Key& key);
+  static Quota quota_of(const Key& key);
   static uint64_t hash_of(const Bits128& id, const Key& key);
   void add(const Bits128& id, Key&& key);
   void remove(Capture::Map::iterator key);
@@ -101,12 +102,12 @@ class Keys {
   Capture::Map keys_;
   // How many idempotency keys each client address holds (see Share), so that we can stop one client
   // from filling the table. Entries that reach 0 are erased.
-  std::map<Share, uint64_t> share_counts_;
-  // A min-heap that says when to remove each key from the table (Key::forgotten_at).
+  std::map<Quota, uint64_t> quota_usage_;
+  // A min-heap that says when to remove each key from the table (Key::delete_at).
   std::vector<Deadline> deadlines_;
   uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all keys
-  // Null unless a snapshot is being taken. During a snapshot, call capture_->keep() before changing
-  // a table entry, so that the snapshot still sees the old entry.
+  // Null unless a snapshot is being taken. During a snapshot, call capture_->save_old_value()
+  // before changing a table entry, so that the snapshot still sees the old entry.
   Capture* capture_ = nullptr;
 };
 

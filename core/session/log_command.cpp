@@ -58,7 +58,7 @@ LogCommand log_command_of(const ClientRequest& request, const NodeLimits& limits
 }
 
 void append_log_command(const LogCommand& command, std::string& data) {
-  char head[kPackedBitsBytes + 6 * kPackedNumberBytesMax];  // enough for the longest kind
+  char head[kPackedBits128Bytes + 6 * kPackedNumberBytesMax];  // enough for the longest kind
   char* end = put_number(static_cast<uint64_t>(command.kind), head);
   std::string_view text;
   switch (command.kind) {

@@ -15,7 +15,7 @@
 namespace tally {
 
 // Returns `time` plus the duration, or the latest possible time if the sum would overflow.
-constexpr LogTime later(LogTime time, uint64_t duration_ns) {
+constexpr LogTime saturating_add(LogTime time, uint64_t duration_ns) {
   const uint64_t sum = time.value() + duration_ns;
   return LogTime(sum < duration_ns ? std::numeric_limits<uint64_t>::max() : sum);
 }

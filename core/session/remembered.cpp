@@ -7,8 +7,8 @@
 
 namespace tally {
 
-void Remembered::execute(LogTime now, std::string_view command, LogIndex index,
-                         StateMachine& machine) {
+void StoredAnswer::execute(LogTime now, std::string_view command, LogIndex index,
+                           StateMachine& machine) {
   answer.index = index;
   answer.reply.clear();
   answer.duplicate = false;
@@ -24,7 +24,7 @@ void Remembered::execute(LogTime now, std::string_view command, LogIndex index,
   }
 }
 
-void Remembered::repeat(std::string_view command, Answer& out) const {
+void StoredAnswer::answer_retry(std::string_view command, Answer& out) const {
   const bool gets_stored_answer =
       // A client sends an empty command when it only wants the result of its earlier request.
       command.empty() ||
@@ -42,12 +42,12 @@ void Remembered::repeat(std::string_view command, Answer& out) const {
   out.duplicate = true;
 }
 
-uint64_t Remembered::hash() const {
+uint64_t StoredAnswer::hash() const {
   return draw(command_hash, answer.index.value(), answer.outcome, answer.reason,
               XXH3_64bits(answer.reply.data(), answer.reply.size()));
 }
 
-void Remembered::write(std::string& item) const {
+void StoredAnswer::write(std::string& item) const {
   put_number(command_hash, item);
   put_number(static_cast<uint64_t>(answer.outcome), item);
   put_number(static_cast<uint64_t>(answer.reason), item);
@@ -55,7 +55,7 @@ void Remembered::write(std::string& item) const {
   put_text(answer.reply, item);
 }
 
-void Remembered::read(PackedReader& reader) {
+void StoredAnswer::read(PackedReader& reader) {
   command_hash = reader.number();
   const uint64_t outcome = reader.number();
   const uint64_t reason = reader.number();

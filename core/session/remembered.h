@@ -15,7 +15,7 @@ namespace tally {
 
 // The saved answer to one client request, kept in case the client retries. Both
 // core/session/sessions.h and core/session/keys.h use this struct.
-struct Remembered {
+struct StoredAnswer {
   // The XXH3 hash of the command. A repeated request gets the stored answer only if its command has
   // the same hash. This catches a client that wrongly reuses a sequence number or an idempotency
   // key for a different command.
@@ -37,7 +37,7 @@ struct Remembered {
   //
   // If the retry has a different `command`, `out` gets the error kOtherCommand instead. The
   // commands are compared only if both requests contain one.
-  void repeat(std::string_view command, Answer& out) const;
+  void answer_retry(std::string_view command, Answer& out) const;
 
   uint64_t hash() const;
   void write(std::string& item) const;

@@ -62,7 +62,7 @@ class ReplicatedState {
   uint64_t history_hash() const { return history_hash_; }
 
  private:
-  friend class SnapshotReader;
+  friend class SnapshotEncoder;
   friend class SnapshotLoader;
 
   void execute(const LogCommand& command, LogIndex index, Answer& answer);

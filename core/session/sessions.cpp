@@ -76,11 +76,11 @@ void Sessions::set_time(LogTime now) {
 bool Sessions::open(const SessionId& id, const LogCommand& command) {
   const bool exists = sessions_.contains(id.number);
   if (exists || sessions_.size() >= command.session_count_max) return false;
-  if (capture_ != nullptr) capture_->keep(id.number, nullptr);
+  if (capture_ != nullptr) capture_->save_old_value(id.number, nullptr);
   Session session;
   session.secret = id.secret;
   session.timeout_ns = command.timeout_ns;
-  session.expires_at = later(now_, session.timeout_ns);
+  session.expires_at = saturating_add(now_, session.timeout_ns);
   add(id.number, std::move(session));
   return true;
 }
@@ -105,7 +105,7 @@ void Sessions::close(const SessionId& id) {
 }
 
 void Sessions::end(Capture::Map::iterator session) {
-  if (capture_ != nullptr) capture_->keep(session->first, &session->second);
+  if (capture_ != nullptr) capture_->save_old_value(session->first, &session->second);
   update_hashes();  // so that changed_ does not point at the deleted session
   hash_sum_ -= session->second.hash;
   sessions_.erase(session);
@@ -131,8 +131,8 @@ void Sessions::execute(const LogCommand& request, LogIndex index, StateMachine& 
   const auto found = find(request.session);
   if (found == sessions_.end()) return reject(Reason::kExpired, answer);
   Session& session = found->second;
-  if (capture_ != nullptr) capture_->keep(found->first, &session);
-  session.expires_at = later(now_, session.timeout_ns);
+  if (capture_ != nullptr) capture_->save_old_value(found->first, &session);
+  session.expires_at = saturating_add(now_, session.timeout_ns);
   forget_answers_before(request.first_outstanding, session);
   answer_request(request, session, machine, answer);
   mark_changed(session);
@@ -145,12 +145,12 @@ void Sessions::answer_request(const LogCommand& request, Session& session, State
   if (sequence - session.first_outstanding >= kSessionWindow) {
     return reject(Reason::kWindow, answer);
   }
-  make_place_for(sequence, session);
-  Place& place = session.place_of(sequence);
-  if (place.sequence == sequence) return place.remembered.repeat(request.command, answer);
-  place.sequence = sequence;
-  place.remembered.execute(now_, request.command, answer.index, machine);
-  answer = place.remembered.answer;
+  ensure_slot_for(sequence, session);
+  AnswerSlot& slot = session.slot_for(sequence);
+  if (slot.sequence == sequence) return slot.stored.answer_retry(request.command, answer);
+  slot.sequence = sequence;
+  slot.stored.execute(now_, request.command, answer.index, machine);
+  answer = slot.stored.answer;
 }
 
 void Sessions::forget_answers_before(uint64_t first_outstanding, Session& session) {
@@ -158,12 +158,12 @@ void Sessions::forget_answers_before(uint64_t first_outstanding, Session& sessio
   const uint64_t count =
       std::min<uint64_t>(first_outstanding - session.first_outstanding, session.answers.size());
   for (uint64_t i = 0; i < count; ++i) {
-    Place& place = session.place_of(session.first_outstanding + i);
-    place.sequence = 0;
-    place.hash = 0;
+    AnswerSlot& slot = session.slot_for(session.first_outstanding + i);
+    slot.sequence = 0;
+    slot.hash = 0;
     // Release the memory of a long reply. clear() would keep the buffer, so swap with an empty
     // string instead. A short reply has no buffer, because it fits inside the std::string object.
-    std::string& reply = place.remembered.answer.reply;
+    std::string& reply = slot.stored.answer.reply;
     if (reply.capacity() > sizeof(reply)) std::string().swap(reply);
   }
   session.first_outstanding = first_outstanding;
@@ -172,14 +172,14 @@ void Sessions::forget_answers_before(uint64_t first_outstanding, Session& sessio
 // Enlarges session.answers, if necessary, so that it can hold the answer to the request with the
 // number `sequence`.
 // REQUIRES: session.first_outstanding <= sequence < session.first_outstanding + kSessionWindow
-void Sessions::make_place_for(uint64_t sequence, Session& session) {
+void Sessions::ensure_slot_for(uint64_t sequence, Session& session) {
   size_t size = std::max<size_t>(session.answers.size(), 1);
   while (size <= sequence - session.first_outstanding) size *= 2;
   if (size == session.answers.size()) return;
-  std::vector<Place> old(size);
+  std::vector<AnswerSlot> old(size);
   old.swap(session.answers);
-  for (Place& place : old) {
-    if (place.sequence != 0) session.place_of(place.sequence) = std::move(place);
+  for (AnswerSlot& slot : old) {
+    if (slot.sequence != 0) session.slot_for(slot.sequence) = std::move(slot);
   }
 }
 
@@ -202,12 +202,12 @@ void Sessions::mark_changed(Session& session) {
 void Sessions::update_hashes() const {
   for (const Session* session : changed_) {
     uint64_t answers_hash = 0;
-    for (const Place& place : session->answers) {
-      if (place.sequence != 0 && place.hash == 0) {
-        place.hash =
-            draw(static_cast<uint64_t>(HashKind::kAnswer), place.sequence, place.remembered.hash());
+    for (const AnswerSlot& slot : session->answers) {
+      if (slot.sequence != 0 && slot.hash == 0) {
+        slot.hash =
+            draw(static_cast<uint64_t>(HashKind::kAnswer), slot.sequence, slot.stored.hash());
       }
-      answers_hash += place.hash;
+      answers_hash += slot.hash;
     }
     hash_sum_ -= session->hash;
     session->hash = draw(session->id_hash, session->first_outstanding, session->timeout_ns,
@@ -232,10 +232,10 @@ void Sessions::write_session(uint64_t number, const Session& session, std::strin
   put_number(session.expires_at.value(), item);
   for (uint64_t i = 0; i < session.answers.size(); ++i) {
     const uint64_t sequence = session.first_outstanding + i;
-    const Place& place = session.answers[sequence & (session.answers.size() - 1)];
-    if (place.sequence == 0) continue;
+    const AnswerSlot& slot = session.answers[sequence & (session.answers.size() - 1)];
+    if (slot.sequence == 0) continue;
     put_number(sequence, item);
-    place.remembered.write(item);
+    slot.stored.write(item);
   }
 }
 
@@ -251,16 +251,16 @@ bool Sessions::load(std::string_view item) {
   if (number == 0 || !in_order) reader.fail();
   uint64_t next_sequence = session.first_outstanding;
   while (reader.ok() && !reader.rest().empty()) {
-    Place place;
-    place.sequence = reader.number();
-    place.remembered.read(reader);
-    const bool valid = place.sequence != 0 && place.sequence >= next_sequence &&
-                       place.sequence - session.first_outstanding < kSessionWindow;
+    AnswerSlot slot;
+    slot.sequence = reader.number();
+    slot.stored.read(reader);
+    const bool valid = slot.sequence != 0 && slot.sequence >= next_sequence &&
+                       slot.sequence - session.first_outstanding < kSessionWindow;
     if (!valid) reader.fail();
     if (!reader.ok()) break;
-    next_sequence = place.sequence + 1;
-    make_place_for(place.sequence, session);
-    session.place_of(place.sequence) = std::move(place);
+    next_sequence = slot.sequence + 1;
+    ensure_slot_for(slot.sequence, session);
+    session.slot_for(slot.sequence) = std::move(slot);
   }
   if (!reader.ok()) return false;
   add(number, std::move(session));

@@ -82,9 +82,9 @@ class Sessions {
  private:
   // A slot in the list of answers that a session stores. It holds the answer to one request, or is
   // empty.
-  struct Place {
+  struct AnswerSlot {
     uint64_t sequence = 0;  // 0: the slot is empty
-    Remembered remembered;
+    StoredAnswer stored;
     mutable uint64_t hash = 0;  // the hash of this answer, or 0 if it has not been computed yet
   };
   struct Session {
@@ -102,7 +102,7 @@ class Sessions {
     LogTime expires_at;
     // The answers that this session keeps in case the client retries. The vector grows as needed,
     // up to kSessionWindow elements.
-    std::vector<Place> answers;
+    std::vector<AnswerSlot> answers;
     uint64_t id_hash = 0;       // the hash of the session's number and secret
     mutable uint64_t hash = 0;  // what this session contributes to hash_sum_
     // True if the session has changed since `hash` was computed. changed_ lists all such sessions.
@@ -111,7 +111,7 @@ class Sessions {
     // Returns the slot for the answer to request number `sequence`. The mask computes `sequence %
     // answers.size()`, because the size is a power of two.
     // REQUIRES: `answers` is not empty.
-    Place& place_of(uint64_t sequence) { return answers[sequence & (answers.size() - 1)]; }
+    AnswerSlot& slot_for(uint64_t sequence) { return answers[sequence & (answers.size() - 1)]; }
   };
   using Capture = MapCapture<uint64_t, Session>;
   class Source;
@@ -125,7 +125,7 @@ class Sessions {
 
   static void write_session(uint64_t number, const Session& session, std::string& item);
   static void forget_answers_before(uint64_t first_outstanding, Session& session);
-  static void make_place_for(uint64_t sequence, Session& session);
+  static void ensure_slot_for(uint64_t sequence, Session& session);
   void answer_request(const LogCommand& request, Session& session, StateMachine& machine,
                       Answer& answer);
   Capture::Map::iterator find(const SessionId& id);
@@ -147,7 +147,7 @@ class Sessions {
   // or when this list is full.
   mutable std::vector<const Session*> changed_;
   // A snapshot must show the sessions as they were when it began. So before changing a session,
-  // call capture_->keep() to save a copy. Null if no snapshot is in progress.
+  // call capture_->save_old_value() to save a copy. Null if no snapshot is in progress.
   Capture* capture_ = nullptr;
 };
 

@@ -20,26 +20,26 @@ enum ItemKind : uint64_t { kStart = 1, kSession = 2, kKey = 3, kMachine = 4, kEn
 constexpr size_t kItemWorkBytesMin = 16;
 // The size limit for one piece of a snapshot, unless the caller asks for larger pieces. A longer
 // value is split across several pieces.
-constexpr size_t kCutBytes = 64 << 10;
+constexpr size_t kPieceSplitBytes = 64 << 10;
 // Each item of a snapshot begins with its length, which takes at most this many bytes.
 constexpr size_t kNumberBytesMax = 10;
 
 }  // namespace
 
-SnapshotReader::SnapshotReader(ReplicatedState& state, size_t piece_bytes)
+SnapshotEncoder::SnapshotEncoder(ReplicatedState& state, size_t piece_bytes)
     : piece_bytes_(piece_bytes),
       hash_(state.snapshot_hash()),
       sessions_(state.sessions_.begin_snapshot()),
       keys_(state.keys_.begin_snapshot()),
       machine_(state.machine_->begin_snapshot()) {
-  put_number(kStateFormat, start_);
-  put_number(state.applied_index_.value(), start_);
-  put_number(state.log_time_.value(), start_);
-  put_number(state.history_hash_, start_);
-  if (!state.members_.list().empty()) put_text(state.members_.encode(), start_);
+  put_number(kStateFormat, first_item_);
+  put_number(state.applied_index_.value(), first_item_);
+  put_number(state.log_time_.value(), first_item_);
+  put_number(state.history_hash_, first_item_);
+  if (!state.members_.list().empty()) put_text(state.members_.encode(), first_item_);
 }
 
-bool SnapshotReader::fill(size_t work_bytes) {
+bool SnapshotEncoder::encode_some(size_t work_bytes) {
   while (stage_ != Stage::kDone && bytes_.size() - taken_bytes_ < piece_bytes_) {
     if (work_bytes == 0) return false;
     work_bytes -= std::min(work_bytes, std::max(add_next_item(), kItemWorkBytesMin));
@@ -49,12 +49,12 @@ bool SnapshotReader::fill(size_t work_bytes) {
 
 // Appends the snapshot's next item, such as one session, to the output buffer. Returns the item's
 // size in bytes, or 0 if nothing was appended.
-size_t SnapshotReader::add_next_item() {
+size_t SnapshotEncoder::add_next_item() {
   item_.clear();
   ItemKind kind = kStart;
   switch (stage_) {
     case Stage::kStart:
-      item_ = start_;
+      item_ = first_item_;
       stage_ = Stage::kSessions;
       break;
     case Stage::kSessions:
@@ -86,12 +86,12 @@ size_t SnapshotReader::add_next_item() {
   return item_.size();
 }
 
-bool SnapshotReader::take_piece(std::string& piece) {
-  while (!fill(piece_bytes_)) {
+bool SnapshotEncoder::take_piece(std::string& piece) {
+  while (!encode_some(piece_bytes_)) {
   }
   // Copy the next chunk of the snapshot into `piece`. Limit its size, so that a huge value is
   // spread over several pieces.
-  piece.assign(bytes_, taken_bytes_, std::max(piece_bytes_, kCutBytes));
+  piece.assign(bytes_, taken_bytes_, std::max(piece_bytes_, kPieceSplitBytes));
   taken_bytes_ += piece.size();
   return stage_ == Stage::kDone && taken_bytes_ == bytes_.size();
 }
@@ -128,8 +128,9 @@ std::string SnapshotLoader::add_item(std::string_view item) {
   if (kind == kSession) {
     return state_.sessions_.load(reader.rest()) ? "" : "a session is not valid or out of order";
   }
-  if (kind == kKey)
+  if (kind == kKey) {
     return state_.keys_.load(reader.rest()) ? "" : "a key is not valid or out of order";
+  }
   if (kind == kMachine) return state_.machine_->load(reader.rest());
   if (kind == kEnd) {
     const uint64_t hash = reader.number();

@@ -1,4 +1,4 @@
-// SnapshotReader turns the replicated state of a node into a snapshot, and SnapshotLoader turns a
+// SnapshotEncoder turns the replicated state of a node into a snapshot, and SnapshotLoader turns a
 // snapshot back into a state. core/README.md describes the bytes.
 //
 // A snapshot is a list of items, such as sessions, and is transferred in pieces. All nodes create
@@ -18,19 +18,19 @@ namespace tally {
 
 // Turns a ReplicatedState into a snapshot, piece by piece. The snapshot shows the state as it was
 // when this object was created, even if more log entries are applied in the meantime.
-class SnapshotReader {
+class SnapshotEncoder {
  public:
   // Begins a snapshot of `state`. Do not destroy `state` or assign to it while this reader exists.
   // The snapshot is produced in pieces of at least `piece_bytes` bytes. Only the last piece may be
   // smaller.
-  // REQUIRES: `state` has no other SnapshotReader.
-  SnapshotReader(ReplicatedState& state, size_t piece_bytes);
+  // REQUIRES: `state` has no other SnapshotEncoder.
+  SnapshotEncoder(ReplicatedState& state, size_t piece_bytes);
 
   // Continues to build the snapshot, but pauses after about `work_bytes` bytes so that the node can
   // do other work. Returns true if the next piece is ready for take_piece(), and false if it needs
   // more work.
   // REQUIRES: work_bytes > 0, and you have not taken the whole snapshot yet.
-  bool fill(size_t work_bytes);
+  bool encode_some(size_t work_bytes);
   // Sets `piece` to the next piece. Returns true if this was the last piece.
   // REQUIRES: take_piece() has not returned true yet.
   bool take_piece(std::string& piece);
@@ -44,8 +44,8 @@ class SnapshotReader {
 
   const size_t piece_bytes_;
   Stage stage_ = Stage::kStart;
-  std::string start_;  // the content of the first item
-  uint64_t hash_ = 0;  // the hash of the state, which is the content of the last item
+  std::string first_item_;  // the content of the first item
+  uint64_t hash_ = 0;       // the hash of the state, which is the content of the last item
   std::unique_ptr<SnapshotSource> sessions_;
   std::unique_ptr<SnapshotSource> keys_;
   std::unique_ptr<SnapshotSource> machine_;

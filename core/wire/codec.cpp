@@ -31,7 +31,7 @@ constexpr size_t kEntriesBytesAt = 28;
 constexpr size_t kEntryCountAt = 32;
 constexpr size_t kTypeAt = 36;
 // Three reserved bytes that must be 0.
-constexpr size_t kZeroAt = 37;
+constexpr size_t kReservedAt = 37;
 constexpr size_t kClusterAt = 40;
 constexpr size_t kGroupAt = 48;
 constexpr size_t kFromAt = 56;
@@ -131,7 +131,7 @@ FrameStatus read_header(std::string_view bytes, uint16_t newest, Header& header,
         header.body_bytes, header.entries_bytes, kFrameBodyBytesMax, kFrameEntriesBytesMax);
     return FrameStatus::kTooLarge;
   }
-  if (at[kZeroAt] != 0 || at[kZeroAt + 1] != 0 || at[kZeroAt + 2] != 0) {
+  if (at[kReservedAt] != 0 || at[kReservedAt + 1] != 0 || at[kReservedAt + 2] != 0) {
     return corrupt(error, "reserved header bytes are not zero");
   }
   if (header.entry_count > header.entries_bytes / kRecordHeaderBytes) {

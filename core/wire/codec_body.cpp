@@ -196,14 +196,14 @@ size_t append_body(const Struct& from, std::string& out) {
 // These functions clear the fields that were added in version 12 of the format, so that a receiver
 // with version 11 accepts the message. Clearing a field is enough, because protobuf leaves out
 // fields whose value is 0.
-void forget_new_fields(AppendReply& reply) { reply.priority = 0; }
-void forget_new_fields(ClientResponse& response) {
+void clear_v12_fields(AppendReply& reply) { reply.priority = 0; }
+void clear_v12_fields(ClientResponse& response) {
   response.term = Term(0);
   response.age = Duration(0);
   response.by_lease = false;
   if (response.reason == Reason::kNoMajority) response.reason = Reason::kNotLeader;
 }
-void forget_new_fields(ClientRequest& request) {
+void clear_v12_fields(ClientRequest& request) {
   if (auto* query = std::get_if<QueryRequest>(&request.operation)) {
     query->at_least = {};
     query->stale = false;
@@ -218,10 +218,10 @@ void forget_new_fields(ClientRequest& request) {
 // function is for the message types that gained fields in version 12. For older versions, it leaves
 // those fields out.
 template <class Wire, class Struct>
-size_t append_changed_body(const Struct& from, std::string& out, uint16_t version) {
+size_t append_versioned_body(const Struct& from, std::string& out, uint16_t version) {
   if (version >= 12) return append_body<Wire>(from, out);
   Struct old = from;
-  forget_new_fields(old);
+  clear_v12_fields(old);
   return append_body<Wire>(old, out);
 }
 
@@ -233,7 +233,7 @@ constexpr std::string_view kUnknownField = "its body has a field that this versi
 // If `variant` already holds a Struct, returns it without clearing it, so that its memory is
 // reused. Otherwise, puts a new Struct into `variant` and returns that.
 template <class Struct, class Variant>
-Struct& hold(Variant& variant) {
+Struct& get_or_emplace(Variant& variant) {
   if (auto* held = std::get_if<Struct>(&variant)) return *held;
   return variant.template emplace<Struct>();
 }
@@ -327,19 +327,19 @@ std::string_view read_execute(const wire::ExecuteRequest& from, ExecuteRequest& 
   to.session = SessionId(from.session(), read_secret(from));
   to.sequence = from.sequence();
   to.first_outstanding = from.first_outstanding();
-  to.command = Bytes::passing(from.command());
+  to.command = Bytes::short_lived(from.command());
   return has_only_known_fields(from) ? std::string_view() : kUnknownField;
 }
 
 std::string_view read_execute_once(const wire::ExecuteOnceRequest& from, ExecuteOnceRequest& to) {
-  if (from.command().size() > kOnceCommandBytesMax) return "its command is too long";
+  if (from.command().size() > kKeyedCommandBytesMax) return "its command is too long";
   if (from.lifetime_ns() == 0 ||
       from.lifetime_ns() > static_cast<uint64_t>(kKeyLifetimeMax.count())) {
     return "its key is to be remembered for too long, or not at all";
   }
   to.key = {from.key_high(), from.key_low()};
   to.lifetime = Duration(from.lifetime_ns());
-  to.command = Bytes::passing(from.command());
+  to.command = Bytes::short_lived(from.command());
   to.origin = Origin(from.origin());
   return has_only_known_fields(from) ? std::string_view() : kUnknownField;
 }
@@ -360,15 +360,17 @@ std::string_view read(const wire::ClientRequest& from, ClientRequest& to) {
                               int{from.has_execute_once()} + int{from.has_query()} +
                               int{from.has_read_index()} + int{from.has_close_session()};
   if (operation_count != 1) return "its request has not exactly one operation";
-  if (from.has_execute()) return read_execute(from.execute(), hold<ExecuteRequest>(to.operation));
+  if (from.has_execute()) {
+    return read_execute(from.execute(), get_or_emplace<ExecuteRequest>(to.operation));
+  }
   if (from.has_execute_once()) {
-    return read_execute_once(from.execute_once(), hold<ExecuteOnceRequest>(to.operation));
+    return read_execute_once(from.execute_once(), get_or_emplace<ExecuteOnceRequest>(to.operation));
   }
   if (from.has_query()) {
-    return read_query(from.query(), hold<QueryRequest>(to.operation));
+    return read_query(from.query(), get_or_emplace<QueryRequest>(to.operation));
   }
   if (from.has_read_index()) {
-    hold<ReadIndexRequest>(to.operation).term = Term(from.read_index().term());
+    get_or_emplace<ReadIndexRequest>(to.operation).term = Term(from.read_index().term());
     return has_only_known_fields(from.read_index()) ? std::string_view() : kUnknownField;
   }
   if (from.has_close_session()) {
@@ -405,7 +407,7 @@ std::string_view parse_body(std::string_view body, Message& message) {
   Wire& parsed = scratch<Wire>();
   if (!parsed.ParseFromArray(body.data(), static_cast<int>(body.size()))) return kUndecodable;
   if (!has_only_known_fields(parsed)) return kUnknownField;
-  return read(parsed, hold<Struct>(message));
+  return read(parsed, get_or_emplace<Struct>(message));
 }
 
 // Outcome and Reason are converted by number, so the C++ enums and the protobuf enums must have the
@@ -442,13 +444,13 @@ size_t encode_body(const Message& message, std::string& out, uint16_t version) {
     case WireType::kAppendRequest:
       return append_body<wire::AppendRequest>(std::get<AppendRequest>(message), out);
     case WireType::kAppendReply:
-      return append_changed_body<wire::AppendReply>(std::get<AppendReply>(message), out, version);
+      return append_versioned_body<wire::AppendReply>(std::get<AppendReply>(message), out, version);
     case WireType::kClientRequest:
-      return append_changed_body<wire::ClientRequest>(std::get<ClientRequest>(message), out,
-                                                      version);
+      return append_versioned_body<wire::ClientRequest>(std::get<ClientRequest>(message), out,
+                                                        version);
     case WireType::kClientResponse:
-      return append_changed_body<wire::ClientResponse>(std::get<ClientResponse>(message), out,
-                                                       version);
+      return append_versioned_body<wire::ClientResponse>(std::get<ClientResponse>(message), out,
+                                                         version);
     case WireType::kSnapshotRequest:
       return append_body<wire::SnapshotRequest>(std::get<SnapshotRequest>(message), out);
     case WireType::kSnapshotReply:

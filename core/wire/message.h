@@ -215,7 +215,7 @@ std::string_view to_string(Reason reason);
 // Returns true if a write that was refused for `reason` may still have been executed. This can
 // happen when a follower forwards the write and the network duplicates it: the leader executes the
 // first copy, and refuses the second.
-constexpr bool refuses_one_copy(Reason reason) {
+constexpr bool may_have_been_executed(Reason reason) {
   return reason == Reason::kExpired || reason == Reason::kStaleSequence ||
          reason == Reason::kWindow || reason == Reason::kRecordsFull;
 }
@@ -251,7 +251,7 @@ struct ExecuteRequest {
   // So the nodes no longer need to store these answers.
   uint64_t first_outstanding = 0;
   // The command for the state machine to execute. A request is freed soon, so create this field
-  // with Bytes::passing(), the allocator for temporary data.
+  // with Bytes::short_lived(), the allocator for temporary data.
   Bytes command;
 };
 
@@ -262,7 +262,7 @@ inline constexpr Duration kKeyLifetimeMax = std::chrono::hours(24 * 30);
 // The maximum size of a command with an idempotency key, in bytes. The limit is low to save memory:
 // the nodes store the reply for as long as they remember the key, and long commands can have long
 // replies.
-inline constexpr size_t kOnceCommandBytesMax = 512;
+inline constexpr size_t kKeyedCommandBytesMax = 512;
 
 // Asks a node to execute a command of the state machine, unless a command with the same idempotency
 // key was executed before. The client needs no session for this request.

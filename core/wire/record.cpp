@@ -13,7 +13,7 @@ namespace {
 // fields.
 constexpr size_t kChecksumBytes = 8;
 constexpr size_t kPayloadBytesAt = 8;
-constexpr size_t kZeroAt = 13;
+constexpr size_t kReservedAt = 13;
 constexpr size_t kLogTimeAt = 32;
 
 // Returns the checksum of the record at the address `record`. It is never 0, because a 0 in place
@@ -53,8 +53,8 @@ void append_record(const RecordView& record, std::string& out) {
              '\0');
 }
 
-uint64_t snapshot_hash(uint64_t before, std::string_view piece) {
-  return XXH3_64bits_withSeed(piece.data(), piece.size(), before);
+uint64_t snapshot_hash(uint64_t previous_hash, std::string_view piece) {
+  return XXH3_64bits_withSeed(piece.data(), piece.size(), previous_hash);
 }
 
 void append_entry_record(const Entry& entry, std::string& out) {
@@ -67,19 +67,19 @@ void append_entry_record(const Entry& entry, std::string& out) {
 }
 
 RecordStatus read_record(std::string_view bytes, RecordView& record, size_t& consumed) {
-  if (bytes.size() < kChecksumBytes) return RecordStatus::kShort;
+  if (bytes.size() < kChecksumBytes) return RecordStatus::kIncomplete;
   const uint64_t checksum = get_little_endian<uint64_t>(bytes.data());
   if (checksum == 0) return RecordStatus::kEmpty;
-  if (bytes.size() < kRecordHeaderBytes) return RecordStatus::kShort;
+  if (bytes.size() < kRecordHeaderBytes) return RecordStatus::kIncomplete;
 
   const size_t payload_bytes = get_little_endian<uint32_t>(bytes.data() + kPayloadBytesAt);
   if (payload_bytes > kRecordPayloadBytesMax) return RecordStatus::kInvalid;
   const size_t whole_bytes = record_bytes(payload_bytes);
-  if (bytes.size() < whole_bytes) return RecordStatus::kShort;
+  if (bytes.size() < whole_bytes) return RecordStatus::kIncomplete;
   if (record_checksum(bytes.data(), payload_bytes) != checksum) return RecordStatus::kInvalid;
 
   const size_t end = kRecordHeaderBytes + payload_bytes;
-  if (!all_zero(bytes.substr(kZeroAt, kRecordIndexAt - kZeroAt)) ||
+  if (!all_zero(bytes.substr(kReservedAt, kRecordIndexAt - kReservedAt)) ||
       !all_zero(bytes.substr(end, whole_bytes - end))) {
     return RecordStatus::kInvalid;
   }

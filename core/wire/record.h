@@ -47,7 +47,7 @@ enum class RecordType : uint8_t {
   kSnapshot = 36,
   kPiece = 37,
   kSnapshotEnd = 38,
-  kWhole = 39,
+  kRepairComplete = 39,
 };
 
 // Log entries and some other data are stored and sent in a common format, called a record. This
@@ -80,7 +80,7 @@ enum class RecordStatus : uint8_t {
   // The first eight bytes are zero, so no record was written here.
   kEmpty,
   // The record is incomplete, because `bytes` ends too early.
-  kShort,
+  kIncomplete,
   // The record is corrupt: its checksum or its size is wrong, or bytes that must be zero are not.
   kInvalid,
 };

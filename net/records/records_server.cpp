@@ -22,7 +22,7 @@ constexpr uint64_t kSingleRecord = uint64_t{1} << 63;
 
 // Decodes a part of a URL: replaces codes such as %20 by their characters, and '+' by a space.
 // Leaves invalid codes as they are.
-std::string decoded(std::string_view text) {
+std::string url_decode(std::string_view text) {
   std::string result;
   for (size_t i = 0; i < text.size(); ++i) {
     unsigned char byte = 0;
@@ -73,16 +73,16 @@ std::string append_labels(std::string_view body, bool merges, std::string& text)
 
 }  // namespace
 
-int record_request_of(const HttpRequest& http, std::string& text) {
+int to_record_request(const HttpRequest& http, std::string& text) {
   std::string_view path = http.path;
   const bool is_known = take_part(path, '/').empty() && take_part(path, '/') == "v1" &&
                         take_part(path, '/') == "tables";
-  const std::string table = decoded(take_part(path, '/'));
+  const std::string table = url_decode(take_part(path, '/'));
   if (!is_known || take_part(path, '/') != "records") {
     text = "there are only /v1/tables/TABLE/records and /v1/tables/TABLE/records/ID";
     return 404;
   }
-  const std::string id = decoded(path);
+  const std::string id = url_decode(path);
   static const std::map<std::string_view, std::string_view> kVerbs = {
       {"GET", "select"}, {"PUT", "put"}, {"PATCH", "merge"}, {"DELETE", "delete"}};
   const auto verb = kVerbs.find(http.method);
@@ -94,7 +94,7 @@ int record_request_of(const HttpRequest& http, std::string& text) {
   std::map<std::string, std::string> options;
   for (std::string_view query = http.query; !query.empty();) {
     std::string_view value = take_part(query, '&');
-    const std::string name = decoded(take_part(value, '='));
+    const std::string name = url_decode(take_part(value, '='));
     const bool is_page = reads && id.empty() && (name == "limit" || name == "next");
     if (name != "version" && (name != "selector" || !id.empty()) && !is_page) {
       text = fmt::format("the parameter '{}' is not known, or does not fit this request", name);
@@ -106,7 +106,7 @@ int record_request_of(const HttpRequest& http, std::string& text) {
       text = "the parameter 'version' has no value";
       return 400;
     }
-    if (!options.emplace(name, decoded(value)).second) {
+    if (!options.emplace(name, url_decode(value)).second) {
       text = fmt::format("the parameter '{}' is given twice", name);
       return 400;
     }
@@ -149,12 +149,12 @@ int record_request_of(const HttpRequest& http, std::string& text) {
 }
 
 RecordsServer::RecordsServer(Loop& loop, const HttpConfig& http, const SessionPoolConfig& sessions,
-                             Ask ask)
+                             SendToNode ask)
     : http_(loop, http,
             [this](uint64_t client, const HttpRequest& request) { on_request(client, request); }),
       sessions_(sessions),
       node_(sessions.node),
-      ask_(std::move(ask)) {}
+      send_to_node_(std::move(ask)) {}
 
 void RecordsServer::on_request(uint64_t client, const HttpRequest& http) {
   const Permission needed = http.method == "GET" ? Permission::kRead : Permission::kCount;
@@ -164,7 +164,7 @@ void RecordsServer::on_request(uint64_t client, const HttpRequest& http) {
                               to_string(needed), to_string(http.permission)));
   }
   std::string text;
-  const int code = record_request_of(http, text);
+  const int code = to_record_request(http, text);
   if (code != 200) return refuse(client, code, text);
   if (http.method == "GET") {
     // A query selects several records with a condition in braces. Without braces, it asks for a
@@ -180,20 +180,21 @@ void RecordsServer::on_request(uint64_t client, const HttpRequest& http) {
   // times.
   const std::optional<uint32_t> session = sessions_.choose();
   if (!session) return refuse(client, 503, "too many commands are waiting. Try again later");
-  sessions_.start(monotonic_now(), *session, client, Client::Execute{Bytes::passing(text)});
+  sessions_.start(monotonic_now(), *session, client, Client::Execute{Bytes::short_lived(text)});
 }
 
 Time RecordsServer::deadline() const {
-  return queries_.empty() && !sessions_.has_sends() ? sessions_.due() : Time::min();
+  return queries_.empty() && !sessions_.has_sends() ? sessions_.next_wake_at() : Time::min();
 }
 
 size_t RecordsServer::submit(Time now) {
   sessions_.wake(now);
   sessions_.take_sends([&](uint32_t session, ClientRequest&& request) {
-    ask_({Endpoint(kFirstEndpoint.value() + 1 + session), endpoint_of(node_), std::move(request)});
+    send_to_node_(
+        {Endpoint(kFirstEndpoint.value() + 1 + session), endpoint_of(node_), std::move(request)});
   });
   for (ClientRequest& query : queries_) {
-    ask_({kFirstEndpoint, endpoint_of(node_), std::move(query)});
+    send_to_node_({kFirstEndpoint, endpoint_of(node_), std::move(query)});
   }
   queries_.clear();
   return 0;
@@ -217,9 +218,9 @@ size_t RecordsServer::reply(Time now) {
     }
   }
   responses_.clear();
-  for (const Client::Done& done : sessions_.dones()) answer_command(done);
-  count += sessions_.dones().size();
-  sessions_.dones().clear();
+  for (const Client::Done& done : sessions_.results()) answer_command(done);
+  count += sessions_.results().size();
+  sessions_.results().clear();
   return count;
 }
 

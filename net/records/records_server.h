@@ -22,7 +22,7 @@ namespace tally {
 // Translates an HTTP request into a command or a query for the Records state machine. On success,
 // returns 200 and stores the result in `text`. Otherwise, returns the HTTP status code of the
 // error, and `text` says what is wrong.
-int record_request_of(const HttpRequest& http, std::string& text);
+int to_record_request(const HttpRequest& http, std::string& text);
 
 class RecordsServer final : public FrontEnd {
  public:
@@ -32,10 +32,11 @@ class RecordsServer final : public FrontEnd {
   static constexpr Endpoint kFirstEndpoint{uint64_t{3} << 62};
 
   // The callback with which this server passes a request to the Raft node in the same process.
-  using Ask = std::function<void(Envelope&& envelope)>;
+  using SendToNode = std::function<void(Envelope&& envelope)>;
 
   // `loop` must outlive the server.
-  RecordsServer(Loop& loop, const HttpConfig& http, const SessionPoolConfig& sessions, Ask ask);
+  RecordsServer(Loop& loop, const HttpConfig& http, const SessionPoolConfig& sessions,
+                SendToNode ask);
 
   // Starts listening on `address`, which has the form HOST:PORT. Returns an empty string on
   // success, and otherwise an error message.
@@ -62,7 +63,7 @@ class RecordsServer final : public FrontEnd {
   HttpServer http_;
   SessionPool sessions_;
   const NodeId node_;
-  const Ask ask_;
+  const SendToNode send_to_node_;
   // Queries that submit() must pass to the node.
   std::vector<ClientRequest> queries_;
   std::vector<std::pair<Endpoint, ClientResponse>> responses_;

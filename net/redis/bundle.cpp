@@ -7,7 +7,7 @@ namespace {
 
 // When a RedisBundle is cleared, buffers of up to this many bytes are kept, so that the next
 // commands need no new allocation. Larger buffers are freed.
-constexpr size_t kKeptBytes = 256;
+constexpr size_t kKeptCapacityMax = 256;
 // The server limits its load by giving each command a weight. A command weighs 1, plus 1 for every
 // 16 counters that it accesses.
 constexpr size_t kOperationsPerWeight = 16;
@@ -21,7 +21,7 @@ void put_value(int64_t value, bool resp3, std::string& out) {
 
 void RedisBundle::add_increment(const Increment& increment) {
   append_operation(increment, command_);
-  replies_.push_back({Kind::kIncrement});
+  reply_specs_.push_back({Kind::kIncrement});
   ++increment_count_;
   ++weight_;
 }
@@ -40,7 +40,7 @@ void RedisBundle::add_exists(std::span<const std::string_view> names) {
 // answer is the counter's value.
 void RedisBundle::add_reads(Kind kind, std::span<const std::string_view> names) {
   for (const std::string_view name : names) append_operation({.name = name}, command_);
-  replies_.push_back({kind, static_cast<uint32_t>(names.size())});
+  reply_specs_.push_back({kind, static_cast<uint32_t>(names.size())});
   read_count_ += names.size();
   // A read of many counters counts as several commands towards the server's load limit. Its reply
   // is long, and stays in memory in case of a retry.
@@ -49,14 +49,16 @@ void RedisBundle::add_reads(Kind kind, std::span<const std::string_view> names) 
 
 void RedisBundle::add_known_reply(std::string_view reply) {
   known_replies_ += reply;
-  replies_.push_back({Kind::kKnown, static_cast<uint32_t>(reply.size())});
+  reply_specs_.push_back({Kind::kKnownReply, static_cast<uint32_t>(reply.size())});
 }
 
 void RedisBundle::add_transaction(const RedisBundle& transaction) {
   command_ += transaction.command_;
   known_replies_ += transaction.known_replies_;
-  replies_.push_back({Kind::kTransaction, static_cast<uint32_t>(transaction.replies_.size())});
-  replies_.insert(replies_.end(), transaction.replies_.begin(), transaction.replies_.end());
+  reply_specs_.push_back(
+      {Kind::kTransaction, static_cast<uint32_t>(transaction.reply_specs_.size())});
+  reply_specs_.insert(reply_specs_.end(), transaction.reply_specs_.begin(),
+                      transaction.reply_specs_.end());
   increment_count_ += transaction.increment_count_;
   read_count_ += transaction.read_count_;
   weight_ += 1 + (transaction.increment_count_ + transaction.read_count_) / kOperationsPerWeight;
@@ -64,14 +66,16 @@ void RedisBundle::add_transaction(const RedisBundle& transaction) {
 
 void RedisBundle::drop_command() {
   command_.clear();
-  if (command_.capacity() > kKeptBytes) std::string().swap(command_);
+  if (command_.capacity() > kKeptCapacityMax) std::string().swap(command_);
 }
 
 void RedisBundle::clear() {
   drop_command();
-  replies_.clear();
+  reply_specs_.clear();
   std::string().swap(known_replies_);
-  if (replies_.capacity() * sizeof(Reply) > kKeptBytes) std::vector<Reply>().swap(replies_);
+  if (reply_specs_.capacity() * sizeof(ReplySpec) > kKeptCapacityMax) {
+    std::vector<ReplySpec>().swap(reply_specs_);
+  }
   increment_count_ = 0;
   read_count_ = 0;
   weight_ = 0;
@@ -80,7 +84,7 @@ void RedisBundle::clear() {
 size_t RedisBundle::put_replies(std::string_view& answers, bool resp3, std::string& out) const {
   size_t error_count = 0;
   std::string_view known = known_replies_;
-  for (const Reply& reply : replies_) {
+  for (const ReplySpec& reply : reply_specs_) {
     switch (reply.kind) {
       case Kind::kIncrement: {
         const CounterAnswer answer = take_answer(answers);
@@ -105,7 +109,7 @@ size_t RedisBundle::put_replies(std::string_view& answers, bool resp3, std::stri
         put_integer(out, count);
         break;
       }
-      case Kind::kKnown:
+      case Kind::kKnownReply:
         error_count += known.starts_with('-');
         out += known.substr(0, reply.count);
         known.remove_prefix(reply.count);
@@ -119,8 +123,8 @@ size_t RedisBundle::put_replies(std::string_view& answers, bool resp3, std::stri
 size_t RedisBundle::put_errors(std::string_view write_error, std::string_view read_error,
                                std::string& out) const {
   size_t count = 0;
-  for (size_t i = 0; i < replies_.size(); ++i, ++count) {
-    const Reply& reply = replies_[i];
+  for (size_t i = 0; i < reply_specs_.size(); ++i, ++count) {
+    const ReplySpec& reply = reply_specs_[i];
     const bool writes = reply.kind == Kind::kIncrement || reply.kind == Kind::kTransaction;
     put_error(out, writes ? write_error : read_error);
     if (reply.kind == Kind::kTransaction) i += reply.count;

@@ -39,10 +39,10 @@ class RedisBundle {
   // same log entry. As in Redis, the client will get their replies in a single array.
   void add_transaction(const RedisBundle& transaction);
 
-  bool empty() const { return replies_.empty(); }
+  bool empty() const { return reply_specs_.empty(); }
   // The number of commands that were added. In a transaction, EXEC is counted but MULTI is not. For
   // example, "MULTI, INCR a, INCR b, EXEC" counts as 3.
-  size_t size() const { return replies_.size(); }
+  size_t size() const { return reply_specs_.size(); }
   // Returns the cost of these commands, which the server uses to limit its load. A simple command
   // costs 1, and a large one costs more.
   size_t weight() const { return weight_; }
@@ -54,7 +54,7 @@ class RedisBundle {
   size_t read_count() const { return read_count_; }
   // The memory that the bundle uses, in bytes.
   size_t held_bytes() const {
-    return command_.size() + known_replies_.size() + replies_.size() * sizeof(Reply);
+    return command_.size() + known_replies_.size() + reply_specs_.size() * sizeof(ReplySpec);
   }
   // The encoded commands, which the state machine executes.
   const std::string& command() const { return command_; }
@@ -76,21 +76,22 @@ class RedisBundle {
 
  private:
   // Most commands get their reply from the state machine. But some replies are known without it:
-  // PING, for example, gets PONG. Such commands have the kind kKnown.
-  enum class Kind : uint8_t { kIncrement, kGet, kMget, kExists, kKnown, kTransaction };
-  struct Reply {
+  // PING, for example, gets PONG. Such commands have the kind kKnownReply.
+  enum class Kind : uint8_t { kIncrement, kGet, kMget, kExists, kKnownReply, kTransaction };
+  struct ReplySpec {
     Kind kind;
     // The meaning depends on `kind`:
     // - kMget, kExists: the number of counters to read.
-    // - kKnown: the size of the reply in `known_replies_`, in bytes.
-    // - kTransaction: the number of its commands, which follow directly in `replies_`.
+    // - kKnownReply: the size of the reply in `known_replies_`, in bytes.
+    // - kTransaction: the number of its commands, which follow directly in `reply_specs_`.
     uint32_t count = 1;
   };
   void add_reads(Kind kind, std::span<const std::string_view> names);
 
   std::string command_;
-  std::vector<Reply> replies_;
-  std::string known_replies_;  // the replies of all commands of the kind kKnown, in their order
+  std::vector<ReplySpec> reply_specs_;
+  std::string
+      known_replies_;  // the replies of all commands of the kind kKnownReply, in their order
   size_t increment_count_ = 0;
   size_t read_count_ = 0;
   size_t weight_ = 0;

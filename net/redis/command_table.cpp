@@ -61,7 +61,7 @@ constexpr std::array kCommands{
 };
 
 // A Redis command that Tally does not support, and what the user can do instead.
-struct Refused {
+struct UnsupportedCommand {
   std::string_view name;
   std::string_view advice;
 };
@@ -77,39 +77,40 @@ constexpr std::string_view kNoDelete =
 constexpr std::string_view kNoScan =
     "use 'tallyctl counters PREFIX' to list counters. DBSIZE returns their number";
 constexpr std::string_view kNoExpiry = "counters do not expire";
-constexpr std::array kRefused{
-    Refused{"set", kNoSet},
-    Refused{"setnx", kNoSet},
-    Refused{"setex", kNoSet},
-    Refused{"psetex", kNoSet},
-    Refused{"mset", kNoSet},
-    Refused{"msetnx", kNoSet},
-    Refused{"getset", kNoSet},
-    Refused{"append", kNoSet},
-    Refused{"setrange", kNoSet},
-    Refused{"incrbyfloat", "counters are 64-bit integers; use INCRBY"},
-    Refused{"getdel", kNoDelete},
-    Refused{"del", kNoDelete},
-    Refused{"unlink", kNoDelete},
-    Refused{"rename", kNoDelete},
-    Refused{"flushdb", kNoDelete},
-    Refused{"flushall", kNoDelete},
-    Refused{"scan", kNoScan},
-    Refused{"keys", kNoScan},
-    Refused{"getex", kNoExpiry},
-    Refused{"expire", kNoExpiry},
-    Refused{"pexpire", kNoExpiry},
-    Refused{"expireat", kNoExpiry},
-    Refused{"pexpireat", kNoExpiry},
-    Refused{"persist", kNoExpiry},
-    Refused{"watch", "to change a counter only within limits, use TALLY.INCRBY with MIN and MAX"},
+constexpr std::array kUnsupportedCommands{
+    UnsupportedCommand{"set", kNoSet},
+    UnsupportedCommand{"setnx", kNoSet},
+    UnsupportedCommand{"setex", kNoSet},
+    UnsupportedCommand{"psetex", kNoSet},
+    UnsupportedCommand{"mset", kNoSet},
+    UnsupportedCommand{"msetnx", kNoSet},
+    UnsupportedCommand{"getset", kNoSet},
+    UnsupportedCommand{"append", kNoSet},
+    UnsupportedCommand{"setrange", kNoSet},
+    UnsupportedCommand{"incrbyfloat", "counters are 64-bit integers; use INCRBY"},
+    UnsupportedCommand{"getdel", kNoDelete},
+    UnsupportedCommand{"del", kNoDelete},
+    UnsupportedCommand{"unlink", kNoDelete},
+    UnsupportedCommand{"rename", kNoDelete},
+    UnsupportedCommand{"flushdb", kNoDelete},
+    UnsupportedCommand{"flushall", kNoDelete},
+    UnsupportedCommand{"scan", kNoScan},
+    UnsupportedCommand{"keys", kNoScan},
+    UnsupportedCommand{"getex", kNoExpiry},
+    UnsupportedCommand{"expire", kNoExpiry},
+    UnsupportedCommand{"pexpire", kNoExpiry},
+    UnsupportedCommand{"expireat", kNoExpiry},
+    UnsupportedCommand{"pexpireat", kNoExpiry},
+    UnsupportedCommand{"persist", kNoExpiry},
+    UnsupportedCommand{"watch",
+                       "to change a counter only within limits, use TALLY.INCRBY with MIN and MAX"},
 };
 
 char lower(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; }
 
 }  // namespace
 
-bool is_word(std::string_view text, std::string_view lowercase) {
+bool equals_ignoring_case(std::string_view text, std::string_view lowercase) {
   return text.size() == lowercase.size() &&
          std::equal(text.begin(), text.end(), lowercase.begin(),
                     [](char a, char b) { return lower(a) == b; });
@@ -119,14 +120,14 @@ std::span<const RedisCommand> redis_commands() { return kCommands; }
 
 const RedisCommand* find_redis_command(std::string_view name) {
   for (const RedisCommand& each : kCommands) {
-    if (is_word(name, each.name)) return &each;
+    if (equals_ignoring_case(name, each.name)) return &each;
   }
   return nullptr;
 }
 
 std::string_view redis_advice(std::string_view name) {
-  for (const Refused& each : kRefused) {
-    if (is_word(name, each.name)) return each.advice;
+  for (const UnsupportedCommand& each : kUnsupportedCommands) {
+    if (equals_ignoring_case(name, each.name)) return each.advice;
   }
   return {};
 }

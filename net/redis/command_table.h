@@ -75,12 +75,12 @@ struct RedisCommand {
   bool is_increment() const {
     return kind == RedisCommandKind::kIncrement || kind == RedisCommandKind::kTally;
   }
-  bool takes(size_t argument_count) const {
+  bool accepts_argument_count(size_t argument_count) const {
     const int count = static_cast<int>(argument_count);
     return arity >= 0 ? count == arity : count >= -arity;
   }
   // Returns true for the few commands that a client may send before it has logged in, such as AUTH.
-  bool is_for_strangers() const {
+  bool is_allowed_before_login() const {
     return verb == RedisVerb::kAuth || verb == RedisVerb::kHello || verb == RedisVerb::kReset ||
            verb == RedisVerb::kQuit;
   }
@@ -100,8 +100,8 @@ std::string_view not_executed_text(Reason reason);
 
 // Returns true if `text` equals `lowercase`, ignoring upper and lower case in `text`.
 // REQUIRES: `lowercase` has only lower-case letters.
-bool is_word(std::string_view text, std::string_view lowercase);
+bool equals_ignoring_case(std::string_view text, std::string_view lowercase);
 // Shortens an argument that a client has sent, so that it fits into an error message.
-inline std::string_view shown(std::string_view argument) { return argument.substr(0, 128); }
+inline std::string_view truncated(std::string_view argument) { return argument.substr(0, 128); }
 
 }  // namespace tally

@@ -33,13 +33,13 @@ RedisServer::Step RedisServer::execute(Connection& connection, const Arguments& 
       return step;
     }
   }
-  const bool fits = command != nullptr && command->takes(arguments.size());
+  const bool fits = command != nullptr && command->accepts_argument_count(arguments.size());
   if (fits && connection.transaction == nullptr) {
     if (command->kind == RedisCommandKind::kIncrement || may_join_bundle(connection, *command)) {
-      return bundle(connection, *command, arguments);
+      return add_to_bundle(connection, *command, arguments);
     }
     if (command->kind == RedisCommandKind::kTally) {
-      return start_tally(connection, *command, arguments);
+      return start_tally_command(connection, *command, arguments);
     }
   }
   // A client must get its replies in the order of its commands. So this command must wait until all
@@ -49,7 +49,7 @@ RedisServer::Step RedisServer::execute(Connection& connection, const Arguments& 
       fits && command->kind == RedisCommandKind::kRead && connection.transaction == nullptr;
   if (reads && !may_read) return Step::kWait;
   if (command == nullptr) {
-    unknown(connection, arguments);
+    reply_unknown_command(connection, arguments);
     return Step::kDone;
   }
   ++counts_.commands[static_cast<size_t>(command->kind)];
@@ -65,7 +65,7 @@ RedisServer::Step RedisServer::execute(Connection& connection, const Arguments& 
   // As in Redis, RESET and QUIT are executed immediately, even in a transaction.
   const bool ends = command->verb == RedisVerb::kReset || command->verb == RedisVerb::kQuit;
   if (connection.transaction != nullptr && !ends) {
-    return queue(connection, *command, arguments);
+    return queue_in_transaction(connection, *command, arguments);
   }
   switch (command->verb) {
     case RedisVerb::kGet: get(connection, arguments); break;
@@ -128,21 +128,21 @@ std::string RedisServer::permission_error(const Connection& connection,
         "NOPERM User {} has no permissions to run the '{}' command: it needs the permission to {}",
         connection.user->name, command.name, to_string(command.needs));
   }
-  return command.is_for_strangers() ? "" : "NOAUTH Authentication required.";
+  return command.is_allowed_before_login() ? "" : "NOAUTH Authentication required.";
 }
 
 // Replies with an error to a command that Tally does not support.
-void RedisServer::unknown(Connection& connection, const Arguments& arguments) {
+void RedisServer::reply_unknown_command(Connection& connection, const Arguments& arguments) {
   // Close the connection if this is an HTTP request. A malicious web page can make a browser send
   // one to this port, with Redis commands in its body.
-  if (is_word(arguments[0], "post") || is_word(arguments[0], "host:")) {
+  if (equals_ignoring_case(arguments[0], "post") || equals_ignoring_case(arguments[0], "host:")) {
     owner_.on_redis_event("redis client cut off: it speaks HTTP");
     connection.closing = true;
     mark_dirty(connection);
     return;
   }
   ++counts_.commands[static_cast<size_t>(RedisCommandKind::kOther)];
-  if (is_word(arguments[0], "watch") && connection.transaction == nullptr) {
+  if (equals_ignoring_case(arguments[0], "watch") && connection.transaction == nullptr) {
     connection.relies_on_watch = true;
   }
   const std::string_view advice = redis_advice(arguments[0]);
@@ -150,9 +150,9 @@ void RedisServer::unknown(Connection& connection, const Arguments& arguments) {
     return fail(connection, fmt::format("ERR {} is not supported: {}", arguments[0], advice));
   }
   std::string text =
-      fmt::format("ERR unknown command '{}', with args beginning with: ", shown(arguments[0]));
+      fmt::format("ERR unknown command '{}', with args beginning with: ", truncated(arguments[0]));
   for (size_t i = 1; i < arguments.size() && text.size() < 256; ++i) {
-    fmt::format_to(std::back_inserter(text), "'{}' ", shown(arguments[i]));
+    fmt::format_to(std::back_inserter(text), "'{}' ", truncated(arguments[i]));
   }
   fail(connection, text);
 }
@@ -165,7 +165,7 @@ const Counters& RedisServer::counters() const {
 
 // Returns true if `name` is a valid counter name. Otherwise, replies to the client with an error
 // and returns false.
-bool RedisServer::take_name(Connection& connection, std::string_view name) {
+bool RedisServer::check_counter_name(Connection& connection, std::string_view name) {
   const std::string error = counter_name_error(name);
   if (!error.empty()) fail(connection, "ERR " + error);
   return error.empty();
@@ -177,13 +177,13 @@ void RedisServer::put_value(Connection& connection, int64_t value) {
 }
 
 void RedisServer::get(Connection& connection, const Arguments& arguments) {
-  if (!take_name(connection, arguments[1])) return;
+  if (!check_counter_name(connection, arguments[1])) return;
   put_value(connection, counters().value(arguments[1]));
 }
 
 void RedisServer::mget(Connection& connection, const Arguments& arguments) {
   for (size_t i = 1; i < arguments.size(); ++i) {
-    if (!take_name(connection, arguments[i])) return;
+    if (!check_counter_name(connection, arguments[i])) return;
   }
   put_array(connection.out, arguments.size() - 1);
   for (size_t i = 1; i < arguments.size(); ++i) {
@@ -194,7 +194,7 @@ void RedisServer::mget(Connection& connection, const Arguments& arguments) {
 void RedisServer::exists(Connection& connection, const Arguments& arguments) {
   int64_t count = 0;
   for (size_t i = 1; i < arguments.size(); ++i) {
-    if (!take_name(connection, arguments[i])) return;
+    if (!check_counter_name(connection, arguments[i])) return;
     count += counters().value(arguments[i]) != 0;
   }
   put_integer(connection.out, count);

@@ -31,14 +31,14 @@ void RedisServer::hello(Connection& connection, const Arguments& arguments) {
   }
   std::optional<std::string_view> name;
   for (size_t i = 2; i < arguments.size(); ++i) {
-    if (is_word(arguments[i], "auth") && i + 2 < arguments.size()) {
+    if (equals_ignoring_case(arguments[i], "auth") && i + 2 < arguments.size()) {
       if (!authenticate(connection, arguments[i + 1], arguments[i + 2])) return;
       i += 2;
-    } else if (is_word(arguments[i], "setname") && i + 1 < arguments.size()) {
+    } else if (equals_ignoring_case(arguments[i], "setname") && i + 1 < arguments.size()) {
       name = arguments[++i];
     } else {
       return fail(connection,
-                  fmt::format("ERR Syntax error in HELLO option '{}'", shown(arguments[i])));
+                  fmt::format("ERR Syntax error in HELLO option '{}'", truncated(arguments[i])));
     }
   }
   if (connection.user == nullptr) {
@@ -77,7 +77,7 @@ bool RedisServer::authenticate(Connection& connection, std::string_view name,
   owner_.on_redis_event(
       fmt::format("redis client refused address={} user=\"{}\" error=\"wrong "
                   "name or password\"",
-                  remote_address(connection.fd), shown(name)));
+                  remote_address(connection.fd), truncated(name)));
   fail(connection, "WRONGPASS invalid username-password pair or user is disabled.");
   return false;
 }
@@ -125,31 +125,32 @@ void RedisServer::client(Connection& connection, const Arguments& arguments) {
   std::string& out = connection.out;
   const std::string_view what = arguments[1];
   const size_t count = arguments.size();
-  if (is_word(what, "id") && count == 2) {
+  if (equals_ignoring_case(what, "id") && count == 2) {
     return put_integer(out, static_cast<int64_t>(connection.id));
   }
-  if (is_word(what, "getname") && count == 2) {
+  if (equals_ignoring_case(what, "getname") && count == 2) {
     if (connection.name.empty()) return put_null(out, connection.resp3);
     return put_bulk(out, connection.name);
   }
-  if (is_word(what, "setname") && count == 3) {
+  if (equals_ignoring_case(what, "setname") && count == 3) {
     if (set_name(connection, arguments[2])) put_simple(out, "OK");
     return;
   }
-  if (is_word(what, "setinfo") && count == 4) {
-    if (is_word(arguments[2], "lib-name") || is_word(arguments[2], "lib-ver")) {
+  if (equals_ignoring_case(what, "setinfo") && count == 4) {
+    if (equals_ignoring_case(arguments[2], "lib-name") ||
+        equals_ignoring_case(arguments[2], "lib-ver")) {
       return put_simple(out, "OK");
     }
-    return fail(connection, fmt::format("ERR Unrecognized option '{}'", shown(arguments[2])));
+    return fail(connection, fmt::format("ERR Unrecognized option '{}'", truncated(arguments[2])));
   }
   for (const std::string_view known : {"id", "getname", "setname", "setinfo"}) {
-    if (!is_word(what, known)) continue;
+    if (!equals_ignoring_case(what, known)) continue;
     return fail(connection,
                 fmt::format("ERR wrong number of arguments for 'client|{}' command", known));
   }
   fail(connection, fmt::format("ERR unknown subcommand '{}'. There are ID, GETNAME, SETNAME and "
                                "SETINFO.",
-                               shown(what)));
+                               truncated(what)));
 }
 
 }  // namespace tally

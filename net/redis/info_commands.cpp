@@ -27,11 +27,11 @@ constexpr std::array<std::pair<std::string_view, std::string_view>, 5> kSettings
 }  // namespace
 
 void RedisServer::config(Connection& connection, const Arguments& arguments) {
-  if (!is_word(arguments[1], "get")) {
+  if (!equals_ignoring_case(arguments[1], "get")) {
     return fail(connection,
                 fmt::format("ERR CONFIG {} is not supported: Tally is configured by tallyd's flags "
                             "and its --config file",
-                            shown(arguments[1])));
+                            truncated(arguments[1])));
   }
   if (arguments.size() < 3) {
     return fail(connection, "ERR wrong number of arguments for 'config|get' command");
@@ -40,7 +40,7 @@ void RedisServer::config(Connection& connection, const Arguments& arguments) {
   for (size_t i = 0; i < kSettings.size(); ++i) {
     const bool wanted =
         std::any_of(arguments.begin() + 2, arguments.end(), [&](std::string_view pattern) {
-          return pattern == "*" || is_word(pattern, kSettings[i].first);
+          return pattern == "*" || equals_ignoring_case(pattern, kSettings[i].first);
         });
     if (wanted) found.push_back(i);
   }
@@ -74,15 +74,15 @@ void RedisServer::command(Connection& connection, const Arguments& arguments) {
     for (const RedisCommand& each : redis_commands()) put_command_info(connection, each);
     return;
   }
-  if (is_word(arguments[1], "count") && count == 2) {
+  if (equals_ignoring_case(arguments[1], "count") && count == 2) {
     return put_integer(out, static_cast<int64_t>(redis_commands().size()));
   }
-  if (is_word(arguments[1], "list") && count == 2) {
+  if (equals_ignoring_case(arguments[1], "list") && count == 2) {
     put_array(out, redis_commands().size());
     for (const RedisCommand& each : redis_commands()) put_bulk(out, each.name);
     return;
   }
-  if (is_word(arguments[1], "info")) {
+  if (equals_ignoring_case(arguments[1], "info")) {
     if (count == 2) return command(connection, {arguments[0]});
     put_array(out, count - 2);
     for (size_t i = 2; i < count; ++i) {
@@ -95,12 +95,12 @@ void RedisServer::command(Connection& connection, const Arguments& arguments) {
     }
     return;
   }
-  if (is_word(arguments[1], "docs")) {
+  if (equals_ignoring_case(arguments[1], "docs")) {
     std::vector<const RedisCommand*> wanted;
     for (const RedisCommand& each : redis_commands()) {
       const bool named =
           std::any_of(arguments.begin() + 2, arguments.end(),
-                      [&](std::string_view name) { return is_word(name, each.name); });
+                      [&](std::string_view name) { return equals_ignoring_case(name, each.name); });
       if (named || count == 2) wanted.push_back(&each);
     }
     put_map(out, wanted.size(), connection.resp3);
@@ -117,7 +117,7 @@ void RedisServer::command(Connection& connection, const Arguments& arguments) {
     return;
   }
   fail(connection, fmt::format("ERR unknown subcommand '{}'. There are COUNT, DOCS, INFO and LIST.",
-                               shown(arguments[1])));
+                               truncated(arguments[1])));
 }
 
 // Executes INFO. Replies with the sections that the client has named, or with all sections if the
@@ -130,8 +130,8 @@ void RedisServer::info(Connection& connection, const Arguments& arguments) {
     const bool wanted =
         arguments.size() == 1 ||
         std::any_of(arguments.begin() + 1, arguments.end(), [&](std::string_view name) {
-          return is_word(name, section) || is_word(name, "all") || is_word(name, "default") ||
-                 is_word(name, "everything");
+          return equals_ignoring_case(name, section) || equals_ignoring_case(name, "all") ||
+                 equals_ignoring_case(name, "default") || equals_ignoring_case(name, "everything");
         });
     if (!wanted) continue;
     if (!text.empty()) text.append("\r\n");
@@ -164,7 +164,7 @@ std::string RedisServer::info_text(std::string_view section) const {
     text = "# Clients\r\n";
     line("connected_clients", counts_.connections);
     line("maxclients", config_.connection_count_max);
-    line("increments_under_way", under_way_);
+    line("increments_under_way", in_flight_count_);
   } else if (section == "persistence") {
     text = "# Persistence\r\n";
     line("loading", 0);

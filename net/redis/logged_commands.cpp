@@ -14,14 +14,14 @@
 namespace tally {
 namespace {
 
-constexpr std::string_view kTooManyUnderWay =
+constexpr std::string_view kTooManyInFlight =
     "TRYAGAIN NOT_APPLIED too many increments are under way; it is safe to try again";
-constexpr std::string_view kUnknown =
+constexpr std::string_view kUnknownOutcomeError =
     "UNKNOWN the increment may have been applied, or may still be applied. Do not just repeat it: "
     "look at the counter first. With TALLY.INCRBY, repeating is safe";
 // Consecutive commands of a client are combined into one log entry, until the entry has this many
 // bytes. Larger entries would hardly be faster, and would delay other clients.
-constexpr size_t kBundleBytes = size_t{16} << 10;
+constexpr size_t kBundleBytesMax = size_t{16} << 10;
 // If at least this many clients have sent increments at the same time, the server combines them
 // into one request, which saves processor time. With fewer clients, it must not: the leader then
 // counts their requests to decide when to write to disk (net/server/batching.h).
@@ -29,7 +29,7 @@ constexpr size_t kCombinedClientsMin = 25;
 // A transaction may have at most this many commands, and may read or increment at most this many
 // counters. All its results come back in a single reply, which must not get too long.
 constexpr size_t kTransactionSizeMax = 4096;
-constexpr size_t kTransactionBytesMax = kCommandBytesMax - kBundleBytes;
+constexpr size_t kTransactionBytesMax = kCommandBytesMax - kBundleBytesMax;
 // If a client sends "INCR a, GET b", the GET can go into the INCR's log entry, which saves a round
 // trip. But too many reads would bloat the log. So allow only this many per increment.
 constexpr size_t kReadsPerIncrement = 8;
@@ -62,8 +62,8 @@ bool can_be_queued(const RedisCommand& command) {
 // Adds a command to `bundle`. Returns an error message for the client, or an empty string on
 // success.
 // REQUIRES: the command is allowed in transactions, and has the right number of arguments.
-std::string add(const RedisCommand& command, std::span<const std::string_view> arguments,
-                RedisBundle& bundle) {
+std::string add_command(const RedisCommand& command, std::span<const std::string_view> arguments,
+                        RedisBundle& bundle) {
   if (command.verb == RedisVerb::kPing || command.verb == RedisVerb::kEcho) {
     return add_echo(arguments, bundle);
   }
@@ -101,7 +101,7 @@ RedisServer::Step RedisServer::refuse(Connection& connection, std::string_view t
 
 // Returns an error for the client if this node is not the leader and forwarding is off. Otherwise,
 // returns an empty string.
-std::string RedisServer::refusal(std::string_view name) const {
+std::string RedisServer::redirect_error(std::string_view name) const {
   if (config_.forward || owner_.redis_is_leader()) return {};
   const std::string address = owner_.redis_leader_address();
   if (address.empty()) return std::string(kNoLeader);
@@ -111,16 +111,16 @@ std::string RedisServer::refusal(std::string_view name) const {
 
 // Checks whether this node can accept another increment now. Returns an error message for the
 // client, or an empty string if it can.
-std::string RedisServer::admit(std::string_view name) {
-  std::string error = refusal(name);
-  if (!error.empty() || under_way_ < config_.limits.waiting_count_max) return error;
-  return shed();
+std::string RedisServer::admission_error(std::string_view name) {
+  std::string error = redirect_error(name);
+  if (!error.empty() || in_flight_count_ < config_.limits.waiting_count_max) return error;
+  return refuse_for_overload();
 }
 
 // Counts an increment that is refused because of overload, and returns the error for the client.
-std::string RedisServer::shed() {
+std::string RedisServer::refuse_for_overload() {
   ++counts_.shed;
-  return std::string(kTooManyUnderWay);
+  return std::string(kTooManyInFlight);
 }
 
 // ---- Bundles: commands that share one log entry
@@ -136,7 +136,7 @@ bool RedisServer::may_join_bundle(const Connection& connection, const RedisComma
   // without names, such as DBSIZE.
   if (names == 0) return false;
   return !bundle.empty() && !connection.bundle_sent && !connection.bundle_closed &&
-         parsed_.consumed <= kBundleBytes &&
+         parsed_.consumed <= kBundleBytesMax &&
          bundle.read_count() + names <= kReadsPerIncrement * bundle.increment_count();
 }
 
@@ -150,23 +150,23 @@ bool RedisServer::is_near_counter_limit(const RedisBundle& bundle) const {
 // Adds a command to the connection's bundle, which is a group of commands that will share one log
 // entry. Nothing is sent yet: execute_all() sends the bundle once it has added all the commands
 // that it can.
-RedisServer::Step RedisServer::bundle(Connection& connection, const RedisCommand& command,
-                                      const Arguments& arguments) {
-  if (connection.bundle_sent || !connection.slots.empty()) return Step::kWait;
+RedisServer::Step RedisServer::add_to_bundle(Connection& connection, const RedisCommand& command,
+                                             const Arguments& arguments) {
+  if (connection.bundle_sent || !connection.tally_slots.empty()) return Step::kWait;
   RedisBundle& bundle = connection.bundle;
   // Creating a counter fails if there are too many counters. All other commands in the same request
   // would then fail, too. So near the limit, a command that creates a counter gets a request of its
   // own.
   const bool alone = is_near_counter_limit(bundle) && counters().value(arguments[1]) == 0;
   if (bundle.empty()) {
-    const std::string error = admit(arguments[1]);
+    const std::string error = admission_error(arguments[1]);
     if (!error.empty()) return refuse(connection, error);
     connection.bundle_closed = alone;
-  } else if (alone || connection.bundle_closed || bundle.command().size() >= kBundleBytes ||
-             under_way_ + bundle.weight() >= config_.limits.waiting_count_max) {
+  } else if (alone || connection.bundle_closed || bundle.command().size() >= kBundleBytesMax ||
+             in_flight_count_ + bundle.weight() >= config_.limits.waiting_count_max) {
     return Step::kWait;
   }
-  const std::string error = add(command, arguments, bundle);
+  const std::string error = add_command(command, arguments, bundle);
   if (!error.empty()) return refuse(connection, error);
   ++counts_.commands[static_cast<size_t>(command.kind)];
   return Step::kDone;
@@ -176,7 +176,7 @@ RedisServer::Step RedisServer::bundle(Connection& connection, const RedisCommand
 // node.
 void RedisServer::send_bundle(Connection& connection) {
   connection.bundle_sent = true;
-  under_way_ += connection.bundle.weight();
+  in_flight_count_ += connection.bundle.weight();
   outgoing_.push_back(connection.index);
 }
 
@@ -208,7 +208,7 @@ size_t RedisServer::start_requests() {
       command += bundle_at(end).command();
       bundle_at(end++).drop_command();
     } while (end < combinable_count &&
-             command.size() + bundle_at(end).command().size() <= kBundleBytes);
+             command.size() + bundle_at(end).command().size() <= kBundleBytesMax);
     const auto senders = std::span(outgoing_).subspan(first, end - first);
     if (start_request(senders, command)) saved_count += senders.size() - 1;
   }
@@ -225,7 +225,7 @@ bool RedisServer::start_request(std::span<const uint32_t> senders, std::string_v
       Connection& connection = *connections_[index];
       counts_.shed += connection.bundle.increment_count();
       counts_.errors +=
-          connection.bundle.put_errors(kTooManyUnderWay, kTooManyUnderWay, connection.out);
+          connection.bundle.put_errors(kTooManyInFlight, kTooManyInFlight, connection.out);
       end_bundle(connection);
     }
     return false;
@@ -234,7 +234,7 @@ bool RedisServer::start_request(std::span<const uint32_t> senders, std::string_v
     connections_[senders[i - 1]]->next_in_request = connections_[senders[i]].get();
   }
   pool_.start(now_, *session_index, uint64_t{senders.front()} << 32,
-              Client::Execute{Bytes::passing(command)});
+              Client::Execute{Bytes::short_lived(command)});
   return true;
 }
 
@@ -255,7 +255,7 @@ void RedisServer::on_bundles_done(Connection& first, const Client::Done& done) {
       end_bundle(connection);
     } else if (done.outcome == Outcome::kUnknown) {
       counts_.unknown += connection.bundle.increment_count();
-      fail_bundle(connection, kUnknown);
+      fail_bundle(connection, kUnknownOutcomeError);
     } else {
       fail_bundle(connection, not_executed_text(done.reason));
     }
@@ -272,7 +272,7 @@ void RedisServer::fail_bundle(Connection& connection, std::string_view error) {
 // Cleans up after all commands in the connection's bundle have been answered. The connection can
 // then continue with its next commands.
 void RedisServer::end_bundle(Connection& connection) {
-  under_way_ -= connection.bundle.weight();
+  in_flight_count_ -= connection.bundle.weight();
   connection.bundle_sent = false;
   connection.bundle.clear();
   if (connection.fd >= 0) {
@@ -287,8 +287,9 @@ void RedisServer::end_bundle(Connection& connection) {
 
 // Handles a command that arrives between MULTI and EXEC: adds it to the transaction without
 // executing it.
-RedisServer::Step RedisServer::queue(Connection& connection, const RedisCommand& command,
-                                     const Arguments& arguments) {
+RedisServer::Step RedisServer::queue_in_transaction(Connection& connection,
+                                                    const RedisCommand& command,
+                                                    const Arguments& arguments) {
   Transaction& transaction = *connection.transaction;
   switch (command.verb) {
     case RedisVerb::kExec: execute_transaction(connection); return Step::kDone;
@@ -306,7 +307,7 @@ RedisServer::Step RedisServer::queue(Connection& connection, const RedisCommand&
     default: break;
   }
   RedisBundle& bundle = transaction.bundle;
-  std::string error = arguments.size() > 1 ? refusal(arguments[1]) : std::string();
+  std::string error = arguments.size() > 1 ? redirect_error(arguments[1]) : std::string();
   if (error.empty() && !can_be_queued(command)) {
     error = fmt::format("ERR '{}' cannot be part of a transaction", command.name);
   }
@@ -314,7 +315,7 @@ RedisServer::Step RedisServer::queue(Connection& connection, const RedisCommand&
     // As in Redis, a command with an invalid argument, such as "INCRBY a x", is still added to the
     // transaction. When the client sends EXEC, it gets an error for this command, and the other
     // commands are executed.
-    const std::string failure = add(command, arguments, bundle);
+    const std::string failure = add_command(command, arguments, bundle);
     if (!failure.empty()) {
       std::string reply;
       put_error(reply, failure);
@@ -362,7 +363,7 @@ void RedisServer::execute_transaction(Connection& connection) {
     counts_.errors += transaction->bundle.put_replies(no_answers, connection.resp3, connection.out);
     return;
   }
-  const std::string error = admit({});
+  const std::string error = admission_error({});
   if (!error.empty()) return fail(connection, error);
   connection.bundle.add_transaction(transaction->bundle);
   // A log entry that creates too many counters fails as a whole. So if we are near that limit, stop

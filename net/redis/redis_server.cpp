@@ -17,22 +17,22 @@ namespace {
 constexpr RespLimits kLimits{};
 // Limits for the commands of clients that have not logged in yet. They are low, so that an unknown
 // client cannot make the server use much memory.
-constexpr RespLimits kStrangerLimits{.argument_count_max = 16, .command_bytes_max = 16 << 10};
+constexpr RespLimits kLimitsBeforeLogin{.argument_count_max = 16, .command_bytes_max = 16 << 10};
 // The delay before a failed ReadIndexRequest is retried.
-constexpr Duration kAskAgainAfter = std::chrono::milliseconds(10);
+constexpr Duration kReadIndexRetryDelay = std::chrono::milliseconds(10);
 // If the leader does not answer a ReadIndexRequest within this time, the server sends a new one.
 // The first request was probably lost, for example because the connection to the leader broke.
-constexpr Duration kAnswerMax = std::chrono::seconds(1);
+constexpr Duration kReadIndexTimeout = std::chrono::seconds(1);
 // A client must complete its TLS handshake within this time, because a connection needs much more
 // memory during the handshake than after it.
-constexpr Duration kHandshakeMax = std::chrono::seconds(5);
+constexpr Duration kTlsHandshakeTimeout = std::chrono::seconds(5);
 constexpr size_t kReadBytes = size_t{64} << 10;
 // In one iteration of the event loop, the server reads about this many bytes from all Redis clients
 // together. Each client gets an equal share. Without this limit, many busy clients could delay
 // Raft's heartbeats.
-constexpr size_t kReadBytesOfAll = size_t{1} << 20;
-// In each iteration of the event loop, the server divides kReadBytesOfAll among its clients. With
-// very many clients, the shares would be tiny, so each client gets at least this many bytes.
+constexpr size_t kAllClientsReadBytes = size_t{1} << 20;
+// In each iteration of the event loop, the server divides kAllClientsReadBytes among its clients.
+// With very many clients, the shares would be tiny, so each client gets at least this many bytes.
 constexpr size_t kReadBytesMin = size_t{4} << 10;
 // The server stops reading from a client when this many bytes of its commands are waiting to be
 // executed (back-pressure). If the first waiting command alone is larger than this, the server
@@ -41,17 +41,17 @@ constexpr size_t kHeldInputBytesMax = size_t{80} << 10;
 // Commands can pile up while they wait for the leader or for earlier commands. Running them all at
 // once could delay Raft's heartbeats. So the server spends at most this long on them in each
 // iteration of the event loop.
-constexpr Duration kTurnMax = std::chrono::milliseconds(10);
+constexpr Duration kTurnTimeMax = std::chrono::milliseconds(10);
 
 // The Redis server sends its ReadIndexRequests under this client id, so that it can recognize the
 // responses.
-constexpr Endpoint kReadsEndpoint = RedisServer::kFirstEndpoint;
+constexpr Endpoint kReadIndexEndpoint = RedisServer::kFirstEndpoint;
 
 // Normally, a short read means that the socket is empty. After these epoll events, we must read
 // again anyway:
 // - EPOLLRDHUP: the peer has closed its side, and only the next read will report that.
 // - EPOLLPRI: the peer has sent TCP out-of-band data, which makes a read stop early.
-constexpr uint32_t kStopsReadEarly = EPOLLRDHUP | EPOLLPRI;
+constexpr uint32_t kShortReadEvents = EPOLLRDHUP | EPOLLPRI;
 
 }  // namespace
 
@@ -69,12 +69,12 @@ RedisServer::RedisServer(Loop& loop, const RedisConfig& config, RedisOwner& owne
              .secret = random_bits(),
              .operation_timeout = config.limits.request_timeout,
              .operations_max = config.limits.waiting_count_max}),
-      slots_(config.connection_count_max, config.address_connection_count_max) {}
+      client_slots_(config.connection_count_max, config.address_connection_count_max) {}
 
 RedisServer::~RedisServer() {
   for (const auto& connection : connections_) {
     if (connection == nullptr || connection->fd < 0) continue;
-    loop_.forget(connection->fd, *connection);
+    loop_.unwatch(connection->fd, *connection);
     ::close(connection->fd);
   }
 }
@@ -97,7 +97,7 @@ std::string RedisServer::reload_users() {
   if (!error.empty()) return error;
   for (const auto& each : connections_) {
     if (each == nullptr || each->user == nullptr) continue;
-    each->user = fresh.same(*each->user);
+    each->user = fresh.find_identical(*each->user);
     if (each->user == nullptr) close(*each);
   }
   users_ = std::move(fresh);
@@ -106,7 +106,7 @@ std::string RedisServer::reload_users() {
 
 void RedisServer::adopt(int fd) {
   const Origin origin = origin_of(fd);
-  const ClientSlots::Room room = slots_.find_room(origin);
+  const ClientSlots::Room room = client_slots_.find_room(origin);
   if (!room.found) {
     ++counts_.refused_connections;
     constexpr std::string_view kTooMany = "-ERR max number of clients reached\r\n";
@@ -122,12 +122,12 @@ void RedisServer::adopt(int fd) {
   ++counts_.accepted;
   ++counts_.connections;
   uint32_t index = 0;
-  if (free_.empty()) {
+  if (free_indexes_.empty()) {
     index = static_cast<uint32_t>(connections_.size());
     connections_.emplace_back();
   } else {
-    index = free_.back();
-    free_.pop_back();
+    index = free_indexes_.back();
+    free_indexes_.pop_back();
   }
   connections_[index] = std::make_unique<Connection>(*this, index, next_id_++, fd);
   connections_[index]->origin = origin;
@@ -136,7 +136,7 @@ void RedisServer::adopt(int fd) {
     const bool needs_certificate = config_.users_file.empty();
     connections_[index]->stream.accept_tls(*config_.credentials, origin, needs_certificate);
   }
-  slots_.enter(index, origin, connections_[index]->slot);
+  client_slots_.enter(index, origin, connections_[index]->slot);
   connections_[index]->events = wanted_events(*connections_[index]);
   loop_.watch(fd, connections_[index]->events, *connections_[index]);
 }
@@ -154,14 +154,14 @@ void RedisServer::on_connection_ready(Connection& connection, uint32_t events) {
 size_t RedisServer::input_room(const Connection& connection) {
   // Ignore the buffer limit while the next command is only partly received, or a very large command
   // could never arrive. The parser enforces a maximum command size.
-  if (connection.in.size() < connection.need) return kReadBytes;
+  if (connection.in.size() < connection.bytes_needed) return kReadBytes;
   return kHeldInputBytesMax - std::min(kHeldInputBytesMax, connection.in.size());
 }
 
 void RedisServer::receive(Connection& connection, uint32_t events) {
   const size_t room = input_room(connection);
   if (room == 0) return;
-  const size_t share = std::max(kReadBytesMin, kReadBytesOfAll / counts_.connections);
+  const size_t share = std::max(kReadBytesMin, kAllClientsReadBytes / counts_.connections);
   const size_t wanted = std::min({kReadBytes, share, room});
   Stream& stream = connection.stream;
   const bool had_tls = stream.has_tls();
@@ -171,31 +171,31 @@ void RedisServer::receive(Connection& connection, uint32_t events) {
   const ssize_t received = stream.receive(connection.fd, wanted, bytes);
   // In edge-triggered mode, epoll does not remind us of input that we have left in the socket. So
   // if there may be more to read, ask epoll to check the socket again.
-  if (received > 0 && (bytes.size() == wanted || (events & kStopsReadEarly) != 0)) {
+  if (received > 0 && (bytes.size() == wanted || (events & kShortReadEvents) != 0)) {
     loop_.rewatch(connection.fd, connection.events, connection);
   }
   if (received < 0 && (errno == EINTR || errno == EAGAIN)) {
-    if (!had_tls && stream.is_shaking_hands()) {
-      handshakes_.push_back({connection.index, connection.id, now_ + kHandshakeMax});
+    if (!had_tls && stream.is_handshaking()) {
+      handshakes_.push_back({connection.index, connection.id, now_ + kTlsHandshakeTimeout});
     }
     return;
   }
   if (received < 0) {
-    if (stream.trouble() != TlsTrouble::kNone) {
+    if (stream.tls_failure() != TlsFailure::kNone) {
       owner_.on_redis_event(fmt::format("redis client refused address={} error=\"{}\"",
                                         remote_address(connection.fd),
-                                        stream.why_ended(received, "recv")));
+                                        stream.close_reason(received, "recv")));
     }
     return close(connection);
   }
   if (received == 0) {
     // The client has closed its sending direction, but may still read. So answer the commands that
     // it has already sent, and close the connection afterwards.
-    connection.ended = true;
-    update_watch(connection);
-    return maybe_end(connection);
+    connection.input_ended = true;
+    update_watched_events(connection);
+    return maybe_close(connection);
   }
-  slots_.touch(connection.slot);
+  client_slots_.touch(connection.slot);
   // Discard the data, because this connection is about to be closed. Reading the data was still
   // necessary: closing a socket with unread data makes TCP reset the connection, and the client
   // could then lose its last replies.
@@ -206,27 +206,28 @@ void RedisServer::receive(Connection& connection, uint32_t events) {
     connection.closing = true;
     return;
   }
-  connection.moved_at = now_;
-  const bool waits = connection.reads || connection.resumes ||
-                     connection.in.size() + bytes.size() < connection.need;
+  connection.last_active_at = now_;
+  const bool waits = connection.awaits_read_index || connection.resume_pending ||
+                     connection.in.size() + bytes.size() < connection.bytes_needed;
   if (waits || !connection.in.empty()) {
     connection.in.append(bytes);
     if (!waits) execute_all(connection, connection.in, {});
   } else {
     execute_all(connection, bytes, {});
   }
-  update_watch(connection);
-  settle_memory(connection);
+  update_watched_events(connection);
+  update_memory_usage(connection);
 }
 
 // Executes the Redis commands in `bytes` in order. Stops at the first command that is incomplete or
 // has to wait, for example for the leader, and saves the rest in `connection.in`.
 // REQUIRES: either `connection.in` is empty, or `bytes` is a view of all of `connection.in`.
-void RedisServer::execute_all(Connection& connection, std::string_view bytes, Allowance allowance) {
+void RedisServer::execute_all(Connection& connection, std::string_view bytes,
+                              ReadCheck read_check) {
   const bool in_place = connection.in.empty();
-  const size_t whole = bytes.size();
-  const bool unread = connection.unread_bytes > config_.unread_bytes_max;
-  if (unread && !connection.is_busy()) {
+  const size_t total_bytes = bytes.size();
+  const bool too_much_unread = connection.unread_bytes > config_.unread_bytes_max;
+  if (too_much_unread && !connection.is_busy()) {
     fail(connection, fmt::format("ERR NOT_APPLIED more than {} MiB of replies are unread: this "
                                  "command and all that follow it on this connection were not "
                                  "executed. Read replies while sending, or send fewer commands "
@@ -234,13 +235,13 @@ void RedisServer::execute_all(Connection& connection, std::string_view bytes, Al
                                  config_.unread_bytes_max >> 20));
     connection.closing = true;
   }
-  connection.need = 0;
-  while (!bytes.empty() && !connection.closing && !unread &&
+  connection.bytes_needed = 0;
+  while (!bytes.empty() && !connection.closing && !too_much_unread &&
          connection.out.size() < kReplyBlockBytes) {
-    const RespLimits& limits = connection.user == nullptr ? kStrangerLimits : kLimits;
+    const RespLimits& limits = connection.user == nullptr ? kLimitsBeforeLogin : kLimits;
     const RespStatus status = parse_command(bytes, limits, parsed_);
     if (status == RespStatus::kNeedMore) {
-      connection.need = parsed_.need;
+      connection.bytes_needed = parsed_.bytes_needed;
       break;
     }
     if (status == RespStatus::kError) {
@@ -249,11 +250,11 @@ void RedisServer::execute_all(Connection& connection, std::string_view bytes, Al
       connection.closing = true;
       break;
     }
-    const size_t end = whole - bytes.size() + parsed_.consumed;
-    const bool may_read = end <= allowance.read_bytes;
+    const size_t end = total_bytes - bytes.size() + parsed_.consumed;
+    const bool may_read = end <= read_check.covered_bytes;
     if (!parsed_.arguments.empty() &&
-        execute(connection, parsed_.arguments, may_read, allowance.failed) == Step::kWait) {
-      if (!connection.is_busy()) wait_for_index(connection, bytes.size());
+        execute(connection, parsed_.arguments, may_read, read_check.failed) == Step::kWait) {
+      if (!connection.is_busy()) wait_for_read_index(connection, bytes.size());
       break;
     }
     bytes.remove_prefix(parsed_.consumed);
@@ -261,8 +262,8 @@ void RedisServer::execute_all(Connection& connection, std::string_view bytes, Al
   if (!connection.bundle.empty() && !connection.bundle_sent) send_bundle(connection);
   if (connection.closing) bytes = {};
   if (!in_place) {
-    connection.in.erase(0, whole - bytes.size());
-    if (bytes.empty()) give_back(connection.in);
+    connection.in.erase(0, total_bytes - bytes.size());
+    if (bytes.empty()) clear_buffer(connection.in);
   } else if (!bytes.empty()) {
     connection.in.assign(bytes);
   }
@@ -271,13 +272,13 @@ void RedisServer::execute_all(Connection& connection, std::string_view bytes, Al
 // This node might have outdated data, so it must check with the leader before it answers a GET.
 // This function puts the connection on the waiting list for that check. `bytes` is the size of the
 // commands that are waiting.
-void RedisServer::wait_for_index(Connection& connection, size_t bytes) {
-  connection.reads = true;
+void RedisServer::wait_for_read_index(Connection& connection, size_t bytes) {
+  connection.awaits_read_index = true;
   // Mark the current end of the client's input. Once this node has caught up with the leader, it
   // answers only the GETs before this mark. Later GETs may need newer data.
-  connection.read_bytes = bytes;
-  connection.read_by = now_ + config_.limits.request_timeout;
-  readers_look_at_ = std::min(readers_look_at_, connection.read_by);
+  connection.covered_bytes = bytes;
+  connection.read_deadline = now_ + config_.limits.request_timeout;
+  check_readers_at_ = std::min(check_readers_at_, connection.read_deadline);
   readers_.push_back(connection.index);
 }
 
@@ -289,13 +290,13 @@ uint32_t RedisServer::wanted_events(const Connection& connection) const {
   const bool can_use_edge_trigger = config_.credentials == nullptr;
   // Edge-triggered mode (EPOLLET) is faster, because epoll checks a socket only when new data has
   // arrived.
-  uint32_t events = can_use_edge_trigger ? EPOLLET | kStopsReadEarly : 0;
-  if (!connection.ended && input_room(connection) > 0) events |= EPOLLIN;
+  uint32_t events = can_use_edge_trigger ? EPOLLET | kShortReadEvents : 0;
+  if (!connection.input_ended && input_room(connection) > 0) events |= EPOLLIN;
   if (connection.blocked) events |= EPOLLOUT;
   return events;
 }
 
-void RedisServer::update_watch(Connection& connection) {
+void RedisServer::update_watched_events(Connection& connection) {
   if (connection.fd < 0) return;
   const uint32_t events = wanted_events(connection);
   if (events == connection.events) return;
@@ -307,20 +308,21 @@ void RedisServer::update_watch(Connection& connection) {
 
 void RedisServer::handle_timeouts() {
   pool_.wake(now_);
-  take_dones();
-  if (now_ >= answer_by_) ask_again(now_);
-  if (now_ >= readers_look_at_) fail_overdue_readers();
-  if (now_ >= blocked_look_at_) cut_off_blocked();
-  while (!handshakes_.empty() && handshakes_.front().until <= now_) end_handshake();
+  handle_results();
+  if (now_ >= read_index_deadline_) retry_read_index(now_);
+  if (now_ >= check_readers_at_) fail_overdue_readers();
+  if (now_ >= check_blocked_at_) disconnect_blocked_clients();
+  while (!handshakes_.empty() && handshakes_.front().until <= now_) expire_oldest_handshake();
 }
 
 Time RedisServer::deadline() const {
   const bool serves = read_index_ && owner_.redis_state().applied_index() >= *read_index_;
   if (serves || !resuming_.empty() || !outgoing_.empty() || pool_.has_sends()) return Time::min();
-  Time deadline = std::min({pool_.due(), blocked_look_at_, readers_look_at_, answer_by_});
+  Time deadline =
+      std::min({pool_.next_wake_at(), check_blocked_at_, check_readers_at_, read_index_deadline_});
   if (!handshakes_.empty()) deadline = std::min(deadline, handshakes_.front().until);
-  const bool asks = answer_by_ == kNever && !read_index_ && !readers_.empty();
-  if (asks) deadline = std::min(deadline, ask_again_at_);
+  const bool asks = read_index_deadline_ == kNever && !read_index_ && !readers_.empty();
+  if (asks) deadline = std::min(deadline, read_index_retry_at_);
   return deadline;
 }
 
@@ -331,7 +333,7 @@ size_t RedisServer::submit(Time now) {
   pool_.take_sends([&](uint32_t session_index, ClientRequest&& request) {
     // Give each session its own sender address. The Raft node replies to that address, so we can
     // tell which session an answer belongs to.
-    const Endpoint sender(kReadsEndpoint.value() + 1 + session_index);
+    const Endpoint sender(kReadIndexEndpoint.value() + 1 + session_index);
     owner_.on_redis_request({sender, endpoint_of(config_.node), std::move(request)});
   });
   ask_for_read_index();
@@ -339,15 +341,15 @@ size_t RedisServer::submit(Time now) {
 }
 
 void RedisServer::ask_for_read_index() {
-  const bool asked = answer_by_ != kNever;
-  if (asked || read_index_ || readers_.empty() || now_ < ask_again_at_) return;
-  answer_by_ = now_ + kAnswerMax;
-  asking_.swap(readers_);
-  // Send every ReadIndexRequest from the address kReadsEndpoint, so that its answer is easy to tell
-  // apart from other answers.
+  const bool asked = read_index_deadline_ != kNever;
+  if (asked || read_index_ || readers_.empty() || now_ < read_index_retry_at_) return;
+  read_index_deadline_ = now_ + kReadIndexTimeout;
+  readers_in_flight_.swap(readers_);
+  // Send every ReadIndexRequest from the address kReadIndexEndpoint, so that its answer is easy to
+  // tell apart from other answers.
   owner_.on_redis_request(
-      {kReadsEndpoint, endpoint_of(config_.node),
-       ClientRequest{.request_id = ++question_, .operation = ReadIndexRequest{}}});
+      {kReadIndexEndpoint, endpoint_of(config_.node),
+       ClientRequest{.request_id = ++read_index_request_id_, .operation = ReadIndexRequest{}}});
 }
 
 // The node calls this function in the middle of a step. So only store the answer here. reply()
@@ -359,57 +361,59 @@ void RedisServer::on_response(Endpoint to, ClientResponse&& response) {
 size_t RedisServer::reply(Time now) {
   now_ = now;
   for (auto& [to, response] : responses_) {
-    if (to != kReadsEndpoint) {
-      const uint64_t session_index = to.value() - kReadsEndpoint.value() - 1;
+    if (to != kReadIndexEndpoint) {
+      const uint64_t session_index = to.value() - kReadIndexEndpoint.value() - 1;
       pool_.on_response(now, static_cast<uint32_t>(session_index), response);
-    } else if (answer_by_ != kNever && response.request_id == question_) {
+    } else if (read_index_deadline_ != kNever && response.request_id == read_index_request_id_) {
       if (response.outcome == Outcome::kOk) {
-        answer_by_ = kNever;
+        read_index_deadline_ = kNever;
         read_index_ = response.index;
       } else if (response.reason == Reason::kNoMajority) {
         // There has been no leader for longer than an election takes, so a majority of the voters
         // is probably unreachable. Waiting is unlikely to help, so fail the reads at once.
-        answer_by_ = kNever;
-        serve_readers(asking_, /*failed=*/true);
+        read_index_deadline_ = kNever;
+        serve_readers(readers_in_flight_, /*failed=*/true);
       } else {
-        ask_again(now + kAskAgainAfter);
+        retry_read_index(now + kReadIndexRetryDelay);
       }
     }
   }
   responses_.clear();
-  take_dones();
+  handle_results();
   turn_began_ = monotonic_now();
   if (read_index_ && owner_.redis_state().applied_index() >= *read_index_) {
-    serve_readers(asking_, /*failed=*/false);
-    if (asking_.empty()) read_index_.reset();
+    serve_readers(readers_in_flight_, /*failed=*/false);
+    if (readers_in_flight_.empty()) read_index_.reset();
   }
-  resume_some();
+  resume_connections();
   return flush();
 }
 
 // Schedules another ReadIndexRequest for the waiting reads, to be sent at the time `at` or later.
 // REQUIRES: the previous request has failed, or is considered lost.
-void RedisServer::ask_again(Time at) {
-  answer_by_ = kNever;
-  ask_again_at_ = at;
-  readers_.insert(readers_.begin(), asking_.begin(), asking_.end());
-  asking_.clear();
+void RedisServer::retry_read_index(Time at) {
+  read_index_deadline_ = kNever;
+  read_index_retry_at_ = at;
+  readers_.insert(readers_.begin(), readers_in_flight_.begin(), readers_in_flight_.end());
+  readers_in_flight_.clear();
 }
 
 // Returns true if the Redis server has already used too much time in this iteration of the event
 // loop. The remaining clients must then wait for the next iteration, so that they do not delay
 // Raft's heartbeats.
-bool RedisServer::turn_is_long() const { return monotonic_now() - turn_began_ > kTurnMax; }
+bool RedisServer::is_turn_time_exceeded() const {
+  return monotonic_now() - turn_began_ > kTurnTimeMax;
+}
 
 // Executes the waiting commands of the connections in `resuming_`. If this takes too long, leaves
 // the remaining connections in `resuming_` for the next iteration of the event loop.
-void RedisServer::resume_some() {
+void RedisServer::resume_connections() {
   scratch_.swap(resuming_);
   size_t count = 0;
-  while (count < scratch_.size() && !turn_is_long()) {
+  while (count < scratch_.size() && !is_turn_time_exceeded()) {
     Connection& connection = *connections_[scratch_[count++]];
-    connection.resumes = false;
-    if (connection.fd >= 0 && !connection.reads && !connection.in.empty()) {
+    connection.resume_pending = false;
+    if (connection.fd >= 0 && !connection.awaits_read_index && !connection.in.empty()) {
       execute_all(connection, connection.in, {});
     }
     after_execution(connection);
@@ -420,9 +424,9 @@ void RedisServer::resume_some() {
 }
 
 void RedisServer::after_execution(Connection& connection) {
-  update_watch(connection);
-  settle_memory(connection);
-  maybe_end(connection);
+  update_watched_events(connection);
+  update_memory_usage(connection);
+  maybe_close(connection);
 }
 
 // Answers the waiting reads of the connections in `readers`, and removes each served connection
@@ -431,12 +435,12 @@ void RedisServer::after_execution(Connection& connection) {
 void RedisServer::serve_readers(std::vector<uint32_t>& readers, bool failed) {
   size_t count = 0;
   // If answering takes too long, leave the rest for the next iteration of the event loop.
-  while (count < readers.size() && (failed || !turn_is_long())) {
+  while (count < readers.size() && (failed || !is_turn_time_exceeded())) {
     Connection& connection = *connections_[readers[count++]];
-    connection.reads = false;
+    connection.awaits_read_index = false;
     if (connection.fd >= 0) {
       execute_all(connection, connection.in,
-                  {.read_bytes = connection.read_bytes, .failed = failed});
+                  {.covered_bytes = connection.covered_bytes, .failed = failed});
     }
     after_execution(connection);
   }
@@ -444,24 +448,24 @@ void RedisServer::serve_readers(std::vector<uint32_t>& readers, bool failed) {
 }
 
 void RedisServer::fail_overdue_readers() {
-  readers_look_at_ = kNever;
-  for (std::vector<uint32_t>* list : {&readers_, &asking_}) {
+  check_readers_at_ = kNever;
+  for (std::vector<uint32_t>* list : {&readers_, &readers_in_flight_}) {
     std::erase_if(*list, [&](uint32_t index) {
-      const Time read_by = connections_[index]->read_by;
-      if (read_by <= now_) {
+      const Time read_deadline = connections_[index]->read_deadline;
+      if (read_deadline <= now_) {
         scratch_.push_back(index);
         return true;
       }
-      readers_look_at_ = std::min(readers_look_at_, read_by);
+      check_readers_at_ = std::min(check_readers_at_, read_deadline);
       return false;
     });
   }
   serve_readers(scratch_, /*failed=*/true);
 }
 
-void RedisServer::take_dones() {
-  for (const Client::Done& done : pool_.dones()) on_done(done);
-  pool_.dones().clear();
+void RedisServer::handle_results() {
+  for (const Client::Done& done : pool_.results()) on_done(done);
+  pool_.results().clear();
 }
 
 void RedisServer::on_done(const Client::Done& done) {
@@ -469,16 +473,16 @@ void RedisServer::on_done(const Client::Done& done) {
   if (connection.bundle_sent) {
     on_bundles_done(connection, done);
   } else {
-    on_slot_done(connection, done);
+    on_tally_command_done(connection, done);
   }
 }
 
 // Schedules the connection to be handled later, if it still has commands to execute or needs to be
 // closed.
 void RedisServer::resume(Connection& connection) {
-  const bool has_more = !connection.in.empty() || connection.ended || connection.fd < 0;
-  if (!has_more || connection.resumes) return;
-  connection.resumes = true;
+  const bool has_more = !connection.in.empty() || connection.input_ended || connection.fd < 0;
+  if (!has_more || connection.resume_pending) return;
+  connection.resume_pending = true;
   resuming_.push_back(connection.index);
 }
 

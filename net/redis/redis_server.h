@@ -88,7 +88,7 @@ struct RedisConfig {
   size_t held_bytes_max = size_t{256} << 20;
   // The server disconnects a client that has unread replies, and has neither read nor sent anything
   // for this long.
-  Duration unread_max = std::chrono::seconds(10);
+  Duration unread_timeout = std::chrono::seconds(10);
 };
 
 // The functions that RedisServer needs from the node in which it runs.
@@ -167,7 +167,7 @@ class RedisServer final : public FrontEnd {
   // A client can have several TALLY.* commands in progress, and they may finish in any order. But
   // Redis replies must be sent in order. So each command has a Slot, which holds its result until
   // its turn comes.
-  struct Slot {
+  struct TallySlot {
     RedisVerb verb;
     Bits128 secret = {};  // only for TALLY.OPEN: the secret part of the new session's id
     // The client's IP address, used to enforce the limit on sessions per address. Set only when a
@@ -201,13 +201,14 @@ class RedisServer final : public FrontEnd {
     Stream stream;                    // sends and receives through `fd`, with or without TLS
     uint32_t events = 0;              // the events that epoll reports for `fd`
     bool resp3 = false;               // the client has chosen version 3 of the Redis protocol
-    bool ended = false;               // the client has closed its sending direction
+    bool input_ended = false;         // the client has closed its sending direction
     bool closing = false;             // execute no more commands; close after sending all replies
     bool dirty = false;               // flush() must process this connection (see `dirty_`)
-    bool resumes = false;             // reply() must process this connection (see `resuming_`)
-    bool blocked = false;      // the socket's send buffer is full, because the client does not read
-    bool reads = false;        // waiting for a read index; in the list `readers_` or `asking_`
-    bool bundle_sent = false;  // `bundle` was sent to the node and is not answered yet
+    bool resume_pending = false;      // reply() must process this connection (see `resuming_`)
+    bool blocked = false;  // the socket's send buffer is full, because the client does not read
+    bool awaits_read_index =
+        false;  // waiting for a read index; in the list `readers_` or `readers_in_flight_`
+    bool bundle_sent = false;    // `bundle` was sent to the node and is not answered yet
     bool bundle_closed = false;  // no further command may be added to `bundle`
     // A Redis client sends WATCH to protect its next transaction (MULTI, commands, EXEC). Tally
     // does not support WATCH and returns an error, but the client may already have sent the
@@ -217,16 +218,18 @@ class RedisServer final : public FrontEnd {
     // The index of this connection's session in the server's session pool. Valid only while the
     // connection has unfinished TALLY.* commands.
     uint32_t session_index = 0;
-    // The number of the command in `slots[0]`. Commands are numbered consecutively, and each answer
-    // carries its command's number. So the answer to command N belongs in slots[N - first_slot].
-    uint32_t first_slot = 0;
-    size_t need = 0;  // `in` is incomplete until it has this many bytes; don't parse it before
+    // The number of the command in `tally_slots[0]`. Commands are numbered consecutively, and each
+    // answer carries its command's number. So the answer to command N belongs in slots[N -
+    // first_tally_slot_number].
+    uint32_t first_tally_slot_number = 0;
+    size_t bytes_needed =
+        0;  // `in` is incomplete until it has this many bytes; don't parse it before
     // Before answering reads, this node asks the leader whether it is up to date. The answer covers
     // only this many bytes of input, which had arrived beforehand. Later reads need a new check, or
     // they could be stale.
-    size_t read_bytes = 0;
-    Time read_by;           // reads that have no read index by this time get an error
-    Time moved_at;          // while `blocked` is true: when the client last read or sent data
+    size_t covered_bytes = 0;
+    Time read_deadline;     // reads that have no read index by this time get an error
+    Time last_active_at;    // while `blocked` is true: when the client last read or sent data
     size_t held_bytes = 0;  // the part of RedisServer::held_bytes_ that belongs to this connection
     // The client's standard Redis commands, such as INCR, that will share one log entry. Empty
     // while a TALLY.* command is in progress, because the two kinds of commands never run at the
@@ -237,7 +240,7 @@ class RedisServer final : public FrontEnd {
     Connection* next_in_request = nullptr;
     // The client's TALLY.* commands that are still in progress, oldest first. Each is sent to the
     // cluster separately, so that it can be retried separately.
-    std::vector<Slot> slots;
+    std::vector<TallySlot> tally_slots;
     std::unique_ptr<Transaction> transaction;  // null: the client is not between MULTI and EXEC
     std::string in;                            // received commands that are not executed yet
     // New replies are written to `out`. If the client reads too slowly, `out` fills up. Its content
@@ -250,7 +253,7 @@ class RedisServer final : public FrontEnd {
 
     bool has_replies() const { return !unread.empty() || !out.empty(); }
     // Returns true if earlier commands have no reply yet, so that later commands must wait.
-    bool is_busy() const { return !bundle.empty() || !slots.empty(); }
+    bool is_busy() const { return !bundle.empty() || !tally_slots.empty(); }
   };
   // The result of an attempt to execute a command.
   enum class Step : uint8_t {
@@ -259,11 +262,11 @@ class RedisServer final : public FrontEnd {
   };
   // Before answering reads such as GET, a node asks the leader whether the node's data is current.
   // This struct holds the result of that check for one client.
-  struct Allowance {
-    // Only the reads in the first `read_bytes` bytes of the client's input may be answered. Later
-    // reads may have arrived after this node checked with the leader, so they could miss recent
-    // increments.
-    size_t read_bytes = 0;
+  struct ReadCheck {
+    // Only the reads in the first `covered_bytes` bytes of the client's input may be answered.
+    // Later reads may have arrived after this node checked with the leader, so they could miss
+    // recent increments.
+    size_t covered_bytes = 0;
     bool failed = false;  // no read index was received in time: reply with errors
   };
   using Arguments = std::vector<std::string_view>;
@@ -277,42 +280,43 @@ class RedisServer final : public FrontEnd {
   uint32_t wanted_events(const Connection& connection) const;
   static size_t input_room(const Connection& connection);
   void receive(Connection& connection, uint32_t events);
-  void execute_all(Connection& connection, std::string_view bytes, Allowance allowance);
-  void wait_for_index(Connection& connection, size_t bytes);
+  void execute_all(Connection& connection, std::string_view bytes, ReadCheck read_check);
+  void wait_for_read_index(Connection& connection, size_t bytes);
   void handle_timeouts();
   void ask_for_read_index();
-  void ask_again(Time at);
+  void retry_read_index(Time at);
   void serve_readers(std::vector<uint32_t>& readers, bool failed);
-  void resume_some();
-  bool turn_is_long() const;
+  void resume_connections();
+  bool is_turn_time_exceeded() const;
   void fail_overdue_readers();
   void after_execution(Connection& connection);
-  void take_dones();
+  void handle_results();
   void on_done(const Client::Done& done);
   void resume(Connection& connection);
   void mark_dirty(Connection& connection);
-  void update_watch(Connection& connection);
-  static void give_back(std::string& buffer);
-  void settle_memory(Connection& connection);
+  void update_watched_events(Connection& connection);
+  static void clear_buffer(std::string& buffer);
+  void update_memory_usage(Connection& connection);
   Connection& largest_connection();
   size_t flush();
   void flush_one(Connection& connection);
-  void keep_unread(Connection& connection);
-  void end_handshake();
-  void cut_off_blocked();
-  void maybe_end(Connection& connection);
+  void buffer_unread_replies(Connection& connection);
+  void expire_oldest_handshake();
+  void disconnect_blocked_clients();
+  void maybe_close(Connection& connection);
   void close(Connection& connection);
-  void free_if_drained(Connection& connection);
+  void destroy_if_unreferenced(Connection& connection);
   void fail(Connection& connection, std::string_view text);
 
   // ---- Implemented in logged_commands.cpp and tally_commands.cpp
   Step refuse(Connection& connection, std::string_view text);
-  std::string refusal(std::string_view name) const;
-  std::string admit(std::string_view name);
-  std::string shed();
+  std::string redirect_error(std::string_view name) const;
+  std::string admission_error(std::string_view name);
+  std::string refuse_for_overload();
   bool is_near_counter_limit(const RedisBundle& bundle) const;
   bool may_join_bundle(const Connection& connection, const RedisCommand& command) const;
-  Step bundle(Connection& connection, const RedisCommand& command, const Arguments& arguments);
+  Step add_to_bundle(Connection& connection, const RedisCommand& command,
+                     const Arguments& arguments);
   void send_bundle(Connection& connection);
   size_t pick_combinable();
   size_t start_requests();
@@ -320,19 +324,21 @@ class RedisServer final : public FrontEnd {
   void on_bundles_done(Connection& first, const Client::Done& done);
   void fail_bundle(Connection& connection, std::string_view error);
   void end_bundle(Connection& connection);
-  Step queue(Connection& connection, const RedisCommand& command, const Arguments& arguments);
+  Step queue_in_transaction(Connection& connection, const RedisCommand& command,
+                            const Arguments& arguments);
   void execute_transaction(Connection& connection);
-  Step start_tally(Connection& connection, const RedisCommand& command, const Arguments& arguments);
-  void on_slot_done(Connection& connection, const Client::Done& done);
-  void reply_slot(Connection& connection, const Slot& slot);
-  void reply_outcome(Connection& connection, const Slot& slot);
+  Step start_tally_command(Connection& connection, const RedisCommand& command,
+                           const Arguments& arguments);
+  void on_tally_command_done(Connection& connection, const Client::Done& done);
+  void reply_to_tally_command(Connection& connection, const TallySlot& slot);
+  void reply_outcome(Connection& connection, const TallySlot& slot);
 
   // ---- Implemented in commands.cpp, connection_commands.cpp and info_commands.cpp
   Step execute(Connection& connection, const Arguments& arguments, bool may_read, bool failed);
-  Origin limited_origin(const Connection& connection) const;
-  std::string ask_for_session(const Connection& connection, Slot& slot);
+  Origin origin_for_quota(const Connection& connection) const;
+  std::string reserve_session(const Connection& connection, TallySlot& slot);
   const Counters& counters() const;
-  bool take_name(Connection& connection, std::string_view name);
+  bool check_counter_name(Connection& connection, std::string_view name);
   void put_value(Connection& connection, int64_t value);
   void get(Connection& connection, const Arguments& arguments);
   void mget(Connection& connection, const Arguments& arguments);
@@ -353,7 +359,7 @@ class RedisServer final : public FrontEnd {
   void config(Connection& connection, const Arguments& arguments);
   void client(Connection& connection, const Arguments& arguments);
   bool set_name(Connection& connection, std::string_view name);
-  void unknown(Connection& connection, const Arguments& arguments);
+  void reply_unknown_command(Connection& connection, const Arguments& arguments);
 
   Loop& loop_;
   RedisConfig config_;
@@ -374,8 +380,8 @@ class RedisServer final : public FrontEnd {
   // The number of commands that are waiting for an answer from the node. It is limited by
   // waiting_count_max. A large command, such as a read of many counters, counts as several commands
   // (see RedisBundle::weight()).
-  size_t under_way_ = 0;
-  ClientSlots slots_;  // shares the allowed connections among IP addresses
+  size_t in_flight_count_ = 0;
+  ClientSlots client_slots_;  // shares the allowed connections among IP addresses
   // Answers from the node that are not handled yet. The node delivers them in the middle of its own
   // work, when it must not be interrupted. So they wait here until the next call of reply().
   std::vector<std::pair<Endpoint, ClientResponse>> responses_;
@@ -383,13 +389,13 @@ class RedisServer final : public FrontEnd {
   // All open connections. The other data structures refer to a connection by its index in this
   // vector. Unused elements are null.
   std::vector<std::unique_ptr<Connection>> connections_;
-  std::vector<uint32_t> free_;  // the indexes of the unused elements
+  std::vector<uint32_t> free_indexes_;  // the indexes of the unused elements
   uint64_t next_id_ = 1;
   size_t held_bytes_ = 0;           // the total size of the buffers of all connections
   std::vector<uint32_t> outgoing_;  // connections whose bundles submit() must send
   std::vector<uint32_t> dirty_;     // connections that flush() must process
   std::vector<uint32_t> resuming_;  // connections that reply() must process
-  Time blocked_look_at_ = kNever;   // when to check for clients that do not read their replies
+  Time check_blocked_at_ = kNever;  // when to check for clients that do not read their replies
   std::vector<uint32_t> scratch_;   // temporary list; kept here to reuse its memory
   Time turn_began_;                 // when the last reply() began to execute waiting commands
 
@@ -399,16 +405,16 @@ class RedisServer final : public FrontEnd {
   std::vector<uint32_t> readers_;
   // The connections whose reads are in progress: this node has already asked the leader for the
   // commit index, but has not answered the reads yet.
-  std::vector<uint32_t> asking_;
+  std::vector<uint32_t> readers_in_flight_;
   // A ReadIndexRequest can get lost. So if the leader has not answered by this time, the server
   // sends a new one. kNever while the server is not waiting for an answer.
-  Time answer_by_ = kNever;
+  Time read_index_deadline_ = kNever;
   // Before answering reads, this node asks the leader how far it must apply the log to be up to
   // date. This is the leader's answer. It is cleared once the reads are answered.
   std::optional<LogIndex> read_index_;
-  uint64_t question_ = 0;          // the request id of the last ReadIndexRequest
-  Time ask_again_at_;              // after a failed ReadIndexRequest: when to send the next one
-  Time readers_look_at_ = kNever;  // when to check for reads that have waited too long
+  uint64_t read_index_request_id_ = 0;  // the request id of the last ReadIndexRequest
+  Time read_index_retry_at_;        // after a failed ReadIndexRequest: when to send the next one
+  Time check_readers_at_ = kNever;  // when to check for reads that have waited too long
 
   RespCommand parsed_;  // the last parsed command; kept here to reuse its memory
   RedisCounts counts_;

@@ -14,16 +14,16 @@ namespace tally {
 namespace {
 
 // How often the server checks for clients that do not read their replies, and disconnects them.
-constexpr Duration kBlockedLookEvery = std::chrono::seconds(1);
+constexpr Duration kBlockedCheckInterval = std::chrono::seconds(1);
 // After a buffer was used, its memory is freed if its capacity is larger than this. Smaller buffers
 // keep their memory for the next use.
-constexpr size_t kKeptBytes = 512;
+constexpr size_t kKeptCapacityMax = 512;
 
 }  // namespace
 
 // Clears `buffer`, and also frees its memory if the buffer is large.
-void RedisServer::give_back(std::string& buffer) {
-  if (buffer.capacity() > kKeptBytes) {
+void RedisServer::clear_buffer(std::string& buffer) {
+  if (buffer.capacity() > kKeptCapacityMax) {
     std::string().swap(buffer);
   } else {
     buffer.clear();
@@ -66,36 +66,37 @@ void RedisServer::flush_one(Connection& connection) {
     if (bytes < 0 && errno == EAGAIN) break;
     if (bytes < 0) {
       close(connection);
-      return free_if_drained(connection);
+      return destroy_if_unreferenced(connection);
     }
-    connection.moved_at = now_;
+    connection.last_active_at = now_;
     connection.sent_bytes += static_cast<size_t>(bytes);
     if (connection.sent_bytes < block.size()) continue;
     connection.sent_bytes = 0;
     if (connection.unread.empty()) {
-      give_back(connection.out);
+      clear_buffer(connection.out);
     } else {
       connection.unread_bytes -= block.size();
       connection.unread.erase(connection.unread.begin());
     }
   }
-  if (connection.has_replies()) keep_unread(connection);
+  if (connection.has_replies()) buffer_unread_replies(connection);
   connection.blocked = connection.has_replies();
-  update_watch(connection);
-  settle_memory(connection);
+  update_watched_events(connection);
+  update_memory_usage(connection);
   // This client may have been paused because its output buffer was full. Sending may have made
   // room, so resume the client if its next command is ready.
-  const bool waits = connection.reads || connection.is_busy();
-  const bool has_command = !connection.in.empty() && connection.in.size() >= connection.need;
+  const bool waits = connection.awaits_read_index || connection.is_busy();
+  const bool has_command =
+      !connection.in.empty() && connection.in.size() >= connection.bytes_needed;
   if (!waits && has_command) resume(connection);
-  maybe_end(connection);
+  maybe_close(connection);
 }
 
 // Called when the socket's send buffer is full, because the client does not read its replies. Keeps
 // the unsent replies in memory until the client has read the earlier ones.
-void RedisServer::keep_unread(Connection& connection) {
-  if (!connection.blocked) connection.moved_at = now_;
-  blocked_look_at_ = std::min(blocked_look_at_, now_ + kBlockedLookEvery);
+void RedisServer::buffer_unread_replies(Connection& connection) {
+  if (!connection.blocked) connection.last_active_at = now_;
+  check_blocked_at_ = std::min(check_blocked_at_, now_ + kBlockedCheckInterval);
   if (connection.out.size() < kReplyBlockBytes) return;
   connection.out.shrink_to_fit();
   connection.unread_bytes += connection.out.size();
@@ -104,20 +105,20 @@ void RedisServer::keep_unread(Connection& connection) {
 
 // Called when the oldest TLS handshake in `handshakes_` has reached its deadline. Removes it from
 // the list, and closes its connection if the client has still not completed the handshake.
-void RedisServer::end_handshake() {
+void RedisServer::expire_oldest_handshake() {
   const Handshake handshake = handshakes_.front();
   handshakes_.pop_front();
   Connection* connection = connections_[handshake.index].get();
   if (connection == nullptr || connection->id != handshake.id) return;
-  if (connection->stream.is_shaking_hands()) close(*connection);
+  if (connection->stream.is_handshaking()) close(*connection);
 }
 
-void RedisServer::cut_off_blocked() {
-  blocked_look_at_ = kNever;
+void RedisServer::disconnect_blocked_clients() {
+  check_blocked_at_ = kNever;
   for (const auto& each : connections_) {
     if (each == nullptr || each->fd < 0 || !each->blocked) continue;
-    if (now_ - each->moved_at < config_.unread_max) {
-      blocked_look_at_ = now_ + kBlockedLookEvery;
+    if (now_ - each->last_active_at < config_.unread_timeout) {
+      check_blocked_at_ = now_ + kBlockedCheckInterval;
       continue;
     }
     ++counts_.cut_off;
@@ -129,7 +130,7 @@ void RedisServer::cut_off_blocked() {
 
 // Updates the total size of all buffers after the buffers of `connection` have changed. While the
 // total is above the limit, closes the connection with the largest buffers.
-void RedisServer::settle_memory(Connection& connection) {
+void RedisServer::update_memory_usage(Connection& connection) {
   size_t held = connection.in.size() + connection.out.size() + connection.unread_bytes;
   if (connection.transaction != nullptr) held += connection.transaction->bundle.held_bytes();
   held_bytes_ += held - connection.held_bytes;
@@ -157,24 +158,25 @@ RedisServer::Connection& RedisServer::largest_connection() {
 // ---- The end of a connection ----
 
 // Closes the connection if either side wants to end it and all replies have been sent.
-void RedisServer::maybe_end(Connection& connection) {
-  const bool ending = connection.closing || connection.ended;
-  const bool quiet = !connection.is_busy() && !connection.reads && !connection.resumes &&
-                     !connection.has_replies();
+void RedisServer::maybe_close(Connection& connection) {
+  const bool ending = connection.closing || connection.input_ended;
+  const bool quiet = !connection.is_busy() && !connection.awaits_read_index &&
+                     !connection.resume_pending && !connection.has_replies();
   if (connection.fd >= 0 && ending && quiet) close(connection);
-  free_if_drained(connection);
+  destroy_if_unreferenced(connection);
 }
 
 // Closes the socket and frees the buffers. Does not destroy the Connection object, because
-// unfinished increments and some lists still refer to it. free_if_drained() destroys it later.
+// unfinished increments and some lists still refer to it. destroy_if_unreferenced() destroys it
+// later.
 void RedisServer::close(Connection& connection) {
   if (connection.fd < 0) return;
-  loop_.forget(connection.fd, connection);
+  loop_.unwatch(connection.fd, connection);
   connection.stream.end(connection.fd);
   connection.stream = {};
   ::close(connection.fd);
   connection.fd = -1;
-  slots_.leave(connection.slot);
+  client_slots_.leave(connection.slot);
   --counts_.connections;
   std::string().swap(connection.in);
   std::string().swap(connection.out);
@@ -182,19 +184,19 @@ void RedisServer::close(Connection& connection) {
   connection.unread_bytes = 0;
   connection.sent_bytes = 0;
   connection.transaction = nullptr;
-  settle_memory(connection);
+  update_memory_usage(connection);
   mark_dirty(connection);  // so that the next flush() destroys the object if nothing refers to it
 }
 
 // Destroys `connection` if its socket is closed, all its commands have finished, and it is no
 // longer in any of the server's work queues.
-void RedisServer::free_if_drained(Connection& connection) {
-  const bool spoken_of =
-      connection.is_busy() || connection.reads || connection.resumes || connection.dirty;
-  if (connection.fd >= 0 || spoken_of) return;
+void RedisServer::destroy_if_unreferenced(Connection& connection) {
+  const bool is_referenced = connection.is_busy() || connection.awaits_read_index ||
+                             connection.resume_pending || connection.dirty;
+  if (connection.fd >= 0 || is_referenced) return;
   const uint32_t index = connection.index;
   connections_[index].reset();
-  free_.push_back(index);
+  free_indexes_.push_back(index);
 }
 
 }  // namespace tally

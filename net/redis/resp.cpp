@@ -19,8 +19,8 @@ RespStatus fail(RespCommand& command, std::string_view what) {
   return RespStatus::kError;
 }
 
-RespStatus need(RespCommand& command, size_t bytes) {
-  command.need = bytes;
+RespStatus need_more(RespCommand& command, size_t bytes) {
+  command.bytes_needed = bytes;
   return RespStatus::kNeedMore;
 }
 
@@ -81,7 +81,7 @@ RespStatus parse_inline(std::string_view bytes, const RespLimits& limits, RespCo
   const size_t end = bytes.substr(0, limits.inline_bytes_max).find('\n');
   if (end == std::string_view::npos) {
     if (bytes.size() >= limits.inline_bytes_max) return fail(command, "too big inline request");
-    return need(command, bytes.size() + 1);
+    return need_more(command, bytes.size() + 1);
   }
   command.consumed = end + 1;
   std::string_view line = bytes.substr(0, end);
@@ -98,8 +98,9 @@ RespStatus parse_inline(std::string_view bytes, const RespLimits& limits, RespCo
       return fail(command, "too big inline request");
     }
     const size_t start = command.unquoted.size();
-    if (!take_word(line, at, command.unquoted))
+    if (!take_word(line, at, command.unquoted)) {
       return fail(command, "unbalanced quotes in request");
+    }
     command.arguments.emplace_back(command.unquoted.data() + start,
                                    command.unquoted.size() - start);
   }
@@ -121,7 +122,7 @@ bool line_too_long(std::string_view bytes, size_t at) {
          bytes.substr(at, kLengthBytesMax).find('\r') == std::string_view::npos;
 }
 
-std::string shown(char c) {
+std::string escaped_char(char c) {
   const bool plain = c >= ' ' && c <= '~';
   return plain ? std::string(1, c) : fmt::format("\\x{:02x}", static_cast<unsigned char>(c));
 }
@@ -136,20 +137,20 @@ RespStatus parse_command(std::string_view bytes, const RespLimits& limits, RespC
   size_t at = 0;
   if (line_too_long(bytes, at)) return fail(command, "too big mbulk count string");
   const auto count_text = take_line(bytes, at);
-  if (!count_text) return need(command, bytes.size() + 1);
+  if (!count_text) return need_more(command, bytes.size() + 1);
   int64_t count = 0;
   const bool fits =
       parse_integer(*count_text, count) && count <= static_cast<int64_t>(limits.argument_count_max);
   if (!fits || bytes[at - 1] != '\n') return fail(command, "invalid multibulk length");
 
   for (int64_t i = 0; i < count; ++i) {
-    if (at == bytes.size()) return need(command, at + 1);
+    if (at == bytes.size()) return need_more(command, at + 1);
     if (bytes[at] != '$') {
-      return fail(command, fmt::format("expected '$', got '{}'", shown(bytes[at])));
+      return fail(command, fmt::format("expected '$', got '{}'", escaped_char(bytes[at])));
     }
     if (line_too_long(bytes, at)) return fail(command, "too big bulk count string");
     const auto length_text = take_line(bytes, at);
-    if (!length_text) return need(command, bytes.size() + 1);
+    if (!length_text) return need_more(command, bytes.size() + 1);
     int64_t length = 0;
     const bool length_fits = parse_integer(*length_text, length) && length >= 0 &&
                              length <= static_cast<int64_t>(limits.argument_bytes_max);
@@ -159,7 +160,7 @@ RespStatus parse_command(std::string_view bytes, const RespLimits& limits, RespC
       return fail(command,
                   fmt::format("a command of more than {} bytes", limits.command_bytes_max));
     }
-    if (bytes.size() < end + 2) return need(command, end + 2);
+    if (bytes.size() < end + 2) return need_more(command, end + 2);
     if (bytes[end] != '\r' || bytes[end + 1] != '\n') {
       return fail(command, "an argument is longer than its bulk length says");
     }

@@ -33,8 +33,9 @@ struct RespCommand {
   // `unquoted`. The vector is empty if the client has sent an empty line or an empty array. The
   // server does not reply to such input.
   std::vector<std::string_view> arguments;
-  size_t consumed = 0;   // after kOk: the length of the command in bytes
-  size_t need = 0;       // after kNeedMore: do not parse again before this many bytes have arrived
+  size_t consumed = 0;  // after kOk: the length of the command in bytes
+  size_t bytes_needed =
+      0;                 // after kNeedMore: do not parse again before this many bytes have arrived
   std::string error;     // after kError: a message that begins with "Protocol error: "
   std::string unquoted;  // storage for the words of an inline command, without their quotes
 };

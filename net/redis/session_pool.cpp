@@ -11,7 +11,7 @@ namespace {
 constexpr uint64_t kOperationsPerSession = kSessionWindow - 1;
 // A session can run only a limited number of operations at once. In a nearly full session, a client
 // would soon have to wait. So the pool prefers sessions that are at most half full.
-constexpr uint64_t kRoomyCount = kOperationsPerSession / 2;
+constexpr uint64_t kHalfFullCount = kOperationsPerSession / 2;
 
 // If the leader does not answer a request within this time, the request is sent again. The request
 // or its answer may have been lost.
@@ -33,18 +33,18 @@ void SessionPool::set_limits(Duration operation_timeout, size_t operations_max) 
   }
 }
 
-bool SessionPool::is_roomy(uint32_t session_index) const {
+bool SessionPool::is_at_most_half_full(uint32_t session_index) const {
   const Client& client = *sessions_[session_index].client;
-  return client.open_count() <= kRoomyCount && client.has_room();
+  return client.open_count() <= kHalfFullCount && client.has_room();
 }
 
 std::optional<uint32_t> SessionPool::choose() {
-  if (current_ < sessions_.size() && is_roomy(current_)) return current_;
+  if (current_ < sessions_.size() && is_at_most_half_full(current_)) return current_;
   const auto count = static_cast<uint32_t>(sessions_.size());
   // Prefer the first sessions in the pool. Under low load, the others then stay unused and expire.
   // This makes room for other clients, because the cluster limits the number of sessions.
   for (uint32_t i = 0; i < count; ++i) {
-    if (is_roomy(i)) return current_ = i;
+    if (is_at_most_half_full(i)) return current_ = i;
   }
   if (sessions_.size() < session_count_max()) {
     ClientConfig config;
@@ -69,32 +69,33 @@ void SessionPool::start(Time now, uint32_t session_index, uint64_t operation_id,
                         Client::Operation operation) {
   ++open_count_;
   sessions_[session_index].client->start(now, operation_id, std::move(operation));
-  after(session_index);
+  collect_changes(session_index);
 }
 
 void SessionPool::on_response(Time now, uint32_t session_index, const ClientResponse& response) {
   sessions_[session_index].client->on_response(now, config_.node, response);
-  after(session_index);
+  collect_changes(session_index);
 }
 
 void SessionPool::wake(Time now) {
-  if (now < due_) return;
-  due_ = kNever;
+  if (now < next_wake_at_) return;
+  next_wake_at_ = kNever;
   for (uint32_t i = 0; i < sessions_.size(); ++i) {
-    if (now >= sessions_[i].client->due()) sessions_[i].client->wake(now);
-    after(i);
+    if (now >= sessions_[i].client->next_wake_at()) sessions_[i].client->wake(now);
+    collect_changes(i);
   }
 }
 
-void SessionPool::after(uint32_t session_index) {
+void SessionPool::collect_changes(uint32_t session_index) {
   Client& client = *sessions_[session_index].client;
-  due_ = std::min(due_, client.due());
-  if (!client.sends().empty() && !std::exchange(sessions_[session_index].touched, true)) {
-    touched_.push_back(session_index);
+  next_wake_at_ = std::min(next_wake_at_, client.next_wake_at());
+  if (!client.sends().empty() &&
+      !std::exchange(sessions_[session_index].has_unsent_requests, true)) {
+    sessions_with_sends_.push_back(session_index);
   }
-  open_count_ -= client.dones().size();
-  dones_.insert(dones_.end(), client.dones().begin(), client.dones().end());
-  client.dones().clear();
+  open_count_ -= client.results().size();
+  results_.insert(results_.end(), client.results().begin(), client.results().end());
+  client.results().clear();
 }
 
 }  // namespace tally

@@ -43,32 +43,33 @@ class SessionPool {
   bool has_room(uint32_t session_index) const {
     return sessions_[session_index].client->has_room();
   }
-  // Starts `operation` in the given session. Its result later appears in dones(), labelled with
+  // Starts `operation` in the given session. Its result later appears in results(), labelled with
   // `operation_id`.
   //
   // To keep increments in order, start them in the same session.
   // REQUIRES: the session was picked by choose(), and has room for another operation.
   void start(Time now, uint32_t session_index, uint64_t operation_id, Client::Operation operation);
   void on_response(Time now, uint32_t session_index, const ClientResponse& response);
-  // Handles all timeouts and retries that are due. Must be called at the time due() or soon after.
+  // Handles all timeouts and retries that are due. Must be called at the time next_wake_at() or
+  // soon after.
   void wake(Time now);
-  Time due() const { return due_; }
+  Time next_wake_at() const { return next_wake_at_; }
 
   // Calls take(session_index, ClientRequest&&) for every request that must be sent. Within each
   // session, the oldest request comes first.
   template <class Take>
   void take_sends(Take take) {
-    for (const uint32_t session_index : touched_) {
-      sessions_[session_index].touched = false;
+    for (const uint32_t session_index : sessions_with_sends_) {
+      sessions_[session_index].has_unsent_requests = false;
       auto& sends = sessions_[session_index].client->sends();
       for (Client::Send& send : sends) take(session_index, std::move(send.request));
       sends.clear();
     }
-    touched_.clear();
+    sessions_with_sends_.clear();
   }
-  bool has_sends() const { return !touched_.empty(); }
+  bool has_sends() const { return !sessions_with_sends_.empty(); }
   // The results of operations that have ended. The caller must clear this list after processing it.
-  std::vector<Client::Done>& dones() { return dones_; }
+  std::vector<Client::Done>& results() { return results_; }
 
   // Sets the timeout for operations, and the maximum number of operations in flight. Lowering the
   // maximum does not close any sessions that are already open.
@@ -81,22 +82,23 @@ class SessionPool {
   // One session of the pool. Its Client keeps track of sequence numbers and retries.
   struct Session {
     std::unique_ptr<Client> client;
-    // True if this session is in touched_, the list of sessions that have requests to send.
-    bool touched = false;
+    // True if this session is in sessions_with_sends_, the list of sessions that have requests to
+    // send.
+    bool has_unsent_requests = false;
   };
-  bool is_roomy(uint32_t session_index) const;
+  bool is_at_most_half_full(uint32_t session_index) const;
   size_t session_count_max() const;
   // Must be called after every change to the given session, so that the pool learns of the
   // session's new results, requests to send, and next timeout.
-  void after(uint32_t session_index);
+  void collect_changes(uint32_t session_index);
 
   SessionPoolConfig config_;
   std::vector<Session> sessions_;
   uint32_t current_ = 0;  // the session that choose() tries first
-  std::vector<uint32_t> touched_;
-  std::vector<Client::Done> dones_;
+  std::vector<uint32_t> sessions_with_sends_;
+  std::vector<Client::Done> results_;
   size_t open_count_ = 0;
-  Time due_ = kNever;
+  Time next_wake_at_ = kNever;
 };
 
 }  // namespace tally

@@ -36,7 +36,7 @@ constexpr std::string_view kUnknownKeysFull =
 constexpr std::string_view kUnknownOpen =
     "UNKNOWN no answer came in time. Send TALLY.OPEN again: a session that nobody uses does no "
     "harm";
-constexpr std::string_view kUnknownOutcome =
+constexpr std::string_view kUnknownLookupFailed =
     "UNKNOWN nobody could answer this question now. Ask again";
 constexpr std::string_view kNoRoomForOutcome =
     "UNKNOWN the cluster does not know this key. To promise that the increment will never be "
@@ -50,7 +50,7 @@ constexpr std::string_view kSessionExpired =
     "EXPIRED nobody knows whether the increment was applied, because SESSION is wrong or the "
     "session has ended. Compare SESSION with the id that TALLY.OPEN has returned. If it is right, "
     "look at the counter";
-constexpr std::string_view kConfirmed =
+constexpr std::string_view kAnswerDeleted =
     "EXPIRED the cluster has deleted the answer to this increment, because SEQ is below the FIRST "
     "of a later command. With FIRST, the client says that it has received the answer";
 constexpr std::string_view kNotYetExecuted =
@@ -59,7 +59,7 @@ constexpr std::string_view kNotYetExecuted =
 constexpr std::string_view kOtherCounter =
     "REUSED this SEQ belongs to an increment of another counter. Check the name, SESSION and SEQ, "
     "and ask again";
-constexpr std::string_view kSyntax =
+constexpr std::string_view kTallySyntaxError =
     "ERR syntax error: after the name (and for TALLY.INCRBY the delta) comes ONCE key [FOR time], "
     "or SESSION id SEQ n FIRST n; and for TALLY.INCRBY perhaps MIN n and MAX n";
 
@@ -100,18 +100,18 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     return std::string(kNotAnInteger);
   }
   arguments = arguments.subspan(increments ? 3 : 2);
-  if (arguments.size() % 2 != 0) return std::string(kSyntax);
+  if (arguments.size() % 2 != 0) return std::string(kTallySyntaxError);
 
   constexpr std::array<std::string_view, 7> kOptions{"once",  "for", "session", "seq",
                                                      "first", "min", "max"};
   std::array<std::optional<std::string_view>, kOptions.size()> values;
   for (; !arguments.empty(); arguments = arguments.subspan(2)) {
     const auto option = std::find_if(kOptions.begin(), kOptions.end(), [&](std::string_view each) {
-      return is_word(arguments[0], each);
+      return equals_ignoring_case(arguments[0], each);
     });
-    if (option == kOptions.end()) return std::string(kSyntax);
+    if (option == kOptions.end()) return std::string(kTallySyntaxError);
     auto& value = values[static_cast<size_t>(option - kOptions.begin())];
-    if (value) return std::string(kSyntax);
+    if (value) return std::string(kTallySyntaxError);
     value = arguments[1];
   }
   const auto& [key, lifetime, session, sequence_text, first_text, lower, upper] = values;
@@ -130,14 +130,16 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     increment.wants_name_hash = session.has_value();
     execute.command = increment_command(increment);
   } else if (increment.lower || increment.upper) {
-    return std::string(kSyntax);
+    return std::string(kTallySyntaxError);
   }
   if (key) {
-    if (session || sequence || first || (lifetime && !increments)) return std::string(kSyntax);
+    if (session || sequence || first || (lifetime && !increments)) {
+      return std::string(kTallySyntaxError);
+    }
     if (key->empty()) return "ERR ONCE is empty: give a key that belongs to this increment alone";
-    Client::Execute::Keyed keyed{counter_key(increment.name, *key), kDefaultKeyLifetime};
+    Client::Execute::Keyed keyed{idempotency_key_for(increment.name, *key), kDefaultKeyLifetime};
     if (lifetime) {
-      const auto time = parse_time(*lifetime);
+      const auto time = parse_time_span(*lifetime);
       if (!time || *time > kKeyLifetimeMax) {
         return "ERR FOR is how long the key is remembered. Give a number with a unit, such as 90s, "
                "10m, 24h or 7d; at most 30d";
@@ -152,7 +154,7 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
   // nothing.
   if (!increments && !first) first = 1;
   // Reject an increment without the option FIRST, or the cluster's stored answers would pile up.
-  if (!session || !sequence || !first || lifetime) return std::string(kSyntax);
+  if (!session || !sequence || !first || lifetime) return std::string(kTallySyntaxError);
   if (*first < 1 || *sequence < *first) {
     return "ERR FIRST is 1 or more, and SEQ is FIRST or more: FIRST is the lowest SEQ that you "
            "have no answer for";
@@ -203,7 +205,7 @@ std::string_view not_executed_text(Reason reason) {
 
 // Returns the client's IP address, for the limits on sessions and idempotency keys per address.
 // Returns 0 for a client that has logged in as an administrator, who is exempt from these limits.
-Origin RedisServer::limited_origin(const Connection& connection) const {
+Origin RedisServer::origin_for_quota(const Connection& connection) const {
   const bool exempt =
       !config_.users_file.empty() && permission_of(connection) == Permission::kAdminister;
   return exempt ? Origin(0) : connection.origin;
@@ -211,18 +213,19 @@ Origin RedisServer::limited_origin(const Connection& connection) const {
 
 // Called before the client opens a session. Returns an error if clients with the same IP address
 // already have too many open sessions.
-std::string RedisServer::ask_for_session(const Connection& connection, Slot& slot) {
-  const Origin origin = limited_origin(connection);
+std::string RedisServer::reserve_session(const Connection& connection, TallySlot& slot) {
+  const Origin origin = origin_for_quota(connection);
   if (config_.sessions == nullptr || origin == Origin(0)) return {};
-  std::string error = config_.sessions->ask(origin, now_);
+  std::string error = config_.sessions->try_reserve(origin, now_);
   if (error.empty()) slot.origin = origin;
   return error;
 }
 
-RedisServer::Step RedisServer::start_tally(Connection& connection, const RedisCommand& command,
-                                           const Arguments& arguments) {
+RedisServer::Step RedisServer::start_tally_command(Connection& connection,
+                                                   const RedisCommand& command,
+                                                   const Arguments& arguments) {
   if (!connection.bundle.empty()) return Step::kWait;
-  Slot slot{.verb = command.verb};
+  TallySlot slot{.verb = command.verb};
   Client::Operation operation = Client::OpenSession{};
   if (command.verb == RedisVerb::kTallyOpen) {
     slot.secret = random_bits();
@@ -235,23 +238,23 @@ RedisServer::Step RedisServer::start_tally(Connection& connection, const RedisCo
                                 std::holds_alternative<Client::Execute::Numbered>(execute.identity);
     if (asks_by_number) slot.name_hash = counter_name_hash(arguments[1]);
     if (auto* keyed = std::get_if<Client::Execute::Keyed>(&execute.identity)) {
-      keyed->origin = limited_origin(connection);
+      keyed->origin = origin_for_quota(connection);
     }
     operation = std::move(execute);
   }
-  if (connection.slots.empty()) {
+  if (connection.tally_slots.empty()) {
     const std::string_view name = arguments.size() > 1 ? arguments[1] : std::string_view();
-    const std::string error = admit(name);
+    const std::string error = admission_error(name);
     if (!error.empty()) return refuse(connection, error);
     const std::optional<uint32_t> session_index = pool_.choose();
-    if (!session_index) return refuse(connection, shed());
+    if (!session_index) return refuse(connection, refuse_for_overload());
     connection.session_index = *session_index;
-  } else if (under_way_ >= config_.limits.waiting_count_max ||
+  } else if (in_flight_count_ >= config_.limits.waiting_count_max ||
              !pool_.has_room(connection.session_index)) {
     return Step::kWait;
   }
   if (command.verb == RedisVerb::kTallyOpen) {
-    const std::string error = ask_for_session(connection, slot);
+    const std::string error = reserve_session(connection, slot);
     if (!error.empty()) {
       const Step step = refuse(connection, "TRYAGAIN NOT_APPLIED " + error);
       if (step == Step::kDone) log_refusal(connection, error);
@@ -259,35 +262,37 @@ RedisServer::Step RedisServer::start_tally(Connection& connection, const RedisCo
     }
   }
   ++counts_.commands[static_cast<size_t>(command.kind)];
-  ++under_way_;
-  const uint32_t number = connection.first_slot + static_cast<uint32_t>(connection.slots.size());
-  connection.slots.push_back(std::move(slot));
+  ++in_flight_count_;
+  const uint32_t number =
+      connection.first_tally_slot_number + static_cast<uint32_t>(connection.tally_slots.size());
+  connection.tally_slots.push_back(std::move(slot));
   pool_.start(now_, connection.session_index, uint64_t{connection.index} << 32 | number,
               std::move(operation));
   return Step::kDone;
 }
 
-void RedisServer::on_slot_done(Connection& connection, const Client::Done& done) {
-  const uint32_t position = static_cast<uint32_t>(done.operation_id) - connection.first_slot;
-  --under_way_;
-  Slot& finished = connection.slots[position];
+void RedisServer::on_tally_command_done(Connection& connection, const Client::Done& done) {
+  const uint32_t position =
+      static_cast<uint32_t>(done.operation_id) - connection.first_tally_slot_number;
+  --in_flight_count_;
+  TallySlot& finished = connection.tally_slots[position];
   finished.done = done;
   if (finished.origin) {
     const bool opened = done.outcome == Outcome::kOk;
-    config_.sessions->answer(*finished.origin, opened ? done.index : LogIndex(0));
+    config_.sessions->finish_reservation(*finished.origin, opened ? done.index : LogIndex(0));
   }
   if (position != 0) return;
   size_t count = 0;
-  for (; count < connection.slots.size() && connection.slots[count].done; ++count) {
-    reply_slot(connection, connection.slots[count]);
+  for (; count < connection.tally_slots.size() && connection.tally_slots[count].done; ++count) {
+    reply_to_tally_command(connection, connection.tally_slots[count]);
   }
-  connection.first_slot += static_cast<uint32_t>(count);
-  connection.slots.erase(connection.slots.begin(),
-                         connection.slots.begin() + static_cast<std::ptrdiff_t>(count));
+  connection.first_tally_slot_number += static_cast<uint32_t>(count);
+  connection.tally_slots.erase(connection.tally_slots.begin(),
+                               connection.tally_slots.begin() + static_cast<std::ptrdiff_t>(count));
   resume(connection);
 }
 
-void RedisServer::reply_slot(Connection& connection, const Slot& slot) {
+void RedisServer::reply_to_tally_command(Connection& connection, const TallySlot& slot) {
   if (connection.fd < 0) return;
   mark_dirty(connection);
   const Client::Done& done = *slot.done;
@@ -321,7 +326,7 @@ void RedisServer::reply_slot(Connection& connection, const Slot& slot) {
 
 // Replies to TALLY.OUTCOME with three values: whether the increment was applied, the new value of
 // the counter, and the index of the log entry that determined the outcome.
-void RedisServer::reply_outcome(Connection& connection, const Slot& slot) {
+void RedisServer::reply_outcome(Connection& connection, const TallySlot& slot) {
   const Client::Done& done = *slot.done;
   const bool applied = done.outcome == Outcome::kOk;
   const bool refused = done.reason == Reason::kRefused;
@@ -331,13 +336,13 @@ void RedisServer::reply_outcome(Connection& connection, const Slot& slot) {
   if (done.reason == Reason::kExpired) {
     return fail(connection, by_key ? kKeyExpired : kSessionExpired);
   }
-  if (done.reason == Reason::kStaleSequence) return fail(connection, kConfirmed);
+  if (done.reason == Reason::kStaleSequence) return fail(connection, kAnswerDeleted);
   if (done.reason == Reason::kWindow) return fail(connection, kNotYetExecuted);
   if (done.reason == Reason::kKeysFull) return fail(connection, kNoRoomForOutcome);
   // The client asked whether an earlier increment was applied, but the lookup itself failed, for
   // example because there was no leader. So tell the client that the outcome is still unknown.
   if (!applied && !refused && done.reason != Reason::kNeverApplied) {
-    return fail(connection, kUnknownOutcome);
+    return fail(connection, kUnknownLookupFailed);
   }
   const CounterAnswer answer = first_answer(done.reply);
   if ((applied || refused) && slot.name_hash != 0 && answer.name_hash != slot.name_hash) {

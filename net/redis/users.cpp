@@ -50,7 +50,7 @@ std::string_view next_word(std::string_view& line) {
 
 // Applies one word from the line that describes `user`, such as "on" or "+@read". Returns an empty
 // string on success, and otherwise an error message.
-std::string apply(std::string_view word, RedisUser& user) {
+std::string apply_acl_rule(std::string_view word, RedisUser& user) {
   const auto allow = [&](Permission permission) {
     user.permission = std::max(user.permission, permission);
     return std::string();
@@ -85,9 +85,9 @@ std::string apply(std::string_view word, RedisUser& user) {
   // Accept the access rules listed below, because Redis writes them into its own ACL files. They
   // have no effect in Tally: every user may use all counters, and there are no publish/subscribe
   // channels.
-  for (const std::string_view same : {"~*", "allkeys", "&*", "allchannels", "resetchannels",
-                                      "sanitize-payload", "skip-sanitize-payload"}) {
-    if (word == same) return {};
+  for (const std::string_view ignored_rule : {"~*", "allkeys", "&*", "allchannels", "resetchannels",
+                                              "sanitize-payload", "skip-sanitize-payload"}) {
+    if (word == ignored_rule) return {};
   }
   // Quote the word in the error message only if it looks like a Redis access rule, such as "+get".
   // Any other word may be a password, which must not appear in the node's text log.
@@ -121,7 +121,7 @@ std::string RedisUsers::parse(std::string_view text, const std::string& path) {
   for (size_t number = 1; !text.empty(); ++number) {
     std::string_view line = text.substr(0, text.find('\n'));
     text.remove_prefix(std::min(line.size() + 1, text.size()));
-    const auto wrong = [&](std::string_view what) {
+    const auto make_error = [&](std::string_view what) {
       return fmt::format("{}:{}: {}", path, number, what);
     };
     const std::string_view first = next_word(line);
@@ -129,15 +129,15 @@ std::string RedisUsers::parse(std::string_view text, const std::string& path) {
     RedisUser user;
     user.name = next_word(line);
     if (first != "user" || user.name.empty()) {
-      return wrong("a line begins with: user NAME");
+      return make_error("a line begins with: user NAME");
     }
     const auto same_name = [&](const RedisUser& other) { return other.name == user.name; };
     if (std::any_of(users.begin(), users.end(), same_name)) {
-      return wrong(fmt::format("user {} is described twice", user.name));
+      return make_error(fmt::format("user {} is described twice", user.name));
     }
     for (std::string_view word = next_word(line); !word.empty(); word = next_word(line)) {
-      const std::string error = apply(word, user);
-      if (!error.empty()) return wrong(error);
+      const std::string error = apply_acl_rule(word, user);
+      if (!error.empty()) return make_error(error);
     }
     users.push_back(std::move(user));
   }
@@ -168,7 +168,7 @@ const RedisUser* RedisUsers::user_without_password() const {
   return found == users_.end() ? nullptr : &*found;
 }
 
-const RedisUser* RedisUsers::same(const RedisUser& user) const {
+const RedisUser* RedisUsers::find_identical(const RedisUser& user) const {
   const auto found = std::find(users_.begin(), users_.end(), user);
   return found == users_.end() ? nullptr : &*found;
 }

@@ -49,7 +49,7 @@ class RedisUsers {
   // Returns the user in this list who has the same name, passwords and permissions as `user`, or
   // null if there is none. After the users file is reloaded, the server calls this to find out
   // whether a logged-in user was changed or removed.
-  const RedisUser* same(const RedisUser& user) const;
+  const RedisUser* find_identical(const RedisUser& user) const;
 
  private:
   std::vector<RedisUser> users_;

@@ -9,17 +9,17 @@ namespace {
 // The leader waits briefly for more requests, so that it can write them to disk together. This is
 // the upper limit; most waits are much shorter. We tried 0.5 ms, but that was too short under high
 // CPU load.
-constexpr Duration kGatherMax = std::chrono::milliseconds(2);
+constexpr Duration kBatchWaitMax = std::chrono::milliseconds(2);
 // After answering its clients, the leader waits for their next requests, to write them to disk
 // together. With more than this many clients, it does not wait, because collecting all their
 // requests would take too long.
-constexpr size_t kAnsweredMax = 24;
+constexpr size_t kAnsweredClientsMax = 24;
 // The leader waits for extra requests to fill a batch. If too few arrive this many times in a row,
 // it skips most future waits.
-constexpr uint64_t kMissedMax = 8;
+constexpr uint64_t kFailedWaitsMax = 8;
 // The leader stops waiting for larger batches if that does not help. But it tries again on every
 // 64th batch, because the load may have changed.
-constexpr uint64_t kSkippedMax = 64;
+constexpr uint64_t kSkippedWaitsMax = 64;
 
 }  // namespace
 
@@ -28,17 +28,17 @@ void Batching::on_turn(const Turn& turn) {
   const uint64_t applied_count =
       turn.applied_count - std::exchange(applied_count_, turn.applied_count);
   if (!turn.leads) {
-    deaf_until_ = Time::min();
+    clients_paused_until_ = Time::min();
     batch_began_ = kNever;
-    if (keeps()) keeps_until_ = Time::min();
+    if (is_holding()) hold_until_ = Time::min();
     return;
   }
   if (turn.committed < turn.last) {
     if (batch_began_ == kNever) batch_began_ = turn.began;
-    if (turn.heard && grew) deaf_until_ = turn.ended + kGatherMax;
+    if (turn.polled_clients && grew) clients_paused_until_ = turn.ended + kBatchWaitMax;
     return;
   }
-  deaf_until_ = Time::min();
+  clients_paused_until_ = Time::min();
   const Time batch_began = std::exchange(batch_began_, kNever);
   // After a commit, the answered clients will soon send new requests. At other times, there is no
   // reason to delay the next disk write.
@@ -47,26 +47,28 @@ void Batching::on_turn(const Turn& turn) {
   // A batch with only one command suggests that there is only one client. Waiting for more requests
   // would just slow that client down.
   if (applied_count < 2) return;
-  if (turn.answered_count == 0 || turn.answered_count > kAnsweredMax || !should_wait()) return;
+  if (turn.answered_count == 0 || turn.answered_count > kAnsweredClientsMax || !should_wait()) {
+    return;
+  }
   // If we have just committed 10 requests, the clients will probably send 10 new ones. Wait for
   // them, and write them to disk together.
-  wanted_ = applied_count;
-  keeps_until_ = turn.ended + std::min(turn.began - batch_began, kGatherMax);
+  wanted_request_count_ = applied_count;
+  hold_until_ = turn.ended + std::min(turn.began - batch_began, kBatchWaitMax);
 }
 
 bool Batching::should_wait() {
-  if (missed_count_ < kMissedMax) return true;
+  if (failed_wait_count_ < kFailedWaitsMax) return true;
   // Waiting for more requests before a disk write has not paid off lately. Skip most waits, but
   // allow one now and then in case the load has changed.
-  if (++skipped_count_ < kSkippedMax) return false;
-  skipped_count_ = 0;
+  if (++skipped_wait_count_ < kSkippedWaitsMax) return false;
+  skipped_wait_count_ = 0;
   return true;
 }
 
-void Batching::release(uint64_t kept) {
-  missed_count_ = kept >= wanted_ ? 0 : missed_count_ + 1;
-  wanted_ = 0;
-  keeps_until_ = kNever;
+void Batching::release(uint64_t held_count) {
+  failed_wait_count_ = held_count >= wanted_request_count_ ? 0 : failed_wait_count_ + 1;
+  wanted_request_count_ = 0;
+  hold_until_ = kNever;
 }
 
 }  // namespace tally

@@ -35,7 +35,7 @@ class Batching {
   struct Turn {
     Time began;
     Time ended;
-    bool heard;  // the server has read from clients in this iteration
+    bool polled_clients;  // the server has read from clients in this iteration
     // Clients that have just been answered will probably send new requests soon. This is an
     // estimate of how many such clients there are.
     size_t answered_count;
@@ -49,37 +49,40 @@ class Batching {
 
   // Returns the time until which the server should not read from clients, so that their requests
   // pile up into a larger batch. Time::min() means no pause.
-  Time deaf_until() const { return deaf_until_; }
+  Time clients_paused_until() const { return clients_paused_until_; }
 
   // Returns true while the server should hold back write requests. More requests will probably
   // arrive soon, and all of them can then be written to disk together.
-  bool keeps() const { return wanted_ > 0; }
+  bool is_holding() const { return wanted_request_count_ > 0; }
   // Returns true if the server should stop collecting requests for a batch and pass them to Raft:
-  // either it has enough of them, or the time is up. `kept` is the number of requests collected so
-  // far.
-  bool is_over(Time now, uint64_t kept) const { return kept >= wanted_ || now >= keeps_until_; }
+  // either it has enough of them, or the time is up. `held_count` is the number of requests
+  // collected so far.
+  bool should_release(Time now, uint64_t held_count) const {
+    return held_count >= wanted_request_count_ || now >= hold_until_;
+  }
   // The server sometimes holds requests back, to write them to disk together. Returns the time at
   // which it must stop waiting for more, or kNever if it is not waiting.
-  Time keeps_until() const { return keeps_until_; }
+  Time hold_until() const { return hold_until_; }
   // The server holds requests back for a moment, so that they can share one disk write. Call this
-  // when it releases them. `kept` is how many there were.
-  void release(uint64_t kept);
+  // when it releases them. `held_count` is how many there were.
+  void release(uint64_t held_count);
 
  private:
   // Returns true if the leader should wait for more requests before the next disk write. The
   // decision is based on whether recent waits have paid off.
   bool should_wait();
 
-  Time deaf_until_ = Time::min();
+  Time clients_paused_until_ = Time::min();
   LogIndex last_;               // the index of the last log entry in the previous iteration
   uint64_t applied_count_ = 0;  // the number of applied commands in the previous iteration
   Time batch_began_ = kNever;   // when the current batch began; kNever: everything is committed
-  uint64_t wanted_ = 0;         // the number of requests to wait for; 0: do not wait
-  Time keeps_until_ = kNever;
-  uint64_t missed_count_ = 0;  // consecutive waits in which fewer than wanted_ requests arrived
+  uint64_t wanted_request_count_ = 0;  // the number of requests to wait for; 0: do not wait
+  Time hold_until_ = kNever;
+  uint64_t failed_wait_count_ =
+      0;  // consecutive waits in which fewer than wanted_request_count_ requests arrived
   // The leader normally waits for more requests before it writes to disk. If that has not helped
   // lately, it skips the wait. This counts the consecutive skips.
-  uint64_t skipped_count_ = 0;
+  uint64_t skipped_wait_count_ = 0;
 };
 
 }  // namespace tally

@@ -40,7 +40,7 @@ constexpr size_t kGroupNameBytesMax = 64;
 constexpr uint64_t kLogBytesMax = uint64_t{1} << 50;
 // The smallest valid size of a segment (log file). Some log entries are large, and every segment
 // must have room for several of them.
-constexpr uint64_t kSegmentBytesLeast = uint64_t{64} << 10;
+constexpr uint64_t kSegmentBytesMin = uint64_t{64} << 10;
 constexpr uint64_t kSegmentBytesMax = uint64_t{4} << 30;
 constexpr uint64_t kHourMs = 3'600'000;
 constexpr uint64_t kYearMs = 366 * 24 * kHourMs;
@@ -52,8 +52,8 @@ std::vector<ServerOption> make_table() {
        .value = "N",
        .help = "The number of this node, from 1 up",
        .member = &Options::id,
-       .least = 1,
-       .most = kFirstClient.value() - 1},
+       .value_min = 1,
+       .value_max = kFirstClient.value() - 1},
       {.name = "data",
        .value = "DIR",
        .help = "The data directory. It is created if its parent directory exists",
@@ -80,13 +80,13 @@ std::vector<ServerOption> make_table() {
        .help = "Start with an empty data directory, as part of a new cluster. Later starts ignore "
                "this flag",
        .member = &Options::bootstrap,
-       .only_flag = true},
+       .is_flag_only = true},
       {.name = "join",
        .value = "",
        .help = "Start with an empty data directory, and wait until 'tallyctl members add' or "
                "'replace' adds this node to its group. Later starts ignore this flag",
        .member = &Options::join,
-       .only_flag = true},
+       .is_flag_only = true},
       {.name = "listen",
        .value = "HOST:PORT",
        .help = "Where nodes and clients connect, if not at this node's address in --peers",
@@ -135,125 +135,125 @@ std::vector<ServerOption> make_table() {
        .value = "MS",
        .help = "A node that hears no leader for one to two times this long starts an election",
        .member = &Options::election_timeout_min,
-       .least = 1,
-       .most = kHourMs},
+       .value_min = 1,
+       .value_max = kHourMs},
       {.name = "heartbeat_ms",
        .value = "MS",
        .help = "How often the leader tells the others that it is there",
        .member = &Options::heartbeat_interval,
-       .least = 1,
-       .most = kHourMs},
+       .value_min = 1,
+       .value_max = kHourMs},
       {.name = "priority",
        .value = "N",
        .help = "The running node with the highest priority leads. Nodes with the same priority do "
                "not replace each other",
        .member = &Options::priority,
-       .least = 0,
-       .most = kPriorityMax,
-       .reloads = true},
+       .value_min = 0,
+       .value_max = kPriorityMax,
+       .is_reloadable = true},
       {.name = "lease_ms",
        .value = "MS",
        .help = "Let the leader answer reads without asking the other nodes, for half of this time "
                "after each increment. Clients can read old values if the clocks of the nodes are "
                "wrong. 0: always ask",
        .member = &Options::lease,
-       .least = 0,
-       .most = kHourMs},
+       .value_min = 0,
+       .value_max = kHourMs},
       {.name = "request_timeout_ms",
        .value = "MS",
        .help = "Every request gets an answer within this time",
        .member = &Options::request_timeout,
-       .least = 1,
-       .most = kYearMs,
-       .reloads = true},
+       .value_min = 1,
+       .value_max = kYearMs,
+       .is_reloadable = true},
       {.name = "connections_max",
        .value = "COUNT",
        .help = "How many clients may be connected to each port",
        .member = &Options::connection_count_max,
-       .least = 1,
-       .most = kCountMax},
+       .value_min = 1,
+       .value_max = kCountMax},
       {.name = "connections_per_address_max",
        .value = "COUNT",
        .help = "How many of them may come from one address. 0: all that nobody else needs",
        .member = &Options::address_connection_count_max,
-       .least = 0,
-       .most = kCountMax},
+       .value_min = 0,
+       .value_max = kCountMax},
       {.name = "waiting_requests_max",
        .value = "COUNT",
        .help = "Refuse further requests while this many wait for an answer",
        .member = &Options::waiting_count_max,
-       .least = 1,
-       .most = kCountMax,
-       .reloads = true},
+       .value_min = 1,
+       .value_max = kCountMax,
+       .is_reloadable = true},
       {.name = "sessions_max",
        .value = "COUNT",
        .help = "How many client sessions may be open in the cluster",
        .member = &Options::session_count_max,
-       .least = 1,
-       .most = kCountMax,
-       .reloads = true},
+       .value_min = 1,
+       .value_max = kCountMax,
+       .is_reloadable = true},
       {.name = "sessions_per_address_max",
        .value = "COUNT",
        .help = "How many of them the clients of one address may open at this node",
        .member = &Options::address_session_count_max,
-       .least = 1,
-       .most = kCountMax,
-       .reloads = true},
+       .value_min = 1,
+       .value_max = kCountMax,
+       .is_reloadable = true},
       {.name = "counters_max",
        .value = "COUNT",
        .help = "Create no new counters when there are this many",
        .member = &Options::record_count_max,
-       .least = 1,
-       .most = kCountersMax,
-       .reloads = true},
+       .value_min = 1,
+       .value_max = kCountersMax,
+       .is_reloadable = true},
       {.name = "session_timeout_ms",
        .value = "MS",
        .help = "A client session ends when it was not used for this long",
        .member = &Options::session_timeout,
-       .least = 1,
-       .most = kYearMs,
-       .reloads = true},
+       .value_min = 1,
+       .value_max = kYearMs,
+       .is_reloadable = true},
       {.name = "keys_max",
        .value = "COUNT",
        .help = "How many keys of increments (tallyctl inc --once) the cluster remembers",
        .member = &Options::key_count_max,
-       .least = 1,
-       .most = kCountMax,
-       .reloads = true},
+       .value_min = 1,
+       .value_max = kCountMax,
+       .is_reloadable = true},
       {.name = "keys_per_address_max",
        .value = "COUNT",
        .help = "How many keys of increments the cluster remembers for the clients of one address",
        .member = &Options::origin_key_count_max,
-       .least = 1,
-       .most = kCountMax,
-       .reloads = true},
+       .value_min = 1,
+       .value_max = kCountMax,
+       .is_reloadable = true},
       {.name = "segment_bytes",
        .value = "BYTES",
        .help = "The size of one file of the log. Several groups divide this size among them",
        .member = &Options::segment_bytes,
-       .least = kSegmentBytesLeast,
-       .most = kSegmentBytesMax},
+       .value_min = kSegmentBytesMin,
+       .value_max = kSegmentBytesMax},
       {.name = "snapshot_log_bytes",
        .value = "BYTES",
        .help = "Take a snapshot when this much of the log was applied since the last one",
        .member = &Options::snapshot_log_bytes,
-       .least = 1,
-       .most = kLogBytesMax,
-       .reloads = true},
+       .value_min = 1,
+       .value_max = kLogBytesMax,
+       .is_reloadable = true},
       {.name = "snapshot_interval_ms",
        .value = "MS",
        .help = "Also take a snapshot after this time, if there is anything new",
        .member = &Options::snapshot_interval,
-       .least = 1,
-       .most = kYearMs,
-       .reloads = true},
+       .value_min = 1,
+       .value_max = kYearMs,
+       .is_reloadable = true},
       {.name = "kept_log_bytes",
        .value = "BYTES",
        .help = "How much of the log to keep for followers that are a little late",
        .member = &Options::kept_log_bytes,
-       .least = 0,
-       .most = kLogBytesMax,
-       .reloads = true},
+       .value_min = 0,
+       .value_max = kLogBytesMax,
+       .is_reloadable = true},
   };
 }
 
@@ -261,9 +261,10 @@ std::string parse_number(const std::string& text, const ServerOption& option, ui
   const char* end = text.data() + text.size();
   const auto [stop, code] = std::from_chars(text.data(), end, number);
   const bool is_decimal = stop == end && (text.size() == 1 || text.front() != '0');
-  const bool fits = number >= option.least && number <= option.most;
+  const bool fits = number >= option.value_min && number <= option.value_max;
   if (code == std::errc() && is_decimal && fits) return {};
-  return fmt::format("'{}' is not a whole number from {} to {}", text, option.least, option.most);
+  return fmt::format("'{}' is not a whole number from {} to {}", text, option.value_min,
+                     option.value_max);
 }
 
 // Adds an optional field with the given name and type to the protobuf message definition `message`.
@@ -280,13 +281,13 @@ FieldDescriptorProto& add_field(std::string_view name, FieldDescriptorProto::Typ
 
 // The configuration file is a protobuf message in text format. Parsing it requires a schema. This
 // function builds the schema from the list of server options.
-google::protobuf::FileDescriptorProto config_format() {
+google::protobuf::FileDescriptorProto make_config_schema() {
   google::protobuf::FileDescriptorProto file;
   file.set_name("config.proto");
   DescriptorProto& config = *file.add_message_type();
   config.set_name("Config");
   for (const ServerOption& option : server_options()) {
-    if (option.only_flag) continue;
+    if (option.is_flag_only) continue;
     if (std::holds_alternative<std::string ServerOptions::*>(option.member)) {
       add_field(option.name, FieldDescriptorProto::TYPE_STRING, config);
     } else if (std::holds_alternative<bool ServerOptions::*>(option.member)) {
@@ -311,7 +312,7 @@ std::unique_ptr<ProtoMessage> make_config() {
   static google::protobuf::DescriptorPool pool;
   static google::protobuf::DynamicMessageFactory factory(&pool);
   static const ProtoMessage* const prototype =
-      factory.GetPrototype(pool.BuildFile(config_format())->message_type(0));
+      factory.GetPrototype(pool.BuildFile(make_config_schema())->message_type(0));
   return std::unique_ptr<ProtoMessage>(prototype->New());
 }
 
@@ -351,9 +352,9 @@ std::string name_before(std::string_view text, int line, int column) {
 
 // Receives the errors of the protobuf parser. Stores only the first error, because later ones are
 // often consequences of it, and adds the name of the option that has caused the error.
-class FirstError final : public google::protobuf::io::ErrorCollector {
+class FirstErrorCollector final : public google::protobuf::io::ErrorCollector {
  public:
-  FirstError(const std::string& path, const std::string& content)
+  FirstErrorCollector(const std::string& path, const std::string& content)
       : path_(path), content_(content) {}
 
   void AddError(int line, int column, const std::string& message) override {
@@ -376,11 +377,11 @@ class FirstError final : public google::protobuf::io::ErrorCollector {
     const std::string name = message.substr(begin, message.find('"', begin) - begin);
     std::vector<std::string> names;
     for (const ServerOption& option : server_options()) {
-      if (option.only_flag && option.name == name) {
+      if (option.is_flag_only && option.name == name) {
         return fmt::format("'{}' can be given only on the command line, as {}", name,
                            flag_of(name));
       }
-      if (!option.only_flag) names.push_back(option.name);
+      if (!option.is_flag_only) names.push_back(option.name);
     }
     const std::string closest = closest_word(name, names);
     return fmt::format("there is no option '{}'{}", name,
@@ -411,7 +412,7 @@ std::string lease_error(const ServerOptions& options) {
       ms(options.lease).count(), ms(options.election_timeout_min).count());
 }
 
-std::string group_error(const ServerOptions& options) {
+std::string member_list_error(const ServerOptions& options) {
   if (options.members.size() > kVotersMax) {
     return fmt::format("there are {} nodes, but a group has at most {}", options.members.size(),
                        kVotersMax);
@@ -458,8 +459,9 @@ std::string address_error(const std::string& address) {
   std::string port;
   const std::string error = parse_address(address, host, port);
   if (!error.empty()) return error;
-  if (std::stoul(port) == 0)
+  if (std::stoul(port) == 0) {
     return fmt::format("'{}': port 0 cannot be used. Give another port", address);
+  }
   return {};
 }
 
@@ -549,7 +551,7 @@ std::string set_option(const ServerOption& option, const std::string& text,
   return std::visit(set, option.member);
 }
 
-std::string load_config(const std::string& path, ServerOptions& options, OptionPlaces& places) {
+std::string load_config(const std::string& path, ServerOptions& options, OptionPositions& places) {
   std::error_code code;
   if (std::filesystem::is_directory(path, code)) {
     return fmt::format("--config: {} is a directory, not a file", path);
@@ -562,9 +564,9 @@ std::string load_config(const std::string& path, ServerOptions& options, OptionP
 }
 
 std::string parse_config(const std::string& text, const std::string& path, ServerOptions& options,
-                         OptionPlaces& places) {
+                         OptionPositions& places) {
   const std::unique_ptr<ProtoMessage> config = make_config();
-  FirstError error(path, text);
+  FirstErrorCollector error(path, text);
   TextFormat::ParseInfoTree locations;
   TextFormat::Parser parser;
   parser.RecordErrorsTo(&error);
@@ -580,18 +582,18 @@ std::string parse_config(const std::string& text, const std::string& path, Serve
         locations.GetLocation(field, field->is_repeated() ? 0 : -1);
     const std::string place = fmt::format("{}:{}:{}", path, at.line + 1, at.column + 1);
     places[option.name] = place;
-    const std::string wrong = set_option(option, field_text(*config, *field), options);
-    if (!wrong.empty()) return fmt::format("{}: {}: {}", place, option.name, wrong);
+    const std::string option_error = set_option(option, field_text(*config, *field), options);
+    if (!option_error.empty()) return fmt::format("{}: {}: {}", place, option.name, option_error);
   }
   return {};
 }
 
-std::string options_error(const ServerOptions& options, const OptionPlaces& places) {
+std::string options_error(const ServerOptions& options, const OptionPositions& places) {
   const auto name = [&](std::string_view option) {
     const auto place = places.find(option);
     return place == places.end() ? flag_of(option) : fmt::format("{}: {}", place->second, option);
   };
-  const auto wrong = [&](std::string_view option, const std::string& error) {
+  const auto with_option_name = [&](std::string_view option, const std::string& error) {
     return error.empty() ? error : fmt::format("{}: {}", name(option), error);
   };
   if (options.id == kNoNode) return "--id is missing. Give the number of this node, from 1 up";
@@ -606,45 +608,46 @@ std::string options_error(const ServerOptions& options, const OptionPlaces& plac
     return "--bootstrap and --join exclude each other. Give --join if the cluster is running "
            "already";
   }
-  std::string error = label_error(name("cluster"), options.cluster);
-  if (error.empty()) error = label_error(name("group"), options.group);
-  if (error.empty()) error = wrong("peers", group_error(options));
-  if (error.empty()) error = wrong("election_timeout_ms", heartbeat_error(options));
-  if (error.empty()) error = wrong("lease_ms", lease_error(options));
+  std::string error = cluster_or_group_name_error(name("cluster"), options.cluster);
+  if (error.empty()) error = cluster_or_group_name_error(name("group"), options.group);
+  if (error.empty()) error = with_option_name("peers", member_list_error(options));
+  if (error.empty()) error = with_option_name("election_timeout_ms", heartbeat_error(options));
+  if (error.empty()) error = with_option_name("lease_ms", lease_error(options));
   if (error.empty() && !options.listen.empty()) {
-    error = wrong("listen", address_error(options.listen));
+    error = with_option_name("listen", address_error(options.listen));
   }
   if (error.empty() && !options.metrics_listen.empty()) {
-    error = wrong("metrics_listen", address_error(options.metrics_listen));
+    error = with_option_name("metrics_listen", address_error(options.metrics_listen));
   }
-  if (error.empty()) error = wrong("groups", groups_error(options));
+  if (error.empty()) error = with_option_name("groups", groups_error(options));
   if (error.empty() && !options.http_listen.empty()) {
-    error = wrong("http_listen", address_error(options.http_listen));
+    error = with_option_name("http_listen", address_error(options.http_listen));
   }
   if (error.empty() && !options.redis_listen.empty()) {
-    error = wrong("redis_listen", redis_listen_error(options));
+    error = with_option_name("redis_listen", redis_listen_error(options));
   }
-  if (error.empty()) error = wrong("redis_advertise", redis_advertise_error(options));
+  if (error.empty()) error = with_option_name("redis_advertise", redis_advertise_error(options));
   if (error.empty() && !options.redis_users.empty() && options.redis_listen.empty()) {
-    error = wrong("redis_users", "this option needs --redis-listen, too");
+    error = with_option_name("redis_users", "this option needs --redis-listen, too");
   }
   return error;
 }
 
-std::vector<std::string_view> changed_options(const ServerOptions& was, const ServerOptions& is) {
+std::vector<std::string_view> changed_options(const ServerOptions& old_options,
+                                              const ServerOptions& new_options) {
   std::vector<std::string_view> names;
   for (const ServerOption& option : server_options()) {
-    const auto differs = [&](auto member) { return was.*member != is.*member; };
+    const auto differs = [&](auto member) { return old_options.*member != new_options.*member; };
     if (std::visit(differs, option.member)) names.push_back(option.name);
   }
   return names;
 }
 
-ServerOptions reloaded(const ServerOptions& options, const ServerOptions& fresh) {
+ServerOptions options_after_reload(const ServerOptions& options, const ServerOptions& fresh) {
   ServerOptions next = options;
   for (const ServerOption& option : server_options()) {
     const auto copy = [&](auto member) { next.*member = fresh.*member; };
-    if (option.reloads) std::visit(copy, option.member);
+    if (option.is_reloadable) std::visit(copy, option.member);
   }
   return next;
 }

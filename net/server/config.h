@@ -104,12 +104,12 @@ struct ServerOption {
                std::vector<PeerAddress> ServerOptions::*>
       member;
   // The smallest and the largest valid value, if the option is a number.
-  uint64_t least = 0;
-  uint64_t most = 0;
-  bool reloads = false;  // a running node applies the new value when it receives SIGHUP
+  uint64_t value_min = 0;
+  uint64_t value_max = 0;
+  bool is_reloadable = false;  // a running node applies the new value when it receives SIGHUP
   // If true, the option can be given only on the command line. Such an option is meant for a single
   // start of the node, whereas the configuration file applies to every start.
-  bool only_flag = false;
+  bool is_flag_only = false;
 };
 
 // Returns all options, in the order of the help text.
@@ -126,39 +126,40 @@ std::string set_option(const ServerOption& option, const std::string& text, Serv
 // Says where each option stands in the configuration file, for use in error messages. Maps the
 // option's name to a text of the form "FILE:LINE:COLUMN". Options that were set with flags, or not
 // set at all, are not in the map.
-using OptionPlaces = std::map<std::string, std::string, std::less<>>;
+using OptionPositions = std::map<std::string, std::string, std::less<>>;
 
 // Reads the configuration file at `path` into `options`, and adds each option's position to
 // `places`. Returns an empty string, or an error such as "FILE:LINE:COLUMN: heartbeat_ms: ...".
-std::string load_config(const std::string& path, ServerOptions& options, OptionPlaces& places);
+std::string load_config(const std::string& path, ServerOptions& options, OptionPositions& places);
 // Like load_config(), but parses `text` instead of reading a file. `path` is only used to name the
 // file in error messages and in `places`.
 std::string parse_config(const std::string& text, const std::string& path, ServerOptions& options,
-                         OptionPlaces& places);
+                         OptionPositions& places);
 
 // Checks whether required options are missing, and whether any options contradict each other.
 // Returns an empty string if there is no error, and otherwise an error message. The message names
 // the option by its flag, or by its position in the configuration file.
-std::string options_error(const ServerOptions& options, const OptionPlaces& places = {});
+std::string options_error(const ServerOptions& options, const OptionPositions& places = {});
 
-// Returns the names of all options whose values are different in `was` and `is`.
-std::vector<std::string_view> changed_options(const ServerOptions& was, const ServerOptions& is);
+// Returns the names of all options whose values are different in `old_options` and `new_options`.
+std::vector<std::string_view> changed_options(const ServerOptions& old_options,
+                                              const ServerOptions& new_options);
 // Returns the options that a running node must use after it has read its configuration again.
 // Options that can be changed while the node is running get their values from `fresh`. All other
 // options keep their values from `options`.
-ServerOptions reloaded(const ServerOptions& options, const ServerOptions& fresh);
+ServerOptions options_after_reload(const ServerOptions& options, const ServerOptions& fresh);
 
 // Parses a list of nodes, such as "1=127.0.0.1:8081,2=127.0.0.1:8082", and stores it in `members`.
 // Returns an empty string on success, and otherwise an error message.
 std::string parse_members(const std::string& text, std::vector<PeerAddress>& members);
 // One of the groups that a process hosts.
 struct GroupOption {
-  // Which state machine the group runs: the one that the program has passed to serve() (kOwn), or
-  // the built-in one for counters or for records.
-  enum class Kind : uint8_t { kOwn, kCounters, kRecords };
+  // Which state machine the group runs: the one that the program has passed to serve() (kCustom),
+  // or the built-in one for counters or for records.
+  enum class Kind : uint8_t { kCustom, kCounters, kRecords };
 
   std::string name;
-  Kind kind = Kind::kOwn;
+  Kind kind = Kind::kCustom;
 };
 // Parses a list of groups, such as "counter=counters,metadata=records", and stores it in `groups`.
 // Returns an empty string on success, and otherwise an error message.

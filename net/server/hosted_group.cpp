@@ -22,13 +22,13 @@ namespace {
 
 // How often a node tells its peers how far its log has grown. If the node later loses the end of
 // its log, it finds this out from its peers at its next start.
-constexpr Duration kTellProgress = std::chrono::seconds(1);
+constexpr Duration kProgressReportInterval = std::chrono::seconds(1);
 // A log can lose entries, for example when an old backup is restored. To detect this, each node
 // keeps track of how far every node's log has grown. It saves these numbers at least this often.
-constexpr Duration kStoreBatches = std::chrono::minutes(10);
+constexpr Duration kStoreBatchCountsInterval = std::chrono::minutes(10);
 // Soon after a peer connects or disconnects, this node saves how far each peer's log has grown. It
 // waits this long before saving, so that a new peer has time to report.
-constexpr Duration kStoreBatchesSoon = 2 * kTellProgress;
+constexpr Duration kStoreBatchCountsDelay = 2 * kProgressReportInterval;
 // How long a starting node waits for another process to release the lock on the data directory.
 constexpr Duration kLockWaitMax = std::chrono::seconds(1);
 // How long the leader may hold back new entries from a follower that is not needed for a quorum.
@@ -56,7 +56,7 @@ const char* role_text(const Raft& raft) {
 
 // Returns true if events of this kind are interesting for an operator. The node's text log contains
 // only these events. All others are only counted in the metrics.
-bool is_news(NoteKind kind) {
+bool is_worth_logging(NoteKind kind) {
   switch (kind) {
     case NoteKind::election_timeout:
     case NoteKind::became_leader:
@@ -158,10 +158,10 @@ HostedGroup::HostedGroup(const Process& process, std::string name, std::string d
       options_(process.options),
       name_(std::move(name)),
       directory_(std::move(directory)),
-      log_prefix_(is_alone() ? "" : fmt::format("group={} ", name_)),
+      log_prefix_(is_only_group() ? "" : fmt::format("group={} ", name_)),
       machine_(std::move(machine)),
       has_counters_(dynamic_cast<const Counters*>(machine_.get()) != nullptr),
-      had_past_(has_node_file(directory_)),
+      had_node_file_(has_node_file(directory_)),
       sessions_(options_.address_session_count_max,
                 [this](LogIndex index) { return node_->state().has_session(index); }) {}
 
@@ -184,14 +184,14 @@ void HostedGroup::undo_first_start() {
   // Peers remember the random id of this node's data directory. If a peer may have seen the id
   // already, we must keep it. If we came back with a new id, that peer would think our disk was
   // wiped, and refuse us.
-  const bool known = transport_ != nullptr && transport_->may_be_known();
+  const bool known = transport_ != nullptr && transport_->may_be_known_to_peers();
   // Delete the node's identity file only if it is new and unused: this start created it, no peer
   // knows the identity, and the node never ran. A node that ran may have written a log.
-  if (!had_past_ && !known && !started_) node_file_.remove();
+  if (!had_node_file_ && !known && !started_) node_file_.remove();
 }
 
 void HostedGroup::close() {
-  const std::string error = node_file_.store_batches();
+  const std::string error = node_file_.store_batch_counts();
   if (!error.empty()) log("warning", error);
 }
 
@@ -281,7 +281,7 @@ std::string HostedGroup::start_node() {
   Network& network = *this;
   NodeConfig config = node_config(options_, identity_);
   config.raft.voters = node_file_.voters();
-  config.raft.aligns_heartbeats = !is_alone();
+  config.raft.aligns_heartbeats = !is_only_group();
   node_ = std::make_unique<Node>(config, clock, network, *wal_, machine_->make_new());
   if (name_ == groups_of(options_).front().name) {
     node_->set_leader_listener(options_.leader_listener);
@@ -298,7 +298,7 @@ std::string HostedGroup::start_node() {
   }
   if (!node_->message().empty()) log("warning", node_->message());
   started_ = true;
-  if (members_.members.empty()) members_.members = first_members(config.raft).list();
+  if (members_.members.empty()) members_.members = initial_members(config.raft).list();
   if (node_->raft().members().list().empty()) {
     log("info", fmt::format("waits to be added to its group: use '{0} add {1}={2}', or '{0} "
                             "replace' if it takes the place of another node",
@@ -342,8 +342,8 @@ std::string HostedGroup::start_records() {
       process_.clients_loop, http,
       SessionPoolConfig{.node = options_.id, .seed = seed, .secret = {secret, random_word()}},
       [this](Envelope&& envelope) {
-        metrics_.on_request(/*of_client=*/true, monotonic_now);
-        take_request(std::move(envelope));
+        metrics_.on_request(/*from_client=*/true, monotonic_now);
+        submit_or_hold_request(std::move(envelope));
       });
   records_->set_limits(options_);
   const std::string error = records_->start(options_.http_listen);
@@ -355,31 +355,31 @@ std::string HostedGroup::start_records() {
 
 // ---- One iteration of the event loop ----
 
-Time HostedGroup::deadline(bool hears_clients) const {
-  if (has_news_ || disk_->has_news()) return Time::min();
-  return std::min({node_deadline_, transport_->deadline(), batching_.keeps_until(),
-                   hears_clients ? front_end_deadline() : kNever});
+Time HostedGroup::deadline(bool polls_clients) const {
+  if (has_new_input_ || disk_->has_inline_results()) return Time::min();
+  return std::min({node_deadline_, transport_->deadline(), batching_.hold_until(),
+                   polls_clients ? front_end_deadline() : kNever});
 }
 
 void HostedGroup::begin_turn(Time at, bool had_events) {
-  if (disk_->has_news()) disk_->deliver();
+  if (disk_->has_inline_results()) disk_->deliver();
   if (at >= transport_->deadline()) transport_->on_time(at);
   // The Raft node has work to do if a message has arrived or a disk operation has finished.
-  const bool has_work = has_news_ || disk_->delivered_count() != seen_disk_count_;
+  const bool has_work = has_new_input_ || disk_->delivered_count() != last_delivered_count_;
   // The Redis and HTTP servers do not tell us when a request arrives. So assume that any socket
   // event may have been such a request.
   const bool may_have_request = had_events && !front_ends_.empty();
   // Run the Raft node only if it may have work to do, or if a deadline has passed.
   has_stepped_ = has_work || may_have_request ||
-                 at >= std::min({node_deadline_, front_end_deadline(), batching_.keeps_until()});
+                 at >= std::min({node_deadline_, front_end_deadline(), batching_.hold_until()});
   if (!has_stepped_) return;
   const std::string error = step(at);
   if (failure_.empty()) failure_ = error;
-  has_news_ = false;
-  seen_disk_count_ = disk_->delivered_count();
+  has_new_input_ = false;
+  last_delivered_count_ = disk_->delivered_count();
 }
 
-void HostedGroup::end_turn(Time at, bool heard_clients, size_t answered) {
+void HostedGroup::end_turn(Time at, bool polled_clients, size_t answered) {
   for (FrontEnd* front_end : front_ends_) answered += front_end->reply(at);
   if (!has_stepped_) return;
   if (metrics_.expects_flush()) metrics_.on_flushed(now());
@@ -388,7 +388,7 @@ void HostedGroup::end_turn(Time at, bool heard_clients, size_t answered) {
   // collect requests for the next disk write.
   batching_.on_turn({.began = at,
                      .ended = now(),
-                     .heard = heard_clients,
+                     .polled_clients = polled_clients,
                      .answered_count = answered + std::exchange(forwarded_answer_count_, 0),
                      .leads = raft.is_leader() && raft.transfer_to() == kNoNode,
                      .last = raft.log().last_index(),
@@ -414,11 +414,11 @@ std::string HostedGroup::step(Time at) {
   metrics_.on_combined(saved_count);
   // The leader waits for a certain number of requests, to write them to disk together. If ten
   // requests were merged into one, count all ten, or it would wait needlessly.
-  const size_t kept_count = kept_.size() + saved_count;
-  if (batching_.keeps() && batching_.is_over(at, kept_count)) {
-    batching_.release(kept_count);
-    for (Envelope& envelope : kept_) node_->receive(std::move(envelope));
-    kept_.clear();
+  const size_t held_count = held_requests_.size() + saved_count;
+  if (batching_.is_holding() && batching_.should_release(at, held_count)) {
+    batching_.release(held_count);
+    for (Envelope& envelope : held_requests_) node_->receive(std::move(envelope));
+    held_requests_.clear();
   }
   node_->wake();
   // Small disk writes finish immediately. Report their completion to the node now, so that it can
@@ -443,9 +443,9 @@ std::string HostedGroup::step(Time at) {
 //   not rely on the log before then, because a lost log would look like one that was never written.
 std::string HostedGroup::after_step() {
   const Time at = now();
-  metrics_.on_step(at, *node_, !kept_.empty());
+  metrics_.on_step(at, *node_, !held_requests_.empty());
   for (const Note& note : node_->last_notes()) {
-    if (is_news(note.kind)) log("info", note_text(note));
+    if (is_worth_logging(note.kind)) log("info", note_text(note));
     if (note.kind == NoteKind::session_table_full || is_impossible(note.kind)) {
       log_event(note_text(note) +
                 (node_->raft().distrusted() == kNoNode
@@ -463,7 +463,7 @@ std::string HostedGroup::after_step() {
                                  wal_->room_needed_bytes(), directory_, disk_->free_bytes()));
     }
   }
-  std::string error = follow_members();
+  std::string error = update_members();
   if (!error.empty()) return error;
   const uint64_t batch = wal_->durable_batch();
   first_start_ = first_start_ && batch == 0;
@@ -478,26 +478,26 @@ std::string HostedGroup::after_step() {
         directory_);
   }
   if (at >= progress_due_at_) {
-    progress_due_at_ = next_multiple(at, kTellProgress);
-    transport_->tell_progress(batch);
+    progress_due_at_ = next_multiple(at, kProgressReportInterval);
+    transport_->broadcast_log_progress(batch);
   }
   // Suppose that a peer stops after 100 log writes, and returns with only 90 because an old backup
   // was restored. To detect this even if we restart too, we need the 100 on our disk. Peers are
   // often stopped for backups, so save these numbers soon after any peer stops or starts.
   if (transport_->take_peer_change()) {
-    batches_due_at_ = std::min(batches_due_at_, at + kStoreBatchesSoon);
+    store_batch_counts_at_ = std::min(store_batch_counts_at_, at + kStoreBatchCountsDelay);
   }
-  error = node_file_.see_batch(batch);
-  if (!error.empty() || at < batches_due_at_) return error;
-  batches_due_at_ = at + kStoreBatches;
-  return node_file_.begin_storing_batches();
+  error = node_file_.record_batch_count(batch);
+  if (!error.empty() || at < store_batch_counts_at_) return error;
+  store_batch_counts_at_ = at + kStoreBatchCountsInterval;
+  return node_file_.store_batch_counts_async();
 }
 
 // If the group's members have changed, passes the new list to the transport, and saves it in the
 // data directory's file "NODE". A restarting node needs this copy to find its peers, because it
 // connects to them before it reads its log. Returns an empty string on success, and otherwise an
 // error message. After an error, the node must stop.
-std::string HostedGroup::follow_members() {
+std::string HostedGroup::update_members() {
   const Raft& raft = node_->raft();
   std::vector<Member> members = raft.reachable_members();
   if (members != members_.members || raft.members_index() != members_.index) {
@@ -545,7 +545,7 @@ void HostedGroup::on_envelope(Envelope&& envelope) {
     if (!from_client) return;
     return refuse(envelope, Outcome::kNotApplied, Reason::kNotLeader, "the node is starting");
   }
-  has_news_ = true;
+  has_new_input_ = true;
   if (request == nullptr) return node_->receive(std::move(envelope));
   metrics_.on_request(from_client, monotonic_now);
   // A client may not send a command with several operations directly. Only the Redis server that
@@ -557,7 +557,7 @@ void HostedGroup::on_envelope(Envelope&& envelope) {
                   "a command may change only one counter; to change several at once, use MULTI and "
                   "EXEC at the Redis port");
   }
-  take_request(std::move(envelope));
+  submit_or_hold_request(std::move(envelope));
 }
 
 // Refuses a client's request. The answer contains `error`, a message for people that says why.
@@ -574,10 +574,10 @@ void HostedGroup::refuse(const Envelope& request, Outcome outcome, Reason reason
 // Passes a client's request to the node, either now or a little later. Reads are always passed on
 // at once. Writes wait in a queue while the leader is collecting several of them for a single disk
 // write.
-void HostedGroup::take_request(Envelope&& envelope) {
-  has_news_ = true;
-  if (batching_.keeps() && !is_read(std::get<ClientRequest>(envelope.message))) {
-    kept_.push_back(std::move(envelope));
+void HostedGroup::submit_or_hold_request(Envelope&& envelope) {
+  has_new_input_ = true;
+  if (batching_.is_holding() && !is_read(std::get<ClientRequest>(envelope.message))) {
+    held_requests_.push_back(std::move(envelope));
   } else {
     node_->receive(std::move(envelope));
   }
@@ -585,7 +585,7 @@ void HostedGroup::take_request(Envelope&& envelope) {
 
 void HostedGroup::on_redis_request(Envelope&& envelope) {
   if (!is_read(std::get<ClientRequest>(envelope.message))) metrics_.on_request(true, monotonic_now);
-  take_request(std::move(envelope));
+  submit_or_hold_request(std::move(envelope));
 }
 
 std::string HostedGroup::redis_leader_address() const {
@@ -594,7 +594,7 @@ std::string HostedGroup::redis_leader_address() const {
 
 std::string HostedGroup::on_snapshot_command() {
   if (!started_) return "the node is not started yet";
-  has_news_ = true;
+  has_new_input_ = true;
   node_->request_snapshot();
   return {};
 }
@@ -612,7 +612,7 @@ std::string HostedGroup::on_transfer_command(NodeId to) {
     if (follower.is_silent) return fmt::format("node {} does not answer the leader", to.value());
     if (follower.state == "repair") return fmt::format("node {} is being repaired", to.value());
   }
-  has_news_ = true;
+  has_new_input_ = true;
   node_->request_transfer(to);
   return {};
 }
@@ -648,7 +648,7 @@ std::string HostedGroup::on_members_command(const net::MembersCommand& command) 
     if (!member.address.empty()) addresses.push_back({member.id, member.address});
   }
   const std::string error = members_error(addresses);
-  has_news_ = true;
+  has_new_input_ = true;
   return error.empty() ? node_->change_members(read(command.from()), to) : error;
 }
 
@@ -674,23 +674,25 @@ void HostedGroup::on_refused(net::Refusal refusal, const std::string& error) {
   // To add a Raft group, the operator restarts the processes one by one with the new configuration.
   // A peer that has not been restarted yet does not know the group, and refuses our connection.
   // That is expected, so keep running.
-  if (refusal == net::REFUSAL_GROUP && !is_alone()) return;
+  if (refusal == net::REFUSAL_GROUP && !is_only_group()) return;
   // A refused connection is not fatal for a node that was started with --join. The peer may not
   // know yet that the node has been added.
   if (node_file_.voters().empty()) return;
   const bool other_directory = refusal == net::REFUSAL_OTHER_DIRECTORY;
-  const bool by_most = 2 * transport_->refusing_count() > options_.members.size() - 1;
-  if (first_start_ ? other_directory || by_most : other_directory && by_most) failure_ = error;
+  const bool refused_by_most = 2 * transport_->refusing_count() > options_.members.size() - 1;
+  if (first_start_ ? other_directory || refused_by_most : other_directory && refused_by_most) {
+    failure_ = error;
+  }
 }
 
 void HostedGroup::on_peer_gone(NodeId peer) {
-  has_news_ = true;
+  has_new_input_ = true;
   if (started_) node_->report_gone(peer);
 }
 
 void HostedGroup::hand_over() {
   if (!started_) return;
-  has_news_ = true;
+  has_new_input_ = true;
   handing_over_ = node_->raft().is_leader() && node_->raft().members().voter_count() > 1;
   // Drop to the lowest priority, so that no leader hands leadership to this node while it is
   // shutting down.
@@ -706,7 +708,7 @@ void HostedGroup::reload_redis_users() {
 }
 
 void HostedGroup::apply_options() {
-  has_news_ = true;
+  has_new_input_ = true;
   if (started_) {
     node_->set_limits(options_);
     node_->set_priority(options_.priority);
@@ -742,7 +744,7 @@ void HostedGroup::on_status_request(net::Status& status) {
   status.set_changing_members(raft.is_changing_members());
   // Just after a restart, Raft may not know yet that this node is already a member of the group. So
   // also ask `node_file_`, which has the member list on disk.
-  const bool is_joining = !raft.has_joined() && node_file_.waits();
+  const bool is_joining = !raft.has_joined() && node_file_.is_waiting_to_join();
   // Reveal the data directory's id only while this node waits to join, because the operator needs
   // it to add the node. Later, an attacker could use it to impersonate the node.
   if (is_joining) status.set_new_directory_id(identity_.directory_id);
@@ -782,14 +784,14 @@ void HostedGroup::on_status_request(net::Status& status) {
   }
   status.set_disk_full(wal_->is_full());
   status.set_disk_needed_bytes(wal_->room_needed_bytes());
-  status.set_quorum_full(raft.lacks_room());
+  status.set_quorum_full(raft.is_quorum_disk_full());
   status.set_distrusted(raft.distrusted().value());
   status.set_repairing(raft.is_repairing());
   status.set_repair_index(raft.repair_index().value());
   if (raft.is_repairing()) status.set_damage(node_->message());
 }
 
-void HostedGroup::describe() {
+void HostedGroup::write_status_file() {
   net::Status status;
   on_status_request(status);
   std::string text;

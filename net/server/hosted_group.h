@@ -64,19 +64,19 @@ class HostedGroup final : private Clock,
   // with other options. Keeps the file if a log or a peer may already depend on it.
   void undo_first_start();
 
-  // Returns the next time at which this group has work to do. If `hears_clients` is false, the
+  // Returns the next time at which this group has work to do. If `polls_clients` is false, the
   // timeouts of Redis and HTTP clients are ignored. Pass false while the server has paused reading
   // from clients.
-  Time deadline(bool hears_clients) const;
+  Time deadline(bool polls_clients) const;
   // Lets the Raft node handle its new messages, finished disk operations and timeouts, if there are
   // any. `had_events` is true if any file descriptor was ready in this iteration of the event loop.
   void begin_turn(Time at, bool had_events);
   // Sends the pending replies to Redis and HTTP clients. Call this at the end of each event loop
-  // iteration. `heard_clients` is true if the server read from client sockets in this iteration.
+  // iteration. `polled_clients` is true if the server read from client sockets in this iteration.
   // `answered` is the number of connections to which Port::flush() has just sent answers.
   // REQUIRES: Port::flush() was called first.
-  void end_turn(Time at, bool heard_clients, size_t answered);
-  Time deaf_until() const { return batching_.deaf_until(); }
+  void end_turn(Time at, bool polled_clients, size_t answered);
+  Time clients_paused_until() const { return batching_.clients_paused_until(); }
   // Returns an error message if the group cannot continue, and otherwise an empty string. After an
   // error, the caller must stop without sending the messages that the group has queued.
   const std::string& failure() const { return failure_; }
@@ -97,7 +97,7 @@ class HostedGroup final : private Clock,
   // Reloads the Redis user accounts from their file.
   void reload_redis_users();
   // Writes the status of the node to the file DESCRIPTION in the data directory.
-  void describe();
+  void write_status_file();
   Metrics::Source metrics();
 
  private:
@@ -124,13 +124,13 @@ class HostedGroup final : private Clock,
   std::string redis_leader_address() const override;
   void on_redis_event(const std::string& text) override { log_event(text); }
 
-  bool is_alone() const { return process_.groups.size() == 1; }
+  bool is_only_group() const { return process_.groups.size() == 1; }
   Time front_end_deadline() const;
   std::string step(Time at);
   std::string after_step();
-  std::string follow_members();
+  std::string update_members();
   void refuse(const Envelope& request, Outcome outcome, Reason reason, const std::string& error);
-  void take_request(Envelope&& envelope);
+  void submit_or_hold_request(Envelope&& envelope);
   void log(std::string_view level, const std::string& text) {
     process_.log.line(level, log_prefix_ + text);
   }
@@ -142,34 +142,35 @@ class HostedGroup final : private Clock,
   const std::string directory_;
   const std::string log_prefix_;  // names the group in the text log, if there are several groups
   const std::unique_ptr<StateMachine> machine_;
-  const bool has_counters_;  // machine_ consists of counters
-  const bool had_past_;      // the file NODE existed before this start
+  const bool has_counters_;   // machine_ consists of counters
+  const bool had_node_file_;  // the file NODE existed before this start
   const Time started_at_ = monotonic_now();
   bool handing_over_ = false;
   std::string failure_;
   // True if the node has received a message or command that it has not processed yet. This lets the
   // event loop skip idle Raft groups.
-  bool has_news_ = false;
-  uint64_t seen_disk_count_ = 0;  // PosixDisk::delivered_count() after the last step
+  bool has_new_input_ = false;
+  uint64_t last_delivered_count_ = 0;  // PosixDisk::delivered_count() after the last step
   bool has_stepped_ = false;  // the node has executed a step in this iteration of the event loop
 
   std::unique_ptr<PosixDisk> disk_;
   NodeFile node_file_;
   Identity identity_;
-  bool first_start_ = false;  // nothing was ever durable in this node's log
-  Time progress_due_at_;      // when to report the size of the log to the peers again
-  Time batches_due_at_;       // when to write the file NODE again
-  bool started_ = false;      // node_ exists, and takes part in its Raft group
-  HeldSessions sessions_;     // sessions that clients have opened at this node
+  bool first_start_ = false;    // nothing was ever durable in this node's log
+  Time progress_due_at_;        // when to report the size of the log to the peers again
+  Time store_batch_counts_at_;  // when to write the file NODE again
+  bool started_ = false;        // node_ exists, and takes part in its Raft group
+  HeldSessions sessions_;       // sessions that clients have opened at this node
   std::unique_ptr<Transport> transport_;
   std::unique_ptr<Wal> wal_;
   std::unique_ptr<Node> node_;
-  // The members that the transport has been told to connect to. follow_members() updates this list
+  // The members that the transport has been told to connect to. update_members() updates this list
   // when the group's membership changes.
   MemberList members_;
   Time node_deadline_ = kNever;
   Batching batching_;
-  std::vector<Envelope> kept_;  // requests that batching_ holds back, in the order of their arrival
+  std::vector<Envelope>
+      held_requests_;  // requests that batching_ holds back, in the order of their arrival
   // How many forwarded requests this node has answered in this iteration of the event loop. It
   // helps `batching_` to estimate how many clients may soon send another request.
   size_t forwarded_answer_count_ = 0;

@@ -21,7 +21,7 @@ constexpr size_t kBodyBytesMax = size_t{64} << 10;
 constexpr size_t kReadBytes = size_t{16} << 10;
 constexpr std::string_view kPlainText = "text/plain; charset=utf-8";
 
-std::string_view words_for(int code) {
+std::string_view reason_phrase(int code) {
   switch (code) {
     case 200: return "OK";
     case 400: return "Bad Request";
@@ -40,7 +40,8 @@ std::string_view words_for(int code) {
 
 }  // namespace
 
-int parse_http_request(std::string_view bytes, HttpRequest& request, size_t& size, bool& keeps) {
+int parse_http_request(std::string_view bytes, HttpRequest& request, size_t& size,
+                       bool& keep_alive) {
   size = bytes.size();
   const size_t head_size = bytes.find("\r\n\r\n");
   if (head_size > kHeadBytesMax) return bytes.size() > kHeadBytesMax ? 431 : 0;
@@ -55,7 +56,7 @@ int parse_http_request(std::string_view bytes, HttpRequest& request, size_t& siz
   request.method = line.substr(0, target_begin - 1);
   request.path = target.substr(0, path_size);
   request.query = target.substr(std::min(path_size + 1, target.size()));
-  keeps = line.ends_with(" HTTP/1.1");
+  keep_alive = line.ends_with(" HTTP/1.1");
 
   size_t body_size = 0;
   bool has_body_size = false;
@@ -75,7 +76,7 @@ int parse_http_request(std::string_view bytes, HttpRequest& request, size_t& siz
     // second request in the body.
     if (name.find_first_of(" \t") != std::string_view::npos) return 400;
     if (name == "transfer-encoding") return 411;
-    if (name == "connection" && value.find("close") != std::string_view::npos) keeps = false;
+    if (name == "connection" && value.find("close") != std::string_view::npos) keep_alive = false;
     if (name != "content-length") continue;
     if (std::exchange(has_body_size, true)) return 400;
     const auto [stop, code] = std::from_chars(value.data(), value.data() + value.size(), body_size);
@@ -98,7 +99,7 @@ class HttpServer::Client final : private Watcher {
     server_.loop_.watch(fd_, events_, *this);
   }
   ~Client() override {
-    server_.loop_.forget(fd_, *this);
+    server_.loop_.unwatch(fd_, *this);
     close(fd_);
   }
   Origin origin() const { return origin_; }
@@ -109,8 +110,8 @@ class HttpServer::Client final : private Watcher {
   void answer(int code, std::string_view type, std::string_view body) {
     received_.erase(0, request_bytes_);
     answer_ = fmt::format("HTTP/1.1 {} {}\r\nContent-Type: {}\r\nContent-Length: {}\r\n{}\r\n{}",
-                          code, words_for(code), type, body.size(),
-                          keeps_ ? "" : "Connection: close\r\n", wants_body_ ? body : "");
+                          code, reason_phrase(code), type, body.size(),
+                          keep_alive_ ? "" : "Connection: close\r\n", wants_body_ ? body : "");
     sent_bytes_ = 0;
     send_answer();
   }
@@ -136,7 +137,7 @@ class HttpServer::Client final : private Watcher {
   // If `received_` begins with a complete request, passes that request to the server's handler.
   void handle_request() {
     HttpRequest request;
-    const int code = parse_http_request(received_, request, request_bytes_, keeps_);
+    const int code = parse_http_request(received_, request, request_bytes_, keep_alive_);
     if (code == 0) return watch(EPOLLIN);
     watch(0);
     wants_body_ = request.method != "HEAD";
@@ -145,10 +146,10 @@ class HttpServer::Client final : private Watcher {
         config.credentials != nullptr && !config.allows_plain && !stream_.has_tls();
     if (stream_.has_tls()) request.permission = stream_.identity()->permission;
     if (code == 200 && !needs_tls) return server_.handler_(id_, request);
-    keeps_ = false;
+    keep_alive_ = false;
     answer(needs_tls ? 400 : code, kPlainText,
            needs_tls ? "this port needs TLS, so use https:// and a certificate\n"
-                     : fmt::format("{}\n", words_for(code)));
+                     : fmt::format("{}\n", reason_phrase(code)));
   }
 
   void send_answer() {
@@ -159,7 +160,7 @@ class HttpServer::Client final : private Watcher {
       if (sent < 0) return end();
       sent_bytes_ += static_cast<size_t>(sent);
     }
-    if (!keeps_) {
+    if (!keep_alive_) {
       stream_.end(fd_);
       return end();
     }
@@ -183,7 +184,7 @@ class HttpServer::Client final : private Watcher {
   Time active_at_ = monotonic_now();
   std::string received_;
   size_t request_bytes_ = 0;  // the size of the request that is being answered
-  bool keeps_ = true;         // the connection stays open after the answer
+  bool keep_alive_ = true;    // the connection stays open after the answer
   bool wants_body_ = true;
   std::string answer_;
   size_t sent_bytes_ = 0;

@@ -43,8 +43,9 @@ struct HttpRequest {
 // otherwise the HTTP status code of the error. The outputs are:
 // - `request`: all fields except `permission`.
 // - `size`: the length of the request in bytes.
-// - `keeps`: true if the client wants to keep the connection open.
-int parse_http_request(std::string_view bytes, HttpRequest& request, size_t& size, bool& keeps);
+// - `keep_alive`: true if the client wants to keep the connection open.
+int parse_http_request(std::string_view bytes, HttpRequest& request, size_t& size,
+                       bool& keep_alive);
 
 // Handles the requests on each connection one at a time. Limits the number of connections and the
 // size of each request, so that strangers cannot fill the node's memory.

@@ -92,12 +92,12 @@ void LatencyHistogram::add(Duration latency, uint64_t count) {
   sum_ += latency * static_cast<int64_t>(count);
 }
 
-void Metrics::on_step(Time now, const Node& node, bool kept) {
+void Metrics::on_step(Time now, const Node& node, bool has_held_requests) {
   ++step_count_;
   for (const Note& note : node.last_notes()) ++notes_[static_cast<size_t>(note.kind)];
   const Raft& raft = node.raft();
   uint64_t count = node.proposed_count() - std::exchange(proposed_count_, node.proposed_count());
-  if (!kept) {
+  if (!has_held_requests) {
     if (received_count_ > 0) proposed_.add(now - received_at_, received_count_);
     received_count_ = 0;
     count += std::exchange(combined_count_, 0);

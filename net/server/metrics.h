@@ -45,11 +45,11 @@ class LatencyHistogram {
 
 class Metrics {
  public:
-  // Must be called for each request that arrives. `of_client` is false if another node has
+  // Must be called for each request that arrives. `from_client` is false if another node has
   // forwarded the request. `now` is a function that reads the clock.
   template <class Clock>
-  void on_request(bool of_client, const Clock& now) {
-    request_count_ += of_client;
+  void on_request(bool from_client, const Clock& now) {
+    request_count_ += from_client;
     // To save time, read the clock only for the first request of each batch.
     if (received_count_++ == 0) received_at_ = now();
   }
@@ -60,9 +60,9 @@ class Metrics {
     received_count_ += saved_count;
     combined_count_ += saved_count;
   }
-  // Updates the metrics. Call this after each step of `node`. `kept` is true if the server is
-  // keeping some requests back for the next batch.
-  void on_step(Time now, const Node& node, bool kept);
+  // Updates the metrics. Call this after each step of `node`. `has_held_requests` is true if the
+  // server is keeping some requests back for the next batch.
+  void on_step(Time now, const Node& node, bool has_held_requests);
   // Records the latency of the commands that were just answered. Must be called each time the
   // server has sent the node's answers to the clients.
   void on_flushed(Time now) { advance(replied_, applied_index_, now); }

@@ -32,10 +32,10 @@ constexpr uint32_t kVersion = 4;
 // The last line of the file consists of this text and a checksum: the XXH3-64 hash of all lines
 // before it. Because the line begins with '#', the protobuf parser treats it as a comment.
 constexpr std::string_view kChecksumPrefix = "# checksum ";
-constexpr std::string_view kRemedy =
+constexpr std::string_view kRestoreAdvice =
     "It says whose data directory this is. Bring it back from any copy of this directory";
 
-// The size of the signatures that prove_batch() creates. A signature is the first half of an
+// The size of the signatures that sign_batch_count() creates. A signature is the first half of an
 // HMAC-SHA256. These 128 bits are enough to prevent guessing.
 constexpr size_t kProofBytes = 16;
 // No real log ever gets this many writes. So if a peer claims that our log has lost more writes
@@ -52,7 +52,7 @@ std::string random_key() {
 }
 
 // Ignores the error messages of the protobuf parser, because load() has its own error message.
-class Silent final : public google::protobuf::io::ErrorCollector {
+class SilentErrorCollector final : public google::protobuf::io::ErrorCollector {
  public:
   void AddError(int /*line*/, int /*column*/, const std::string& /*message*/) override {}
 };
@@ -110,7 +110,7 @@ std::string NodeFile::load(const std::string& directory) {
   stream << file.rdbuf();
   if (!file) return errno_text(path);
   const std::string text = stream.str();
-  Silent errors;
+  SilentErrorCollector errors;
   google::protobuf::TextFormat::Parser parser;
   parser.RecordErrorsTo(&errors);
   // Accept unknown fields, which a file in a newer format may contain. The check below can then
@@ -130,7 +130,7 @@ std::string NodeFile::load(const std::string& directory) {
   if (!parsed || !intact) {
     return fmt::format("{}: damaged, {}. {}", path,
                        has_checksum ? "its checksum does not fit" : "its checksum is missing",
-                       kRemedy);
+                       kRestoreAdvice);
   }
   content_ = content;
   new_key_ = content_.key().empty() ? random_key() : std::string();
@@ -169,7 +169,7 @@ std::string NodeFile::create(const Identity& identity, const std::string& cluste
 
 void NodeFile::remove() {
   if (!exists()) return;
-  if (storing_.valid()) storing_.wait();
+  if (pending_store_.valid()) pending_store_.wait();
   unlink((directory_ + "/NODE").c_str());
   content_.Clear();
 }
@@ -225,8 +225,8 @@ std::string NodeFile::check(const Identity& identity, const std::vector<uint64_t
   const std::vector<uint64_t> own(content_.voters().begin(), content_.voters().end());
   // Normally, --peers must list the voters with which the group was founded. Skip this check if
   // this node joined the group later, or if the membership has changed since the founding.
-  const bool were_added = own.empty() || content_.members_size() > 0;
-  if (same && (were_added || own == voters)) return {};
+  const bool skip_voter_check = own.empty() || content_.members_size() > 0;
+  if (same && (skip_voter_check || own == voters)) return {};
   if (same) {
     return fmt::format(
         "the data directory {} belongs to a group of the nodes {}, but --peers lists the nodes {}. "
@@ -239,7 +239,7 @@ std::string NodeFile::check(const Identity& identity, const std::vector<uint64_t
       directory_, content_.node_id(), content_.cluster(), content_.group());
 }
 
-std::string NodeFile::see_batch(uint64_t batch) {
+std::string NodeFile::record_batch_count(uint64_t batch) {
   // After the first log write, record on disk right away that a log exists. Otherwise, a node that
   // lost its log would look like one that never had a log.
   const bool first = content_.batch() == 0 && batch > 0;
@@ -264,23 +264,24 @@ uint64_t NodeFile::peer_directory_id(NodeId peer) const {
   return found == nullptr ? 0 : found->directory_id();
 }
 
-bool NodeFile::waits() const {
-  return was_added() &&
-         waits_to_join(members().members, NodeId(content_.node_id()), content_.directory_id());
+bool NodeFile::is_waiting_to_join() const {
+  return was_added() && tally::is_waiting_to_join(members().members, NodeId(content_.node_id()),
+                                                  content_.directory_id());
 }
 
 bool NodeFile::accepts(NodeId peer, uint64_t directory_id, bool peer_was_added) const {
-  return accepts_directory(peer_directory_id(peer), directory_id, peer_was_added, waits());
+  return accepts_directory(peer_directory_id(peer), directory_id, peer_was_added,
+                           is_waiting_to_join());
 }
 
-NodeFile::PeerBatch NodeFile::peer_batch(uint64_t directory_id) const {
+NodeFile::PeerBatchCount NodeFile::peer_batch_count(uint64_t directory_id) const {
   for (const auto& peer : content_.peers()) {
     if (peer.directory_id() == directory_id) return {peer.batch(), peer.batch_proof()};
   }
   return {};
 }
 
-void NodeFile::see_peer_batch(uint64_t directory_id, const PeerBatch& batch) {
+void NodeFile::record_peer_batch_count(uint64_t directory_id, const PeerBatchCount& batch) {
   if (batch.proof.size() > kProofBytes) return;  // a long proof would only fill this node's memory
   for (auto& peer : *content_.mutable_peers()) {
     if (peer.directory_id() != directory_id) continue;
@@ -289,22 +290,22 @@ void NodeFile::see_peer_batch(uint64_t directory_id, const PeerBatch& batch) {
   }
 }
 
-std::string NodeFile::store_batches() {
+std::string NodeFile::store_batch_counts() {
   if (!new_key_.empty()) content_.set_key(new_key_);
   return save(content_);
 }
 
-std::string NodeFile::begin_storing_batches() {
-  if (storing_.valid()) {
-    if (storing_.wait_for(Duration(0)) != std::future_status::ready) return {};
-    if (std::string error = storing_.get(); !error.empty()) return error;
+std::string NodeFile::store_batch_counts_async() {
+  if (pending_store_.valid()) {
+    if (pending_store_.wait_for(Duration(0)) != std::future_status::ready) return {};
+    if (std::string error = pending_store_.get(); !error.empty()) return error;
   }
   if (!new_key_.empty()) content_.set_key(new_key_);
-  storing_ = std::async(std::launch::async, write_node_file, directory_, content_);
+  pending_store_ = std::async(std::launch::async, write_node_file, directory_, content_);
   return {};
 }
 
-std::string NodeFile::prove_batch(uint64_t batch) const {
+std::string NodeFile::sign_batch_count(uint64_t batch) const {
   const std::string& key = new_key_.empty() ? content_.key() : new_key_;
   CHECK(!key.empty());
   unsigned char text[2 * sizeof(uint64_t)];
@@ -316,13 +317,13 @@ std::string NodeFile::prove_batch(uint64_t batch) const {
   return {reinterpret_cast<const char*>(code), kProofBytes};
 }
 
-bool NodeFile::is_proven(uint64_t batch, std::string_view proof) const {
+bool NodeFile::is_valid_proof(uint64_t batch, std::string_view proof) const {
   // This node signs the count of log writes that it reports to peers, and checks the signature when
   // a peer sends the count back. Older releases did not sign. So in the first run after an upgrade,
   // accept any plausible count without a signature.
   if (!new_key_.empty()) return batch <= content_.batch() + kUnprovenBatchesMax;
   return proof.size() == kProofBytes &&
-         CRYPTO_memcmp(prove_batch(batch).data(), proof.data(), kProofBytes) == 0;
+         CRYPTO_memcmp(sign_batch_count(batch).data(), proof.data(), kProofBytes) == 0;
 }
 
 std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added) {
@@ -335,7 +336,7 @@ std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool pee
   return save(content);
 }
 
-std::string NodeFile::leave_others(const Member& self, const std::vector<Member>& members) {
+std::string NodeFile::become_sole_member(const Member& self, const std::vector<Member>& members) {
   net::NodeFile content = content_;
   for (const auto& peer : content_.peers()) content.add_left_behind(peer.directory_id());
   // This node is going to continue alone, so it must refuse all its former peers. The loop above
@@ -351,7 +352,7 @@ std::string NodeFile::leave_others(const Member& self, const std::vector<Member>
   return save(content);
 }
 
-bool NodeFile::has_left(uint64_t directory_id) const {
+bool NodeFile::was_left_behind(uint64_t directory_id) const {
   const auto& left = content_.left_behind();
   return std::find(left.begin(), left.end(), directory_id) != left.end();
 }
@@ -362,7 +363,7 @@ bool NodeFile::has_left(uint64_t directory_id) const {
 std::string NodeFile::save(const net::NodeFile& content) {
   // Wait for any background write to finish first. Otherwise, it could overwrite the new file with
   // older content.
-  std::string error = storing_.valid() ? storing_.get() : std::string();
+  std::string error = pending_store_.valid() ? pending_store_.get() : std::string();
   if (error.empty()) error = write_node_file(directory_, content);
   if (error.empty()) content_ = content;
   return error;

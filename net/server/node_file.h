@@ -100,38 +100,38 @@ class NodeFile {
   // Notes that this node has written `batch` batches to its log. Only the first nonzero count is
   // saved to disk immediately, as evidence that a log exists. Returns an error message, or an empty
   // string.
-  std::string see_batch(uint64_t batch);
+  std::string record_batch_count(uint64_t batch);
   // Nodes help each other to detect lost log entries. For example, a peer tells us "I have made 100
   // log writes", and we store that here. When it reconnects, we remind it of the 100. If its log
   // now has only 90 writes, it knows that entries are missing.
-  struct PeerBatch {
+  struct PeerBatchCount {
     uint64_t number = 0;  // 0: no number is known
     std::string proof;    // the peer's signature, which shows that the number is not made up
   };
   // Returns how many batches of log entries a peer has written, according to its latest report (0
   // if there is none). `directory_id` identifies the peer's disk.
-  PeerBatch peer_batch(uint64_t directory_id) const;
+  PeerBatchCount peer_batch_count(uint64_t directory_id) const;
   // Peers regularly report the number of the last batch that they wrote to their log. This function
   // remembers such a report for the peer with this `directory_id`. It ignores unknown peers.
-  void see_peer_batch(uint64_t directory_id, const PeerBatch& batch);
+  void record_peer_batch_count(uint64_t directory_id, const PeerBatchCount& batch);
   // Saves how far our log and each peer's log have grown, so that we notice a shrunken log even
   // after a restart. Returns an error message, or an empty string on success.
-  std::string store_batches();
-  // A non-blocking version of store_batches(). Does nothing if the previous write is still running.
-  // If a write fails, the next call returns the error.
-  std::string begin_storing_batches();
+  std::string store_batch_counts();
+  // A non-blocking version of store_batch_counts(). Does nothing if the previous write is still
+  // running. If a write fails, the next call returns the error.
+  std::string store_batch_counts_async();
 
   // Returns a signature for the statement "I have written `batch` batches to my log". Peers store
   // the statement and repeat it to us later. Without the signature, a malicious peer could raise
   // the number, and we would think that we had lost entries.
   // REQUIRES: exists()
-  std::string prove_batch(uint64_t batch) const;
+  std::string sign_batch_count(uint64_t batch) const;
   // Returns true if `proof` is our own signature for `batch`, a count of our log writes. This stops
   // peers from making up counts.
   //
   // Just after an upgrade from a release without signatures, any realistic count is accepted.
   // REQUIRES: exists()
-  bool is_proven(uint64_t batch, std::string_view proof) const;
+  bool is_valid_proof(uint64_t batch, std::string_view proof) const;
 
   // Every data directory has a random id, which changes if the disk is wiped. Returns the id that
   // this node remembers for `peer`, or 0 if there is none.
@@ -140,7 +140,7 @@ class NodeFile {
   bool was_added() const { return content_.voters().empty(); }
   // Returns true if this node was started with --join and is not yet a voter, according to the
   // saved member list.
-  bool waits() const;
+  bool is_waiting_to_join() const;
   // Returns true if `peer` may connect. A peer whose disk was wiped has forgotten its votes, so it
   // is normally refused until the group adds it again (the rules are in core/raft/members.h).
   // `directory_id` is the random id of the peer's data directory. It changes when the disk is
@@ -155,10 +155,10 @@ class NodeFile {
   // Makes this node, `self`, the only member of its group. From now on, it refuses connections from
   // all former members. `members` is the old list of members, from the Raft log. Used by `tallyctl
   // unsafe-recover`. Returns an empty string on success, and otherwise an error message.
-  std::string leave_others(const Member& self, const std::vector<Member>& members);
+  std::string become_sole_member(const Member& self, const std::vector<Member>& members);
   // Returns true if the node with this data directory was removed from the group by `tallyctl
   // unsafe-recover`.
-  bool has_left(uint64_t directory_id) const;
+  bool was_left_behind(uint64_t directory_id) const;
 
  private:
   static void set_directory(net::NodeFile& content, NodeId id, uint64_t directory_id);
@@ -172,7 +172,7 @@ class NodeFile {
   // Normally empty. If the loaded file comes from an older release and has no signing key, this
   // holds a newly generated key.
   std::string new_key_;
-  std::future<std::string> storing_;  // the result of the last begin_storing_batches()
+  std::future<std::string> pending_store_;  // the result of the last store_batch_counts_async()
 };
 
 }  // namespace tally

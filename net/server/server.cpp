@@ -20,13 +20,13 @@ namespace {
 
 // A starting node waits up to this long for answers from its peers. The answers reveal whether the
 // node's disk was wiped or restored from an old backup.
-constexpr Duration kAskPeersMax = std::chrono::seconds(2);
+constexpr Duration kPeerCheckTimeout = std::chrono::seconds(2);
 // How often a standby thread checks whether the event loop is stuck in a disk sync. If two checks
 // in a row find the same sync, the standby thread runs the loop, so that heartbeats continue.
-constexpr Duration kSyncPatience = std::chrono::milliseconds(10);
+constexpr Duration kStuckSyncCheckInterval = std::chrono::milliseconds(10);
 // If a sync on the thread of the event loop takes longer than this, the disk is considered slow.
 // Worker threads then execute all syncs for some time.
-constexpr Duration kQuickSync = std::chrono::milliseconds(1);
+constexpr Duration kSlowSyncThreshold = std::chrono::milliseconds(1);
 // After a slow disk sync, the event loop hands all syncs to worker threads, for 10 times as long as
 // the slow sync took.
 constexpr int kSlowSyncFactor = 10;
@@ -42,7 +42,7 @@ std::string listen_address(const ServerOptions& options) {
 
 // Returns an empty string if this node can serve clients. Otherwise, returns the reason why clients
 // should use another node.
-std::string unready(const net::Status& status) {
+std::string not_ready_reason(const net::Status& status) {
   if (status.leader() == 0) return "no leader is known";
   if (status.applied_index() == 0) return "nothing is applied yet";
   if (status.disk_full()) {
@@ -57,14 +57,14 @@ std::unique_ptr<StateMachine> make_machine(GroupOption::Kind kind, const StateMa
   switch (kind) {
     case GroupOption::Kind::kCounters: return std::make_unique<Counters>();
     case GroupOption::Kind::kRecords: return std::make_unique<Records>();
-    case GroupOption::Kind::kOwn: break;
+    case GroupOption::Kind::kCustom: break;
   }
   return own.make_new();
 }
 
 // Creates the directory that contains the data directories of several groups, unless it exists.
 // Returns an empty string on success, and otherwise an error message.
-std::string prepare_parent(Loop& loop, const std::string& path) {
+std::string prepare_parent_directory(Loop& loop, const std::string& path) {
   std::string error;
   const std::unique_ptr<PosixDisk> disk = PosixDisk::open(loop, path, error);
   if (disk == nullptr) return error;
@@ -84,7 +84,7 @@ Server::Server(const ServerOptions& options, const StateMachine& machine, Reload
       machine_(machine),
       reload_(std::move(reload)),
       log_(options.id),
-      loop_threads_(kSyncPatience) {
+      loop_threads_(kStuckSyncCheckInterval) {
   const std::string error = options_error(options_);
   CHECK(error.empty(), "{}", error);
   group_options_ = groups_of(options_);
@@ -93,7 +93,7 @@ Server::Server(const ServerOptions& options, const StateMachine& machine, Reload
 
 Server::~Server() {
   if (signal_fd_ < 0) return;
-  loop_.forget(signal_fd_, *this);
+  loop_.unwatch(signal_fd_, *this);
   close(signal_fd_);
 }
 
@@ -127,20 +127,20 @@ std::string Server::run() {
 // Returns true if the process must end now because of a signal.
 bool Server::is_stopped() const {
   const auto hands_over = [](const auto& group) { return group->is_handing_over(); };
-  return stop_count_ > 1 ||
-         (stop_count_ == 1 && std::none_of(groups_.begin(), groups_.end(), hands_over));
+  return stop_signal_count_ > 1 ||
+         (stop_signal_count_ == 1 && std::none_of(groups_.begin(), groups_.end(), hands_over));
 }
 
 // Returns an error message if one of the groups cannot continue, and otherwise an empty string.
 std::string Server::failure() const {
   for (const auto& group : groups_) {
-    if (!group->failure().empty()) return about(*group, group->failure());
+    if (!group->failure().empty()) return with_group_name(*group, group->failure());
   }
   return {};
 }
 
 // If there are several groups, adds the name of `group` to an error message.
-std::string Server::about(const HostedGroup& group, const std::string& error) const {
+std::string Server::with_group_name(const HostedGroup& group, const std::string& error) const {
   return groups_.size() == 1 ? error : fmt::format("group '{}': {}", group.name(), error);
 }
 
@@ -149,7 +149,7 @@ std::string Server::start() {
   if (error.empty()) error = create_groups();
   if (error.empty()) error = open_directories();
   if (error.empty()) error = listen();
-  if (error.empty()) error = ask_peers();
+  if (error.empty()) error = check_disk_with_peers();
   if (error.empty() && !is_stopped()) error = start_nodes();
   return error;
 }
@@ -221,8 +221,9 @@ std::string Server::create_groups() {
     const auto is_chosen = [&](const std::string& name) {
       return options_.groups.empty() || option.name == name;
     };
-    if (wants_redis && is_chosen(options_.redis_group) && group->has_counters())
+    if (wants_redis && is_chosen(options_.redis_group) && group->has_counters()) {
       redis_group_ = group;
+    }
     if (wants_http && is_chosen(options_.http_group) && group->has_records()) http_group_ = group;
   }
   if (wants_redis && redis_group_ == nullptr) {
@@ -244,12 +245,12 @@ std::string Server::create_groups() {
 
 std::string Server::open_directories() {
   if (groups_.size() > 1) {
-    const std::string error = prepare_parent(loop_, options_.data_directory);
+    const std::string error = prepare_parent_directory(loop_, options_.data_directory);
     if (!error.empty()) return error;
   }
   for (const auto& group : groups_) {
     const std::string error = group->open_directory();
-    if (!error.empty()) return about(*group, error);
+    if (!error.empty()) return with_group_name(*group, error);
   }
   return {};
 }
@@ -280,8 +281,8 @@ std::string Server::listen() {
 
 // Asks the peers whether this node's disk was wiped or restored from an old backup. Returns an
 // empty string if the node may start, and otherwise the reason why it must not.
-std::string Server::ask_peers() {
-  const Time until = monotonic_now() + kAskPeersMax;
+std::string Server::check_disk_with_peers() {
+  const Time until = monotonic_now() + kPeerCheckTimeout;
   for (;;) {
     const Time now = monotonic_now();
     port_->on_time(now);
@@ -307,7 +308,7 @@ std::string Server::start_nodes() {
   if (!error.empty()) return error;
   for (const auto& group : groups_) {
     error = group->start_node();
-    if (!error.empty()) return about(*group, error);
+    if (!error.empty()) return with_group_name(*group, error);
   }
   return {};
 }
@@ -317,10 +318,10 @@ std::string Server::start_nodes() {
 // Runs one iteration of the event loop. Returns false if a Raft group has failed, or if another
 // thread has taken over the loop.
 bool Server::turn() {
-  Loop& loop = attended();
-  const bool hears_clients = &loop == &clients_loop_;
-  Time deadline = std::min(port_->deadline(), hears_clients ? kNever : deaf_until());
-  for (const auto& group : groups_) deadline = std::min(deadline, group->deadline(hears_clients));
+  Loop& loop = active_loop();
+  const bool polls_clients = &loop == &clients_loop_;
+  Time deadline = std::min(port_->deadline(), polls_clients ? kNever : clients_paused_until());
+  for (const auto& group : groups_) deadline = std::min(deadline, group->deadline(polls_clients));
   const bool had_events = loop.turn(deadline);
   // Each Raft group now handles all its new messages in one go. This way, it needs at most one log
   // write and one send per connection, no matter how many requests have arrived.
@@ -332,23 +333,25 @@ bool Server::turn() {
   }
   // Send the messages of all groups together.
   const size_t answered = port_->flush();
-  for (const auto& group : groups_) group->end_turn(at, hears_clients, answered);
+  for (const auto& group : groups_) group->end_turn(at, polls_clients, answered);
   return sync();
 }
 
 // Returns the time until which the server does not read from clients, so that their requests form a
 // larger batch (net/server/batching.h).
-Time Server::deaf_until() const {
+Time Server::clients_paused_until() const {
   Time until = kNever;
   // If one Raft group wants to wait 1 ms for more requests and another 2 ms, wait only 1 ms.
   // Otherwise, the second group would slow down the first.
-  for (const auto& group : groups_) until = std::min(until, group->deaf_until());
+  for (const auto& group : groups_) until = std::min(until, group->clients_paused_until());
   return until;
 }
 
 // Returns the event loop to run now: `loop_` (no client sockets) while reading from clients is
 // paused, and otherwise `clients_loop_` (all sockets).
-Loop& Server::attended() { return monotonic_now() < deaf_until() ? loop_ : clients_loop_; }
+Loop& Server::active_loop() {
+  return monotonic_now() < clients_paused_until() ? loop_ : clients_loop_;
+}
 
 // Starts the pending disk syncs, which may block. Returns true if this thread still runs the event
 // loop afterwards, and false if another thread has taken over.
@@ -365,18 +368,19 @@ bool Server::sync() {
   const Time begun = monotonic_now();
   // If the disk is slow or the event loop is busy, let a worker thread run the sync. Otherwise, run
   // it on this thread, which saves two context switches.
-  if (begun < sync_here_from_ || !loop_threads_.may_block() || attended().has_ready()) {
+  if (begun < offload_syncs_until_ || !loop_threads_.may_block() ||
+      active_loop().has_pending_events()) {
     disk->release_sync();
     return true;
   }
   // This sync might hang, and a standby thread would then run the event loop. Send further syncs to
   // worker threads for now, so that the standby thread does not hang too.
-  sync_here_from_ = begun + kSlowSyncFactor * 2 * kSyncPatience;
+  offload_syncs_until_ = begun + kSlowSyncFactor * 2 * kStuckSyncCheckInterval;
   if (!disk->sync_here(loop_threads_)) return false;
   // If this sync was quick, the event loop's thread may execute the next one, too. Otherwise, leave
   // syncs to worker threads for a while, so that the slow disk does not block the loop.
   const Duration took = monotonic_now() - begun;
-  sync_here_from_ = took <= kQuickSync ? begun : begun + kSlowSyncFactor * took;
+  offload_syncs_until_ = took <= kSlowSyncThreshold ? begun : begun + kSlowSyncFactor * took;
   return true;
 }
 
@@ -386,11 +390,11 @@ void Server::on_ready(uint32_t /*events*/) {
   signalfd_siginfo info{};
   while (::read(signal_fd_, &info, sizeof(info)) == sizeof(info)) {
     if (info.ssi_signo == SIGUSR2) {
-      for (const auto& group : groups_) group->describe();
+      for (const auto& group : groups_) group->write_status_file();
     } else if (info.ssi_signo == SIGHUP) {
       reload();
     } else {
-      ++stop_count_;
+      ++stop_signal_count_;
       for (const auto& group : groups_) group->hand_over();
     }
   }
@@ -409,7 +413,7 @@ void Server::reload() {
   ServerOptions fresh;
   const std::string error = reload_(fresh);
   if (!error.empty()) return log("warning", "the options stay as they are: " + error);
-  const ServerOptions next = reloaded(options_, fresh);
+  const ServerOptions next = options_after_reload(options_, fresh);
   const auto taken = changed_options(options_, next);
   options_ = next;
   for (const auto& group : groups_) group->apply_options();
@@ -430,10 +434,10 @@ std::string Server::monitoring_page(std::string_view path, int& code) {
   if (path == "/healthz") return "ok\n";
   if (path == "/readyz") {
     for (const auto& group : groups_) {
-      const std::string error = unready(group->metrics().status);
+      const std::string error = not_ready_reason(group->metrics().status);
       if (error.empty()) continue;
       code = 503;
-      return fmt::format("{}\n", about(*group, error));
+      return fmt::format("{}\n", with_group_name(*group, error));
     }
     return "ready\n";
   }

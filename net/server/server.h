@@ -37,8 +37,8 @@ class Server final : private Watcher {
   // - SIGTERM and SIGINT stop the node. If it is the leader, it first hands over leadership, which
   //   takes at most one election timeout. A second signal stops the node immediately.
   // - SIGHUP calls `reload` and applies the new values of all options that can be changed while the
-  //   node is running (see ServerOption::reloads). It also reads the users of the Redis port and
-  //   the TLS certificates again.
+  //   node is running (see ServerOption::is_reloadable). It also reads the users of the Redis port
+  //   and the TLS certificates again.
   // - SIGUSR2 writes the status of the node to the file DESCRIPTION in the data directory of each
   // group.
   std::string run();
@@ -54,14 +54,14 @@ class Server final : private Watcher {
   std::string create_groups();
   std::string open_directories();
   std::string listen();
-  std::string ask_peers();
+  std::string check_disk_with_peers();
   std::string start_nodes();
   bool is_stopped() const;
   std::string failure() const;
-  std::string about(const HostedGroup& group, const std::string& error) const;
+  std::string with_group_name(const HostedGroup& group, const std::string& error) const;
   bool turn();
-  Time deaf_until() const;
-  Loop& attended();
+  Time clients_paused_until() const;
+  Loop& active_loop();
   bool sync();
   void log(std::string_view level, std::string_view text) { log_.line(level, text); }
   std::string monitoring_page(std::string_view path, int& code);
@@ -77,10 +77,10 @@ class Server final : private Watcher {
   Loop clients_loop_;  // watches clients, and also everything that loop_ watches
   LoopThreads loop_threads_;
   int signal_fd_ = -1;
-  uint64_t stop_count_ = 0;  // how many signals have asked the process to stop
+  uint64_t stop_signal_count_ = 0;  // how many signals have asked the process to stop
   // Until this time, all disk syncs run on worker threads. It is set after a slow sync, so that a
   // slow disk cannot block the event loop.
-  Time sync_here_from_;
+  Time offload_syncs_until_;
   std::unique_ptr<Port> port_;
   std::vector<std::unique_ptr<HostedGroup>> groups_;
   HostedGroup* redis_group_ = nullptr;      // the group that serves Redis clients, or null

@@ -15,7 +15,7 @@ namespace tally {
 namespace {
 
 // The longest burst of lines that event() writes.
-constexpr double kEventsAtOnce = 10;
+constexpr double kEventBurstMax = 10;
 // The highest average rate at which event() writes lines.
 constexpr double kEventsPerSecond = 5;
 // The maximum length of a line. Stderr may be a pipe, and a writable pipe is only guaranteed to
@@ -60,21 +60,21 @@ void Logger::line(std::string_view level, std::string_view text) {
 
 void Logger::event(std::string_view text) {
   const Time now = monotonic_now();
-  if (allowed_at_ != Time::min()) {
-    const double seconds = std::chrono::duration<double>(now - allowed_at_).count();
-    allowance_ = std::min(kEventsAtOnce, allowance_ + seconds * kEventsPerSecond);
+  if (allowance_updated_at_ != Time::min()) {
+    const double seconds = std::chrono::duration<double>(now - allowance_updated_at_).count();
+    allowance_ = std::min(kEventBurstMax, allowance_ + seconds * kEventsPerSecond);
   }
-  allowed_at_ = now;
+  allowance_updated_at_ = now;
   if (allowance_ < 1) {
     // Drop the line. A later line will say how many were dropped.
-    ++untold_count_;
+    ++suppressed_count_;
     return;
   }
   allowance_ -= 1;
-  if (untold_count_ > 0) {
-    line("info", fmt::format("{} lines like the next one were left out", untold_count_));
+  if (suppressed_count_ > 0) {
+    line("info", fmt::format("{} lines like the next one were left out", suppressed_count_));
   }
-  untold_count_ = 0;
+  suppressed_count_ = 0;
   line("info", text);
 }
 

@@ -34,9 +34,9 @@ class Logger {
 
   const NodeId id_;
   uint64_t lost_count_ = 0;        // lost lines that were not reported yet
-  uint64_t untold_count_ = 0;      // events above the rate limit that were not reported yet
+  uint64_t suppressed_count_ = 0;  // events above the rate limit that were not reported yet
   double allowance_ = 10;          // how many events may be written now (token bucket)
-  Time allowed_at_ = Time::min();  // when allowance_ was last updated; Time::min(): never
+  Time allowance_updated_at_ = Time::min();  // when allowance_ was last updated; Time::min(): never
 };
 
 }  // namespace tally

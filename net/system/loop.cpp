@@ -47,14 +47,14 @@ void Loop::rewatch(int fd, uint32_t events, Watcher& watcher) {
   CHECK(epoll_ctl(epoll_, EPOLL_CTL_MOD, fd, &event) == 0, "{}", errno_text("epoll_ctl mod"));
 }
 
-void Loop::forget(int fd, const Watcher& watcher) {
+void Loop::unwatch(int fd, const Watcher& watcher) {
   CHECK(epoll_ctl(epoll_, EPOLL_CTL_DEL, fd, nullptr) == 0, "{}", errno_text("epoll_ctl del"));
   for (size_t i = 0; i < ready_count_; ++i) {
     if (events_[i].data.ptr == &watcher) events_[i].data.ptr = nullptr;
   }
 }
 
-bool Loop::has_ready() const {
+bool Loop::has_pending_events() const {
   // Use poll() to check for events without removing them. epoll_wait() would remove edge-triggered
   // events before the loop could handle them.
   pollfd asked{.fd = epoll_, .events = POLLIN, .revents = 0};

@@ -27,7 +27,7 @@ class Watcher {
  public:
   virtual ~Watcher() = default;
   // Called when the file descriptor is ready. `events` is the epoll event mask. It is safe to call
-  // Loop::forget() or destroy the watcher from here.
+  // Loop::unwatch() or destroy the watcher from here.
   virtual void on_ready(uint32_t events) = 0;
 };
 
@@ -39,7 +39,7 @@ class Loop final : private Watcher {
   Loop& operator=(const Loop&) = delete;
 
   // Starts watching `fd`. Whenever `fd` is ready for one of the `events`, turn() notifies
-  // `watcher`. The `events` are those of epoll_ctl(). Before `fd` is closed, forget() must be
+  // `watcher`. The `events` are those of epoll_ctl(). Before `fd` is closed, unwatch() must be
   // called.
   // REQUIRES: `fd` is not being watched.
   void watch(int fd, uint32_t events, Watcher& watcher);
@@ -50,7 +50,7 @@ class Loop final : private Watcher {
   // Stops watching `fd`. Afterwards, `watcher` is not notified any more, not even of events that
   // the current call of turn() has already received from epoll.
   // REQUIRES: `fd` is being watched.
-  void forget(int fd, const Watcher& watcher);
+  void unwatch(int fd, const Watcher& watcher);
 
   // Waits until a file descriptor is ready or `deadline` is reached, and notifies the watchers of
   // all ready file descriptors. Returns false if none was ready.
@@ -58,7 +58,7 @@ class Loop final : private Watcher {
   // The loop has no timers, so pass the earliest time at which any part of the node has work to do.
   bool turn(Time deadline);
   // Returns true if events are waiting for the next turn(). Does not handle them.
-  bool has_ready() const;
+  bool has_pending_events() const;
 
   // Adds `inner` to this loop, so that this loop handles the events of both. `inner` must outlive
   // this loop.

@@ -20,9 +20,9 @@ void LoopThreads::drive(const std::function<bool()>& turn) {
       continue;
     }
     lock.unlock();
-    const bool goes_on = turn();
+    const bool should_continue = turn();
     lock.lock();
-    if (driver_ != self || goes_on) continue;
+    if (driver_ != self || should_continue) continue;
     ended_ = true;
     changed_.notify_all();
   }
@@ -32,20 +32,20 @@ void LoopThreads::drive(const std::function<bool()>& turn) {
 // this function repeatedly to check for that, and takes over the loop if necessary.
 void LoopThreads::stand_by(std::unique_lock<std::mutex>& lock) {
   standing_by_ = true;
-  const uint64_t before = away_count_;
-  const bool was_away = away_;
-  changed_.wait_for(lock, patience_, [&] { return ended_; });
-  if (was_away && away_ && away_count_ == before) {
+  const uint64_t before = blocking_call_count_;
+  const bool was_in_blocking_call = in_blocking_call_;
+  changed_.wait_for(lock, check_interval_, [&] { return ended_; });
+  if (was_in_blocking_call && in_blocking_call_ && blocking_call_count_ == before) {
     // The other thread has been stuck in a blocking call for too long. Make the current thread run
     // the event loop instead, so that the node keeps answering.
     driver_ = std::this_thread::get_id();
-    away_ = false;
-  } else if (away_count_ == before) {
+    in_blocking_call_ = false;
+  } else if (blocking_call_count_ == before) {
     // This thread's job is to take over if the event loop hangs in a blocking call. There have been
     // no such calls lately. So stop polling, and sleep until one begins.
-    sleeps_ = true;
-    changed_.wait(lock, [&] { return ended_ || away_; });
-    sleeps_ = false;
+    standby_is_asleep_ = true;
+    changed_.wait(lock, [&] { return ended_ || in_blocking_call_; });
+    standby_is_asleep_ = false;
   }
   standing_by_ = false;
 }
@@ -59,16 +59,16 @@ bool LoopThreads::block(const std::function<void()>& block) {
   bool wake = false;
   {
     const std::lock_guard lock(mutex_);
-    CHECK(standing_by_ && !away_);
-    away_ = true;
-    ++away_count_;
-    wake = sleeps_;
+    CHECK(standing_by_ && !in_blocking_call_);
+    in_blocking_call_ = true;
+    ++blocking_call_count_;
+    wake = standby_is_asleep_;
   }
   if (wake) changed_.notify_all();
   block();
   const std::lock_guard lock(mutex_);
   if (driver_ != std::this_thread::get_id()) return false;
-  away_ = false;
+  in_blocking_call_ = false;
   return true;
 }
 

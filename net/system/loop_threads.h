@@ -23,8 +23,9 @@ namespace tally {
 class LoopThreads {
  public:
   // The event loop can get stuck in a blocking call. A second thread checks for this at intervals
-  // of `patience`. If two checks in a row find the same call still running, it takes over the loop.
-  explicit LoopThreads(Duration patience) : patience_(patience) {}
+  // of `check_interval`. If two checks in a row find the same call still running, it takes over the
+  // loop.
+  explicit LoopThreads(Duration check_interval) : check_interval_(check_interval) {}
 
   // Works like `while (turn()) {}`, except that a second thread continues the loop if the first
   // gets stuck in a blocking call. Returns when both threads have finished.
@@ -45,15 +46,15 @@ class LoopThreads {
   void drive(const std::function<bool()>& turn);
   void stand_by(std::unique_lock<std::mutex>& lock);
 
-  const Duration patience_;
+  const Duration check_interval_;
   std::mutex mutex_;  // protects all members below
   std::condition_variable changed_;
-  std::thread::id driver_;    // the thread that runs the event loop
-  bool away_ = false;         // the thread `driver_` is inside block()
-  uint64_t away_count_ = 0;   // how often block() was called
-  bool standing_by_ = false;  // the other thread is inside stand_by()
-  bool sleeps_ = false;       // the other thread sleeps until the next call of block()
-  bool ended_ = false;        // `turn` has returned false
+  std::thread::id driver_;            // the thread that runs the event loop
+  bool in_blocking_call_ = false;     // the thread `driver_` is inside block()
+  uint64_t blocking_call_count_ = 0;  // how often block() was called
+  bool standing_by_ = false;          // the other thread is inside stand_by()
+  bool standby_is_asleep_ = false;    // the other thread sleeps until the next call of block()
+  bool ended_ = false;                // `turn` has returned false
 };
 
 }  // namespace tally

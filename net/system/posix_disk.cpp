@@ -22,7 +22,7 @@ namespace {
 constexpr size_t kWorkerCount = 2;
 // Writing or syncing more than this many bytes is always left to a worker thread. On the thread of
 // the event loop, such a long operation could delay Raft's heartbeats.
-constexpr size_t kSmallBytesMax = size_t{64} << 10;
+constexpr size_t kInlineIoBytesMax = size_t{64} << 10;
 // The maximum number of files that stay open. If there are more, some of those without unfinished
 // operations are closed. They are opened again when they are needed.
 constexpr size_t kDescriptorsMax = 16;
@@ -122,14 +122,14 @@ void PosixDisk::stop() {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
   }
-  work_.notify_all();
+  work_available_.notify_all();
   for (std::thread& worker : workers_) worker.join();
   workers_.clear();
 }
 
 PosixDisk::~PosixDisk() {
   stop();
-  loop_.forget(event_fd_, *this);
+  loop_.unwatch(event_fd_, *this);
   for (const auto& [file, fd] : descriptors_) close(fd);
   close(event_fd_);
   if (lock_fd_ >= 0) close(lock_fd_);
@@ -221,7 +221,7 @@ void PosixDisk::create(std::string_view file, DiskToken token) {
 void PosixDisk::write(std::string_view file, uint64_t offset, std::span<const std::byte> data,
                       DiskToken token) {
   if (synced_file_ == file) unsynced_bytes_ += data.size();
-  if (data.size() <= kSmallBytesMax) {
+  if (data.size() <= kInlineIoBytesMax) {
     std::unique_lock lock(mutex_);
     const auto known = descriptors_.find(file);
     if (is_idle(file) && known != descriptors_.end()) {
@@ -230,7 +230,7 @@ void PosixDisk::write(std::string_view file, uint64_t offset, std::span<const st
       done_.push_back({token, write_at(known->second, offset, data.data(), data.size())});
       lock.unlock();
       ++unfinished_count_;
-      has_news_ = true;
+      has_inline_results_ = true;
       return;
     }
   }
@@ -253,32 +253,32 @@ void PosixDisk::truncate(std::string_view file, uint64_t size, DiskToken token) 
 
 void PosixDisk::sync(std::string_view file, DiskToken token) {
   ++sync_count_;
-  const bool small = synced_file_ == file && unsynced_bytes_ <= kSmallBytesMax;
+  const bool small = synced_file_ == file && unsynced_bytes_ <= kInlineIoBytesMax;
   synced_file_ = file;
   unsynced_bytes_ = 0;
-  Call call{.kind = Kind::kSync, .token = token, .file = std::string(file), .to = {}};
-  if (!holds_syncs_ || !small || unfinished_count_ > 0) return begin(std::move(call));
-  call.running = true;
+  Operation operation{.kind = Kind::kSync, .token = token, .file = std::string(file), .to = {}};
+  if (!holds_syncs_ || !small || unfinished_count_ > 0) return begin(std::move(operation));
+  operation.running = true;
   ++unfinished_count_;
   const std::lock_guard lock(mutex_);
-  held_ = &calls_.emplace_back(std::move(call));
+  held_sync_ = &operations_.emplace_back(std::move(operation));
 }
 
 void PosixDisk::release_sync() {
   {
     const std::lock_guard lock(mutex_);
-    std::exchange(held_, nullptr)->running = false;
+    std::exchange(held_sync_, nullptr)->running = false;
   }
-  work_.notify_one();
+  work_available_.notify_one();
 }
 
 bool PosixDisk::sync_here(LoopThreads& threads) {
-  Call& call = *std::exchange(held_, nullptr);
+  Operation& operation = *std::exchange(held_sync_, nullptr);
   DiskStatus status = DiskStatus::kOk;
-  const bool kept = threads.block([&] { status = run(call); });
-  finish(call, status, /*tell=*/!kept);
-  if (kept) has_news_ = true;
-  return kept;
+  const bool still_runs_loop = threads.block([&] { status = run(operation); });
+  finish(operation, status, /*tell=*/!still_runs_loop);
+  if (still_runs_loop) has_inline_results_ = true;
+  return still_runs_loop;
 }
 
 void PosixDisk::rename(std::string_view from, std::string_view to, DiskToken token) {
@@ -294,13 +294,13 @@ void PosixDisk::sync_directory(DiskToken token) {
   begin({.kind = Kind::kSyncDirectory, .token = token, .file = {}, .to = {}});
 }
 
-void PosixDisk::begin(Call&& call) {
+void PosixDisk::begin(Operation&& operation) {
   ++unfinished_count_;
   {
     const std::lock_guard lock(mutex_);
-    calls_.push_back(std::move(call));
+    operations_.push_back(std::move(operation));
   }
-  work_.notify_one();
+  work_available_.notify_one();
 }
 
 void PosixDisk::on_ready(uint32_t /*events*/) {
@@ -317,9 +317,9 @@ bool PosixDisk::deliver() {
     {
       const std::lock_guard lock(mutex_);
       delivering_.swap(done_);
-      told_ = false;
+      loop_woken_ = false;
     }
-    has_news_ = false;
+    has_inline_results_ = false;
     if (delivering_.empty()) return any;
     any = true;
     unfinished_count_ -= delivering_.size();
@@ -336,60 +336,63 @@ bool PosixDisk::deliver() {
 void PosixDisk::work() {
   std::unique_lock lock(mutex_);
   for (;;) {
-    Call* call = nullptr;
-    work_.wait(lock, [&] { return stopping_ || (call = next_call()) != nullptr; });
+    Operation* operation = nullptr;
+    work_available_.wait(
+        lock, [&] { return stopping_ || (operation = next_runnable_operation()) != nullptr; });
     if (stopping_) return;
-    call->running = true;
+    operation->running = true;
     lock.unlock();
-    const DiskStatus status = run(*call);
-    finish(*call, status, /*tell=*/true);
+    const DiskStatus status = run(*operation);
+    finish(*operation, status, /*tell=*/true);
     lock.lock();
   }
 }
 
-// Marks `call` as done, and queues its `status` for the event loop to report. If `tell` is true,
-// also wakes the event loop.
-void PosixDisk::finish(Call& call, DiskStatus status, bool tell) {
+// Marks `operation` as done, and queues its `status` for the event loop to report. If `wake_loop`
+// is true, also wakes the event loop.
+void PosixDisk::finish(Operation& operation, DiskStatus status, bool wake_loop) {
   bool more = false;
   {
     const std::lock_guard lock(mutex_);
     // Add our result to the queue before releasing the lock. Otherwise, the next operation on this
     // file could finish and add its result first.
-    done_.push_back({call.token, status});
-    call.done = true;
-    while (!calls_.empty() && calls_.front().done) calls_.pop_front();
-    more = !calls_.empty();
-    tell = tell && !told_;
-    told_ = told_ || tell;
+    done_.push_back({operation.token, status});
+    operation.done = true;
+    while (!operations_.empty() && operations_.front().done) operations_.pop_front();
+    more = !operations_.empty();
+    wake_loop = wake_loop && !loop_woken_;
+    loop_woken_ = loop_woken_ || wake_loop;
   }
   const uint64_t one = 1;
-  if (tell) CHECK(::write(event_fd_, &one, sizeof(one)) == sizeof(one), "{}", errno_text("write"));
-  if (more) work_.notify_one();
+  if (wake_loop) {
+    CHECK(::write(event_fd_, &one, sizeof(one)) == sizeof(one), "{}", errno_text("write"));
+  }
+  if (more) work_available_.notify_one();
 }
 
 // Returns the first operation that can start now, or null if there is none.
 // REQUIRES: mutex_ is locked.
-PosixDisk::Call* PosixDisk::next_call() {
-  const auto changes_names = [](const Call& call) {
-    return call.kind == Kind::kCreate || call.kind == Kind::kRename || call.kind == Kind::kRemove ||
-           call.kind == Kind::kSyncDirectory;
+PosixDisk::Operation* PosixDisk::next_runnable_operation() {
+  const auto affects_directory = [](const Operation& operation) {
+    return operation.kind == Kind::kCreate || operation.kind == Kind::kRename ||
+           operation.kind == Kind::kRemove || operation.kind == Kind::kSyncDirectory;
   };
-  const auto share_file = [](const Call& a, const Call& b) {
+  const auto share_file = [](const Operation& a, const Operation& b) {
     return (!a.file.empty() && (a.file == b.file || a.file == b.to)) ||
            (!a.to.empty() && (a.to == b.file || a.to == b.to));
   };
-  for (size_t i = 0; i < calls_.size(); ++i) {
-    Call& call = calls_[i];
-    if (call.running || call.done) continue;
+  for (size_t i = 0; i < operations_.size(); ++i) {
+    Operation& operation = operations_[i];
+    if (operation.running || operation.done) continue;
     // This call must wait if an earlier, unfinished call uses the same file, or if both calls
     // operate on the directory.
     bool held_up = false;
     for (size_t before = 0; before < i && !held_up; ++before) {
-      const Call& other = calls_[before];
-      held_up =
-          !other.done && (share_file(call, other) || (changes_names(call) && changes_names(other)));
+      const Operation& other = operations_[before];
+      held_up = !other.done && (share_file(operation, other) ||
+                                (affects_directory(operation) && affects_directory(other)));
     }
-    if (!held_up) return &call;
+    if (!held_up) return &operation;
   }
   return nullptr;
 }
@@ -397,48 +400,51 @@ PosixDisk::Call* PosixDisk::next_call() {
 // Returns true if there is no unfinished operation on `file`.
 // REQUIRES: mutex_ is locked.
 bool PosixDisk::is_idle(std::string_view file) const {
-  return std::none_of(calls_.begin(), calls_.end(), [&](const Call& call) {
-    return !call.done && (call.file == file || call.to == file);
+  return std::none_of(operations_.begin(), operations_.end(), [&](const Operation& operation) {
+    return !operation.done && (operation.file == file || operation.to == file);
   });
 }
 
-DiskStatus PosixDisk::run(const Call& call) {
-  switch (call.kind) {
+DiskStatus PosixDisk::run(const Operation& operation) {
+  switch (operation.kind) {
     case Kind::kCreate: {
-      const int fd =
-          openat(directory_fd_, call.file.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+      const int fd = openat(directory_fd_, operation.file.c_str(),
+                            O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
       if (fd < 0) return status_of(errno);
       const std::lock_guard lock(mutex_);
-      descriptors_[call.file] = fd;
+      descriptors_[operation.file] = fd;
       return DiskStatus::kOk;
     }
     case Kind::kRename: {
-      const int result = renameat(directory_fd_, call.file.c_str(), directory_fd_, call.to.c_str());
+      const int result =
+          renameat(directory_fd_, operation.file.c_str(), directory_fd_, operation.to.c_str());
       if (result != 0) return status_of(errno);
-      forget_descriptor(call.to);
+      forget_descriptor(operation.to);
       const std::lock_guard lock(mutex_);
-      const auto moved = descriptors_.extract(call.file);
-      if (!moved.empty()) descriptors_[call.to] = moved.mapped();
+      const auto moved = descriptors_.extract(operation.file);
+      if (!moved.empty()) descriptors_[operation.to] = moved.mapped();
       return DiskStatus::kOk;
     }
     case Kind::kRemove:
-      forget_descriptor(call.file);
-      return status_of_call(unlinkat(directory_fd_, call.file.c_str(), 0));
+      forget_descriptor(operation.file);
+      return status_of_call(unlinkat(directory_fd_, operation.file.c_str(), 0));
     case Kind::kSyncDirectory: return status_of_call(fsync(directory_fd_));
     case Kind::kRead:
     case Kind::kWrite:
     case Kind::kTruncate:
     case Kind::kSync: break;
   }
-  const int fd = descriptor(call.file);
+  const int fd = descriptor(operation.file);
   if (fd < 0) return status_of(errno);
-  switch (call.kind) {
-    case Kind::kRead: return read_at(fd, call.offset, call.length, *call.out);
+  switch (operation.kind) {
+    case Kind::kRead: return read_at(fd, operation.offset, operation.length, *operation.out);
     case Kind::kWrite: {
-      const DiskStatus status = write_at(fd, call.offset, call.data, call.length);
-      return status == DiskStatus::kOk ? begin_writeback(fd, call.offset, call.length) : status;
+      const DiskStatus status = write_at(fd, operation.offset, operation.data, operation.length);
+      return status == DiskStatus::kOk ? begin_writeback(fd, operation.offset, operation.length)
+                                       : status;
     }
-    case Kind::kTruncate: return status_of_call(ftruncate(fd, static_cast<off_t>(call.offset)));
+    case Kind::kTruncate:
+      return status_of_call(ftruncate(fd, static_cast<off_t>(operation.offset)));
     default: return status_of_call(fdatasync(fd));
   }
 }

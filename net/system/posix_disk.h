@@ -92,7 +92,7 @@ class PosixDisk final : public Disk, private Watcher {
   void hold_syncs() { holds_syncs_ = true; }
   // Returns true if a disk sync has been requested but is on hold. It does not start until you call
   // release_sync() or sync_here().
-  bool has_held_sync() const { return held_ != nullptr; }
+  bool has_held_sync() const { return held_sync_ != nullptr; }
   // Starts the pending disk sync on a worker thread.
   // REQUIRES: has_held_sync().
   void release_sync();
@@ -103,7 +103,7 @@ class PosixDisk final : public Disk, private Watcher {
   bool sync_here(LoopThreads& threads);
   // Some disk operations run directly on the event loop's thread, so nothing wakes the loop when
   // they complete. Returns true if such a result is waiting. Call deliver() to report it.
-  bool has_news() const { return has_news_; }
+  bool has_inline_results() const { return has_inline_results_; }
 
   // How many disk operations have been requested, but not yet reported as complete.
   size_t unfinished_count() const { return unfinished_count_; }
@@ -123,7 +123,7 @@ class PosixDisk final : public Disk, private Watcher {
     kRemove,
     kSyncDirectory,
   };
-  struct Call {
+  struct Operation {
     Kind kind;
     DiskToken token;
     std::string file;     // empty for kSyncDirectory
@@ -142,12 +142,12 @@ class PosixDisk final : public Disk, private Watcher {
 
   PosixDisk(Loop& loop, std::string directory, int directory_fd);
   void on_ready(uint32_t events) override;
-  void begin(Call&& call);
-  void finish(Call& call, DiskStatus status, bool tell);
+  void begin(Operation&& operation);
+  void finish(Operation& operation, DiskStatus status, bool wake_loop);
   void work();
-  Call* next_call();
+  Operation* next_runnable_operation();
   bool is_idle(std::string_view file) const;
-  DiskStatus run(const Call& call);
+  DiskStatus run(const Operation& operation);
   DiskStatus write_at(int fd, uint64_t offset, const std::byte* data, size_t length);
   // Returns a file descriptor for `file`, and keeps it open for later operations. Returns -1 and
   // sets errno if the file cannot be opened.
@@ -166,22 +166,23 @@ class PosixDisk final : public Disk, private Watcher {
   uint64_t delivered_count_ = 0;
 
   std::mutex mutex_;  // protects the members from here to descriptors_
-  std::condition_variable work_;
+  std::condition_variable work_available_;
   // The operations in the order in which they were requested. Completed ones are removed only from
   // the front. This must be a deque, because worker threads hold pointers to its elements while
   // others are added or removed.
-  std::deque<Call> calls_;
-  std::vector<Done> done_;  // completed operations that deliver() must report
-  bool told_ = false;       // the event loop was already woken for the elements of done_
+  std::deque<Operation> operations_;
+  std::vector<Done> done_;   // completed operations that deliver() must report
+  bool loop_woken_ = false;  // the event loop was already woken for the elements of done_
   bool stopping_ = false;
   std::map<std::string, int, std::less<>> descriptors_;
 
   // The following members are used only by the thread of the event loop.
   bool holds_syncs_ = false;
-  Call* held_ = nullptr;       // the sync that is being held back, an element of calls_; or null
-  std::string synced_file_;    // the file of the last sync
+  Operation* held_sync_ =
+      nullptr;               // the sync that is being held back, an element of operations_; or null
+  std::string synced_file_;  // the file of the last sync
   size_t unsynced_bytes_ = 0;  // how many bytes were written to synced_file_ since its last sync
-  bool has_news_ = false;      // the return value of has_news()
+  bool has_inline_results_ = false;  // the return value of has_inline_results()
   // A temporary buffer for the results that deliver() is currently reporting. It is a member so
   // that its memory does not have to be allocated again for each call.
   std::vector<Done> delivering_;

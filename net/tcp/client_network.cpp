@@ -65,7 +65,7 @@ ClientNetwork::Link* ClientNetwork::open_link(NodeId to) {
   }
   link.retry_at = now + kRetryAfter;
   link.connected = false;
-  link.greeted = false;
+  link.handshake_accepted = false;
   link.waiting.clear();
   link.why = link.connection->connect(link.address, {credentials_, link.id});
   if (link.why.empty()) return &link;
@@ -73,26 +73,26 @@ ClientNetwork::Link* ClientNetwork::open_link(NodeId to) {
   return nullptr;
 }
 
-std::string ClientNetwork::describe(NodeId node) const {
+std::string ClientNetwork::connection_error(NodeId node) const {
   const Link& link = links_[index_of(node)];
   if (!link.connection->is_open()) return "not connected";
-  if (link.connection->stream().is_shaking_hands()) return "no answer to the TLS handshake in time";
+  if (link.connection->stream().is_handshaking()) return "no answer to the TLS handshake in time";
   if (!link.connected) return "no connection in time";
-  if (link.greeted) return {};
+  if (link.handshake_accepted) return {};
   return "connected, but not greeted as by a Tally node: it is paused, or another program's port";
 }
 
 bool ClientNetwork::is_refused_by(NodeId node) const {
-  return !accepted_ && links_[index_of(node)].refused;
+  return !any_node_accepted_ && links_[index_of(node)].refused;
 }
 
 size_t ClientNetwork::refusal_count() const {
-  if (accepted_) return 0;
+  if (any_node_accepted_) return 0;
   return static_cast<size_t>(
       std::count_if(links_.begin(), links_.end(), [](const Link& link) { return link.refused; }));
 }
 
-bool ClientNetwork::knows_no_host() const {
+bool ClientNetwork::are_all_hosts_unknown() const {
   return std::all_of(links_.begin(), links_.end(),
                      [](const Link& link) { return link.connection->is_host_unknown(); });
 }
@@ -100,7 +100,7 @@ bool ClientNetwork::knows_no_host() const {
 void ClientNetwork::send(NodeId to, ClientRequest&& request) {
   Link* link = open_link(to);
   if (link == nullptr) return;
-  if (!link->greeted) {
+  if (!link->handshake_accepted) {
     link->waiting.push_back(std::move(request));
     return;
   }
@@ -121,7 +121,7 @@ void ClientNetwork::flush() {
   }
 }
 
-net::Hello ClientNetwork::hello_to(const Link& link) const {
+net::Hello ClientNetwork::make_hello(const Link& link) const {
   net::Hello hello;
   hello.set_wire_version(kWireVersionMin);
   hello.set_newest_wire_version(kWireVersion);
@@ -140,7 +140,7 @@ void ClientNetwork::on_connected(Connection& connection) {
   Link& link = links_[connection.tag()];
   link.connected = true;
   net::NetMessage message;
-  *message.mutable_hello() = hello_to(link);
+  *message.mutable_hello() = make_hello(link);
   connection.queue_first(message);
   connection.flush();
 }
@@ -157,10 +157,10 @@ void ClientNetwork::on_net_message(Connection& connection, const net::NetMessage
     return;
   }
   const net::Refusal refusal = message.hello_reply().refusal();
-  link.greeted = refusal == net::REFUSAL_NONE;
-  link.refused = !link.greeted && refusal != net::REFUSAL_TOO_MANY;
-  accepted_ = accepted_ || link.greeted;
-  if (link.greeted) {
+  link.handshake_accepted = refusal == net::REFUSAL_NONE;
+  link.refused = !link.handshake_accepted && refusal != net::REFUSAL_TOO_MANY;
+  any_node_accepted_ = any_node_accepted_ || link.handshake_accepted;
+  if (link.handshake_accepted) {
     connection.set_version(common_version(kWireVersion, message.hello_reply().wire_version()));
     for (ClientRequest& request : std::exchange(link.waiting, {})) {
       connection.queue({kFirstClient, endpoint_of(link.id), std::move(request)});
@@ -170,25 +170,26 @@ void ClientNetwork::on_net_message(Connection& connection, const net::NetMessage
   connection.close();
   link.retry_at = monotonic_now() + kRetryAfter;
   link.broken = true;
-  link.why = fmt::format("refused: {}", refusal_text(hello_to(link), refusal));
+  link.why = fmt::format("refused: {}", refusal_text(make_hello(link), refusal));
 }
 
 void ClientNetwork::on_broken(Connection& connection, const std::string& why) {
   Link& link = links_[connection.tag()];
   link.retry_at = monotonic_now() + kRetryAfter;
-  const bool refused = connection.tls_trouble() == TlsTrouble::kCertificate;
+  const bool refused = connection.tls_failure() == TlsFailure::kCertificate;
   link.refused = link.refused || refused;
   const bool connected = std::exchange(link.connected, false) && !refused;
-  const bool greeted = std::exchange(link.greeted, false);
+  const bool handshake_accepted = std::exchange(link.handshake_accepted, false);
   owner_.on_node_broken(
-      link.id, greeted || !connected ? why : fmt::format("{} (instead of a greeting)", why),
-      /*maybe_arrived=*/greeted);
+      link.id,
+      handshake_accepted || !connected ? why : fmt::format("{} (instead of a greeting)", why),
+      /*maybe_arrived=*/handshake_accepted);
 }
 
 void ClientNetwork::give_up_handshakes() {
   for (Link& link : links_) {
-    if (!link.connection->is_open() || link.greeted) continue;
-    const std::string why = describe(link.id);
+    if (!link.connection->is_open() || link.handshake_accepted) continue;
+    const std::string why = connection_error(link.id);
     link.connection->close();
     owner_.on_node_broken(link.id, why, /*maybe_arrived=*/false);
   }

@@ -66,7 +66,7 @@ class ClientNetwork final : private ConnectionOwner {
 
   // Returns an error message for people that says what is wrong with the connection to `node`.
   // Returns an empty string if the node has accepted the handshake.
-  std::string describe(NodeId node) const;
+  std::string connection_error(NodeId node) const;
   // Returns true if this client seems to be misconfigured: `node` has refused it permanently (for
   // example, for a wrong certificate), and no node has ever accepted it.
   bool is_refused_by(NodeId node) const;
@@ -74,19 +74,19 @@ class ClientNetwork final : private ConnectionOwner {
   size_t refusal_count() const;
   // Returns true if, for every node, the last attempt to connect failed because its host name could
   // not be looked up.
-  bool knows_no_host() const;
+  bool are_all_hosts_unknown() const;
 
  private:
   struct Link {
     NodeId id;
     std::string address;
     std::unique_ptr<Connection> connection;
-    Time retry_at{};         // do not connect again before this time
-    bool broken = false;     // flush() must report that there is no connection
-    std::string why;         // the error message that flush() must report
-    bool connected = false;  // the connection is established, including the TLS handshake
-    bool greeted = false;    // the node has accepted the handshake
-    bool refused = false;    // the node has refused the last handshake, and would refuse it again
+    Time retry_at{};                  // do not connect again before this time
+    bool broken = false;              // flush() must report that there is no connection
+    std::string why;                  // the error message that flush() must report
+    bool connected = false;           // the connection is established, including the TLS handshake
+    bool handshake_accepted = false;  // the node has accepted the handshake
+    bool refused = false;  // the node has refused the last handshake, and would refuse it again
     // Requests that must wait until the node has accepted the handshake.
     std::vector<ClientRequest> waiting;
   };
@@ -96,7 +96,7 @@ class ClientNetwork final : private ConnectionOwner {
   void on_net_message(Connection& connection, const net::NetMessage& message) override;
   void on_broken(Connection& connection, const std::string& why) override;
   Link* open_link(NodeId to);
-  net::Hello hello_to(const Link& link) const;
+  net::Hello make_hello(const Link& link) const;
   size_t index_of(NodeId node) const;
 
   Loop& loop_;
@@ -106,7 +106,7 @@ class ClientNetwork final : private ConnectionOwner {
   const TlsCredentials* const credentials_;
   ClientNetworkOwner& owner_;
   std::vector<Link> links_;
-  bool accepted_ = false;  // any node has accepted a handshake since the start
+  bool any_node_accepted_ = false;  // any node has accepted a handshake since the start
 };
 
 }  // namespace tally

@@ -34,42 +34,42 @@ Origin origin_of(int fd) {
 }
 
 ClientSlots::Room ClientSlots::find_room(Origin origin) const {
-  const auto own = holders_.find(origin.value());
-  const size_t own_count = own == holders_.end() ? 0 : own->second.connections.size();
+  const auto own = by_origin_.find(origin.value());
+  const size_t own_count = own == by_origin_.end() ? 0 : own->second.connections.size();
   if (per_origin_max_ > 0 && own_count >= per_origin_max_) return {};
   if (count_ < count_max_) return {.found = true, .displaced = {}};
   // The connection limit is reached. Find the IP address with the most connections, so that we can
   // close one of them.
   const auto most =
-      std::max_element(holders_.begin(), holders_.end(), [](const auto& a, const auto& b) {
+      std::max_element(by_origin_.begin(), by_origin_.end(), [](const auto& a, const auto& b) {
         return a.second.connections.size() < b.second.connections.size();
       });
   // Close another client's connection only if that makes the shares more even. Going from 6 and 4
   // connections to 5 and 5 does; going from 5 and 4 to 4 and 5 does not.
-  if (most == holders_.end() || most->second.connections.size() < own_count + 2) return {};
+  if (most == by_origin_.end() || most->second.connections.size() < own_count + 2) return {};
   // Take that address's least recently used connection.
   return {.found = true, .displaced = most->second.connections.front()};
 }
 
 void ClientSlots::enter(uint64_t connection, Origin origin, Slot& slot) {
-  CHECK(slot.holder == nullptr && count_ < count_max_);
-  Holder& holder = holders_[origin.value()];
-  holder.origin = origin;
-  slot = {&holder, holder.connections.insert(holder.connections.end(), connection)};
+  CHECK(slot.entry == nullptr && count_ < count_max_);
+  OriginEntry& entry = by_origin_[origin.value()];
+  entry.origin = origin;
+  slot = {&entry, entry.connections.insert(entry.connections.end(), connection)};
   ++count_;
 }
 
 void ClientSlots::touch(const Slot& slot) {
-  if (slot.holder == nullptr) return;
-  std::list<uint64_t>& connections = slot.holder->connections;
+  if (slot.entry == nullptr) return;
+  std::list<uint64_t>& connections = slot.entry->connections;
   connections.splice(connections.end(), connections, slot.position);
 }
 
 void ClientSlots::leave(Slot& slot) {
-  if (slot.holder == nullptr) return;
-  Holder& holder = *std::exchange(slot.holder, nullptr);
-  holder.connections.erase(slot.position);
-  if (holder.connections.empty()) holders_.erase(holder.origin.value());
+  if (slot.entry == nullptr) return;
+  OriginEntry& entry = *std::exchange(slot.entry, nullptr);
+  entry.connections.erase(slot.position);
+  if (entry.connections.empty()) by_origin_.erase(entry.origin.value());
   --count_;
 }
 

@@ -19,7 +19,7 @@ namespace tally {
 Origin origin_of(int fd);
 
 class ClientSlots {
-  struct Holder {
+  struct OriginEntry {
     Origin origin;
     std::list<uint64_t> connections;  // ordered by their last activity, oldest first
   };
@@ -28,7 +28,7 @@ class ClientSlots {
   // A connection's entry in ClientSlots. The caller keeps one Slot for each client connection, and
   // passes it to enter(), touch() and leave().
   struct Slot {
-    Holder* holder = nullptr;  // null: the connection has no slot
+    OriginEntry* entry = nullptr;  // null: the connection has no slot
     std::list<uint64_t>::iterator position;
   };
   // The result of find_room(). Says whether a new client may connect, and whether another
@@ -65,7 +65,7 @@ class ClientSlots {
   size_t count_ = 0;
   // Maps each client IP address to its open connections. An address is removed when its last
   // connection closes.
-  std::unordered_map<uint64_t, Holder> holders_;
+  std::unordered_map<uint64_t, OriginEntry> by_origin_;
 };
 
 }  // namespace tally

@@ -26,7 +26,7 @@ namespace {
 constexpr size_t kSpareBytesMax = size_t{128} << 10;
 // If the send buffer has grown beyond this size in a burst of messages, its memory is freed as soon
 // as the buffer is empty.
-constexpr size_t kKeptBytesMax = size_t{1} << 20;
+constexpr size_t kIdleSendBufferBytesMax = size_t{1} << 20;
 
 struct FreeAddresses {
   void operator()(addrinfo* list) const { freeaddrinfo(list); }
@@ -64,7 +64,7 @@ void set_option(int fd, int level, int option, int value = 1) {
 
 // Starts to connect to the address `to`, and returns the non-blocking socket. On failure, returns
 // -1 and sets errno.
-int begin_to_connect(const addrinfo& to) {
+int start_connect(const addrinfo& to) {
   const int fd = socket(to.ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (fd < 0) return -1;
   set_stream_options(fd, kUnacknowledgedMs);
@@ -88,22 +88,22 @@ void set_stream_options(int fd, int unacknowledged_ms) {
 
 std::string parse_address(const std::string& address, std::string& host, std::string& port) {
   const size_t colon = address.rfind(':');
-  const auto wrong = [&](std::string_view what, std::string_view example = "127.0.0.1:8081") {
+  const auto make_error = [&](std::string_view what, std::string_view example = "127.0.0.1:8081") {
     return fmt::format("'{}' {}. Give HOST:PORT, such as {}", address, what, example);
   };
-  if (colon == std::string::npos) return wrong("has no port");
+  if (colon == std::string::npos) return make_error("has no port");
   host = address.substr(0, colon);
   port = address.substr(colon + 1);
   if (host.size() > 2 && host.front() == '[' && host.back() == ']') {
     host = host.substr(1, host.size() - 2);
   } else if (host.find(':') != std::string::npos) {
-    return wrong("has an IPv6 address without brackets", "[::1]:8081");
+    return make_error("has an IPv6 address without brackets", "[::1]:8081");
   }
-  if (host.empty()) return wrong("has no host");
+  if (host.empty()) return make_error("has no host");
   uint32_t number = 0;
   const auto [end, code] = std::from_chars(port.data(), port.data() + port.size(), number);
   if (code != std::errc() || end != port.data() + port.size() || number > 65535) {
-    return wrong("has no valid port, which is a number up to 65535");
+    return make_error("has no valid port, which is a number up to 65535");
   }
   return {};
 }
@@ -111,7 +111,7 @@ std::string parse_address(const std::string& address, std::string& host, std::st
 int connect_to(const std::string& address, std::string& error) {
   const Addresses list = resolve(address, 0, error);
   if (list == nullptr) return -1;
-  const int fd = begin_to_connect(*list);
+  const int fd = start_connect(*list);
   if (fd < 0) error = errno_text(fmt::format("cannot connect to {}", address));
   return fd;
 }
@@ -195,7 +195,7 @@ std::string Connection::connect(const std::string& address, TlsTarget tls) {
   if (!error.empty()) return error;
   const Addresses numeric = resolve(address, AI_NUMERICHOST, error);
   if (numeric == nullptr) return look_up(address);
-  const int fd = begin_to_connect(*numeric);
+  const int fd = start_connect(*numeric);
   was_refused_ = fd < 0 && errno == ECONNREFUSED;
   if (fd < 0) return errno_text(fmt::format("cannot connect to {}", address));
   begin(fd, EPOLLOUT);
@@ -231,9 +231,9 @@ std::string Connection::look_up(const std::string& address) {
 // Returns false if there are no more addresses.
 bool Connection::try_next_address() {
   while (lookup_ != nullptr && lookup_->next != nullptr) {
-    const int fd = begin_to_connect(*std::exchange(lookup_->next, lookup_->next->ai_next));
+    const int fd = start_connect(*std::exchange(lookup_->next, lookup_->next->ai_next));
     if (fd < 0) continue;
-    loop_->forget(fd_, *this);
+    loop_->unwatch(fd_, *this);
     ::close(fd_);
     begin(fd, EPOLLOUT);
     return true;
@@ -266,7 +266,7 @@ void Connection::adopt_stream(int fd) {
 
 void Connection::close() {
   if (!is_open()) return;
-  loop_->forget(fd_, *this);
+  loop_->unwatch(fd_, *this);
   ::close(fd_);
   fd_ = -1;
   lookup_ = nullptr;
@@ -280,13 +280,13 @@ void Connection::close() {
 
 void Connection::move_to(Loop& loop) {
   CHECK(is_open());
-  loop_->forget(fd_, *this);
+  loop_->unwatch(fd_, *this);
   loop_ = &loop;
   loop_->watch(fd_, events_, *this);
 }
 
-void Connection::break_off(const std::string& why) {
-  tls_trouble_ = stream_.trouble();
+void Connection::close_with_error(const std::string& why) {
+  tls_failure_ = stream_.tls_failure();
   close();
   owner_.on_broken(*this, why);
 }
@@ -306,7 +306,7 @@ void Connection::queue_first(const net::NetMessage& message) {
   out_.insert(0, first);
 }
 
-void Connection::want(uint32_t events) {
+void Connection::set_watched_events(uint32_t events) {
   if (events_ == events) return;
   events_ = events;
   loop_->rewatch(fd_, events_, *this);
@@ -325,7 +325,7 @@ bool Connection::flush() {
     if (bytes < 0 && errno == EINTR) continue;
     if (bytes < 0 && errno == EAGAIN) break;
     if (bytes < 0) {
-      break_off(stream_.why_ended(bytes, "send"));
+      close_with_error(stream_.close_reason(bytes, "send"));
       return false;
     }
     out_begin_ += static_cast<size_t>(bytes);
@@ -333,8 +333,8 @@ bool Connection::flush() {
   if (out_begin_ == out_.size()) {
     out_begin_ = 0;
     out_.clear();
-    if (out_.capacity() > kKeptBytesMax) out_.shrink_to_fit();
-    want(EPOLLIN);
+    if (out_.capacity() > kIdleSendBufferBytesMax) out_.shrink_to_fit();
+    set_watched_events(EPOLLIN);
     return true;
   }
   // Erasing from the front of the buffer moves all remaining bytes, which is slow. So erase the
@@ -343,7 +343,7 @@ bool Connection::flush() {
     out_.erase(0, out_begin_);
     out_begin_ = 0;
   }
-  want(EPOLLIN | EPOLLOUT);
+  set_watched_events(EPOLLIN | EPOLLOUT);
   return true;
 }
 
@@ -351,8 +351,8 @@ void Connection::on_ready(uint32_t events) {
   if (!connected_ && events_ == 0) {
     CHECK(lookup_->done);
     is_host_unknown_ = !lookup_->error.empty();
-    if (is_host_unknown_) return break_off(std::string(lookup_->error));
-    if (!try_next_address()) break_off(errno_text("cannot connect"));
+    if (is_host_unknown_) return close_with_error(std::string(lookup_->error));
+    if (!try_next_address()) close_with_error(errno_text("cannot connect"));
     return;
   }
   if (!connected_ && !stream_.has_tls()) {
@@ -363,7 +363,7 @@ void Connection::on_ready(uint32_t events) {
       if (try_next_address()) return;
       was_refused_ = error == ECONNREFUSED;
       errno = error;
-      return break_off(errno_text("cannot connect"));
+      return close_with_error(errno_text("cannot connect"));
     }
     if ((events & EPOLLOUT) != 0) on_socket_connected();
     return;
@@ -375,7 +375,7 @@ void Connection::on_ready(uint32_t events) {
 void Connection::on_socket_connected() {
   origin_ = origin_of(fd_);
   lookup_ = nullptr;
-  want(EPOLLIN);
+  set_watched_events(EPOLLIN);
   if (tls_.credentials == nullptr) {
     on_established();
   } else {
@@ -392,18 +392,18 @@ void Connection::read_some() {
   // Most frames arrive complete. To avoid copying them, decode them directly in the receive buffer
   // of the stream.
   std::string_view rest;
-  const size_t most = read_bytes_max_ == nullptr ? SIZE_MAX : *read_bytes_max_;
-  const ssize_t received = stream_.receive(fd_, most, rest);
+  const size_t bytes_max = read_bytes_max_ == nullptr ? SIZE_MAX : *read_bytes_max_;
+  const ssize_t received = stream_.receive(fd_, bytes_max, rest);
   const bool ended = received == 0 || (received < 0 && errno != EINTR && errno != EAGAIN);
-  if (ended) return break_off(stream_.why_ended(received, "recv"));
+  if (ended) return close_with_error(stream_.close_reason(received, "recv"));
   // If the TLS handshake has just finished, the connection is ready. No data can have arrived yet,
   // because the other side waits for our first message.
-  if (!connected_ && !stream_.is_shaking_hands()) return on_established();
+  if (!connected_ && !stream_.is_handshaking()) return on_established();
   if (rest.empty()) return;
   const bool in_place = in_.empty();
   if (!in_place) rest = in_.append(rest);
   std::string error;
-  if (!take_frames(rest, error)) return break_off(error);
+  if (!dispatch_frames(rest, error)) return close_with_error(error);
   if (!is_open()) return;
   if (!reading_) rest = {};
   if (rest.empty()) {
@@ -418,7 +418,7 @@ void Connection::read_some() {
 
 // Passes all complete frames at the beginning of `bytes` to the owner, and removes them from
 // `bytes`. Returns false and sets `error` if a frame is invalid or too large.
-bool Connection::take_frames(std::string_view& bytes, std::string& error) {
+bool Connection::dispatch_frames(std::string_view& bytes, std::string& error) {
   while (is_open() && reading_ && !bytes.empty()) {
     size_t consumed = 0;
     const bool net = is_net_frame(bytes);

@@ -110,9 +110,9 @@ class Connection final : private Watcher {
   // the other side has presented.
   const Stream& stream() const { return stream_; }
   // If TLS was the reason why the connection has failed, returns what went wrong. Otherwise,
-  // returns TlsTrouble::kNone.
+  // returns TlsFailure::kNone.
   // REQUIRES: called within ConnectionOwner::on_broken().
-  TlsTrouble tls_trouble() const { return tls_trouble_; }
+  TlsFailure tls_failure() const { return tls_failure_; }
   // Returns true if the last attempt to connect has failed because no process listens at the
   // address.
   bool was_refused() const { return was_refused_; }
@@ -153,9 +153,9 @@ class Connection final : private Watcher {
   void on_socket_connected();
   void on_established();
   void read_some();
-  bool take_frames(std::string_view& bytes, std::string& error);
-  void break_off(const std::string& why);
-  void want(uint32_t events);
+  bool dispatch_frames(std::string_view& bytes, std::string& error);
+  void close_with_error(const std::string& why);
+  void set_watched_events(uint32_t events);
 
   Loop* loop_;
   ConnectionOwner& owner_;
@@ -173,7 +173,7 @@ class Connection final : private Watcher {
   Time begun_at_;
   TlsTarget tls_;
   Stream stream_;
-  TlsTrouble tls_trouble_ = TlsTrouble::kNone;
+  TlsFailure tls_failure_ = TlsFailure::kNone;
   bool was_refused_ = false;
   bool is_host_unknown_ = false;
   bool connected_ = false;  // established, including the TLS handshake

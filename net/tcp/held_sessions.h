@@ -33,11 +33,11 @@ class HeldSessions {
 
   // Checks whether a client at the address `origin` may open another session. Returns an error
   // message if it may not. Otherwise, returns an empty string, and the caller must later report the
-  // result of the attempt with answer().
-  std::string ask(Origin origin, Time now);
+  // result of the attempt with finish_reservation().
+  std::string try_reserve(Origin origin, Time now);
   // Must be called when a request to open a session has ended. `session` is the id of the new
   // session, which is the index of the log entry that opened it. Pass 0 if no session was opened.
-  void answer(Origin origin, LogIndex session);
+  void finish_reservation(Origin origin, LogIndex session);
 
   // How many requests for a new session were refused because the client's IP address already had
   // too many sessions.
@@ -45,24 +45,24 @@ class HeldSessions {
 
  private:
   // The sessions of all clients with the same IP address.
-  struct Holder {
+  struct OriginEntry {
     // The ids of the sessions that were opened from this address. An id is the index of the log
     // entry that opened the session. Some of the sessions may have expired by now.
     std::vector<LogIndex> sessions;
-    uint64_t asking_count = 0;    // requests to open a session that are not answered yet
-    Time count_at = Time::min();  // when to check again which sessions have expired
+    uint64_t reserved_count = 0;         // requests to open a session that are not answered yet
+    Time next_cleanup_at = Time::min();  // when to check again which sessions have expired
   };
 
-  void forget_ended(Holder& holder);
-  void forget_all_ended();
+  void remove_expired(OriginEntry& entry);
+  void remove_all_expired();
 
   uint64_t count_max_;
   const IsOpen is_open_;
-  std::unordered_map<uint64_t, Holder> holders_;  // the key is the client's IP address
-  size_t session_count_ = 0;  // the number of sessions in all elements of holders_
+  std::unordered_map<uint64_t, OriginEntry> by_origin_;  // the key is the client's IP address
+  size_t session_count_ = 0;  // the number of sessions in all elements of by_origin_
   // The number of sessions that triggers the next cleanup of expired sessions. Cleanups are slow,
   // so they run only when the number has roughly doubled.
-  size_t session_count_next_ = 0;
+  size_t cleanup_threshold_ = 0;
   uint64_t refused_count_ = 0;
 };
 

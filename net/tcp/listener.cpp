@@ -18,7 +18,7 @@ namespace {
 constexpr int kAcceptsPerTurn = 64;
 // If a connection cannot be accepted because the process has no free file descriptors or no memory,
 // the listener tries again after this time.
-constexpr Duration kResourcesRetry = std::chrono::milliseconds(100);
+constexpr Duration kAcceptRetryDelay = std::chrono::milliseconds(100);
 
 }  // namespace
 
@@ -28,7 +28,7 @@ Listener::Listener(Loop& loop, OnAccept on_accept)
 Listener::~Listener() {
   for (const int fd : {fd_, timer_fd_}) {
     if (fd < 0) continue;
-    loop_.forget(fd, *this);
+    loop_.unwatch(fd, *this);
     close(fd);
   }
 }
@@ -72,7 +72,7 @@ void Listener::on_ready(uint32_t /*events*/) {
     if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
       // The process is out of file descriptors or memory. The socket stays ready, so the event loop
       // would spin. Stop watching the socket for a short time.
-      pause(kResourcesRetry);
+      pause(kAcceptRetryDelay);
     }
     return;
   }

@@ -12,32 +12,32 @@ using std::chrono::milliseconds;
 
 // The node always has room for this many connections that are still in their handshake, even when
 // it has reached its client limit.
-constexpr size_t kStrangersMin = 128;
+constexpr size_t kReservedHandshakeCount = 128;
 // A new connection has at least this much time to send its handshake, before the node may close it
 // to make room for others. This is enough for real clients, because they send their handshake
 // immediately.
-constexpr Duration kStrangerTimeMin = milliseconds(20);
+constexpr Duration kHandshakeGracePeriod = milliseconds(20);
 // During a flood of new connections, the node stops accepting more for this long. This gives the
 // accepted ones time to send their handshake.
 constexpr Duration kAcceptPause = milliseconds(10);
 // In one iteration of the event loop, the node reads about this many bytes from all clients
 // together. Each client gets an equal share. Without this limit, many busy clients could delay
 // Raft's heartbeats.
-constexpr size_t kClientsReadBytes = size_t{1} << 20;
+constexpr size_t kAllClientsReadBytes = size_t{1} << 20;
 // The node may read at least this many bytes from each client per iteration of the event loop.
 // Without this minimum, each client's share would become tiny when there are very many clients.
 constexpr size_t kClientReadBytesMin = size_t{4} << 10;
 // The node collects the answers for each client, and sends them at the end of the event loop
 // iteration. But if a client already has this many bytes waiting (about 20 answers), the node may
 // send them early.
-constexpr size_t kEarlyBytes = size_t{2} << 10;
+constexpr size_t kSendEarlyBytesMin = size_t{2} << 10;
 // The maximum number of connections from one peer. It keeps dead connections from piling up: above
 // the limit, the oldest is closed.
-constexpr size_t kConnectionsPerMemberMax = 8;
+constexpr size_t kConnectionsPerPeerMax = 8;
 // When memory is short, the node disconnects clients that have left more than this many bytes of
 // answers unread. Memory is short if the unread answers of all clients together exceed
 // PortConfig::all_clients_queue_bytes_max.
-constexpr size_t kLeftBytesMin = size_t{64} << 10;
+constexpr size_t kSlowClientUnsentBytes = size_t{64} << 10;
 
 // Each Connection is identified by a number, its tag. This bit of the tag is set if this node has
 // opened the connection, and clear if it has accepted it.
@@ -62,18 +62,19 @@ void Port::add_group(uint64_t group_id, PortUser& user) {
 }
 
 void Port::on_time(Time now) {
-  for (const uint64_t endpoint : strangers_) {
+  for (const uint64_t endpoint : pending_handshakes_) {
     Inbound& inbound = inbound_.at(endpoint);
-    if (now < inbound.greet_by) break;
-    if (inbound.connection->is_open()) doom(inbound);
+    if (now < inbound.handshake_deadline) break;
+    if (inbound.connection->is_open()) close_inbound(inbound);
   }
 }
 
 Time Port::deadline() const {
-  return strangers_.empty() ? kNever : inbound_.at(*strangers_.begin()).greet_by;
+  return pending_handshakes_.empty() ? kNever
+                                     : inbound_.at(*pending_handshakes_.begin()).handshake_deadline;
 }
 
-void Port::prefer(const Connection& connection) {
+void Port::remember_peer_origin(const Connection& connection) {
   // If TLS has proven that this is a real peer, remember its IP address. Future TLS handshakes from
   // that address then need not wait behind a flood of clients.
   if (connection.stream().has_tls()) config_.credentials->add_node_origin(connection.origin());
@@ -82,7 +83,7 @@ void Port::prefer(const Connection& connection) {
 void Port::add_status(net::Status& status) const {
   status.set_connections(inbound_.size());
   const auto plain_count = std::count_if(inbound_.begin(), inbound_.end(), [&](const auto& each) {
-    return each.second.greeted && lacks_tls(*each.second.connection);
+    return each.second.handshake_accepted && lacks_tls(*each.second.connection);
   });
   status.set_connections_without_tls(static_cast<uint64_t>(plain_count));
   if (config_.credentials != nullptr && config_.allows_plain) {
@@ -115,7 +116,8 @@ void Port::send_to_client(uint64_t group_id, const Envelope& envelope) {
     const auto previous = inbound_.find(dirty_.back());
     // Answers are normally collected and sent later. But if many are queued for the previous
     // client, send them now, so that it can work on them while the node answers other clients.
-    if (previous != inbound_.end() && previous->second.connection->queued_bytes() >= kEarlyBytes) {
+    if (previous != inbound_.end() &&
+        previous->second.connection->queued_bytes() >= kSendEarlyBytesMin) {
       previous->second.connection->send_early();
     }
   }
@@ -154,54 +156,55 @@ size_t Port::flush() {
     Inbound& inbound = found->second;
     inbound.dirty = false;
     if (!inbound.connection->flush()) continue;
-    if (inbound.last_words) {
-      doom(inbound);
+    if (inbound.close_after_flush) {
+      close_inbound(inbound);
     } else {
-      account(inbound);
+      enforce_queue_limits(inbound);
     }
   }
   dirty_.clear();
-  drop_doomed();
+  erase_closed_inbound();
   return count;
 }
 
-void Port::drop_doomed() {
-  for (const uint64_t endpoint : doomed_) forget(endpoint);
-  doomed_.clear();
+void Port::erase_closed_inbound() {
+  for (const uint64_t endpoint : closed_inbound_) erase_inbound(endpoint);
+  closed_inbound_.clear();
 }
 
 // Protects the node's memory from a client that does not read its answers: counts the queued bytes,
 // and disconnects the client if there are too many.
-void Port::account(Inbound& inbound) {
+void Port::enforce_queue_limits(Inbound& inbound) {
   const size_t left = inbound.connection->queued_bytes();
-  left_bytes_ += left - inbound.left_bytes;
-  inbound.left_bytes = left;
-  if (left_bytes_ > config_.all_clients_queue_bytes_max) {
+  unsent_bytes_ += left - inbound.unsent_bytes;
+  inbound.unsent_bytes = left;
+  if (unsent_bytes_ > config_.all_clients_queue_bytes_max) {
     // The answers that clients have not read yet seem to use more memory than allowed. But
-    // left_bytes_ may be out of date, because clients may have read some answers in the meantime.
+    // unsent_bytes_ may be out of date, because clients may have read some answers in the meantime.
     // Compute it again before disconnecting anybody.
-    left_bytes_ = 0;
+    unsent_bytes_ = 0;
     for (auto& [endpoint, each] : inbound_) {
-      each.left_bytes = each.connection->queued_bytes();
-      left_bytes_ += each.left_bytes;
+      each.unsent_bytes = each.connection->queued_bytes();
+      unsent_bytes_ += each.unsent_bytes;
     }
   }
-  const bool too_much = left > config_.client_queue_bytes_max ||
-                        (left > kLeftBytesMin && left_bytes_ > config_.all_clients_queue_bytes_max);
+  const bool too_much =
+      left > config_.client_queue_bytes_max ||
+      (left > kSlowClientUnsentBytes && unsent_bytes_ > config_.all_clients_queue_bytes_max);
   if (!too_much) return;
   ++counts_.cut_off;
   on_event_(fmt::format("client cut off: it does not read its answers queued_bytes={}", left));
-  doom(inbound);
+  close_inbound(inbound);
 }
 
-void Port::forget(uint64_t endpoint) {
+void Port::erase_inbound(uint64_t endpoint) {
   const auto found = inbound_.find(endpoint);
   if (found == inbound_.end()) return;
   Inbound& inbound = found->second;
-  strangers_.erase(endpoint);
+  pending_handshakes_.erase(endpoint);
   slots_.leave(inbound.slot);
   limit_client_reads();
-  left_bytes_ -= inbound.left_bytes;
+  unsent_bytes_ -= inbound.unsent_bytes;
   last_found_ = nullptr;
   inbound_.erase(found);
 }
@@ -209,7 +212,7 @@ void Port::forget(uint64_t endpoint) {
 // Calculates how many bytes may be read from each client in one iteration of the event loop.
 void Port::limit_client_reads() {
   client_read_bytes_ =
-      std::max(kClientReadBytesMin, kClientsReadBytes / std::max<size_t>(slots_.count(), 1));
+      std::max(kClientReadBytesMin, kAllClientsReadBytes / std::max<size_t>(slots_.count(), 1));
 }
 
 void Port::mark_dirty(Inbound& inbound) {
@@ -219,19 +222,19 @@ void Port::mark_dirty(Inbound& inbound) {
 }
 
 // Closes the connection, but does not destroy `inbound` yet, because a method of
-// `inbound.connection` may still be running further up the call stack. drop_doomed() destroys it
-// later.
-void Port::doom(Inbound& inbound) {
+// `inbound.connection` may still be running further up the call stack. erase_closed_inbound()
+// destroys it later.
+void Port::close_inbound(Inbound& inbound) {
   slots_.leave(inbound.slot);
   inbound.connection->close();
-  doomed_.push_back(inbound.connection->tag());
+  closed_inbound_.push_back(inbound.connection->tag());
 }
 
 // Closes a connection whose other side has broken the protocol, and logs the reason.
-void Port::expel(Inbound& inbound, std::string_view why) {
+void Port::close_for_protocol_error(Inbound& inbound, std::string_view why) {
   on_event_(
       fmt::format("connection closed address={} error=\"{}\"", inbound.connection->address(), why));
-  doom(inbound);
+  close_inbound(inbound);
 }
 
 // ---- Outbound: the connections that this node opens to its peers ----
@@ -271,11 +274,11 @@ void Port::on_connected(Connection& connection) {
 
 void Port::accept(int fd) {
   // If too many connections are waiting for their handshake, close the oldest one.
-  if (strangers_.size() >= kStrangersMin + slots_.free_count()) {
+  if (pending_handshakes_.size() >= kReservedHandshakeCount + slots_.free_count()) {
     on_event_("connection closed: it has sent no handshake, and others need its place");
-    Inbound& oldest = inbound_.at(*strangers_.begin());
-    if (oldest.connection->is_open()) doom(oldest);
-    drop_doomed();
+    Inbound& oldest = inbound_.at(*pending_handshakes_.begin());
+    if (oldest.connection->is_open()) close_inbound(oldest);
+    erase_closed_inbound();
   }
   const uint64_t endpoint = next_endpoint_++;
   Inbound& inbound = inbound_[endpoint];
@@ -283,32 +286,33 @@ void Port::accept(int fd) {
   inbound.connection = std::make_unique<Connection>(loop_, self, GroupId{cluster_id_, 0}, endpoint);
   inbound.connection->accept_all_groups();
   const Time now = monotonic_now();
-  inbound.greet_by = now + kHandshakeTimeout;
+  inbound.handshake_deadline = now + kHandshakeTimeout;
   inbound.connection->set_frame_bytes_max(kSmallFrameBytesMax);
   inbound.connection->adopt(fd, config_.credentials);
-  strangers_.insert(endpoint);
-  if (!has_room_for_stranger(now)) listener_.pause(kAcceptPause);
+  pending_handshakes_.insert(endpoint);
+  if (!has_room_for_handshake(now)) listener_.pause(kAcceptPause);
 }
 
 // A "stranger" is a connection that has not completed its handshake. The node allows only a limited
 // number of them. Returns true if it can accept one more.
-bool Port::has_room_for_stranger(Time now) const {
-  if (strangers_.size() < kStrangersMin + slots_.free_count()) return true;
+bool Port::has_room_for_handshake(Time now) const {
+  if (pending_handshakes_.size() < kReservedHandshakeCount + slots_.free_count()) return true;
   // Too many connections are still in their handshake. Return true if the oldest has had enough
   // time to finish, because we may then close it to make room.
-  return now >= inbound_.at(*strangers_.begin()).greet_by - kHandshakeTimeout + kStrangerTimeMin;
+  return now >= inbound_.at(*pending_handshakes_.begin()).handshake_deadline - kHandshakeTimeout +
+                    kHandshakeGracePeriod;
 }
 
 // Assigns one of the limited connection slots to the client. If there is no free slot, this may
 // close the connection of another client (see net/tcp/client_slots.h). Returns false if the client
 // gets no slot.
-bool Port::find_slot(Inbound& inbound) {
+bool Port::try_assign_slot(Inbound& inbound) {
   const Origin origin = inbound.connection->origin();
   const ClientSlots::Room room = slots_.find_room(origin);
   if (!room.found) return false;
   if (room.displaced) {
     on_event_("client closed: its address has most connections, and others need one");
-    doom(inbound_.at(*room.displaced));
+    close_inbound(inbound_.at(*room.displaced));
   }
   slots_.enter(inbound.connection->tag(), origin, inbound.slot);
   limit_client_reads();
@@ -317,18 +321,20 @@ bool Port::find_slot(Inbound& inbound) {
 
 // Closes the oldest connection from the peer `member` if the peer has too many. Connections pile up
 // when they fail without this node noticing it.
-void Port::limit_member(NodeId member, uint64_t group_id) {
+void Port::limit_peer_connections(NodeId member, uint64_t group_id) {
   size_t count = 0;
   Inbound* oldest = nullptr;
   for (auto& [endpoint, inbound] : inbound_) {
-    if (!inbound.greeted || inbound.peer != member || !inbound.connection->is_open()) continue;
+    if (!inbound.handshake_accepted || inbound.peer != member || !inbound.connection->is_open()) {
+      continue;
+    }
     // The connection limit applies to each Raft group separately, so that an attack on one group
     // cannot make us close the connections of other groups.
     if (!inbound.senders.contains(group_id)) continue;
     ++count;
     if (oldest == nullptr || endpoint < oldest->connection->tag()) oldest = &inbound;
   }
-  if (count > kConnectionsPerMemberMax) doom(*oldest);
+  if (count > kConnectionsPerPeerMax) close_inbound(*oldest);
 }
 
 // Checks whether the certificate proves that the sender of `hello` is the node or client that it
@@ -350,7 +356,7 @@ std::string Port::certificate_error(const Stream& stream, const net::Hello& hell
 }
 
 // Decides whether to accept the handshake `hello`.
-Port::Verdict Port::judge(const net::Hello& hello) {
+Port::Verdict Port::check_handshake(const net::Hello& hello) {
   const uint64_t self = config_.node.value();
   const uint32_t newest =
       hello.newest_wire_version() == 0 ? hello.wire_version() : hello.newest_wire_version();
@@ -372,7 +378,7 @@ Port::Verdict Port::judge(const net::Hello& hello) {
             fmt::format("it wants node {}, this is node {}", hello.wanted_node_id(), self)};
   }
   if (hello.node_id() == 0) return {};
-  return users_.at(hello.group_id())->judge(hello);
+  return users_.at(hello.group_id())->check_handshake(hello);
 }
 
 void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
@@ -381,15 +387,16 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
   const uint64_t group_id = hello.group_id();
   const NodeId peer(hello.node_id());
   Verdict verdict{net::REFUSAL_CERTIFICATE, certificate_error(stream, hello)};
-  if (verdict.error.empty()) verdict = judge(hello);
+  if (verdict.error.empty()) verdict = check_handshake(hello);
   // Tell the Raft group whether we accepted this peer. Ignore nodes of other clusters, because
   // their ids could be mistaken for those of our own peers.
   if (peer != kNoNode && hello.cluster_id() == cluster_id_ && users_.contains(group_id)) {
-    users_.at(group_id)->on_judged(peer, verdict);
+    users_.at(group_id)->on_handshake_checked(peer, verdict);
   }
   if (verdict.refusal != net::REFUSAL_NONE) {
-    if (users_.size() > 1)
+    if (users_.size() > 1) {
       verdict.error = fmt::format("group '{}': {}", hello.group().substr(0, 100), verdict.error);
+    }
     return refuse(inbound, group_id, verdict);
   }
   connection.set_version(common_version(config_.wire_version, hello.newest_wire_version()));
@@ -400,7 +407,7 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
       .directory_id = hello.directory_id(),
       .was_added = hello.was_added(),
       .permission = stream.has_tls() ? stream.identity()->permission : Permission::kAdminister};
-  if (peer == kNoNode && !find_slot(inbound)) {
+  if (peer == kNoNode && !try_assign_slot(inbound)) {
     // The node already has too many clients. But an administrator must still be able to send a
     // command. So keep the connection open until its next message shows whether it is such a
     // command.
@@ -411,24 +418,25 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
     if (hello.has_requests()) refuse_without_slot(inbound, group_id);
     return;
   }
-  greet(inbound, group_id);
-  if (std::exchange(inbound.greeted, true)) return;
-  strangers_.erase(connection.tag());
+  accept_handshake(inbound, group_id);
+  if (std::exchange(inbound.handshake_accepted, true)) return;
+  pending_handshakes_.erase(connection.tag());
   if (peer == kNoNode) {
     connection.set_frame_bytes_max(users_.at(group_id)->client_frame_bytes_max());
     connection.limit_reads(client_read_bytes_);
     connection.move_to(clients_loop_);
   } else {
-    prefer(connection);
+    remember_peer_origin(connection);
     connection.set_frame_bytes_max(kFrameBytesMax);
-    limit_member(peer, group_id);
+    limit_peer_connections(peer, group_id);
   }
 }
 
 // Replies to a handshake, telling the other side that it is accepted for the Raft group `group_id`.
-void Port::greet(Inbound& inbound, uint64_t group_id) {
+void Port::accept_handshake(Inbound& inbound, uint64_t group_id) {
   net::NetMessage message;
-  *message.mutable_hello_reply() = users_.at(group_id)->greeting(inbound.senders.at(group_id));
+  *message.mutable_hello_reply() =
+      users_.at(group_id)->make_hello_reply(inbound.senders.at(group_id));
   answer(inbound, group_id, message);
 }
 
@@ -444,14 +452,14 @@ void Port::refuse(Inbound& inbound, uint64_t group_id, const Verdict& verdict) {
   inbound.senders.erase(group_id);
   // Count the refusals on a connection that has had no successful handshake yet. We close such a
   // connection after too many refusals, or after a timeout.
-  if (!inbound.greeted) ++inbound.refused_count;
+  if (!inbound.handshake_accepted) ++inbound.refused_count;
   // The peer sends one handshake for each of its Raft groups, up to kGroupsMax. So more handshakes
   // may follow the one that we refused.
-  const bool may_get_more = !inbound.greeted && inbound.refused_count < kGroupsMax;
+  const bool may_get_more = !inbound.handshake_accepted && inbound.refused_count < kGroupsMax;
   // Several Raft groups can share one connection. We have refused the handshake of one group, but
   // the others may still need the connection. Close it only if they do not.
   if (inbound.is_shared && (!inbound.senders.empty() || may_get_more)) return;
-  inbound.last_words = true;
+  inbound.close_after_flush = true;
   inbound.connection->stop_reading();
 }
 
@@ -461,12 +469,12 @@ void Port::refuse_without_slot(Inbound& inbound, uint64_t group_id) {
           fmt::format("there are {} clients, and no more are allowed", slots_.count())});
 }
 
-void Port::dismiss(uint64_t group_id, NodeId peer) {
+void Port::revoke_handshake(uint64_t group_id, NodeId peer) {
   for (auto& [endpoint, inbound] : inbound_) {
     if (inbound.peer != peer || !inbound.connection->is_open()) continue;
     if (inbound.senders.erase(group_id) == 0) continue;
     if (inbound.senders.empty()) {
-      doom(inbound);
+      close_inbound(inbound);
     } else {
       net::NetMessage message;
       message.mutable_goodbye();
@@ -496,25 +504,29 @@ void Port::on_net_message(Connection& connection, const net::NetMessage& message
     // The node already has as many clients as it allows. Answer just this one message and then
     // disconnect. One message is enough for an administrator to ask for the status or to give a
     // command.
-    greet(inbound, inbound.senders.begin()->first);
-    inbound.last_words = true;
+    accept_handshake(inbound, inbound.senders.begin()->first);
+    inbound.close_after_flush = true;
     connection.stop_reading();
-  } else if (!inbound.greeted) {
-    if (!message.has_hello()) return expel(inbound, "it does not begin with a handshake");
+  } else if (!inbound.handshake_accepted) {
+    if (!message.has_hello()) {
+      return close_for_protocol_error(inbound, "it does not begin with a handshake");
+    }
     inbound.is_shared = message.group_id() != 0 && message.hello().node_id() != 0;
     return on_hello(inbound, message.hello());
   } else if (inbound.is_shared && message.has_hello()) {
-    if (message.hello().node_id() == inbound.peer.value())
+    if (message.hello().node_id() == inbound.peer.value()) {
       return on_hello(inbound, message.hello());
-    return expel(inbound, "its handshakes name different nodes");
+    }
+    return close_for_protocol_error(inbound, "its handshakes name different nodes");
   }
   const auto found =
       inbound.is_shared ? inbound.senders.find(message.group_id()) : inbound.senders.begin();
   if (found == inbound.senders.end()) return;
-  // Copy the entry, because on_net_message() may call dismiss(), which erases it from `senders`.
+  // Copy the entry, because on_net_message() may call revoke_handshake(), which erases it from
+  // `senders`.
   const auto [group_id, sender] = *found;
   net::NetMessage reply;
-  if (!users_.at(group_id)->on_net_message(sender, message, reply)) return doom(inbound);
+  if (!users_.at(group_id)->on_net_message(sender, message, reply)) return close_inbound(inbound);
   if (reply.message_case() != net::NetMessage::MESSAGE_NOT_SET) answer(inbound, group_id, reply);
 }
 
@@ -529,7 +541,7 @@ void Port::on_frame(Connection& connection, Envelope& envelope) {
   const auto found = inbound.senders.find(group_id);
   const bool is_accepted = found != inbound.senders.end();
   // One connection can carry the messages of several Raft groups.
-  const bool may_serve_other_groups = inbound.greeted && inbound.is_shared;
+  const bool may_serve_other_groups = inbound.handshake_accepted && inbound.is_shared;
   // Drop a late message from a peer that this Raft group no longer talks to. Keep the connection
   // open, because other groups may still need it.
   if (!is_accepted && may_serve_other_groups) return;
@@ -537,7 +549,7 @@ void Port::on_frame(Connection& connection, Envelope& envelope) {
   const bool fits =
       is_accepted && envelope.to == endpoint_of(config_.node) &&
       (inbound.peer == kNoNode ? request : envelope.from == endpoint_of(inbound.peer));
-  if (!fits) return expel(inbound, "it has sent a message that it may not send");
+  if (!fits) return close_for_protocol_error(inbound, "it has sent a message that it may not send");
   users_.at(group_id)->on_frame(found->second, envelope);
 }
 
@@ -556,10 +568,10 @@ void Port::on_broken(Connection& connection, const std::string& why) {
   // read all its answers.
   const bool is_normal_end =
       why == "closed by the other end" || (peer == kNoNode && why.ends_with("reset by peer"));
-  if (!found->second.greeted || !is_normal_end) {
+  if (!found->second.handshake_accepted || !is_normal_end) {
     on_event_(fmt::format("connection lost error=\"{}\"", why));
   }
-  forget(connection.tag());
+  erase_inbound(connection.tag());
   if (peer == kNoNode) return;
   for (const auto& [group_id, user] : users_) user->on_inbound_broken(peer);
 }

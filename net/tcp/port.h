@@ -85,8 +85,8 @@ class PortUser {
   struct Outbound {
     Route route;
     std::unique_ptr<Connection> connection;
-    std::set<uint64_t> groups;  // the ids of the groups that use the connection
-    bool greeted = false;       // the handshake of at least one group has succeeded
+    std::set<uint64_t> groups;        // the ids of the groups that use the connection
+    bool handshake_accepted = false;  // the handshake of at least one group has succeeded
   };
   // A peer or client that has connected to this node, and has completed a handshake for one of the
   // node's Raft groups.
@@ -113,12 +113,12 @@ class PortUser {
   // Decides whether to accept the handshake `hello` from another node. The caller has already
   // checked the sender's certificate and protocol version. It has also checked that the handshake
   // is addressed to this cluster, this group and this node.
-  virtual Verdict judge(const net::Hello& hello) = 0;
+  virtual Verdict check_handshake(const net::Hello& hello) = 0;
   // Called after this node has accepted or refused a handshake from the node `id`. This includes
   // handshakes that failed early, for example on a bad certificate.
-  virtual void on_judged(NodeId id, const Verdict& verdict) = 0;
+  virtual void on_handshake_checked(NodeId id, const Verdict& verdict) = 0;
   // Returns the reply to send to a node or client whose handshake was accepted.
-  virtual net::HelloReply greeting(const Sender& sender) const = 0;
+  virtual net::HelloReply make_hello_reply(const Sender& sender) const = 0;
   // Called for each message that arrives from another node, and for each request that arrives from
   // a client.
   virtual void on_frame(const Sender& sender, Envelope& envelope) = 0;
@@ -181,13 +181,13 @@ class Port final : private ConnectionOwner {
 
   // Stops accepting messages from `peer` for the Raft group `group_id`, until the peer has made a
   // new handshake.
-  void dismiss(uint64_t group_id, NodeId peer);
+  void revoke_handshake(uint64_t group_id, NodeId peer);
   // Returns true if `peer` has an open connection to this node.
   bool has_inbound(NodeId peer) const;
   // Remembers that the IP address of `connection` belongs to a peer, so that future TLS handshakes
   // from this address need not wait behind those of clients. Call this once the peer has been
   // accepted.
-  void prefer(const Connection& connection);
+  void remember_peer_origin(const Connection& connection);
   // Returns a new Endpoint, which is a number that identifies a client in messages. No present or
   // future client connection gets the same number.
   Endpoint new_endpoint() { return Endpoint(next_endpoint_++); }
@@ -207,22 +207,22 @@ class Port final : private ConnectionOwner {
   // A connection that a peer or a client has opened to this node.
   struct Inbound {
     std::unique_ptr<Connection> connection;
-    bool greeted = false;  // a handshake was accepted
-    NodeId peer;           // after the handshake: the peer; kNoNode if it is a client
+    bool handshake_accepted = false;  // a handshake was accepted
+    NodeId peer;                      // after the handshake: the peer; kNoNode if it is a client
     // The other side can talk to several Raft groups over this connection, but must first send a
     // handshake to each. This map has one entry per successful handshake, keyed by group id.
     std::map<uint64_t, Sender> senders;
     bool is_shared = false;    // the other side is a node with several groups
     size_t refused_count = 0;  // how many handshakes were refused
-    Time greet_by;             // close the connection if the handshake is not complete by this time
+    Time handshake_deadline;   // close the connection if the handshake is not complete by this time
     ClientSlots::Slot
         slot;  // the connection slot of a client (see net/tcp/client_slots.h); peers have none
     // True if the node had no room for this client. The client may still send one status request or
     // administrative command, so that an administrator can reach a full node.
     bool without_slot = false;
-    bool dirty = false;       // flush() must process this connection (see dirty_)
-    size_t left_bytes = 0;    // how many bytes the last flush() could not send
-    bool last_words = false;  // close the connection when all queued messages were sent
+    bool dirty = false;              // flush() must process this connection (see dirty_)
+    size_t unsent_bytes = 0;         // how many bytes the last flush() could not send
+    bool close_after_flush = false;  // close the connection when all queued messages were sent
   };
 
   void on_connected(Connection& connection) override;
@@ -231,24 +231,24 @@ class Port final : private ConnectionOwner {
   void on_broken(Connection& connection, const std::string& why) override;
 
   void accept(int fd);
-  void limit_member(NodeId member, uint64_t group_id);
-  void drop_doomed();
-  void account(Inbound& inbound);
-  void forget(uint64_t endpoint);
+  void limit_peer_connections(NodeId member, uint64_t group_id);
+  void erase_closed_inbound();
+  void enforce_queue_limits(Inbound& inbound);
+  void erase_inbound(uint64_t endpoint);
   void limit_client_reads();
-  bool has_room_for_stranger(Time now) const;
-  bool find_slot(Inbound& inbound);
+  bool has_room_for_handshake(Time now) const;
+  bool try_assign_slot(Inbound& inbound);
   void on_hello(Inbound& inbound, const net::Hello& hello);
   std::string certificate_error(const Stream& stream, const net::Hello& hello) const;
-  Verdict judge(const net::Hello& hello);
-  void greet(Inbound& inbound, uint64_t group_id);
+  Verdict check_handshake(const net::Hello& hello);
+  void accept_handshake(Inbound& inbound, uint64_t group_id);
   void refuse(Inbound& inbound, uint64_t group_id, const Verdict& verdict);
   void refuse_without_slot(Inbound& inbound, uint64_t group_id);
   void answer(Inbound& inbound, uint64_t group_id, net::NetMessage& message);
   Inbound* find_inbound(uint64_t key);
   void mark_dirty(Inbound& inbound);
-  void doom(Inbound& inbound);
-  void expel(Inbound& inbound, std::string_view why);
+  void close_inbound(Inbound& inbound);
+  void close_for_protocol_error(Inbound& inbound, std::string_view why);
 
   Loop& loop_;
   Loop& clients_loop_;
@@ -268,14 +268,14 @@ class Port final : private ConnectionOwner {
   std::pair<const uint64_t, Inbound>* last_found_ = nullptr;
   uint64_t next_endpoint_ = kFirstClient.value();
   // The keys of those connections in inbound_ whose handshake is not complete, oldest first.
-  std::set<uint64_t> strangers_;
+  std::set<uint64_t> pending_handshakes_;
   ClientSlots slots_;  // shares the allowed connections among the IP addresses of clients
   // Maximum number of bytes to read from a client in one iteration of the event loop.
   size_t client_read_bytes_ = 0;
-  size_t left_bytes_ = 0;        // the sum of Inbound::left_bytes over all connections
+  size_t unsent_bytes_ = 0;      // the sum of Inbound::unsent_bytes over all connections
   std::vector<uint64_t> dirty_;  // the keys of connections in inbound_ that have something to send
   // The keys of closed connections that must be removed from inbound_.
-  std::vector<uint64_t> doomed_;
+  std::vector<uint64_t> closed_inbound_;
   PortCounts counts_;
 };
 

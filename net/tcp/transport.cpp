@@ -23,7 +23,7 @@ constexpr Duration kLookupTimeout = seconds(15);
 constexpr Duration kRetryMin = milliseconds(15);
 constexpr Duration kRetryMax = milliseconds(750);
 
-constexpr size_t kLabelBytesMax = 255;
+constexpr size_t kNameBytesMax = 255;
 
 // Returns true if `message` can be large. Large messages have their own connection, so that small
 // and urgent ones, such as heartbeats, do not have to wait for them.
@@ -80,10 +80,10 @@ std::string members_error(const std::vector<PeerAddress>& members) {
   return {};
 }
 
-std::string label_error(std::string_view what, std::string_view label) {
-  if (label.empty() || label.size() > kLabelBytesMax) {
+std::string cluster_or_group_name_error(std::string_view what, std::string_view label) {
+  if (label.empty() || label.size() > kNameBytesMax) {
     return fmt::format("{}: the name has {} bytes. Give a name of 1 to {} bytes", what,
-                       label.size(), kLabelBytesMax);
+                       label.size(), kNameBytesMax);
   }
   while (!label.empty()) {
     const size_t size = utf8_sequence_bytes(label);
@@ -98,7 +98,7 @@ std::string members_command_text(std::string_view group) {
   return fmt::format("tallyctl --group {} members", group);
 }
 
-std::string only_this_group_text(std::string_view group) {
+std::string group_subdirectory_hint(std::string_view group) {
   return fmt::format("(if a node hosts several groups, only the subdirectory '{}')", group);
 }
 
@@ -134,7 +134,7 @@ std::string refusal_text(const net::Hello& hello, net::Refusal refusal) {
           "replaced. Bring back any copy of the old directory, or at least its file NODE, and the "
           "other nodes repair the rest. If there is no copy, empty the directory {1}, start the "
           "node with --join, and run '{2} replace {0} {0}=HOST:PORT'",
-          hello.node_id(), only_this_group_text(hello.group()),
+          hello.node_id(), group_subdirectory_hint(hello.group()),
           members_command_text(hello.group()));
     case net::REFUSAL_LEFT_BEHIND:
       return fmt::format(
@@ -142,7 +142,7 @@ std::string refusal_text(const net::Hello& hello, net::Refusal refusal) {
           "('tallyctl unsafe-recover'). So the data of node {0} is no longer valid. To add the "
           "node again, empty its data directory {1}, start it with --join, and run '{2} add "
           "{0}=HOST:PORT'",
-          hello.node_id(), only_this_group_text(hello.group()),
+          hello.node_id(), group_subdirectory_hint(hello.group()),
           members_command_text(hello.group()));
     case net::REFUSAL_CERTIFICATE:
       return "it does not accept this connection without a fitting certificate; give --tls DIR "
@@ -174,14 +174,14 @@ Transport::Transport(Port& port, const TransportConfig& config, NodeFile& node_f
 void Transport::add_peer(NodeId id) {
   if (id == config_.identity.node_id || find_peer(id) != nullptr) return;
   auto place =
-      std::find_if(peers_.begin(), peers_.end(), [](const Peer& peer) { return !peer.is_known; });
+      std::find_if(peers_.begin(), peers_.end(), [](const Peer& peer) { return !peer.is_in_use; });
   if (place == peers_.end()) {
     peers_.emplace_back();
     place = std::prev(peers_.end());
   }
   *place = Peer();
   place->id = id;
-  place->is_known = true;
+  place->is_in_use = true;
 }
 
 void Transport::set_members(MemberList list) {
@@ -197,10 +197,10 @@ void Transport::set_members(MemberList list) {
     owner_.on_transport_event(fmt::format(
         "no connection to node {} error=\"its address is missing in --peers\"", member.id.value()));
   }
-  const std::vector<Member> before = lists_.own().members;
-  lists_.add_report(kNoNode, members_outside_log(list));
-  lists_.set_own(std::move(list));
-  for (const Member& member : lists_.own().members) {
+  const std::vector<Member> before = member_lists_.own().members;
+  member_lists_.add_report(kNoNode, members_outside_log(list));
+  member_lists_.set_own(std::move(list));
+  for (const Member& member : member_lists_.own().members) {
     add_peer(member.id);
     const bool has_moved = std::any_of(before.begin(), before.end(), [&](const Member& old) {
       return old.id == member.id && old.address != member.address;
@@ -220,7 +220,8 @@ MemberList Transport::members_outside_log(const MemberList& in_log) const {
   const Identity& self = config_.identity;
   // A node that is still joining the group may not know the current members. So it also accepts
   // connections from the nodes given in --peers.
-  if (node_file_.waits() && waits_to_join(in_log.members, self.node_id, self.directory_id)) {
+  if (node_file_.is_waiting_to_join() &&
+      is_waiting_to_join(in_log.members, self.node_id, self.directory_id)) {
     list.index = std::max(list.index, in_log.index + 1);  // older lists would be ignored
     for (const PeerAddress& node : config_.members) list.members.push_back({.id = node.id});
   }
@@ -232,9 +233,9 @@ MemberList Transport::members_outside_log(const MemberList& in_log) const {
 // a member if this node or another node lists it. Called whenever one of these member lists
 // changes.
 void Transport::update_peers() {
-  const std::vector<Member>& members = lists_.own().members;
+  const std::vector<Member>& members = member_lists_.own().members;
   for (Peer& peer : peers_) {
-    if (!peer.is_known) continue;
+    if (!peer.is_in_use) continue;
     peer.is_member = std::any_of(members.begin(), members.end(),
                                  [&](const Member& member) { return member.id == peer.id; });
     const std::vector<std::string> addresses = addresses_of(peer);
@@ -242,38 +243,38 @@ void Transport::update_peers() {
       return link.outbound != nullptr &&
              std::find(addresses.begin(), addresses.end(), link.address) == addresses.end();
     };
-    peer.is_known = !addresses.empty();
+    peer.is_in_use = !addresses.empty();
     const bool moved = std::any_of(std::begin(peer.lanes), std::end(peer.lanes), has_moved);
-    if (moved || !peer.is_known) drop_peer(peer);
+    if (moved || !peer.is_in_use) drop_peer(peer);
   }
 }
 
 // Called when node `from` tells us who it thinks the group's members are. Remembers that list, and
 // disconnects peers that have left or moved.
 template <class NetMessage>
-void Transport::hear_of_members(NodeId from, const NetMessage& message) {
+void Transport::on_members_reported(NodeId from, const NetMessage& message) {
   MemberList list{.index = LogIndex(message.members_index()), .members = {}};
-  if (list.index > lists_.own().index) {
+  if (list.index > member_lists_.own().index) {
     for (const net::Member& each : message.members()) {
       Member member = from_message(each);
       if (is_valid(member)) list.members.push_back(std::move(member));
     }
   }
-  lists_.add_report(from, std::move(list));
+  member_lists_.add_report(from, std::move(list));
   update_peers();
 }
 
 // Writes the members of the group into a HelloReply or LogProgress message. The list is left out if
 // the group still has its original members.
 template <class NetMessage>
-void Transport::tell_members(NetMessage& message) const {
-  const MemberList& own = lists_.own();
+void Transport::fill_in_members(NetMessage& message) const {
+  const MemberList& own = member_lists_.own();
   message.set_members_index(own.index.value());
   if (own.index == LogIndex(0)) return;
   for (const Member& member : own.members) {
     // Limit the number of members in the message. No real group reaches this limit, but a forged
     // member list could.
-    if (message.members_size() == static_cast<int>(MemberLists::kReportedMax)) break;
+    if (message.members_size() == static_cast<int>(MemberLists::kReportedMembersMax)) break;
     *message.add_members() = to_message(member);
   }
 }
@@ -282,19 +283,20 @@ void Transport::tell_members(NetMessage& message) const {
 void Transport::drop_peer(Peer& peer) {
   for (Link& link : peer.lanes) {
     leave(link);
-    link.ready = link.asked = false;
+    link.ready = link.hello_sent = false;
     link.retry_at = Time();
     link.failure_count = 0;
   }
   peer.error.clear();
   peer.refuses = false;
-  port_.dismiss(group_.group_id, peer.id);
+  port_.revoke_handshake(group_.group_id, peer.id);
 }
 
 // Returns the peer with this id, or null if this node does not talk to such a peer.
 Transport::Peer* Transport::find_peer(NodeId id) {
-  const auto found = std::find_if(peers_.begin(), peers_.end(),
-                                  [&](const Peer& peer) { return peer.id == id && peer.is_known; });
+  const auto found = std::find_if(peers_.begin(), peers_.end(), [&](const Peer& peer) {
+    return peer.id == id && peer.is_in_use;
+  });
   return found == peers_.end() ? nullptr : &*found;
 }
 
@@ -303,14 +305,15 @@ Transport::Peer* Transport::find_peer(NodeId id) {
 bool Transport::accepts(NodeId peer, uint64_t directory_id, bool was_added) const {
   // Also accept a peer that other nodes list as a member, because it may have been added while we
   // were down (see core/raft/member_lists.h).
-  return node_file_.accepts(peer, directory_id, was_added) || lists_.contains(peer, directory_id);
+  return node_file_.accepts(peer, directory_id, was_added) ||
+         member_lists_.contains(peer, directory_id);
 }
 
 // ---- Sending ----
 
 void Transport::send(Envelope&& envelope) {
   if (is_client(envelope.to)) {
-    if (!openings_.empty()) finish_opening_session(envelope);
+    if (!pending_sessions_.empty()) finish_opening_session(envelope);
     return port_.send_to_client(group_.group_id, envelope);
   }
   Peer* peer = find_peer(node_of(envelope.to));
@@ -328,12 +331,12 @@ void Transport::send(Envelope&& envelope) {
   port_.send_to_peer(group_.group_id, *link.outbound, envelope);
 }
 
-void Transport::tell_progress(uint64_t batch) {
+void Transport::broadcast_log_progress(uint64_t batch) {
   net::NetMessage message;
   net::LogProgress& progress = *message.mutable_log_progress();
   progress.set_batch(batch);
-  progress.set_batch_proof(node_file_.prove_batch(batch));
-  tell_members(progress);
+  progress.set_batch_proof(node_file_.sign_batch_count(batch));
+  fill_in_members(progress);
   for (const Peer& peer : peers_) {
     const Link& link = peer.lanes[kControl];
     if (link.ready) port_.send_to_peer(group_.group_id, *link.outbound, message);
@@ -345,12 +348,12 @@ void Transport::tell_progress(uint64_t batch) {
 void Transport::on_time(Time now) {
   now_ = now;
   for (Peer& peer : peers_) {
-    if (!peer.is_known) continue;
+    if (!peer.is_in_use) continue;
     for (const Lane lane : {kControl, kBulk}) {
       Link& link = peer.lanes[lane];
       if (link.outbound == nullptr) {
         if (now >= link.retry_at) connect(peer, lane);
-      } else if (now >= gives_up_at(peer, link)) {
+      } else if (now >= connect_deadline(peer, link)) {
         fail_link(peer, link, "no answer in time");
       }
     }
@@ -359,7 +362,7 @@ void Transport::on_time(Time now) {
 
 void Transport::connect(Peer& peer, Lane lane) {
   Link& link = peer.lanes[lane];
-  const bool plain = std::exchange(link.plain_next, false);
+  const bool plain = std::exchange(link.retry_without_tls, false);
   // A peer can have several addresses. After each failure, try the next one.
   const std::vector<std::string> addresses = addresses_of(peer);
   link.address = addresses[link.failure_count % addresses.size()];
@@ -379,10 +382,10 @@ void Transport::leave(Link& link) {
 Time Transport::deadline() const {
   Time deadline = kNever;
   for (const Peer& peer : peers_) {
-    if (!peer.is_known) continue;
+    if (!peer.is_in_use) continue;
     for (const Link& link : peer.lanes) {
-      deadline =
-          std::min(deadline, link.outbound != nullptr ? gives_up_at(peer, link) : link.retry_at);
+      deadline = std::min(deadline,
+                          link.outbound != nullptr ? connect_deadline(peer, link) : link.retry_at);
     }
   }
   return deadline;
@@ -399,15 +402,16 @@ Time Transport::deadline() const {
 // address is really the peer. So without TLS, this node uses reported addresses only for peers that
 // are not in its own list.
 std::vector<std::string> Transport::addresses_of(const Peer& peer) const {
-  const bool can_check = port_.config().credentials != nullptr && !port_.config().allows_plain;
+  const bool can_authenticate =
+      port_.config().credentials != nullptr && !port_.config().allows_plain;
   std::vector<std::string> addresses;
   const auto add = [&](const std::string& address) {
     const bool is_new = std::find(addresses.begin(), addresses.end(), address) == addresses.end();
     if (is_new) addresses.push_back(address);
   };
-  for (const Member* member : lists_.find(peer.id)) {
+  for (const Member* member : member_lists_.find(peer.id)) {
     add(member->address);
-    if (peer.is_member && !can_check) break;
+    if (peer.is_member && !can_authenticate) break;
   }
   for (const PeerAddress& node : config_.members) {
     if (node.id == peer.id && !addresses.empty()) add(node.address);
@@ -416,12 +420,12 @@ std::vector<std::string> Transport::addresses_of(const Peer& peer) const {
 }
 
 // Returns the time at which this node gives up its current attempt to connect to `peer`.
-Time Transport::gives_up_at(const Peer& peer, const Link& link) const {
+Time Transport::connect_deadline(const Peer& peer, const Link& link) const {
   // The peer has accepted our handshake, so there is no attempt left to time out.
   if (link.ready) return kNever;
   // Never time out if another Raft group already uses this connection successfully. Our handshake
   // may just be queued behind that group's large messages.
-  if (link.outbound->greeted) return kNever;
+  if (link.outbound->handshake_accepted) return kNever;
   if (link.outbound->connection->is_looking_up()) {
     // Give up on a slow DNS lookup, so that we can try the peer's next address. If it has only one
     // address, keep waiting.
@@ -443,12 +447,12 @@ void Transport::fail_link(Peer& peer, Link& link, const std::string& why) {
   now_ = monotonic_now();
   const bool was_ready = link.ready;
   link.ready = false;
-  may_be_known_ |= std::exchange(link.asked, false);
+  may_be_known_to_peers_ |= std::exchange(link.hello_sent, false);
   // The time between the attempts doubles with each failure (exponential backoff).
   const uint64_t doublings = std::min<uint64_t>(link.failure_count, 10);
   // Retry the same address if the connection had been working, or if only TLS failed and we will
   // now try plain TCP.
-  const bool keep_address = was_ready || link.plain_next;
+  const bool keep_address = was_ready || link.retry_without_tls;
   // connect() uses failure_count as an index into the peer's addresses, so incrementing it selects
   // the next address.
   if (!keep_address) ++link.failure_count;
@@ -488,7 +492,7 @@ void Transport::report_if_gone(NodeId id) {
   }
 }
 
-net::Hello Transport::hello_to(const Peer& peer) const {
+net::Hello Transport::make_hello(const Peer& peer) const {
   net::Hello hello;
   hello.set_wire_version(std::min(kWireVersionMin, port_.config().wire_version));
   hello.set_newest_wire_version(port_.config().wire_version);
@@ -511,9 +515,9 @@ net::Hello Transport::hello_to(const Peer& peer) const {
 void Transport::on_outbound_connected(Outbound& outbound) {
   Peer& peer = *find_peer(outbound.route.peer);
   net::NetMessage message;
-  *message.mutable_hello() = hello_to(peer);
+  *message.mutable_hello() = make_hello(peer);
   port_.send_to_peer(group_.group_id, outbound, std::move(message));
-  peer.lanes[outbound.route.lane].asked = true;
+  peer.lanes[outbound.route.lane].hello_sent = true;
 }
 
 void Transport::on_outbound_message(Outbound& outbound, const net::NetMessage& message) {
@@ -529,12 +533,14 @@ void Transport::on_outbound_message(Outbound& outbound, const net::NetMessage& m
 void Transport::on_outbound_broken(Outbound& outbound, const std::string& why) {
   Peer& peer = *find_peer(outbound.route.peer);
   Link& link = peer.lanes[outbound.route.lane];
-  const TlsTrouble trouble = outbound.connection->tls_trouble();
-  link.plain_next = port_.config().allows_plain && trouble != TlsTrouble::kNone;
-  if (trouble != TlsTrouble::kNone) link.certificate_failed = trouble == TlsTrouble::kCertificate;
+  const TlsFailure tls_failure = outbound.connection->tls_failure();
+  link.retry_without_tls = port_.config().allows_plain && tls_failure != TlsFailure::kNone;
+  if (tls_failure != TlsFailure::kNone) {
+    link.certificate_failed = tls_failure == TlsFailure::kCertificate;
+  }
   // A certificate error ends the connection before the peer can read our Hello message. So treat
   // the Hello as never sent.
-  if (trouble == TlsTrouble::kCertificate) link.asked = false;
+  if (tls_failure == TlsFailure::kCertificate) link.hello_sent = false;
   fail_link(peer, link, why);
 }
 
@@ -550,17 +556,17 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
     if (refusal == net::REFUSAL_LEFT_BEHIND && !is_authentic) {
       refusal = net::REFUSAL_UNKNOWN_NODE;
     }
-    link.asked = false;
+    link.hello_sent = false;
     peer.refuses = refusal != net::REFUSAL_TOO_MANY;
     const std::string error = fmt::format("node {} at {} refuses: {}", peer.id.value(),
-                                          link.address, refusal_text(hello_to(peer), refusal));
+                                          link.address, refusal_text(make_hello(peer), refusal));
     fail_link(peer, link, error);
     // on_refused() may conclude that this node is misconfigured, and shut it down. An outsider
     // could abuse that. So call it only if the peer is a member of our group.
     if (peer.is_member) owner_.on_refused(refusal, error);
     return;
   }
-  may_be_known_ = true;
+  may_be_known_to_peers_ = true;
   std::string error;
   if (reply.node_id() != peer.id.value()) {
     error = fmt::format("node {} answers there", reply.node_id());
@@ -578,7 +584,7 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
   }
   // The peer tells us how many log writes we once reported to it. We signed that report, so check
   // the signature in case the peer is lying.
-  if (node_file_.is_proven(reply.known_batch(), reply.known_batch_proof())) {
+  if (node_file_.is_valid_proof(reply.known_batch(), reply.known_batch_proof())) {
     // Keep the highest count of our log writes that any peer remembers. If our own count is lower,
     // we have lost data.
     known_batch_ = std::max(known_batch_, reply.known_batch());
@@ -595,9 +601,9 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
   peer.version = std::max<uint32_t>(kWireVersionMin, reply.wire_version());
   connection.set_version(common_version(port_.config().wire_version, reply.wire_version()));
   link.ready = true;
-  link.outbound->greeted = true;
+  link.outbound->handshake_accepted = true;
   link.failure_count = 0;
-  port_.prefer(connection);
+  port_.remember_peer_origin(connection);
   peer.refuses = false;
   peer.tried = true;
   peer.redis_address = reply.redis_address();
@@ -607,7 +613,7 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
     owner_.on_transport_event(fmt::format("peer reached id={} address={}{}", peer.id.value(),
                                           link.address, without_tls ? " without TLS" : ""));
   }
-  hear_of_members(peer.id, reply);
+  on_members_reported(peer.id, reply);
 }
 
 size_t Transport::refusing_count() const {
@@ -616,13 +622,13 @@ size_t Transport::refusing_count() const {
   }));
 }
 
-bool Transport::may_be_known() const {
+bool Transport::may_be_known_to_peers() const {
   // This flag is true if a peer may have stored our id during an earlier handshake. Either that
   // handshake succeeded, or its connection failed before we got an answer.
-  if (may_be_known_) return true;
+  if (may_be_known_to_peers_) return true;
   // A peer that has not answered our handshake may still have received it and stored our id. Its
   // answer may have been lost.
-  const auto is_unanswered = [](const Link& link) { return link.asked; };
+  const auto is_unanswered = [](const Link& link) { return link.hello_sent; };
   return std::any_of(peers_.begin(), peers_.end(), [&](const Peer& peer) {
     return std::any_of(std::begin(peer.lanes), std::end(peer.lanes), is_unanswered);
   });
@@ -649,7 +655,7 @@ std::string Transport::permission_error(const Sender& sender, NativeCommand comm
 
 // Each IP address has a quota of sessions and idempotency keys. Returns the sender's address, or 0
 // ("no quota") for an administrator with a certificate.
-Origin Transport::limited_origin(const Sender& sender) {
+Origin Transport::origin_for_quota(const Sender& sender) {
   const Connection& connection = *sender.connection;
   const bool exempt = connection.stream().has_tls() && sender.permission == Permission::kAdminister;
   return exempt ? Origin(0) : connection.origin();
@@ -657,16 +663,16 @@ Origin Transport::limited_origin(const Sender& sender) {
 
 // Called when a client wants to open a session. Returns an empty string if the client may do so,
 // and otherwise an error message. The number of sessions for each IP address is limited.
-std::string Transport::begin_session(const Sender& sender, Envelope& envelope) {
+std::string Transport::begin_opening_session(const Sender& sender, Envelope& envelope) {
   const Connection& connection = *sender.connection;
-  const Origin origin = limited_origin(sender);
+  const Origin origin = origin_for_quota(sender);
   if (config_.sessions == nullptr || origin == Origin(0)) return {};
-  std::string error = config_.sessions->ask(origin, monotonic_now());
+  std::string error = config_.sessions->try_reserve(origin, monotonic_now());
   if (error.empty()) {
     // Give the request a unique id, so that we can recognise its answer later. The client's own
     // request id may clash with another client's.
     const Endpoint endpoint = port_.new_endpoint();
-    openings_[endpoint.value()] = {envelope.from, origin};
+    pending_sessions_[endpoint.value()] = {envelope.from, origin};
     envelope.from = endpoint;
   } else {
     owner_.on_transport_event(
@@ -678,49 +684,50 @@ std::string Transport::begin_session(const Sender& sender, Envelope& envelope) {
 // If `answer` responds to an "open session" request, updates the session count of the client's IP
 // address, and addresses `answer` to that client.
 void Transport::finish_opening_session(Envelope& answer) {
-  // `openings_` holds the unanswered requests to open a session.
-  const auto opening = openings_.find(answer.to.value());
+  // `pending_sessions_` holds the unanswered requests to open a session.
+  const auto pending = pending_sessions_.find(answer.to.value());
   const auto* response = std::get_if<ClientResponse>(&answer.message);
-  if (opening == openings_.end() || response == nullptr) return;
+  if (pending == pending_sessions_.end() || response == nullptr) return;
   // Each IP address may have only a limited number of sessions. If this request has opened one,
   // count it.
   const bool opened = response->outcome == Outcome::kOk;
-  config_.sessions->answer(opening->second.origin, opened ? response->index : LogIndex(0));
-  // begin_session() gave the request a temporary sender address, so that we could recognize the
-  // answer. Send the answer to the real client instead.
-  answer.to = opening->second.client;
-  openings_.erase(opening);
+  config_.sessions->finish_reservation(pending->second.origin,
+                                       opened ? response->index : LogIndex(0));
+  // begin_opening_session() gave the request a temporary sender address, so that we could recognize
+  // the answer. Send the answer to the real client instead.
+  answer.to = pending->second.client;
+  pending_sessions_.erase(pending);
 }
 
-net::HelloReply Transport::greeting(const Sender& sender) const {
+net::HelloReply Transport::make_hello_reply(const Sender& sender) const {
   net::HelloReply reply;
   reply.set_node_id(config_.identity.node_id.value());
   reply.set_redis_address(config_.redis_address);
   reply.set_wire_version(port_.config().wire_version);
   if (sender.peer != kNoNode) {
-    const NodeFile::PeerBatch batch = node_file_.peer_batch(sender.directory_id);
+    const NodeFile::PeerBatchCount batch = node_file_.peer_batch_count(sender.directory_id);
     reply.set_directory_id(config_.identity.directory_id);
     reply.set_known_batch(batch.number);
     reply.set_known_batch_proof(batch.proof);
     reply.set_has_tls(port_.config().credentials != nullptr);
     reply.set_was_added(node_file_.was_added());
-    tell_members(reply);
+    fill_in_members(reply);
   }
   return reply;
 }
 
-Transport::Verdict Transport::judge(const net::Hello& hello) {
+Transport::Verdict Transport::check_handshake(const net::Hello& hello) {
   const NodeId id(hello.node_id());
-  if (node_file_.has_left(hello.directory_id())) {
+  if (node_file_.was_left_behind(hello.directory_id())) {
     return {net::REFUSAL_LEFT_BEHIND,
             fmt::format("node {0} has its old data, but this group was formed without it "
                         "('tallyctl unsafe-recover'). Empty its data directory {1}, start it with "
                         "--join, and run '{2} add {0}=HOST:PORT'",
-                        hello.node_id(), only_this_group_text(config_.group),
+                        hello.node_id(), group_subdirectory_hint(config_.group),
                         members_command_text(config_.group)),
             config_.identity.directory_id};
   }
-  if (id == config_.identity.node_id || lists_.find(id).empty()) {
+  if (id == config_.identity.node_id || member_lists_.find(id).empty()) {
     return {net::REFUSAL_UNKNOWN_NODE,
             fmt::format("it is node {}, which does not belong to the group", hello.node_id())};
   }
@@ -741,7 +748,7 @@ Transport::Verdict Transport::judge(const net::Hello& hello) {
                 "or its option --data is wrong. Bring back any copy of the old directory, or at "
                 "least its file NODE. If there is no copy, empty the directory {1}, start the node "
                 "with --join, and run '{2} replace {0} {0}=HOST:PORT'",
-                hello.node_id(), only_this_group_text(config_.group),
+                hello.node_id(), group_subdirectory_hint(config_.group),
                 members_command_text(config_.group))};
   }
   if (!hello.kind().empty() && hello.kind() != config_.kind) {
@@ -754,9 +761,9 @@ Transport::Verdict Transport::judge(const net::Hello& hello) {
   return {};
 }
 
-void Transport::on_judged(NodeId id, const Verdict& verdict) {
+void Transport::on_handshake_checked(NodeId id, const Verdict& verdict) {
   if (verdict.refusal == net::REFUSAL_NONE) {
-    may_be_known_ = true;
+    may_be_known_to_peers_ = true;
     has_peer_change_ = true;
     add_peer(id);
     connect_soon(*find_peer(id));
@@ -768,8 +775,9 @@ bool Transport::on_net_message(const Sender& sender, const net::NetMessage& mess
                                net::NetMessage& reply) {
   if (message.has_log_progress() && sender.peer != kNoNode) {
     const net::LogProgress& progress = message.log_progress();
-    node_file_.see_peer_batch(sender.directory_id, {progress.batch(), progress.batch_proof()});
-    hear_of_members(sender.peer, progress);
+    node_file_.record_peer_batch_count(sender.directory_id,
+                                       {progress.batch(), progress.batch_proof()});
+    on_members_reported(sender.peer, progress);
     return true;
   }
   // Executes an administrator's command by calling `function`, and writes the result into `reply`.
@@ -802,15 +810,16 @@ bool Transport::on_net_message(const Sender& sender, const net::NetMessage& mess
 void Transport::on_frame(const Sender& sender, Envelope& envelope) {
   // A lost node's replacement reuses its id, but lacks its log. So the replacement must not count
   // towards a quorum while our member list still has the old node (core/raft/replaced.h).
-  const bool is_void = counts_for_quorum(envelope.message) &&
-                       !lists_.is_listed(sender.peer, sender.directory_id, sender.was_added);
-  if (is_void) return;
+  const bool must_ignore =
+      counts_for_quorum(envelope.message) &&
+      !member_lists_.is_listed(sender.peer, sender.directory_id, sender.was_added);
+  if (must_ignore) return;
   if (sender.peer == kNoNode) {
     envelope.from = Endpoint(sender.connection->tag());
     auto& client_request = std::get<ClientRequest>(envelope.message);
     client_request.forwarded = false;
     if (auto* once = std::get_if<ExecuteOnceRequest>(&client_request.operation)) {
-      once->origin = limited_origin(sender);
+      once->origin = origin_for_quota(sender);
     } else if (auto* open = std::get_if<OpenSessionRequest>(&client_request.operation)) {
       open->for_node = false;
     }
@@ -819,7 +828,7 @@ void Transport::on_frame(const Sender& sender, Envelope& envelope) {
         sender, is_read(client_request) ? NativeCommand::kQuery : NativeCommand::kChange);
     if (error.empty() && std::holds_alternative<OpenSessionRequest>(client_request.operation)) {
       reason = Reason::kSessionsFull;
-      error = begin_session(sender, envelope);
+      error = begin_opening_session(sender, envelope);
     }
     if (!error.empty()) {
       ClientResponse refusal;
@@ -836,7 +845,7 @@ void Transport::on_frame(const Sender& sender, Envelope& envelope) {
 std::string Transport::redis_address(NodeId node) const {
   if (node == config_.identity.node_id) return config_.redis_address;
   const auto peer = std::find_if(peers_.begin(), peers_.end(), [&](const Peer& each) {
-    return each.id == node && each.is_known;
+    return each.id == node && each.is_in_use;
   });
   return peer == peers_.end() ? std::string() : peer->redis_address;
 }

@@ -60,7 +60,7 @@ void fill_in_addresses(std::vector<Member>& members, const std::vector<PeerAddre
 // Checks the name of a cluster or group. It must be valid UTF-8 with 1 to 255 bytes. Returns an
 // empty string if there is no error, and otherwise an error message. The message begins with
 // `what`, such as "--cluster".
-std::string label_error(std::string_view what, std::string_view label);
+std::string cluster_or_group_name_error(std::string_view what, std::string_view label);
 // Turns the code `refusal` into an error message that says what is wrong and which option to check.
 // `hello` is the handshake that was refused.
 std::string refusal_text(const net::Hello& hello, net::Refusal refusal);
@@ -70,7 +70,7 @@ std::string members_command_text(std::string_view group);
 // Returns the text "(if a node hosts several groups, only the subdirectory 'GROUP')". Error
 // messages add this text when they tell the operator to empty a data directory, so that the
 // operator does not delete the data of other groups.
-std::string only_this_group_text(std::string_view group);
+std::string group_subdirectory_hint(std::string_view group);
 
 struct TransportConfig {
   std::string group = "counter";
@@ -150,7 +150,7 @@ class Transport final : public Network, private PortUser {
 
   // Tells all peers the number of this node's latest log write. If this node is ever restored from
   // an old backup, they can then warn it that writes are missing.
-  void tell_progress(uint64_t batch);
+  void broadcast_log_progress(uint64_t batch);
   // Returns how many log writes (batches) this node has made according to its peers, or 0 if
   // unknown. If the log has fewer, it has lost data.
   uint64_t known_batch() const { return known_batch_; }
@@ -165,7 +165,7 @@ class Transport final : public Network, private PortUser {
   size_t refusing_count() const;
   // Returns true if a peer may already know this node's data directory. If so, do not delete and
   // recreate the directory: the peer would think that our disk was wiped, and refuse us.
-  bool may_be_known() const;
+  bool may_be_known_to_peers() const;
   // Returns the newest protocol version that all members of the group understand. The leader must
   // not write log entries that need a newer version. A member that this node has not reached yet is
   // assumed to understand only the oldest version.
@@ -185,11 +185,11 @@ class Transport final : public Network, private PortUser {
     bool was_refused = false;      // at the last attempt, no process listened at the address
     std::string address;           // the address of the last attempt to connect
     // True if this node has sent its handshake and is still waiting for the peer's answer.
-    bool asked = false;
+    bool hello_sent = false;
     bool ready = false;  // the peer has accepted the handshake
     // If true, the next connection attempt falls back to plain TCP. Set after a TLS failure, but
     // only if this node allows connections without TLS.
-    bool plain_next = false;
+    bool retry_without_tls = false;
     // True if the last attempt to connect with TLS has failed because one side does not accept the
     // certificate of the other.
     bool certificate_failed = false;
@@ -200,7 +200,7 @@ class Transport final : public Network, private PortUser {
     NodeId id;
     // Whether this slot holds a peer. Slots are marked as free and reused, but never erased,
     // because callers may still have references to them.
-    bool is_known = false;
+    bool is_in_use = false;
     // True if our own member list contains the peer. False if we talk to it only because another
     // node says that it is a member.
     bool is_member = false;
@@ -220,9 +220,9 @@ class Transport final : public Network, private PortUser {
   };
 
   // Implements the interface PortUser.
-  Verdict judge(const net::Hello& hello) override;
-  void on_judged(NodeId id, const Verdict& verdict) override;
-  net::HelloReply greeting(const Sender& sender) const override;
+  Verdict check_handshake(const net::Hello& hello) override;
+  void on_handshake_checked(NodeId id, const Verdict& verdict) override;
+  net::HelloReply make_hello_reply(const Sender& sender) const override;
   void on_frame(const Sender& sender, Envelope& envelope) override;
   bool on_net_message(const Sender& sender, const net::NetMessage& message,
                       net::NetMessage& reply) override;
@@ -240,18 +240,18 @@ class Transport final : public Network, private PortUser {
   MemberList members_outside_log(const MemberList& in_log) const;
   void update_peers();
   template <class NetMessage>
-  void hear_of_members(NodeId from, const NetMessage& message);
+  void on_members_reported(NodeId from, const NetMessage& message);
   template <class NetMessage>
-  void tell_members(NetMessage& message) const;
+  void fill_in_members(NetMessage& message) const;
   Peer* find_peer(NodeId id);
   std::vector<std::string> addresses_of(const Peer& peer) const;
   bool accepts(NodeId peer, uint64_t directory_id, bool was_added) const;
-  Time gives_up_at(const Peer& peer, const Link& link) const;
+  Time connect_deadline(const Peer& peer, const Link& link) const;
   std::string permission_error(const Sender& sender, NativeCommand command);
-  static Origin limited_origin(const Sender& sender);
-  std::string begin_session(const Sender& sender, Envelope& envelope);
+  static Origin origin_for_quota(const Sender& sender);
+  std::string begin_opening_session(const Sender& sender, Envelope& envelope);
   void finish_opening_session(Envelope& answer);
-  net::Hello hello_to(const Peer& peer) const;
+  net::Hello make_hello(const Peer& peer) const;
   void on_hello_reply(Peer& peer, Link& link, const net::HelloReply& reply);
   void connect(Peer& peer, Lane lane);
   void connect_soon(Peer& peer);
@@ -270,19 +270,19 @@ class Transport final : public Network, private PortUser {
   Time now_;  // the time when the clock was last read
 
   // This node's own list of the group's members, plus the lists that other nodes have sent it.
-  MemberLists lists_;
+  MemberLists member_lists_;
   // The peers with which this node talks. This is a deque and not a vector, so that the existing
   // elements do not move in memory when a peer is added.
   std::deque<Peer> peers_;
   // A client's request to open a session, which has not been answered yet.
-  struct Opening {
+  struct PendingSession {
     Endpoint client;
     Origin origin;
   };
   // The "open session" requests that have not been answered yet. The key is a unique id that
   // appears in both the request and its answer.
-  std::unordered_map<uint64_t, Opening> openings_;
-  bool may_be_known_ = false;
+  std::unordered_map<uint64_t, PendingSession> pending_sessions_;
+  bool may_be_known_to_peers_ = false;
   uint64_t known_batch_ = 0;
   bool has_peer_change_ = false;
 };

@@ -24,7 +24,7 @@ constexpr Duration kHandshakeTimePerTurn = std::chrono::milliseconds(3);
 constexpr size_t kNodeOriginsMax = 64;
 // Allow only fast TLS key exchange algorithms, so that an attacker cannot overload us with slow
 // ones. All TLS 1.3 programs support P-256 (RFC 8446, section 9.1).
-constexpr const char* kGroups = "X25519:P-256";
+constexpr const char* kKeyExchangeGroups = "X25519:P-256";
 
 // Encodes `text` for use as a part of a URI: special characters are replaced by codes such as %2F.
 std::string percent_encode(std::string_view text) {
@@ -101,9 +101,9 @@ std::string TlsCredentials::load() {
   SSL_CTX_set_default_passwd_cb(context, no_passphrase);
 
   ERR_clear_error();
-  if (SSL_CTX_set1_groups_list(context, kGroups) != 1) {
-    return fmt::format("OpenSSL on this computer does not support the groups {} ({})", kGroups,
-                       last_error());
+  if (SSL_CTX_set1_groups_list(context, kKeyExchangeGroups) != 1) {
+    return fmt::format("OpenSSL on this computer does not support the groups {} ({})",
+                       kKeyExchangeGroups, last_error());
   }
   if (SSL_CTX_load_verify_file(context, authorities.c_str()) != 1) {
     return fmt::format("{}: no certificates in PEM format ({})", authorities, last_error());

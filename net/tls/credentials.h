@@ -81,7 +81,7 @@ class TlsCredentials {
 
   // Records that somebody has connected without TLS. Before an operator makes TLS mandatory, the
   // time of the last such connection shows whether anybody would be locked out.
-  void see_plain(Time now) { last_plain_at_ = now; }
+  void record_plain_connection(Time now) { last_plain_at_ = now; }
   std::optional<Time> last_plain_at() const { return last_plain_at_; }
 
  private:

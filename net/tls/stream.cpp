@@ -26,10 +26,10 @@ constexpr size_t kEncryptBytesMax = size_t{64} << 10;
 // sending many such messages and never reading the answers.
 constexpr size_t kOutputBytesMax = 2 * kEncryptBytesMax;
 // After use, a buffer with more capacity than this is freed. Smaller buffers are kept for reuse.
-constexpr size_t kKeptBytes = 512;
+constexpr size_t kKeptCapacityMax = 512;
 // The connection changes its encryption key after this many bytes (32 GiB). This leaves a wide
 // margin: one AES-GCM key is safe for about 360 GiB (RFC 8446, section 5.5).
-constexpr uint64_t kKeyBytesMax = uint64_t{32} << 30;
+constexpr uint64_t kRekeyAfterBytes = uint64_t{32} << 30;
 // Every TLS connection begins with this byte, but no Tally frame and no Redis command does. So the
 // first byte shows whether a client uses TLS.
 constexpr char kHandshakeByte = 0x16;
@@ -69,14 +69,16 @@ class Stream::Tls {
   // Decrypts the received `bytes`, and makes `bytes` point to the decrypted data. Returns the size
   // of this data, or -1 with errno set. EAGAIN means that no data can be decrypted yet.
   ssize_t receive(int fd, std::string_view& bytes) {
-    static thread_local std::string room(kReceiveBytesMax + SSL3_RT_MAX_PACKET_SIZE, '\0');
+    static thread_local std::string buffer(kReceiveBytesMax + SSL3_RT_MAX_PACKET_SIZE, '\0');
     input_ = std::exchange(bytes, {});
     size_t count = 0;
     size_t more = 0;
     ERR_clear_error();
     // Leave no decrypted data in OpenSSL's buffers. epoll watches only the socket, so it would not
     // wake the caller for such data.
-    while (SSL_read_ex(ssl_, room.data() + count, room.size() - count, &more) == 1) count += more;
+    while (SSL_read_ex(ssl_, buffer.data() + count, buffer.size() - count, &more) == 1) {
+      count += more;
+    }
     const int reason = SSL_get_error(ssl_, 0);
     if (reason == SSL_ERROR_ZERO_RETURN) {
       // The other side has announced that it will send no more data. Close the receiving direction
@@ -85,7 +87,7 @@ class Stream::Tls {
     } else if (reason != SSL_ERROR_WANT_READ) {
       set_error();
     }
-    if (!greeted_ && SSL_is_init_finished(ssl_) == 1) finish_handshake();
+    if (!handshake_done_ && SSL_is_init_finished(ssl_) == 1) finish_handshake();
     const bool sent = send_output(fd);
     if (!sent && output_.size() > kOutputBytesMax) error_ = "it does not read what TLS answers";
     if (!error_.empty()) {
@@ -97,7 +99,7 @@ class Stream::Tls {
       return -1;
     }
     has_received_ = true;
-    bytes = {room.data(), count};
+    bytes = {buffer.data(), count};
     return static_cast<ssize_t>(count);
   }
 
@@ -105,9 +107,9 @@ class Stream::Tls {
     if (encrypted_bytes_ == 0) {
       ERR_clear_error();
       size_t written = 0;
-      if (key_bytes_ > kKeyBytesMax) {
+      if (bytes_since_rekey_ > kRekeyAfterBytes) {
         SSL_key_update(ssl_, SSL_KEY_UPDATE_NOT_REQUESTED);
-        key_bytes_ = 0;
+        bytes_since_rekey_ = 0;
       }
       const size_t count = std::min(bytes.size(), kEncryptBytesMax);
       if (SSL_write_ex(ssl_, bytes.data(), count, &written) != 1) {
@@ -116,27 +118,27 @@ class Stream::Tls {
         return -1;
       }
       encrypted_bytes_ = written;
-      key_bytes_ += written;
+      bytes_since_rekey_ += written;
     }
     if (!send_output(fd)) return -1;
     return static_cast<ssize_t>(std::exchange(encrypted_bytes_, 0));
   }
 
   void end(int fd) {
-    if (!greeted_ || !error_.empty()) return;
+    if (!handshake_done_ || !error_.empty()) return;
     SSL_shutdown(ssl_);
     send_output(fd);
   }
 
-  bool has_greeted() const { return greeted_; }
+  bool is_handshake_done() const { return handshake_done_; }
   const TlsIdentity* identity() const { return identity_ ? &*identity_ : nullptr; }
   std::string certificate_uris() const {
     return TlsCredentials::uris_in(SSL_get0_peer_certificate(ssl_));
   }
   const std::string& error() const { return error_; }
-  TlsTrouble trouble() const {
-    if (has_received_) return TlsTrouble::kNone;
-    return certificate_refused_ ? TlsTrouble::kCertificate : TlsTrouble::kNoHandshake;
+  TlsFailure tls_failure() const {
+    if (has_received_) return TlsFailure::kNone;
+    return certificate_refused_ ? TlsFailure::kCertificate : TlsFailure::kNoHandshake;
   }
 
  private:
@@ -167,7 +169,7 @@ class Stream::Tls {
   }
 
   void finish_handshake() {
-    greeted_ = true;
+    handshake_done_ = true;
     const X509* certificate = SSL_get0_peer_certificate(ssl_);
     if (certificate == nullptr) return;
     identity_ = credentials_.identity_of(certificate);
@@ -208,7 +210,7 @@ class Stream::Tls {
     }
     output_begin_ = 0;
     output_.clear();
-    if (output_.capacity() > kKeptBytes) output_.shrink_to_fit();
+    if (output_.capacity() > kKeptCapacityMax) output_.shrink_to_fit();
     return true;
   }
 
@@ -221,8 +223,8 @@ class Stream::Tls {
   // How many bytes of the caller's plain text were encrypted into output_. send() returns this
   // number once all of output_ has been sent.
   size_t encrypted_bytes_ = 0;
-  uint64_t key_bytes_ = 0;  // how many bytes were encrypted with the current key
-  bool greeted_ = false;    // the handshake is complete
+  uint64_t bytes_since_rekey_ = 0;  // how many bytes were encrypted with the current key
+  bool handshake_done_ = false;     // the handshake is complete
   bool has_received_ = false;
   bool certificate_refused_ = false;     // one side has rejected the certificate of the other
   std::optional<TlsIdentity> identity_;  // the owner of the other side's certificate
@@ -239,21 +241,21 @@ void Stream::begin_tls(int fd, const TlsCredentials& credentials, NodeId node) {
   tls_->begin(fd, node);
 }
 
-bool Stream::is_shaking_hands() const { return tls_ != nullptr && !tls_->has_greeted(); }
+bool Stream::is_handshaking() const { return tls_ != nullptr && !tls_->is_handshake_done(); }
 const TlsIdentity* Stream::identity() const { return tls_->identity(); }
 std::string Stream::certificate_uris() const { return tls_->certificate_uris(); }
 
 ssize_t Stream::receive(int fd, size_t bytes_max, std::string_view& bytes) {
   // All streams on this thread share one receive buffer, which saves memory. So the caller must
   // process or copy the received bytes before it calls receive() again.
-  static thread_local std::string room(kReceiveBytesMax, '\0');
+  static thread_local std::string buffer(kReceiveBytesMax, '\0');
   if (credentials_ != nullptr && !credentials_->has_handshake_time(origin_)) {
     errno = EAGAIN;
     return -1;
   }
-  const ssize_t received = recv(fd, room.data(), std::min(bytes_max, room.size()), 0);
+  const ssize_t received = recv(fd, buffer.data(), std::min(bytes_max, buffer.size()), 0);
   if (received <= 0) return received;
-  bytes = {room.data(), static_cast<size_t>(received)};
+  bytes = {buffer.data(), static_cast<size_t>(received)};
   if (credentials_ != nullptr) return receive_first(fd, bytes);
   return tls_ == nullptr ? received : tls_->receive(fd, bytes);
 }
@@ -262,7 +264,7 @@ ssize_t Stream::receive(int fd, size_t bytes_max, std::string_view& bytes) {
 // if so, continues the TLS handshake.
 ssize_t Stream::receive_first(int fd, std::string_view& bytes) {
   if (tls_ == nullptr && bytes.front() != kHandshakeByte) {
-    credentials_->see_plain(monotonic_now());
+    credentials_->record_plain_connection(monotonic_now());
     credentials_ = nullptr;
     return static_cast<ssize_t>(bytes.size());
   }
@@ -270,7 +272,7 @@ ssize_t Stream::receive_first(int fd, std::string_view& bytes) {
   if (tls_ == nullptr) tls_ = std::make_unique<Tls>(*credentials_, needs_certificate_);
   const ssize_t received = tls_->receive(fd, bytes);
   credentials_->spend_handshake_time(origin_, monotonic_now() - begun);
-  if (tls_->has_greeted()) credentials_ = nullptr;
+  if (tls_->is_handshake_done()) credentials_ = nullptr;
   return received;
 }
 
@@ -283,15 +285,17 @@ void Stream::end(int fd) {
   if (tls_ != nullptr) tls_->end(fd);
 }
 
-std::string Stream::why_ended(ssize_t result, std::string_view call) const {
+std::string Stream::close_reason(ssize_t result, std::string_view call) const {
   if (tls_ != nullptr && !tls_->error().empty()) return tls_->error();
   if (result < 0) return errno_text(call);
-  if (is_shaking_hands()) {
+  if (is_handshaking()) {
     return "closed by the other end during the TLS handshake; perhaps it does not speak TLS";
   }
   return "closed by the other end";
 }
 
-TlsTrouble Stream::trouble() const { return tls_ == nullptr ? TlsTrouble::kNone : tls_->trouble(); }
+TlsFailure Stream::tls_failure() const {
+  return tls_ == nullptr ? TlsFailure::kNone : tls_->tls_failure();
+}
 
 }  // namespace tally

@@ -15,7 +15,7 @@
 namespace tally {
 
 // What went wrong, if anything, while setting up TLS on a connection.
-enum class TlsTrouble : uint8_t {
+enum class TlsFailure : uint8_t {
   kNone,  // no failure, no TLS, or data was received before the failure
   // The TLS handshake was not completed, perhaps because the other side does not support TLS.
   kNoHandshake,
@@ -39,7 +39,7 @@ class Stream {
     origin_ = origin;
     needs_certificate_ = needs_certificate;
   }
-  // Starts a TLS handshake (see is_shaking_hands()) on the outgoing connection `fd`. The other side
+  // Starts a TLS handshake (see is_handshaking()) on the outgoing connection `fd`. The other side
   // must have a certificate for `node`. `credentials` must outlive the stream.
   void begin_tls(int fd, const TlsCredentials& credentials, NodeId node);
 
@@ -47,13 +47,13 @@ class Stream {
   bool has_tls() const { return tls_ != nullptr; }
   // Returns true during a TLS handshake. Meanwhile, the caller must call receive() whenever the
   // socket is readable, and must not send anything.
-  bool is_shaking_hands() const;
+  bool is_handshaking() const;
   // During the TLS handshake, the other side can prove its identity with a certificate. This
   // function returns that identity, or null if there was no certificate.
-  // REQUIRES: has_tls() and not is_shaking_hands().
+  // REQUIRES: has_tls() and not is_handshaking().
   const TlsIdentity* identity() const;
   // Returns the URIs in the other side's certificate as text for error messages.
-  // REQUIRES: has_tls() and not is_shaking_hands().
+  // REQUIRES: has_tls() and not is_handshaking().
   std::string certificate_uris() const;
 
   // Reads data from `fd` into `bytes`, decrypting it if necessary. Returns the number of bytes, 0
@@ -73,11 +73,11 @@ class Stream {
   // Returns the reason why the connection has ended. `result` is the return value of the last
   // system call, and `call` is its name ("recv" or "send").
   // REQUIRES: the connection has ended.
-  std::string why_ended(ssize_t result, std::string_view call) const;
+  std::string close_reason(ssize_t result, std::string_view call) const;
   // If TLS is the reason why the connection has ended, returns what went wrong. Otherwise, returns
-  // TlsTrouble::kNone.
+  // TlsFailure::kNone.
   // REQUIRES: the connection has ended.
-  TlsTrouble trouble() const;
+  TlsFailure tls_failure() const;
 
  private:
   class Tls;

@@ -4,7 +4,7 @@
 
 namespace tally::sim::checker {
 
-std::string Budget::what_ran_out() const {
+std::string Budget::describe_limit_reached() const {
   if (out_of_memory_) {
     return fmt::format("the memory a search may take ({} MB) was full after {} states",
                        options_.memory_bytes >> 20, spent_count_);
@@ -14,10 +14,11 @@ std::string Budget::what_ran_out() const {
 
 void Budget::report() {
   if (options_.on_progress) {
-    options_.on_progress(settled_count_ - reported_op_count_, spent_count_ - reported_count_);
+    options_.on_progress(finished_op_count_ - reported_op_count_,
+                         spent_count_ - reported_state_count_);
   }
-  reported_op_count_ = settled_count_;
-  reported_count_ = spent_count_;
+  reported_op_count_ = finished_op_count_;
+  reported_state_count_ = spent_count_;
 }
 
 }  // namespace tally::sim::checker

@@ -39,7 +39,7 @@ class Budget {
     }
     states_left_ -= count;
     spent_count_ += count;
-    if (spent_count_ - reported_count_ >= kReportStates) report();
+    if (spent_count_ - reported_state_count_ >= kReportStates) report();
     return true;
   }
   uint64_t states_left() const { return states_left_; }
@@ -59,23 +59,23 @@ class Budget {
     const size_t capacity = std::max(2 * vector.capacity(), size);
     // The old and the new buffer must fit within the limit together, because both exist while the
     // elements are copied.
-    if (!hold(capacity * sizeof(T))) return false;
+    if (!charge_memory(capacity * sizeof(T))) return false;
     const size_t old_bytes = vector.capacity() * sizeof(T);
     vector.reserve(capacity);
-    release(old_bytes);
+    release_memory(old_bytes);
     return true;
   }
   // Frees the memory of a vector that was grown with make_room(), and gives the memory back to the
   // budget.
   template <class T>
   void free(std::vector<T>& vector) {
-    release(vector.capacity() * sizeof(T));
+    release_memory(vector.capacity() * sizeof(T));
     vector = std::vector<T>();
   }
   // Charges `bytes` of memory to the budget. Returns false and charges nothing if the memory limit
   // would be exceeded. Do not call this for vectors that grow through make_room(), because they are
   // charged automatically.
-  bool hold(uint64_t bytes) {
+  bool charge_memory(uint64_t bytes) {
     if (bytes > options_.memory_bytes - held_bytes_) {
       out_of_memory_ = true;
       return false;
@@ -83,16 +83,18 @@ class Budget {
     held_bytes_ += bytes;
     return true;
   }
-  void release(uint64_t bytes) { held_bytes_ -= bytes; }
+  void release_memory(uint64_t bytes) { held_bytes_ -= bytes; }
   uint64_t bytes_max() const { return options_.memory_bytes; }
 
   // Describes the limit that the checker reached most recently, for example "its budget of 50000000
   // states was spent". The text is meant to be part of a longer message.
-  std::string what_ran_out() const;
+  std::string describe_limit_reached() const;
 
   // Records that the checker has finished `op_count` operations so far. This is used only for
   // progress reports.
-  void settled(uint64_t op_count) { settled_count_ = std::max(settled_count_, op_count); }
+  void set_finished_op_count(uint64_t op_count) {
+    finished_op_count_ = std::max(finished_op_count_, op_count);
+  }
   uint64_t reported_op_count() const { return reported_op_count_; }
 
  private:
@@ -108,10 +110,11 @@ class Budget {
   // Says which limit the checker reached last: true for the limit on memory, false for the limit on
   // search steps.
   bool out_of_memory_ = false;
-  uint64_t settled_count_ = 0;
+  uint64_t finished_op_count_ = 0;
   // Each progress report contains only the work done since the previous one. So remember the totals
-  // reported so far: search steps in `reported_count_`, and operations in `reported_op_count_`.
-  uint64_t reported_count_ = 0;
+  // reported so far: search steps in `reported_state_count_`, and operations in
+  // `reported_op_count_`.
+  uint64_t reported_state_count_ = 0;
   uint64_t reported_op_count_ = 0;
 };
 

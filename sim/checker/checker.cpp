@@ -19,7 +19,7 @@ using checker::Answer;
 
 // The checker judges each counter separately, and stores the result here. If `answer` is kOk,
 // `linearization` holds a valid order of the operations. Otherwise, `why` says what the problem is.
-struct Part {
+struct CounterResult {
   Answer answer = Answer::kOk;
   checker::Explanation why;
   checker::Linearization linearization;
@@ -35,25 +35,28 @@ class Judge {
 
   CheckResult run() {
     if (!history_.empty()) judge_counters();
-    count();
+    compute_statistics();
     return std::move(result_);
   }
 
  private:
   void judge_counters() {
     grouping_ = checker::group_by_counter(history_);
-    parts_.resize(grouping_.counter_count());
+    counter_results_.resize(grouping_.counter_count());
     // Try the fast algorithm first. If it finds a violation, the slow searches are skipped.
-    for_each_(parts_.size(), [&](size_t counter) { return judge_directly(counter); });
-    std::vector<size_t> all(parts_.size());
+    for_each_(counter_results_.size(), [&](size_t counter) { return judge_if_monotone(counter); });
+    std::vector<size_t> all(counter_results_.size());
     std::iota(all.begin(), all.end(), size_t{0});
-    if (!sum_up(all)) return;
-    std::vector<size_t> hard;
+    if (!merge_results(all)) return;
+    std::vector<size_t> counters_to_search;
     for (size_t counter : all) {
-      if (parts_[counter].answer == Answer::kNotApplicable) hard.push_back(counter);
+      if (counter_results_[counter].answer == Answer::kNotApplicable) {
+        counters_to_search.push_back(counter);
+      }
     }
-    for_each_(hard.size(), [&](size_t i) { return judge_by_search(hard[i]); });
-    if (!sum_up(hard)) return;
+    for_each_(counters_to_search.size(),
+              [&](size_t i) { return judge_by_search(counters_to_search[i]); });
+    if (!merge_results(counters_to_search)) return;
     if (result_.verdict != CheckResult::Verdict::kOk) return;
     join_linearizations();
     verify();
@@ -61,39 +64,42 @@ class Judge {
 
   // Tries to judge one counter with the fast algorithm for counters that only rise or only fall.
   // Returns false if it finds a violation, and true if the counter is correct or still undecided.
-  bool judge_directly(size_t counter) {
-    Part& part = parts_[counter];
+  bool judge_if_monotone(size_t counter) {
+    CounterResult& counter_result = counter_results_[counter];
     checker::CounterOps ops;
-    part.answer = load_counter(history_, options_, grouping_, counter, ops, part.why);
-    if (part.answer == Answer::kOk) {
+    counter_result.answer =
+        load_counter(history_, options_, grouping_, counter, ops, counter_result.why);
+    if (counter_result.answer == Answer::kOk) {
       checker::Budget budget(options_);
       // kNotApplicable leaves the counter to judge_by_search().
-      part.answer = ops.has_positive && ops.has_negative
-                        ? Answer::kNotApplicable
-                        : solve_monotone(ops, budget, part.linearization, part.why);
-      part.states_visited = budget.spent_count();
-      if (part.answer != Answer::kNotApplicable) report_rest(counter, budget);
+      counter_result.answer =
+          ops.has_positive && ops.has_negative
+              ? Answer::kNotApplicable
+              : solve_monotone(ops, budget, counter_result.linearization, counter_result.why);
+      counter_result.states_visited = budget.spent_count();
+      if (counter_result.answer != Answer::kNotApplicable) report_final_progress(counter, budget);
     }
-    return part.answer != Answer::kViolation;
+    return counter_result.answer != Answer::kViolation;
   }
 
   // Judges one counter by searching for an order of its operations that explains all answers.
   // Returns false if it proves that there is no such order.
   bool judge_by_search(size_t counter) {
-    Part& part = parts_[counter];
-    part = {};
+    CounterResult& counter_result = counter_results_[counter];
+    counter_result = {};
     checker::CounterOps ops;
-    load_counter(history_, options_, grouping_, counter, ops, part.why);
+    load_counter(history_, options_, grouping_, counter, ops, counter_result.why);
     checker::Budget budget(options_);
-    part.answer = solve_search(ops, options_.beam_width, budget, part.linearization, part.why);
-    part.states_visited = budget.spent_count();
-    report_rest(counter, budget);
-    return part.answer != Answer::kViolation;
+    counter_result.answer = solve_search(ops, options_.beam_width, budget,
+                                         counter_result.linearization, counter_result.why);
+    counter_result.states_visited = budget.spent_count();
+    report_final_progress(counter, budget);
+    return counter_result.answer != Answer::kViolation;
   }
 
   // Progress is reported only now and then, so some operations are still unreported when the check
   // of a counter ends. This function reports them, so that the display ends at exactly 100%.
-  void report_rest(size_t counter, const checker::Budget& budget) const {
+  void report_final_progress(size_t counter, const checker::Budget& budget) const {
     if (!options_.on_progress) return;
     const uint64_t op_count = grouping_.starts[counter + 1] - grouping_.starts[counter];
     options_.on_progress(op_count - std::min(op_count, budget.reported_op_count()), 0);
@@ -101,25 +107,26 @@ class Judge {
 
   // Each counter's history is checked separately. This function merges the results for `counters`
   // into the overall result. Returns false if any of them is not linearizable.
-  bool sum_up(const std::vector<size_t>& counters) {
+  bool merge_results(const std::vector<size_t>& counters) {
     for (size_t counter : counters) {
-      Part& part = parts_[counter];
-      result_.states_visited += part.states_visited;
-      if (part.answer == Answer::kViolation) {
+      CounterResult& counter_result = counter_results_[counter];
+      result_.states_visited += counter_result.states_visited;
+      if (counter_result.answer == Answer::kViolation) {
         // Stop at the first violation, because one is enough to fail the whole check. The checker
         // may have skipped the remaining counters, so their results would be meaningless.
-        note(CheckResult::Verdict::kViolation, part.why);
+        set_verdict(CheckResult::Verdict::kViolation, counter_result.why);
         return false;
       }
       // If several counters are undecided, report the first one.
-      if (part.answer == Answer::kUndecided && result_.verdict == CheckResult::Verdict::kOk) {
-        note(CheckResult::Verdict::kUnknown, part.why);
+      if (counter_result.answer == Answer::kUndecided &&
+          result_.verdict == CheckResult::Verdict::kOk) {
+        set_verdict(CheckResult::Verdict::kUnknown, counter_result.why);
       }
     }
     return true;
   }
 
-  void note(CheckResult::Verdict verdict, checker::Explanation& why) {
+  void set_verdict(CheckResult::Verdict verdict, checker::Explanation& why) {
     std::sort(why.culprits.begin(), why.culprits.end());
     why.culprits.erase(std::unique(why.culprits.begin(), why.culprits.end()), why.culprits.end());
     CHECK(!why.text.empty() && !why.culprits.empty(), "a verdict without a reason");
@@ -130,10 +137,12 @@ class Judge {
   }
 
   void join_linearizations() {
-    result_.linearization = std::move(parts_[0].linearization);
-    for (size_t counter = 1; counter < parts_.size(); ++counter) {
-      const checker::Linearization part = std::move(parts_[counter].linearization);
-      result_.linearization.insert(result_.linearization.end(), part.begin(), part.end());
+    result_.linearization = std::move(counter_results_[0].linearization);
+    for (size_t counter = 1; counter < counter_results_.size(); ++counter) {
+      const checker::Linearization counter_result =
+          std::move(counter_results_[counter].linearization);
+      result_.linearization.insert(result_.linearization.end(), counter_result.begin(),
+                                   counter_result.end());
     }
   }
 
@@ -143,13 +152,13 @@ class Judge {
   }
 
   // Fills in the statistics in result_.
-  void count() {
+  void compute_statistics() {
     result_.op_count = grouping_.answered_count + grouping_.unknown_count;
     if (result_.verdict == CheckResult::Verdict::kOk) {
       // Count the operations that took effect even though their clients got no answer.
       result_.unknown_used_count = result_.linearization.size() - grouping_.answered_count;
     }
-    result_.unknown_unspent_count = grouping_.ambiguous_count - result_.unknown_used_count;
+    result_.unknown_unused_count = grouping_.ambiguous_count - result_.unknown_used_count;
   }
 
   const History& history_;
@@ -158,7 +167,7 @@ class Judge {
   checker::Grouping grouping_;
   // Several threads may check different counters at the same time. Each thread writes only the
   // result for its own counter, so no lock is needed.
-  std::vector<Part> parts_;  // one for each counter
+  std::vector<CounterResult> counter_results_;  // one for each counter
   CheckResult result_;
 };
 

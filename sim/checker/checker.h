@@ -66,7 +66,7 @@ struct CheckResult {
   // The number of unanswered increments that, as far as the checker can tell, have not taken
   // effect. A high number means a weaker check: each of them could still take effect at any time,
   // so a wrong value is more likely to look valid.
-  uint64_t unknown_unspent_count = 0;
+  uint64_t unknown_unused_count = 0;
   uint64_t states_visited = 0;  // the number of search steps for all counters together
   // Explains why the verdict is not kOk. The text names the counter, the operations involved, and
   // their times. Empty if the verdict is kOk.

@@ -64,52 +64,52 @@ class ContradictionFinder {
     // We want to know whether the answers to the operations in `kept` contradict each other. So
     // pretend that no other operation was ever answered, and check whether that history is
     // linearizable.
-    weaken(kept);
+    build_reduced_history(kept);
     CheckOptions options;
     options.budget = std::min(states_left_, kStatesPerTryMax);
     options.memory_bytes = kMemoryBytesMax;
     Linearization unused_order;
     Explanation unused_why;
     Answer answer = Answer::kNotApplicable;
-    if (!weaker_.has_positive || !weaker_.has_negative) {
+    if (!reduced_history_.has_positive || !reduced_history_.has_negative) {
       Budget budget(options);
-      answer = solve_monotone(weaker_, budget, unused_order, unused_why);
-      pay(budget);
+      answer = solve_monotone(reduced_history_, budget, unused_order, unused_why);
+      charge_work(budget);
     }
     if (answer == Answer::kNotApplicable) {
       Budget budget(options);
-      answer = decide_by_search(weaker_, beam_width_, budget);
-      pay(budget);
+      answer = decide_by_search(reduced_history_, beam_width_, budget);
+      charge_work(budget);
     }
     return answer == Answer::kViolation;
   }
 
   // This class checks the history many times, which could take very long. So all checks share one
   // limit on work. Call this function after each check to count its work towards that limit.
-  void pay(const Budget& budget) {
+  void charge_work(const Budget& budget) {
     constexpr uint64_t kOpsPerState = 16;
-    const uint64_t op_count = weaker_.completed.size() + weaker_.ambiguous.size();
+    const uint64_t op_count = reduced_history_.completed.size() + reduced_history_.ambiguous.size();
     // Unanswered (ambiguous) increments slow down every step of the search. So the more there are,
     // the more each step counts towards the limit on work.
-    const uint64_t weight = 1 + weaker_.ambiguous.size() / kOpsPerState;
+    const uint64_t weight = 1 + reduced_history_.ambiguous.size() / kOpsPerState;
     const uint64_t cost = 10 + op_count / kOpsPerState + budget.spent_count() * weight;
     states_left_ -= std::min(states_left_, cost);
   }
 
-  // Copies the history into weaker_, but with results only for the operations in `kept`. This lets
-  // the caller test whether those results alone cause a violation.
-  void weaken(const std::vector<uint32_t>& kept) {
-    weaker_.clear();
-    weaker_.history = ops_.history;
-    weaker_.name = ops_.name;
-    weaker_.initial = ops_.initial;
+  // Copies the history into reduced_history_, but with results only for the operations in `kept`.
+  // This lets the caller test whether those results alone cause a violation.
+  void build_reduced_history(const std::vector<uint32_t>& kept) {
+    reduced_history_.clear();
+    reduced_history_.history = ops_.history;
+    reduced_history_.name = ops_.name;
+    reduced_history_.initial = ops_.initial;
     int64_t ret_max = kTimeMin;
     auto is_kept = [&](uint32_t index) {
       return std::binary_search(kept.begin(), kept.end(), index);
     };
     for (const Completed& op : ops_.completed) {
       if (!is_kept(op.index)) continue;
-      weaker_.completed.push_back(op);
+      reduced_history_.completed.push_back(op);
       ret_max = std::max(ret_max, op.ret);
       note_sign(op.is_increment(), op.post > op.pre);
     }
@@ -117,7 +117,7 @@ class ContradictionFinder {
     // only those that the caller wants to keep.
     for (const Rejected& op : ops_.rejected) {
       if (!is_kept(op.index)) continue;
-      weaker_.rejected.push_back(op);
+      reduced_history_.rejected.push_back(op);
       ret_max = std::max(ret_max, op.ret);
     }
     // Even if we ignore an increment's result, a read may have seen its effect. So keep the
@@ -126,30 +126,30 @@ class ContradictionFinder {
       // The operations that we are checking had all finished by the time `ret_max`. An increment
       // that started later cannot have affected them, so skip it.
       if (!op.is_increment() || op.invoke > ret_max || is_kept(op.index)) continue;
-      const Operation& whole = (*ops_.history)[op.index];
-      weaker_.ambiguous.push_back({.delta = whole.delta,
-                                   .lower = whole.lower.value_or(kValueMin),
-                                   .upper = whole.upper.value_or(kValueMax),
-                                   .invoke = op.invoke,
-                                   .index = op.index});
+      const Operation& original = (*ops_.history)[op.index];
+      reduced_history_.ambiguous.push_back({.delta = original.delta,
+                                            .lower = original.lower.value_or(kValueMin),
+                                            .upper = original.upper.value_or(kValueMax),
+                                            .invoke = op.invoke,
+                                            .index = op.index});
       note_sign(true, op.post > op.pre);
     }
     for (const Ambiguous& op : ops_.ambiguous) {
       if (op.invoke > ret_max) continue;
-      weaker_.ambiguous.push_back(op);
+      reduced_history_.ambiguous.push_back(op);
       note_sign(true, op.delta > 0);
     }
   }
 
   void note_sign(bool is_increment, bool is_positive) {
-    weaker_.has_positive |= is_increment && is_positive;
-    weaker_.has_negative |= is_increment && !is_positive;
+    reduced_history_.has_positive |= is_increment && is_positive;
+    reduced_history_.has_negative |= is_increment && !is_positive;
   }
 
   const CounterOps& ops_;
   const size_t beam_width_;
   uint64_t states_left_ = kStatesMax;
-  CounterOps weaker_;
+  CounterOps reduced_history_;
 };
 
 }  // namespace

@@ -61,17 +61,17 @@ constexpr uint64_t kHeightBytes = 128;
 // The checker groups the unanswered increments by how much they add. For example, one Level holds
 // every "add 1", and another holds every "add 10". The checker uses a Level's increments oldest
 // first, so it only has to count how many it has used.
-struct Level {
+struct DeltaGroup {
   uint64_t delta = 0;
   uint32_t released_count = 0;    // how many were invoked by the current stage's time limit
   std::vector<uint32_t> indexes;  // positions in the history, sorted by invocation
 };
 
-// Returns the distinct deltas of the increments in `pool`, from the smallest to the largest.
-std::vector<uint64_t> distinct_deltas(const std::vector<PoolOp>& pool) {
+// Returns the distinct deltas of the increments in `unanswered`, from the smallest to the largest.
+std::vector<uint64_t> distinct_deltas(const std::vector<UnansweredIncrement>& unanswered) {
   std::vector<uint64_t> deltas;
   constexpr size_t kFew = 16;
-  for (const PoolOp& op : pool) {
+  for (const UnansweredIncrement& op : unanswered) {
     // Skip duplicates, but compare only with the first kFew values, because a full scan would be
     // slow. std::unique() below removes any that we miss.
     const size_t known = std::min(deltas.size(), kFew);
@@ -89,21 +89,24 @@ std::vector<uint64_t> distinct_deltas(const std::vector<PoolOp>& pool) {
 // to 8 without a successful increment, timed-out increments must have added 3.
 class ChainFiller {
  public:
-  ChainFiller(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget)
-      : stages_(stages), pool_(pool), budget_(budget) {
-    for (uint64_t delta : distinct_deltas(pool)) {
-      levels_.push_back({.delta = delta, .released_count = 0, .indexes = {}});
+  ChainFiller(const std::vector<Stage>& stages, const std::vector<UnansweredIncrement>& unanswered,
+              Budget& budget)
+      : stages_(stages), unanswered_(unanswered), budget_(budget) {
+    for (uint64_t delta : distinct_deltas(unanswered)) {
+      delta_groups_.push_back({.delta = delta, .released_count = 0, .indexes = {}});
     }
-    for (const PoolOp& op : pool) level_of(op.delta).indexes.push_back(op.index);
+    for (const UnansweredIncrement& op : unanswered) {
+      group_with_delta(op.delta).indexes.push_back(op.index);
+    }
     nodes_.push_back({.parent = kNoNode, .stage = 0, .height = 0});
-    used_.assign(levels_.size(), 0);
+    used_.assign(delta_groups_.size(), 0);
     frontier_.push_back(0);
   }
 
   Answer run(Filling& filling, FillFailure& failure) {
     for (uint32_t s = 0; s < stages_.size(); ++s) {
       failure.stage = s;
-      release(stages_[s].limit);
+      release_invoked_by(stages_[s].deadline);
       if (is_implied_by_next(s)) continue;
       clear_by_height();
       for (uint32_t node : frontier_) {
@@ -131,25 +134,25 @@ class ChainFiller {
     uint64_t height;  // the counter's value at that point
   };
 
-  Level& level_of(uint64_t delta) {
-    auto it = std::lower_bound(levels_.begin(), levels_.end(), delta,
-                               [](const Level& level, uint64_t d) { return level.delta < d; });
+  DeltaGroup& group_with_delta(uint64_t delta) {
+    auto it = std::lower_bound(delta_groups_.begin(), delta_groups_.end(), delta,
+                               [](const DeltaGroup& group, uint64_t d) { return group.delta < d; });
     return *it;
   }
 
-  uint32_t* used_by(uint32_t node) { return used_.data() + size_t{node} * levels_.size(); }
+  uint32_t* used_by(uint32_t node) { return used_.data() + size_t{node} * delta_groups_.size(); }
 
-  // Marks every increment that was invoked at or before the time `limit` as one that may have taken
-  // effect. An increment cannot take effect before it is invoked.
-  void release(int64_t limit) {
-    while (released_ < pool_.size() && pool_[released_].invoke <= limit) {
-      ++level_of(pool_[released_].delta).released_count;
+  // Marks every increment that was invoked at or before the time `deadline` as one that may have
+  // taken effect. An increment cannot take effect before it is invoked.
+  void release_invoked_by(int64_t deadline) {
+    while (released_ < unanswered_.size() && unanswered_[released_].invoke <= deadline) {
+      ++group_with_delta(unanswered_[released_].delta).released_count;
       ++released_;
     }
   }
 
   void clear_by_height() {
-    budget_.release(by_height_.size() * kHeightBytes);
+    budget_.release_memory(by_height_.size() * kHeightBytes);
     by_height_.clear();
   }
 
@@ -161,10 +164,11 @@ class ChainFiller {
     if (s + 1 == stages_.size()) return false;
     // "The counter must reach 8" covers "it must reach 5", but only if no successful operation ran
     // between these two points. In that case, the next requirement never asks for a lower value.
-    if (stages_[s + 1].item != stages_[s].item) return false;
+    if (stages_[s + 1].completed_op != stages_[s].completed_op) return false;
     // Return true if no increment was invoked between the deadlines of this stage and the next.
     // Both stages then choose from the same increments.
-    return released_ == pool_.size() || pool_[released_].invoke > stages_[s + 1].limit;
+    return released_ == unanswered_.size() ||
+           unanswered_[released_].invoke > stages_[s + 1].deadline;
   }
 
   // Extends the partial solution `node` by the next jump in the counter's value,
@@ -182,9 +186,9 @@ class ChainFiller {
     }
     const uint64_t missing = stage.low - height;
     uint64_t amount_before = 0;
-    for (const Level& level : levels_) {
-      const uint64_t remainder = missing % level.delta;
-      const uint64_t more = remainder == 0 ? 0 : level.delta - remainder;
+    for (const DeltaGroup& group : delta_groups_) {
+      const uint64_t remainder = missing % group.delta;
+      const uint64_t more = remainder == 0 ? 0 : group.delta - remainder;
       if (more > stage.high - stage.low) continue;
       const uint64_t amount = missing + more;
       if (amount != amount_before && !add_candidate(node, stage_index, height, amount)) {
@@ -199,23 +203,23 @@ class ChainFiller {
   // adds the result to the search tree.
   // Returns false only if the checker has run out of steps or memory.
   bool add_candidate(uint32_t node, uint32_t stage, uint64_t from, uint64_t amount) {
-    if (!budget_.spend() || !budget_.make_room(used_, levels_.size()) ||
+    if (!budget_.spend() || !budget_.make_room(used_, delta_groups_.size()) ||
         !budget_.make_room(nodes_, 1)) {
       return false;
     }
     const uint32_t candidate = static_cast<uint32_t>(nodes_.size());
-    used_.resize(used_.size() + levels_.size());
-    std::copy_n(used_by(node), levels_.size(), used_by(candidate));
+    used_.resize(used_.size() + delta_groups_.size());
+    std::copy_n(used_by(node), delta_groups_.size(), used_by(candidate));
     uint64_t rest = amount;
     // Use the largest increments first, as when paying with coins. This saves the small ones, which
     // are more flexible, for later.
-    for (size_t k = levels_.size(); k-- > 0 && rest > 0;) {
+    for (size_t k = delta_groups_.size(); k-- > 0 && rest > 0;) {
       // Take as many unused increments of this size as fit into `rest`. For example, if `rest` is
       // 25, take at most two increments by 10.
-      const uint64_t left = levels_[k].released_count - used_by(candidate)[k];
-      const uint64_t taken = std::min(left, rest / levels_[k].delta);
+      const uint64_t left = delta_groups_[k].released_count - used_by(candidate)[k];
+      const uint64_t taken = std::min(left, rest / delta_groups_[k].delta);
       used_by(candidate)[k] += static_cast<uint32_t>(taken);
-      rest -= taken * levels_[k].delta;
+      rest -= taken * delta_groups_[k].delta;
     }
     const uint64_t height = from + amount;
     uint64_t comparison_count = 0;
@@ -224,13 +228,13 @@ class ChainFiller {
     // unless an equal or better one is already known.
     if (rest == 0) {
       const auto [place, fresh] = by_height_.try_emplace(height);
-      if (fresh && !budget_.hold(kHeightBytes)) return false;
-      kept = keep(candidate, place->second, &comparison_count);
+      if (fresh && !budget_.charge_memory(kHeightBytes)) return false;
+      kept = add_unless_dominated(candidate, place->second, &comparison_count);
     }
     if (kept) {
       nodes_.push_back({.parent = node, .stage = stage, .height = height});
     } else {
-      used_.resize(used_.size() - levels_.size());
+      used_.resize(used_.size() - delta_groups_.size());
     }
     constexpr uint64_t kComparisonsPerState = 16;
     return budget_.spend(comparison_count / kComparisonsPerState);
@@ -239,16 +243,17 @@ class ChainFiller {
   // Adds the solution `candidate` to `others` and returns true, unless `others` already has one
   // that is at least as good. Removes any worse solutions.
   // REQUIRES: all these solutions reach the same counter value.
-  bool keep(uint32_t candidate, std::vector<uint32_t>& others, uint64_t* comparison_count) {
+  bool add_unless_dominated(uint32_t candidate, std::vector<uint32_t>& others,
+                            uint64_t* comparison_count) {
     // The loop below can return early, but only before it has removed anything. That is because no
     // element of `others` makes another one redundant.
     size_t kept = 0;
     for (uint32_t other : others) {
       ++*comparison_count;
       // Reject `candidate` if `other` is at least as good.
-      if (leaves_finer(other, candidate)) return false;
+      if (is_at_least_as_good(other, candidate)) return false;
       // Remove the solutions that are worse than `candidate`.
-      if (!leaves_finer(candidate, other)) others[kept++] = other;
+      if (!is_at_least_as_good(candidate, other)) others[kept++] = other;
     }
     others.resize(kept);
     others.push_back(candidate);
@@ -262,12 +267,12 @@ class ChainFiller {
   // More precisely, for each delta d, add up the used increments by d or less. This sum must never
   // be greater for `a` than for `b`.
   // REQUIRES: the increments used by `a` and by `b` have the same sum, which is below 2^64.
-  bool leaves_finer(uint32_t a, uint32_t b) {
+  bool is_at_least_as_good(uint32_t a, uint32_t b) {
     uint64_t sum_a = 0;
     uint64_t sum_b = 0;
-    for (size_t k = 0; k < levels_.size(); ++k) {
-      sum_a += used_by(a)[k] * levels_[k].delta;
-      sum_b += used_by(b)[k] * levels_[k].delta;
+    for (size_t k = 0; k < delta_groups_.size(); ++k) {
+      sum_a += used_by(a)[k] * delta_groups_[k].delta;
+      sum_b += used_by(b)[k] * delta_groups_[k].delta;
       if (sum_a > sum_b) return false;
     }
     return true;
@@ -284,9 +289,9 @@ class ChainFiller {
     for (size_t i = path.size(); i-- > 0;) {
       const uint32_t* used = used_by(path[i]);
       const uint32_t* before = used_by(nodes_[path[i]].parent);
-      for (size_t k = levels_.size(); k-- > 0;) {
+      for (size_t k = delta_groups_.size(); k-- > 0;) {
         for (uint32_t j = before[k]; j < used[k]; ++j) {
-          filling.ops.push_back(levels_[k].indexes[j]);
+          filling.ops.push_back(delta_groups_[k].indexes[j]);
         }
       }
       filling.ends[nodes_[path[i]].stage] = static_cast<uint32_t>(filling.ops.size());
@@ -299,9 +304,9 @@ class ChainFiller {
   }
 
   const std::vector<Stage>& stages_;
-  const std::vector<PoolOp>& pool_;
+  const std::vector<UnansweredIncrement>& unanswered_;
   Budget& budget_;
-  std::vector<Level> levels_;
+  std::vector<DeltaGroup> delta_groups_;
   size_t released_ = 0;
   std::vector<Node> nodes_;  // element 0 is the starting point, which uses no increments
   // Counts how many increments of each size each search node has used. This is a flattened table,
@@ -317,17 +322,18 @@ class ChainFiller {
 
 }  // namespace
 
-bool is_divisibility_chain(const std::vector<PoolOp>& pool) {
-  const std::vector<uint64_t> deltas = distinct_deltas(pool);
+bool is_divisibility_chain(const std::vector<UnansweredIncrement>& unanswered) {
+  const std::vector<uint64_t> deltas = distinct_deltas(unanswered);
   for (size_t i = 1; i < deltas.size(); ++i) {
     if (deltas[i] % deltas[i - 1] != 0) return false;
   }
   return true;
 }
 
-Answer fill_chain(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
+Answer fill_chain(const std::vector<Stage>& stages,
+                  const std::vector<UnansweredIncrement>& unanswered, Budget& budget,
                   Filling& filling, FillFailure& failure) {
-  return ChainFiller(stages, pool, budget).run(filling, failure);
+  return ChainFiller(stages, unanswered, budget).run(filling, failure);
 }
 
 }  // namespace tally::sim::checker

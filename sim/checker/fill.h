@@ -43,12 +43,12 @@ struct Stage {
   uint64_t low;
   uint64_t high;
   // Suppose that the counter rose from 5 to 8, and a read returned the 8 at time 100. Then only
-  // increments that were invoked by time 100 can have caused the rise. `limit` is this time: the
+  // increments that were invoked by time 100 can have caused the rise. `deadline` is this time: the
   // latest moment at which the rise can have happened.
-  int64_t limit;
+  int64_t deadline;
   // The position of this Stage in the history, given as the number of successful operations that
   // come before it.
-  uint32_t item;
+  uint32_t completed_op;
 
   bool is_exact() const { return low == high; }
 };
@@ -56,7 +56,7 @@ struct Stage {
 // An increment whose outcome is unknown, for example because it timed out. The checker is free to
 // decide whether it took effect. If an increment by 3 timed out, and reads show that the counter
 // went from 5 to 8, the checker can assume that it did.
-struct PoolOp {
+struct UnansweredIncrement {
   uint64_t delta;  // always positive, because the signs are reversed if the counter falls
   int64_t invoke;
   uint32_t index;  // position in the history
@@ -81,12 +81,12 @@ struct FillFailure {
   uint32_t stage = 0;
 };
 
-// Returns true if each delta in `pool` divides all larger ones, as with 1, 10 and 100. This
+// Returns true if each delta in `unanswered` divides all larger ones, as with 1, 10 and 100. This
 // includes the case that all deltas are equal. The fast function fill_chain() works only for such
 // deltas.
-bool is_divisibility_chain(const std::vector<PoolOp>& pool);
+bool is_divisibility_chain(const std::vector<UnansweredIncrement>& unanswered);
 
-// Finds out which increments in `pool` took effect, although their clients never learned the
+// Finds out which increments in `unanswered` took effect, although their clients never learned the
 // outcome. The chosen increments must satisfy all stages. A stage is a requirement: the increments
 // must have raised the counter to a certain value by a certain time.
 //
@@ -94,24 +94,26 @@ bool is_divisibility_chain(const std::vector<PoolOp>& pool);
 // `failure`. It is fast, but works only if the deltas divide one another. Every alternative that it
 // examines costs one state, which is the unit of the budget.
 //
-// REQUIRES: is_divisibility_chain(pool); `pool` is sorted by (invoke, index); the time limits of
-// the stages never decrease.
-Answer fill_chain(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
+// REQUIRES: is_divisibility_chain(pool); `unanswered` is sorted by (invoke, index); the time limits
+// of the stages never decrease.
+Answer fill_chain(const std::vector<Stage>& stages,
+                  const std::vector<UnansweredIncrement>& unanswered, Budget& budget,
                   Filling& filling, FillFailure& failure);
 
-// Finds out which of the unanswered increments in `pool` took effect. Each element of `stages` says
-// that the counter went from one value to a higher one by a certain time. The function chooses
-// increments that add up to each of these differences. For example, if the counter went from 10 to
-// 18, and `pool` holds increments by 3 and by 5, both took effect.
+// Finds out which of the unanswered increments in `unanswered` took effect. Each element of
+// `stages` says that the counter went from one value to a higher one by a certain time. The
+// function chooses increments that add up to each of these differences. For example, if the counter
+// went from 10 to 18, and `unanswered` holds increments by 3 and by 5, both took effect.
 //
 // The function accepts increments of any size. fill_chain() is faster, but needs sizes that divide
 // one another. Both report their results in the same way.
 //
 // REQUIRES:
 // - Each element of `stages` names one exact value to reach (low == high).
-// - `stages` is sorted by `limit`.
-// - `pool` is sorted by `invoke`. Increments with the same `invoke` are sorted by `index`.
-Answer fill_any(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
+// - `stages` is sorted by `deadline`.
+// - `unanswered` is sorted by `invoke`. Increments with the same `invoke` are sorted by `index`.
+Answer fill_any(const std::vector<Stage>& stages,
+                const std::vector<UnansweredIncrement>& unanswered, Budget& budget,
                 Filling& filling, FillFailure& failure);
 
 }  // namespace tally::sim::checker

@@ -38,7 +38,7 @@
 namespace tally::sim::checker {
 namespace {
 
-// The most work that one call of some_subset_fits() may do, measured in 64-bit words processed.
+// The most work that one call of may_subset_fill_gap() may do, measured in 64-bit words processed.
 // This keeps the call to about a tenth of a second.
 constexpr uint64_t kSubsetWorkMax = 200'000'000;
 // The maximum number of dead ends that the search remembers. A dead end is a situation from which
@@ -46,11 +46,11 @@ constexpr uint64_t kSubsetWorkMax = 200'000'000;
 constexpr size_t kDeadEndCountMax = 1'000'000;
 // The checker limits its running time by counting the states that it visits. Scanning a long list
 // takes time too, but visits no states. So we count one extra state per 1024 list entries.
-constexpr uint64_t kClassesPerState = 1024;
+constexpr uint64_t kGroupsPerState = 1024;
 
 // A group of unanswered increments that all add the same amount, `delta`. They are interchangeable,
 // so the checker simply uses them oldest first.
-struct Class {
+struct DeltaGroup {
   uint64_t delta;
   std::vector<uint32_t> indexes;  // positions in the history, sorted by invocation
   uint32_t released_count = 0;    // how many were invoked by the current gap's time limit
@@ -85,10 +85,10 @@ constexpr std::array<Pass, 4> kPasses = {{{2, 8, 64, 100},
                                           {kNoLimit, kNoLimit, kNoLimit, kNoLimit}}};
 
 // The search writes an amount as a sum of increments, such as 12 = 1 * 10 + 2 * 1. A Part is one of
-// these products: `count` times the increment size number `cls` (an index into classes_). The same
-// size may appear in several Parts.
+// these products: `count` times the increment size number `group_index` (an index into
+// delta_groups_). The same size may appear in several Parts.
 struct Part {
-  uint32_t cls;
+  uint32_t group_index;
   uint32_t count;
 };
 // One way to split an amount into increments, largest first. For example, 12 can be split into 10 +
@@ -112,7 +112,7 @@ struct Frame {
 
 // An increment size that the search can still use, and how many increments of that size are left.
 struct AvailableDelta {
-  uint32_t cls;
+  uint32_t group_index;
   uint64_t left;  // the number of unused increments in this class
   uint64_t delta;
   // The greatest common divisor of this delta and all smaller available ones. These deltas can only
@@ -128,12 +128,13 @@ struct AvailableDelta {
 // were, from the values that clients saw. Call run() only once per object.
 class AnyFiller {
  public:
-  AnyFiller(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget)
-      : stages_(stages), pool_(pool), budget_(budget) {
+  AnyFiller(const std::vector<Stage>& stages, const std::vector<UnansweredIncrement>& unanswered,
+            Budget& budget)
+      : stages_(stages), unanswered_(unanswered), budget_(budget) {
     std::map<uint64_t, std::vector<uint32_t>> by_delta;
-    for (const PoolOp& op : pool) by_delta[op.delta].push_back(op.index);
+    for (const UnansweredIncrement& op : unanswered) by_delta[op.delta].push_back(op.index);
     for (auto& [delta, indexes] : by_delta) {
-      classes_.push_back({.delta = delta, .indexes = std::move(indexes)});
+      delta_groups_.push_back({.delta = delta, .indexes = std::move(indexes)});
     }
   }
 
@@ -144,9 +145,9 @@ class AnyFiller {
         collect(filling);
         return answer;
       }
-      failure.stage = static_cast<uint32_t>(worst_stage_);
+      failure.stage = static_cast<uint32_t>(furthest_failed_stage_);
       if (answer == Answer::kUndecided) return answer;
-      if (answer == Answer::kViolation || !some_subset_fits(worst_stage_)) {
+      if (answer == Answer::kViolation || !may_subset_fill_gap(furthest_failed_stage_)) {
         return Answer::kViolation;
       }
     }
@@ -156,29 +157,29 @@ class AnyFiller {
   }
 
  private:
-  // Returns the index of the first element of classes_ whose delta is at least `delta`, or
-  // classes_.size() if there is none. classes_ has one element per delta, smallest first.
-  size_t class_of(uint64_t delta) const {
-    const auto it = std::lower_bound(classes_.begin(), classes_.end(), delta,
-                                     [](const Class& c, uint64_t d) { return c.delta < d; });
-    return static_cast<size_t>(it - classes_.begin());
+  // Returns the index of the first element of delta_groups_ whose delta is at least `delta`, or
+  // delta_groups_.size() if there is none. delta_groups_ has one element per delta, smallest first.
+  size_t first_group_at_or_above(uint64_t delta) const {
+    const auto it = std::lower_bound(delta_groups_.begin(), delta_groups_.end(), delta,
+                                     [](const DeltaGroup& c, uint64_t d) { return c.delta < d; });
+    return static_cast<size_t>(it - delta_groups_.begin());
   }
 
   void reset() {
-    for (Class& cls : classes_) cls.released_count = cls.used_count = 0;
+    for (DeltaGroup& group : delta_groups_) group.released_count = group.used_count = 0;
     released_ = 0;
-    while (!frames_.empty()) close_frame();
+    while (!frames_.empty()) pop_frame();
     dead_ends_.clear();
     dead_end_hashes_.clear();
-    budget_.release(dead_end_bytes_);
+    budget_.release_memory(dead_end_bytes_);
     dead_end_bytes_ = 0;
     used_hash_ = 0;
-    left_out_ = false;
-    worst_stage_ = 0;
+    has_skipped_choices_ = false;
+    furthest_failed_stage_ = 0;
   }
 
-  void close_frame() {
-    budget_.release(frames_.back().held_bytes);
+  void pop_frame() {
+    budget_.release_memory(frames_.back().held_bytes);
     frames_.pop_back();
   }
 
@@ -191,15 +192,17 @@ class AnyFiller {
     reset();
     size_t dead_end_count = 0;
     while (frames_.size() < stages_.size()) {
-      if (!enter(pass)) return Answer::kUndecided;
+      if (!push_frame(pass)) return Answer::kUndecided;
       for (;;) {
         const std::optional<bool> advanced = advance();
         if (!advanced) return Answer::kUndecided;
         if (*advanced || frames_.empty()) break;
-        if (!budget_.spend(1 + classes_.size() / kClassesPerState)) return Answer::kUndecided;
+        if (!budget_.spend(1 + delta_groups_.size() / kGroupsPerState)) return Answer::kUndecided;
         if (++dead_end_count > pass.dead_end_max) return Answer::kNotApplicable;
       }
-      if (frames_.empty()) return left_out_ ? Answer::kNotApplicable : Answer::kViolation;
+      if (frames_.empty()) {
+        return has_skipped_choices_ ? Answer::kNotApplicable : Answer::kViolation;
+      }
     }
     return Answer::kOk;
   }
@@ -207,14 +210,15 @@ class AnyFiller {
   // The backtracking search uses its own stack, frames_, instead of recursion. This function pushes
   // a new frame with the options to try next. It returns false if the checker runs out of steps or
   // memory.
-  bool enter(const Pass& pass) {
+  bool push_frame(const Pass& pass) {
     const size_t stage = frames_.size();
-    if (!budget_.hold(sizeof(Frame))) return false;
+    if (!budget_.charge_memory(sizeof(Frame))) return false;
     frames_.emplace_back();
     frames_.back().held_bytes = sizeof(Frame);
     frames_.back().released_before = released_;
-    while (released_ < pool_.size() && pool_[released_].invoke <= stages_[stage].limit) {
-      ++classes_[class_of(pool_[released_].delta)].released_count;
+    while (released_ < unanswered_.size() &&
+           unanswered_[released_].invoke <= stages_[stage].deadline) {
+      ++delta_groups_[first_group_at_or_above(unanswered_[released_].delta)].released_count;
       ++released_;
     }
     // The search has been in exactly this state before, and found no solution from here. Leave the
@@ -223,23 +227,25 @@ class AnyFiller {
         dead_ends_.count({stage, used_counts()}) > 0) {
       return true;
     }
-    const bool within = list_choices(pass, amount_of(stage));
-    if (frames_.back().choices.empty() && stage > worst_stage_) worst_stage_ = stage;
-    return within;
+    const bool within_budget = list_choices(pass, gap_size(stage));
+    if (frames_.back().choices.empty() && stage > furthest_failed_stage_) {
+      furthest_failed_stage_ = stage;
+    }
+    return within_budget;
   }
 
-  uint64_t amount_of(size_t stage) const { return stages_[stage].low - stages_[stage].from; }
+  uint64_t gap_size(size_t stage) const { return stages_[stage].low - stages_[stage].from; }
 
   void apply(const Choice& choice) {
     for (const Part& part : choice) {
-      classes_[part.cls].used_count += part.count;
-      used_hash_ += part.count * hash_of(part.cls);
+      delta_groups_[part.group_index].used_count += part.count;
+      used_hash_ += part.count * hash_of(part.group_index);
     }
   }
   void take_back(const Choice& choice) {
     for (const Part& part : choice) {
-      classes_[part.cls].used_count -= part.count;
-      used_hash_ -= part.count * hash_of(part.cls);
+      delta_groups_[part.group_index].used_count -= part.count;
+      used_hash_ -= part.count * hash_of(part.group_index);
     }
   }
 
@@ -249,7 +255,7 @@ class AnyFiller {
     Frame& frame = frames_.back();
     if (frame.next > 0) take_back(frame.choices[frame.next - 1]);
     if (frame.tries_all && frame.next == frame.choices.size() && !frame.choices.empty()) {
-      const std::optional<bool> found = next_filling(frame);
+      const std::optional<bool> found = generate_next_choice(frame);
       if (!found) return std::nullopt;
       frame.next = 0;
       if (!*found) frame.choices.clear();
@@ -262,9 +268,9 @@ class AnyFiller {
     // to the previous level.
     remember_dead_end();
     while (released_ > frame.released_before) {
-      --classes_[class_of(pool_[--released_].delta)].released_count;
+      --delta_groups_[first_group_at_or_above(unanswered_[--released_].delta)].released_count;
     }
-    close_frame();
+    pop_frame();
     return false;
   }
 
@@ -272,11 +278,11 @@ class AnyFiller {
   // again.
   void remember_dead_end() {
     constexpr uint64_t kOverheadBytes = 192;
-    const uint64_t bytes = classes_.size() * sizeof(uint32_t) + kOverheadBytes;
+    const uint64_t bytes = delta_groups_.size() * sizeof(uint32_t) + kOverheadBytes;
     // dead_ends_ is just a cache that keeps the search from repeating failed attempts. The search
     // is correct without it, so stop adding entries when the cache is full or memory is short.
     if (dead_ends_.size() >= kDeadEndCountMax ||
-        dead_end_bytes_ + bytes > budget_.bytes_max() / 2 || !budget_.hold(bytes)) {
+        dead_end_bytes_ + bytes > budget_.bytes_max() / 2 || !budget_.charge_memory(bytes)) {
       return;
     }
     dead_end_bytes_ += bytes;
@@ -284,7 +290,7 @@ class AnyFiller {
     dead_end_hashes_.insert({frames_.size() - 1, used_hash_});
   }
 
-  // Returns a well-mixed 64-bit hash of `c`, which is an index into classes_.
+  // Returns a well-mixed 64-bit hash of `c`, which is an index into delta_groups_.
   static uint64_t hash_of(uint32_t c) {
     const uint64_t bits = (uint64_t{c} + 1) * 0x9E3779B97F4A7C15U;
     return (bits ^ (bits >> 32)) * 0xD6E8FEB86659FD93U;
@@ -295,8 +301,8 @@ class AnyFiller {
   // uses +1 twice and +5 once.
   std::vector<uint32_t> used_counts() const {
     std::vector<uint32_t> counts;
-    counts.reserve(classes_.size());
-    for (const Class& cls : classes_) counts.push_back(cls.used_count);
+    counts.reserve(delta_groups_.size());
+    for (const DeltaGroup& group : delta_groups_) counts.push_back(group.used_count);
     return counts;
   }
 
@@ -305,7 +311,7 @@ class AnyFiller {
   bool add_choice(const Choice& choice) {
     Frame& frame = frames_.back();
     const uint64_t bytes = 2 * sizeof(Choice) + choice.size() * sizeof(Part);
-    if (!budget_.hold(bytes)) return false;
+    if (!budget_.charge_memory(bytes)) return false;
     frame.held_bytes += bytes;
     frame.choices.push_back(choice);
     return true;
@@ -314,16 +320,16 @@ class AnyFiller {
   // Lists ways to write `amount` as a sum of unused increments, such as 12 = 10 + 2. Returns false
   // if the work or memory limit is reached.
   bool list_choices(const Pass& pass, uint64_t amount) {
-    const size_t single = class_of(amount);
-    if (single < classes_.size() && classes_[single].delta == amount &&
-        classes_[single].left() > 0) {
+    const size_t single = first_group_at_or_above(amount);
+    if (single < delta_groups_.size() && delta_groups_[single].delta == amount &&
+        delta_groups_[single].left() > 0) {
       return add_choice({{static_cast<uint32_t>(single), 1}});
     }
     if (pass.tries_all()) {
       Frame& frame = frames_.back();
       frame.tries_all = true;
       if (!add_choice({})) return false;
-      const std::optional<bool> found = next_filling(frame);
+      const std::optional<bool> found = generate_next_choice(frame);
       if (!found.value_or(false)) frame.choices.clear();
       return found.has_value();
     }
@@ -331,7 +337,7 @@ class AnyFiller {
     for (size_t size = 2; size <= left_count; ++size) {
       const size_t choice_count = frames_.back().choices.size();
       if (size > pass.size_max || choice_count > 0) {
-        left_out_ = true;
+        has_skipped_choices_ = true;
         return true;
       }
       choice_.clear();
@@ -346,10 +352,10 @@ class AnyFiller {
   // finds the first one. Combinations that use more increments with the largest delta come first.
   // Returns false if there is no further combination, and nullopt if the budget ran out.
   // REQUIRES: the increments of the previous combination are no longer marked as used.
-  std::optional<bool> next_filling(Frame& frame) {
+  std::optional<bool> generate_next_choice(Frame& frame) {
     Choice& choice = frame.choices[0];
-    const uint64_t amount = amount_of(frames_.size() - 1);
-    if (!budget_.spend(1 + list_available_deltas(amount) / kClassesPerState)) return std::nullopt;
+    const uint64_t amount = gap_size(frames_.size() - 1);
+    if (!budget_.spend(1 + list_available_deltas(amount) / kGroupsPerState)) return std::nullopt;
     // The part of `amount` that is still missing.
     uint64_t rest = choice.empty() ? amount : 0;
     // An index into available_deltas_. The loop below walks through that list, from the largest
@@ -361,16 +367,16 @@ class AnyFiller {
       if (!budget_.spend()) return std::nullopt;
       if (back) {
         if (choice.empty()) return false;
-        at = take_one_less(choice, &rest);
+        at = remove_smallest_increment(choice, &rest);
       }
       while (at < available_deltas_.size() && available_deltas_[at].delta > rest) ++at;
       const bool too_few = at == available_deltas_.size() || available_deltas_[at].total < rest;
       back = too_few || rest % available_deltas_[at].divisor != 0;
       if (back) continue;
-      const AvailableDelta& suffix = available_deltas_[at++];
-      const uint64_t count = std::min<uint64_t>(suffix.left, rest / suffix.delta);
-      choice.push_back({suffix.cls, static_cast<uint32_t>(count)});
-      rest -= count * suffix.delta;
+      const AvailableDelta& available = available_deltas_[at++];
+      const uint64_t count = std::min<uint64_t>(available.left, rest / available.delta);
+      choice.push_back({available.group_index, static_cast<uint32_t>(count)});
+      rest -= count * available.delta;
     }
     // The loop above may have made the vector `choice` larger. Its memory counts towards the
     // checker's memory limit.
@@ -378,7 +384,7 @@ class AnyFiller {
     // If we need more bytes than we have reserved, reserve the difference. Give up if that would
     // exceed the memory limit.
     if (bytes > frame.held_bytes) {
-      if (!budget_.hold(bytes - frame.held_bytes)) return std::nullopt;
+      if (!budget_.charge_memory(bytes - frame.held_bytes)) return std::nullopt;
       // Record only the vector's memory, and ignore the size of `frame` itself. The vector is the
       // larger part, so this is accurate enough.
       frame.held_bytes = bytes;
@@ -394,9 +400,9 @@ class AnyFiller {
   // If all smaller increments together are not enough to fill `rest`, the function also removes all
   // other increments with the same delta as the removed one. Removing only some of them would be
   // pointless, because each removal makes `rest` even larger.
-  size_t take_one_less(Choice& choice, uint64_t* rest) const {
+  size_t remove_smallest_increment(Choice& choice, uint64_t* rest) const {
     Part& last = choice.back();
-    const size_t at = place_of(last.cls);
+    const size_t at = available_index_of(last.group_index);
     *rest += available_deltas_[at].delta;
     --last.count;
     const bool too_few =
@@ -409,13 +415,13 @@ class AnyFiller {
     return at + 1;
   }
 
-  // The search keeps two lists of deltas: all deltas in ascending order (classes_), and the
-  // currently usable ones in descending order (available_deltas_). Given a delta's index `cls` in
-  // the first list, this function returns its index in the second.
-  size_t place_of(uint32_t cls) const {
+  // The search keeps two lists of deltas: all deltas in ascending order (delta_groups_), and the
+  // currently usable ones in descending order (available_deltas_). Given a delta's index
+  // `group_index` in the first list, this function returns its index in the second.
+  size_t available_index_of(uint32_t group_index) const {
     const auto it = std::lower_bound(
-        available_deltas_.begin(), available_deltas_.end(), classes_[cls].delta,
-        [](const AvailableDelta& suffix, uint64_t delta) { return suffix.delta > delta; });
+        available_deltas_.begin(), available_deltas_.end(), delta_groups_[group_index].delta,
+        [](const AvailableDelta& available, uint64_t delta) { return available.delta > delta; });
     return static_cast<size_t>(it - available_deltas_.begin());
   }
 
@@ -423,15 +429,15 @@ class AnyFiller {
   // number of loop iterations, which count towards the checker's work limit.
   uint64_t list_available_deltas(uint64_t amount) {
     available_deltas_.clear();
-    const size_t end = class_of(amount);
+    const size_t end = first_group_at_or_above(amount);
     unsigned __int128 total = 0;
     uint64_t divisor = 0;
     for (uint32_t c = 0; c < end; ++c) {
-      const uint64_t left = classes_[c].left();
+      const uint64_t left = delta_groups_[c].left();
       if (left == 0) continue;
-      total += static_cast<unsigned __int128>(left) * classes_[c].delta;
-      divisor = std::gcd(divisor, classes_[c].delta);
-      available_deltas_.push_back({c, left, classes_[c].delta, divisor, total});
+      total += static_cast<unsigned __int128>(left) * delta_groups_[c].delta;
+      divisor = std::gcd(divisor, delta_groups_[c].delta);
+      available_deltas_.push_back({c, left, delta_groups_[c].delta, divisor, total});
     }
     std::reverse(available_deltas_.begin(), available_deltas_.end());
     return end;
@@ -444,20 +450,22 @@ class AnyFiller {
     // Trying all increments would take too long if there are many, so consider only the latest
     // `recent_max` of them.
     if (released_ > pass.recent_max) {
-      left_out_ = true;
+      has_skipped_choices_ = true;
       for (size_t i = released_ - pass.recent_max; i < released_; ++i) {
-        candidates_.push_back(static_cast<uint32_t>(class_of(pool_[i].delta)));
+        candidates_.push_back(static_cast<uint32_t>(first_group_at_or_above(unanswered_[i].delta)));
       }
       std::sort(candidates_.begin(), candidates_.end(), std::greater<>());
       candidates_.erase(std::unique(candidates_.begin(), candidates_.end()), candidates_.end());
     } else {
-      for (size_t c = class_of(amount); c-- > 0;) candidates_.push_back(static_cast<uint32_t>(c));
+      for (size_t c = first_group_at_or_above(amount); c-- > 0;) {
+        candidates_.push_back(static_cast<uint32_t>(c));
+      }
     }
     uint64_t candidate_count = 0;
     size_t kept = 0;
     for (uint32_t c : candidates_) {
-      if (classes_[c].delta >= amount || classes_[c].left() == 0) continue;
-      candidate_count += classes_[c].left();
+      if (delta_groups_[c].delta >= amount || delta_groups_[c].left() == 0) continue;
+      candidate_count += delta_groups_[c].left();
       candidates_[kept++] = c;
     }
     candidates_.resize(kept);
@@ -481,36 +489,36 @@ class AnyFiller {
       // We need one more unused increment, and it must add exactly `amount`. That takes only one
       // cheap lookup. So we search all increments here, whereas the loop below saves time by trying
       // only recent ones.
-      const size_t c = class_of(amount);
-      if (c < classes_.size() && c <= choice_.back().cls && classes_[c].delta == amount &&
-          classes_[c].left() > taken_of(c)) {
+      const size_t c = first_group_at_or_above(amount);
+      if (c < delta_groups_.size() && c <= choice_.back().group_index &&
+          delta_groups_[c].delta == amount && delta_groups_[c].left() > count_in_choice(c)) {
         if (frames_.back().choices.size() >= pass.choice_max) {
-          left_out_ = true;
+          has_skipped_choices_ = true;
           return true;
         }
         choice_.push_back({static_cast<uint32_t>(c), 1});
-        const bool within = add_choice(choice_);
+        const bool within_budget = add_choice(choice_);
         choice_.pop_back();
-        return within;
+        return within_budget;
       }
       return true;
     }
     for (size_t i = begin; i < candidates_.size(); ++i) {
       const uint32_t c = candidates_[i];
-      const Class& cls = classes_[c];
-      if (cls.delta >= amount || cls.left() <= taken_of(c)) continue;
-      // This is `cls.delta * size < amount`, written so that it cannot overflow. If it holds, even
-      // `size` increments this large cannot add up to `amount`.
-      const bool too_small = cls.delta <= (amount - 1) / size;
+      const DeltaGroup& group = delta_groups_[c];
+      if (group.delta >= amount || group.left() <= count_in_choice(c)) continue;
+      // This is `group.delta * size < amount`, written so that it cannot overflow. If it holds,
+      // even `size` increments this large cannot add up to `amount`.
+      const bool too_small = group.delta <= (amount - 1) / size;
       // The loop tries the largest increments first. So once an increment is too small, all
       // remaining ones are too small as well.
       if (too_small) break;
       choice_.push_back({c, 1});
-      const bool within = extend(pass, size - 1, amount - cls.delta, i);
+      const bool within_budget = extend(pass, size - 1, amount - group.delta, i);
       choice_.pop_back();
-      if (!within) return false;
+      if (!within_budget) return false;
       if (frames_.back().choices.size() >= pass.choice_max) {
-        left_out_ = true;
+        has_skipped_choices_ = true;
         break;
       }
     }
@@ -519,37 +527,37 @@ class AnyFiller {
 
   // Counts how often the delta with index `c` occurs in choice_. For example, the delta 5 occurs
   // twice in 5 + 5 + 2.
-  uint32_t taken_of(size_t c) const {
-    return static_cast<uint32_t>(std::count_if(choice_.begin(), choice_.end(),
-                                               [&](const Part& part) { return part.cls == c; }));
+  uint32_t count_in_choice(size_t c) const {
+    return static_cast<uint32_t>(std::count_if(
+        choice_.begin(), choice_.end(), [&](const Part& part) { return part.group_index == c; }));
   }
 
   // Returns false only if no combination of unanswered increments adds up to the given jump in the
   // counter's value, which proves a violation. True only means "maybe".
-  bool some_subset_fits(size_t stage) const {
-    const uint64_t amount = amount_of(stage);
-    // counts[c] will be the number of increments that add classes_[c].delta.
-    std::vector<uint64_t> counts(classes_.size(), 0);
-    for (const PoolOp& op : pool_) {
+  bool may_subset_fill_gap(size_t stage) const {
+    const uint64_t amount = gap_size(stage);
+    // counts[c] will be the number of increments that add delta_groups_[c].delta.
+    std::vector<uint64_t> counts(delta_groups_.size(), 0);
+    for (const UnansweredIncrement& op : unanswered_) {
       // An increment that was sent after the counter had already risen cannot have caused that
       // rise.
-      if (op.invoke > stages_[stage].limit) break;
+      if (op.invoke > stages_[stage].deadline) break;
       // Count this increment even if another part of the history may need it. That is safe: an
       // extra increment can only turn the result from "impossible" into "maybe".
-      if (op.delta <= amount) ++counts[class_of(op.delta)];
+      if (op.delta <= amount) ++counts[first_group_at_or_above(op.delta)];
     }
     std::vector<uint64_t> summands;
     uint64_t divisor = 0;
-    for (size_t c = 0; c < classes_.size(); ++c) {
-      uint64_t left = std::min(counts[c], amount / classes_[c].delta);
-      if (left > 0) divisor = std::gcd(divisor, classes_[c].delta);
+    for (size_t c = 0; c < delta_groups_.size(); ++c) {
+      uint64_t left = std::min(counts[c], amount / delta_groups_[c].delta);
+      if (left > 0) divisor = std::gcd(divisor, delta_groups_[c].delta);
       // Bundle equal increments into groups of 1, 2, 4 and so on, so that the code below has fewer
       // numbers to combine. For example, 10 increments become groups of 1, 2, 4 and 3. Any count
       // from 1 to 10 can still be made from these groups.
       for (uint64_t part = 1; left > 0; part *= 2) {
         part = std::min(part, left);
         left -= part;
-        summands.push_back(part * classes_[c].delta);
+        summands.push_back(part * delta_groups_[c].delta);
       }
     }
     if (divisor == 0 || amount % divisor != 0) return false;
@@ -579,13 +587,13 @@ class AnyFiller {
   // Copies the solution that the search has found into `filling`. The solution says which of the
   // increments with an unknown outcome took effect, and in which order.
   void collect(Filling& filling) const {
-    std::vector<uint32_t> used(classes_.size(), 0);
+    std::vector<uint32_t> used(delta_groups_.size(), 0);
     filling.ops.clear();
     filling.ends.clear();
     for (const Frame& frame : frames_) {
       for (const Part& part : frame.choices[frame.next - 1]) {
         for (uint32_t i = 0; i < part.count; ++i) {
-          filling.ops.push_back(classes_[part.cls].indexes[used[part.cls]++]);
+          filling.ops.push_back(delta_groups_[part.group_index].indexes[used[part.group_index]++]);
         }
       }
       filling.ends.push_back(static_cast<uint32_t>(filling.ops.size()));
@@ -593,9 +601,9 @@ class AnyFiller {
   }
 
   const std::vector<Stage>& stages_;
-  const std::vector<PoolOp>& pool_;
+  const std::vector<UnansweredIncrement>& unanswered_;
   Budget& budget_;
-  std::vector<Class> classes_;  // sorted by delta
+  std::vector<DeltaGroup> delta_groups_;  // sorted by delta
   // How many increments the clients had sent by the point in the history that is being checked.
   // Only these can have taken effect by then.
   size_t released_ = 0;
@@ -614,8 +622,8 @@ class AnyFiller {
   // gives the same hash as picking 5 and then 2.
   uint64_t used_hash_ = 0;
   // A shortlist of increment amounts for the search to try, because trying every amount is slow.
-  // Each element is an index into classes_, which holds all amounts. The final, exhaustive search
-  // ignores this shortlist.
+  // Each element is an index into delta_groups_, which holds all amounts. The final, exhaustive
+  // search ignores this shortlist.
   std::vector<uint32_t> candidates_;
   // The unused increments that the search can still pick, grouped by size, largest first. The
   // checker needs this list only when it tries every possible combination.
@@ -624,17 +632,18 @@ class AnyFiller {
   Choice choice_;
   // The furthest point at which the search got stuck in its current attempt, as an index into
   // stages_. If the search fails, the error message describes this point.
-  size_t worst_stage_ = 0;
+  size_t furthest_failed_stage_ = 0;
   // True if the current pass has skipped some possibilities to save time. If so, finding no
   // solution does not prove that none exists.
-  bool left_out_ = false;
+  bool has_skipped_choices_ = false;
 };
 
 }  // namespace
 
-Answer fill_any(const std::vector<Stage>& stages, const std::vector<PoolOp>& pool, Budget& budget,
+Answer fill_any(const std::vector<Stage>& stages,
+                const std::vector<UnansweredIncrement>& unanswered, Budget& budget,
                 Filling& filling, FillFailure& failure) {
-  return AnyFiller(stages, pool, budget).run(filling, failure);
+  return AnyFiller(stages, unanswered, budget).run(filling, failure);
 }
 
 }  // namespace tally::sim::checker

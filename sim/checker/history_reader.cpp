@@ -38,8 +38,8 @@ constexpr std::array<std::string_view, kFieldCount> kFieldNames = {
 
 constexpr unsigned bit(Field field) { return 1u << field; }
 // The fields that every line must have.
-constexpr unsigned kAlways = bit(kClient) | bit(kSeq) | bit(kOp) | bit(kCounter) | bit(kInvoke) |
-                             bit(kReturn) | bit(kStatus);
+constexpr unsigned kRequiredFields = bit(kClient) | bit(kSeq) | bit(kOp) | bit(kCounter) |
+                                     bit(kInvoke) | bit(kReturn) | bit(kStatus);
 
 // Returns the field with the name `key`, or kFieldCount if there is none. `guess` is the field that
 // the caller expects. It is tried first, which usually saves a search, because most lines list
@@ -80,7 +80,7 @@ class LineReader {
             .get(document);
     if (begun == simdjson::MEMALLOC) return "there is not enough memory to read this line";
     if (begun != simdjson::SUCCESS || document.get_object().get(object)) {
-      const std::string binary = what_is_no_text(line);
+      const std::string binary = encoding_error(line);
       if (!binary.empty()) return binary;
       return fmt::format(
           "found {}, which is no whole JSON object; expected one operation like "
@@ -110,7 +110,7 @@ class LineReader {
  private:
   // If the line is obviously not UTF-8 text, returns a description of what is wrong with it.
   // Otherwise returns an empty string.
-  static std::string what_is_no_text(std::string_view line) {
+  static std::string encoding_error(std::string_view line) {
     if (line.rfind("\xef\xbb\xbf", 0) == 0) {
       return "begins with a byte order mark (EF BB BF); save the file as UTF-8 without one";
     }
@@ -126,13 +126,16 @@ class LineReader {
   static std::string broken_json() { return "not valid JSON; the line may be cut or damaged"; }
 
   // Returns the JSON value as it is written in the file, in quotes, for use in an error message.
-  static std::string found(ondemand::value value) { return excerpt(value.raw_json_token()); }
+  static std::string value_excerpt(ondemand::value value) {
+    return excerpt(value.raw_json_token());
+  }
 
   template <class Integer>
   static std::string read_integer(Field name, ondemand::value value, Integer& out) {
     if (!value.get(out)) return {};
-    return fmt::format("\"{}\" is {}, not an integer of {} bits{}", kFieldNames[name], found(value),
-                       8 * sizeof(Integer), std::is_unsigned_v<Integer> ? " from 0 up" : "");
+    return fmt::format("\"{}\" is {}, not an integer of {} bits{}", kFieldNames[name],
+                       value_excerpt(value), 8 * sizeof(Integer),
+                       std::is_unsigned_v<Integer> ? " from 0 up" : "");
   }
 
   // Reads a string that must be one of `words`, and sets `out` to the matching enum value: words[0]
@@ -150,14 +153,14 @@ class LineReader {
         return {};
       }
     }
-    return fmt::format("\"{}\" is {}; it must be one of: {}", kFieldNames[name], found(value),
-                       fmt::join(words, ", "));
+    return fmt::format("\"{}\" is {}; it must be one of: {}", kFieldNames[name],
+                       value_excerpt(value), fmt::join(words, ", "));
   }
 
   std::string read_return(ondemand::value value) {
     bool null = false;
     if (value.is_null().get(null)) {
-      return fmt::format("\"return\" is {}, neither an integer nor null", found(value));
+      return fmt::format("\"return\" is {}, neither an integer nor null", value_excerpt(value));
     }
     if (null) {
       operation_->return_ns.reset();
@@ -169,7 +172,7 @@ class LineReader {
   std::string read_counter(ondemand::value value) {
     std::string_view name;
     if (value.get_string().get(name)) {
-      return fmt::format("\"counter\" is {}, not a string of valid UTF-8", found(value));
+      return fmt::format("\"counter\" is {}, not a string of valid UTF-8", value_excerpt(value));
     }
     operation_->counter = name;
     return counter_name_error(name);
@@ -211,10 +214,10 @@ class LineReader {
   // empty string. For example, only an "add" may have a "delta".
   // REQUIRES: all fields of the operation have been read.
   std::string check_operation() const {
-    if ((seen_ & kAlways) != kAlways) {
+    if ((seen_ & kRequiredFields) != kRequiredFields) {
       for (unsigned field = 0; field < kFieldCount; ++field) {
         const unsigned field_bit = bit(static_cast<Field>(field));
-        if ((kAlways & ~seen_ & field_bit) != 0) {
+        if ((kRequiredFields & ~seen_ & field_bit) != 0) {
           return fmt::format("no \"{}\"; every operation needs it", kFieldNames[field]);
         }
       }
@@ -262,9 +265,9 @@ class LineReader {
 };
 
 // Splits a text into its lines, and skips empty ones.
-class LineCutter {
+class LineSplitter {
  public:
-  explicit LineCutter(std::string_view text) : rest_(text) {}
+  explicit LineSplitter(std::string_view text) : rest_(text) {}
 
   bool next(std::string_view& line) {
     while (!rest_.empty()) {
@@ -298,16 +301,16 @@ size_t count_lines(std::string_view text) {
 // function is used only for error messages, because it is slow: it searches from the beginning of
 // the text.
 uint64_t line_of(std::string_view text, size_t position) {
-  LineCutter cutter(text);
+  LineSplitter splitter(text);
   std::string_view line;
-  for (size_t i = 0; i <= position && cutter.next(line); ++i) {
+  for (size_t i = 0; i <= position && splitter.next(line); ++i) {
   }
-  return cutter.line_number();
+  return splitter.line_number();
 }
 
 // Quickly checks that each client finished one operation before it began the next, and that its
 // sequence numbers increase.
-class LaneWatch {
+class LaneOrderChecker {
  public:
   void add(const Operation& operation) {
     const auto [found, fresh] = lanes_.try_emplace(operation.client);
@@ -447,14 +450,14 @@ bool parse_history(std::string_view text, std::string_view file_name, History& o
   out.clear();
   out.reserve(count_lines(text));
   LineReader reader;
-  LineCutter cutter(text);
-  LaneWatch watch;
+  LineSplitter splitter(text);
+  LaneOrderChecker watch;
   // A copy of the current line, padded with spaces. It is used only near the end of `text`:
   // simdjson reads a few bytes beyond the end of each line, and would otherwise read outside the
   // buffer.
   std::string padded;
   std::string_view line;
-  while (cutter.next(line)) {
+  while (splitter.next(line)) {
     const auto behind_bytes = static_cast<size_t>(text.end() - line.end());
     if (behind_bytes < simdjson::SIMDJSON_PADDING) {
       padded.assign(line).append(simdjson::SIMDJSON_PADDING, ' ');
@@ -462,7 +465,7 @@ bool parse_history(std::string_view text, std::string_view file_name, History& o
     }
     error = reader.read(line, out.emplace_back());
     if (!error.empty()) {
-      error = fmt::format("{}:{}: {}", file_name, cutter.line_number(), error);
+      error = fmt::format("{}:{}: {}", file_name, splitter.line_number(), error);
       out.pop_back();
       break;
     }

@@ -24,7 +24,7 @@ using checker_html::counted;
 using checker_html::label_of;
 
 // The heights of the parts of the picture, in pixels.
-constexpr int64_t kLaneHeight = 34;
+constexpr int64_t kRowHeight = 34;
 constexpr int64_t kBarHeight = 22;
 constexpr int64_t kAxisHeight = 30;
 constexpr int64_t kValueHeight = 96;
@@ -33,17 +33,17 @@ constexpr int64_t kValueHeight = 96;
 constexpr size_t kNoStep = std::numeric_limits<size_t>::max();
 
 // Builds the HTML page for one verdict. Each instance can be used for only one call of page().
-class Picture {
+class VerdictPage {
  public:
-  Picture(const History& history, const CheckResult& result, const CheckOptions& options)
+  VerdictPage(const History& history, const CheckResult& result, const CheckOptions& options)
       : history_(history),
         result_(result),
         options_(options),
         segment_(choose_segment(history, result)),
         axis_(history, segment_.shown, options.max_clock_error_ns) {
-    for (const size_t index : segment_.shown) lanes_.push_back(history[index].client);
-    std::sort(lanes_.begin(), lanes_.end());
-    lanes_.erase(std::unique(lanes_.begin(), lanes_.end()), lanes_.end());
+    for (const size_t index : segment_.shown) rows_.push_back(history[index].client);
+    std::sort(rows_.begin(), rows_.end());
+    rows_.erase(std::unique(rows_.begin(), rows_.end()), rows_.end());
     place_path();
   }
 
@@ -53,7 +53,7 @@ class Picture {
     append_header(title);
     if (!segment_.shown.empty()) {
       append_legend();
-      append_board();
+      append_timeline();
       out_ += "<p class=\"details\">Point at an operation, or step through them with Tab.</p>\n";
       append_table();
       append("<script>\n{}</script>\n", page_file("check.js"));
@@ -128,7 +128,7 @@ class Picture {
     append("<p class=\"counts\">{}", counted(result_.op_count, "operation"));
     if (result_.verdict == Verdict::kOk) {
       append("; {} of unknown outcome took effect, {} were not needed",
-             grouped(result_.unknown_used_count), grouped(result_.unknown_unspent_count));
+             with_commas(result_.unknown_used_count), with_commas(result_.unknown_unused_count));
     }
     out_ += "</p>\n";
     if (!result_.reason.empty()) append("<p class=\"reason\">{}</p>\n", escaped(result_.reason));
@@ -140,8 +140,8 @@ class Picture {
     if (segment_.shown.size() == segment_.counter_op_count) {
       append("all {}.", counted(segment_.counter_op_count, "operation"));
     } else {
-      append("{} of its {} operations: {}.", grouped(segment_.shown.size()),
-             grouped(segment_.counter_op_count),
+      append("{} of its {} operations: {}.", with_commas(segment_.shown.size()),
+             with_commas(segment_.counter_op_count),
              !result_.culprits.empty()         ? "those marked and the ones around them"
              : result_.verdict == Verdict::kOk ? "the first to take effect"
                                                : "the first ones");
@@ -150,7 +150,7 @@ class Picture {
     out_ += " The order of times is exact, distances are compressed.";
     if (options_.max_clock_error_ns > 0) {
       append(" Bars are widened by the clock error, {} ns on both sides.",
-             grouped(options_.max_clock_error_ns));
+             with_commas(options_.max_clock_error_ns));
     }
     out_ += "</p>\n";
   }
@@ -186,37 +186,38 @@ class Picture {
   }
 
   // Returns the y-coordinate of the middle of this client's row.
-  int64_t lane_middle(uint64_t client) const {
-    const auto lane = std::lower_bound(lanes_.begin(), lanes_.end(), client) - lanes_.begin();
-    return value_height() + static_cast<int64_t>(lane) * kLaneHeight + kLaneHeight / 2;
+  int64_t row_middle(uint64_t client) const {
+    const auto row = std::lower_bound(rows_.begin(), rows_.end(), client) - rows_.begin();
+    return value_height() + static_cast<int64_t>(row) * kRowHeight + kRowHeight / 2;
   }
   int64_t value_height() const { return steps_.empty() ? 0 : kValueHeight; }
 
-  void append_board() {
+  void append_timeline() {
     const int64_t base = axis_.places().front().time;
     const bool relative = base >= 1'000'000'000 || base <= -1'000'000'000;
     append("<div class=\"board\"><div class=\"corner\">{}</div>\n",
-           relative ? fmt::format("ns after {}", grouped(base)) : "time, ns");
+           relative ? fmt::format("ns after {}", with_commas(base)) : "time, ns");
     append("<div class=\"axis\"><svg width=\"{}\" height=\"{}\">", axis_.width(), kAxisHeight);
     std::string grid;
     // The smallest x-coordinate at which the next time label can begin without overlapping the
     // previous one.
     int64_t free_from = 0;
-    const int64_t height = value_height() + static_cast<int64_t>(lanes_.size()) * kLaneHeight;
+    const int64_t height = value_height() + static_cast<int64_t>(rows_.size()) * kRowHeight;
     for (const Axis::Place& place : axis_.places()) {
       if (place.begin < free_from) continue;
       const std::string label =
-          relative ? "+" + grouped(static_cast<uint64_t>(place.time) - static_cast<uint64_t>(base))
-                   : grouped(place.time);
+          relative
+              ? "+" + with_commas(static_cast<uint64_t>(place.time) - static_cast<uint64_t>(base))
+              : with_commas(place.time);
       append("<text x=\"{}\" y=\"19\">{}</text>", place.begin, label);
       grid += fmt::format("<path class=\"grid\" d=\"M{} 0V{}\"/>", place.begin, height);
       free_from = place.begin + static_cast<int64_t>(label.size()) * 7 + 40;
     }
     out_ += "</svg></div>\n";
-    append_side();
+    append_row_labels();
     append("<svg width=\"{}\" height=\"{}\">{}\n", axis_.width(), height, grid);
-    for (const uint64_t client : lanes_) {
-      append("<path class=\"row\" d=\"M0 {}H{}\"/>", lane_middle(client), axis_.width());
+    for (const uint64_t client : rows_) {
+      append("<path class=\"row\" d=\"M0 {}H{}\"/>", row_middle(client), axis_.width());
     }
     out_ += '\n';
     // SVG paints later shapes on top. So first draw the line that connects the operations, then the
@@ -229,16 +230,16 @@ class Picture {
     out_ += "</svg></div>\n";
   }
 
-  void append_side() {
+  void append_row_labels() {
     out_ += "<div class=\"side\">";
     if (!steps_.empty()) {
       const auto [low, high] = value_range();
       append(
           "<div class=\"value\" style=\"height:{}px\"><b>{}</b><span>value</span><b>{}</b></div>",
-          kValueHeight, grouped(high), grouped(low));
+          kValueHeight, with_commas(high), with_commas(low));
     }
-    for (const uint64_t client : lanes_) {
-      append("<div style=\"height:{}px\">client {}</div>", kLaneHeight, client);
+    for (const uint64_t client : rows_) {
+      append("<div style=\"height:{}px\">client {}</div>", kRowHeight, client);
     }
     out_ += "</div>\n";
   }
@@ -261,7 +262,7 @@ class Picture {
   void append_bar(size_t index) {
     const Operation& op = history_[index];
     const int64_t x = axis_.begin_of(op);
-    const int64_t top = lane_middle(op.client) - kBarHeight / 2;
+    const int64_t top = row_middle(op.client) - kBarHeight / 2;
     const char* mark = !is_marked(index)                        ? ""
                        : result_.verdict == Verdict::kViolation ? " bad"
                                                                 : " unsure";
@@ -281,7 +282,7 @@ class Picture {
     out_ += "<path class=\"path\" d=\"";
     std::string dots;
     for (size_t i = 0; i < steps_.size(); ++i) {
-      const int64_t y = lane_middle(history_[steps_[i].index].client) + kBarHeight / 2;
+      const int64_t y = row_middle(history_[steps_[i].index].client) + kBarHeight / 2;
       append("{}{} {}", i == 0 ? "M" : "L", steps_[i].x, y);
       dots += fmt::format("<circle class=\"dot\" cx=\"{}\" cy=\"{}\" r=\"3.5\"/>", steps_[i].x, y);
     }
@@ -355,12 +356,14 @@ class Picture {
       append(
           "<tr><td>{}</td><td>{}</td><td><a href=\"#op-{}\">{}{}</a></td><td>{}</td><td>{}</td>"
           "</tr>\n",
-          op.client, op.sequence, index, escaped(label_of(op)), bounds, grouped(op.invoke_ns),
-          op.return_ns ? grouped(*op.return_ns) : "never");
+          op.client, op.sequence, index, escaped(label_of(op)), bounds, with_commas(op.invoke_ns),
+          op.return_ns ? with_commas(*op.return_ns) : "never");
       --left_out_count;
     }
     out_ += "</table>\n";
-    if (left_out_count > 0) append("<p class=\"note\">and {} more</p>\n", grouped(left_out_count));
+    if (left_out_count > 0) {
+      append("<p class=\"note\">and {} more</p>\n", with_commas(left_out_count));
+    }
   }
 
   const History& history_;
@@ -368,7 +371,7 @@ class Picture {
   const CheckOptions& options_;
   const Segment segment_;
   const Axis axis_;
-  std::vector<uint64_t> lanes_;  // the clients, from the top row to the bottom row
+  std::vector<uint64_t> rows_;  // the clients, from the top row to the bottom row
   // The operations that took effect, in the order in which they did. Empty unless the verdict is
   // kOk.
   std::vector<Step> steps_;
@@ -379,7 +382,7 @@ class Picture {
 
 std::string check_html(const History& history, const CheckResult& result,
                        const CheckOptions& options, std::string_view title) {
-  return Picture(history, result, options).page(title);
+  return VerdictPage(history, result, options).page(title);
 }
 
 }  // namespace tally::sim

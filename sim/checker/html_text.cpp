@@ -7,7 +7,7 @@
 namespace tally::sim::checker_html {
 
 std::string counted(uint64_t count, std::string_view thing) {
-  return fmt::format("{} {}{}", grouped(count), thing, count == 1 ? "" : "s");
+  return fmt::format("{} {}{}", with_commas(count), thing, count == 1 ? "" : "s");
 }
 
 std::string label_of(const Operation& op) {

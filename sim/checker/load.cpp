@@ -25,21 +25,23 @@ class NameTable {
   // that appears for the first time gets the next free ID.
   uint32_t number_of(const History& history, uint32_t index) {
     const std::string& name = history[index].counter;
-    if (!firsts_.empty() && history[firsts_[last_]].counter == name) return last_;
-    if (2 * firsts_.size() >= slots_.size()) grow(history);
+    if (!first_op_indexes_.empty() && history[first_op_indexes_[last_]].counter == name) {
+      return last_;
+    }
+    if (2 * first_op_indexes_.size() >= slots_.size()) grow(history);
     size_t slot = hash(name) & (slots_.size() - 1);
-    while (slots_[slot] != kEmpty && history[firsts_[slots_[slot]]].counter != name) {
+    while (slots_[slot] != kEmpty && history[first_op_indexes_[slots_[slot]]].counter != name) {
       slot = (slot + 1) & (slots_.size() - 1);
     }
     if (slots_[slot] == kEmpty) {
-      slots_[slot] = static_cast<uint32_t>(firsts_.size());
-      firsts_.push_back(index);
+      slots_[slot] = static_cast<uint32_t>(first_op_indexes_.size());
+      first_op_indexes_.push_back(index);
     }
     last_ = slots_[slot];
     return last_;
   }
 
-  size_t size() const { return firsts_.size(); }
+  size_t size() const { return first_op_indexes_.size(); }
 
  private:
   static constexpr uint32_t kEmpty = ~uint32_t{0};
@@ -48,8 +50,8 @@ class NameTable {
 
   void grow(const History& history) {
     slots_.assign(2 * slots_.size(), kEmpty);
-    for (uint32_t number = 0; number < firsts_.size(); ++number) {
-      size_t slot = hash(history[firsts_[number]].counter) & (slots_.size() - 1);
+    for (uint32_t number = 0; number < first_op_indexes_.size(); ++number) {
+      size_t slot = hash(history[first_op_indexes_[number]].counter) & (slots_.size() - 1);
       while (slots_[slot] != kEmpty) slot = (slot + 1) & (slots_.size() - 1);
       slots_[slot] = number;
     }
@@ -60,7 +62,7 @@ class NameTable {
   std::vector<uint32_t> slots_;
   // For each counter, the index of the first operation that mentions it. Storing this index is
   // cheaper than storing a copy of the counter's name.
-  std::vector<uint32_t> firsts_;
+  std::vector<uint32_t> first_op_indexes_;
   // The ID of the counter that was looked up last. Consecutive operations often use the same
   // counter, so trying this one first often saves computing a hash.
   uint32_t last_ = 0;
@@ -158,14 +160,14 @@ class Loader {
                                      "justifies this.",
                                      quoted(op.counter), describe(op)));
     }
-    Rejected rejected{.forbidden_low = 1,
-                      .forbidden_high = 0,
+    Rejected rejected{.accepted_low = 1,
+                      .accepted_high = 0,
                       .invoke = widened_invoke(op),
                       .ret = widened_return(op),
                       .index = index};
     if (low <= high) {
-      rejected.forbidden_low = static_cast<int64_t>(low);
-      rejected.forbidden_high = static_cast<int64_t>(high);
+      rejected.accepted_low = static_cast<int64_t>(low);
+      rejected.accepted_high = static_cast<int64_t>(high);
     }
     ops_.rejected.push_back(rejected);
     return true;

@@ -40,8 +40,8 @@ struct Completed {
 struct Rejected {
   // The inclusive range of counter values at which this increment would have succeeded. Since the
   // server rejected it, the counter must have been outside this range.
-  int64_t forbidden_low;
-  int64_t forbidden_high;
+  int64_t accepted_low;
+  int64_t accepted_high;
   int64_t invoke;
   int64_t ret;
   uint32_t index;  // position in the history
@@ -49,8 +49,8 @@ struct Rejected {
   // Some increments can never succeed, such as "add 1 if the result is at least 10 and at most 5".
   // Returns true for such an increment. Its rejection is always correct, so it tells the checker
   // nothing about the counter's value.
-  bool forbids_nothing() const { return forbidden_low > forbidden_high; }
-  bool admits(int64_t value) const { return value < forbidden_low || value > forbidden_high; }
+  bool can_never_succeed() const { return accepted_low > accepted_high; }
+  bool is_rejected_at(int64_t value) const { return value < accepted_low || value > accepted_high; }
 };
 
 // An increment whose outcome the client never learned. It took effect at some time after `invoke`,

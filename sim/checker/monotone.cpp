@@ -61,28 +61,28 @@
 
 namespace tally::sim::checker {
 
-// Fills pool_ with the increments that may or may not have taken effect, for example because they
-// timed out. Sorts them by invocation time.
-void MonotoneSolver::load_pool() {
-  pool_.reserve(ops_.ambiguous.size());
+// Fills unanswered_ with the increments that may or may not have taken effect, for example because
+// they timed out. Sorts them by invocation time.
+void MonotoneSolver::load_unanswered() {
+  unanswered_.reserve(ops_.ambiguous.size());
   for (const Ambiguous& op : ops_.ambiguous) {
-    const uint64_t delta = upside_down_ ? uint64_t{0} - static_cast<uint64_t>(op.delta)
-                                        : static_cast<uint64_t>(op.delta);
-    const uint64_t upper = height(upside_down_ ? op.lower : op.upper);
-    const uint64_t lower = height(upside_down_ ? op.upper : op.lower);
+    const uint64_t delta = is_falling_ ? uint64_t{0} - static_cast<uint64_t>(op.delta)
+                                       : static_cast<uint64_t>(op.delta);
+    const uint64_t upper = height(is_falling_ ? op.lower : op.upper);
+    const uint64_t lower = height(is_falling_ ? op.upper : op.lower);
     // Skip increments that can never have succeeded. For example, "add 5, but do not exceed 10"
     // always fails on a counter that starts at 8 and only grows.
     if (upper < initial_ || delta > upper - initial_) continue;
-    pool_upper_min_ = std::min(pool_upper_min_, upper);
-    pool_upper_max_ = std::max(pool_upper_max_, upper);
-    pool_lower_harmless_ &= initial_ + delta >= lower;
-    pool_.push_back({.delta = delta, .invoke = op.invoke, .index = op.index});
+    upper_bound_min_ = std::min(upper_bound_min_, upper);
+    upper_bound_max_ = std::max(upper_bound_max_, upper);
+    can_ignore_lower_bounds_ &= initial_ + delta >= lower;
+    unanswered_.push_back({.delta = delta, .invoke = op.invoke, .index = op.index});
   }
-  auto before = [](const PoolOp& a, const PoolOp& b) {
+  auto before = [](const UnansweredIncrement& a, const UnansweredIncrement& b) {
     return a.invoke != b.invoke ? a.invoke < b.invoke : a.index < b.index;
   };
-  if (!std::is_sorted(pool_.begin(), pool_.end(), before)) {
-    std::sort(pool_.begin(), pool_.end(), before);
+  if (!std::is_sorted(unanswered_.begin(), unanswered_.end(), before)) {
+    std::sort(unanswered_.begin(), unanswered_.end(), before);
   }
 }
 
@@ -93,28 +93,28 @@ void MonotoneSolver::load_pool() {
 // - There is a gap, but no increment with an unknown outcome that could fill it.
 // - An operation returned before another one was invoked, but comes after it in the order of
 //   values.
-bool MonotoneSolver::sweep() {
+bool MonotoneSolver::find_gaps() {
   uint64_t at = initial_;
-  // Of the operations visited so far, `latest_item` is the one that began last, and `invoke_max` is
-  // the time at which it began.
+  // Of the operations visited so far, `last_invoked_op` is the one that began last, and
+  // `invoke_max` is the time at which it began.
   int64_t invoke_max = kTimeMin;
-  uint32_t latest_item = 0;
-  for (uint32_t p = 0; p < item_count_; ++p) {
-    const Completed& op = item(p);
+  uint32_t last_invoked_op = 0;
+  for (uint32_t p = 0; p < completed_count_; ++p) {
+    const Completed& op = completed_op(p);
     if (pre(p) < at) return explain_overlap(p);
     if (pre(p) > at) {
-      if (pool_.empty()) return explain_unproduced(p, at);
-      gaps_.push_back({.item = p, .from = at, .to = pre(p)});
+      if (unanswered_.empty()) return explain_unfillable_gap(p, at);
+      gaps_.push_back({.completed_op = p, .from = at, .to = pre(p)});
     }
     // Suppose that one read returned 7, and a read that started afterwards returned 5. That is
     // impossible, because the counter only grows. Report such a violation here.
     //
     // Reads of the same value may take effect in any order. They are sorted by start time, so they
     // never trigger this check among themselves.
-    if (op.ret < invoke_max) return explain_order(latest_item, p);
+    if (op.ret < invoke_max) return explain_order(last_invoked_op, p);
     if (op.invoke > invoke_max) {
       invoke_max = op.invoke;
-      latest_item = p;
+      last_invoked_op = p;
     }
     at = post(p);
   }
@@ -128,32 +128,34 @@ bool MonotoneSolver::sweep() {
 // already reached 5 by a certain time. The result is a stage: the increments with an unknown
 // outcome must have raised the counter to 5 by this time.
 //
-// The function creates the stages from the highest value to the lowest. `limit` is the time by
-// which the counter must have reached the end of the gap. late_ contains the refused increments
-// that can lead to a stage, sorted by value. The function begins with the element before
+// The function creates the stages from the highest value to the lowest. `deadline` is the time by
+// which the counter must have reached the end of the gap. late_refusals_ contains the refused
+// increments that can lead to a stage, sorted by value. The function begins with the element before
 // `*next_late`, and lowers `*next_late` for each element that it has handled.
-void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) {
+void MonotoneSolver::add_refusal_stages(const Gap& gap, int64_t deadline, size_t* next_late) {
   // True if `gap` comes after the last successful operation.
-  const bool at_end = gap.item == item_count_;
-  // Some refused increments prove that the counter had reached `gap.to`. Skip them, because `limit`
-  // already takes their times into account. For the gap at the end, it does not, so keep them.
-  while (!at_end && *next_late > 0 && refusals_[late_[*next_late - 1]].high + 1 >= gap.to) {
+  const bool at_end = gap.completed_op == completed_count_;
+  // Some refused increments prove that the counter had reached `gap.to`. Skip them, because
+  // `deadline` already takes their times into account. For the gap at the end, it does not, so keep
+  // them.
+  while (!at_end && *next_late > 0 &&
+         refusals_[late_refusals_[*next_late - 1]].high + 1 >= gap.to) {
     --*next_late;
   }
-  while (*next_late > 0 && refusals_[late_[*next_late - 1]].high >= gap.from) {
-    const Refusal& refusal = refusals_[late_[--*next_late]];
+  while (*next_late > 0 && refusals_[late_refusals_[*next_late - 1]].high >= gap.from) {
+    const Refusal& refusal = refusals_[late_refusals_[--*next_late]];
     // Skip redundant checks. If the counter must reach 7 by time 10, there is no need to also check
     // that it reaches 5 by time 20.
-    if (refusal.ret >= limit && !stages_.empty()) continue;
-    limit = refusal.ret;
+    if (refusal.ret >= deadline && !stages_.empty()) continue;
+    deadline = refusal.ret;
     // Record the minimum value that the counter must have had when the client learned of the
     // refusal. For example, if "add 1, but do not exceed 5" was refused, the counter was at least
     // 5. At 4 or less, the increment would have succeeded.
     stages_.push_back({.from = gap.from,
                        .low = refusal.high + 1,
                        .high = gap.to,
-                       .limit = limit,
-                       .item = gap.item});
+                       .deadline = deadline,
+                       .completed_op = gap.completed_op});
   }
 }
 
@@ -164,36 +166,42 @@ void MonotoneSolver::plan_gap(const Gap& gap, int64_t limit, size_t* next_late) 
 // Each rise gets a deadline. If the read of 8 returned at time 100, then the rise to 8 and all
 // earlier rises were complete by time 100. So the function works from the last rise to the first.
 Answer MonotoneSolver::plan_stages() {
-  size_t next_late = late_.size();
-  const uint64_t top = height_after(item_count_);
+  size_t next_late = late_refusals_.size();
+  const uint64_t top = height_after(completed_count_);
   // If an increment was refused because the counter was too high, but no successful operation took
   // it that high, unanswered increments must have done so.
-  if (!late_.empty() && refusals_[late_.back()].high >= top) {
-    const uint64_t goal = refusals_[late_.back()].high + 1;
+  if (!late_refusals_.empty() && refusals_[late_refusals_.back()].high >= top) {
+    const uint64_t goal = refusals_[late_refusals_.back()].high + 1;
     uint64_t ceiling = goal;
-    if (!pool_.empty()) {
-      if (pool_upper_min_ != pool_upper_max_) return Answer::kNotApplicable;
-      if (pool_upper_max_ < goal) {
-        explain_out_of_reach(refusals_[late_.back()]);
+    if (!unanswered_.empty()) {
+      if (upper_bound_min_ != upper_bound_max_) return Answer::kNotApplicable;
+      if (upper_bound_max_ < goal) {
+        explain_out_of_reach(refusals_[late_refusals_.back()]);
         return Answer::kViolation;
       }
-      ceiling = pool_upper_max_;
+      ceiling = upper_bound_max_;
     }
-    plan_gap({.item = item_count_, .from = top, .to = ceiling}, kTimeMax, &next_late);
+    add_refusal_stages({.completed_op = completed_count_, .from = top, .to = ceiling}, kTimeMax,
+                       &next_late);
   }
-  int64_t limit = kTimeMax;
-  uint32_t p = item_count_;
+  int64_t deadline = kTimeMax;
+  uint32_t p = completed_count_;
   for (size_t g = gaps_.size(); g-- > 0;) {
     const Gap& gap = gaps_[g];
-    while (p > gap.item) limit = std::min(limit, item(--p).ret);
-    int64_t gap_limit = limit;
-    if (!deadlines_.empty()) gap_limit = std::min(gap_limit, deadlines_[gap.item + 1]);
-    for (size_t i = next_late; i-- > 0 && refusals_[late_[i]].high + 1 >= gap.to;) {
-      gap_limit = std::min(gap_limit, refusals_[late_[i]].ret);
+    while (p > gap.completed_op) deadline = std::min(deadline, completed_op(--p).ret);
+    int64_t gap_deadline = deadline;
+    if (!deadlines_.empty()) {
+      gap_deadline = std::min(gap_deadline, deadlines_[gap.completed_op + 1]);
     }
-    stages_.push_back(
-        {.from = gap.from, .low = gap.to, .high = gap.to, .limit = gap_limit, .item = gap.item});
-    plan_gap(gap, gap_limit, &next_late);
+    for (size_t i = next_late; i-- > 0 && refusals_[late_refusals_[i]].high + 1 >= gap.to;) {
+      gap_deadline = std::min(gap_deadline, refusals_[late_refusals_[i]].ret);
+    }
+    stages_.push_back({.from = gap.from,
+                       .low = gap.to,
+                       .high = gap.to,
+                       .deadline = gap_deadline,
+                       .completed_op = gap.completed_op});
+    add_refusal_stages(gap, gap_deadline, &next_late);
   }
   std::reverse(stages_.begin(), stages_.end());
   return check_bounds();
@@ -203,16 +211,16 @@ Answer MonotoneSolver::plan_stages() {
 // exceed 10") that are too complex for this class. The slower algorithm in search.h then takes
 // over.
 Answer MonotoneSolver::check_bounds() const {
-  if (stages_.empty() || pool_.empty()) return Answer::kOk;
+  if (stages_.empty() || unanswered_.empty()) return Answer::kOk;
   // This solver does not support lower bounds such as "add 1 only if the result is at least 5".
   // Give up if one could matter for an increment whose outcome is unknown.
-  if (!pool_lower_harmless_) return Answer::kNotApplicable;
+  if (!can_ignore_lower_bounds_) return Answer::kNotApplicable;
   // An increment may carry a maximum, as in "add 1, but do not exceed 10". The maximums do not
   // matter if no jump in the counter's value goes above the lowest one.
-  if (gaps_.empty() || gaps_.back().to <= pool_upper_min_) return Answer::kOk;
+  if (gaps_.empty() || gaps_.back().to <= upper_bound_min_) return Answer::kOk;
   // This algorithm can handle a limit such as "do not exceed 10" only if all increments with an
   // unknown outcome have the same limit.
-  return pool_upper_min_ == pool_upper_max_ ? Answer::kOk : Answer::kNotApplicable;
+  return upper_bound_min_ == upper_bound_max_ ? Answer::kOk : Answer::kNotApplicable;
 }
 
 // Suppose that clients read 5 and then 8, with no successful increment in between. Unanswered
@@ -224,7 +232,7 @@ Answer MonotoneSolver::fill() {
   // unanswered increment has the condition "do not exceed 10". Then none of them can have taken the
   // counter to 12.
   for (const Stage& stage : stages_) {
-    if (!pool_.empty() && stage.is_exact() && stage.low > pool_upper_max_) {
+    if (!unanswered_.empty() && stage.is_exact() && stage.low > upper_bound_max_) {
       explain_bounds(stage);
       return Answer::kViolation;
     }
@@ -242,13 +250,15 @@ Answer MonotoneSolver::fill_stages(const std::vector<Stage>& stages, Budget& bud
                                    Filling& filling, FillFailure& failure) const {
   // Use the fast algorithm if possible. It requires each increment's amount to be a multiple of all
   // smaller amounts, as with 1, 10 and 100.
-  if (is_divisibility_chain(pool_)) return fill_chain(stages, pool_, budget, filling, failure);
+  if (is_divisibility_chain(unanswered_)) {
+    return fill_chain(stages, unanswered_, budget, filling, failure);
+  }
   // fill_any() below needs exact targets, such as "the counter must reach exactly 8". It cannot
   // handle "at least 8".
   const bool all_exact = std::all_of(stages.begin(), stages.end(),
                                      [](const Stage& stage) { return stage.is_exact(); });
   if (!all_exact) return Answer::kNotApplicable;
-  return fill_any(stages, pool_, budget, filling, failure);
+  return fill_any(stages, unanswered_, budget, filling, failure);
 }
 
 // Appends the solver's result to `order`: the counter's operations, in the order in which they took
@@ -256,18 +266,18 @@ Answer MonotoneSolver::fill_stages(const std::vector<Stage>& stages, Budget& bud
 void MonotoneSolver::write(Linearization& order) const {
   Linearization base;
   Linearization& out = refusals_.empty() ? order : base;
-  out.reserve(out.size() + item_count_ + filling_.ops.size());
+  out.reserve(out.size() + completed_count_ + filling_.ops.size());
   size_t stage = 0;
   size_t filler = 0;
   // The counter only grows. So an operation that saw 5 took effect before one that saw 8. Output
   // the successful operations in this order, lowest value first.
-  for (uint32_t p = 0; p <= item_count_; ++p) {
+  for (uint32_t p = 0; p <= completed_count_; ++p) {
     // Append to `out` any unanswered increments that took effect between the previous successful
     // operation and this one.
-    for (; stage < stages_.size() && stages_[stage].item == p; ++stage) {
+    for (; stage < stages_.size() && stages_[stage].completed_op == p; ++stage) {
       for (; filler < filling_.ends[stage]; ++filler) out.push_back(filling_.ops[filler]);
     }
-    if (p < item_count_) out.push_back(item(p).index);
+    if (p < completed_count_) out.push_back(completed_op(p).index);
   }
   // The result must list the refused increments too, although they did not change the counter. The
   // loop above left them out, so add them now.

@@ -8,152 +8,159 @@
 namespace tally::sim::checker {
 
 bool MonotoneSolver::explain_overlap(uint32_t p) {
-  const Completed& op = item(p);
+  const Completed& op = completed_op(p);
   why_.blame(op.index);
   why_.contradictory = true;
   if (p == 0) {
-    why_.text = fmt::format("Counter {} starts at {} and only {}, yet {} saw {}.",
-                            quoted(ops_.name), ops_.initial, direction(), words(op.index), op.pre);
+    why_.text =
+        fmt::format("Counter {} starts at {} and only {}, yet {} saw {}.", quoted(ops_.name),
+                    ops_.initial, direction(), describe_op(op.index), op.pre);
     return false;
   }
-  const Completed& other = item(p - 1);
+  const Completed& other = completed_op(p - 1);
   why_.blame(other.index);
   why_.text = fmt::format(
       "Counter {}: {} needs the value {}, but {} took it from {} to {} in one "
       "step and it only {}.",
-      quoted(ops_.name), words(op.index), op.pre, words(other.index), other.pre, other.post,
-      direction());
+      quoted(ops_.name), describe_op(op.index), op.pre, describe_op(other.index), other.pre,
+      other.post, direction());
   if (op.pre == other.pre) {
-    why_.text =
-        fmt::format("Counter {}: {} and {} both started from the value {}, and it only {}.",
-                    quoted(ops_.name), words(op.index), words(other.index), op.pre, direction());
+    why_.text = fmt::format("Counter {}: {} and {} both started from the value {}, and it only {}.",
+                            quoted(ops_.name), describe_op(op.index), describe_op(other.index),
+                            op.pre, direction());
   }
   return false;
 }
 
-bool MonotoneSolver::explain_unproduced(uint32_t p, uint64_t from) {
-  why_.blame(item(p).index);
+bool MonotoneSolver::explain_unfillable_gap(uint32_t p, uint64_t from) {
+  why_.blame(completed_op(p).index);
   std::string source = "its starting value";
   if (p > 0) {
-    source = words(item(p - 1).index);
-    why_.blame(item(p - 1).index);
+    source = describe_op(completed_op(p - 1).index);
+    why_.blame(completed_op(p - 1).index);
   }
   why_.text = fmt::format(
       "Counter {}: {} needs the value {}, but the highest one known before it is "
       "{} ({}) and no increment leads on from there.",
-      quoted(ops_.name), words(item(p).index), item(p).pre, value_at(from), source);
-  if (upside_down_) {
+      quoted(ops_.name), describe_op(completed_op(p).index), completed_op(p).pre, value_at(from),
+      source);
+  if (is_falling_) {
     why_.text = fmt::format(
         "Counter {}: {} needs the value {}, but the lowest one known before it "
         "is {} ({}) and no decrement leads on from there.",
-        quoted(ops_.name), words(item(p).index), item(p).pre, value_at(from), source);
+        quoted(ops_.name), describe_op(completed_op(p).index), completed_op(p).pre, value_at(from),
+        source);
   }
   return false;
 }
 
 bool MonotoneSolver::explain_order(uint32_t earlier, uint32_t later) {
-  why_.blame(item(earlier).index);
-  why_.blame(item(later).index);
+  why_.blame(completed_op(earlier).index);
+  why_.blame(completed_op(later).index);
   why_.contradictory = true;
   why_.text = fmt::format(
       "Counter {} only {}, so by their values {} comes before {}; but the latter "
       "had returned before the former was invoked.",
-      quoted(ops_.name), direction(), words(item(earlier).index), words(item(later).index));
+      quoted(ops_.name), direction(), describe_op(completed_op(earlier).index),
+      describe_op(completed_op(later).index));
   return false;
 }
 
-bool MonotoneSolver::explain_never_reached(const Refusal& refusal) {
+bool MonotoneSolver::explain_baseless_refusal(const Refusal& refusal) {
   why_.blame(refusal.index);
   why_.contradictory = true;
   why_.text = fmt::format(
       "Counter {} starts at {} and only {}, so {} cannot have met a value that "
       "was a reason to refuse it.",
-      quoted(ops_.name), ops_.initial, direction(), words(refusal.index));
+      quoted(ops_.name), ops_.initial, direction(), describe_op(refusal.index));
   return false;
 }
 
 bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   why_.blame(refusal.index);
-  why_.blame(item(p).index);
+  why_.blame(completed_op(p).index);
   // Claim a direct contradiction only if the counter was never below the increment's minimum
   // (refusal.low). Below that minimum, the server would have been right to refuse the increment.
   why_.contradictory = initial_ >= refusal.low;
   why_.text = fmt::format(
       "Counter {}: {} was refused, so the value had passed {} by then; but {}, which is on the way "
       "there, was invoked only after that refusal returned.",
-      quoted(ops_.name), words(refusal.index), value_at(refusal.high), words(item(p).index));
+      quoted(ops_.name), describe_op(refusal.index), value_at(refusal.high),
+      describe_op(completed_op(p).index));
   return false;
 }
 
 // Writes the error message for a wrong refusal: for example, the server refused "add 1 if the
 // result is at least 5" although the counter was already 7.
 // REQUIRES: the refused increment has no maximum.
-void MonotoneSolver::explain_never_early(const Refusal& refusal, uint32_t below) {
+void MonotoneSolver::explain_refusal_above_min(const Refusal& refusal, uint32_t too_low_op_count) {
   why_.blame(refusal.index);
   std::string proof;
   // For the error message, find an earlier operation whose result shows that the server should have
-  // accepted the increment. The operations before position `below` left the counter too low.
-  for (uint32_t p = below; p < item_count_ && proof.empty(); ++p) {
-    if (item(p).ret >= refusal.invoke) continue;
-    why_.blame(item(p).index);
+  // accepted the increment. The operations before position `too_low_op_count` left the counter too
+  // low.
+  for (uint32_t p = too_low_op_count; p < completed_count_ && proof.empty(); ++p) {
+    if (completed_op(p).ret >= refusal.invoke) continue;
+    why_.blame(completed_op(p).index);
     why_.contradictory = true;
-    proof = words(item(p).index) + " had returned";
+    proof = describe_op(completed_op(p).index) + " had returned";
   }
-  for (uint32_t r : late_) {
+  for (uint32_t r : late_refusals_) {
     if (!proof.empty()) break;
-    if (refusals_[r].ret >= refusal.invoke || below == item_count_) continue;
-    if (refusals_[r].high < height_after(below)) continue;
+    if (refusals_[r].ret >= refusal.invoke || too_low_op_count == completed_count_) continue;
+    if (refusals_[r].high < height_after(too_low_op_count)) continue;
     why_.blame(refusals_[r].index);
-    why_.blame(item(below).index);
-    proof = fmt::format("{} had been refused for a value above {}", words(refusals_[r].index),
+    why_.blame(completed_op(too_low_op_count).index);
+    proof = fmt::format("{} had been refused for a value above {}", describe_op(refusals_[r].index),
                         value_at(refusals_[r].high));
   }
   why_.text = fmt::format(
       "Counter {}: {} can only have been refused before the value {} was reached, but it was "
       "invoked when {}.",
-      quoted(ops_.name), words(refusal.index), value_at(refusal.low),
+      quoted(ops_.name), describe_op(refusal.index), value_at(refusal.low),
       proof.empty() ? "it must have been" : proof);
 }
 
 // Builds the part of an error message that names the expected counter value and the evidence for
 // it, such as a read that returned this value.
-std::string MonotoneSolver::explain_goal(const Stage& stage) {
-  if (stage.is_exact() && stage.item < item_count_) {
-    why_.blame(item(stage.item).index);
-    return fmt::format("{} starts from {}", words(item(stage.item).index), value_at(stage.low));
+std::string MonotoneSolver::describe_goal(const Stage& stage) {
+  if (stage.is_exact() && stage.completed_op < completed_count_) {
+    why_.blame(completed_op(stage.completed_op).index);
+    return fmt::format("{} starts from {}", describe_op(completed_op(stage.completed_op).index),
+                       value_at(stage.low));
   }
-  for (uint32_t r : late_) {
-    if (refusals_[r].high + 1 != stage.low || refusals_[r].ret != stage.limit) continue;
+  for (uint32_t r : late_refusals_) {
+    if (refusals_[r].high + 1 != stage.low || refusals_[r].ret != stage.deadline) continue;
     why_.blame(refusals_[r].index);
     return fmt::format("{} was refused, so the value had passed {} by then",
-                       words(refusals_[r].index), value_at(stage.low - 1));
+                       describe_op(refusals_[r].index), value_at(stage.low - 1));
   }
   return fmt::format("the value {} must be reached", value_at(stage.low));
 }
 
 // Returns text for an error message that says where the counter's last known value came from: the
 // previous successful operation, or "its starting value".
-std::string MonotoneSolver::explain_from(const Stage& stage) {
-  if (stage.item == 0) return "its starting value";
-  why_.blame(item(stage.item - 1).index);
-  return words(item(stage.item - 1).index);
+std::string MonotoneSolver::describe_start(const Stage& stage) {
+  if (stage.completed_op == 0) return "its starting value";
+  why_.blame(completed_op(stage.completed_op - 1).index);
+  return describe_op(completed_op(stage.completed_op - 1).index);
 }
 
-// Returns the deadline `stage.limit` as text to append to an error message, such as " by time 100".
-// Returns "" if there is no deadline.
-std::string MonotoneSolver::explain_limit(const Stage& stage) {
-  if (stage.limit == kTimeMax) return {};
-  for (uint32_t p = stage.item; p < item_count_; ++p) {
-    if (item(p).ret != stage.limit) continue;
-    why_.blame(item(p).index);
-    return fmt::format(" before {} returned", words(item(p).index));
+// Returns the deadline `stage.deadline` as text to append to an error message, such as " by time
+// 100". Returns "" if there is no deadline.
+std::string MonotoneSolver::describe_deadline(const Stage& stage) {
+  if (stage.deadline == kTimeMax) return {};
+  for (uint32_t p = stage.completed_op; p < completed_count_; ++p) {
+    if (completed_op(p).ret != stage.deadline) continue;
+    why_.blame(completed_op(p).index);
+    return fmt::format(" before {} returned", describe_op(completed_op(p).index));
   }
   for (const Refusal& refusal : refusals_) {
-    if (refusal.ret != stage.limit || refusal.choice != Refusal::Choice::kLate) continue;
+    if (refusal.ret != stage.deadline || refusal.timing != Refusal::Timing::kLate) continue;
     why_.blame(refusal.index);
-    return fmt::format(" before {} returned", words(refusal.index));
+    return fmt::format(" before {} returned", describe_op(refusal.index));
   }
-  return fmt::format(" by time {}", stage.limit);
+  return fmt::format(" by time {}", stage.deadline);
 }
 
 // Returns the index of the first stage that the error message must mention. A stage is a rise of
@@ -163,7 +170,7 @@ std::string MonotoneSolver::explain_limit(const Stage& stage) {
 // ones. The function tries stage `last` alone, then the last 2 stages, then the last 4, and so on.
 // If none of these groups proves to be impossible, it returns 0, so that no stage is omitted.
 // REQUIRES: no choice of increments works for all of the stages 0 to `last`.
-uint32_t MonotoneSolver::first_stage_to_fail(uint32_t last) const {
+uint32_t MonotoneSolver::first_stage_to_report(uint32_t last) const {
   CheckOptions options;
   options.budget = 20'000;
   options.memory_bytes = uint64_t{64} << 20;
@@ -183,13 +190,13 @@ uint32_t MonotoneSolver::first_stage_to_fail(uint32_t last) const {
 // counter rose by 3, but the only increment that could have caused this was a +2.
 void MonotoneSolver::explain_fill(const FillFailure& failure) {
   const Stage& stage = stages_[failure.stage];
-  const uint32_t first = first_stage_to_fail(failure.stage);
-  const std::string goal = explain_goal(stage);
-  const std::string from = explain_from(stage);
-  const std::string limit = explain_limit(stage);
+  const uint32_t first = first_stage_to_report(failure.stage);
+  const std::string goal = describe_goal(stage);
+  const std::string from = describe_start(stage);
+  const std::string deadline = describe_deadline(stage);
   std::vector<uint32_t> sent;
-  for (const PoolOp& op : pool_) {
-    if (op.invoke <= stage.limit) sent.push_back(op.index);
+  for (const UnansweredIncrement& op : unanswered_) {
+    if (op.invoke <= stage.deadline) sent.push_back(op.index);
   }
   constexpr size_t kBlamedMax = 16;
   for (size_t i = 0; i < sent.size() && i < kBlamedMax; ++i) why_.blame(sent[i]);
@@ -197,13 +204,13 @@ void MonotoneSolver::explain_fill(const FillFailure& failure) {
   why_.text = fmt::format("Counter {}: {}. The answered increments lead only to {} ({}) before ",
                           quoted(ops_.name), goal, value_at(stage.from), from);
   if (sent.empty()) {
-    why_.text += fmt::format("that, and no unanswered one was sent{} to add the missing {}.", limit,
-                             missing);
+    why_.text += fmt::format("that, and no unanswered one was sent{} to add the missing {}.",
+                             deadline, missing);
     return;
   }
-  const std::string unanswered = fmt::format("the unanswered increments sent{}: {}", limit,
+  const std::string unanswered = fmt::format("the unanswered increments sent{}: {}", deadline,
                                              describe_list(*ops_.history, sent));
-  if (first == failure.stage || stages_[first].item == stage.item) {
+  if (first == failure.stage || stages_[first].completed_op == stage.completed_op) {
     why_.text += fmt::format(
         "that, and the missing {}{} cannot be made of {}.", missing,
         stage.is_exact() ? "" : fmt::format(", or more up to the value {},", value_at(stage.high)),
@@ -212,7 +219,7 @@ void MonotoneSolver::explain_fill(const FillFailure& failure) {
   }
   uint32_t gap_count = 1;
   for (uint32_t s = first; s < failure.stage; ++s) {
-    gap_count += stages_[s + 1].item != stages_[s].item;
+    gap_count += stages_[s + 1].completed_op != stages_[s].completed_op;
   }
   why_.text += fmt::format(
       "that, so {} are missing. They and what is missing in the {} before it, since the value {}, "
@@ -224,27 +231,27 @@ void MonotoneSolver::explain_fill(const FillFailure& failure) {
 // Writes the error message for a counter that exceeded its limit. For example, a read returned 12,
 // although every increment that could explain this said "do not exceed 10".
 void MonotoneSolver::explain_bounds(const Stage& stage) {
-  const std::string goal = explain_goal(stage);
-  const std::string from = explain_from(stage);
+  const std::string goal = describe_goal(stage);
+  const std::string from = describe_start(stage);
   constexpr size_t kBlamedMax = 16;
   std::vector<uint32_t> bounded;
-  for (const PoolOp& op : pool_) bounded.push_back(op.index);
+  for (const UnansweredIncrement& op : unanswered_) bounded.push_back(op.index);
   for (size_t i = 0; i < bounded.size() && i < kBlamedMax; ++i) why_.blame(bounded[i]);
   why_.text = fmt::format(
       "Counter {}: {}. The answered increments lead only to {} ({}) before that, and no unanswered "
       "one may lead there, as by their bounds none goes beyond {}: {}.",
-      quoted(ops_.name), goal, value_at(stage.from), from, value_at(pool_upper_max_),
+      quoted(ops_.name), goal, value_at(stage.from), from, value_at(upper_bound_max_),
       describe_list(*ops_.history, bounded));
 }
 
 void MonotoneSolver::explain_undecided(const FillFailure& failure) {
   const Stage& stage = stages_[failure.stage];
-  const std::string goal = explain_goal(stage);
-  const std::string from = explain_from(stage);
+  const std::string goal = describe_goal(stage);
+  const std::string from = describe_start(stage);
   size_t sent_count = 0;
   constexpr size_t kBlamedMax = 16;
-  for (const PoolOp& op : pool_) {
-    if (op.invoke > stage.limit) break;
+  for (const UnansweredIncrement& op : unanswered_) {
+    if (op.invoke > stage.deadline) break;
     if (sent_count++ < kBlamedMax) why_.blame(op.index);
   }
   why_.text = fmt::format(
@@ -252,8 +259,8 @@ void MonotoneSolver::explain_undecided(const FillFailure& failure) {
       "that; whether some of the {} unanswered one{} sent by then make up for this and for all "
       "gaps "
       "before it is not known.",
-      quoted(ops_.name), budget_.what_ran_out(), goal, value_at(stage.from), from, sent_count,
-      sent_count == 1 ? "" : "s");
+      quoted(ops_.name), budget_.describe_limit_reached(), goal, value_at(stage.from), from,
+      sent_count, sent_count == 1 ? "" : "s");
 }
 
 void MonotoneSolver::explain_out_of_reach(const Refusal& refusal) {
@@ -261,7 +268,7 @@ void MonotoneSolver::explain_out_of_reach(const Refusal& refusal) {
   why_.text = fmt::format(
       "Counter {}: {} was refused, so the value had passed {}; but no answered increment leads "
       "there, and the bounds of the unanswered ones keep them below.",
-      quoted(ops_.name), words(refusal.index), value_at(refusal.high));
+      quoted(ops_.name), describe_op(refusal.index), value_at(refusal.high));
 }
 
 }  // namespace tally::sim::checker

@@ -9,11 +9,11 @@
 namespace tally::sim::checker {
 
 // Returns the index of the first successful operation that left the counter at `h` or higher, or
-// item_count_ if none did.
+// completed_count_ if none did.
 // REQUIRES: `h` is a counter value that was converted to unsigned by calling height().
 uint32_t MonotoneSolver::first_at_or_above(uint64_t h) const {
   uint32_t low = 0;
-  uint32_t high = item_count_;
+  uint32_t high = completed_count_;
   // The successful operations are sorted by counter value, so a binary search works.
   while (low < high) {
     const uint32_t middle = low + (high - low) / 2;
@@ -29,27 +29,28 @@ uint32_t MonotoneSolver::first_at_or_above(uint64_t h) const {
 // Fills refusals_ with the refused increments, and guesses why each one was refused. For example,
 // "add 1 if the result is from 5 to 10" is refused if the counter is too low or too high. The
 // counter only grows, so "too low" is possible only if the initial value is too low. The function
-// guesses "too low" whenever that is possible. settle_refusals() corrects wrong guesses later.
+// guesses "too low" whenever that is possible. resolve_refusal_timings() corrects wrong guesses
+// later.
 //
 // If an increment would have succeeded at every value that the counter can reach, its refusal is a
 // violation. The function then writes an explanation and returns false.
 bool MonotoneSolver::classify_refusals() {
   refusals_.reserve(ops_.rejected.size());
   for (const Rejected& op : ops_.rejected) {
-    Refusal refusal{.low = height(upside_down_ ? op.forbidden_high : op.forbidden_low),
-                    .high = height(upside_down_ ? op.forbidden_low : op.forbidden_high),
+    Refusal refusal{.low = height(is_falling_ ? op.accepted_high : op.accepted_low),
+                    .high = height(is_falling_ ? op.accepted_low : op.accepted_high),
                     .invoke = op.invoke,
                     .ret = op.ret,
                     .index = op.index,
-                    .choice = Refusal::Choice::kEarly};
-    if (op.forbids_nothing() || initial_ > refusal.high) {
+                    .timing = Refusal::Timing::kEarly};
+    if (op.can_never_succeed() || initial_ > refusal.high) {
       // Suppose that the counter starts at 20 and only grows. Then "add 1, but do not exceed 10" is
       // refused no matter when it runs. Such a refusal is always correct, so there is nothing to
       // check.
-      refusal.choice = Refusal::Choice::kFree;
+      refusal.timing = Refusal::Timing::kAnyTime;
     } else if (initial_ >= refusal.low) {
-      if (refusal.high == kHeightMax) return explain_never_reached(refusal);
-      refusal.choice = Refusal::Choice::kLate;
+      if (refusal.high == kHeightMax) return explain_baseless_refusal(refusal);
+      refusal.timing = Refusal::Timing::kLate;
     }
     refusals_.push_back(refusal);
   }
@@ -63,44 +64,44 @@ bool MonotoneSolver::classify_refusals() {
 //
 // Returns false and explains the violation if an operation was invoked after its deadline.
 //
-// Also fills late_ with the increments that were refused because the counter was too high.
+// Also fills late_refusals_ with the increments that were refused because the counter was too high.
 bool MonotoneSolver::compute_deadlines() {
-  late_.clear();
+  late_refusals_.clear();
   for (uint32_t r = 0; r < refusals_.size(); ++r) {
-    if (refusals_[r].choice == Refusal::Choice::kLate) late_.push_back(r);
+    if (refusals_[r].timing == Refusal::Timing::kLate) late_refusals_.push_back(r);
   }
-  std::sort(late_.begin(), late_.end(), [&](uint32_t a, uint32_t b) {
+  std::sort(late_refusals_.begin(), late_refusals_.end(), [&](uint32_t a, uint32_t b) {
     const Refusal& x = refusals_[a];
     const Refusal& y = refusals_[b];
     if (x.high != y.high) return x.high < y.high;
     return x.ret != y.ret ? x.ret > y.ret : a < b;
   });
-  deadlines_.assign(item_count_ + 1, kTimeMax);
+  deadlines_.assign(completed_count_ + 1, kTimeMax);
   int64_t deadline = kTimeMax;
   int64_t late_deadline = kTimeMax;
   uint32_t late_refusal = 0;
-  size_t next = late_.size();
+  size_t next = late_refusals_.size();
   // Finds the first time that a client got a refusal because the counter was above `h`, and caps
   // `deadline` at that time.
   auto apply_refusals_above = [&](uint64_t h) {
-    while (next > 0 && refusals_[late_[next - 1]].high >= h) {
-      const Refusal& refusal = refusals_[late_[--next]];
+    while (next > 0 && refusals_[late_refusals_[next - 1]].high >= h) {
+      const Refusal& refusal = refusals_[late_refusals_[--next]];
       if (refusal.ret >= late_deadline) continue;
       late_deadline = refusal.ret;
-      late_refusal = late_[next];
+      late_refusal = late_refusals_[next];
     }
     deadline = std::min(deadline, late_deadline);
   };
-  apply_refusals_above(height_after(item_count_));
-  deadlines_[item_count_] = deadline;
-  for (uint32_t p = item_count_; p-- > 0;) {
+  apply_refusals_above(height_after(completed_count_));
+  deadlines_[completed_count_] = deadline;
+  for (uint32_t p = completed_count_; p-- > 0;) {
     // The counter only grows. So operation `p` is a violation if it started after the counter was
     // known to be higher than the value that `p` saw.
     apply_refusals_above(pre(p));
-    if (item(p).invoke > late_deadline) return explain_too_late(p, refusals_[late_refusal]);
+    if (completed_op(p).invoke > late_deadline) return explain_too_late(p, refusals_[late_refusal]);
     // Suppose that operation `p` read 8 and returned at time 100. The counter only grows, so all
     // operations that saw less than 8 must have taken effect by time 100, too.
-    deadline = std::min(deadline, item(p).ret);
+    deadline = std::min(deadline, completed_op(p).ret);
     // A refused increment can also reveal the counter's value. Suppose that it shows the value 7 at
     // time 100. The counter only grows, so all operations that saw less than 7 must have taken
     // effect by time 100.
@@ -112,26 +113,26 @@ bool MonotoneSolver::compute_deadlines() {
 
 // An increment with bounds is refused if the new value would lie outside them. This function works
 // out for each refused increment whether the value was too low or too high.
-Answer MonotoneSolver::settle_refusals() {
+Answer MonotoneSolver::resolve_refusal_timings() {
   if (refusals_.empty()) return Answer::kOk;
   for (;;) {
     if (!compute_deadlines()) return Answer::kViolation;
     bool changed = false;
     for (Refusal& refusal : refusals_) {
-      if (refusal.choice != Refusal::Choice::kEarly) continue;
-      const uint32_t below = refusal.low == 0 ? 0 : first_at_or_above(refusal.low);
-      if (refusal.invoke <= deadlines_[below]) continue;
-      // The reasoning below is valid only if we know the outcome of every increment. If pool_ holds
-      // any with an unknown outcome, fall back to the slower algorithm (search.h).
-      if (!pool_.empty()) return Answer::kNotApplicable;
+      if (refusal.timing != Refusal::Timing::kEarly) continue;
+      const uint32_t too_low_op_count = refusal.low == 0 ? 0 : first_at_or_above(refusal.low);
+      if (refusal.invoke <= deadlines_[too_low_op_count]) continue;
+      // The reasoning below is valid only if we know the outcome of every increment. If unanswered_
+      // holds any with an unknown outcome, fall back to the slower algorithm (search.h).
+      if (!unanswered_.empty()) return Answer::kNotApplicable;
       const bool has_upper_limit = refusal.high != kHeightMax;
       if (!has_upper_limit) {
         // The counter was high enough for this increment, and the increment has no upper limit. So
         // the server had no reason to refuse it.
-        explain_never_early(refusal, below);
+        explain_refusal_above_min(refusal, too_low_op_count);
         return Answer::kViolation;
       }
-      refusal.choice = Refusal::Choice::kLate;
+      refusal.timing = Refusal::Timing::kLate;
       changed = true;
     }
     if (!changed) return Answer::kOk;
@@ -153,13 +154,13 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
   for (size_t i = 0; i < base.size(); ++i) {
     const Operation& op = history[base[i]];
     if (op.kind == Operation::Kind::kAdd) {
-      at += upside_down_ ? uint64_t{0} - static_cast<uint64_t>(op.delta)
-                         : static_cast<uint64_t>(op.delta);
+      at += is_falling_ ? uint64_t{0} - static_cast<uint64_t>(op.delta)
+                        : static_cast<uint64_t>(op.delta);
     }
     heights[i] = at;
   }
   std::vector<int64_t> points(base.size(), kTimeMax);
-  for (uint32_t r : late_) {
+  for (uint32_t r : late_refusals_) {
     // This increment was refused because the counter was too high, so some operation must have
     // raised the counter that far. Find that operation.
     const auto reached = std::upper_bound(heights.begin(), heights.end(), refusals_[r].high);
@@ -169,9 +170,11 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
     int64_t& point = points[static_cast<size_t>(reached - heights.begin())];
     point = std::min(point, refusals_[r].ret);
   }
-  uint32_t p = item_count_;
+  uint32_t p = completed_count_;
   for (size_t i = base.size(); i-- > 0;) {
-    if (p > 0 && item(p - 1).index == base[i]) points[i] = std::min(points[i], item(--p).ret);
+    if (p > 0 && completed_op(p - 1).index == base[i]) {
+      points[i] = std::min(points[i], completed_op(--p).ret);
+    }
     if (i + 1 < base.size()) points[i] = std::min(points[i], points[i + 1]);
   }
   // Says where to insert one refused increment among the other operations, which are sorted by
@@ -186,7 +189,7 @@ void MonotoneSolver::write_with_refusals(const Linearization& base, Linearizatio
   std::vector<Place> places;
   places.reserve(refusals_.size());
   for (const Refusal& refusal : refusals_) {
-    const bool early = refusal.choice == Refusal::Choice::kEarly;
+    const bool early = refusal.timing == Refusal::Timing::kEarly;
     places.push_back({early ? refusal.invoke : refusal.ret, refusal.index, !early});
   }
   std::sort(places.begin(), places.end(), [](const Place& a, const Place& b) {

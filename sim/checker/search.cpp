@@ -46,22 +46,22 @@ namespace {
 
 // The search tries several orderings of the operations side by side. If every increment got an
 // answer, few orderings are possible. The search then starts with only this many, to save time.
-constexpr size_t kWidthMinCertain = 2;
+constexpr size_t kWidthMinAllAnswered = 2;
 // To stay fast, the checker first follows only the most promising orders of the operations, at most
 // this many. If they all fail, it tries every order.
 constexpr size_t kWidthMax = size_t{1} << 14;
 constexpr size_t kSnapshotCountMax = 256;
-// Each time that the exhaustive search has processed this many states, it calls tidy_up() to report
-// progress and to free memory.
-constexpr size_t kStatesPerTidying = 1024;
+// Each time that the exhaustive search has processed this many states, it calls
+// report_and_compact() to report progress and to free memory.
+constexpr size_t kStatesPerReport = 1024;
 
 // The checker first looks for a linearization with a fast, incomplete search, and then, if
 // necessary, with an exhaustive one. This says how one of these passes ended:
 // - kFound: it found a linearization.
-// - kProvenEmpty: it proved that there is none.
-// - kLost: the fast search gave up.
-// - kBudget: it reached its limit on work or memory.
-enum class PassEnd : uint8_t { kFound, kProvenEmpty, kLost, kBudget };
+// - kProvenImpossible: it proved that there is none.
+// - kGaveUp: the fast search gave up.
+// - kOutOfBudget: it reached its limit on work or memory.
+enum class PassResult : uint8_t { kFound, kProvenImpossible, kGaveUp, kOutOfBudget };
 
 // Searches for a linearization of one counter's history. Each instance can be used for only one
 // call of run().
@@ -72,9 +72,9 @@ class Search {
   Search(const CounterOps& ops, size_t beam_width, Budget& budget, Explanation* why)
       : input_(ops),
         beam_width_(beam_width),
-        width_min_(ops.ambiguous.empty() ? std::min(beam_width, kWidthMinCertain) : beam_width),
+        width_min_(ops.ambiguous.empty() ? std::min(beam_width, kWidthMinAllAnswered) : beam_width),
         snapshot_distance_(ops.ambiguous.empty() ? (beam_width + 1) / 2 : beam_width),
-        back_min_(2 * snapshot_distance_),
+        backtrack_distance_min_(2 * snapshot_distance_),
         budget_(budget),
         why_(why),
         space_(ops, budget) {}
@@ -84,8 +84,8 @@ class Search {
     // because unanswered operations need not have taken effect.
     if (space_.ops().empty()) return Answer::kOk;
     const size_t order_begin = order.size();
-    space_.make_start(final_);
-    if (space_.is_full()) {
+    space_.add_initial_state(final_);
+    if (space_.is_out_of_memory()) {
       if (why_ != nullptr) explain_too_large();
       return Answer::kUndecided;
     }
@@ -95,16 +95,18 @@ class Search {
     // the whole work budget. So set aside a quarter for the fallback.
     const uint64_t rest = budget_.states_left() / 4;
     budget_.set_aside(rest);
-    PassEnd end = run_beams(order);
+    PassResult end = run_beam_search(order);
     space_.set_variant_count_max(StateSpace::kNoLimit);
     budget_.put_back(rest);
-    if (end == PassEnd::kLost || end == PassEnd::kBudget) end = run_exact(order);
-    if (end == PassEnd::kFound) return Answer::kOk;
-    const bool proven = end == PassEnd::kProvenEmpty && !space_.is_full();
+    if (end == PassResult::kGaveUp || end == PassResult::kOutOfBudget) {
+      end = run_exhaustive_search(order);
+    }
+    if (end == PassResult::kFound) return Answer::kOk;
+    const bool proven = end == PassResult::kProvenImpossible && !space_.is_out_of_memory();
     if (why_ != nullptr) {
-      const Linearization beginning(order.begin() + static_cast<ptrdiff_t>(order_begin),
-                                    order.end());
-      proven ? explain_violation(beginning) : explain_undecided();
+      const Linearization valid_prefix(order.begin() + static_cast<ptrdiff_t>(order_begin),
+                                       order.end());
+      proven ? explain_violation(valid_prefix) : explain_undecided();
     }
     order.resize(order_begin);
     return proven ? Answer::kViolation : Answer::kUndecided;
@@ -118,7 +120,7 @@ class Search {
     size_t depth;
     // True if the search has taken no shortcuts so far. Only then does a failed search prove that
     // the history is wrong.
-    bool complete;
+    bool is_exhaustive;
   };
 
   // Frees memory by deleting the record of how the search reached each state. Call write_trail()
@@ -145,7 +147,7 @@ class Search {
   // REQUIRES: the search has ruled out every alternative, so layer_ holds exactly one state.
   void make_final(size_t depth, Linearization& order) {
     space_.copy(layer_, final_);
-    if (space_.is_full()) return;
+    if (space_.is_out_of_memory()) return;
     space_.write_trail(layer_.states[0].trail, order);
     forget_trails(final_);
     forget_trails(layer_);
@@ -156,19 +158,19 @@ class Search {
   }
 
   // Reports progress, and frees memory if necessary.
-  void tidy_up() {
-    budget_.settled(layer_.states[0].next - layer_.states[0].pending_count);
+  void report_and_compact() {
+    budget_.set_finished_op_count(layer_.states[0].next - layer_.states[0].pending_count);
     // The search records which operations led to each of its states. These records are called
     // trails. When they take up too much memory, delete the trails that are no longer needed.
-    if (!space_.trails_are_many()) return;
+    if (!space_.should_compact_trails()) return;
     std::vector<Layer*> layers = {&layer_, &next_layer_};
     for (Snapshot& snapshot : snapshots_) layers.push_back(&snapshot.layer);
-    space_.keep_trails(layers);
+    space_.compact_trails(layers);
   }
 
   // Checks whether the search has found a linearization. If so, appends it to `order` and returns
   // true.
-  bool is_found(Linearization& order) const {
+  bool append_solution_if_found(Linearization& order) const {
     for (const State& state : layer_.states) {
       if (!space_.is_done(state)) continue;
       space_.write_trail(state.trail, order);
@@ -179,45 +181,45 @@ class Search {
 
   // There are usually too many orderings of the operations to try them all. This function follows
   // only the most promising ones (a beam search). It is fast, but it may miss a solution.
-  PassEnd run_beams(Linearization& order) {
+  PassResult run_beam_search(Linearization& order) {
     space_.copy(final_, layer_);
     size_t depth = 0;
     // The greatest depth at which the search has had to backtrack so far.
     size_t dead_end_depth = 0;
     size_t attempt_count = 0;
-    bool complete = !space_.has_ambiguous();
+    bool is_exhaustive = !space_.has_ambiguous();
     for (;;) {
       const size_t width = std::min(kWidthMax, width_min_ << (2 * attempt_count));
       space_.set_variant_count_max(size_t{1} << attempt_count);
       if (depth >= last_snapshot_depth() + snapshot_distance_) {
-        if (complete && layer_.states.size() == 1) {
+        if (is_exhaustive && layer_.states.size() == 1) {
           make_final(depth, order);
         } else {
-          keep_snapshot(depth, complete);
+          keep_snapshot(depth, is_exhaustive);
         }
       }
-      if (space_.is_full()) return PassEnd::kLost;
+      if (space_.is_out_of_memory()) return PassResult::kGaveUp;
       const bool expanded = expand_beam(width, attempt_count > 0);
-      if (space_.is_full()) return PassEnd::kLost;
-      if (is_found(order)) return PassEnd::kFound;
-      if (!expanded) return PassEnd::kBudget;
+      if (space_.is_out_of_memory()) return PassResult::kGaveUp;
+      if (append_solution_if_found(order)) return PassResult::kFound;
+      if (!expanded) return PassResult::kOutOfBudget;
       if (!next_layer_.states.empty()) {
         std::swap(layer_, next_layer_);
-        complete = complete && layer_.states.size() <= width;
-        space_.cut(layer_, width);
+        is_exhaustive = is_exhaustive && layer_.states.size() <= width;
+        space_.keep_best_states(layer_, width);
         ++depth;
         // At a dead end, the search retries with slower, more thorough settings. Once it gets past
         // that dead end, it no longer needs them. Switch back to the fast settings.
         if (depth > dead_end_depth) attempt_count = 0;
-        tidy_up();
+        report_and_compact();
         continue;
       }
-      if (complete) return PassEnd::kProvenEmpty;
-      if (width == kWidthMax) return PassEnd::kLost;
+      if (is_exhaustive) return PassResult::kProvenImpossible;
+      if (width == kWidthMax) return PassResult::kGaveUp;
       // Dead end. Remember how far the search got, then backtrack and try again. Each retry goes
       // back twice as far, and considers more alternatives.
       dead_end_depth = std::max(dead_end_depth, depth);
-      go_back(back_min_ << attempt_count, &depth, &complete);
+      backtrack(backtrack_distance_min_ << attempt_count, &depth, &is_exhaustive);
       ++attempt_count;
     }
   }
@@ -226,15 +228,15 @@ class Search {
     return snapshots_.empty() ? final_depth_ : snapshots_.back().depth;
   }
 
-  void keep_snapshot(size_t depth, bool complete) {
+  void keep_snapshot(size_t depth, bool is_exhaustive) {
     if (snapshots_.size() == kSnapshotCountMax) thin_out_snapshots();
-    snapshots_.push_back({{}, depth, complete});
+    snapshots_.push_back({{}, depth, is_exhaustive});
     space_.copy(layer_, snapshots_.back().layer);
-    if (!space_.is_full()) return;
+    if (!space_.is_out_of_memory()) return;
     // There was not enough memory for the new snapshot. Drop it, and free some older ones. Having
     // fewer snapshots only makes backtracking slower.
     drop_last_snapshot();
-    space_.set_full(false);
+    space_.set_out_of_memory(false);
     thin_out_snapshots();
   }
 
@@ -256,8 +258,8 @@ class Search {
   }
 
   // Backtracks by at least `distance` steps, to the most recent saved position that is far enough
-  // back. Also restores `*depth` and `*complete` from that position.
-  void go_back(size_t distance, size_t* depth, bool* complete) {
+  // back. Also restores `*depth` and `*is_exhaustive` from that position.
+  void backtrack(size_t distance, size_t* depth, bool* is_exhaustive) {
     while (!snapshots_.empty() && snapshots_.back().depth + distance > *depth) {
       drop_last_snapshot();
     }
@@ -265,7 +267,7 @@ class Search {
     const bool to_final = snapshots_.empty();
     space_.copy(to_final ? final_ : snapshots_.back().layer, layer_);
     *depth = to_final ? final_depth_ : snapshots_.back().depth;
-    *complete = to_final ? !space_.has_ambiguous() : snapshots_.back().complete;
+    *is_exhaustive = to_final ? !space_.has_ambiguous() : snapshots_.back().is_exhaustive;
   }
 
   // Advances the search by one step. Returns false if the work limit is reached.
@@ -282,23 +284,23 @@ class Search {
     const size_t state_count = layer_.states.size();
     // Only the best `width` states will be kept. Compute the cutoff now, so that the loop does not
     // waste time creating worse ones.
-    const uint32_t spent_cap = spent_cap_of(next_layer_, width);
+    const uint32_t cutoff = used_count_cutoff(next_layer_, width);
     for (size_t s = 0; s < layer_.states.size(); ++s) {
       // layer_ can grow while we iterate over it. Its original `state_count` states have already
       // been expanded above, but the newly appended ones have not. So expand the new ones now.
       if (s >= state_count) space_.expand_completed(layer_, s, next_layer_);
-      if (layer_.states[s].spent_count >= spent_cap) continue;
+      if (layer_.states[s].used_ambiguous_count >= cutoff) continue;
       // Trying combinations of increments is expensive, so count it against the search's work
       // limit. Give up if the limit is reached.
       if (always_combine && !spend(combination_cost(layer_.states[s]))) return false;
-      space_.expand_directed(layer_, s, always_combine, next_layer_);
+      space_.expand_needed_ambiguous(layer_, s, always_combine, next_layer_);
     }
     if (!next_layer_.states.empty() || always_combine) return true;
     // The search has found no way to continue. As a last resort, try combinations of unanswered
     // increments. For example, +2 and +3 together could explain why the counter rose by 5.
     for (size_t s = 0; s < layer_.states.size(); ++s) {
       if (!spend(combination_cost(layer_.states[s]))) return false;
-      space_.expand_directed(layer_, s, true, next_layer_);
+      space_.expand_needed_ambiguous(layer_, s, true, next_layer_);
     }
     return true;
   }
@@ -306,21 +308,23 @@ class Search {
   // Returns the cutoff score for being among the best `width` states. A state's score is the number
   // of unanswered increments that it has used (lower is better). For example, with scores 0, 3, 5
   // and a `width` of 2, the cutoff is 3. Returns UINT32_MAX if there are too few states.
-  uint32_t spent_cap_of(const Layer& layer, size_t width) {
+  uint32_t used_count_cutoff(const Layer& layer, size_t width) {
     if (layer.states.size() < width) return ~uint32_t{0};
-    spent_counts_.clear();
-    for (const State& state : layer.states) spent_counts_.push_back(state.spent_count);
-    const auto last = spent_counts_.begin() + static_cast<ptrdiff_t>(width - 1);
-    std::nth_element(spent_counts_.begin(), last, spent_counts_.end());
+    used_ambiguous_counts_.clear();
+    for (const State& state : layer.states) {
+      used_ambiguous_counts_.push_back(state.used_ambiguous_count);
+    }
+    const auto last = used_ambiguous_counts_.begin() + static_cast<ptrdiff_t>(width - 1);
+    std::nth_element(used_ambiguous_counts_.begin(), last, used_ambiguous_counts_.end());
     return *last;
   }
 
   // Runs the exhaustive search, which tries every possible next operation at every step.
-  PassEnd run_exact(Linearization& order) {
+  PassResult run_exhaustive_search(Linearization& order) {
     while (!snapshots_.empty()) drop_last_snapshot();
     space_.free(layer_);
     space_.free(next_layer_);
-    space_.set_full(false);
+    space_.set_out_of_memory(false);
     // To save time, do not start from scratch. Resume from final_, the last search state that is
     // known to be correct.
     space_.copy(final_, layer_);
@@ -329,25 +333,25 @@ class Search {
     while (!layer_.states.empty()) {
       next_layer_.clear();
       for (size_t s = 0; s < layer_.states.size(); ++s) {
-        if (!spend(1 + space_.take_extra_work()) || space_.is_full()) {
+        if (!spend(1 + space_.take_extra_work()) || space_.is_out_of_memory()) {
           // Before giving up, check whether the very last step has found a solution.
-          return is_found(order) ? PassEnd::kFound : PassEnd::kBudget;
+          return append_solution_if_found(order) ? PassResult::kFound : PassResult::kOutOfBudget;
         }
-        if (s % kStatesPerTidying == 0) tidy_up();
+        if (s % kStatesPerReport == 0) report_and_compact();
         if (space_.is_done(layer_.states[s])) {
           space_.write_trail(layer_.states[s].trail, order);
-          return PassEnd::kFound;
+          return PassResult::kFound;
         }
         space_.expand_completed(layer_, s, next_layer_);
-        if (space_.has_ambiguous()) space_.expand_closure(layer_, s);
+        if (space_.has_ambiguous()) space_.expand_any_ambiguous(layer_, s);
       }
-      if (space_.is_full()) return PassEnd::kBudget;
-      if (next_layer_.states.empty()) return PassEnd::kProvenEmpty;
+      if (space_.is_out_of_memory()) return PassResult::kOutOfBudget;
+      if (next_layer_.states.empty()) return PassResult::kProvenImpossible;
       std::swap(layer_, next_layer_);
       ++depth;
       if (layer_.states.size() == 1) make_final(depth, order);
     }
-    return PassEnd::kProvenEmpty;
+    return PassResult::kProvenImpossible;
   }
 
   // Returns the search state that came closest to the end of the history. If the search fails, the
@@ -355,18 +359,18 @@ class Search {
   const State& furthest() const {
     const State* best = &layer_.states[0];
     for (const State& state : layer_.states) {
-      // Pick the state that got furthest through the history. `limit` is the timestamp that it
-      // reached.
-      if (state.limit > best->limit) best = &state;
+      // Pick the state that got furthest through the history. `earliest_return` is the timestamp
+      // that it reached.
+      if (state.earliest_return > best->earliest_return) best = &state;
     }
     return *best;
   }
 
-  // The operations in `beginning` have already been checked. This function returns a copy of the
+  // The operations in `valid_prefix` have already been checked. This function returns a copy of the
   // history without them. The copy starts at the value that the counter had after them.
-  CounterOps ops_from_final(const Linearization& beginning) const {
-    if (beginning.empty()) return input_;
-    Linearization done = beginning;
+  CounterOps ops_after_prefix(const Linearization& valid_prefix) const {
+    if (valid_prefix.empty()) return input_;
+    Linearization done = valid_prefix;
     std::sort(done.begin(), done.end());
     const auto is_done = [&](const auto& op) {
       return std::binary_search(done.begin(), done.end(), op.index);
@@ -381,12 +385,12 @@ class Search {
 
   // Returns a few operations that contradict each other, to show the user why the history is wrong.
   // Returns an empty list if none are found.
-  std::vector<uint32_t> find_contradiction_behind(const Linearization& beginning) const {
-    // Ignore the operations in `beginning`, because the search has already found a valid order for
-    // them.
-    const CounterOps rest = ops_from_final(beginning);
+  std::vector<uint32_t> find_contradiction_after(const Linearization& valid_prefix) const {
+    // Ignore the operations in `valid_prefix`, because the search has already found a valid order
+    // for them.
+    const CounterOps rest = ops_after_prefix(valid_prefix);
     const State& state = furthest();
-    int64_t open_until = state.limit;
+    int64_t open_until = state.earliest_return;
     for (size_t i = 0; i < state.pending_count; ++i) {
       const uint32_t p = layer_.pending[state.pending_begin + i];
       open_until = std::max(open_until, space_.ops()[p].ret);
@@ -394,7 +398,7 @@ class Search {
     // Look for operations that contradict each other. They are probably near the time at which the
     // search got stuck, so first consider only the operations up to that time. If no contradiction
     // turns up, extend the time range.
-    for (const int64_t time : {state.limit, open_until, kTimeMax}) {
+    for (const int64_t time : {state.earliest_return, open_until, kTimeMax}) {
       const std::vector<uint32_t> found = find_contradiction(rest, time, beam_width_);
       if (!found.empty()) return found;
     }
@@ -409,11 +413,11 @@ class Search {
       why_->text += fmt::format(
           " Up to time {}, the operations fit together, and every order leads to the value {}. "
           "After that,",
-          final_.states[0].limit, final_.states[0].value);
+          final_.states[0].earliest_return, final_.states[0].value);
     }
     // The operations in `valid_prefix` have passed the check, so look for the cause of the
     // violation only among the later ones.
-    const std::vector<uint32_t> found = find_contradiction_behind(valid_prefix);
+    const std::vector<uint32_t> found = find_contradiction_after(valid_prefix);
     if (found.empty()) return explain_where_stuck(!valid_prefix.empty());
     why_->contradictory = valid_prefix.empty();
     for (const uint32_t index : found) why_->blame(index);
@@ -441,7 +445,8 @@ class Search {
     why_->text += fmt::format(
         " {} order of its operations gets stuck by time {}. In the one that comes furthest the "
         "value is {} when {} must take effect{}.",
-        in_the_middle ? "every" : "Every", state.limit, state.value, describe(history[open[0]]),
+        in_the_middle ? "every" : "Every", state.earliest_return, state.value,
+        describe(history[open[0]]),
         others.empty() ? "" : "; also open then: " + describe_list(history, others));
   }
 
@@ -451,7 +456,7 @@ class Search {
     const uint32_t first = space_.ops()[0].index;
     why_->blame(first);
     why_->text = fmt::format("Counter {}: undecided, as {}, already at the beginning, with {}.",
-                             quoted(input_.name), budget_.what_ran_out(),
+                             quoted(input_.name), budget_.describe_limit_reached(),
                              describe((*input_.history)[first]));
   }
 
@@ -464,8 +469,8 @@ class Search {
     why_->text = fmt::format(
         "Counter {}: undecided, as {}, around time {}, with {} operation{} open at once and {} "
         "state{} to tell apart.",
-        quoted(input_.name), budget_.what_ran_out(), state.limit, state.pending_count,
-        state.pending_count == 1 ? "" : "s", layer_.states.size(),
+        quoted(input_.name), budget_.describe_limit_reached(), state.earliest_return,
+        state.pending_count, state.pending_count == 1 ? "" : "s", layer_.states.size(),
         layer_.states.size() == 1 ? "" : "s");
   }
 
@@ -477,7 +482,7 @@ class Search {
   const size_t snapshot_distance_;
   // At a dead end, the search goes back at least this many steps and tries again. If it gets stuck
   // there again, it goes back twice as far, and so on.
-  const size_t back_min_;
+  const size_t backtrack_distance_min_;
   Budget& budget_;
   Explanation* why_;
   StateSpace space_;
@@ -488,7 +493,7 @@ class Search {
   Layer layer_;
   Layer next_layer_;
   std::vector<Snapshot> snapshots_;  // sorted by depth
-  std::vector<uint32_t> spent_counts_;
+  std::vector<uint32_t> used_ambiguous_counts_;
 };
 
 }  // namespace

@@ -10,7 +10,7 @@ namespace {
 constexpr size_t kShownMax = 300;
 // When the checker finds a violation, its HTML report shows the offending operations. For context,
 // it also shows up to this many operations before and after each of them.
-constexpr size_t kAroundMax = 40;
+constexpr size_t kContextOpsMax = 40;
 
 // If the checker found no violation, its report shows the beginning of the history. This function
 // selects the operations for that report.
@@ -57,7 +57,7 @@ void choose_around(const History& history, const std::vector<size_t>& marked,
     choose(rank);
     ranks.push_back(rank);
   }
-  for (size_t away = 1; away <= kAroundMax && segment.shown.size() < kShownMax; ++away) {
+  for (size_t away = 1; away <= kContextOpsMax && segment.shown.size() < kShownMax; ++away) {
     for (const size_t rank : ranks) {
       choose(rank + away);
       if (rank >= away) choose(rank - away);

@@ -86,10 +86,10 @@ void order_gets(const std::vector<Completed>& completed, std::vector<SortKey>& k
 
 }  // namespace
 
-void sort_completed(const std::vector<Completed>& completed, bool upside_down,
+void sort_completed(const std::vector<Completed>& completed, bool descending,
                     std::vector<SortKey>& keys) {
   keys.resize(completed.size());
-  const uint64_t flip = upside_down ? ~(uint64_t{1} << 63) : uint64_t{1} << 63;
+  const uint64_t flip = descending ? ~(uint64_t{1} << 63) : uint64_t{1} << 63;
   uint64_t low = ~uint64_t{0};
   uint64_t high = 0;
   bool sorted = true;

@@ -20,8 +20,8 @@ struct SortKey {
 };
 
 // Fills `keys` with the operations, sorted by the counter value that they saw (descending if
-// `upside_down`). Among operations that saw the same value, reads come first, oldest first.
-void sort_completed(const std::vector<Completed>& completed, bool upside_down,
+// `descending`). Among operations that saw the same value, reads come first, oldest first.
+void sort_completed(const std::vector<Completed>& completed, bool descending,
                     std::vector<SortKey>& keys);
 
 // Sorts the operations by invocation time. Ties are broken by return time, and then by position in

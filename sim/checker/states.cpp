@@ -15,15 +15,15 @@ namespace {
 constexpr size_t kNone = ~size_t{0};
 // A marker for deleted entries in a list of pending operations. Marking entries and then erasing
 // them all at once is faster than erasing them one by one.
-constexpr uint32_t kTaken = ~uint32_t{0};
+constexpr uint32_t kRemoved = ~uint32_t{0};
 // The search must check each new state for duplicates. Up to this number of existing states, it
 // simply compares the new state with each of them. With more states, it uses a hash table.
-constexpr size_t kUnhashedMax = 16;
+constexpr size_t kLinearScanMax = 16;
 
 // Returns a hash of a search state, for finding duplicates quickly.
-uint64_t hash_frontier(const State& state, const uint32_t* pending, size_t pending_count) {
-  // Hash only fields that same_frontier() compares, so that any two states that it considers equal
-  // get the same hash.
+uint64_t hash_progress(const State& state, const uint32_t* pending, size_t pending_count) {
+  // Hash only fields that has_same_progress() compares, so that any two states that it considers
+  // equal get the same hash.
   const uint64_t seed = static_cast<uint64_t>(state.value) * 0x9E3779B97F4A7C15U + state.next;
   return XXH3_64bits_withSeed(pending, pending_count * sizeof(uint32_t), seed);
 }
@@ -63,8 +63,8 @@ void StateSpace::load_ops(const CounterOps& ops) {
                     .kind = op.is_increment() ? Kind::kIncrement : Kind::kGet});
   }
   for (const Rejected& op : ops.rejected) {
-    ops_.push_back({.pre = op.forbidden_low,
-                    .post = op.forbidden_high,
+    ops_.push_back({.pre = op.accepted_low,
+                    .post = op.accepted_high,
                     .invoke = op.invoke,
                     .ret = op.ret,
                     .index = op.index,
@@ -76,7 +76,7 @@ void StateSpace::load_ops(const CounterOps& ops) {
   uint64_t span = 0;
   for (const SearchOp& op : ops_) span = std::max(span, since_first_invoke(op.ret));
   const uint64_t share = (uint64_t{1} << 63) / std::max<uint64_t>(ops_.size(), 1);
-  while ((span >> lateness_shift_) >= share) ++lateness_shift_;
+  while ((span >> return_time_shift_) >= share) ++return_time_shift_;
 }
 
 // Returns the number of nanoseconds from the start of the first operation to `time`.
@@ -102,7 +102,7 @@ void StateSpace::load_classes(const CounterOps& ops) {
   }
 }
 
-void StateSpace::make_start(Layer& layer) {
+void StateSpace::add_initial_state(Layer& layer) {
   layer.clear();
   reset_trails();
   scratch_ = {};
@@ -110,34 +110,36 @@ void StateSpace::make_start(Layer& layer) {
   scratch_pending_.clear();
   scratch_used_.assign(classes_.size(), 0);
   trail_begin_ = 0;
-  limit_holds_ = false;
+  is_earliest_return_valid_ = false;
   // Create the state from which the search starts, and add it to `layer`. If the history begins
-  // with reads that returned the counter's initial value, settle() marks them as done first. That
-  // is always safe, because reads change nothing.
-  settle();
+  // with reads that returned the counter's initial value, apply_forced_steps() marks them as done
+  // first. That is always safe, because reads change nothing.
+  apply_forced_steps();
   add_scratch(layer, 0);
 }
 
 // Moves the search forward over the operations that need no guessing. For example, if the counter
 // is 5 and a read that returned 5 is next, it marks that read as done.
-void StateSpace::settle() {
+void StateSpace::apply_forced_steps() {
   // Applying one operation can unblock another, so repeat until nothing changes.
   do {
-    enable();
-  } while (take_observers());
+    enable_ready_ops();
+  } while (apply_read_only_ops());
 }
 
 // If operation A finished before operation B started, the search must apply A before B. This
 // function finds the operations that have nothing left to wait for, and adds them to the list of
 // operations that may come next (scratch_pending_).
-void StateSpace::enable() {
-  if (!limit_holds_) {
-    scratch_.limit = kTimeMax;
-    for (uint32_t p : scratch_pending_) scratch_.limit = std::min(scratch_.limit, ops_[p].ret);
-    limit_holds_ = true;
+void StateSpace::enable_ready_ops() {
+  if (!is_earliest_return_valid_) {
+    scratch_.earliest_return = kTimeMax;
+    for (uint32_t p : scratch_pending_) {
+      scratch_.earliest_return = std::min(scratch_.earliest_return, ops_[p].ret);
+    }
+    is_earliest_return_valid_ = true;
   }
-  while (scratch_.next < ops_.size() && ops_[scratch_.next].invoke <= scratch_.limit) {
-    scratch_.limit = std::min(scratch_.limit, ops_[scratch_.next].ret);
+  while (scratch_.next < ops_.size() && ops_[scratch_.next].invoke <= scratch_.earliest_return) {
+    scratch_.earliest_return = std::min(scratch_.earliest_return, ops_[scratch_.next].ret);
     scratch_pending_.push_back(scratch_.next++);
   }
 }
@@ -147,7 +149,7 @@ void StateSpace::enable() {
 // - rejected increments that would be out of bounds at the current value
 // Also updates scratch_candidates_. Call this function until it returns false before using that
 // list.
-bool StateSpace::take_observers() {
+bool StateSpace::apply_read_only_ops() {
   if (scratch_candidates_.size() < scratch_pending_.size()) {
     scratch_candidates_.resize(2 * scratch_pending_.size());
   }
@@ -169,31 +171,31 @@ bool StateSpace::take_observers() {
       scratch_candidates_[candidate_count++] = i;
     } else if (ops_[p].observes(scratch_.value)) {
       push_trail_op(ops_[p].index);
-      limit_holds_ &= ops_[p].ret != scratch_.limit;
-      scratch_pending_[i] = kTaken;
+      is_earliest_return_valid_ &= ops_[p].ret != scratch_.earliest_return;
+      scratch_pending_[i] = kRemoved;
       ++taken_count;
     }
   }
   scratch_.candidate_count = static_cast<uint32_t>(candidate_count);
-  if (taken_count > 0) std::erase(scratch_pending_, kTaken);
+  if (taken_count > 0) std::erase(scratch_pending_, kRemoved);
   return taken_count > 0;
 }
 
 // The search replays the operations on a simulated counter, to test whether their order is valid.
 // This function replays one successful increment, ops_[p].
 // REQUIRES: the caller has already removed `p` from the list of pending operations.
-void StateSpace::take_increment(uint32_t p) {
+void StateSpace::apply_increment(uint32_t p) {
   scratch_.value = ops_[p].post;
-  scratch_.lateness += since_first_invoke(ops_[p].ret) >> lateness_shift_;
+  scratch_.return_time_sum += since_first_invoke(ops_[p].ret) >> return_time_shift_;
   push_trail_op(ops_[p].index);
 }
 
 // Returns true if `state` and scratch_ have made the same progress: they have the same counter
 // value, and the same operations left to process. Unanswered increments are not compared.
-bool StateSpace::same_frontier(const Layer& layer, const State& state) const {
+bool StateSpace::has_same_progress(const Layer& layer, const State& state) const {
   // Compare the lists of pending operations last, because that is slow. Any difference in the cheap
   // fields already proves that the states differ.
-  return state.lateness == scratch_.lateness && state.value == scratch_.value &&
+  return state.return_time_sum == scratch_.return_time_sum && state.value == scratch_.value &&
          state.next == scratch_.next && state.pending_count == scratch_pending_.size() &&
          std::equal(scratch_pending_.begin(), scratch_pending_.end(),
                     layer.pending.begin() + static_cast<ptrdiff_t>(state.pending_begin));
@@ -201,7 +203,7 @@ bool StateSpace::same_frontier(const Layer& layer, const State& state) const {
 
 // Returns true if no count in `used` is greater than the corresponding count in scratch_used_. Both
 // arrays count the timed-out increments that a search state has applied.
-bool StateSpace::spent_no_more(const uint32_t* used) const {
+bool StateSpace::uses_subset_of_scratch(const uint32_t* used) const {
   for (size_t c = 0; c < classes_.size(); ++c) {
     // The new state (scratch_used_) is not redundant if it has more of these increments left to use
     // than the old state (`used`).
@@ -211,10 +213,10 @@ bool StateSpace::spent_no_more(const uint32_t* used) const {
 }
 
 // Like trail_ops_.push_back(index), but respects the checker's memory limit. If the limit is
-// reached, it appends nothing and sets full_.
+// reached, it appends nothing and sets out_of_memory_.
 void StateSpace::push_trail_op(uint32_t index) {
   if (trail_ops_.size() == trail_ops_.capacity() && !budget_.make_room(trail_ops_, 1)) {
-    full_ = true;
+    out_of_memory_ = true;
     return;
   }
   trail_ops_.push_back(index);
@@ -232,13 +234,13 @@ bool StateSpace::make_room(Layer& layer, size_t pending_count, size_t candidate_
 // The search builds each new state in scratch_. This function stores the finished state in `layer`,
 // unless the state is not worth keeping or there is no memory left.
 void StateSpace::add_scratch(Layer& layer, uint32_t parent) {
-  if (full_ || is_surpassed(layer)) {
+  if (out_of_memory_ || is_scratch_redundant(layer)) {
     trail_ops_.resize(trail_begin_);
     return;
   }
   if (!make_room(layer, scratch_pending_.size(), scratch_.candidate_count)) {
     trail_ops_.resize(trail_begin_);
-    full_ = true;
+    out_of_memory_ = true;
     return;
   }
   scratch_.trail = static_cast<uint32_t>(trails_.size());
@@ -253,7 +255,7 @@ void StateSpace::add_scratch(Layer& layer, uint32_t parent) {
                           scratch_candidates_.begin() + scratch_.candidate_count);
   layer.used.insert(layer.used.end(), scratch_used_.begin(), scratch_used_.end());
   layer.states.push_back(scratch_);
-  if (layer.states.size() <= kUnhashedMax) return;
+  if (layer.states.size() <= kLinearScanMax) return;
   if (2 * layer.states.size() > layer.slots.size()) {
     rebuild_table(layer);
   } else {
@@ -269,24 +271,24 @@ void StateSpace::add_scratch(Layer& layer, uint32_t parent) {
 // - `layer` has a variant that needed only a subset of the increments that the new state needed.
 //   Whatever can follow the new state can also follow that variant.
 // - `layer` already has variant_count_max_ variants of the new state.
-bool StateSpace::is_surpassed(const Layer& layer) const {
+bool StateSpace::is_scratch_redundant(const Layer& layer) const {
   size_t variant_count = 0;
-  auto surpasses = [&](size_t other) {
-    if (!same_frontier(layer, layer.states[other])) return false;
+  auto makes_redundant = [&](size_t other) {
+    if (!has_same_progress(layer, layer.states[other])) return false;
     extra_work_ += classes_.size();
     return (++variant_count >= variant_count_max_ ||
-            spent_no_more(layer.used.data() + other * classes_.size()));
+            uses_subset_of_scratch(layer.used.data() + other * classes_.size()));
   };
   if (layer.slots.empty()) {
     for (size_t other = 0; other < layer.states.size(); ++other) {
-      if (surpasses(other)) return true;
+      if (makes_redundant(other)) return true;
     }
     return false;
   }
   const size_t mask = layer.slots.size() - 1;
-  size_t slot = hash_frontier(scratch_, scratch_pending_.data(), scratch_pending_.size()) & mask;
+  size_t slot = hash_progress(scratch_, scratch_pending_.data(), scratch_pending_.size()) & mask;
   for (; layer.slots[slot] != 0; slot = (slot + 1) & mask) {
-    if (surpasses(layer.slots[slot] - 1)) return true;
+    if (makes_redundant(layer.slots[slot] - 1)) return true;
   }
   return false;
 }
@@ -295,7 +297,7 @@ void StateSpace::put_into_table(Layer& layer, size_t s) const {
   const size_t mask = layer.slots.size() - 1;
   const State& state = layer.states[s];
   const uint32_t* pending = layer.pending.data() + state.pending_begin;
-  size_t slot = hash_frontier(state, pending, state.pending_count) & mask;
+  size_t slot = hash_progress(state, pending, state.pending_count) & mask;
   while (layer.slots[slot] != 0) slot = (slot + 1) & mask;
   layer.slots[slot] = static_cast<uint32_t>(s + 1);
 }
@@ -305,11 +307,11 @@ void StateSpace::put_into_table(Layer& layer, size_t s) const {
 // built.
 void StateSpace::rebuild_table(Layer& layer) {
   layer.slots.clear();
-  if (layer.states.size() <= kUnhashedMax) return;
+  if (layer.states.size() <= kLinearScanMax) return;
   size_t slot_count = 1;
   while (slot_count < 4 * layer.states.size()) slot_count *= 2;
   if (slot_count > layer.slots.capacity() && !budget_.make_room(layer.slots, slot_count)) {
-    full_ = true;
+    out_of_memory_ = true;
     return;
   }
   layer.slots.assign(slot_count, 0);
@@ -323,9 +325,9 @@ void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
   const uint32_t* begin = layer.pending.data() + scratch_.pending_begin;
   const uint32_t* end = begin + scratch_.pending_count;
   scratch_pending_.assign(begin, end);
-  limit_holds_ = true;
+  is_earliest_return_valid_ = true;
   if (skip != kNone) {
-    limit_holds_ = ops_[begin[skip]].ret != scratch_.limit;
+    is_earliest_return_valid_ = ops_[begin[skip]].ret != scratch_.earliest_return;
     // Remove the operation at position `skip` from the list of pending operations, because the
     // caller is about to apply it.
     std::copy(begin + skip + 1, end, scratch_pending_.begin() + static_cast<ptrdiff_t>(skip));
@@ -338,23 +340,23 @@ void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
 
 // Returns true if the search may try an unanswered increment of kind `c` next, when it is in state
 // `s` and the counter equals `value`.
-bool StateSpace::available(const Layer& layer, size_t s, size_t c, int64_t value) const {
+bool StateSpace::can_apply_ambiguous(const Layer& layer, size_t s, size_t c, int64_t value) const {
   const AmbiguousClass& cls = classes_[c];
   const uint32_t used = layer.used[s * classes_.size() + c];
   // An increment cannot take effect twice, or before the client sent it, or if it would push the
   // counter out of bounds. Check these three conditions.
-  return used < cls.invokes.size() && cls.invokes[used] <= layer.states[s].limit &&
-         cls.admits(value);
+  return used < cls.invokes.size() && cls.invokes[used] <= layer.states[s].earliest_return &&
+         cls.can_succeed_at(value);
 }
 
 // Assumes that one more timed-out increment from group `c` took effect, and adds its amount to the
 // simulated counter.
-void StateSpace::use(size_t c) {
+void StateSpace::apply_ambiguous(size_t c) {
   // The increments in a group are identical, so pick the oldest one not yet applied. Append it to
   // the order of operations being built.
   push_trail_op(classes_[c].indexes[scratch_used_[c]++]);
   scratch_.value += classes_[c].delta;
-  ++scratch_.spent_count;
+  ++scratch_.used_ambiguous_count;
 }
 
 // Finds all elements of classes_ that have this `delta`, by binary search. Returns their indexes as
@@ -371,7 +373,7 @@ std::pair<size_t, size_t> StateSpace::classes_of(__int128 delta) const {
 
 // Returns true if increment `other` makes the same change as increment `p`, such as from 5 to 7,
 // but finished earlier. The search saves time by trying only the earliest of such increments.
-bool StateSpace::covers(uint32_t other, uint32_t p) const {
+bool StateSpace::is_earlier_equivalent(uint32_t other, uint32_t p) const {
   const SearchOp& x = ops_[other];
   const SearchOp& y = ops_[p];
   if (x.pre != y.pre || x.post != y.post || x.kind != y.kind) return false;
@@ -393,26 +395,26 @@ void StateSpace::expand_completed(const Layer& layer, size_t s, Layer& next) {
     });
     if (same == best_.end()) {
       best_.push_back(i);
-    } else if (covers(pending[i], pending[*same])) {
+    } else if (is_earlier_equivalent(pending[i], pending[*same])) {
       *same = i;
     }
   }
   for (const uint32_t i : best_) {
     load_scratch(layer, s, i);
-    take_increment(pending[i]);
-    settle();
+    apply_increment(pending[i]);
+    apply_forced_steps();
     add_scratch(next, state.trail);
   }
 }
 
-void StateSpace::expand_closure(Layer& layer, size_t s) {
+void StateSpace::expand_any_ambiguous(Layer& layer, size_t s) {
   for (size_t c = 0; c < classes_.size(); ++c) {
-    if (!available(layer, s, c, layer.states[s].value)) continue;
+    if (!can_apply_ambiguous(layer, s, c, layer.states[s].value)) continue;
     const uint32_t parent = layer.states[s].trail;
     load_scratch(layer, s, kNone);
     extra_work_ += classes_.size() + scratch_pending_.size();
-    use(c);
-    settle();
+    apply_ambiguous(c);
+    apply_forced_steps();
     // Append the new state to the list that the caller is looping over, so that the caller explores
     // it too.
     add_scratch(layer, parent);
@@ -421,7 +423,8 @@ void StateSpace::expand_closure(Layer& layer, size_t s) {
 
 // Can two or more identical increments add up to exactly `missing`? If so, returns how many are
 // needed. If not, returns 0.
-uint32_t StateSpace::equal_ones(const Layer& layer, size_t s, size_t c, __int128 missing) const {
+uint32_t StateSpace::count_equal_increments(const Layer& layer, size_t s, size_t c,
+                                            __int128 missing) const {
   const AmbiguousClass& cls = classes_[c];
   const __int128 count = missing / cls.delta;
   const uint32_t used = layer.used[s * classes_.size() + c];
@@ -434,9 +437,9 @@ uint32_t StateSpace::equal_ones(const Layer& layer, size_t s, size_t c, __int128
   // Each increment can take effect only once, so there must be at least `count` that have not been
   // used yet.
   if (count > cls.invokes.size() - used) return 0;
-  const uint32_t whole = static_cast<uint32_t>(count);
-  const int64_t last_sent_at = cls.invokes[used + whole - 1];
-  const int64_t deadline = layer.states[s].limit;
+  const uint32_t needed_count = static_cast<uint32_t>(count);
+  const int64_t last_sent_at = cls.invokes[used + needed_count - 1];
+  const int64_t deadline = layer.states[s].earliest_return;
   // All the increments must take effect by `deadline`. That is impossible if one of them was sent
   // later.
   if (last_sent_at > deadline) return 0;
@@ -445,10 +448,12 @@ uint32_t StateSpace::equal_ones(const Layer& layer, size_t s, size_t c, __int128
   // one.
   const int64_t value = layer.states[s].value;
   const __int128 last = __int128{value} + missing - cls.delta;
-  return cls.admits(value) && cls.admits(static_cast<int64_t>(last)) ? whole : 0;
+  return cls.can_succeed_at(value) && cls.can_succeed_at(static_cast<int64_t>(last)) ? needed_count
+                                                                                     : 0;
 }
 
-void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& next) {
+void StateSpace::expand_needed_ambiguous(Layer& layer, size_t s, bool allow_combinations,
+                                         Layer& next) {
   // This must be a copy and not a reference, because the code below adds states to `layer`, which
   // can reallocate the vector of states.
   const State state = layer.states[s];
@@ -462,26 +467,26 @@ void StateSpace::expand_directed(Layer& layer, size_t s, bool several, Layer& ne
     // Find the timed-out increments that could explain the value that `op` saw. For example, if the
     // counter is 3 and `op` read 5, look for +2.
     const auto [low, high] = classes_of(__int128{op.pre} - state.value);
-    if (low == high && !several) continue;
+    if (low == high && !allow_combinations) continue;
     const uint32_t* pending = layer.pending.data() + state.pending_begin;
     const bool covered = std::any_of(pending, pending + state.pending_count, [&](uint32_t other) {
-      return op.kind == SearchOp::Kind::kIncrement && covers(other, pending[i]);
+      return op.kind == SearchOp::Kind::kIncrement && is_earlier_equivalent(other, pending[i]);
     });
     if (covered) continue;
     bool found = false;
     for (size_t c = low; c < high; ++c) {
-      if (!available(layer, s, c, state.value)) continue;
-      add_directed(layer, s, i, {c, 1, kNone}, next);
+      if (!can_apply_ambiguous(layer, s, c, state.value)) continue;
+      apply_batch_and_op(layer, s, i, {c, 1, kNone}, next);
       found = true;
     }
-    if (!found && several) add_several(layer, s, i, next);
+    if (!found && allow_combinations) add_combinations(layer, s, i, next);
   }
 }
 
 // Suppose that the counter is 3, but the next read returned 9. No single timed-out increment adds
 // 6, but several together might. This function tries equal increments (2+2+2) and pairs (1+5), and
 // adds those that fit to the search. `i` is the read's position in the state's pending list.
-void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
+void StateSpace::add_combinations(Layer& layer, size_t s, size_t i, Layer& next) {
   // This must be a copy and not a reference, because the code below adds states to `layer`, which
   // can reallocate the vector of states.
   const State state = layer.states[s];
@@ -490,14 +495,14 @@ void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
   const SearchOp& op = ops_[layer.pending[state.pending_begin + i]];
   const __int128 missing = __int128{op.pre} - state.value;
   for (size_t c = 0; c < classes_.size(); ++c) {
-    if (!available(layer, s, c, state.value)) continue;
-    if (const uint32_t count = equal_ones(layer, s, c, missing); count > 0) {
-      add_directed(layer, s, i, {c, count, kNone}, next);
+    if (!can_apply_ambiguous(layer, s, c, state.value)) continue;
+    if (const uint32_t count = count_equal_increments(layer, s, c, missing); count > 0) {
+      apply_batch_and_op(layer, s, i, {c, count, kNone}, next);
     }
     const auto [low, high] = classes_of(missing - classes_[c].delta);
     for (size_t c2 = low; c2 < high; ++c2) {
-      if (c2 == c || !available(layer, s, c2, state.value + classes_[c].delta)) continue;
-      add_directed(layer, s, i, {c, 1, c2}, next);
+      if (c2 == c || !can_apply_ambiguous(layer, s, c2, state.value + classes_[c].delta)) continue;
+      apply_batch_and_op(layer, s, i, {c, 1, c2}, next);
     }
   }
 }
@@ -506,26 +511,27 @@ void StateSpace::add_several(Layer& layer, size_t s, size_t i, Layer& next) {
 // timed-out increments that add the missing 2, and passes them in `batch`. This function applies
 // them, then applies the operation that saw 5, and saves the new state. That operation is number
 // `i` among those that may come next.
-void StateSpace::add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next) {
+void StateSpace::apply_batch_and_op(Layer& layer, size_t s, size_t i, const Batch& batch,
+                                    Layer& next) {
   const uint32_t parent = layer.states[s].trail;
   // Convert `i`, a position in this state's list of pending operations, to `p`, an index into the
   // list of all operations (ops_).
   const uint32_t p = layer.pending[layer.states[s].pending_begin + i];
   const bool is_increment = ops_[p].kind == SearchOp::Kind::kIncrement;
   load_scratch(layer, s, is_increment ? i : kNone);
-  for (uint32_t n = 0; n < batch.first_count; ++n) use(batch.first_class);
-  if (batch.second_class != kNone) use(batch.second_class);
+  for (uint32_t n = 0; n < batch.first_count; ++n) apply_ambiguous(batch.first_class);
+  if (batch.second_class != kNone) apply_ambiguous(batch.second_class);
   if (is_increment) {
-    take_observers();
-    take_increment(p);
+    apply_read_only_ops();
+    apply_increment(p);
   }
-  settle();
+  apply_forced_steps();
   // `layer` holds the states that have applied N successful increments, and `next` holds those with
   // N + 1. If this operation was an increment, the new state goes into `next`.
   add_scratch(is_increment ? next : layer, parent);
 }
 
-void StateSpace::cut(Layer& layer, size_t width) {
+void StateSpace::keep_best_states(Layer& layer, size_t width) {
   if (layer.states.size() <= width) return;
   std::vector<uint32_t>& ranking = ranking_;
   ranking.resize(layer.states.size());
@@ -538,8 +544,12 @@ void StateSpace::cut(Layer& layer, size_t width) {
                      const State& y = layer.states[b];
                      // Prefer the state that has used up fewer timed-out increments, because it has
                      // more left to explain later results.
-                     if (x.spent_count != y.spent_count) return x.spent_count < y.spent_count;
-                     return x.lateness != y.lateness ? x.lateness < y.lateness : a < b;
+                     if (x.used_ambiguous_count != y.used_ambiguous_count) {
+                       return x.used_ambiguous_count < y.used_ambiguous_count;
+                     }
+                     return x.return_time_sum != y.return_time_sum
+                                ? x.return_time_sum < y.return_time_sum
+                                : a < b;
                    });
   ranking.resize(width);
   std::sort(ranking.begin(), ranking.end());
@@ -547,7 +557,7 @@ void StateSpace::cut(Layer& layer, size_t width) {
   for (uint32_t s : ranking) {
     State state = layer.states[s];
     if (!make_room(kept_, state.pending_count, state.candidate_count)) {
-      full_ = true;
+      out_of_memory_ = true;
       return;
     }
     const auto pending = layer.pending.begin() + static_cast<ptrdiff_t>(state.pending_begin);
@@ -582,7 +592,7 @@ void StateSpace::copy(const Layer& from, Layer& to) {
       room(to.slots, from.slots.size())) {
     to = from;
   } else {
-    full_ = true;
+    out_of_memory_ = true;
   }
 }
 
@@ -597,10 +607,10 @@ void StateSpace::free(Layer& layer) {
 void StateSpace::reset_trails() {
   trails_.assign(1, Trail{0, 0, 0});
   trail_ops_.clear();
-  trail_count_many_ = kTrailCountMany;
+  trail_compact_threshold_ = kTrailThresholdMin;
 }
 
-void StateSpace::keep_trails(const std::vector<Layer*>& layers) {
+void StateSpace::compact_trails(const std::vector<Layer*>& layers) {
   // This is a garbage collector for the recorded search paths. First mark the paths that are still
   // in use: places[t] = 1 means "keep path t".
   std::vector<uint32_t> places;
@@ -635,7 +645,7 @@ void StateSpace::keep_trails(const std::vector<Layer*>& layers) {
     for (State& state : layer->states) state.trail = places[state.trail];
   }
   budget_.free(places);
-  trail_count_many_ = std::max(kTrailCountMany, 2 * (trails_.size() + trail_ops_.size()));
+  trail_compact_threshold_ = std::max(kTrailThresholdMin, 2 * (trails_.size() + trail_ops_.size()));
 }
 
 }  // namespace tally::sim::checker

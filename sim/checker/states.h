@@ -73,7 +73,7 @@ struct AmbiguousClass {
   std::vector<uint32_t> indexes;  // the position of each increment in the history
 
   // Returns true if adding `delta` to `value` gives a result from `lower` to `upper`.
-  bool admits(int64_t value) const {
+  bool can_succeed_at(int64_t value) const {
     const __int128 sum = __int128{value} + delta;
     return lower <= sum && sum <= upper;
   }
@@ -93,16 +93,17 @@ struct State {
   int64_t value = 0;
   // The earliest return time among the operations that still have to be executed. An operation that
   // started after this time cannot come next.
-  int64_t limit = 0;
+  int64_t earliest_return = 0;
   // The sum of the finish times (scaled down) of the successful increments that this state has
   // applied. The search prefers states with a low sum, because they have applied the oldest
   // increments first. Putting off an old increment is bad, because many later operations have to
   // wait for it.
-  uint64_t lateness = 0;
+  uint64_t return_time_sum = 0;
   // The search looks at the operations in order of start time. This is the index of the first one
   // that it has not considered yet.
   uint32_t next = 0;
-  uint32_t spent_count = 0;  // how many increments with an unknown outcome have taken effect
+  uint32_t used_ambiguous_count =
+      0;  // how many increments with an unknown outcome have taken effect
   // Identifies the sequence of operations that led to this state. It is an index into
   // StateSpace::trails_, where these sequences are stored.
   uint32_t trail = 0;
@@ -153,8 +154,8 @@ class StateSpace {
 
   // Returns true if the search ran out of memory. It may then have missed a solution, so it must
   // not report a violation.
-  bool is_full() const { return full_; }
-  void set_full(bool full) { full_ = full; }
+  bool is_out_of_memory() const { return out_of_memory_; }
+  void set_out_of_memory(bool full) { out_of_memory_ = full; }
   // The search may take only a limited number of steps, and slow work (such as comparing long
   // lists) counts as extra steps. Returns the number of extra steps since the last call.
   uint64_t take_extra_work();
@@ -167,7 +168,7 @@ class StateSpace {
   void set_variant_count_max(size_t count) { variant_count_max_ = count; }
 
   // Starts a new search: clears `layer`, and then adds the initial state to it.
-  void make_start(Layer& layer);
+  void add_initial_state(Layer& layer);
   // Returns true if every operation that got an answer has been applied in `state`. The search is
   // then finished: it has found an order of the operations that explains all answers.
   bool is_done(const State& state) const {
@@ -179,20 +180,20 @@ class StateSpace {
   void expand_completed(const Layer& layer, size_t s, Layer& next);
   // Adds to `layer` every state that can be reached from layer.states[s] by applying one timed-out
   // increment. Such an increment may have taken effect, although its client got no answer.
-  void expand_closure(Layer& layer, size_t s);
+  void expand_any_ambiguous(Layer& layer, size_t s);
   // Assumes that an increment with an unknown outcome took effect, but only where this explains the
   // answer to another operation. For example, suppose that the counter is 3 in state `s`, and that
   // one of the operations that can take effect next is a get that read 5. If there is an increment
   // by 2 with an unknown outcome, this function lets the increment and then the get take effect. If
   // the explained operation is itself an increment, the resulting state is added to `next`. If it
-  // is a get, the state is added to `layer`. If `several` is true, the function also tries to reach
-  // the value with several equal increments, or with two different ones.
-  void expand_directed(Layer& layer, size_t s, bool several, Layer& next);
+  // is a get, the state is added to `layer`. If `allow_combinations` is true, the function also
+  // tries to reach the value with several equal increments, or with two different ones.
+  void expand_needed_ambiguous(Layer& layer, size_t s, bool allow_combinations, Layer& next);
   // Keeps only the `width` most promising search states in `layer`, and drops all others.
-  void cut(Layer& layer, size_t width);
+  void keep_best_states(Layer& layer, size_t width);
 
-  // Makes `to` a copy of `from`. If there is not enough memory, `to` stays unchanged, and is_full()
-  // returns true from then on.
+  // Makes `to` a copy of `from`. If there is not enough memory, `to` stays unchanged, and
+  // is_out_of_memory() returns true from then on.
   void copy(const Layer& from, Layer& to);
   // Frees the memory of the layer and leaves it empty.
   void free(Layer& layer);
@@ -204,11 +205,13 @@ class StateSpace {
   // states still refer to them, so the caller must set each State::trail to 0.
   void reset_trails();
   // Returns true if the recorded search paths (trails) use so much memory that the caller should
-  // clean them up with keep_trails().
-  bool trails_are_many() const { return trails_.size() + trail_ops_.size() > trail_count_many_; }
+  // clean them up with compact_trails().
+  bool should_compact_trails() const {
+    return trails_.size() + trail_ops_.size() > trail_compact_threshold_;
+  }
   // Frees memory. For each state, the search stores a trail: the list of operations that led to
   // that state. This function keeps the trails of the states in `layers`, and deletes all others.
-  void keep_trails(const std::vector<Layer*>& layers);
+  void compact_trails(const std::vector<Layer*>& layers);
 
  private:
   // The sequence of operations that led to a state. To save memory, a trail stores only what it
@@ -236,43 +239,43 @@ class StateSpace {
   void load_ops(const CounterOps& ops);
   void load_classes(const CounterOps& ops);
   uint64_t since_first_invoke(int64_t time) const;
-  void settle();
-  void enable();
-  bool take_observers();
-  void take_increment(uint32_t p);
-  bool same_frontier(const Layer& layer, const State& state) const;
-  bool spent_no_more(const uint32_t* used) const;
+  void apply_forced_steps();
+  void enable_ready_ops();
+  bool apply_read_only_ops();
+  void apply_increment(uint32_t p);
+  bool has_same_progress(const Layer& layer, const State& state) const;
+  bool uses_subset_of_scratch(const uint32_t* used) const;
   void add_scratch(Layer& layer, uint32_t parent);
-  bool is_surpassed(const Layer& layer) const;
+  bool is_scratch_redundant(const Layer& layer) const;
   void put_into_table(Layer& layer, size_t s) const;
   void rebuild_table(Layer& layer);
   void push_trail_op(uint32_t index);
   bool make_room(Layer& layer, size_t pending_count, size_t candidate_count);
   void load_scratch(const Layer& layer, size_t s, size_t skip);
-  bool available(const Layer& layer, size_t s, size_t c, int64_t value) const;
-  void use(size_t c);
+  bool can_apply_ambiguous(const Layer& layer, size_t s, size_t c, int64_t value) const;
+  void apply_ambiguous(size_t c);
   std::pair<size_t, size_t> classes_of(__int128 delta) const;
-  bool covers(uint32_t other, uint32_t p) const;
-  uint32_t equal_ones(const Layer& layer, size_t s, size_t c, __int128 missing) const;
-  void add_several(Layer& layer, size_t s, size_t i, Layer& next);
-  void add_directed(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next);
+  bool is_earlier_equivalent(uint32_t other, uint32_t p) const;
+  uint32_t count_equal_increments(const Layer& layer, size_t s, size_t c, __int128 missing) const;
+  void add_combinations(Layer& layer, size_t s, size_t i, Layer& next);
+  void apply_batch_and_op(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next);
 
   // The search records the steps that it tries. It deletes no abandoned steps until the record has
   // this many entries, because that would free little memory.
-  static constexpr size_t kTrailCountMany = size_t{1} << 16;
+  static constexpr size_t kTrailThresholdMin = size_t{1} << 16;
 
   const int64_t initial_;
   Budget& budget_;
-  bool full_ = false;
+  bool out_of_memory_ = false;
   mutable uint64_t extra_work_ = 0;  // measured in words of memory that were read or copied
   // The search records every path that it tries. When the record grows beyond this many entries,
   // the search deletes the abandoned paths to free memory.
-  size_t trail_count_many_ = kTrailCountMany;
+  size_t trail_compact_threshold_ = kTrailThresholdMin;
   size_t variant_count_max_ = kNoLimit;
   std::vector<SearchOp> ops_;  // sorted by (invoke, ret, index)
-  // State::lateness is a sum of many times in nanoseconds, which could overflow. To prevent this,
-  // each time is shifted to the right by this number of bits before it is added.
-  uint32_t lateness_shift_ = 0;
+  // State::return_time_sum is a sum of many times in nanoseconds, which could overflow. To prevent
+  // this, each time is shifted to the right by this number of bits before it is added.
+  uint32_t return_time_shift_ = 0;
   std::vector<AmbiguousClass> classes_;  // sorted by (delta, lower, upper)
   std::vector<Trail> trails_;            // element 0 is an empty order, with which all others begin
   std::vector<uint32_t> trail_ops_;
@@ -281,8 +284,8 @@ class StateSpace {
   State scratch_;
   // True if the cached value scratch_.limit is up to date. That value is the earliest return time
   // of all pending operations. So if you remove the operation with that return time, you must set
-  // this flag to false. enable() then recomputes the value before using it.
-  bool limit_holds_ = false;
+  // this flag to false. enable_ready_ops() then recomputes the value before using it.
+  bool is_earliest_return_valid_ = false;
   std::vector<uint32_t> scratch_pending_;
   // The increments that the search can try next, as indexes into scratch_pending_. Only the first
   // scratch_.candidate_count elements are valid. Do not rely on size(), because we never shrink

@@ -56,7 +56,7 @@ bool lanes_are_in_order(const History& history) {
     uint64_t sequence;
     int64_t ret;
     // True if the client may start another operation, because its previous one has returned.
-    bool goes_on;
+    bool has_returned;
   };
   std::unordered_map<uint64_t, Lane> lanes;
   for (const Operation& op : history) {
@@ -64,7 +64,7 @@ bool lanes_are_in_order(const History& history) {
     const auto [it, fresh] = lanes.try_emplace(op.client, now);
     if (fresh) continue;
     Lane& before = it->second;
-    if (!before.goes_on || op.invoke_ns < before.ret || op.sequence <= before.sequence) {
+    if (!before.has_returned || op.invoke_ns < before.ret || op.sequence <= before.sequence) {
       return false;
     }
     before = now;

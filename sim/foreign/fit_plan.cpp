@@ -28,7 +28,7 @@ void fit_params(const System& system, Params& params) {
   // requests to the leader, which many systems do not do.
   params.mutable_workload()->set_one_node_percent(0);
   system.adjust(params);
-  for (int number = FaultKind_MIN; number <= kLastDrawnKind; ++number) {
+  for (int number = FaultKind_MIN; number <= kLastRandomFaultKind; ++number) {
     const auto kind = static_cast<FaultKind>(number);
     const bool fits = is_allowed(system, kind) && params.nodes() >= traits_of(kind).nodes_min;
     if (!fits) set_weight(*params.mutable_faults(), kind, 0);
@@ -46,7 +46,7 @@ void fit_plan(const System& system, std::vector<Fault>& plan) {
   for (Fault& fault : plan) {
     if (!fault.trigger().when().has_note()) continue;
     NoteSeen& note = *fault.mutable_trigger()->mutable_when()->mutable_note();
-    const NoteKind drawn = *note_named(note.name());
+    const NoteKind drawn = *parse_note_kind(note.name());
     if (std::count(kGeneralNotes.begin(), kGeneralNotes.end(), drawn) > 0) continue;
     // Replace this Tally-specific trigger with an event that any Raft implementation can have, such
     // as a node becoming leader.

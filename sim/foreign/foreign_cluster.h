@@ -29,6 +29,7 @@ class ForeignCluster final : public Cluster {
   Oracles& oracles() override { return oracles_; }
   bool has_sessions() const override { return false; }
   bool has_status() const override { return has_status_; }
+  bool needs_all_nodes() const override { return system_->needs_all_nodes(); }
 
   void after_step(Host& stepped) override {
     const auto& host = static_cast<const ForeignHost&>(stepped);

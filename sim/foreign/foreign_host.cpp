@@ -19,7 +19,7 @@ void ForeignHost::create_node() {
   has_stopped_ = false;
   random_count_ = 0;
   senders_.clear();
-  traced_.clear();
+  trace_text_.clear();
   notes_.clear();
   step_text_.clear();
   node_ = system_.start_node(*this);
@@ -37,8 +37,8 @@ void ForeignHost::create_node() {
   note(NoteKind::recovered,
        node_->status() ? "starts from disk: term {}, log ends at {}" : "starts from disk",
        now.term.value(), now.last_index.value());
-  before_ = now;
-  before_.role = NodeStatus::Role::kFollower;
+  previous_status_ = now;
+  previous_status_.role = NodeStatus::Role::kFollower;
   end_step(now);
 }
 
@@ -132,7 +132,7 @@ void ForeignHost::answer(SystemAnswer answer) {
 }
 
 void ForeignHost::trace(std::string_view text) {
-  if (is_traced_) add_to_list(traced_, "; ", text);
+  if (is_traced_) add_to_list(trace_text_, "; ", text);
 }
 
 void ForeignHost::violate(std::string_view rule, std::string details) {
@@ -151,21 +151,21 @@ void ForeignHost::note(NoteKind kind, std::string_view format, uint64_t a, uint6
 // Called after the node has run. Finds out what the node has done, by comparing its new status with
 // the previous one.
 void ForeignHost::end_step(const NodeStatus& now) {
-  note_role(now);
-  note_log(now);
-  add_to_list(step_text_, "; ", std::exchange(traced_, {}));
-  before_ = now;
+  note_role_changes(now);
+  note_log_changes(now);
+  add_to_list(step_text_, "; ", std::exchange(trace_text_, {}));
+  previous_status_ = now;
 }
 
-void ForeignHost::note_role(const NodeStatus& now) {
+void ForeignHost::note_role_changes(const NodeStatus& now) {
   const uint64_t term = now.term.value();
-  const bool is_new_term = now.term != before_.term;
-  if (before_.is_leader() && (is_new_term || !now.is_leader())) {
+  const bool is_new_term = now.term != previous_status_.term;
+  if (previous_status_.is_leader() && (is_new_term || !now.is_leader())) {
     note(is_new_term ? NoteKind::stepped_down_higher_term : NoteKind::stepped_down_no_quorum,
-         "no longer leader of term {}", before_.term.value());
+         "no longer leader of term {}", previous_status_.term.value());
   }
   if (now.is_leader()) {
-    if (before_.is_leader() && !is_new_term) return;
+    if (previous_status_.is_leader() && !is_new_term) return;
     return note(NoteKind::became_leader, "elected leader of term {}, log ends at {}", term,
                 now.last_index.value());
   }
@@ -173,18 +173,18 @@ void ForeignHost::note_role(const NodeStatus& now) {
     return note(NoteKind::became_candidate, "campaigns in term {}", term);
   }
   if (is_new_term) note(NoteKind::higher_term_seen, "learns of term {}", term);
-  if (now.voted_for != kNoNode && (is_new_term || now.voted_for != before_.voted_for)) {
+  if (now.voted_for != kNoNode && (is_new_term || now.voted_for != previous_status_.voted_for)) {
     note(NoteKind::vote_granted, "votes for n{} in term {}", now.voted_for.value(), term);
   }
-  if (now.leader != kNoNode && now.leader != before_.leader) {
+  if (now.leader != kNoNode && now.leader != previous_status_.leader) {
     note(NoteKind::leader_found, "follows n{} in term {}", now.leader.value(), term);
   }
 }
 
-void ForeignHost::note_log(const NodeStatus& now) {
-  const LogIndex old_end = before_.last_index;
-  if (now.base_index > before_.base_index) {
-    if (now.base_index > std::max(old_end, before_.applied_index) ||
+void ForeignHost::note_log_changes(const NodeStatus& now) {
+  const LogIndex old_end = previous_status_.last_index;
+  if (now.base_index > previous_status_.base_index) {
+    if (now.base_index > std::max(old_end, previous_status_.applied_index) ||
         now.base_index > now.applied_index) {
       note(NoteKind::snapshot_installed, "replaces its log by a snapshot up to {}",
            now.base_index.value());
@@ -192,8 +192,9 @@ void ForeignHost::note_log(const NodeStatus& now) {
       note(NoteKind::snapshot_saved, "compacts its log up to {}", now.base_index.value());
     }
   }
-  const bool is_replaced = now.last_index < old_end ||
-                           (old_end > now.base_index && term_at(old_end) != before_.last_term);
+  const bool is_replaced =
+      now.last_index < old_end ||
+      (old_end > now.base_index && term_at(old_end) != previous_status_.last_term);
   if (is_replaced) {
     note(NoteKind::log_truncated, "drops entries: its log now ends at {} (term {})",
          now.last_index.value(), now.last_term.value());
@@ -201,12 +202,12 @@ void ForeignHost::note_log(const NodeStatus& now) {
     note(NoteKind::entries_appended, "its log grows to entry {} (term {})", now.last_index.value(),
          now.last_term.value());
   }
-  if (now.commit_index > before_.commit_index) {
+  if (now.commit_index > previous_status_.commit_index) {
     note(NoteKind::committed, "committed up to {}", now.commit_index.value());
   }
-  if (now.is_changing_members && !before_.is_changing_members) {
+  if (now.is_changing_members && !previous_status_.is_changing_members) {
     note(NoteKind::members_change_begun, "a change of the members begins", 0);
-  } else if (before_.is_changing_members && !now.is_changing_members) {
+  } else if (previous_status_.is_changing_members && !now.is_changing_members) {
     note(NoteKind::members_changed, "the change of the members ends", 0);
   }
 }

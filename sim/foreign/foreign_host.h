@@ -82,8 +82,8 @@ class ForeignHost final : public Host, private NodeEnv {
   // simulator cannot interrupt the node's code in the middle of a function.
   bool has_ended() const { return has_stopped_ || is_crashing(); }
   void note(NoteKind kind, std::string_view format, uint64_t a, uint64_t b = 0);
-  void note_role(const NodeStatus& now);
-  void note_log(const NodeStatus& now);
+  void note_role_changes(const NodeStatus& now);
+  void note_log_changes(const NodeStatus& now);
   void end_step(const NodeStatus& now);
 
   System& system_;
@@ -102,7 +102,7 @@ class ForeignHost final : public Host, private NodeEnv {
   std::vector<Sender> senders_;
   // The node's status before its current step. Comparing it with the new status shows what the step
   // has changed.
-  NodeStatus before_;
+  NodeStatus previous_status_;
   // The events from the node's last step, such as "became leader", in two forms:
   // - notes_ is for the simulator, which can start a fault when a certain event happens.
   // - step_text_ is for people, who read it in the trace.
@@ -110,7 +110,7 @@ class ForeignHost final : public Host, private NodeEnv {
   std::string step_text_;
   // The text that the node has written with trace() during its current step. It is added to the
   // trace when the step ends.
-  std::string traced_;
+  std::string trace_text_;
   // members() returns a reference to this object.
   mutable Members members_;
 };

@@ -16,7 +16,7 @@ uint64_t hash_of(const SystemNode::LogEntry& entry) {
 
 }  // namespace
 
-bool GeneralOracles::are_quorum(const std::vector<NodeId>& ids) const {
+bool GeneralOracles::is_quorum(const std::vector<NodeId>& ids) const {
   if (ids.empty()) return false;
   return std::all_of(hosts_.begin(), hosts_.end(), [&](const auto& host) {
     if (!host->has_node()) return true;
@@ -25,46 +25,47 @@ bool GeneralOracles::are_quorum(const std::vector<NodeId>& ids) const {
   });
 }
 
-void GeneralOracles::after_step(const Subject& subject) {
-  const NodeStatus now = subject.node.status().value_or(NodeStatus());
-  Watched& watched = watched_[subject.id];
-  if (watched.start_count != subject.start_count) watched = {subject.start_count, {}};
-  const NodeStatus before = std::exchange(watched.status, now);
+void GeneralOracles::after_step(const RunningNode& running) {
+  const NodeStatus now = running.node.status().value_or(NodeStatus());
+  PreviousStatus& previous = previous_statuses_[running.id];
+  if (previous.start_count != running.start_count) previous = {running.start_count, {}};
+  const NodeStatus before = std::exchange(previous.status, now);
   if (now.term < before.term) {
     violate("monotone", "a term went back",
-            fmt::format("n{} goes from term {} to {}", subject.id.value(), before.term.value(),
+            fmt::format("n{} goes from term {} to {}", running.id.value(), before.term.value(),
                         now.term.value()));
   }
-  if (now.is_leader() && (!before.is_leader() || now.term != before.term))
-    check_leader(subject, now);
-  check_committed(subject, now, before.commit_index);
-  if (now.applied_index != before.applied_index) check_state(subject, now.applied_index);
+  if (now.is_leader() && (!before.is_leader() || now.term != before.term)) {
+    check_leader(running, now);
+  }
+  check_committed(running, now, before.commit_index);
+  if (now.applied_index != before.applied_index) check_state(running, now.applied_index);
 }
 
 // Returns true if the node's log entry at this index is not the entry that was committed there.
-bool GeneralOracles::differs(const Subject& subject, LogIndex index) const {
+bool GeneralOracles::differs_from_committed(const RunningNode& running, LogIndex index) const {
   const Committed& committed = committed_[index.value() - 1];
-  const SystemNode::LogEntry entry = subject.node.entry(index);
+  const SystemNode::LogEntry entry = running.node.entry(index);
   return committed.node != kNoNode &&
          (committed.term != entry.term || committed.hash != hash_of(entry));
 }
 
 // Checks a node that has just become the leader.
-void GeneralOracles::check_leader(const Subject& subject, const NodeStatus& status) {
-  const NodeId first = leaders_.emplace(status.term, subject.id).first->second;
-  if (first != subject.id) {
+void GeneralOracles::check_leader(const RunningNode& running, const NodeStatus& status) {
+  const NodeId first = leaders_.emplace(status.term, running.id).first->second;
+  if (first != running.id) {
     return violate("election safety", "two leaders in one term",
-                   fmt::format("n{} leads term {}, as n{} does or did", subject.id.value(),
+                   fmt::format("n{} leads term {}, as n{} does or did", running.id.value(),
                                status.term.value(), first.value()));
   }
   for (LogIndex index = status.base_index + 1; index <= committed_index(); ++index) {
     const Committed& committed = committed_[index.value() - 1];
     if (committed.node == kNoNode || committed.committed_in >= status.term) continue;
-    if (index <= status.last_index && !differs(subject, index)) continue;
+    if (index <= status.last_index && !differs_from_committed(running, index)) continue;
     return violate(
         "leader completeness", "a leader lacks a committed entry",
         fmt::format("n{} leads term {} without entry {} of term {}, which n{} committed in term {}",
-                    subject.id.value(), status.term.value(), index.value(), committed.term.value(),
+                    running.id.value(), status.term.value(), index.value(), committed.term.value(),
                     committed.node.value(), committed.committed_in.value()),
         {}, {}, index);
   }
@@ -72,11 +73,11 @@ void GeneralOracles::check_leader(const Subject& subject, const NodeStatus& stat
 
 // Checks that this node has committed the same entries as the other nodes. Previous calls have
 // already checked its log up to index `checked`.
-void GeneralOracles::check_committed(const Subject& subject, const NodeStatus& status,
+void GeneralOracles::check_committed(const RunningNode& running, const NodeStatus& status,
                                      LogIndex checked) {
   if (status.commit_index > status.last_index) {
     return violate("state machine safety", "committed beyond the log",
-                   fmt::format("n{} commits {}, its log ends at {}", subject.id.value(),
+                   fmt::format("n{} commits {}, its log ends at {}", running.id.value(),
                                status.commit_index.value(), status.last_index.value()));
   }
   if (status.commit_index > committed_index()) committed_.resize(status.commit_index.value());
@@ -85,27 +86,28 @@ void GeneralOracles::check_committed(const Subject& subject, const NodeStatus& s
   for (LogIndex index = std::max(checked, status.base_index + 1); index <= status.commit_index;
        ++index) {
     Committed& committed = committed_[index.value() - 1];
-    const SystemNode::LogEntry entry = subject.node.entry(index);
-    if (committed.node == kNoNode)
-      committed = {subject.id, status.term, entry.term, hash_of(entry)};
-    if (!differs(subject, index)) continue;
+    const SystemNode::LogEntry entry = running.node.entry(index);
+    if (committed.node == kNoNode) {
+      committed = {running.id, status.term, entry.term, hash_of(entry)};
+    }
+    if (!differs_from_committed(running, index)) continue;
     return violate("state machine safety", "two entries committed at one index",
                    fmt::format("n{} commits entry {} of term {}, but n{} has committed another "
                                "entry there, of term {}",
-                               subject.id.value(), index.value(), entry.term.value(),
+                               running.id.value(), index.value(), entry.term.value(),
                                committed.node.value(), committed.term.value()),
                    {}, {}, index);
   }
 }
 
-void GeneralOracles::check_state(const Subject& subject, LogIndex applied) {
-  const Counters* counters = subject.node.counters();
+void GeneralOracles::check_state(const RunningNode& running, LogIndex applied) {
+  const Counters* counters = running.node.counters();
   const uint64_t hash = counters == nullptr ? 0 : counters->hash();
-  const State& first = states_.try_emplace(applied, State{subject.id, hash}).first->second;
+  const State& first = states_.try_emplace(applied, State{running.id, hash}).first->second;
   if (first.hash == hash) return;
   violate("state machine safety", "two states after the same entries",
           fmt::format("after entry {}, the counters of n{} differ from those that n{} had",
-                      applied.value(), subject.id.value(), first.node.value()),
+                      applied.value(), running.id.value(), first.node.value()),
           {}, {}, applied);
 }
 

@@ -24,16 +24,16 @@ class GeneralOracles final : public Oracles {
 
   // A running node that is to be checked. `start_count` says how often the node has been started,
   // so a new value shows that it has restarted.
-  struct Subject {
+  struct RunningNode {
     NodeId id;
     uint64_t start_count;
     const SystemNode& node;
   };
   // Call this each time that a node has run.
-  void after_step(const Subject& subject);
+  void after_step(const RunningNode& running);
 
   LogIndex committed_index() const override { return LogIndex(committed_.size()); }
-  bool are_quorum(const std::vector<NodeId>& ids) const override;
+  bool is_quorum(const std::vector<NodeId>& ids) const override;
 
  private:
   // An entry that at least one node has committed.
@@ -55,18 +55,18 @@ class GeneralOracles final : public Oracles {
   };
   // Some checks compare a node's new status with its old one, for example to see that its term
   // never decreases. This struct holds the old status. It is reset when the node restarts.
-  struct Watched {
+  struct PreviousStatus {
     uint64_t start_count = 0;
     NodeStatus status;
   };
 
-  bool differs(const Subject& subject, LogIndex index) const;
-  void check_leader(const Subject& subject, const NodeStatus& status);
-  void check_committed(const Subject& subject, const NodeStatus& status, LogIndex checked);
-  void check_state(const Subject& subject, LogIndex applied);
+  bool differs_from_committed(const RunningNode& running, LogIndex index) const;
+  void check_leader(const RunningNode& running, const NodeStatus& status);
+  void check_committed(const RunningNode& running, const NodeStatus& status, LogIndex checked);
+  void check_state(const RunningNode& running, LogIndex applied);
 
   const Hosts& hosts_;
-  std::map<NodeId, Watched> watched_;
+  std::map<NodeId, PreviousStatus> previous_statuses_;
   std::map<Term, NodeId> leaders_;
   // All committed entries. The first element is the entry at index 1.
   std::vector<Committed> committed_;

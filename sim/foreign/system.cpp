@@ -10,7 +10,7 @@ namespace {
 
 // A user can call set_system() to test another system instead of Tally. This variable then holds
 // the function that creates that system. Otherwise, it is null.
-MakeSystem make_own_system;
+MakeSystem custom_system_factory;
 
 }  // namespace
 
@@ -35,12 +35,12 @@ bool System::survives(FaultKind kind) const {
   }
 }
 
-void set_system(MakeSystem make) { make_own_system = std::move(make); }
+void set_system(MakeSystem make) { custom_system_factory = std::move(make); }
 
-bool has_own_system() { return make_own_system != nullptr; }
+bool has_own_system() { return custom_system_factory != nullptr; }
 
 std::unique_ptr<System> make_system(const Params& params) {
-  if (make_own_system) return make_own_system();
+  if (custom_system_factory) return custom_system_factory();
   return params.groups() > 1 ? make_groups_system(params) : nullptr;
 }
 

@@ -172,11 +172,11 @@ function continueDrag(event) {
 // measured from the top of the canvas.
 function rowOf(node) {
   const scroll = byId("picture").scrollTop;
-  const lane = lanes[node] ?? { top: 0, bottom: 0 };
-  return { top: lane.top - scroll - 4, bottom: lane.bottom - scroll + chart + 8 };
+  const row = endpointRows[node] ?? { top: 0, bottom: 0 };
+  return { top: row.top - scroll - 4, bottom: row.bottom - scroll + chart + 8 };
 }
 
-// The user adds a fault by dragging the mouse over the lanes (rows) of nodes. Returns these nodes.
+// The user adds a fault by dragging the mouse over the rows of nodes. Returns these nodes.
 function drawnNodes() {
   const [top, bottom] = [drag.y, drag.endY].sort((a, b) => a - b).map((y) => y - drag.bounds.top);
   return statesOf
@@ -201,7 +201,7 @@ function endDrag(event) {
     return repeat();
   }
   if (!nodes.length)
-    return tell("wrong", `${tool.name}: drag over the lane of a node, such as n1.`);
+    return tell("wrong", `${tool.name}: drag over the row of a node, such as n1.`);
   const [begin, end] = [x, endX].sort((a, b) => a - b).map((at) => timeAt(at - bounds.left));
   const usual = (view.to - view.from) / 8; // the length of a fault if the user only clicks
   const fault = {
@@ -381,13 +381,13 @@ async function compare() {
     tell("", [`${verdicts} The change had no effect on any node or client.`, undo]);
   } else {
     const show = button(timeText(at), "Show this moment", () => showMoment(at));
-    const bars = ". After that, thin bars above the lanes show the run before the change.";
+    const bars = ". After that, thin bars above the rows show the run before the change.";
     tell("", [`${verdicts} Both runs are the same until`, show, bars, undo]);
   }
   draw();
 }
 
-// Draws a thin bar above the lane (row) of each node. The bar shows the role that the node had
+// Draws a thin bar above the row of each node. The bar shows the role that the node had
 // before the user changed the run. It begins when the node did something different for the first
 // time, because until then, both runs are the same for this node.
 function drawEarlier() {
@@ -399,7 +399,7 @@ function drawEarlier() {
       const begin = Math.floor(Math.max(x, xOf(parted)));
       if (end <= begin) return;
       pen.fillStyle = state.power === POWER_DOWN ? colour("off") : colour(ROLE_COLOURS[state.role]);
-      pen.fillRect(begin, lanes[node].top - 6, Math.ceil(end) - begin, 4);
+      pen.fillRect(begin, endpointRows[node].top - 6, Math.ceil(end) - begin, 4);
     });
   });
   verticalLine(earlier.at, colour("soft"), [2, 3]);

@@ -218,7 +218,7 @@ const taskOf = (place) => place && STORIES[place[0]].steps[place[1]].task;
 function drawTask() {
   const task = taskOf(tourPlace());
   if (!task || tool.name !== task.tool) return;
-  const { top, bottom } = lanes[0];
+  const { top, bottom } = endpointRows[0];
   const [x, end] = [xOf(task.begin), xOf(task.end)];
   pen.setLineDash([6, 4]);
   pen.lineWidth = 2;

@@ -59,17 +59,17 @@ function select(id) {
   view.selected = thing ? id : "";
   byId("tip").hidden = true;
   fillDetails(thing);
-  if (thing) scrollToLane(thing);
+  if (thing) scrollToRow(thing);
   if (shownTab === "show-logs") fillLog();
   markStory();
   changed();
   return thing ? thing.at : null;
 }
 
-// Scrolls the picture up or down if the lane (row) of the selected thing is not visible.
-function scrollToLane({ operation, nodes, lines }) {
+// Scrolls the picture up or down if the row of the selected thing is not visible.
+function scrollToRow({ operation, nodes, lines }) {
   const endpoint = nodes?.[0] ?? endpointNames.get(lines?.[0]?.who);
-  const top = operation ? operationRows.get(operation.lane) : lanes[endpoint]?.top;
+  const top = operation ? operationRows.get(operation.lane) : endpointRows[endpoint]?.top;
   const box = byId("picture");
   if (top === undefined) return;
   if (top - AXIS < box.scrollTop) box.scrollTop = top - AXIS - 10;
@@ -299,7 +299,7 @@ function thingAt(x, y) {
     const one = operations[operation];
     return { id: `o${operation}`, text: `${one.name}\n${one.label}` };
   }
-  const node = lanes.findIndex((lane, i) => i < run.nodes && y >= lane.top && y <= lane.bottom);
+  const node = endpointRows.findIndex((row, i) => i < run.nodes && y >= row.top && y <= row.bottom);
   let nearest = null;
   let distance = 6;
   if (node < 0) {
@@ -326,18 +326,18 @@ function thingAt(x, y) {
         `${fate ? ` (${fate})` : ""}\n${messageText(nearest)}`,
     };
   }
-  const lane = lanes.findIndex(
+  const index = endpointRows.findIndex(
     (one, i) => i < run.nodes && y >= one.top && y <= one.bottom + chart + 4,
   );
-  if (lane < 0) return null;
-  const state = statesOf[lane][firstWhere(statesOf[lane], (one) => one.at > at) - 1];
+  if (index < 0) return null;
+  const state = statesOf[index][firstWhere(statesOf[index], (one) => one.at > at) - 1];
   if (!state) return null;
   return {
-    id: `n${lane + 1}@${Math.max(Math.round(at), 0)}`,
+    id: `n${index + 1}@${Math.max(Math.round(at), 0)}`,
     text:
       state.power === POWER_DOWN
-        ? `${nameOf(lane)} is down`
-        : `${nameOf(lane)}: ${ROLES[state.role]}, term ${state.term}\nlog ends at ${state.last}, ` +
+        ? `${nameOf(index)} is down`
+        : `${nameOf(index)}: ${ROLES[state.role]}, term ${state.term}\nlog ends at ${state.last}, ` +
           `durable ${state.durable}, committed ${state.committed}, applied ${state.applied}`,
   };
 }

@@ -32,11 +32,11 @@ function resize() {
   canvas.style.width = `${width}px`;
   canvas.style.height = `${height}px`;
   chart = CHART_MIN;
-  const free = height - placeLanes();
+  const free = height - placeRows();
   chart += Math.max(Math.min(Math.floor(free / run.nodes), 50), 0);
-  contentHeight = placeLanes();
-  // The canvas is only as large as the visible part of the picture. If the lanes (the rows of nodes
-  // and clients) need more space than that, the empty element `below` makes the picture scroll.
+  contentHeight = placeRows();
+  // The canvas is only as large as the visible part of the picture. If the rows need more space
+  // than that, the empty element `below` makes the picture scroll.
   byId("below").style.height = `${Math.max(contentHeight - height, 0)}px`;
   draw();
 }
@@ -48,7 +48,7 @@ function draw() {
   pen.translate(0, -byId("picture").scrollTop);
   pen.font = "12px system-ui, 'Segoe UI', Roboto, 'DejaVu Sans', sans-serif";
   pen.textBaseline = "middle";
-  drawFaultedLanes();
+  drawFaultedRows();
   drawCharts();
   drawMessages();
   for (let node = 0; node < run.nodes; ++node) drawRoles(node);
@@ -94,7 +94,7 @@ function label(texts, x, end, y, ink) {
   return begin + widthOf(text);
 }
 
-function drawFaultedLanes() {
+function drawFaultedRows() {
   pen.fillStyle = colour("fault");
   for (const fault of faults) {
     const x = xOf(fault.begin);
@@ -103,7 +103,7 @@ function drawFaultedLanes() {
     pen.globalAlpha = 0.1;
     for (let node = 0; node < run.nodes; ++node) {
       if (!((fault.hosts >> node) & 1)) continue;
-      pen.fillRect(x, lanes[node].top - 6, end - x, BAND + chart + 18);
+      pen.fillRect(x, endpointRows[node].top - 6, end - x, BAND + chart + 18);
     }
   }
   pen.globalAlpha = 1;
@@ -152,7 +152,7 @@ function forVisibleStates(states, use) {
 }
 
 function drawRoles(node) {
-  const y = lanes[node].top;
+  const y = endpointRows[node].top;
   let bar = null;
   const finish = () => {
     if (!bar || bar.end <= left) return;
@@ -211,7 +211,7 @@ function drawCharts() {
   chartRange = { low: Math.max(Math.min(low, high - 3) - 1, 0), high: Math.max(high, 1) };
   const size = chartRange.high - chartRange.low;
   points.forEach((own, node) => {
-    const floor = lanes[node].bottom + 4 + chart;
+    const floor = endpointRows[node].bottom + 4 + chart;
     // Returns the horizontal parts of a curve. `y` is null in a part in which the node is down.
     const stepsOf = (field) => {
       const steps = [];
@@ -256,8 +256,8 @@ function drawCharts() {
 
 // Returns where the arrow of a message begins and ends on the canvas.
 function arrowOf(message) {
-  const from = lanes[message.from];
-  const to = lanes[message.to];
+  const from = endpointRows[message.from];
+  const to = endpointRows[message.to];
   const isDown = to.top > from.top;
   const isLost = message.fate >= FIRST_LOST_FATE && message.fate !== FATE_IGNORED;
   const x = xOf(message.sent);
@@ -300,16 +300,16 @@ function drawMessages() {
   // that drawing them does not take too long.
   const distance = Math.min(Math.max(60 / slant(), 1.5), 6);
   const styleCount = KINDS.length * 4;
-  const latest = new Float64Array(lanes.length * lanes.length * styleCount).fill(-Infinity);
+  const latest = new Float64Array(endpointRows.length ** 2 * styleCount).fill(-Infinity);
   const arrows = Array.from({ length: styleCount }, () => []);
   forVisibleMessages((message) => {
     const isLost = message.fate >= FIRST_LOST_FATE;
     // If the picture shows a long period, skip the arrows of requests, except for lost and
-    // highlighted ones. The bars in the lanes of the clients already show when there were requests.
+    // highlighted ones. The bars in the rows of the clients already show when there were requests.
     if (isSteep() && KINDS[message.kind].name === "requests" && !isLost && !isFound(message))
       return;
     const style = (message.kind * 2 + (isLost ? 1 : 0)) * 2 + (message.isBright ? 1 : 0);
-    const place = (message.from * lanes.length + message.to) * styleCount + style;
+    const place = (message.from * endpointRows.length + message.to) * styleCount + style;
     const x = xOf(message.at);
     if (x - latest[place] < distance) return;
     latest[place] = x;
@@ -387,7 +387,7 @@ const endOfOperation = (one) => (one.end < 0 ? run.end : one.end);
 function drawOperations() {
   // If the picture shows a long period, many bars are narrower than a pixel. Bars of the same style
   // without a visible gap between them are drawn as one rectangle. These are the unfinished
-  // rectangles, by their lanes.
+  // rectangles, by their endpointRows.
   const narrow = new Map();
   const finish = (one) => one && box(one.x, one.y, one.end - one.x, ROW - 4, one.ink, null, 0);
   for (const one of operations) {
@@ -462,15 +462,15 @@ function drawNames() {
     pen.fillText(text, left - 10, y);
   };
   if (faults.length) write("faults", AXIS + 14, colour("soft"));
-  lanes.forEach((lane, endpoint) => {
-    if (lane.bottom < lane.top) return;
-    write(nameOf(endpoint), lane.top + (endpoint < run.nodes ? BAND : ROW - 4) / 2, colour("ink"));
+  endpointRows.forEach((row, endpoint) => {
+    if (row.bottom < row.top) return;
+    write(nameOf(endpoint), row.top + (endpoint < run.nodes ? BAND : ROW - 4) / 2, colour("ink"));
     if (endpoint >= run.nodes) return;
     pen.save();
     pen.font = "10px system-ui, 'DejaVu Sans', sans-serif";
-    write(`${chartRange.high}`, lane.bottom + 6, colour("soft"));
-    write("log index", lane.bottom + 4 + chart / 2, colour("soft"));
-    write(`${chartRange.low}`, lane.bottom + chart + 2, colour("soft"));
+    write(`${chartRange.high}`, row.bottom + 6, colour("soft"));
+    write("log index", row.bottom + 4 + chart / 2, colour("soft"));
+    write(`${chartRange.low}`, row.bottom + chart + 2, colour("soft"));
     pen.restore();
   });
   pen.textAlign = "left";

@@ -254,18 +254,18 @@ for (const message of messages) {
 
 // The place of each endpoint (node or client) in the picture. The arrows of messages begin and end
 // at its top or bottom.
-let lanes = [];
+let endpointRows = [];
 // The vertical position of each lane. A lane is one of the concurrent sequences of operations of a
 // client.
 const operationRows = new Map();
 
-// Places all lanes (the rows of nodes and clients) below each other, and returns the height that
+// Places all rows of nodes and clients below each other, and returns the height that
 // they need.
-function placeLanes() {
-  lanes = [];
+function placeRows() {
+  endpointRows = [];
   let y = AXIS + (faultRows.length ? faultRows.length * 20 + 10 : 0) + 10;
   for (let node = 0; node < run.nodes; ++node) {
-    lanes.push({ top: y, bottom: y + BAND });
+    endpointRows.push({ top: y, bottom: y + BAND });
     y += BAND + chart + 24;
   }
   clientLanes.forEach((own, client) => {
@@ -275,9 +275,9 @@ function placeLanes() {
       y += ROW;
     }
     if (!own.size && !silent.has(run.nodes + client)) y += ROW;
-    lanes.push({ top, bottom: y - 4 });
+    endpointRows.push({ top, bottom: y - 4 });
     if (y > top) y += 6;
   });
   return y + 6;
 }
-let contentHeight = placeLanes();
+let contentHeight = placeRows();

@@ -49,19 +49,19 @@ struct FaultTraits {
   std::string_view fields = {};
   // True if this kind of fault always has an effect, no matter what the nodes do. Each random run
   // gets at least one such fault, so that it is sure to test something.
-  bool certain = false;
+  bool always_takes_effect = false;
   // True if the fault stops its target nodes, and they stay down until the fault ends.
   bool takes_down = false;
   // True if the fault damages data on disk. By default, the simulator injects such a fault only if
   // a quorum of the nodes stays undamaged, so that no committed entry is lost. The parameter
   // faults.damage_majority turns this protection off.
-  bool damages = false;
+  bool damages_disk = false;
   // True if the fault takes effect only when a disk call or a message occurs, as in "fail the next
   // sync". If none occurs, the fault does nothing.
   bool waits_for_call = false;
   // True if the fault is an instant action, such as a clock jump, that leaves nothing to undo
   // later. Fault::period_ms can make the action repeat.
-  bool at_once = false;
+  bool is_instant = false;
 };
 
 const FaultTraits& traits_of(FaultKind kind);

@@ -23,9 +23,9 @@ using ProtoMessage = google::protobuf::Message;
 // Provides the random choices for the parameters of a run. Each choice is computed only from the
 // seed and a name, such as "raft.heartbeat_ms". So adding a parameter does not change the choices
 // for the others.
-class Swarm {
+class ParamDrawer {
  public:
-  explicit Swarm(uint64_t seed) : seed_(seed) {}
+  explicit ParamDrawer(uint64_t seed) : seed_(seed) {}
 
   uint64_t bits(std::string_view path) const {
     return draw(seed_, static_cast<uint64_t>(Stream::kParam),
@@ -45,52 +45,53 @@ class Swarm {
   const uint64_t seed_;
 };
 
-void draw_raft(const Swarm& swarm, Params::Raft& raft) {
-  const int64_t election_ms = swarm.one_of("raft.election_timeout_ms", {50, 100, 200, 400, 1000});
+void draw_raft(const ParamDrawer& drawer, Params::Raft& raft) {
+  const int64_t election_ms = drawer.one_of("raft.election_timeout_ms", {50, 100, 200, 400, 1000});
   raft.set_election_timeout_ms(election_ms);
-  raft.set_heartbeat_ms(election_ms / swarm.one_of("raft.heartbeat_ms", {3, 5, 10}));
-  raft.set_append_entries(swarm.one_of("raft.append_entries", {1, 1, 2, 8, 64, 256}));
-  raft.set_append_bytes(swarm.one_of("raft.append_bytes", {1, 200, 65536, 262144}));
-  raft.set_inflight_appends(swarm.one_of("raft.inflight_appends", {1, 2, 4, 16}));
-  raft.set_waiting_requests(swarm.one_of("raft.waiting_requests", {3, 100, 10000, 10000}));
-  raft.set_request_timeout_ms(election_ms * swarm.one_of("raft.request_timeout_ms", {1, 3, 10}));
-  raft.set_grouping_us(swarm.one_of("raft.grouping_us", {0, 0, 0, 20, 500, 5000}));
+  raft.set_heartbeat_ms(election_ms / drawer.one_of("raft.heartbeat_ms", {3, 5, 10}));
+  raft.set_append_entries(drawer.one_of("raft.append_entries", {1, 1, 2, 8, 64, 256}));
+  raft.set_append_bytes(drawer.one_of("raft.append_bytes", {1, 200, 65536, 262144}));
+  raft.set_inflight_appends(drawer.one_of("raft.inflight_appends", {1, 2, 4, 16}));
+  raft.set_waiting_requests(drawer.one_of("raft.waiting_requests", {3, 100, 10000, 10000}));
+  raft.set_request_timeout_ms(election_ms * drawer.one_of("raft.request_timeout_ms", {1, 3, 10}));
+  raft.set_grouping_us(drawer.one_of("raft.grouping_us", {0, 0, 0, 20, 500, 5000}));
   // Choose how much the log may grow between snapshots: from 30 bytes (about one entry) to a size
   // that it never reaches.
   raft.set_snapshot_bytes(
-      swarm.one_of("raft.snapshot_bytes", {30, 90, 1000, 10000, 1'000'000'000}));
+      drawer.one_of("raft.snapshot_bytes", {30, 90, 1000, 10000, 1'000'000'000}));
   raft.set_snapshot_interval_ms(election_ms *
-                                swarm.one_of("raft.snapshot_interval_ms", {5, 100'000, 100'000}));
-  raft.set_snapshot_piece_bytes(swarm.one_of("raft.snapshot_piece_bytes", {1, 100, 65536}));
-  raft.set_kept_log_bytes(swarm.one_of("raft.kept_log_bytes", {0, 100, 5000}));
-  raft.set_deferral_us(raft.heartbeat_ms() * swarm.one_of("raft.deferral_us", {0, 50, 500, 1000}));
-  raft.set_entry_increments(swarm.one_of("raft.entry_increments", {1, 2, 256, 256}));
-  raft.set_priority_ms(election_ms * swarm.one_of("raft.priority_ms", {0, 0, 0, 0, 5, 40}));
-  raft.set_limits_ms(election_ms * swarm.one_of("raft.limits_ms", {0, 0, 0, 10}));
-  raft.set_lease_ms(election_ms * swarm.one_of("raft.lease_ms", {0, 0, 0, 0, 0, 0, 40, 100}) / 100);
+                                drawer.one_of("raft.snapshot_interval_ms", {5, 100'000, 100'000}));
+  raft.set_snapshot_piece_bytes(drawer.one_of("raft.snapshot_piece_bytes", {1, 100, 65536}));
+  raft.set_kept_log_bytes(drawer.one_of("raft.kept_log_bytes", {0, 100, 5000}));
+  raft.set_deferral_us(raft.heartbeat_ms() * drawer.one_of("raft.deferral_us", {0, 50, 500, 1000}));
+  raft.set_entry_increments(drawer.one_of("raft.entry_increments", {1, 2, 256, 256}));
+  raft.set_priority_ms(election_ms * drawer.one_of("raft.priority_ms", {0, 0, 0, 0, 5, 40}));
+  raft.set_limits_ms(election_ms * drawer.one_of("raft.limits_ms", {0, 0, 0, 10}));
+  raft.set_lease_ms(election_ms * drawer.one_of("raft.lease_ms", {0, 0, 0, 0, 0, 0, 40, 100}) /
+                    100);
 }
 
-void draw_network(const Swarm& swarm, int64_t election_ms, Params::Network& network) {
+void draw_network(const ParamDrawer& drawer, int64_t election_ms, Params::Network& network) {
   // Even the slowest normal message must take much less than an election timeout. Otherwise no node
   // could ever become leader.
-  const int64_t worst_us = election_ms * 1000 / swarm.one_of("network.latency", {10, 20, 50, 200});
+  const int64_t worst_us = election_ms * 1000 / drawer.one_of("network.latency", {10, 20, 50, 200});
   network.set_latency_us_max(worst_us);
-  network.set_latency_us_min(worst_us / swarm.one_of("network.latency_us_min", {1, 2, 10, 50}));
-  network.set_heavy_tail_ppm(swarm.one_of("network.heavy_tail_ppm", {0, 0, 1000, 20000}));
-  network.set_loss_ppm(swarm.one_of("network.loss_ppm", {0, 0, 1000, 10000, 100000}));
-  network.set_duplicate_ppm(swarm.one_of("network.duplicate_ppm", {0, 0, 5000, 100000}));
-  network.set_replay_ppm(swarm.one_of("network.replay_ppm", {0, 0, 2000, 20000}));
-  network.set_replay_ms_max(election_ms * swarm.one_of("network.replay_ms_max", {1, 4, 20}));
-  network.set_codec_ppm(swarm.one_of("network.codec_ppm", {0, 0, 10000, 100000}));
-  network.set_corrupt_ppm(swarm.one_of("network.corrupt_ppm", {0, 0, 50000, 500000}));
-  network.set_fifo(swarm.chance("network.fifo", 30));
+  network.set_latency_us_min(worst_us / drawer.one_of("network.latency_us_min", {1, 2, 10, 50}));
+  network.set_heavy_tail_ppm(drawer.one_of("network.heavy_tail_ppm", {0, 0, 1000, 20000}));
+  network.set_loss_ppm(drawer.one_of("network.loss_ppm", {0, 0, 1000, 10000, 100000}));
+  network.set_duplicate_ppm(drawer.one_of("network.duplicate_ppm", {0, 0, 5000, 100000}));
+  network.set_replay_ppm(drawer.one_of("network.replay_ppm", {0, 0, 2000, 20000}));
+  network.set_replay_ms_max(election_ms * drawer.one_of("network.replay_ms_max", {1, 4, 20}));
+  network.set_codec_ppm(drawer.one_of("network.codec_ppm", {0, 0, 10000, 100000}));
+  network.set_corrupt_ppm(drawer.one_of("network.corrupt_ppm", {0, 0, 50000, 500000}));
+  network.set_fifo(drawer.chance("network.fifo", 30));
   network.set_bandwidth_bytes_per_ms(
-      swarm.one_of("network.bandwidth_bytes_per_ms", {0, 0, 0, 500, 5000}));
-  network.set_queue_bytes(swarm.one_of("network.queue_bytes", {20000, 1000000}));
+      drawer.one_of("network.bandwidth_bytes_per_ms", {0, 0, 0, 500, 5000}));
+  network.set_queue_bytes(drawer.one_of("network.queue_bytes", {20000, 1000000}));
 }
 
-void draw_disk(const Swarm& swarm, int64_t election_ms, Params::Disk& disk) {
-  disk.set_segment_bytes(swarm.one_of("disk.segment_bytes", {1024, 4096, 16384, 65536}));
+void draw_disk(const ParamDrawer& drawer, int64_t election_ms, Params::Disk& disk) {
+  disk.set_segment_bytes(drawer.one_of("disk.segment_bytes", {1024, 4096, 16384, 65536}));
   constexpr int64_t kLargeWriteBytes = 100 * 1024;
   // A large write can span many log files (segments), and each file needs its own sync.
   const int64_t syncs_per_large_write = kLargeWriteBytes / disk.segment_bytes();
@@ -98,62 +99,63 @@ void draw_disk(const Swarm& swarm, int64_t election_ms, Params::Disk& disk) {
   // leader would step down.
   const int64_t worst_us =
       election_ms * 1000 /
-      std::max(syncs_per_large_write, swarm.one_of("disk.latency", {10, 30, 100, 1000}));
+      std::max(syncs_per_large_write, drawer.one_of("disk.latency", {10, 30, 100, 1000}));
   disk.set_sync_us_max(worst_us);
-  disk.set_sync_us_min(worst_us / swarm.one_of("disk.sync_us_min", {1, 3, 20}));
-  disk.set_write_us_max(worst_us / swarm.one_of("disk.write_us_max", {1, 10, 50}));
+  disk.set_sync_us_min(worst_us / drawer.one_of("disk.sync_us_min", {1, 3, 20}));
+  disk.set_write_us_max(worst_us / drawer.one_of("disk.write_us_max", {1, 10, 50}));
   disk.set_write_us_min(0);
-  disk.set_batch_bytes(swarm.one_of("disk.batch_bytes", {512, 4096, 1048576}));
+  disk.set_batch_bytes(drawer.one_of("disk.batch_bytes", {512, 4096, 1048576}));
 }
 
-void draw_clock(const Swarm& swarm, Params::Clock& clock) {
+void draw_clock(const ParamDrawer& drawer, Params::Clock& clock) {
   // The largest offset, 3000000000000 ms, does not fit into 32 bits. We include it to catch code
   // that stores times in 32-bit variables.
-  clock.set_offset_ms_max(swarm.one_of("clock.offset_ms_max", {0, 1000, 100000000, 3000000000000}));
-  clock.set_rate_ppm_max(swarm.one_of("clock.rate_ppm_max", {0, 100, 10000, 200000}));
+  clock.set_offset_ms_max(
+      drawer.one_of("clock.offset_ms_max", {0, 1000, 100000000, 3000000000000}));
+  clock.set_rate_ppm_max(drawer.one_of("clock.rate_ppm_max", {0, 100, 10000, 200000}));
 }
 
-void draw_workload(const Swarm& swarm, int64_t election_ms, Params::Workload& workload) {
-  workload.set_clients(swarm.between("workload.clients", 2, 8));
-  workload.set_names(swarm.one_of("workload.names", {1, 2, 4, 8}));
-  workload.set_pipeline(swarm.one_of("workload.pipeline", {1, 1, 2, 4}));
+void draw_workload(const ParamDrawer& drawer, int64_t election_ms, Params::Workload& workload) {
+  workload.set_clients(drawer.between("workload.clients", 2, 8));
+  workload.set_names(drawer.one_of("workload.names", {1, 2, 4, 8}));
+  workload.set_pipeline(drawer.one_of("workload.pipeline", {1, 1, 2, 4}));
   if (workload.clients() == 2 && workload.pipeline() == 4) workload.set_pipeline(16);
-  workload.set_get_percent(swarm.one_of("workload.get_percent", {10, 30, 60}));
-  workload.set_negative_percent(swarm.one_of("workload.negative_percent", {0, 50}));
-  workload.set_zero_percent(swarm.one_of("workload.zero_percent", {0, 5}));
-  workload.set_bounded_percent(swarm.one_of("workload.bounded_percent", {0, 0, 50}));
-  workload.set_bound(swarm.one_of("workload.bound", {50, 1000, 20000}));
-  workload.set_edge_percent(swarm.one_of("workload.edge_percent", {0, 0, 30}));
+  workload.set_get_percent(drawer.one_of("workload.get_percent", {10, 30, 60}));
+  workload.set_negative_percent(drawer.one_of("workload.negative_percent", {0, 50}));
+  workload.set_zero_percent(drawer.one_of("workload.zero_percent", {0, 5}));
+  workload.set_bounded_percent(drawer.one_of("workload.bounded_percent", {0, 0, 50}));
+  workload.set_bound(drawer.one_of("workload.bound", {50, 1000, 20000}));
+  workload.set_edge_percent(drawer.one_of("workload.edge_percent", {0, 0, 30}));
   workload.set_attempt_timeout_ms(election_ms *
-                                  swarm.one_of("workload.attempt_timeout_ms", {1, 2, 5, 20}));
+                                  drawer.one_of("workload.attempt_timeout_ms", {1, 2, 5, 20}));
   workload.set_operation_timeout_ms(election_ms *
-                                    swarm.one_of("workload.operation_timeout_ms", {4, 10, 40}));
-  workload.set_idle_percent(swarm.one_of("workload.idle_percent", {0, 0, 2}));
+                                    drawer.one_of("workload.operation_timeout_ms", {4, 10, 40}));
+  workload.set_idle_percent(drawer.one_of("workload.idle_percent", {0, 0, 2}));
   workload.set_session_timeout_ms(election_ms *
-                                  swarm.one_of("workload.session_timeout_ms", {3, 20, 1000}));
-  workload.set_session_idle_ms(swarm.one_of(
+                                  drawer.one_of("workload.session_timeout_ms", {3, 20, 1000}));
+  workload.set_session_idle_ms(drawer.one_of(
       "workload.session_idle_ms", {workload.session_timeout_ms() / 2, 100'000'000, 100'000'000}));
   // Use a tight session limit (two per client) only if sessions expire quickly. When a client
   // retries opening a session, it can leave an unused session behind, which takes up a slot until
   // it expires.
   const int64_t few =
       workload.session_timeout_ms() <= 20 * election_ms ? 2 * workload.clients() : 1000;
-  workload.set_sessions_max(swarm.one_of("workload.sessions_max", {few, 1000, 1000}));
-  workload.set_local_read_ms(swarm.one_of("workload.local_read_ms", {0, 1, 4}) * election_ms);
-  workload.set_leave_percent(swarm.one_of("workload.leave_percent", {0, 0, 10}));
-  workload.set_redirect_percent(swarm.one_of("workload.redirect_percent", {0, 50, 100}));
+  workload.set_sessions_max(drawer.one_of("workload.sessions_max", {few, 1000, 1000}));
+  workload.set_local_read_ms(drawer.one_of("workload.local_read_ms", {0, 1, 4}) * election_ms);
+  workload.set_leave_percent(drawer.one_of("workload.leave_percent", {0, 0, 10}));
+  workload.set_redirect_percent(drawer.one_of("workload.redirect_percent", {0, 50, 100}));
   workload.set_operations_max(0);
-  workload.set_silent_end(swarm.chance("workload.silent_end", 30));
-  workload.set_keyed_percent(swarm.one_of("workload.keyed_percent", {0, 0, 10}));
-  workload.set_asked_percent(swarm.one_of("workload.asked_percent", {0, 0, 5}));
-  workload.set_keys_max(swarm.one_of("workload.keys_max", {10, 100, 100}));
-  workload.set_reuse_percent(swarm.one_of("workload.reuse_percent", {0, 0, 5}));
-  workload.set_stranger_percent(swarm.one_of("workload.stranger_percent", {0, 0, 5}));
-  workload.set_resumed_percent(swarm.one_of("workload.resumed_percent", {0, 0, 10}));
-  workload.set_pipelined_percent(swarm.one_of("workload.pipelined_percent", {0, 0, 10}));
-  workload.set_one_node_percent(swarm.one_of("workload.one_node_percent", {0, 0, 50}));
-  workload.set_no_retry_percent(swarm.one_of("workload.no_retry_percent", {0, 0, 50}));
-  workload.set_unreached_percent(swarm.one_of("workload.unreached_percent", {0, 50}));
+  workload.set_silent_end(drawer.chance("workload.silent_end", 30));
+  workload.set_keyed_percent(drawer.one_of("workload.keyed_percent", {0, 0, 10}));
+  workload.set_asked_percent(drawer.one_of("workload.asked_percent", {0, 0, 5}));
+  workload.set_keys_max(drawer.one_of("workload.keys_max", {10, 100, 100}));
+  workload.set_reuse_percent(drawer.one_of("workload.reuse_percent", {0, 0, 5}));
+  workload.set_stranger_percent(drawer.one_of("workload.stranger_percent", {0, 0, 5}));
+  workload.set_resumed_percent(drawer.one_of("workload.resumed_percent", {0, 0, 10}));
+  workload.set_pipelined_percent(drawer.one_of("workload.pipelined_percent", {0, 0, 10}));
+  workload.set_one_node_percent(drawer.one_of("workload.one_node_percent", {0, 0, 50}));
+  workload.set_no_retry_percent(drawer.one_of("workload.no_retry_percent", {0, 0, 50}));
+  workload.set_unreached_percent(drawer.one_of("workload.unreached_percent", {0, 50}));
   workload.set_map(false);
   workload.set_records(false);
 }
@@ -169,29 +171,30 @@ int64_t entry_capacity(const Params& params) {
   return params.duration_ms() * 1000 * at_once / std::max<int64_t>(1, round_us);
 }
 
-void draw_faults(const Swarm& swarm, int64_t election_ms, int64_t nodes, Params::Faults& faults) {
-  const int64_t length_ms = election_ms * swarm.one_of("faults.length_ms_max", {2, 6, 12});
+void draw_faults(const ParamDrawer& drawer, int64_t election_ms, int64_t nodes,
+                 Params::Faults& faults) {
+  const int64_t length_ms = election_ms * drawer.one_of("faults.length_ms_max", {2, 6, 12});
   faults.set_length_ms_max(length_ms);
   // Choose the average time between the starts of two faults. It is short in some runs, so that
   // faults often overlap, and long in others, so that they rarely do.
   faults.set_interval_ms(
-      std::max(3 * election_ms, length_ms / swarm.one_of("faults.interval_ms", {1, 2, 3})));
+      std::max(3 * election_ms, length_ms / drawer.one_of("faults.interval_ms", {1, 2, 3})));
   // Choose when the cluster gets a break from faults, so that it can commit entries: 1 = at the
   // start of the run, 2 = at the end, 3 = both.
-  const int64_t calm = swarm.between("faults.calm", 1, 3);
+  const int64_t calm = drawer.between("faults.calm", 1, 3);
   faults.set_calm_start_ms((calm & 1) != 0 ? 15 * election_ms : 0);
   faults.set_calm_end_ms((calm & 2) != 0 ? 15 * election_ms : 0);
   // Choose at random which types of faults the run has: network faults, process faults, slowness
   // and disk faults. Each of the four bits of `classes` enables one type, and at least one bit is
   // set.
-  const int64_t classes = swarm.between("faults.classes", 1, 15);
+  const int64_t classes = drawer.between("faults.classes", 1, 15);
   const bool network = (classes & 1) != 0 && nodes > 1;
   const bool process = (classes & 2) != 0 || nodes == 1;
   const bool slow = (classes & 4) != 0;
   const bool disk = (classes & 8) != 0;
   const google::protobuf::Descriptor* descriptor = faults.GetDescriptor();
   const google::protobuf::Reflection* reflection = faults.GetReflection();
-  for (int kind = FaultKind_MIN; kind <= kLastDrawnKind; ++kind) {
+  for (int kind = FaultKind_MIN; kind <= kLastRandomFaultKind; ++kind) {
     const FaultTraits& traits = traits_of(static_cast<FaultKind>(kind));
     const bool on = (traits.group == FaultGroup::kNetwork && network) ||
                     (traits.group == FaultGroup::kProcess && process) ||
@@ -200,12 +203,12 @@ void draw_faults(const Swarm& swarm, int64_t election_ms, int64_t nodes, Params:
     const FieldDescriptor* field = descriptor->FindFieldByNumber(kind + 2);
     const std::string path = "faults." + field->name();
     const bool drawn = on && nodes >= traits.nodes_min;
-    reflection->SetInt64(&faults, field, drawn ? swarm.one_of(path, {0, 1, 1, 4}) : 0);
+    reflection->SetInt64(&faults, field, drawn ? drawer.one_of(path, {0, 1, 1, 4}) : 0);
   }
   faults.set_damage_majority(0);
   // An "aimed" fault begins at a certain event, such as an election, instead of at a random time.
   // Choose what percentage of the faults is aimed.
-  faults.set_aimed_percent(swarm.one_of("faults.aimed_percent", {0, 0, 40, 80}));
+  faults.set_aimed_percent(drawer.one_of("faults.aimed_percent", {0, 0, 40, 80}));
   // Make sure that each enabled category, such as network faults, has at least one fault that can
   // occur. The random weights chosen above could all be 0, and a fault with weight 0 never occurs.
   if (network) faults.set_partition(faults.partition() + 1);
@@ -216,20 +219,20 @@ void draw_faults(const Swarm& swarm, int64_t election_ms, int64_t nodes, Params:
 
 // In about one run in five, replaces the random mix of faults with a "theme": a few faults chosen
 // to provoke one rare, dangerous situation.
-void draw_theme(const Swarm& swarm, int64_t election_ms, Params& params) {
-  enum Theme : int64_t { kNoTheme, kLeadersFall, kLateFollowers };
+void draw_theme(const ParamDrawer& drawer, int64_t election_ms, Params& params) {
+  enum Theme : int64_t { kNoTheme, kIsolateNewLeaders, kLaggingFollowers };
   const int64_t theme =
-      swarm.one_of("theme", {kNoTheme, kNoTheme, kNoTheme, kNoTheme, kNoTheme, kNoTheme, kNoTheme,
-                             kNoTheme, kLeadersFall, kLateFollowers});
+      drawer.one_of("theme", {kNoTheme, kNoTheme, kNoTheme, kNoTheme, kNoTheme, kNoTheme, kNoTheme,
+                              kNoTheme, kIsolateNewLeaders, kLaggingFollowers});
   if (theme == kNoTheme || params.nodes() - params.spares() < 3) return;
   Params::Faults& faults = *params.mutable_faults();
-  for (int kind = FaultKind_MIN; kind <= kLastDrawnKind; ++kind) {
+  for (int kind = FaultKind_MIN; kind <= kLastRandomFaultKind; ++kind) {
     set_weight(faults, static_cast<FaultKind>(kind), 0);
   }
   faults.set_interval_ms(election_ms);
   faults.set_calm_start_ms(0);
   faults.set_calm_end_ms(15 * election_ms);
-  if (theme == kLeadersFall) {
+  if (theme == kIsolateNewLeaders) {
     // Cut off each new leader soon after its election. This fills the logs with uncommitted entries
     // from several different leaders.
     faults.set_isolate_leader(1);
@@ -310,25 +313,25 @@ Params calm_params() {
 }
 
 Params draw_params(uint64_t seed) {
-  const Swarm swarm(seed);
+  const ParamDrawer drawer(seed);
   Params params;
   // Spares are nodes that do not belong to the group when the run begins. In one of four runs,
   // there are one or two spares, and a simulated administrator can add them to the group.
-  params.set_spares(swarm.one_of("spares", {0, 0, 0, 0, 0, 0, 1, 2}));
-  params.set_nodes(swarm.one_of("nodes", {3, 3, 3, 5, 5, 4, 2, 7, 1}) + params.spares());
+  params.set_spares(drawer.one_of("spares", {0, 0, 0, 0, 0, 0, 1, 2}));
+  params.set_nodes(drawer.one_of("nodes", {3, 3, 3, 5, 5, 4, 2, 7, 1}) + params.spares());
   params.set_event_count_max(2'000'000);
   params.set_steady_ms(0);
   params.set_groups(1);
-  draw_raft(swarm, *params.mutable_raft());
+  draw_raft(drawer, *params.mutable_raft());
   const int64_t election_ms = params.raft().election_timeout_ms();
   // Give larger clusters less simulated time. They have more events per simulated second, so their
   // runs would otherwise take too long.
-  const int64_t timeouts = swarm.between("duration_ms", 40, 160);
+  const int64_t timeouts = drawer.between("duration_ms", 40, 160);
   params.set_duration_ms(election_ms * (30 + timeouts * 4 / (params.nodes() + 1)));
-  draw_network(swarm, election_ms, *params.mutable_network());
-  draw_disk(swarm, election_ms, *params.mutable_disk());
-  draw_clock(swarm, *params.mutable_clock());
-  draw_workload(swarm, election_ms, *params.mutable_workload());
+  draw_network(drawer, election_ms, *params.mutable_network());
+  draw_disk(drawer, election_ms, *params.mutable_disk());
+  draw_clock(drawer, *params.mutable_clock());
+  draw_workload(drawer, election_ms, *params.mutable_workload());
   // An idle client pauses for twice the session timeout, so that its session expires. Disable such
   // pauses if a single pause would take more than a tenth of the run.
   const int64_t idle_ms = 2 * params.workload().session_timeout_ms();
@@ -337,7 +340,7 @@ Params draw_params(uint64_t seed) {
   // their operations are computed from this number.
   auto& workload = *params.mutable_workload();
   const int64_t operations = std::clamp<int64_t>(
-      entry_capacity(params) / 3, 20, swarm.one_of("workload.think_us_max", {400, 1000, 2500}));
+      entry_capacity(params) / 3, 20, drawer.one_of("workload.think_us_max", {400, 1000, 2500}));
   const int64_t lanes = workload.clients() * workload.pipeline();
   workload.set_think_us_max(2 * params.duration_ms() * 1000 * lanes / operations);
   // Frequent retries could keep a slow cluster overloaded forever. So raise the clients' timeout
@@ -345,8 +348,8 @@ Params draw_params(uint64_t seed) {
   workload.set_attempt_timeout_ms(
       std::max(workload.attempt_timeout_ms(),
                3 * params.duration_ms() * lanes / std::max<int64_t>(1, entry_capacity(params))));
-  draw_faults(swarm, election_ms, params.nodes(), *params.mutable_faults());
-  draw_theme(swarm, election_ms, params);
+  draw_faults(drawer, election_ms, params.nodes(), *params.mutable_faults());
+  draw_theme(drawer, election_ms, params);
   // Leader leases are only safe if clocks do not jump. So disable them in runs with clock jumps, or
   // correct code could fail the test.
   if (params.faults().clock_jump() > 0) params.mutable_raft()->set_lease_ms(0);
@@ -359,9 +362,9 @@ Params draw_params(uint64_t seed) {
     // something to check even if the cluster later fails for good (which disk damage after a
     // membership change can cause).
     faults.set_calm_start_ms(15 * election_ms);
-    faults.set_change_members(swarm.one_of("faults.change_members", {2, 8}));
+    faults.set_change_members(drawer.one_of("faults.change_members", {2, 8}));
     if (params.nodes() >= traits_of(NEW_DISK).nodes_min) {
-      faults.set_new_disk(swarm.one_of("faults.new_disk", {0, 1, 4}));
+      faults.set_new_disk(drawer.one_of("faults.new_disk", {0, 1, 4}));
     }
   }
   // Shorten the interval between faults if necessary, so that about four faults fit into the run.

@@ -33,8 +33,8 @@ enum class Aspect : uint64_t {
   kSubject,
   kAfter,
   kPeriod,
-  kAtChange,
-  kAtWorst,
+  kAtMembersChange,
+  kAtHarmfulNote,
 };
 
 // We hash this key with the seed to decide at random whether to restart all nodes or only a
@@ -44,18 +44,18 @@ constexpr int64_t kAllHealedKey = 1000;
 
 // Makes the random choices for a run's faults. If all faults shared one random generator, changing
 // one fault would change all later ones. So each fault gets its own, independent random numbers.
-// The parameter `entry` is the fault's number, counted from 1.
-class Drawer {
+// The parameter `fault_id` is the fault's number, counted from 1.
+class FaultDrawer {
  public:
-  Drawer(uint64_t seed, const Params& params) : seed_(seed), params_(params) {}
+  FaultDrawer(uint64_t seed, const Params& params) : seed_(seed), params_(params) {}
 
-  int64_t between(uint64_t entry, Aspect aspect, int64_t low, int64_t high) const {
+  int64_t between(uint64_t fault_id, Aspect aspect, int64_t low, int64_t high) const {
     const uint64_t bits =
-        draw(seed_, static_cast<uint64_t>(Stream::kPlan), entry, static_cast<uint64_t>(aspect));
+        draw(seed_, static_cast<uint64_t>(Stream::kPlan), fault_id, static_cast<uint64_t>(aspect));
     return low + static_cast<int64_t>(scale(bits, static_cast<uint64_t>(high - low) + 1));
   }
 
-  FaultKind kind(uint64_t entry) const {
+  FaultKind kind(uint64_t fault_id) const {
     const Params::Faults& faults = params_.faults();
     const auto* descriptor = faults.GetDescriptor();
     const auto* reflection = faults.GetReflection();
@@ -63,12 +63,12 @@ class Drawer {
     // makes a kind more likely. The weights are protobuf fields of Params::Faults: kind N has the
     // field number N + 2.
     int64_t total = 0;
-    for (int kind = FaultKind_MIN; kind <= kLastDrawnKind; ++kind) {
+    for (int kind = FaultKind_MIN; kind <= kLastRandomFaultKind; ++kind) {
       total += reflection->GetInt64(faults, descriptor->FindFieldByNumber(kind + 2));
     }
     if (total == 0) return PARTITION;
-    int64_t left = between(entry, Aspect::kKind, 0, total - 1);
-    for (int kind = FaultKind_MIN; kind <= kLastDrawnKind; ++kind) {
+    int64_t left = between(fault_id, Aspect::kKind, 0, total - 1);
+    for (int kind = FaultKind_MIN; kind <= kLastRandomFaultKind; ++kind) {
       left -= reflection->GetInt64(faults, descriptor->FindFieldByNumber(kind + 2));
       if (left < 0) return static_cast<FaultKind>(kind);
     }
@@ -77,14 +77,14 @@ class Drawer {
 
   // Chooses at random how many milliseconds a repeating fault waits between its actions, for
   // example between two leadership transfers.
-  int64_t period_ms(uint64_t entry) const {
-    return between(entry, Aspect::kPeriod, params_.raft().heartbeat_ms(),
+  int64_t period_ms(uint64_t fault_id) const {
+    return between(fault_id, Aspect::kPeriod, params_.raft().heartbeat_ms(),
                    2 * params_.raft().election_timeout_ms());
   }
 
   // Adds one target to the fault: the leader in half of the cases, and otherwise a random node.
-  void target_one(uint64_t entry, Fault& fault) const {
-    const int64_t pick = between(entry, Aspect::kTarget, -params_.nodes(), params_.nodes() - 1);
+  void add_one_target(uint64_t fault_id, Fault& fault) const {
+    const int64_t pick = between(fault_id, Aspect::kTarget, -params_.nodes(), params_.nodes() - 1);
     Target& target = *fault.add_target();
     if (pick < 0) {
       target.set_role(LEADER);
@@ -96,10 +96,10 @@ class Drawer {
   // A network partition splits the nodes into two non-empty sides. This function picks one side at
   // random, and adds its nodes to `side`. It never picks the node `excluded`, if one is given.
   // REQUIRES: the cluster has at least two nodes.
-  void add_side(uint64_t entry, google::protobuf::RepeatedPtrField<Target>& side,
+  void add_side(uint64_t fault_id, google::protobuf::RepeatedPtrField<Target>& side,
                 int64_t excluded = 0) const {
     const int64_t nodes = params_.nodes();
-    const int64_t mask = between(entry, Aspect::kSide, 1, (int64_t{1} << nodes) - 2);
+    const int64_t mask = between(fault_id, Aspect::kSide, 1, (int64_t{1} << nodes) - 2);
     for (int64_t node = 1; node <= nodes; ++node) {
       if (node != excluded && (mask >> (node - 1) & 1) != 0) side.Add()->set_node(node);
     }
@@ -112,7 +112,8 @@ class Drawer {
 };
 
 // Chooses random values for the fields that a fault of this kind needs, such as its targets.
-void fill(const Drawer& drawer, uint64_t entry, const Params& params, Fault& fault) {
+void draw_fault_fields(const FaultDrawer& drawer, uint64_t fault_id, const Params& params,
+                       Fault& fault) {
   const bool alone = params.nodes() == 1;
   switch (fault.kind()) {
     case PARTITION:
@@ -121,46 +122,46 @@ void fill(const Drawer& drawer, uint64_t entry, const Params& params, Fault& fau
       if (alone) {
         fault.add_target()->set_node(1);
       } else {
-        drawer.add_side(entry, *fault.mutable_target());
+        drawer.add_side(fault_id, *fault.mutable_target());
       }
       if (fault.kind() == PARTITION) {
-        fault.set_clients(drawer.between(entry, Aspect::kClients, 1, 4) == 1);
+        fault.set_clients(drawer.between(fault_id, Aspect::kClients, 1, 4) == 1);
       }
       if (fault.kind() == FLAP) {
         const int64_t period_max = std::max<int64_t>(2, params.raft().election_timeout_ms());
-        fault.set_period_ms(drawer.between(entry, Aspect::kAmount, 1, period_max));
+        fault.set_period_ms(drawer.between(fault_id, Aspect::kAmount, 1, period_max));
       }
       break;
     case ISOLATE_LEADER:
       fault.add_target()->set_role(LEADER);
-      fault.set_clients(drawer.between(entry, Aspect::kClients, 1, 4) == 1);
+      fault.set_clients(drawer.between(fault_id, Aspect::kClients, 1, 4) == 1);
       break;
     case BRIDGE: {
-      const int64_t bridge = drawer.between(entry, Aspect::kTarget, 1, params.nodes());
+      const int64_t bridge = drawer.between(fault_id, Aspect::kTarget, 1, params.nodes());
       fault.add_target()->set_node(bridge);
-      if (params.nodes() > 2) drawer.add_side(entry, *fault.mutable_peer(), bridge);
+      if (params.nodes() > 2) drawer.add_side(fault_id, *fault.mutable_peer(), bridge);
       break;
     }
     case RING:
     case CRASH_ALL: break;
     case CRASH_POINT:
-      drawer.target_one(entry, fault);
+      drawer.add_one_target(fault_id, fault);
       fault.set_point(static_cast<CrashPoint>(
-          drawer.between(entry, Aspect::kPoint, CrashPoint_MIN, CrashPoint_MAX)));
+          drawer.between(fault_id, Aspect::kPoint, CrashPoint_MIN, CrashPoint_MAX)));
       break;
     case CLOCK_JUMP:
-      drawer.target_one(entry, fault);
+      drawer.add_one_target(fault_id, fault);
       fault.set_by_ms(
-          drawer.between(entry, Aspect::kAmount, 1, 4 * params.raft().election_timeout_ms()));
+          drawer.between(fault_id, Aspect::kAmount, 1, 4 * params.raft().election_timeout_ms()));
       break;
     case SLOW_DISK:
-      drawer.target_one(entry, fault);
-      fault.set_factor(int64_t{1} << drawer.between(entry, Aspect::kAmount, 1, 8));
+      drawer.add_one_target(fault_id, fault);
+      fault.set_factor(int64_t{1} << drawer.between(fault_id, Aspect::kAmount, 1, 8));
       break;
     case SLOW_LINK:
-      drawer.target_one(entry, fault);
+      drawer.add_one_target(fault_id, fault);
       fault.set_by_ms(
-          drawer.between(entry, Aspect::kAmount, 1, 2 * params.raft().election_timeout_ms()));
+          drawer.between(fault_id, Aspect::kAmount, 1, 2 * params.raft().election_timeout_ms()));
       break;
     case CRASH:
     case KILL:
@@ -171,53 +172,53 @@ void fill(const Drawer& drawer, uint64_t entry, const Params& params, Fault& fau
     case WIPE:
     case LOST_WRITE:
     case OLD_COPY:
-    case TAKE_SNAPSHOT: drawer.target_one(entry, fault); break;
+    case TAKE_SNAPSHOT: drawer.add_one_target(fault_id, fault); break;
     case TRANSFER:
       // In two cases out of three, request a single leadership transfer. Otherwise, keep passing
       // the leadership around among a random set of nodes.
-      if (drawer.between(entry, Aspect::kAmount, 1, 3) > 1) {
-        drawer.target_one(entry, fault);
+      if (drawer.between(fault_id, Aspect::kAmount, 1, 3) > 1) {
+        drawer.add_one_target(fault_id, fault);
       } else {
-        drawer.add_side(entry, *fault.mutable_target());
-        fault.set_period_ms(drawer.period_ms(entry));
+        drawer.add_side(fault_id, *fault.mutable_target());
+        fault.set_period_ms(drawer.period_ms(fault_id));
       }
       break;
     case CHANGE_MEMBERS:
-      drawer.add_side(entry, *fault.mutable_target());
-      fault.set_period_ms(drawer.period_ms(entry));
+      drawer.add_side(fault_id, *fault.mutable_target());
+      fault.set_period_ms(drawer.period_ms(fault_id));
       break;
     case NEW_DISK:
-      drawer.target_one(entry, fault);
-      fault.set_period_ms(drawer.period_ms(entry));
+      drawer.add_one_target(fault_id, fault);
+      fault.set_period_ms(drawer.period_ms(fault_id));
       break;
     case FALSE_ALARM:
       // In a false alarm, some nodes are wrongly told that another node is dead. First pick the
       // "dead" node. Then pick who is told, unless the cluster has only one node.
-      drawer.target_one(entry, fault);
+      drawer.add_one_target(fault_id, fault);
       if (alone) break;
-      if (drawer.between(entry, Aspect::kAmount, 0, 1) == 0) {
+      if (drawer.between(fault_id, Aspect::kAmount, 0, 1) == 0) {
         fault.add_peer()->set_node(fault.target(0).node() % params.nodes() + 1);
       } else {
-        drawer.add_side(entry, *fault.mutable_peer(), fault.target(0).node());
+        drawer.add_side(fault_id, *fault.mutable_peer(), fault.target(0).node());
       }
       break;
     case DISK_FULL:
-      drawer.target_one(entry, fault);
+      drawer.add_one_target(fault_id, fault);
       fault.set_room_bytes(
-          drawer.between(entry, Aspect::kAmount, 0, 2 * params.disk().segment_bytes()));
+          drawer.between(fault_id, Aspect::kAmount, 0, 2 * params.disk().segment_bytes()));
       break;
     case BIT_ROT:
     case MISDIRECTED_WRITE:
     case READ_ERROR:
-      drawer.target_one(entry, fault);
-      fault.set_place(drawer.between(entry, Aspect::kPlace, 0, kPlaceMax));
-      fault.set_restart(drawer.between(entry, Aspect::kRestart, 1, 3) > 1);
+      drawer.add_one_target(fault_id, fault);
+      fault.set_place(drawer.between(fault_id, Aspect::kPlace, 0, kDamageOffsetMax));
+      fault.set_restart(drawer.between(fault_id, Aspect::kRestart, 1, 3) > 1);
       break;
     // This kind of fault is used only in scenario files, never in random plans.
     case MESSAGES: break;
   }
   if (traits_of(fault.kind()).scope == FaultScope::kCut) {
-    fault.set_sent_arrive(drawer.between(entry, Aspect::kSentArrive, 1, 3) == 1);
+    fault.set_sent_arrive(drawer.between(fault_id, Aspect::kSentArrive, 1, 3) == 1);
   }
 }
 
@@ -230,7 +231,7 @@ void fill(const Drawer& drawer, uint64_t entry, const Params& params, Fault& fau
 // - pipelining: a follower has received the first entry that it lacked, but not yet the newer ones.
 // - snapshot_piece_received: a follower has received a part of the leader's snapshot. The next
 //   leader may have another snapshot, or send log entries instead.
-std::span<const NoteKind> worst_notes(FaultKind kind) {
+std::span<const NoteKind> most_harmful_notes(FaultKind kind) {
   static constexpr NoteKind kIsolateLeader[] = {NoteKind::became_leader, NoteKind::pipelining};
   static constexpr NoteKind kTransfer[] = {NoteKind::snapshot_piece_received};
   if (kind == ISOLATE_LEADER) return kIsolateLeader;
@@ -246,20 +247,21 @@ std::span<const NoteKind> worst_notes(FaultKind kind) {
 // four cases out of five, and the fault begins when this note is reported next. Otherwise, all
 // kinds of notes have the same probability. If the note does not appear before the deadline, the
 // fault never begins.
-void aim(const Drawer& drawer, uint64_t entry, const Params& params, int64_t end_ms, Fault& fault) {
+void trigger_on_note(const FaultDrawer& drawer, uint64_t fault_id, const Params& params,
+                     int64_t end_ms, Fault& fault) {
   const int64_t from_ms = fault.trigger().at_ms();
   Trigger& trigger = *fault.mutable_trigger();
   trigger.Clear();
   trigger.set_from_ms(from_ms);
   const int64_t heartbeat_ms = params.raft().heartbeat_ms();
   const int64_t after_ms =
-      std::max<int64_t>(0, drawer.between(entry, Aspect::kAfter, -heartbeat_ms, heartbeat_ms));
+      std::max<int64_t>(0, drawer.between(fault_id, Aspect::kAfter, -heartbeat_ms, heartbeat_ms));
   trigger.set_after_ms(after_ms);
   trigger.set_deadline_ms(std::max(from_ms, end_ms - fault.duration_ms() - after_ms));
   NoteSeen& note = *trigger.mutable_when()->mutable_note();
-  const std::span<const NoteKind> worst = worst_notes(fault.kind());
-  if (!worst.empty() && drawer.between(entry, Aspect::kAtWorst, 1, 5) > 1) {
-    const int64_t which = drawer.between(entry, Aspect::kNote, 0, std::ssize(worst) - 1);
+  const std::span<const NoteKind> worst = most_harmful_notes(fault.kind());
+  if (!worst.empty() && drawer.between(fault_id, Aspect::kAtHarmfulNote, 1, 5) > 1) {
+    const int64_t which = drawer.between(fault_id, Aspect::kNote, 0, std::ssize(worst) - 1);
     note.set_name(std::string(kNoteNames[static_cast<size_t>(worst[static_cast<size_t>(which)])]));
     trigger.clear_after_ms();
     fault.clear_target();
@@ -267,27 +269,28 @@ void aim(const Drawer& drawer, uint64_t entry, const Params& params, int64_t end
     return;
   }
   const auto possible_count = static_cast<int64_t>(NoteKind::impossible_term);
-  auto kind = static_cast<NoteKind>(drawer.between(entry, Aspect::kNote, 0, possible_count - 1));
+  auto kind = static_cast<NoteKind>(drawer.between(fault_id, Aspect::kNote, 0, possible_count - 1));
   const bool members_can_change = params.spares() > 0;
   // With a chance of 1 in 3, trigger this fault at the start or end of a membership change. These
   // moments would otherwise rarely be tested.
-  if (members_can_change && drawer.between(entry, Aspect::kAtChange, 1, 3) == 1) {
-    const bool begins = drawer.between(entry, Aspect::kNote, 0, 1) == 0;
+  if (members_can_change && drawer.between(fault_id, Aspect::kAtMembersChange, 1, 3) == 1) {
+    const bool begins = drawer.between(fault_id, Aspect::kNote, 0, 1) == 0;
     kind = begins ? NoteKind::members_change_begun : NoteKind::members_changed;
   }
   note.set_name(std::string(kNoteNames[static_cast<size_t>(kind)]));
   constexpr int64_t kCounts[] = {1, 1, 1, 2, 3, 8};
-  note.set_count(kCounts[drawer.between(entry, Aspect::kNoteCount, 0, std::ssize(kCounts) - 1)]);
-  const int64_t node = drawer.between(entry, Aspect::kNoteNode, -params.nodes(), params.nodes());
+  note.set_count(kCounts[drawer.between(fault_id, Aspect::kNoteCount, 0, std::ssize(kCounts) - 1)]);
+  const int64_t node = drawer.between(fault_id, Aspect::kNoteNode, -params.nodes(), params.nodes());
   if (node > 0) note.set_node(node);
-  const bool takes_turns = fault.kind() == TRANSFER && fault.has_period_ms();
+  const bool is_repeated_transfer = fault.kind() == TRANSFER && fault.has_period_ms();
   // True if we are free to choose which node this fault hits. For example, ISOLATE_LEADER gives no
   // choice, because it must hit the leader.
-  const bool any_target = fault.target_size() > 0 && fault.kind() != ISOLATE_LEADER &&
-                          fault.kind() != BRIDGE && fault.kind() != CHANGE_MEMBERS && !takes_turns;
+  const bool can_retarget = fault.target_size() > 0 && fault.kind() != ISOLATE_LEADER &&
+                            fault.kind() != BRIDGE && fault.kind() != CHANGE_MEMBERS &&
+                            !is_repeated_transfer;
   // In half of the cases, aim the fault at the node whose event triggers it. For example, if an
   // election triggers a crash, the new leader is the node that crashes.
-  if (any_target && drawer.between(entry, Aspect::kSubject, 0, 1) == 1) {
+  if (can_retarget && drawer.between(fault_id, Aspect::kSubject, 0, 1) == 1) {
     fault.clear_target();
     fault.add_target()->set_role(SUBJECT);
   }
@@ -299,28 +302,28 @@ std::vector<Fault> draw_plan(uint64_t seed, const Params& params) {
   std::vector<Fault> plan;
   const int64_t interval_ms = params.faults().interval_ms();
   if (interval_ms == 0) return plan;
-  const Drawer drawer(seed, params);
+  const FaultDrawer drawer(seed, params);
   const int64_t end_ms = params.duration_ms() - params.faults().calm_end_ms();
   int64_t at_ms = params.faults().calm_start_ms();
-  for (uint64_t entry = 1;; ++entry) {
-    at_ms += drawer.between(entry, Aspect::kGap, 0, 2 * interval_ms);
+  for (uint64_t fault_id = 1;; ++fault_id) {
+    at_ms += drawer.between(fault_id, Aspect::kGap, 0, 2 * interval_ms);
     if (at_ms >= end_ms) return plan;
     Fault fault;
-    fault.set_id(static_cast<int64_t>(entry));
+    fault.set_id(static_cast<int64_t>(fault_id));
     fault.mutable_trigger()->set_at_ms(at_ms);
     const int64_t length_ms =
-        drawer.between(entry, Aspect::kLength, 1, params.faults().length_ms_max());
+        drawer.between(fault_id, Aspect::kLength, 1, params.faults().length_ms_max());
     fault.set_duration_ms(std::min(length_ms, end_ms - at_ms));
-    fault.set_kind(drawer.kind(entry));
-    fill(drawer, entry, params, fault);
-    if (drawer.between(entry, Aspect::kAimed, 1, 100) <= params.faults().aimed_percent()) {
-      aim(drawer, entry, params, end_ms, fault);
+    fault.set_kind(drawer.kind(fault_id));
+    draw_fault_fields(drawer, fault_id, params, fault);
+    if (drawer.between(fault_id, Aspect::kAimed, 1, 100) <= params.faults().aimed_percent()) {
+      trigger_on_note(drawer, fault_id, params, end_ms, fault);
     }
     plan.push_back(std::move(fault));
   }
 }
 
-bool is_certain(const Fault& fault, const Params& params) {
+bool is_sure_to_take_effect(const Fault& fault, const Params& params) {
   // Only a fault with a fixed start time is sure to happen. Any other fault could wait forever for
   // its trigger.
   if (!fault.trigger().has_at_ms()) return false;
@@ -338,12 +341,12 @@ bool is_certain(const Fault& fault, const Params& params) {
   }
   // A fault that damages data might find the disk empty and do nothing. So it is sure to have an
   // effect only if it also takes the node down.
-  if (traits.damages) return takes_down(fault);
-  return traits.certain;
+  if (traits.damages_disk) return takes_down(fault);
+  return traits.always_takes_effect;
 }
 
-void make_certain(uint64_t seed, const Params& params, std::vector<Fault>& plan) {
-  const auto certain = [&](const Fault& fault) { return is_certain(fault, params); };
+void ensure_effective_fault(uint64_t seed, const Params& params, std::vector<Fault>& plan) {
+  const auto certain = [&](const Fault& fault) { return is_sure_to_take_effect(fault, params); };
   if (plan.empty() || std::any_of(plan.begin(), plan.end(), certain)) return;
   // If we get here, the run could end without any fault taking effect. Such a run would test
   // nothing. So overwrite the last fault with a crash, which always takes effect.
@@ -355,14 +358,14 @@ void make_certain(uint64_t seed, const Params& params, std::vector<Fault>& plan)
   crash.mutable_trigger()->set_at_ms(trigger.has_at_ms() ? trigger.at_ms() : trigger.from_ms());
   crash.set_duration_ms(drawn.duration_ms());
   crash.set_kind(CRASH);
-  const auto entry = static_cast<uint64_t>(drawn.id());
+  const auto fault_id = static_cast<uint64_t>(drawn.id());
   crash.add_target()->set_node(
-      Drawer(seed, params).between(entry, Aspect::kTarget, 1, params.nodes()));
+      FaultDrawer(seed, params).between(fault_id, Aspect::kTarget, 1, params.nodes()));
 }
 
 std::vector<int64_t> draw_healed(uint64_t seed, const Params& params) {
   const auto bits = [&](int64_t key) {
-    return draw(seed, static_cast<uint64_t>(Stream::kPhase), static_cast<uint64_t>(key));
+    return draw(seed, static_cast<uint64_t>(Stream::kHealedNodes), static_cast<uint64_t>(key));
   };
   // Put the nodes in a random order, so that we can pick a random majority from the front of the
   // list.
@@ -380,7 +383,7 @@ std::vector<int64_t> draw_healed(uint64_t seed, const Params& params) {
   return healed;
 }
 
-std::vector<Fault> without_repeats(const Fault& fault) {
+std::vector<Fault> expand_repeats(const Fault& fault) {
   std::vector<Fault> all;
   for (int64_t i = 0; i < std::max<int64_t>(1, fault.times()); ++i) {
     Fault one = fault;
@@ -398,8 +401,8 @@ std::vector<Fault> without_repeats(const Fault& fault) {
   return all;
 }
 
-void draw_picks(uint64_t seed, const Params& params, std::vector<Fault>& plan) {
-  const Drawer drawer(seed, params);
+void draw_random_followers(uint64_t seed, const Params& params, std::vector<Fault>& plan) {
+  const FaultDrawer drawer(seed, params);
   for (Fault& fault : plan) {
     for (auto* side : {fault.mutable_target(), fault.mutable_peer()}) {
       for (Target& target : *side) {
@@ -426,7 +429,7 @@ bool lets_leader_choose(const Fault& transfer) {
          transfer.target(0).has_role() && !transfer.has_period_ms();
 }
 
-std::optional<NoteKind> note_named(std::string_view name) {
+std::optional<NoteKind> parse_note_kind(std::string_view name) {
   const auto* found = std::find(std::begin(kNoteNames), std::end(kNoteNames), name);
   if (found == std::end(kNoteNames)) return std::nullopt;
   return static_cast<NoteKind>(found - std::begin(kNoteNames));
@@ -436,7 +439,7 @@ bool has_end(const Fault& fault) {
   const FaultTraits& traits = traits_of(fault.kind());
   // A fault that happens in an instant and does not repeat, such as a single clock jump, has no end
   // time.
-  if ((traits.at_once && !fault.has_period_ms()) ||
+  if ((traits.is_instant && !fault.has_period_ms()) ||
       // Damaging a disk takes no time, so such a fault normally has no duration. But if its
       // `restart` flag is set, the node also crashes, and stays down for the fault's duration.
       (has_field(fault.kind(), "restart") && !fault.restart())) {

@@ -15,7 +15,7 @@ namespace tally::sim {
 
 // To choose which byte of a disk to damage, we draw a random number up to this limit, and take it
 // modulo the data's size. The limit is larger than any simulated disk, so every byte can be hit.
-inline constexpr int64_t kPlaceMax = (int64_t{1} << 50) - 1;
+inline constexpr int64_t kDamageOffsetMax = (int64_t{1} << 50) - 1;
 
 // Returns a random list of faults for a run, sorted by time and numbered from 1. All of them begin
 // before Params::duration_ms. The faults are independent, so you can remove one to simplify a
@@ -25,12 +25,12 @@ std::vector<Fault> draw_plan(uint64_t seed, const Params& params);
 // Some faults may do nothing, for example because they wait for an event that never happens.
 // Returns true if `fault` is sure to have an effect, like a crash at a fixed time. The function
 // assumes that no other fault interferes, for example by crashing the same node first.
-bool is_certain(const Fault& fault, const Params& params);
+bool is_sure_to_take_effect(const Fault& fault, const Params& params);
 
 // A run in which no fault takes effect tests nothing. So if no fault in `plan` is sure to take
 // effect, this function replaces the last one with a crash, even if `params` disables crashes. An
 // empty plan stays empty.
-void make_certain(uint64_t seed, const Params& params, std::vector<Fault>& plan);
+void ensure_effective_fault(uint64_t seed, const Params& params, std::vector<Fault>& plan);
 
 // The limit for the start times and durations of faults, in milliseconds (about 11 days). This is
 // longer than any run, but still fits into 64 bits when converted to nanoseconds.
@@ -38,16 +38,16 @@ inline constexpr int64_t kPlanMsMax = 1'000'000'000;
 
 // The last kind of fault that random plans can contain. All kinds after it in the enum FaultKind
 // are used only in scenario files.
-inline constexpr FaultKind kLastDrawnKind = FALSE_ALARM;
+inline constexpr FaultKind kLastRandomFaultKind = FALSE_ALARM;
 
 // Expands a repeating fault into separate faults that each happen once. For example, a fault with
 // `times` 3 and `every_ms` 100 becomes three faults, 100 ms apart.
 // REQUIRES: repeat_error(fault) is empty.
-std::vector<Fault> without_repeats(const Fault& fault);
+std::vector<Fault> expand_repeats(const Fault& fault);
 
 // For each fault in `plan` that targets "a random follower", chooses the follower now and stores
 // the choice in the fault. Faults that already have a choice are left unchanged.
-void draw_picks(uint64_t seed, const Params& params, std::vector<Fault>& plan);
+void draw_random_followers(uint64_t seed, const Params& params, std::vector<Fault>& plan);
 
 // Chooses the nodes to heal (restart and reconnect) at the end of a run: either all nodes, or a
 // random quorum. Returns their ids in ascending order.
@@ -69,7 +69,7 @@ PlanError repeat_error(const Fault& fault);
 
 // Fills in missing fault ids and validates the faults. On an error, `culprit` is the index of the
 // first invalid fault.
-PlanError complete_plan(std::vector<Fault>& plan, const Params& params, size_t& culprit);
+PlanError assign_ids_and_validate(std::vector<Fault>& plan, const Params& params, size_t& culprit);
 
 // Returns true if the fault stops its target nodes, and they stay down until the fault ends.
 bool takes_down(const Fault& fault);
@@ -82,7 +82,7 @@ bool has_end(const Fault& fault);
 
 // Converts the name of an event that nodes report, such as "became_leader", into its NoteKind.
 // Returns nullopt if the name is unknown. core/note.h lists all these events.
-std::optional<NoteKind> note_named(std::string_view name);
+std::optional<NoteKind> parse_note_kind(std::string_view name);
 
 // Returns a text that says when a fault begins, such as "at 400 ms" or "as soon as n2 leads".
 std::string trigger_text(const Trigger& trigger);
@@ -108,7 +108,7 @@ std::string fault_name(FaultKind kind);
 
 // Sets the weight of a kind of fault, which says how often random plans contain this kind. With the
 // weight 0, they never contain it.
-// REQUIRES: kind <= kLastDrawnKind
+// REQUIRES: kind <= kLastRandomFaultKind
 void set_weight(Params::Faults& faults, FaultKind kind, int64_t weight);
 
 }  // namespace tally::sim

@@ -35,7 +35,7 @@ PlanError node_error(const std::string& field, int64_t node, const Params& param
 
 PlanError note_error(const NoteSeen& note, const Params& params) {
   const std::string field = "trigger.when.note";
-  if (!note_named(note.name())) {
+  if (!parse_note_kind(note.name())) {
     return {fmt::format("waits for '{}', which is no note (core/note.h has them)", note.name()),
             field + ".name"};
   }
@@ -97,21 +97,22 @@ PlanError trigger_error(const Trigger& trigger, const Params& params) {
 // Returns the name of a field that is set but does not apply to this kind of fault, or an empty
 // string if there is none.
 std::string unused_field(const Fault& fault) {
-  constexpr std::string_view kForAll[] = {"id",     "trigger", "duration_ms", "kind",
-                                          "target", "times",   "every_ms"};
+  constexpr std::string_view kCommonFields[] = {"id",     "trigger", "duration_ms", "kind",
+                                                "target", "times",   "every_ms"};
   const google::protobuf::Reflection& reflection = *fault.GetReflection();
   std::vector<const google::protobuf::FieldDescriptor*> fields;
   reflection.ListFields(fault, &fields);
   for (const auto* field : fields) {
     const std::string& name = field->name();
-    const bool for_all =
-        std::find(std::begin(kForAll), std::end(kForAll), name) != std::end(kForAll);
+    const bool for_all = std::find(std::begin(kCommonFields), std::end(kCommonFields), name) !=
+                         std::end(kCommonFields);
     if (for_all || has_field(fault.kind(), name)) continue;
     // This field does not apply to this kind of fault. Tolerate it if it is a bool that is set to
     // false, because this means the same as leaving it out.
-    const bool says_no = field->cpp_type() == google::protobuf::FieldDescriptor::CPPTYPE_BOOL &&
-                         !reflection.GetBool(fault, field);
-    if (!says_no) return name;
+    const bool is_false_bool =
+        field->cpp_type() == google::protobuf::FieldDescriptor::CPPTYPE_BOOL &&
+        !reflection.GetBool(fault, field);
+    if (!is_false_bool) return name;
   }
   return {};
 }
@@ -148,16 +149,17 @@ PlanError role_error(const Fault& fault, const std::string& field, Role role,
 
 // A network fault usually separates its target nodes from all other nodes. If every node is a
 // target, there is nobody to separate them from. Returns true for such a useless fault.
-bool leaves_nobody(const Fault& fault, const std::set<int64_t>& nodes, const Params& params) {
+bool has_empty_other_side(const Fault& fault, const std::set<int64_t>& nodes,
+                          const Params& params) {
   const FaultKind kind = fault.kind();
   const FaultScope scope = traits_of(kind).scope;
   // A network fault, such as a partition, has two sides: the nodes in `target` and the nodes in
   // `peer`. For most kinds of network faults, an empty `peer` means "all other nodes". Check
   // whether this fault is of such a kind.
-  const bool from_the_rest = (scope == FaultScope::kCut || scope == FaultScope::kLink) &&
-                             has_field(kind, "peer") && kind != BRIDGE;
-  return from_the_rest && fault.peer_size() == 0 && !fault.clients() && params.nodes() > 1 &&
-         static_cast<int64_t>(nodes.size()) == params.nodes();
+  const bool peer_defaults_to_rest = (scope == FaultScope::kCut || scope == FaultScope::kLink) &&
+                                     has_field(kind, "peer") && kind != BRIDGE;
+  return peer_defaults_to_rest && fault.peer_size() == 0 && !fault.clients() &&
+         params.nodes() > 1 && static_cast<int64_t>(nodes.size()) == params.nodes();
 }
 
 PlanError targets_error(const Fault& fault, const Params& params) {
@@ -189,7 +191,10 @@ PlanError targets_error(const Fault& fault, const Params& params) {
       }
     }
   }
-  if (!leaves_nobody(fault, nodes, params)) return {};
+  if (fault.kind() == BRIDGE && fault.peer_size() == 0 && params.nodes() > 2) {
+    return {"needs a peer: a node that can reach only the target (as in: peer { node: 1 })", ""};
+  }
+  if (!has_empty_other_side(fault, nodes, params)) return {};
   return {fmt::format("names all nodes as targets, so {} has no other nodes to separate them from",
                       fault_name(fault.kind())),
           "target"};
@@ -275,7 +280,7 @@ PlanError repeat_error(const Fault& fault) {
   return {"has both id and times; the repeated faults would share the id", "id"};
 }
 
-PlanError complete_plan(std::vector<Fault>& plan, const Params& params, size_t& culprit) {
+PlanError assign_ids_and_validate(std::vector<Fault>& plan, const Params& params, size_t& culprit) {
   std::set<int64_t> ids;
   int64_t position = 0;
   int64_t jumps_ms = 0;

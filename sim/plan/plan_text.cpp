@@ -38,7 +38,7 @@ std::string lower_case(std::string name) {
   return name;
 }
 
-std::string words(std::string name) {
+std::string enum_name_text(std::string name) {
   std::replace(name.begin(), name.end(), '_', ' ');
   return lower_case(name);
 }
@@ -60,7 +60,7 @@ std::string condition_text(const Condition& condition) {
       const NoteSeen& note = condition.note();
       std::string text =
           fmt::format("{} notes {}", note.has_node() ? fmt::format("n{}", note.node()) : "a node",
-                      words(note.name()));
+                      enum_name_text(note.name()));
       return note.count() > 1 ? text + fmt::format(" (time {})", note.count()) : text;
     }
     case Condition::WHICH_NOT_SET: break;
@@ -73,7 +73,7 @@ std::string condition_text(const Condition& condition) {
 std::string messages_text(const Fault& fault) {
   std::string types;
   for (const int type : fault.message()) {
-    types += (types.empty() ? "" : ", ") + words(MessageType_Name(MessageType(type)));
+    types += (types.empty() ? "" : ", ") + enum_name_text(MessageType_Name(MessageType(type)));
   }
   for (const std::string& name : fault.message_name()) types += (types.empty() ? "" : ", ") + name;
   const bool one = fault.count() == 1;
@@ -110,7 +110,7 @@ std::string details_text(const ClientOperation& operation) {
 }
 
 // Describes what the fault does, in the form of a command such as "crash n2".
-std::string deed_text(const Fault& fault) {
+std::string action_text(const Fault& fault) {
   const std::string target = targets_text(fault.target());
   const std::string peer = fault.peer_size() > 0 ? targets_text(fault.peer()) : "the rest";
   switch (fault.kind()) {
@@ -127,7 +127,8 @@ std::string deed_text(const Fault& fault) {
     case CRASH: return "crash " + target;
     case CRASH_ALL: return "crash all nodes";
     case CRASH_POINT:
-      return fmt::format("crash {} at its next {}", target, words(CrashPoint_Name(fault.point())));
+      return fmt::format("crash {} at its next {}", target,
+                         enum_name_text(CrashPoint_Name(fault.point())));
     case KILL: return "kill " + target;
     case PAUSE: return "pause " + target;
     case CLOCK_JUMP:
@@ -179,14 +180,15 @@ std::string fault_name(FaultKind kind) { return lower_case(FaultKind_Name(kind))
 std::string group_name(Group group) { return lower_case(Group_Name(group)); }
 
 std::string fault_text(const Fault& fault) {
-  std::string text = fmt::format("fault {}: {}", fault.id(), deed_text(fault));
+  std::string text = fmt::format("fault {}: {}", fault.id(), action_text(fault));
   if (fault.clients()) text += ", and from clients";
   if (fault.sent_arrive()) text += ", but let sent messages arrive";
   if (fault.has_ordinal()) text += fmt::format(" number {}", fault.ordinal());
   if (fault.restart()) text += " and crash it";
   if (!has_end(fault) || !fault.has_duration_ms()) return text;
-  if (fault.duration_ms() == 0)
+  if (fault.duration_ms() == 0) {
     return text + (takes_down(fault) ? ", back" : ", over") + " at once";
+  }
   return text +
          fmt::format(" {} {} ms", fault.kind() == OLD_COPY ? "after" : "for", fault.duration_ms());
 }
@@ -204,7 +206,8 @@ std::string noise_text(const NoiseEvent& noise) {
   };
   const auto node = [](int64_t number) { return fmt::format("n{}", number); };
   const std::string client = fmt::format("client {}", noise.client());
-  std::string type = noise.has_message() ? words(MessageType_Name(noise.message())) : "message";
+  std::string type =
+      noise.has_message() ? enum_name_text(MessageType_Name(noise.message())) : "message";
   if (noise.has_client()) type = noise.has_to() ? "request" : "answer";
   const std::string which = noise.at_us() > 0 && noise.ordinal() == 1
                                 ? "the next " + type

@@ -131,7 +131,7 @@ std::string expect_error(const Expect& expect, int64_t nodes) {
   if (expect.committed_min() < 0) return "expect.committed_min is below 0";
   for (const auto* notes : {&expect.seen(), &expect.never_seen()}) {
     for (const std::string& name : *notes) {
-      if (!note_named(name)) {
+      if (!parse_note_kind(name)) {
         return fmt::format("expect names '{}', which is no note (core/note.h has them)", name);
       }
     }
@@ -151,7 +151,7 @@ std::string expect_error(const Expect& expect, int64_t nodes) {
 
 // Returns an error message if the scenario lists the same event both in `seen` and in `never_seen`,
 // because no run could meet both expectations. Otherwise returns an empty string.
-std::string contradiction(const Scenario& scenario) {
+std::string contradiction_error(const Scenario& scenario) {
   std::set<std::string> seen;
   for (const Expect& expect : scenario.expect()) {
     seen.insert(expect.seen().begin(), expect.seen().end());
@@ -165,7 +165,7 @@ std::string contradiction(const Scenario& scenario) {
   return {};
 }
 
-std::string at_error(int64_t at_us) {
+std::string at_us_error(int64_t at_us) {
   constexpr int64_t kMax = kPlanMsMax * 1000;
   if (at_us >= 0 && at_us <= kMax) return {};
   return fmt::format("needs at_us within 0 .. {}, not {}", kMax, at_us);
@@ -190,7 +190,7 @@ std::string noise_error(const NoiseEvent& noise, const Params& params) {
   }
   if (noise.from() == noise.to()) return fmt::format("goes from node {} to itself", noise.to());
   if (noise.ordinal() < 1) return "needs an ordinal of at least 1";
-  const std::string error = at_error(noise.at_us());
+  const std::string error = at_us_error(noise.at_us());
   if (!error.empty()) return error;
   if (!noise.has_effect()) return "has no effect (as in: effect: LOSE)";
   return {};
@@ -206,7 +206,7 @@ std::string operation_error(const ClientOperation& operation, const Params& para
     return fmt::format("is in lane {}; workload.pipeline is {}, so lanes are 0 .. {}",
                        operation.lane(), workload.pipeline(), workload.pipeline() - 1);
   }
-  const std::string time_error = at_error(operation.at_us());
+  const std::string time_error = at_us_error(operation.at_us());
   if (!time_error.empty()) return time_error;
   if (operation.plus_ns() < 0 || operation.plus_ns() > 999) return "has plus_ns beyond 0 .. 999";
   const bool for_counters = operation.has_counter() || operation.has_add() ||
@@ -280,12 +280,12 @@ std::string combine_params(const Params& base, const Scenario& scenario,
 }
 
 uint64_t note_count(const RunResult& result, const std::string& name) {
-  return result.notes[static_cast<size_t>(*note_named(name))];
+  return result.notes[static_cast<size_t>(*parse_note_kind(name))];
 }
 
 // Returns an empty string if the expectation is met. Otherwise returns a text that says what was
 // different.
-std::string unmet(const Expect& expect, const RunResult& result) {
+std::string expectation_failure(const Expect& expect, const RunResult& result) {
   for (const std::string& name : expect.seen()) {
     if (note_count(result, name) == 0) return fmt::format("note {} was never seen", name);
   }
@@ -302,7 +302,7 @@ std::string unmet(const Expect& expect, const RunResult& result) {
                        expect.leader_within_ms());
   }
   if (expect.leader_among_size() > 0) {
-    const auto leader = static_cast<int64_t>(result.safety_leader.value());
+    const auto leader = static_cast<int64_t>(result.leader_at_safety_end.value());
     const auto& among = expect.leader_among();
     if (std::find(among.begin(), among.end(), leader) == among.end()) {
       return leader == 0 ? "nobody led at the end of the safety phase"
@@ -327,8 +327,8 @@ std::string unmet(const Expect& expect, const RunResult& result) {
 }  // namespace
 
 std::string parse_scenario(std::string_view text, std::string_view name, Scenario& scenario,
-                           TextPlaces* places) {
-  return parse_text(text, name, UnknownFields::kRefused, scenario, places);
+                           FieldLocations* locations) {
+  return parse_text(text, name, UnknownFields::kRefused, scenario, locations);
 }
 
 namespace {
@@ -356,7 +356,7 @@ std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
   RunSpec varied;
   if (make_run_spec(vary(plain, seed), seed, assignments, varied).empty()) {
     spec = std::move(varied);
-    spec.begins_like = scenario.name();
+    spec.variation_of = scenario.name();
   }
   return {};
 }
@@ -381,23 +381,24 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
     // group. Otherwise, generate a fully random run below.
     if (make_run_spec(variation, seed, assignments, spec).empty() &&
         make_system(spec.params) == nullptr) {
-      spec.begins_like = variation.name();
+      spec.variation_of = variation.name();
       return {};
     }
   }
   ScenarioPart ignored;
   ScenarioPart& part = culprit == nullptr ? ignored : *culprit;
-  const auto about = [&](const char* field, int index, std::string error) {
+  const auto error_in = [&](const char* field, int index, std::string error) {
     part = {field, index, {}};
     return error;
   };
   constexpr int64_t kSeedMax = (int64_t{1} << 53) - 1;
   if (scenario.seed() < 0 || scenario.seed() > kSeedMax) {
-    return about("seed", -1,
-                 fmt::format("seed is {}; it must lie within 0 .. {}", scenario.seed(), kSeedMax));
+    return error_in(
+        "seed", -1,
+        fmt::format("seed is {}; it must lie within 0 .. {}", scenario.seed(), kSeedMax));
   }
   spec.seed = seed;
-  spec.begins_like.clear();
+  spec.variation_of.clear();
   Params base = scenario.swarm() ? draw_params(seed) : calm_params();
   std::string error = combine_params(base, scenario, assignments, spec.params);
   if (!error.empty()) return error;
@@ -425,71 +426,71 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
     return error;
   }
   spec.plan = draw_plan(seed, spec.params);
-  make_certain(seed, spec.params, spec.plan);
+  ensure_effective_fault(seed, spec.params, spec.plan);
   if (system != nullptr) fit_plan(*system, spec.plan);
   // If a fault turns out to be invalid, we want to show the user where it was defined. So we
   // remember each fault's index in the scenario file. Randomly generated faults just get 0.
-  std::vector<int> places(spec.plan.size(), 0);
-  PlanError wrong;
+  std::vector<int> fault_indexes(spec.plan.size(), 0);
+  PlanError plan_error;
   for (int place = 0; place < scenario.fault_size(); ++place) {
-    wrong = repeat_error(scenario.fault(place));
+    plan_error = repeat_error(scenario.fault(place));
     if (const FaultKind kind = scenario.fault(place).kind(); system && !is_allowed(*system, kind)) {
-      wrong = {fmt::format("has the kind {}, which this system does not promise to survive",
-                           FaultKind_Name(kind)),
-               "kind"};
+      plan_error = {fmt::format("has the kind {}, which this system does not promise to survive",
+                                FaultKind_Name(kind)),
+                    "kind"};
     }
-    if (!wrong.empty()) {
-      part = {"fault", place, wrong.field};
-      return fmt::format("fault {} {}", place + 1, wrong.text);
+    if (!plan_error.empty()) {
+      part = {"fault", place, plan_error.field};
+      return fmt::format("fault {} {}", place + 1, plan_error.text);
     }
-    for (Fault& fault : without_repeats(scenario.fault(place))) {
+    for (Fault& fault : expand_repeats(scenario.fault(place))) {
       spec.plan.push_back(std::move(fault));
-      places.push_back(place);
+      fault_indexes.push_back(place);
     }
   }
   size_t position = 0;
-  wrong = complete_plan(spec.plan, spec.params, position);
-  if (!wrong.empty()) {
-    part = {"fault", places[position], wrong.field};
-    return wrong.text;
+  plan_error = assign_ids_and_validate(spec.plan, spec.params, position);
+  if (!plan_error.empty()) {
+    part = {"fault", fault_indexes[position], plan_error.field};
+    return plan_error.text;
   }
-  draw_picks(seed, spec.params, spec.plan);
+  draw_random_followers(seed, spec.params, spec.plan);
   const int64_t nodes = spec.params.nodes();
   spec.healed.assign(scenario.healed().begin(), scenario.healed().end());
   error = healed_error(spec.healed, nodes);
-  if (!error.empty()) return about("healed", 0, error);
+  if (!error.empty()) return error_in("healed", 0, error);
   if (spec.healed.empty()) spec.healed = draw_healed(seed, spec.params);
   int index = 0;
   spec.noise.assign(scenario.noise().begin(), scenario.noise().end());
   error = first_error(scenario.noise(), "noise", index,
                       [&](const NoiseEvent& noise) { return noise_error(noise, spec.params); });
-  if (!error.empty()) return about("noise", index, error);
+  if (!error.empty()) return error_in("noise", index, error);
   spec.operations.assign(scenario.operation().begin(), scenario.operation().end());
   error = first_error(scenario.operation(), "operation", index, [&](const ClientOperation& one) {
     return operation_error(one, spec.params);
   });
   if (error.empty()) error = signs_error(scenario, index);
-  if (!error.empty()) return about("operation", index, error);
+  if (!error.empty()) return error_in("operation", index, error);
   error = first_error(scenario.expect(), "", index,
                       [&](const Expect& expect) { return expect_error(expect, nodes); });
-  if (!error.empty()) return about("expect", index, error);
-  error = contradiction(scenario);
-  return error.empty() ? error : about("expect", 0, error);
+  if (!error.empty()) return error_in("expect", index, error);
+  error = contradiction_error(scenario);
+  return error.empty() ? error : error_in("expect", 0, error);
 }
 
-std::string place_of(const ScenarioPart& part, const TextPlaces& places) {
+std::string location_prefix(const ScenarioPart& part, const FieldLocations& locations) {
   if (part.field.empty()) return {};
   // Find the line and column of the wrong field. If the field is missing from the text, point to
   // the block that should contain it. For example, if `trigger.at_ms` is missing, the result points
   // to `trigger`.
   for (std::string path = part.path; !path.empty();) {
     const std::string place =
-        places.of(fmt::format("{}[{}].{}", part.field, std::max(0, part.index), path));
+        locations.of(fmt::format("{}[{}].{}", part.field, std::max(0, part.index), path));
     if (!place.empty()) return place;
     const size_t dot = path.rfind('.');
     path.resize(dot == std::string::npos ? 0 : dot);
   }
-  return places.of(part.field, std::max(0, part.index));
+  return locations.of(part.field, std::max(0, part.index));
 }
 
 Scenario swarm_scenario() {
@@ -533,7 +534,7 @@ void apply_expectations(const Scenario& scenario, RunResult& result) {
   }
   if (result.violation) return;
   for (const Expect& expect : scenario.expect()) {
-    const std::string what = unmet(expect, result);
+    const std::string what = expectation_failure(expect, result);
     if (what.empty()) continue;
     result.verdict = RunResult::Verdict::kViolation;
     result.violation =
@@ -542,7 +543,7 @@ void apply_expectations(const Scenario& scenario, RunResult& result) {
   }
 }
 
-Scenario spelled_out(const RunSpec& spec) {
+Scenario explicit_scenario(const RunSpec& spec) {
   Scenario scenario;
   scenario.set_seed(static_cast<int64_t>(spec.seed));
   *scenario.mutable_params() = spec.params;

@@ -26,11 +26,11 @@ struct ScenarioPart {
   std::string path;
 };
 
-// Parses the text of a scenario. `name` is the file name for error messages. If `places` is not
+// Parses the text of a scenario. `name` is the file name for error messages. If `locations` is not
 // null, it receives the positions of all fields in the text. Returns an empty string on success,
 // and otherwise the first error as "name:line:column: reason".
 std::string parse_scenario(std::string_view text, std::string_view name, Scenario& scenario,
-                           TextPlaces* places = nullptr);
+                           FieldLocations* locations = nullptr);
 
 // Fills `spec` with everything needed to run `scenario` with `seed`. Returns the first error, or an
 // empty string on success.
@@ -44,7 +44,7 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
 // Returns the "file:line:column: " prefix for an error message about `part`, a field of a scenario.
 // If the file omits that field, the prefix points to the enclosing block. It is empty if no
 // position is known.
-std::string place_of(const ScenarioPart& part, const TextPlaces& places);
+std::string location_prefix(const ScenarioPart& part, const FieldLocations& locations);
 
 // Returns the scenario that is used when the user names none. For three seeds in four, it generates
 // random parameters and faults. For the fourth, it runs a hand-written test from scenarios/ with
@@ -60,7 +60,7 @@ void apply_expectations(const Scenario& scenario, RunResult& result);
 
 // Returns a scenario that reproduces the run `spec` exactly. It lists the seed, all parameters and
 // all faults explicitly.
-Scenario spelled_out(const RunSpec& spec);
+Scenario explicit_scenario(const RunSpec& spec);
 // Converts the scenario to text that parse_scenario() can read.
 std::string scenario_text(const Scenario& scenario);
 

@@ -43,7 +43,7 @@ enum class Stream : uint64_t {
   kIncarnation = 10,
   // Random numbers for choosing which nodes are restarted and reconnected at the end of a run, to
   // test that the cluster recovers.
-  kPhase = 11,
+  kHealedNodes = 11,
   // Random numbers that decide how a client learns that a node has crashed: at once from a broken
   // connection, or later from a timeout.
   kCrash = 12,
@@ -71,11 +71,11 @@ enum class NetworkAspect : uint64_t {
   kReplayDelay,
   kCodec,
   kCorrupt,
-  kCorruptWhere,
+  kCorruptPosition,
 };
 
 // Returns true with a probability of `share` percent. `bits` must be 64 random bits.
-inline bool percent(uint64_t bits, int64_t share) {
+inline bool percent_chance(uint64_t bits, int64_t share) {
   return scale(bits, 100) < static_cast<uint64_t>(share);
 }
 

@@ -15,30 +15,30 @@ using google::protobuf::TextFormat;
 
 constexpr size_t kLineColumnsMax = 100;
 
-std::string place_text(std::string_view name, int line, int column) {
+std::string location_text(std::string_view name, int line, int column) {
   return fmt::format("{}:{}:{}: ", name, line + 1, column + 1);
 }
 
 // Stores the first error that protobuf's parser reports, as a message with the file name, line and
 // column. Protobuf counts lines and columns from 0, but the message counts them from 1. If
-// `warnings_count` is true, warnings are treated as errors.
+// `warnings_are_errors` is true, warnings are treated as errors.
 class FirstError final : public google::protobuf::io::ErrorCollector {
  public:
-  FirstError(std::string_view name, bool warnings_count)
-      : name_(name), warnings_count_(warnings_count) {}
+  FirstError(std::string_view name, bool warnings_are_errors)
+      : name_(name), warnings_are_errors_(warnings_are_errors) {}
   void AddError(int line, int column, const std::string& message) override {
     if (!text_.empty()) return;
     text_ = line < 0 ? fmt::format("{}: {}", name_, message)
-                     : place_text(name_, line, column) + message;
+                     : location_text(name_, line, column) + message;
   }
   void AddWarning(int line, int column, const std::string& message) override {
-    if (warnings_count_) AddError(line, column, message);
+    if (warnings_are_errors_) AddError(line, column, message);
   }
   const std::string& text() const { return text_; }
 
  private:
   const std::string name_;
-  const bool warnings_count_;
+  const bool warnings_are_errors_;
   std::string text_;
 };
 
@@ -100,7 +100,7 @@ void print_fields(const ProtoMessage& message, const std::string& indent, std::s
 
 }  // namespace
 
-std::string TextPlaces::of(std::string_view path, int index) const {
+std::string FieldLocations::of(std::string_view path, int index) const {
   const Tree* tree = tree_;
   const google::protobuf::Descriptor* descriptor = descriptor_;
   while (tree != nullptr) {
@@ -116,7 +116,7 @@ std::string TextPlaces::of(std::string_view path, int index) const {
     if (!field->is_repeated()) position = -1;
     if (dot == std::string_view::npos) {
       const TextFormat::ParseLocation place = tree->GetLocation(field, position);
-      return place.line < 0 ? std::string() : place_text(name_, place.line, place.column);
+      return place.line < 0 ? std::string() : location_text(name_, place.line, place.column);
     }
     tree = tree->GetTreeForNested(field, position);
     descriptor = field->message_type();
@@ -125,27 +125,27 @@ std::string TextPlaces::of(std::string_view path, int index) const {
   return {};
 }
 
-TextPlaces TextPlaces::inside(std::string_view field) const {
-  TextPlaces places = *this;
+FieldLocations FieldLocations::inside(std::string_view field) const {
+  FieldLocations locations = *this;
   const auto* descriptor = descriptor_->FindFieldByName(std::string(field));
-  places.tree_ = tree_ == nullptr ? nullptr : tree_->GetTreeForNested(descriptor, -1);
-  places.descriptor_ = descriptor->message_type();
-  return places;
+  locations.tree_ = tree_ == nullptr ? nullptr : tree_->GetTreeForNested(descriptor, -1);
+  locations.descriptor_ = descriptor->message_type();
+  return locations;
 }
 
 std::string parse_text(std::string_view text, std::string_view name, UnknownFields unknown,
-                       ProtoMessage& message, TextPlaces* places) {
+                       ProtoMessage& message, FieldLocations* locations) {
   const bool accepted = unknown == UnknownFields::kAccepted;
   FirstError error(name, !accepted);
   TextFormat::Parser parser;
   parser.RecordErrorsTo(&error);
   parser.AllowUnknownField(accepted);
-  if (places != nullptr) {
-    places->root_ = std::make_shared<TextPlaces::Tree>();
-    places->tree_ = places->root_.get();
-    places->descriptor_ = message.GetDescriptor();
-    places->name_ = std::string(name);
-    parser.WriteLocationsTo(places->root_.get());
+  if (locations != nullptr) {
+    locations->root_ = std::make_shared<FieldLocations::Tree>();
+    locations->tree_ = locations->root_.get();
+    locations->descriptor_ = message.GetDescriptor();
+    locations->name_ = std::string(name);
+    parser.WriteLocationsTo(locations->root_.get());
   }
   message.Clear();
   const bool parsed = parser.ParseFromString(std::string(text), &message);

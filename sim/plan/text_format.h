@@ -18,7 +18,7 @@ enum class UnknownFields : bool { kRefused = false, kAccepted = true };
 
 // Stores the line and column of every field in a parsed text, for error messages. Lines and columns
 // are counted from 1.
-class TextPlaces {
+class FieldLocations {
  public:
   // Finds a field in the text, and returns "file:line:column: ", or "" if the field is missing.
   // Examples:
@@ -27,11 +27,11 @@ class TextPlaces {
   std::string of(std::string_view path, int index = 0) const;
   // Works like changing into a subdirectory: the returned object looks up names inside `field`. So
   // inside("target").of("node") finds the field "target.node".
-  TextPlaces inside(std::string_view field) const;
+  FieldLocations inside(std::string_view field) const;
 
  private:
   friend std::string parse_text(std::string_view text, std::string_view name, UnknownFields unknown,
-                                google::protobuf::Message& message, TextPlaces* places);
+                                google::protobuf::Message& message, FieldLocations* locations);
   using Tree = google::protobuf::TextFormat::ParseInfoTree;
 
   std::shared_ptr<Tree> root_;  // owns the tree that `tree_` points into
@@ -42,9 +42,9 @@ class TextPlaces {
 
 // Parses `text` into `message`. Returns an empty string on success, or the first error as
 // "name:line:column: reason", where `name` is the file name.
-// If `places` is not null, it receives the position of every field.
+// If `locations` is not null, it receives the position of every field.
 std::string parse_text(std::string_view text, std::string_view name, UnknownFields unknown,
-                       google::protobuf::Message& message, TextPlaces* places = nullptr);
+                       google::protobuf::Message& message, FieldLocations* locations = nullptr);
 
 // Converts `message` to protobuf text format. A nested message is printed on one line if it fits in
 // 100 columns.

@@ -25,8 +25,8 @@ enum class Aspect : uint64_t {
   kIsVariation,
   kWhich,
   kHealed,
-  kMiddle,
-  kRest,
+  kFaultsStart,
+  kFaultsDuration,
   kInterval,
   kLength,
   kClock,
@@ -49,31 +49,31 @@ class VariationDrawer {
 
   // Returns a time from the scenario, changed at random. About one call in four returns between
   // 50 and 150 percent of `time`. The other calls return `time` unchanged.
-  int64_t changed(int64_t time) {
-    ++times_;
-    const int64_t percent = between(Aspect::kTime, -250, 150, times_);
+  int64_t jitter(int64_t time) {
+    ++jitter_count_;
+    const int64_t percent = between(Aspect::kTime, -250, 150, jitter_count_);
     return percent < 50 ? time : time * percent / 100;
   }
 
  private:
   const uint64_t seed_;
-  // How often changed() has been called. This count is mixed into the seed, so that each call gets
+  // How often jitter() has been called. This count is mixed into the seed, so that each call gets
   // a different random number.
-  uint64_t times_ = 0;
+  uint64_t jitter_count_ = 0;
 };
 
-void change_times(VariationDrawer& drawer, Fault& fault) {
+void jitter_times(VariationDrawer& drawer, Fault& fault) {
   Trigger& trigger = *fault.mutable_trigger();
-  if (trigger.has_at_ms()) trigger.set_at_ms(drawer.changed(trigger.at_ms()));
-  if (trigger.has_after_ms()) trigger.set_after_ms(drawer.changed(trigger.after_ms()));
-  if (fault.has_duration_ms()) fault.set_duration_ms(drawer.changed(fault.duration_ms()));
-  if (fault.by_ms() > 1) fault.set_by_ms(drawer.changed(fault.by_ms()));
+  if (trigger.has_at_ms()) trigger.set_at_ms(drawer.jitter(trigger.at_ms()));
+  if (trigger.has_after_ms()) trigger.set_after_ms(drawer.jitter(trigger.after_ms()));
+  if (fault.has_duration_ms()) fault.set_duration_ms(drawer.jitter(fault.duration_ms()));
+  if (fault.by_ms() > 1) fault.set_by_ms(drawer.jitter(fault.by_ms()));
 }
 
 // We want the clients to behave differently in each run. So this function copies random client
 // settings from `drawn` to `params`. It does not change the number of clients or their speed,
 // because the scenario may need a certain load.
-void copy_client_habits(const Params& drawn, int64_t election_ms, Params& params) {
+void copy_client_settings(const Params& drawn, int64_t election_ms, Params& params) {
   const Params::Workload& from = drawn.workload();
   Params::Workload& to = *params.mutable_workload();
   to.set_session_timeout_ms(from.session_timeout_ms() / drawn.raft().election_timeout_ms() *
@@ -94,14 +94,14 @@ void copy_client_habits(const Params& drawn, int64_t election_ms, Params& params
 
 // Returns the starting parameters for a run: the defaults, with a few random changes for variety.
 // The caller then applies the scenario's own settings on top.
-Params open_params(const VariationDrawer& drawer, const Params& drawn, const Scenario& scenario) {
+Params base_params(const VariationDrawer& drawer, const Params& drawn, const Scenario& scenario) {
   Params params = calm_params();
   const Params::Raft& given = scenario.params().raft();
   // In half of the runs, use random values for the client settings, such as how often clients end
   // their sessions. Skip this if the scenario lists exactly what the clients do.
   if (scenario.operation().empty() && drawer.between(Aspect::kClients, 1, 2) == 1) {
     const Params::Raft& raft = given.has_election_timeout_ms() ? given : params.raft();
-    copy_client_habits(drawn, raft.election_timeout_ms(), params);
+    copy_client_settings(drawn, raft.election_timeout_ms(), params);
   }
   // Half of the runs get random sizes for messages, log entries and disk writes.
   if (drawer.between(Aspect::kBatches, 1, 2) == 1) return params;
@@ -140,9 +140,9 @@ constexpr int64_t kCalmTimeouts = 15;
 // random time.
 void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Params& params) {
   const int64_t election_ms = params.raft().election_timeout_ms();
-  const int64_t middle_ms = drawer.between(Aspect::kMiddle, 0, params.duration_ms() - 1);
+  const int64_t faults_start_ms = drawer.between(Aspect::kFaultsStart, 0, params.duration_ms() - 1);
   const int64_t calm_ms = kCalmTimeouts * election_ms;
-  const bool faults_start_early = middle_ms < calm_ms;
+  const bool faults_start_early = faults_start_ms < calm_ms;
   // The cluster needs a period without faults to commit entries. If the faults start too early for
   // that, add such a period at the end of the run.
   const int64_t calm_end_ms = faults_start_early ? calm_ms : 0;
@@ -155,26 +155,26 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
     faults.set_new_disk(0);
   }
   // How long the random faults go on.
-  const int64_t rest_ms = election_ms * drawer.between(Aspect::kRest, 5, 40);
+  const int64_t faults_duration_ms = election_ms * drawer.between(Aspect::kFaultsDuration, 5, 40);
   const int64_t interval_ms = election_ms * drawer.between(Aspect::kInterval, 1, 6);
   // Limit the average time between faults, so that even a short run gets several faults and the
   // first one comes early. A gap is at most twice the average, so the first fault comes in the
-  // first half of `rest_ms`.
-  faults.set_interval_ms(std::min(interval_ms, rest_ms / 4));
+  // first half of `faults_duration_ms`.
+  faults.set_interval_ms(std::min(interval_ms, faults_duration_ms / 4));
   faults.set_length_ms_max(election_ms * drawer.between(Aspect::kLength, 1, 6));
-  faults.set_calm_start_ms(middle_ms);
+  faults.set_calm_start_ms(faults_start_ms);
   faults.set_calm_end_ms(calm_end_ms);
-  for (int kind = FaultKind_MIN; kind <= kLastDrawnKind; ++kind) {
+  for (int kind = FaultKind_MIN; kind <= kLastRandomFaultKind; ++kind) {
     if (params.nodes() >= traits_of(static_cast<FaultKind>(kind)).nodes_min) continue;
     set_weight(faults, static_cast<FaultKind>(kind), 0);
   }
   // The run ends at this time even if the scenario has not finished.
-  params.set_duration_ms(middle_ms + rest_ms + calm_end_ms);
+  params.set_duration_ms(faults_start_ms + faults_duration_ms + calm_end_ms);
 }
 
 // Makes `fault` end by the time `calm_from_ms`, so that the cluster can commit entries undisturbed
 // for the rest of the run.
-void end_in_time(int64_t calm_from_ms, int64_t election_ms, Fault& fault) {
+void end_before_calm_period(int64_t calm_from_ms, int64_t election_ms, Fault& fault) {
   Trigger& trigger = *fault.mutable_trigger();
   int64_t length_ms = calm_from_ms - trigger.at_ms();
   if (trigger.has_when()) {
@@ -197,23 +197,25 @@ Scenario vary(const Scenario& scenario, uint64_t seed) {
   // Do not copy the scenario's expected results, because the changes may lead to other results.
   Scenario variation;
   variation.set_name(scenario.name());
-  *variation.mutable_params() = open_params(drawer, drawn, scenario);
+  *variation.mutable_params() = base_params(drawer, drawn, scenario);
   variation.mutable_params()->MergeFrom(scenario.params());
   change_params(drawer, drawn, *variation.mutable_params());
   add_random_faults(drawer, drawn, *variation.mutable_params());
   std::vector<Fault> faults;
   for (const Fault& fault : scenario.fault()) {
-    for (Fault& one : without_repeats(fault)) faults.push_back(std::move(one));
+    for (Fault& one : expand_repeats(fault)) faults.push_back(std::move(one));
   }
   for (Fault& fault : faults) {
-    change_times(drawer, fault);
+    jitter_times(drawer, fault);
     // Remove the id that the scenario file gave this fault, because one of the random faults that
-    // are added later could get the same id. complete_plan() will assign an unused id.
+    // are added later could get the same id. assign_ids_and_validate() will assign an unused id.
     fault.clear_id();
     const int64_t calm_ms = variation.params().faults().calm_end_ms();
     const int64_t end_ms = variation.params().duration_ms() - calm_ms;
     if (fault.trigger().at_ms() >= end_ms) continue;
-    if (calm_ms > 0) end_in_time(end_ms, variation.params().raft().election_timeout_ms(), fault);
+    if (calm_ms > 0) {
+      end_before_calm_period(end_ms, variation.params().raft().election_timeout_ms(), fault);
+    }
     *variation.add_fault() = std::move(fault);
   }
   // Turn leases off if clocks can jump. A leader with a lease trusts its clock, so after a jump it

@@ -40,30 +40,30 @@ void print_marks(const google::protobuf::RepeatedField<uint32_t>& marks, Capsule
   }
 }
 
-std::string digests_error(const Capsule& capsule, const TextPlaces& places) {
+std::string digests_error(const Capsule& capsule, const FieldLocations& locations) {
   uint64_t digest = 0;
   if (capsule.has_digest() && !parse_digest(capsule.digest(), digest)) {
-    return fmt::format("{}digest '{}' is not 16 hexadecimal digits", places.of("digest"),
+    return fmt::format("{}digest '{}' is not 16 hexadecimal digits", locations.of("digest"),
                        capsule.digest());
   }
   for (int i = 0; i < capsule.checkpoint_size(); ++i) {
     if (parse_digest(capsule.checkpoint(i), digest)) continue;
-    return fmt::format("{}checkpoint '{}' is not 16 hexadecimal digits", places.of("checkpoint", i),
-                       capsule.checkpoint(i));
+    return fmt::format("{}checkpoint '{}' is not 16 hexadecimal digits",
+                       locations.of("checkpoint", i), capsule.checkpoint(i));
   }
   for (int i = 0; i < capsule.marks_size(); ++i) {
     std::vector<uint16_t> marks;
-    const bool whole =
+    const bool has_valid_length =
         i + 1 == capsule.marks_size() || capsule.marks(i).size() == kMarksPerLine * kMarkDigits;
-    if (whole && parse_marks(capsule.marks(i), marks)) continue;
-    return fmt::format("{}marks '{}' are not {} times {} hexadecimal digits", places.of("marks", i),
-                       capsule.marks(i), kMarksPerLine, kMarkDigits);
+    if (has_valid_length && parse_marks(capsule.marks(i), marks)) continue;
+    return fmt::format("{}marks '{}' are not {} times {} hexadecimal digits",
+                       locations.of("marks", i), capsule.marks(i), kMarksPerLine, kMarkDigits);
   }
   constexpr int64_t kStep = Digest::kCheckpointInterval;
   if (capsule.checkpoint_size() > 0 &&
       (capsule.checkpoint_interval() < kStep || capsule.checkpoint_interval() % kStep != 0)) {
     return fmt::format("{}checkpoint_interval is {}; it is a multiple of {}",
-                       places.of("checkpoint_interval"), capsule.checkpoint_interval(), kStep);
+                       locations.of("checkpoint_interval"), capsule.checkpoint_interval(), kStep);
   }
   return {};
 }
@@ -90,28 +90,28 @@ bool looks_like_capsule(std::string_view text) {
 }
 
 std::string parse_capsule(std::string_view text, std::string_view name, Capsule& capsule,
-                          TextPlaces* places) {
-  TextPlaces here;
-  const std::string error = parse_text(text, name, UnknownFields::kAccepted, capsule, &here);
+                          FieldLocations* scenario_locations) {
+  FieldLocations locations;
+  const std::string error = parse_text(text, name, UnknownFields::kAccepted, capsule, &locations);
   // Check the version before reporting a parse error. A file from a newer version of this program
   // may not parse, and it is then more helpful to say that the file is too new.
   if (capsule.format_version() > kCapsuleVersion) {
     return fmt::format(
         "{}format_version is {}; this program reads up to {}: use the one that wrote it, or newer",
-        here.of("format_version"), capsule.format_version(), kCapsuleVersion);
+        locations.of("format_version"), capsule.format_version(), kCapsuleVersion);
   }
   if (!error.empty()) return error;
   if (!capsule.has_format_version()) {
     return fmt::format("{}:1:1: a capsule without a format_version", name);
   }
   if (capsule.format_version() < 1) {
-    return fmt::format("{}format_version is {}; the first one is 1", here.of("format_version"),
+    return fmt::format("{}format_version is {}; the first one is 1", locations.of("format_version"),
                        capsule.format_version());
   }
   if (!capsule.has_scenario()) return fmt::format("{}: a capsule without a scenario", name);
   if (!capsule.has_verdict()) return fmt::format("{}: a capsule without a verdict", name);
-  if (places != nullptr) *places = here.inside("scenario");
-  return digests_error(capsule, here);
+  if (scenario_locations != nullptr) *scenario_locations = locations.inside("scenario");
+  return digests_error(capsule, locations);
 }
 
 Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_view commit) {
@@ -131,7 +131,7 @@ Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_
   capsule.set_sim_ns(report.sim_ns());
   capsule.set_first_fault_event(report.first_fault_event());
   Scenario& scenario = *capsule.mutable_scenario();
-  scenario = spelled_out(spec);
+  scenario = explicit_scenario(spec);
   scenario.set_name(fmt::format("seed-{}", spec.seed));
   scenario.set_story(fmt::format("Seed {}: {}", spec.seed, fingerprint(capsule)));
   if (!report.has_digest()) return capsule;
@@ -177,7 +177,7 @@ DigestTrail trail_of(const Capsule& capsule) {
     trail.checkpoints.push_back(digest);
   }
   trail.event_count = static_cast<uint64_t>(capsule.events());
-  parse_digest(capsule.digest(), trail.end);
+  parse_digest(capsule.digest(), trail.final_digest);
   for (const std::string& line : capsule.marks()) parse_marks(line, trail.marks);
   return trail;
 }
@@ -187,7 +187,7 @@ DigestTrail trail_of(const RunResult& result) {
           result.marks};
 }
 
-Parting find_parting(const DigestTrail& a, const DigestTrail& b) {
+Divergence find_divergence(const DigestTrail& a, const DigestTrail& b) {
   // Compare the checkpoints at the longer of the two intervals. If one run has a checkpoint every
   // 64 events and the other every 256, both have one every 256 events.
   const uint64_t interval = std::max(a.interval, b.interval);
@@ -211,7 +211,10 @@ Parting find_parting(const DigestTrail& a, const DigestTrail& b) {
     const uint64_t middle = same + (different - same) / 2;
     (at(a, middle) == at(b, middle) ? same : different) = middle;
   }
-  if (different > comparable && a.event_count == b.event_count && a.end == b.end) return {};
+  if (different > comparable && a.event_count == b.event_count &&
+      a.final_digest == b.final_digest) {
+    return {};
+  }
   const uint64_t first = same * interval + 1;
   const uint64_t common = std::min(a.marks.size(), b.marks.size());
   for (uint64_t event = first; event <= common; ++event) {
@@ -222,9 +225,10 @@ Parting find_parting(const DigestTrail& a, const DigestTrail& b) {
   return {false, std::max(first, std::min(common + 1, end)), end};
 }
 
-ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result, Parting& parting) {
-  parting = Parting{};
-  if (capsule.has_digest()) parting = find_parting(trail_of(capsule), trail_of(result));
+ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result,
+                           Divergence& divergence) {
+  divergence = Divergence{};
+  if (capsule.has_digest()) divergence = find_divergence(trail_of(capsule), trail_of(result));
   if (fingerprint(capsule) == fingerprint(result)) return ReplayOutcome::kReproduced;
   // The replay did not repeat the recorded failure, but it did not pass either. It found a
   // different failure, or it ended without a clear verdict.
@@ -235,8 +239,8 @@ ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result, Part
   // A passing replay shows that the bug is fixed only if it matched the original run up to the
   // first fault. If it differed earlier, it tested something else. If the original run had no
   // faults, there is nothing to match, so every passing replay counts as a fix.
-  const bool another_run = !parting.same && parting.first <= first_fault;
-  return another_run ? ReplayOutcome::kDiverged : ReplayOutcome::kGone;
+  const bool diverged_before_fault = !divergence.same && divergence.first <= first_fault;
+  return diverged_before_fault ? ReplayOutcome::kDiverged : ReplayOutcome::kGone;
 }
 
 }  // namespace tally::sim

@@ -22,9 +22,10 @@ bool looks_like_capsule(std::string_view text);
 // Parses `text` into `capsule`. Unknown fields are ignored. Returns the first error, or "" on
 // success.
 // - `name` is the file name to use in error messages.
-// - `places`, if not null, receives the line and column of each field of the capsule's scenario.
+// - `scenario_locations`, if not null, receives the line and column of each field of the capsule's
+//   scenario.
 std::string parse_capsule(std::string_view text, std::string_view name, Capsule& capsule,
-                          TextPlaces* places = nullptr);
+                          FieldLocations* scenario_locations = nullptr);
 
 // Collects everything that is needed to repeat a failing run. `spec` describes the run, `report`
 // says how it ended, and `commit` is the git commit from which the simulator was built.
@@ -39,7 +40,7 @@ std::string fingerprint(const RunResult& result);
 
 // Says at which event two runs begin to differ. Events are numbered from 1. A difference in the
 // final state counts as one more event: after 100 identical events, it is reported as event 101.
-struct Parting {
+struct Divergence {
   bool same = true;  // true if no difference was found
   // The two runs begin to differ somewhere between these two events, inclusive. If we know the
   // exact event, `first` equals `last`.
@@ -53,11 +54,11 @@ struct DigestTrail {
   uint64_t interval = 0;              // the number of events between two checkpoints
   std::vector<uint64_t> checkpoints;  // the digest at each checkpoint
   uint64_t event_count = 0;
-  uint64_t end = 0;             // the digest at the end of the run
+  uint64_t final_digest = 0;    // the digest at the end of the run
   std::vector<uint16_t> marks;  // the last 16 bits of the digest after each event, if known
 };
 // Finds the point at which the runs `a` and `b` begin to differ.
-Parting find_parting(const DigestTrail& a, const DigestTrail& b);
+Divergence find_divergence(const DigestTrail& a, const DigestTrail& b);
 // To compare two runs, we compare the hashes of their events. These functions get the hashes from a
 // saved run (`capsule`) or from a run that has just ended (`result`).
 DigestTrail trail_of(const Capsule& capsule);
@@ -82,7 +83,7 @@ enum class ReplayOutcome : uint8_t {
   kDiverged,
 };
 // Compares `result`, which comes from repeating a failed run, with `capsule`, the saved record of
-// the original failure. Sets `parting` to the point at which the two runs begin to differ.
-ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result, Parting& parting);
+// the original failure. Sets `divergence` to the point at which the two runs begin to differ.
+ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result, Divergence& divergence);
 
 }  // namespace tally::sim

@@ -49,14 +49,14 @@ constexpr Promise kPromises[] = {
 
 // Most checks fail because of one particular event or request. A few instead look at the state at
 // the end of the run. Returns true if `oracle` names one of those.
-bool is_about_the_end(const std::string& oracle) {
+bool checks_final_state(const std::string& oracle) {
   return oracle == "liveness" || oracle == "convergence" || oracle == "hang";
 }
 
 // To find an operation in the trace, we search for a text such as "increment c0 by 5". This
 // function builds that text. With `any_delta`, it leaves out the 5, so that all increments of c0
 // match.
-std::string request_words(const Operation& operation, bool any_delta) {
+std::string request_search_text(const Operation& operation, bool any_delta) {
   if (operation.kind == Operation::Kind::kGet) return "get " + operation.counter;
   const std::string increment = "increment " + operation.counter + " by ";
   return any_delta ? increment : fmt::format("{}{} (", increment, operation.delta);
@@ -72,7 +72,7 @@ std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
     // caused it. So every increment of that counter is a suspect.
     const bool match_all_increments = violation.oracle == "exactly-once";
     involved.push_back({client_of_lane(operation.client), operation.invoke_ns, operation.return_ns,
-                        request_words(operation, match_all_increments)});
+                        request_search_text(operation, match_all_increments)});
   }
   return involved;
 }
@@ -110,10 +110,10 @@ std::vector<uint64_t> root_events(const RunResult& result, const Story& story) {
     }
   }
   if (violation.oracle == "exactly-once" && !involved.empty()) {
-    const std::vector<uint64_t> told = story.events_that_tell(involved.front().words);
+    const std::vector<uint64_t> told = story.events_containing(involved.front().words);
     events.insert(events.end(), told.begin(), told.end());
   }
-  if (is_about_the_end(violation.oracle)) {
+  if (checks_final_state(violation.oracle)) {
     events = story.last_events();
     const std::vector<uint64_t> phases = story.events_about("phase");
     events.insert(events.end(), phases.begin(), phases.end());
@@ -126,7 +126,7 @@ std::vector<uint64_t> root_events(const RunResult& result, const Story& story) {
   // missed, include every election.
   if (violation.clause == "two leaders in one term") {
     for (const Story::Line& line : story.lines()) {
-      if (line.tells(NoteKind::became_leader)) events.push_back(line.event);
+      if (line.has_note(NoteKind::became_leader)) events.push_back(line.event);
     }
     events.push_back(violation.event);
   }
@@ -136,7 +136,7 @@ std::vector<uint64_t> root_events(const RunResult& result, const Story& story) {
 }
 
 // A client request that played a part in making the simulated run fail.
-struct Named {
+struct RequestMatcher {
   // The text that identifies this request in the trace, such as "get c0".
   std::string words;
   // The client waited for the answer to its request from `from_ns` to `to_ns`.
@@ -147,19 +147,20 @@ struct Named {
 // Returns the requests that are involved in the violation, so that the explanation can show all
 // trace lines about them. If there are more than eight requests, returns none, because so many
 // lines would crowd out everything else.
-std::vector<Named> named_requests(const RunResult& result, const std::vector<Story::Line>& past) {
-  constexpr size_t kNamedMax = 8;
+std::vector<RequestMatcher> request_matchers(const RunResult& result,
+                                             const std::vector<Story::Line>& causal_lines) {
+  constexpr size_t kRequestCountMax = 8;
   const std::vector<InvolvedRequest> involved = involved_requests(result);
-  std::vector<Named> named;
-  if (involved.size() > kNamedMax) return named;
+  std::vector<RequestMatcher> matchers;
+  if (involved.size() > kRequestCountMax) return matchers;
   for (const InvolvedRequest& request : involved) {
-    Named one{request.words, request.invoke_ns, INT64_MAX};
+    RequestMatcher one{request.words, request.invoke_ns, INT64_MAX};
     if (result.violation->oracle != "exactly-once") {
       one.to_ns = request.return_ns.value_or(INT64_MAX);
       // Find the trace line in which the client first sent this request. That line includes the
       // session and sequence number, which let us tell this request from similar ones.
       const std::string client = fmt::format("client {}", request.client);
-      for (const Story::Line& line : past) {
+      for (const Story::Line& line : causal_lines) {
         const size_t at = line.text.find(one.words);
         const bool first = line.at.time_since_epoch().count() == request.invoke_ns;
         if (!first || line.who != client || at == std::string::npos) continue;
@@ -167,14 +168,14 @@ std::vector<Named> named_requests(const RunResult& result, const std::vector<Sto
         break;
       }
     }
-    named.push_back(std::move(one));
+    matchers.push_back(std::move(one));
   }
-  return named;
+  return matchers;
 }
 
-bool is_named(const std::vector<Named>& named, const Story::Line& line) {
+bool mentions_request(const std::vector<RequestMatcher>& matchers, const Story::Line& line) {
   const int64_t at_ns = line.at.time_since_epoch().count();
-  return std::any_of(named.begin(), named.end(), [&](const Named& one) {
+  return std::any_of(matchers.begin(), matchers.end(), [&](const RequestMatcher& one) {
     return at_ns >= one.from_ns && at_ns <= one.to_ns &&
            line.text.find(one.words) != std::string::npos;
   });
@@ -187,38 +188,37 @@ std::string line_text(const Story::Line& line) {
   return trace_line(line.at, line.who, line.text) + "\n";
 }
 
-bool tells_election(const Story::Line& line) { return line.tells(NoteKind::became_leader); }
+bool is_election(const Story::Line& line) { return line.has_note(NoteKind::became_leader); }
 
-bool tells_end_of_leadership(const Story::Line& line) {
-  return line.tells(NoteKind::stepped_down_higher_term) ||
-         line.tells(NoteKind::stepped_down_no_quorum) ||
-         line.tells(NoteKind::stepped_down_slow_disk) ||
-         line.tells(NoteKind::stepped_down_full_disk);
+bool is_step_down(const Story::Line& line) {
+  return line.has_note(NoteKind::stepped_down_higher_term) ||
+         line.has_note(NoteKind::stepped_down_no_quorum) ||
+         line.has_note(NoteKind::stepped_down_slow_disk) ||
+         line.has_note(NoteKind::stepped_down_full_disk);
 }
 
 // Returns true if this trace line is a key event of the run, such as a crash or an election, and is
 // worth showing even if it is old.
-bool is_landmark(const std::vector<Named>& named, const Story::Line& line) {
+bool is_key_event(const std::vector<RequestMatcher>& matchers, const Story::Line& line) {
   // A line is important if it reports a fault, a new phase of the run, a change of leader, or a
   // request involved in the failure.
-  return line.who == "fault" || line.who == "phase" || tells_election(line) ||
-         tells_end_of_leadership(line) || is_named(named, line);
+  return line.who == "fault" || line.who == "phase" || is_election(line) || is_step_down(line) ||
+         mentions_request(matchers, line);
 }
 
 // Shortens the explanation of a failed run: returns only the lines from the first fault onwards.
 // Two kinds of earlier lines are also kept: the last election before the fault, and the requests
 // that are involved in the violation.
-std::vector<Story::Line> from_first_fault(const std::vector<Named>& named,
+std::vector<Story::Line> from_first_fault(const std::vector<RequestMatcher>& matchers,
                                           const std::vector<Story::Line>& lines) {
   const auto fault = std::find_if(lines.begin(), lines.end(),
                                   [](const Story::Line& line) { return line.is_fault; });
   if (fault == lines.end()) return lines;
-  const auto elected =
-      std::find_if(std::make_reverse_iterator(fault), lines.rend(), tells_election);
+  const auto elected = std::find_if(std::make_reverse_iterator(fault), lines.rend(), is_election);
   std::vector<Story::Line> kept;
   for (auto line = lines.begin(); line != fault; ++line) {
-    const bool met = elected != lines.rend() && &*line == &*elected;
-    if (met || is_named(named, *line)) kept.push_back(*line);
+    const bool is_last_election = elected != lines.rend() && &*line == &*elected;
+    if (is_last_election || mentions_request(matchers, *line)) kept.push_back(*line);
   }
   kept.insert(kept.end(), fault, lines.end());
   return kept;
@@ -226,7 +226,7 @@ std::vector<Story::Line> from_first_fault(const std::vector<Named>& named,
 
 // Replaces every number in the text with #. For example, "votes for n2 in term 7" becomes "votes
 // for n# in term #". This makes it easy to recognise lines that differ only in their numbers.
-std::string shape_of(std::string_view text) {
+std::string mask_numbers(std::string_view text) {
   std::string shape;
   for (const char c : text) {
     const bool digit = c >= '0' && c <= '9';
@@ -238,13 +238,14 @@ std::string shape_of(std::string_view text) {
 
 // Counts how often a host or client has done the same thing, so that `tallysim explain` can leave
 // out repetitions. The key is a pair: who did it, and the text that describes the action.
-using Deeds = std::map<std::pair<std::string, std::string>, int>;
+using ActionCounts = std::map<std::pair<std::string, std::string>, int>;
 // If a node does the same thing again and again, `explain` prints only this many lines about it.
 constexpr int kRepeatsShownMax = 2;
 
 // Returns true if this trace line can be hidden, because earlier lines have already shown the same
-// actions several times. `deeds` counts how often each action has appeared, and is updated here.
-bool is_repeat(const Story::Line& line, Deeds& deeds) {
+// actions several times. `action_counts` counts how often each action has appeared, and is updated
+// here.
+bool is_repeat(const Story::Line& line, ActionCounts& action_counts) {
   // A trace line has the form "cause -> action; action".
   constexpr std::string_view kArrow = " -> ";
   std::string_view rest = line.text;
@@ -254,7 +255,9 @@ bool is_repeat(const Story::Line& line, Deeds& deeds) {
   while (!rest.empty()) {
     const size_t end = std::min(rest.find("; "), rest.size());
     // Ignore numbers, so that "votes for n2" and "votes for n3" count as the same action.
-    if (++deeds[{line.who, shape_of(rest.substr(0, end))}] <= kRepeatsShownMax) repeat = false;
+    if (++action_counts[{line.who, mask_numbers(rest.substr(0, end))}] <= kRepeatsShownMax) {
+      repeat = false;
+    }
     rest.remove_prefix(std::min(end + 2, rest.size()));
   }
   return repeat;
@@ -262,21 +265,22 @@ bool is_repeat(const Story::Line& line, Deeds& deeds) {
 
 // Returns true if a trace line should be hidden because it has already been shown twice. The count
 // starts again after each fault or change of leadership.
-bool is_exact_repeat(const std::vector<Named>& named, const Story::Line& line, Deeds& deeds) {
-  if (is_landmark({}, line)) deeds.clear();
-  const bool is_about_failure = is_named(named, line);
+bool is_exact_repeat(const std::vector<RequestMatcher>& matchers, const Story::Line& line,
+                     ActionCounts& action_counts) {
+  if (is_key_event({}, line)) action_counts.clear();
+  const bool is_about_failure = mentions_request(matchers, line);
   // A request that caused the failure may look exactly like earlier, harmless requests. Count it
   // separately, so that it is not hidden as a duplicate.
   const std::string key = is_about_failure ? "involved " + line.who : line.who;
-  return ++deeds[{key, line.text}] > kRepeatsShownMax;
+  return ++action_counts[{key, line.text}] > kRepeatsShownMax;
 }
 
 // Replaces each series of repeated lines with one line such as "... 5 more like those above".
 // `is_repeated` decides which lines are repetitions. A single repeated line is kept, because
 // replacing it would save nothing.
 template <class IsRepeated>
-std::vector<Story::Line> without_repeats(const std::vector<Story::Line>& lines,
-                                         IsRepeated is_repeated) {
+std::vector<Story::Line> collapse_repeats(const std::vector<Story::Line>& lines,
+                                          IsRepeated is_repeated) {
   std::vector<Story::Line> kept;
   size_t repeats = 0;
   for (size_t i = 0; i < lines.size(); ++i) {
@@ -300,16 +304,16 @@ std::vector<Story::Line> without_repeats(const std::vector<Story::Line>& lines,
 
 // Decides which of the first `end` trace lines to keep when an explanation must be shortened.
 // Element i of the result is true if line i is kept.
-std::vector<bool> told_landmarks(const std::vector<Named>& named,
-                                 const std::vector<Story::Line>& lines, size_t end) {
-  constexpr size_t kLandmarksMax = 20;
+std::vector<bool> key_events_to_keep(const std::vector<RequestMatcher>& matchers,
+                                     const std::vector<Story::Line>& lines, size_t end) {
+  constexpr size_t kKeyEventsMax = 20;
   std::vector<bool> told(end);
   size_t count = 0;
   for (size_t i = end; i-- > 0;) {
-    if (!is_landmark(named, lines[i])) continue;
+    if (!is_key_event(matchers, lines[i])) continue;
     // Always show the requests involved in the failure. Show other events, such as faults and
     // elections, only if they are among the 20 most recent.
-    told[i] = is_named(named, lines[i]) || ++count <= kLandmarksMax;
+    told[i] = mentions_request(matchers, lines[i]) || ++count <= kKeyEventsMax;
   }
   return told;
 }
@@ -318,10 +322,10 @@ std::vector<bool> told_landmarks(const std::vector<Named>& named,
 // important older lines, such as faults and elections. A note tells the user how many lines were
 // dropped.
 // REQUIRES: there are more than `line_count_max` lines.
-std::vector<Story::Line> last_lines(const std::vector<Named>& named,
+std::vector<Story::Line> last_lines(const std::vector<RequestMatcher>& matchers,
                                     const std::vector<Story::Line>& lines, size_t line_count_max) {
   const size_t begin = lines.size() - line_count_max;
-  const std::vector<bool> told = told_landmarks(named, lines, begin);
+  const std::vector<bool> told = key_events_to_keep(matchers, lines, begin);
   std::vector<Story::Line> kept;
   for (size_t i = 0; i < begin; ++i) {
     if (told[i]) kept.push_back(lines[i]);
@@ -337,7 +341,7 @@ std::vector<Story::Line> last_lines(const std::vector<Named>& named,
 }
 
 // Converts an operation to the format of scenario files.
-ClientOperation as_data(const Operation& operation) {
+ClientOperation to_client_operation(const Operation& operation) {
   ClientOperation data;
   data.set_client(client_of_lane(operation.client));
   data.set_counter(operation.counter);
@@ -353,7 +357,7 @@ ClientOperation as_data(const Operation& operation) {
 
 // Returns a readable description of a client's operation: who did what, the result, and the start
 // and end times.
-std::string in_words(const Operation& operation) {
+std::string describe_operation(const Operation& operation) {
   std::string outcome;
   switch (operation.status) {
     case Operation::Status::kOk: outcome = fmt::format("answered {}", operation.value); break;
@@ -363,18 +367,18 @@ std::string in_words(const Operation& operation) {
   }
   const std::string begin = ms_text(operation.invoke_ns);
   const bool open = !operation.return_ns || operation.status == Operation::Status::kUnknown;
-  return fmt::format("{} ({}, {})", operation_name(as_data(operation)), outcome,
+  return fmt::format("{} ({}, {})", operation_name(to_client_operation(operation)), outcome,
                      open ? fmt::format("from {} ms on", begin)
                           : fmt::format("{} to {} ms", begin, ms_text(*operation.return_ns)));
 }
 
 }  // namespace
 
-std::string in_words(std::string reason, const History& history,
-                     const std::vector<size_t>& culprits) {
+std::string spell_out_operations(std::string reason, const History& history,
+                                 const std::vector<size_t>& culprits) {
   for (const size_t index : culprits) {
     const std::string told = checker::describe(history[index]);
-    const std::string words = in_words(history[index]);
+    const std::string words = describe_operation(history[index]);
     for (size_t at = reason.find(told); at != std::string::npos; at = reason.find(told, at)) {
       reason.replace(at, told.size(), words);
       at += words.size();
@@ -413,22 +417,23 @@ Outline outline_of(const RunResult& result, const Story& story, size_t line_coun
   Outline outline;
   if (!result.violation) {
     outline.lines = story.lines();
-    std::erase_if(outline.lines, [](const Story::Line& line) { return !is_landmark({}, line); });
+    std::erase_if(outline.lines, [](const Story::Line& line) { return !is_key_event({}, line); });
     return outline;
   }
-  const std::vector<Story::Line> past = story.past_of(root_events(result, story));
-  const std::vector<Named> named = named_requests(result, past);
-  outline.lines = from_first_fault(named, past);
-  outline.past_count = past.size();
+  const std::vector<Story::Line> causal_lines = story.lines_leading_to(root_events(result, story));
+  const std::vector<RequestMatcher> matchers = request_matchers(result, causal_lines);
+  outline.lines = from_first_fault(matchers, causal_lines);
+  outline.causal_line_count = causal_lines.size();
   outline.relevant_count = outline.lines.size();
   if (line_count_max == 0) return outline;
-  Deeds deeds;
-  outline.lines = without_repeats(outline.lines, [&](const Story::Line& line) {
-    return is_about_the_end(result.violation->oracle) ? is_repeat(line, deeds)
-                                                      : is_exact_repeat(named, line, deeds);
+  ActionCounts action_counts;
+  outline.lines = collapse_repeats(outline.lines, [&](const Story::Line& line) {
+    return checks_final_state(result.violation->oracle)
+               ? is_repeat(line, action_counts)
+               : is_exact_repeat(matchers, line, action_counts);
   });
   if (outline.lines.size() > line_count_max) {
-    outline.lines = last_lines(named, outline.lines, line_count_max);
+    outline.lines = last_lines(matchers, outline.lines, line_count_max);
   }
   return outline;
 }
@@ -440,7 +445,7 @@ std::string explain_text(const RunSpec& spec, const RunResult& result, const Sto
   std::string text = fmt::format(
       "{} of {} narrated lines: what led to the violation, from the first fault among it on, and "
       "what the\nviolation names\n",
-      outline.relevant_count, outline.past_count);
+      outline.relevant_count, outline.causal_line_count);
   for (const NoiseEvent& noise : spec.noise) text += "noise: " + noise_text(noise) + "\n";
   for (const Story::Line& line : outline.lines) text += line_text(line);
   text += fmt::format("\noracle     {}\npromised   {}\nbroken     {}\nhappened   {}\n",

@@ -32,7 +32,7 @@ struct Outline {
   std::vector<Story::Line> lines;
   // To explain a violation, we collect all trace lines that led to it, and then shorten the list.
   // This is the number of lines before shortening, or 0 if there was no violation.
-  size_t past_count = 0;
+  size_t causal_line_count = 0;
   // The number of trace lines that led to the failure, counted from the first injected fault. A few
   // important earlier lines, such as the last election, count too. 0 if the run did not fail.
   size_t relevant_count = 0;
@@ -59,7 +59,7 @@ std::string explain_text(const RunSpec& spec, const RunResult& result, const Sto
 // Makes `reason`, an error message from the linearizability checker, easier to read. The message
 // mentions client operations in a terse notation, and this function spells them out in words.
 // `culprits` holds the indexes of these operations in `history`.
-std::string in_words(std::string reason, const History& history,
-                     const std::vector<size_t>& culprits);
+std::string spell_out_operations(std::string reason, const History& history,
+                                 const std::vector<size_t>& culprits);
 
 }  // namespace tally::sim

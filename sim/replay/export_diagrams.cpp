@@ -26,7 +26,7 @@ bool is_endpoint(std::string_view who) {
 }
 
 // Removes the spaces from a name, so that "client 0" becomes "client0".
-std::string one_word(std::string name) {
+std::string without_spaces(std::string name) {
   std::erase(name, ' ');
   return name;
 }
@@ -59,7 +59,7 @@ VectorClock& newest_clock(ClockHistory& history, VirtualTime at) {
 // Returns the nodes or clients that `line` is about, such as {"n1"}. Returns an empty list if the
 // line is about the whole run.
 std::vector<std::string> processes_of(const Story::Line& line, const Story& story) {
-  if (is_endpoint(line.who)) return {one_word(line.who)};
+  if (is_endpoint(line.who)) return {without_spaces(line.who)};
   std::vector<std::string> processes;
   // If this trace line announces the start of a fault, return the names of the nodes that the fault
   // affects.
@@ -151,7 +151,7 @@ class SequenceDiagram {
       const Story::Message& message = messages_[position];
       if (!events.contains(message.event)) continue;
       messages_of_[message.event].push_back(position);
-      sendings_.insert({endpoint_text(message.from), message.sent_at});
+      arrow_origins_.insert({endpoint_text(message.from), message.sent_at});
     }
     for (const Story::Line& line : lines) add_line(line);
   }
@@ -167,7 +167,7 @@ class SequenceDiagram {
       out += fmt::format("    participant n{}\n", node);
     }
     for (const auto& [size, client] : clients_) {
-      out += fmt::format("    actor {} as {}\n", one_word(client), client);
+      out += fmt::format("    actor {} as {}\n", without_spaces(client), client);
     }
     return out + steps_;
   }
@@ -185,7 +185,7 @@ class SequenceDiagram {
     if (line.who.starts_with("client ")) {
       // If the diagram already shows the client's message as an arrow, do not repeat it as a text
       // note.
-      has_arrow |= sendings_.contains({line.who, line.at});
+      has_arrow |= arrow_origins_.contains({line.who, line.at});
       if (!has_arrow) add_note(line.who, line.text);
     } else {
       constexpr std::string_view kArrow = " -> ";
@@ -222,7 +222,7 @@ class SequenceDiagram {
   // Returns the name that the diagram uses for a node or client.
   std::string id_of(const std::string& who) {
     if (who.starts_with("client ")) clients_.insert({who.size(), who});
-    return one_word(who);
+    return without_spaces(who);
   }
 
   const int64_t node_count_;
@@ -233,7 +233,7 @@ class SequenceDiagram {
   // The (sender, send time) of every message that is drawn as an arrow. Before we add a note such
   // as "client 1 sends a request", we check this set, so that the diagram does not show the same
   // message twice.
-  std::set<std::pair<std::string, VirtualTime>> sendings_;
+  std::set<std::pair<std::string, VirtualTime>> arrow_origins_;
   // The messages that already have an arrow, as positions in messages_. This keeps a message from
   // being drawn twice.
   std::set<size_t> shown_;
@@ -265,8 +265,9 @@ std::string shiviz_log(const Story& story) {
     for (; next != arrived.end() && (*next)->event <= line.event; ++next) {
       const Story::Message& message = **next;
       const VectorClock sent =
-          clock_at(clocks[one_word(endpoint_text(message.from))], message.sent_at);
-      VectorClock& clock = newest_clock(clocks[one_word(endpoint_text(message.to))], message.at);
+          clock_at(clocks[without_spaces(endpoint_text(message.from))], message.sent_at);
+      VectorClock& clock =
+          newest_clock(clocks[without_spaces(endpoint_text(message.to))], message.at);
       for (const auto& [process, count] : sent) clock[process] = std::max(clock[process], count);
     }
     std::string text = line.text;

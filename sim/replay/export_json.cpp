@@ -23,8 +23,8 @@ namespace {
 
 int64_t ns_of(VirtualTime at) { return at.time_since_epoch().count(); }
 
-std::string_view name_of(Host::State power) {
-  switch (power) {
+std::string_view name_of(Host::State host_state) {
+  switch (host_state) {
     case Host::State::kDown: return "down";
     case Host::State::kUp: return "up";
     case Host::State::kPaused: return "paused";
@@ -60,7 +60,7 @@ std::string name_of(MessageType type) {
 
 std::string_view role_of(const Story::NodeState& state) {
   if (state.is_repairing) return "repairs its log";
-  if (!state.votes && state.role == Raft::Role::kFollower) {
+  if (!state.votes && state.role == NodeRole::kFollower) {
     return state.is_member ? "learner" : "not a member";
   }
   return to_string(state.role);
@@ -194,10 +194,11 @@ class ChromeTrace {
       const uint32_t node = state.host + 1;
       const int64_t at_ns = ns_of(state.at);
       Shown& shown = nodes[node];
-      std::string role(name_of(state.power));
-      if (state.power != Host::State::kDown) {
-        const std::string works = fmt::format("{}, term {}", role_of(state), state.term.value());
-        role = state.power == Host::State::kUp ? works : role + ", " + works;
+      std::string role(name_of(state.host_state));
+      if (state.host_state != Host::State::kDown) {
+        const std::string role_and_term =
+            fmt::format("{}, term {}", role_of(state), state.term.value());
+        role = state.host_state == Host::State::kUp ? role_and_term : role + ", " + role_and_term;
       }
       if (role != shown.role) {
         end_role(node, shown, at_ns);
@@ -289,7 +290,7 @@ std::string json_lines(const RunSpec& spec, const RunResult& result, const Story
         fmt::format(R"("type":"state","event":{},"node":"n{}","power":"{}","role":"{}","term":{},)"
                     R"("voted_for":{},"leader":{},"written":{},"durable":{},"committed":{},)"
                     R"("applied":{})",
-                    state.event, state.host + 1, name_of(state.power), role_of(state),
+                    state.event, state.host + 1, name_of(state.host_state), role_of(state),
                     state.term.value(), state.voted_for.value(), state.leader.value(),
                     state.last_index.value(), state.durable_index.value(),
                     state.commit_index.value(), state.applied_index.value()));

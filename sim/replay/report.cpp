@@ -64,7 +64,7 @@ int64_t us_of(VirtualTime at) { return at.time_since_epoch().count() / 1000; }
 
 // The HTML report contains many strings that differ only in their numbers, such as "term 1" and
 // "term 2". To save space, this class stores the common part only once.
-class Texts {
+class TextCompressor {
  public:
   // Appends `text` to `row` in compressed form. For example, "term 7" is split into the pattern
   // "term <number>" and the number 7. If this pattern has the index 3 in patterns_, the function
@@ -76,11 +76,12 @@ class Texts {
       const size_t digits = digit_count(text);
       const bool is_number = digits > 0 && digits <= kDigitsMax && (digits == 1 || text[0] != '0');
       if (is_number) {
-        pattern += kPlace;
+        pattern += kNumberPlaceholder;
         numbers += ',';
         numbers += text.substr(0, digits);
       } else {
-        pattern += text[0] == kPlace ? " " : text.substr(0, std::max<size_t>(digits, 1));
+        pattern +=
+            text[0] == kNumberPlaceholder ? " " : text.substr(0, std::max<size_t>(digits, 1));
       }
       text.remove_prefix(std::max<size_t>(digits, 1));
     }
@@ -92,7 +93,7 @@ class Texts {
   const std::vector<std::string>& patterns() const { return patterns_; }
 
  private:
-  static constexpr char kPlace = '\1';
+  static constexpr char kNumberPlaceholder = '\1';
   // JavaScript can represent all integers with this many digits exactly.
   static constexpr size_t kDigitsMax = 15;
 
@@ -121,22 +122,23 @@ class Report {
     append(R"("events":{},"end":{},"first":{},"last":{},"nodes":{},"clients":{},)",
            result_.event_count, result_.sim_time.count() / 1000, first_event_, last_event_,
            spec_.params.nodes(), spec_.params.workload().clients() + 1);
-    append_rows("messages", drawn(story_.messages()), [this](const Story::Message& message) {
+    append_rows("messages", visible_rows(story_.messages()), [this](const Story::Message& message) {
       append_moment(message.event, message.at);
       append("{},{},{},{},{},", us_of(message.at) - us_of(message.sent_at), number_of(message.from),
              number_of(message.to), static_cast<int>(message.type), static_cast<int>(message.fate));
       texts_.append(message.text, out_);
     });
-    append_rows(
-        "states", drawn_states(story_.node_states()), [this](const Story::NodeState& state) {
-          append_moment(state.event, state.at);
-          append("{},{},{},{},{},{},{},{},{},{},{},{}", state.host, static_cast<int>(state.power),
-                 role_of(state), state.term.value(), state.voted_for.value(), state.leader.value(),
-                 state.last_index.value(), state.durable_index.value(), state.commit_index.value(),
-                 state.applied_index.value(), state.session_count, state.unsynced_bytes);
-        });
+    append_rows("states", visible_states(story_.node_states()),
+                [this](const Story::NodeState& state) {
+                  append_moment(state.event, state.at);
+                  append("{},{},{},{},{},{},{},{},{},{},{},{}", state.host,
+                         static_cast<int>(state.host_state), role_of(state), state.term.value(),
+                         state.voted_for.value(), state.leader.value(), state.last_index.value(),
+                         state.durable_index.value(), state.commit_index.value(),
+                         state.applied_index.value(), state.session_count, state.unsynced_bytes);
+                });
     const auto append_details = [this](std::string_view name, Story::Topic topic) {
-      append_rows(name, drawn_states(story_.details(topic)), [this](const Story::Detail& detail) {
+      append_rows(name, visible_states(story_.details(topic)), [this](const Story::Detail& detail) {
         append_moment(detail.event, detail.at);
         append("{},", detail.host);
         texts_.append(detail.text, out_);
@@ -146,7 +148,7 @@ class Report {
     append_details("followers", Story::Topic::kFollowers);
     append_details("sessions", Story::Topic::kSessions);
     append_details("unsynced", Story::Topic::kUnsyncedFiles);
-    append_rows("log", drawn_log(), [this](const Story::LogEntry& entry) {
+    append_rows("log", visible_log(), [this](const Story::LogEntry& entry) {
       append_moment(entry.event, entry.at);
       append("{},{},{},", entry.host, entry.index.value(), entry.term.value());
       texts_.append(entry.text, out_);
@@ -166,7 +168,7 @@ class Report {
       append_moment(line.event, line.at);
       texts_.append(line.who + '\t' + line.text, out_);
     };
-    append_rows("lines", drawn(lines_), write_line);
+    append_rows("lines", visible_rows(lines_), write_line);
     append_rows("outline", outline_of(result_, story_, kOutlineCountMax).lines, write_line);
     out_ += "\"patterns\":[";
     for (const std::string& pattern : texts_.patterns()) {
@@ -234,7 +236,7 @@ class Report {
   // A long run has too many events for the HTML report. So the report shows only the range from
   // first_event_ to last_event_. This function removes all rows outside that range.
   template <class Row>
-  std::vector<Row> drawn(std::vector<Row> rows) const {
+  std::vector<Row> visible_rows(std::vector<Row> rows) const {
     std::erase_if(rows, [this](const Row& row) {
       return row.event < first_event_ || row.event > last_event_;
     });
@@ -243,7 +245,7 @@ class Report {
 
   // Returns the node states to show in the HTML report.
   template <class State>
-  std::vector<State> drawn_states(const std::vector<State>& all) const {
+  std::vector<State> visible_states(const std::vector<State>& all) const {
     std::vector<State> states;
     // The report may begin in the middle of the run, so include each node's state at that point.
     // Otherwise the report would show nothing about a node until its state changes.
@@ -254,14 +256,14 @@ class Report {
       }
       if (before) states.push_back(*before);
     }
-    const std::vector<State> later = drawn(all);
+    const std::vector<State> later = visible_rows(all);
     states.insert(states.end(), later.begin(), later.end());
     return states;
   }
 
   // The HTML report may show only a part of a long run. This function returns the log entries that
   // were appended in that part. For context, it adds each node's last 100 entries from before.
-  std::vector<Story::LogEntry> drawn_log() const {
+  std::vector<Story::LogEntry> visible_log() const {
     constexpr size_t kEarlierCountMax = 100;  // for each node
     std::vector<size_t> earlier_counts(static_cast<size_t>(spec_.params.nodes()), 0);
     std::vector<Story::LogEntry> entries;
@@ -283,11 +285,11 @@ class Report {
                                : endpoint.value() - 1;
   }
 
-  // Encodes a node's role as a number for the HTML report. 0 to 3 are the values of Raft::Role, 4
+  // Encodes a node's role as a number for the HTML report. 0 to 3 are the values of NodeRole, 4
   // means learner, 5 means repairing a damaged log, and 6 means not a member.
   static int role_of(const Story::NodeState& state) {
     if (state.is_repairing) return 5;
-    if (state.votes || state.role != Raft::Role::kFollower) return static_cast<int>(state.role);
+    if (state.votes || state.role != NodeRole::kFollower) return static_cast<int>(state.role);
     return state.is_member ? 4 : 6;
   }
 
@@ -375,7 +377,7 @@ class Report {
   // the next differences are computed.
   int64_t previous_event_ = 0;
   int64_t previous_us_ = 0;
-  Texts texts_;
+  TextCompressor texts_;
   std::string out_;
 };
 

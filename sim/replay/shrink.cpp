@@ -30,25 +30,25 @@ constexpr int64_t kEventFactorMax = 4;
 constexpr int64_t kEventSlack = 20'000;
 // If a failing run stops failing after we simplify it, retry it with this many other seeds. The
 // simplification may have changed the random timing, so that the run missed the bug only by chance.
-constexpr uint64_t kOtherSeeds = 24;
+constexpr uint64_t kReseedCount = 24;
 // How many other seeds to try if a bug disappears when we remove nodes from a small failing run.
 // Small runs are fast, so we can afford many tries.
-constexpr uint64_t kOtherSeedsOfSmallRuns = 60;
+constexpr uint64_t kSmallRunReseedCount = 60;
 // When we retry a run with other seeds, all retries together may simulate about this many events.
 // So a run of 5,000 events gets 40 retries.
-constexpr int64_t kEventsForSeeds = 200'000;
+constexpr int64_t kReseedEventsMax = 200'000;
 // The maximum number of other seeds to try when a simplified run no longer shows the bug.
-constexpr uint64_t kOtherSeedsMax = 80;
+constexpr uint64_t kReseedCountMax = 80;
 // We want to reproduce a bug with as few clients as possible. But a run with fewer clients has
 // different timing, and may miss the bug by chance. So we try up to this many other seeds.
-constexpr uint64_t kSeedsForClients = 4;
+constexpr uint64_t kFewerClientsReseedCount = 4;
 // To simplify a long failing run, we first try to hit the same bug in a short random run. These are
 // the durations that we try, measured in election timeouts.
 constexpr int64_t kSmallerRunTimeouts[] = {15, 30, 60};
 // To reproduce a bug in a shorter run, we try several run durations. We give up on a duration after
-// kSmallerRunSeedsMax seeds or kEventsForSmallerRun simulated events, whichever comes first.
+// kSmallerRunSeedsMax seeds or kSmallerRunEventsMax simulated events, whichever comes first.
 constexpr uint64_t kSmallerRunSeedsMax = 1000;
-constexpr int64_t kEventsForSmallerRun = 800'000;
+constexpr int64_t kSmallerRunEventsMax = 800'000;
 // A bug that showed up in a long run can often be reproduced in a tiny one, if we try enough seeds.
 // These constants set the size of the tiny runs: roughly how many client operations and faults each
 // one gets.
@@ -59,7 +59,7 @@ constexpr int64_t kSmallerRunFaults = 4;
 constexpr size_t kManyOperations = 8;
 // lower_indexes(), one of the steps that simplify a failing run, needs many simulations. It is too
 // slow for runs with more operations than this.
-constexpr size_t kOperationsForIndexesMax = 64;
+constexpr size_t kLowerIndexesOperationsMax = 64;
 // While we simplify a failing run, a link picks a new random delay at this interval rather than for
 // each message. Removing one message then does not change the delays of the others.
 //
@@ -78,16 +78,16 @@ constexpr size_t kShortOperationsMax = 20;
 constexpr size_t kShortFaultsMax = 10;
 // If we cannot make a failing run short by removing parts of it, we search for a new, short run
 // with the same failure. Each search gives up after this many simulated events.
-constexpr int64_t kEventsForRestaging = 5'000'000;
+constexpr int64_t kEndingSearchEventsMax = 5'000'000;
 // The search for a short failing run has a budget, measured in simulated events. Each trial run is
 // charged this many extra events, to account for the time that it takes to start.
-constexpr int64_t kEventsPerStart = 2000;
+constexpr int64_t kRunStartCostEvents = 2000;
 constexpr int kRoundsMax = 8;
 constexpr int kCoarseRounds = 2;  // the first rounds only remove large parts of lists
 
 int64_t count_of(size_t size) { return static_cast<int64_t>(size); }
 
-void silence(Params::Network& network) {
+void disable_noise(Params::Network& network) {
   network.set_heavy_tail_ppm(0);
   network.set_loss_ppm(0);
   network.set_duplicate_ppm(0);
@@ -96,7 +96,7 @@ void silence(Params::Network& network) {
   network.set_codec_ppm(0);
 }
 
-bool is_silent(const Params::Network& network) {
+bool is_noise_free(const Params::Network& network) {
   return network.heavy_tail_ppm() == 0 && network.loss_ppm() == 0 && network.duplicate_ppm() == 0 &&
          network.replay_ppm() == 0 && (network.corrupt_ppm() == 0 || network.codec_ppm() == 0);
 }
@@ -132,19 +132,19 @@ class Shrinker {
       step_ = "budget";
       accept_change([](RunSpec& spec) { spec.params.set_event_count_max(kHangEvents); });
     }
-    replace_random_with_recorded(find_smaller_run() ? recorded() : result.before.record());
-    fewer_nodes(kOtherSeeds);
-    cut_ends();
-    restage_the_end(kEventsForRestaging / 2);
-    steady_delays();
+    replace_random_with_recorded(find_smaller_run() ? record_best_run() : result.before.record());
+    reduce_nodes(kReseedCount);
+    trim_start_and_end();
+    try_ending_variants(kEndingSearchEventsMax / 2);
+    try_steady_delays();
     for (int round = 0; round < kRoundsMax; ++round) {
       const std::string before = best_text();
       reduce(round < kCoarseRounds ? Thoroughness::kCoarse : Thoroughness::kOneMinimal);
-      restage_the_end(kEventsForRestaging);
+      try_ending_variants(kEndingSearchEventsMax);
       if (round >= kCoarseRounds && best_text() == before) break;
     }
     result.minimal = reduce_to_minimum();
-    result.without = check_without();
+    result.without = try_each_removal();
     if (lowers_budget) result.warning = confirm_hang(full_budget);
     result.after = best_report_;
     result.spec = best_;
@@ -157,12 +157,12 @@ class Shrinker {
 
   bool is_hang() const { return best_report_.oracle() == "hang"; }
 
-  std::string best_text() const { return scenario_text(spelled_out(best_)); }
+  std::string best_text() const { return scenario_text(explicit_scenario(best_)); }
 
   // Simulates `candidate` and returns the report, or null if `candidate` is invalid or time is up.
   // Sets `completed` to `candidate` with its missing fields filled in.
-  const SeedReport* outcome(const RunSpec& candidate, RunSpec& completed) {
-    const Scenario scenario = spelled_out(candidate);
+  const SeedReport* run_candidate(const RunSpec& candidate, RunSpec& completed) {
+    const Scenario scenario = explicit_scenario(candidate);
     if (!make_run_spec(scenario, candidate.seed, {}, completed).empty()) return nullptr;
     const std::string bytes = scenario.SerializeAsString();
     const XXH128_hash_t hash = XXH3_128bits(bytes.data(), bytes.size());
@@ -171,7 +171,7 @@ class Shrinker {
     const auto known = tried_.find(key);
     if (known != tried_.end()) return &known->second;
     if (hooks_.out_of_time()) {
-      gave_up_ = true;
+      is_out_of_time_ = true;
       return nullptr;
     }
     RunSpec limited = completed;
@@ -195,7 +195,7 @@ class Shrinker {
   // keeps it as the smallest failing run so far (best_), and returns true.
   bool accept(const RunSpec& candidate) {
     RunSpec completed;
-    const SeedReport* report = outcome(candidate, completed);
+    const SeedReport* report = run_candidate(candidate, completed);
     if (report == nullptr || fingerprint(*report) != fingerprint_) return false;
     best_ = std::move(completed);
     best_report_ = *report;
@@ -207,7 +207,7 @@ class Shrinker {
   // true if there is one.
   bool accept_with_any_seed(const RunSpec& candidate, uint64_t seeds) {
     if (accept(candidate)) return true;
-    for (uint64_t other = 1; other <= seeds && !gave_up_; ++other) {
+    for (uint64_t other = 1; other <= seeds && !is_out_of_time_; ++other) {
       RunSpec reseeded = candidate;
       reseeded.seed = other;
       if (accept(reseeded)) return true;
@@ -227,11 +227,11 @@ class Shrinker {
   // Repeats the smallest failing run found so far, and returns a record of what happened in it:
   // which messages the network lost, delayed, repeated or corrupted, which operations the clients
   // executed, and when each fault began.
-  RunRecord recorded() {
-    RunSpec asking = best_;
-    asking.record = true;
+  RunRecord record_best_run() {
+    RunSpec recording_spec = best_;
+    recording_spec.record = true;
     ++run_count_;
-    return hooks_.run(asking).record();
+    return hooks_.run(recording_spec).record();
   }
 
   // ---- Starting with a smaller run
@@ -269,11 +269,11 @@ class Shrinker {
       faults.set_calm_start_ms(0);
       faults.set_calm_end_ms(0);
       smaller.noise.clear();
-      const int64_t last_event = event_count_ + kEventsForSmallerRun;
+      const int64_t last_event = event_count_ + kSmallerRunEventsMax;
       for (smaller.seed = 1; smaller.seed <= kSmallerRunSeedsMax; ++smaller.seed) {
-        if (event_count_ >= last_event || gave_up_) break;
+        if (event_count_ >= last_event || is_out_of_time_) break;
         smaller.plan = draw_plan(smaller.seed, params);
-        make_certain(smaller.seed, params, smaller.plan);
+        ensure_effective_fault(smaller.seed, params, smaller.plan);
         smaller.healed = draw_healed(smaller.seed, params);
         if (accept(smaller)) return true;
       }
@@ -307,7 +307,7 @@ class Shrinker {
     const int64_t end_ms =
         std::min(best_report_.sim_ns() / 1'000'000 + 1, best_.params.duration_ms());
     accept_change([&](RunSpec& spec) {
-      keep_within(spec, 0, end_ms);
+      restrict_to_period(spec, 0, end_ms);
       spec.params.set_duration_ms(end_ms);
     });
     // If the clients still choose their operations at random, make them replay the recorded
@@ -320,15 +320,15 @@ class Shrinker {
   }
 
   // Tries to switch off random network errors, such as lost messages.
-  void silence_noise() {
+  void remove_random_noise() {
     step_ = "noise";
-    if (is_silent(best_.params.network())) return;
-    const auto silent = [](RunSpec& spec) { silence(*spec.params.mutable_network()); };
+    if (is_noise_free(best_.params.network())) return;
+    const auto silent = [](RunSpec& spec) { disable_noise(*spec.params.mutable_network()); };
     if (accept_change(silent) || hooks_.out_of_time()) return;
     // Without random network errors, the bug disappeared, so at least one of them matters. Record
     // the errors and replay them from a fixed list. Later steps can then remove the unnecessary
     // ones.
-    const RunRecord record = recorded();
+    const RunRecord record = record_best_run();
     accept_change([&](RunSpec& spec) {
       silent(spec);
       spec.noise.assign(record.noise().begin(), record.noise().end());
@@ -338,7 +338,7 @@ class Shrinker {
   // Normally, the messages on a link take their delays from a random sequence, one after another.
   // If we remove a message, each later message gets its predecessor's delay, and the bug may
   // disappear. To avoid this, try a mode that picks the delay by send time instead.
-  void steady_delays() {
+  void try_steady_delays() {
     step_ = "steady delays";
     if (best_.params.steady_ms() > 0 || steady_tries_ == kSteadyTriesMax) return;
     ++steady_tries_;
@@ -351,14 +351,14 @@ class Shrinker {
 
   // A bug often depends on only a short period of the run. This function finds that period, and
   // removes the faults and operations before and after it.
-  void cut_ends() {
+  void trim_start_and_end() {
     step_ = "cut";
     // Use binary search to find how early we can stop the run and still get the same failure.
     int64_t too_early_ms = 0;
     while (best_.params.duration_ms() - too_early_ms > best_.params.raft().election_timeout_ms()) {
       const int64_t end_ms = (best_.params.duration_ms() + too_early_ms) / 2;
       const bool cut = accept_change([&](RunSpec& spec) {
-        keep_within(spec, 0, end_ms);
+        restrict_to_period(spec, 0, end_ms);
         spec.params.set_duration_ms(end_ms);
       });
       if (!cut) too_early_ms = end_ms;
@@ -371,7 +371,7 @@ class Shrinker {
     while (too_late_ms - begin_ms > best_.params.raft().election_timeout_ms()) {
       const int64_t middle_ms = (begin_ms + too_late_ms) / 2;
       const bool cut = accept_change(
-          [&](RunSpec& spec) { keep_within(spec, middle_ms, spec.params.duration_ms()); });
+          [&](RunSpec& spec) { restrict_to_period(spec, middle_ms, spec.params.duration_ms()); });
       (cut ? begin_ms : too_late_ms) = middle_ms;
     }
   }
@@ -379,7 +379,7 @@ class Shrinker {
   // Removes from `spec` the faults, operations and network errors that begin outside the interval
   // [begin_ms, end_ms). Faults that wait for a condition are always kept, because it is not known
   // when they begin.
-  static void keep_within(RunSpec& spec, int64_t begin_ms, int64_t end_ms) {
+  static void restrict_to_period(RunSpec& spec, int64_t begin_ms, int64_t end_ms) {
     const auto outside = [&](int64_t at_ms) { return at_ms < begin_ms || at_ms >= end_ms; };
     std::vector<Fault> plan;
     for (const Fault& fault : spec.plan) {
@@ -423,7 +423,7 @@ class Shrinker {
   // Returns a copy of the run that has only the nodes in `kept`, renumbered from 1. Faults and
   // network errors that depend on a removed node are left out.
   // REQUIRES: `kept` is sorted.
-  static RunSpec on_nodes(const RunSpec& spec, const std::vector<int64_t>& kept) {
+  static RunSpec restrict_to_nodes(const RunSpec& spec, const std::vector<int64_t>& kept) {
     const auto renumber = [&](int64_t node) {
       const auto found = std::lower_bound(kept.begin(), kept.end(), node);
       return found == kept.end() || *found != node ? int64_t{0} : found - kept.begin() + 1;
@@ -464,7 +464,7 @@ class Shrinker {
 
   // Chooses `count` nodes to keep in a smaller cluster. Picks those that faults hit most often,
   // because they are the most likely to matter.
-  std::vector<int64_t> most_named(size_t count) const {
+  std::vector<int64_t> most_targeted_nodes(size_t count) const {
     std::map<int64_t, int64_t> named;
     for (const Fault& fault : best_.plan) {
       for (const Target& target : fault.target()) named[target.node()] += 1;
@@ -487,23 +487,24 @@ class Shrinker {
   // Tries to reproduce the failure in a smaller cluster. The sizes tried are 3, 5 and 7 nodes,
   // smallest first, as long as they are below the current size. Other sizes are left out, because
   // real clusters rarely have an even number of nodes, or only one.
-  void fewer_nodes(uint64_t seeds) {
+  void reduce_nodes(uint64_t seeds) {
     step_ = "nodes";
     for (const int64_t nodes : {3, 5, 7}) {
       if (nodes >= best_.params.nodes()) return;
       std::vector<int64_t> first;
       for (int64_t node = 1; node <= nodes; ++node) first.push_back(node);
-      if (accept(on_nodes(best_, first))) return;
-      if (accept_with_any_seed(on_nodes(best_, most_named(static_cast<size_t>(nodes))), seeds)) {
+      if (accept(restrict_to_nodes(best_, first))) return;
+      if (accept_with_any_seed(
+              restrict_to_nodes(best_, most_targeted_nodes(static_cast<size_t>(nodes))), seeds)) {
         return;
       }
     }
   }
 
   uint64_t seeds_worth_trying() const {
-    const int64_t seeds = kEventsForSeeds / std::max<int64_t>(1, best_report_.events());
-    // Always allow at least kOtherSeeds retries, however long each run takes to simulate.
-    return std::clamp(static_cast<uint64_t>(seeds), kOtherSeeds, kOtherSeedsMax);
+    const int64_t seeds = kReseedEventsMax / std::max<int64_t>(1, best_report_.events());
+    // Always allow at least kReseedCount retries, however long each run takes to simulate.
+    return std::clamp(static_cast<uint64_t>(seeds), kReseedCount, kReseedCountMax);
   }
 
   // Tries to remove most of the operations at once. This works for failures that occur with many
@@ -514,25 +515,25 @@ class Shrinker {
   // delay of a message depends on how many messages were sent before it. Removing a single
   // operation therefore changes the delays of all later messages. Because the run is then
   // completely different anyway, it is better to remove many operations at once.
-  bool few_operations() {
+  bool drop_most_operations() {
     step_ = "operations";
     const size_t before = best_.operations.size();
     for (const size_t step : {128u, 32u, 8u, 4u, 2u}) {
       if (best_.operations.size() < kManyOperations || best_.operations.size() < 2 * step) continue;
       RunSpec fewer = best_;
-      fewer.operations = thinned(best_.operations, step);
-      if (accept_with_any_seed(fewer, kOtherSeeds)) continue;
+      fewer.operations = every_nth(best_.operations, step);
+      if (accept_with_any_seed(fewer, kReseedCount)) continue;
       fewer.noise.clear();
       accept_with_any_seed(fewer, seeds_worth_trying());
     }
-    while (best_.operations.size() >= kManyOperations && half_of_operations()) {
+    while (best_.operations.size() >= kManyOperations && halve_operations()) {
     }
     return best_.operations.size() < before;
   }
 
   // Tries to make the failure happen with only half of the clients' operations: the first half, the
   // last half, or the half in the middle. Returns true if one of these works.
-  bool half_of_operations() {
+  bool halve_operations() {
     const auto begin = best_.operations.begin();
     const auto count = static_cast<ptrdiff_t>(best_.operations.size());
     for (const ptrdiff_t first : {ptrdiff_t{0}, count - count / 2, count / 4}) {
@@ -546,20 +547,20 @@ class Shrinker {
 
   // Tries to make the nodes compact their logs much sooner. A bug that depends on log compaction
   // then needs fewer operations.
-  void small_log() {
+  void try_early_compaction() {
     if (best_.operations.size() < kManyOperations) return;
     step_ = "small log";
     RunSpec small = best_;
     small.params.mutable_disk()->set_segment_bytes(kSegmentBytesMin);
     small.params.mutable_raft()->set_snapshot_bytes(100);
     small.params.mutable_raft()->set_kept_log_bytes(0);
-    accept_with_any_seed(small, kOtherSeeds);
+    accept_with_any_seed(small, kReseedCount);
   }
 
   // Some bugs appear only when a limit is reached, and reaching a high limit takes many operations.
   // To allow a shorter failing run, this function tries to lower two limits to 1: the log entries
   // per message, and the number of stored idempotency keys.
-  void low_limits() {
+  void try_low_limits() {
     if (best_.operations.size() < kManyOperations) return;
     step_ = "low limits";
     // The number of log entries in one AppendRequest.
@@ -570,10 +571,10 @@ class Shrinker {
 
   // Tries to give the clients a fixed list of operations, if they still choose them at random.
   // Later steps can then remove operations from the list.
-  void list_operations() {
+  void make_operations_explicit() {
     if (!best_.operations.empty() || best_.params.workload().clients() == 0) return;
     step_ = "operations";
-    const RunRecord record = recorded();
+    const RunRecord record = record_best_run();
     RunSpec listed = best_;
     listed.operations.assign(record.operation().begin(), record.operation().end());
     // Replacing random operations with a fixed list changes the run's timing a little, which can
@@ -611,14 +612,14 @@ class Shrinker {
   // indexes. It adds 1 to each number in turn, and picks those for which the failure disappears.
   void lower_indexes() {
     const size_t count = best_.operations.size();
-    if (count < kManyOperations || count > kOperationsForIndexesMax) return;
+    if (count < kManyOperations || count > kLowerIndexesOperationsMax) return;
     step_ = "log indexes";
     for (size_t position = count - 1; position > 0; --position) {
       for (const NumberInText& number : numbers_in(best_.operations[position].request())) {
         RunSpec changed = best_;
         add_to_number(changed.operations[position], number, 1);
         RunSpec completed;
-        const SeedReport* report = outcome(changed, completed);
+        const SeedReport* report = run_candidate(changed, completed);
         if (report == nullptr || fingerprint(*report) == fingerprint_) continue;
         // This call may delete operations from the list that we are looping over. That would make
         // `position` invalid, so return in that case.
@@ -656,15 +657,16 @@ class Shrinker {
 
   // Tries to reproduce the bug in a short run, by replaying only the last part of the failing run
   // with random changes. Gives up after about `event_count` simulated events.
-  void restage_the_end(int64_t event_count) {
+  void try_ending_variants(int64_t event_count) {
     // This function tries many runs. Skip it if the failure is a hang, because each run that hangs
     // takes a long time to simulate.
     if (is_hang()) return;
     step_ = "restage";
     int64_t last_event = event_count_ + event_count;
-    while (is_long() && event_count_ < last_event && !gave_up_) {
-      accept(restaged(best_, best_report_.sim_ns() / 1'000'000, ++restage_count_));
-      last_event -= kEventsPerStart;
+    while (is_long() && event_count_ < last_event && !is_out_of_time_) {
+      accept(
+          draw_ending_variant(best_, best_report_.sim_ns() / 1'000'000, ++ending_variant_count_));
+      last_event -= kRunStartCostEvents;
     }
   }
 
@@ -673,31 +675,31 @@ class Shrinker {
   // Makes one pass over the failing run, and removes the faults, operations and clients that are
   // not needed to reproduce the bug.
   void reduce(Thoroughness thoroughness) {
-    silence_noise();
-    list_operations();
-    if (best_.operations.size() >= kManyOperations) steady_delays();
+    remove_random_noise();
+    make_operations_explicit();
+    if (best_.operations.size() >= kManyOperations) try_steady_delays();
     reduce_faults(thoroughness);
-    small_log();
-    low_limits();
+    try_early_compaction();
+    try_low_limits();
     if (best_.params.steady_ms() > 0) reduce_operations(thoroughness);
-    // few_operations() tries to remove most of the clients' operations at once. After it has failed
-    // twice, stop calling it, because it is unlikely to succeed later.
-    if (few_operations_tries_ < kCoarseRounds && !few_operations()) ++few_operations_tries_;
+    // drop_most_operations() tries to remove most of the clients' operations at once. After it has
+    // failed twice, stop calling it, because it is unlikely to succeed later.
+    if (drop_most_failures_ < kCoarseRounds && !drop_most_operations()) ++drop_most_failures_;
     lower_awaited_commits();
     lower_indexes();
     reduce_operations(thoroughness);
     reduce_noise(thoroughness);
     // Try to reproduce the bug with fewer nodes. A smaller cluster may miss the bug by chance, so
     // try many seeds.
-    fewer_nodes(kOtherSeedsOfSmallRuns);
-    fewer_clients();
-    calm_parameters();
-    shorter();
+    reduce_nodes(kSmallRunReseedCount);
+    reduce_clients();
+    reset_params_to_defaults();
+    shorten_run();
     // The next three steps try many small changes, and each change costs one simulation. For a run
     // with many faults and operations, that would take too long. So stop here in that case.
     if (time_points(best_).size() > kTimesMax) return;
-    without_idle_stretches();
-    simpler_faults();
+    shorten_idle_periods();
+    simplify_faults();
     round_times();
   }
 
@@ -747,14 +749,14 @@ class Shrinker {
   }
 
   // Tries to reproduce the failure with fewer clients.
-  void fewer_clients() {
+  void reduce_clients() {
     step_ = "clients";
     const auto& workload = best_.params.workload();
     if (best_.operations.empty()) {
       if (workload.clients() == 0) return;
       RunSpec none = best_;
       leave_out_clients(none);
-      accept_with_any_seed(none, kOtherSeeds);
+      accept_with_any_seed(none, kReseedCount);
       return;
     }
     if (workload.clients() == 1 && workload.pipeline() == 1) return;
@@ -790,7 +792,7 @@ class Shrinker {
       noise.set_client(std::distance(used.begin(), used.find(noise.client())));
     }
     fewer.params.mutable_workload()->set_clients(count_of(used.size()));
-    accept_with_any_seed(fewer, kSeedsForClients);
+    accept_with_any_seed(fewer, kFewerClientsReseedCount);
     // To simplify the failing run, check whether the bug still appears if each client sends only
     // one request at a time.
     accept_change([](RunSpec& spec) {
@@ -801,7 +803,7 @@ class Shrinker {
 
   // ---- Simplifying parameters
 
-  void calm_parameters() {
+  void reset_params_to_defaults() {
     step_ = "parameters";
     // The default values that will replace the run's parameters.
     Params calm = calm_params_for(best_.params);
@@ -835,23 +837,23 @@ class Shrinker {
     if (is_hang()) candidate.params.set_event_count_max(best_.params.event_count_max());
     if (candidate.params.SerializeAsString() == best_.params.SerializeAsString()) return;
     // Retrying with extra random seeds is slow, so stop doing it once this step has failed twice.
-    const uint64_t extra_seeds = calm_tries_ < 2 ? kOtherSeeds : 0;
+    const uint64_t extra_seeds = reset_params_failures_ < 2 ? kReseedCount : 0;
     // Check whether the simplified run still shows the bug. It may miss the bug by chance, so try
     // other random seeds too.
     if (accept_with_any_seed(candidate, extra_seeds)) return;
-    ++calm_tries_;
+    ++reset_params_failures_;
     // Resetting all parameters at once went too far: the run no longer fails. So try to reset one
     // group at a time, such as the network parameters or the disk parameters.
     const auto* descriptor = calm.GetDescriptor();
     for (int i = 0; i < descriptor->field_count(); ++i) {
       const FieldDescriptor& group = *descriptor->field(i);
-      if (group.cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE) calm_group(calm, group);
+      if (group.cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE) reset_param_group(calm, group);
     }
   }
 
   // Tries to reset one group of parameters, such as the network parameters, to their default
   // values. `calm` holds the default values.
-  void calm_group(const Params& calm, const FieldDescriptor& group) {
+  void reset_param_group(const Params& calm, const FieldDescriptor& group) {
     const auto& reflection = *calm.GetReflection();
     const ProtoMessage& values = reflection.GetMessage(calm, &group);
     const auto* fields = values.GetDescriptor();
@@ -865,10 +867,10 @@ class Shrinker {
                                          values.GetReflection()->GetInt64(values, &field));
       }
     };
-    const bool whole = accept_change([&](RunSpec& spec) {
+    const bool reset_all = accept_change([&](RunSpec& spec) {
       for (int i = 0; i < fields->field_count(); ++i) set_field(spec, *fields->field(i));
     });
-    if (whole) return;
+    if (reset_all) return;
     // Setting all these parameters to their defaults at once made the failure disappear. So try the
     // default for one parameter at a time.
     for (int i = 0; i < fields->field_count(); ++i) {
@@ -880,7 +882,7 @@ class Shrinker {
 
   // Shortens periods in which nothing is scheduled, by moving everything after them to an earlier
   // time.
-  void without_idle_stretches() {
+  void shorten_idle_periods() {
     step_ = "idle stretches";
     for (size_t gap = 0; gap < time_points(best_).size(); ++gap) {
       for (const int64_t divisor : {16, 4, 2}) {
@@ -896,7 +898,7 @@ class Shrinker {
   }
 
   // Tries to shorten the run and its description.
-  void shorter() {
+  void shorten_run() {
     step_ = "healed nodes";
     // `healed` lists the nodes that are restarted and reconnected at the end of the run. By
     // default, they are chosen from the seed. If the bug still appears with the default list, the
@@ -915,7 +917,7 @@ class Shrinker {
   }
 
   // Tries to make each fault simpler to describe.
-  void simpler_faults() {
+  void simplify_faults() {
     step_ = "targets";
     for (size_t position = 0; position < best_.plan.size(); ++position) {
       // If this partition also cuts off the clients, check whether the run still fails when the
@@ -972,12 +974,12 @@ class Shrinker {
   // out first.
   bool reduce_to_minimum() {
     bool reduced = true;
-    while (reduced && !gave_up_) {
+    while (reduced && !is_out_of_time_) {
       reduced = reduce_faults(Thoroughness::kOneMinimal);
       reduced |= reduce_operations(Thoroughness::kOneMinimal);
       reduced |= reduce_noise(Thoroughness::kOneMinimal);
     }
-    return !gave_up_;
+    return !is_out_of_time_;
   }
 
   // Checks that the run really hangs: it must not finish even after `budget` events. Returns "" if
@@ -995,11 +997,11 @@ class Shrinker {
 
   // Finds out which faults and network errors the bug needs, by rerunning without each one in turn.
   // Returns the result of each rerun.
-  std::vector<Without> check_without() {
-    std::vector<Without> all;
-    const auto ends = [&](const RunSpec& candidate) -> std::string {
+  std::vector<RemovalTrial> try_each_removal() {
+    std::vector<RemovalTrial> all;
+    const auto outcome_text = [&](const RunSpec& candidate) -> std::string {
       RunSpec completed;
-      const SeedReport* report = outcome(candidate, completed);
+      const SeedReport* report = run_candidate(candidate, completed);
       if (report == nullptr) return "not tried";
       if (report->verdict() == "ok" || report->verdict() == "vacuous") return "passes";
       return "ends otherwise: " + fingerprint(*report);
@@ -1007,13 +1009,13 @@ class Shrinker {
     for (size_t i = 0; i < best_.plan.size(); ++i) {
       RunSpec candidate = best_;
       candidate.plan.erase(candidate.plan.begin() + static_cast<ptrdiff_t>(i));
-      all.push_back({fault_text(best_.plan[i]), ends(candidate)});
+      all.push_back({fault_text(best_.plan[i]), outcome_text(candidate)});
     }
     for (size_t i = 0; i < best_.noise.size(); ++i) {
       RunSpec candidate = best_;
       candidate.noise.erase(candidate.noise.begin() + static_cast<ptrdiff_t>(i));
-      all.push_back(
-          {fmt::format("noise {}: {}", i + 1, noise_text(best_.noise[i])), ends(candidate)});
+      all.push_back({fmt::format("noise {}: {}", i + 1, noise_text(best_.noise[i])),
+                     outcome_text(candidate)});
     }
     return all;
   }
@@ -1024,12 +1026,12 @@ class Shrinker {
   std::string fingerprint_;
   std::string_view step_;
   uint64_t run_count_ = 0;
-  int64_t event_count_ = 0;  // the number of events in all runs so far
-  bool gave_up_ = false;     // true if the time ran out, so that shrinking had to stop early
-  uint64_t restage_count_ = 0;
-  int calm_tries_ = 0;
+  int64_t event_count_ = 0;      // the number of events in all runs so far
+  bool is_out_of_time_ = false;  // true if the time ran out, so that shrinking had to stop early
+  uint64_t ending_variant_count_ = 0;
+  int reset_params_failures_ = 0;
   int steady_tries_ = 0;
-  int few_operations_tries_ = 0;
+  int drop_most_failures_ = 0;
   // The reports of all runs that have been tried, so that no run is repeated. The key is a hash of
   // the run's description.
   std::map<std::pair<uint64_t, uint64_t>, SeedReport> tried_;

@@ -49,7 +49,7 @@ struct ShrinkHooks {
 // After simplifying a failing run, we repeat it several times, each time leaving out one fault or
 // network error. This struct holds the result of one such experiment, such as "without the crash of
 // n1, the run passes". That tells the user that the crash matters.
-struct Without {
+struct RemovalTrial {
   std::string what;     // what is removed, such as "fault 2: crash n1 for 300 ms"
   std::string outcome;  // "passes", "not tried", or how the run fails instead
 };
@@ -67,8 +67,8 @@ struct ShrinkResult {
   // If the bug is a hang, we finally check that the shrunken run really hangs, and is not just
   // slow. If we cannot confirm that, this message warns the user. Otherwise, it is empty.
   std::string warning;
-  std::vector<Without> without;  // one for each remaining fault and noise event
-  uint64_t run_count = 0;        // the number of runs that shrinking took
+  std::vector<RemovalTrial> without;  // one for each remaining fault and noise event
+  uint64_t run_count = 0;             // the number of runs that shrinking took
 };
 
 // Shrinks the failing run `spec` to a smaller run that fails in the same way. `expected` says how

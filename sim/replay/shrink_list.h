@@ -10,7 +10,7 @@ namespace tally::sim {
 
 // Returns every `step`-th item of the list, always including the last one.
 template <class Item>
-std::vector<Item> thinned(const std::vector<Item>& items, size_t step) {
+std::vector<Item> every_nth(const std::vector<Item>& items, size_t step) {
   std::vector<Item> kept;
   for (size_t i = (items.size() - 1) % step; i < items.size(); i += step) kept.push_back(items[i]);
   return kept;
@@ -21,18 +21,18 @@ std::vector<Item> thinned(const std::vector<Item>& items, size_t step) {
 enum class Thoroughness : bool { kCoarse, kOneMinimal };
 
 // Removes as many items from the list as possible, and returns true if it removed any. The callback
-// serves(list) returns true if a shorter list is good enough, for example if the run still fails.
-// By default (kOneMinimal), the function continues until no single item can be removed. This
+// is_acceptable(list) returns true if a shorter list is good enough, for example if the run still
+// fails. By default (kOneMinimal), the function continues until no single item can be removed. This
 // guarantee holds only if the callback is deterministic.
 //
 // The function tries to remove the last items first, because items are usually events, and late
 // events have fewer consequences.
 // REQUIRES: the callback would return true for the original list. This is not checked.
-template <class Item, class Serves>
-bool reduce_list(std::vector<Item>& items, Serves serves,
+template <class Item, class Predicate>
+bool reduce_list(std::vector<Item>& items, Predicate is_acceptable,
                  Thoroughness thoroughness = Thoroughness::kOneMinimal) {
   if (items.empty()) return false;
-  if (serves(std::vector<Item>())) {
+  if (is_acceptable(std::vector<Item>())) {
     items.clear();
     return true;
   }
@@ -41,8 +41,8 @@ bool reduce_list(std::vector<Item>& items, Serves serves,
   // on. A sample often still triggers the bug.
   for (size_t step = 64; step >= 2; step /= 2) {
     if (items.size() < 2 * step) continue;
-    std::vector<Item> kept = thinned(items, step);
-    if (!serves(kept)) continue;
+    std::vector<Item> kept = every_nth(items, step);
+    if (!is_acceptable(kept)) continue;
     items = std::move(kept);
     reduced = true;
   }
@@ -53,7 +53,7 @@ bool reduce_list(std::vector<Item>& items, Serves serves,
       std::vector<Item> rest(items.begin(), items.begin() + static_cast<ptrdiff_t>(begin));
       rest.insert(rest.end(), items.begin() + static_cast<ptrdiff_t>(end), items.end());
       // Skip the empty list, because it was already tried at the beginning of this function.
-      if (!rest.empty() && serves(rest)) {
+      if (!rest.empty() && is_acceptable(rest)) {
         items = std::move(rest);
         removed = true;
       }

@@ -15,6 +15,6 @@ namespace tally::sim {
 // `failed_at_ms`. The short run is a random variation of the end of `spec`, and each `attempt`
 // gives a different variation. The result may be invalid, so check it with make_run_spec() before
 // running it.
-RunSpec restaged(const RunSpec& spec, int64_t failed_at_ms, uint64_t attempt);
+RunSpec draw_ending_variant(const RunSpec& spec, int64_t failed_at_ms, uint64_t attempt);
 
 }  // namespace tally::sim

@@ -25,20 +25,20 @@ constexpr size_t kListedMax = 20;
 
 // Returns true if the clients of this run choose their operations at random. They do this if the
 // run has no list of operations.
-bool draws_operations(const RunSpec& spec) {
+bool has_random_operations(const RunSpec& spec) {
   return spec.operations.empty() && spec.params.workload().clients() > 0;
 }
 
 // Clears all fields of `message` that have the same value as in `usual`, so that the scenario file
 // only lists unusual parameters.
-void keep_differences(const ProtoMessage& usual, ProtoMessage& message) {
+void clear_default_fields(const ProtoMessage& usual, ProtoMessage& message) {
   const auto* descriptor = message.GetDescriptor();
   const auto& reflection = *message.GetReflection();
   for (int i = 0; i < descriptor->field_count(); ++i) {
     const FieldDescriptor& field = *descriptor->field(i);
     if (field.cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE) {
       ProtoMessage& inner = *reflection.MutableMessage(&message, &field);
-      keep_differences(reflection.GetMessage(usual, &field), inner);
+      clear_default_fields(reflection.GetMessage(usual, &field), inner);
       if (inner.ByteSizeLong() == 0) reflection.ClearField(&message, &field);
     } else if (field.cpp_type() == FieldDescriptor::CPPTYPE_BOOL) {
       if (reflection.GetBool(message, &field) == reflection.GetBool(usual, &field)) {
@@ -82,17 +82,17 @@ std::string capitalized(std::string text) {
 // Returns the indexes of the operations worth showing in a summary of the run: the first few, and
 // any that the error `message` mentions.
 std::vector<size_t> operations_to_list(const RunSpec& spec, const std::string& message) {
-  std::vector<size_t> told;
+  std::vector<size_t> listed;
   for (size_t i = 0; i < spec.operations.size(); ++i) {
     const bool named = message.find(operation_name(spec.operations[i])) != std::string::npos;
-    if (i < kListedMax || named) told.push_back(i);
+    if (i < kListedMax || named) listed.push_back(i);
   }
-  return told;
+  return listed;
 }
 
 // Describes the run's faults, operations and network errors in words, in the order in which they
 // happen. `message` is the error message with which the run failed.
-std::string course_text(const RunSpec& spec, const std::string& message) {
+std::string timeline_text(const RunSpec& spec, const std::string& message) {
   // The events of the run, each as a pair of its time in microseconds and a sentence that describes
   // it.
   std::vector<std::pair<int64_t, std::string>> steps;
@@ -101,8 +101,8 @@ std::string course_text(const RunSpec& spec, const std::string& message) {
                        capitalized(trigger_text(fault.trigger())) + ": " + fault_text(fault));
   }
   // To keep the text short, describe only some of the operations if there are many.
-  const std::vector<size_t> told = operations_to_list(spec, message);
-  for (const size_t i : told) {
+  const std::vector<size_t> listed = operations_to_list(spec, message);
+  for (const size_t i : listed) {
     const ClientOperation& operation = spec.operations[i];
     steps.emplace_back(operation.at_us(), fmt::format("At {} ms: {}", operation.at_us() / 1000,
                                                       operation_text(operation)));
@@ -114,21 +114,21 @@ std::string course_text(const RunSpec& spec, const std::string& message) {
                    [](const auto& a, const auto& b) { return a.first < b.first; });
   std::string text;
   for (const auto& [at_us, step] : steps) text += step + ". ";
-  if (spec.operations.size() > told.size()) {
-    text += "And " + count_text(spec.operations.size() - told.size(), "more operation") + ". ";
+  if (spec.operations.size() > listed.size()) {
+    text += "And " + count_text(spec.operations.size() - listed.size(), "more operation") + ". ";
   }
   if (spec.noise.size() > kListedMax) {
     text += "And " + count_text(spec.noise.size() - kListedMax, "more such message") + ". ";
   }
-  if (draws_operations(spec)) {
+  if (has_random_operations(spec)) {
     text += "Clients: " + std::to_string(spec.params.workload().clients()) +
             ", whose operations are drawn. ";
   }
   return text;
 }
 
-std::string_view minimal_text(const RunSpec& spec) {
-  if (draws_operations(spec)) {
+std::string_view minimality_comment(const RunSpec& spec) {
+  if (has_random_operations(spec)) {
     return "# 1-minimal: no fault and no piece of noise can be left out.\n";
   }
   if (spec.operations.empty()) {
@@ -141,20 +141,20 @@ std::string_view minimal_text(const RunSpec& spec) {
 
 // Returns the comment at the top of the scenario file, which says what happens in the run and how
 // it ends.
-std::string head_text(const ShrinkResult& result, const std::string& origin) {
+std::string header_comment(const ShrinkResult& result, const std::string& origin) {
   const RunSpec& spec = result.spec;
   std::string text = as_comment(fmt::format(
       "Shrunken from {}: {} events there, {} here. {}Then: {} ({}).", origin,
-      result.before.events(), result.after.events(), course_text(spec, result.after.message()),
+      result.before.events(), result.after.events(), timeline_text(spec, result.after.message()),
       result.after.message(), fingerprint(result.after)));
   text += "#\n";
   if (!result.warning.empty()) text += as_comment(result.warning) + "#\n";
   if (result.minimal) {
-    text += minimal_text(spec);
+    text += minimality_comment(spec);
   } else {
     text += "# Not minimal: the time was up.\n";
   }
-  for (const Without& without : result.without) {
+  for (const RemovalTrial& without : result.without) {
     text += fmt::format("#   without {}: {}\n", without.what, without.outcome);
   }
   if (spec.params.steady_ms() > 0) {
@@ -175,7 +175,7 @@ std::string head_text(const ShrinkResult& result, const std::string& origin) {
 std::string shrunken_scenario_text(const ShrinkResult& result, const std::string& name,
                                    const std::string& origin) {
   const RunSpec& spec = result.spec;
-  Scenario scenario = spelled_out(spec);
+  Scenario scenario = explicit_scenario(spec);
   scenario.set_name(name);
   std::string faults;
   for (const Fault& fault : spec.plan) {
@@ -187,19 +187,19 @@ std::string shrunken_scenario_text(const ShrinkResult& result, const std::string
   if (!faults.empty()) story += ", " + faults;
   if (!spec.noise.empty()) story += ", " + count_text(spec.noise.size(), "piece") + " of noise";
   if (!spec.operations.empty()) story += ", " + count_text(spec.operations.size(), "operation");
-  if (draws_operations(spec)) story += ", operations drawn";
+  if (has_random_operations(spec)) story += ", operations drawn";
   // Make `story` read like plain English, so that "disk_full" becomes "disk full". But if `story`
   // quotes a failed CHECK, keep the underscores, because they are part of the C++ code.
   if (!story.starts_with("CHECK(")) std::replace(story.begin(), story.end(), '_', ' ');
   scenario.set_story(capitalized(story) + ".");
   // List only the parameters that differ from their defaults.
-  keep_differences(calm_params_for(scenario.params()), *scenario.mutable_params());
+  clear_default_fields(calm_params_for(scenario.params()), *scenario.mutable_params());
   if (scenario.params().ByteSizeLong() == 0) scenario.clear_params();
   if (spec.healed == draw_healed(spec.seed, spec.params)) scenario.clear_healed();
   Expect& expect = *scenario.add_expect();
   expect.set_violation(result.after.oracle());
   expect.set_clause(result.after.clause());
-  return head_text(result, origin) + scenario_text(scenario);
+  return header_comment(result, origin) + scenario_text(scenario);
 }
 
 }  // namespace tally::sim

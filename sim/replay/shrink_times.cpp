@@ -107,8 +107,8 @@ std::vector<int64_t> rounder_values(int64_t value, int64_t unit) {
          {nearer_above ? below + grain : below, nearer_above ? below : below + grain}) {
       // Accept `rounded` only if it is close to `value`. For example, turning 3 ms into 1000 ms
       // would change the run too much.
-      const int64_t far = std::max(value, unit * 20);
-      if (rounded > 0 && std::max(rounded, value) - std::min(rounded, value) <= far) {
+      const int64_t distance_max = std::max(value, unit * 20);
+      if (rounded > 0 && std::max(rounded, value) - std::min(rounded, value) <= distance_max) {
         values.push_back(rounded);
       }
     }

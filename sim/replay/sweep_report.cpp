@@ -123,7 +123,7 @@ class SweepPage {
     add_verdicts();
     add_failures();
     add_coincidences();
-    add_seen();
+    add_coverage();
     return page_ + "</body></html>\n";
   }
 
@@ -141,7 +141,7 @@ class SweepPage {
   }
 
   static std::string counted(uint64_t count, std::string_view thing) {
-    return fmt::format("{} {}{}", grouped(count), thing, count == 1 ? "" : "s");
+    return fmt::format("{} {}{}", with_commas(count), thing, count == 1 ? "" : "s");
   }
 
   // Adds a bar that shows how many runs have had each verdict.
@@ -165,8 +165,8 @@ class SweepPage {
     append("</div>\n<ul class=\"legend\">");
     for (const Verdict& verdict : verdicts) {
       if (verdict.count == 0) continue;
-      append(R"(<li><i class="{}"></i><b>{}</b> {}: {}</li>)", verdict.name, grouped(verdict.count),
-             verdict.name, verdict.meaning);
+      append(R"(<li><i class="{}"></i><b>{}</b> {}: {}</li>)", verdict.name,
+             with_commas(verdict.count), verdict.name, verdict.meaning);
     }
     append("</ul>\n");
   }
@@ -208,7 +208,7 @@ class SweepPage {
         append(" <a href=\"{}\">{}</a>", escaped(runs[i]->link), runs[i]->seed);
       }
     }
-    if (runs.size() > kSeedsMax) append(" and {} more", grouped(runs.size() - kSeedsMax));
+    if (runs.size() > kSeedsMax) append(" and {} more", with_commas(runs.size() - kSeedsMax));
     append("</p></section>\n");
   }
 
@@ -227,31 +227,34 @@ class SweepPage {
         "how "
         "many runs this was so. An empty cell marks two kinds of faults that were never tested "
         "together.</p>\n<div class=\"wide\"><table><tr><th></th>");
-    for (const std::string& kind : kinds) append("<th><span>{}</span></th>", in_words(kind));
+    for (const std::string& kind : kinds) {
+      append("<th><span>{}</span></th>", underscores_to_spaces(kind));
+    }
     append("</tr>\n");
     for (size_t row = 0; row < kinds.size(); ++row) {
-      append("<tr><th>{}</th>", in_words(kinds[row]));
+      append("<tr><th>{}</th>", underscores_to_spaces(kinds[row]));
       for (size_t column = 0; column <= row; ++column) {
         const auto found = record_.coincided.find(kinds[column] + "+" + kinds[row]);
         const uint64_t count = found == record_.coincided.end() ? 0 : found->second;
         // The cell's colour shows how many runs had both faults at the same time: more runs give a
         // stronger colour. The strength starts at 8%, so that even a single run is visible.
-        append(R"(<td title="{} and {}: {}" style="--share:{}%">{}</td>)", in_words(kinds[column]),
-               in_words(kinds[row]), counted(count, "run"),
+        append(R"(<td title="{} and {}: {}" style="--share:{}%">{}</td>)",
+               underscores_to_spaces(kinds[column]), underscores_to_spaces(kinds[row]),
+               counted(count, "run"),
                count == 0 ? 0 : 8 + 60 * std::min(count, run_count_) / run_count_,
-               count == 0 ? "" : grouped(count));
+               count == 0 ? "" : with_commas(count));
       }
       append("</tr>\n");
     }
     append("</table></div>\n");
   }
 
-  static std::string in_words(std::string name) {
+  static std::string underscores_to_spaces(std::string name) {
     std::replace(name.begin(), name.end(), '_', ' ');
     return name;
   }
 
-  void add_seen() {
+  void add_coverage() {
     std::vector<std::pair<uint64_t, std::string>> seen;
     std::string never;
     for (const auto& [name, count] : record_.seen) {
@@ -274,7 +277,7 @@ class SweepPage {
         "first, "
         "because they are the least tested ones.</p>\n<ul class=\"events\">");
     for (const auto& [count, name] : seen) {
-      append("<li><b>{}</b> {}</li>", grouped(count), escaped(name));
+      append("<li><b>{}</b> {}</li>", with_commas(count), escaped(name));
     }
     append("</ul>\n");
   }

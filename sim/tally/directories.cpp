@@ -12,19 +12,20 @@ Directories::Directories(const Params& params) : nodes_(static_cast<size_t>(para
   for (size_t id = 1; id <= voter_count; ++id) first.members.push_back({.id = NodeId(id)});
   for (size_t number = 0; number < nodes_.size(); ++number) {
     Node& node = nodes_[number];
-    node.was_added = node.waits = number >= voter_count;
-    node.known.resize(nodes_.size());
+    node.was_added = node.is_waiting_to_join = number >= voter_count;
+    node.known_directory_id.resize(nodes_.size());
     if (!node.was_added) node.lists.set_own(first);
   }
 }
 
-uint64_t Directories::known(const TallyHost& host, NodeId peer) const {
-  return nodes_[host.number()].known[peer.value() - 1];
+uint64_t Directories::known_directory_id(const TallyHost& host, NodeId peer) const {
+  return nodes_[host.number()].known_directory_id[peer.value() - 1];
 }
 
 bool Directories::refuses(const Node& node, const Node& peer, const TallyHost& peer_host) {
   const uint64_t found = peer_host.directory_id();
-  return !accepts_directory(node.known[peer_host.number()], found, peer.was_added, node.waits) &&
+  return !accepts_directory(node.known_directory_id[peer_host.number()], found, peer.was_added,
+                            node.is_waiting_to_join) &&
          !node.lists.contains(peer_host.id(), found);
 }
 
@@ -32,22 +33,23 @@ bool Directories::has_heard_of(const TallyHost& host, const TallyHost& peer) con
   return !nodes_[host.number()].lists.find(peer.id()).empty();
 }
 
-bool Directories::is_new(const TallyHost& host) const {
-  return host.has_node() && !host.node().raft().has_joined() && nodes_[host.number()].waits;
+bool Directories::is_new_node(const TallyHost& host) const {
+  return host.has_node() && !host.node().raft().has_joined() &&
+         nodes_[host.number()].is_waiting_to_join;
 }
 
 // Returns true if `node` accepts messages from `peer`. It refuses a peer whose disk was wiped,
 // until that peer is added to the group again.
 bool Directories::accepts(Node& node, const Node& peer, const TallyHost& peer_host) {
   // Each data directory has a random id, so a changed id reveals that the peer has lost its data.
-  uint64_t& known = node.known[peer_host.number()];
+  uint64_t& known_directory_id = node.known_directory_id[peer_host.number()];
   const uint64_t found = peer_host.directory_id();
   if (refuses(node, peer, peer_host)) return false;
   // For a peer that joined the group later, we learn the id of its data directory from the member
   // list, not from its messages.
   if (peer.was_added) return true;
   // On first contact, remember the id of the peer's data directory.
-  if (known == 0) known = found;
+  if (known_directory_id == 0) known_directory_id = found;
   return true;
 }
 
@@ -68,7 +70,8 @@ const Member* Directories::find(const TallyHost& host, const TallyHost& peer) co
   return nullptr;
 }
 
-std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost*>& running) const {
+std::vector<uint32_t> Directories::stranded_hosts(
+    const std::vector<const TallyHost*>& running) const {
   // A node accepts connections only from members that it knows. If all of those were replaced while
   // it was down, the node is stuck. Find such nodes.
   if (running.empty()) return {};
@@ -120,17 +123,18 @@ std::vector<uint32_t> Directories::left_behind(const std::vector<const TallyHost
   return numbers;
 }
 
-bool Directories::are_connected(const TallyHost& from, VirtualTime sent_at, const TallyHost& to) {
+bool Directories::try_connect(const TallyHost& from, VirtualTime sent_at, const TallyHost& to) {
   Node& sender = nodes_[from.number()];
   Node& receiver = nodes_[to.number()];
   // Drop the message if the receiver's disk was replaced while the message was in flight. A host
   // with a new disk runs a new node, and the connections to the old node are all closed.
-  if (sent_at < receiver.disk_since) return false;
+  if (sent_at < receiver.disk_replaced_at) return false;
   // The sender's disk was replaced while this message was in flight. As in a real network, the
   // message may still arrive.
-  if (sent_at < sender.disk_since) {
-    const bool knows_of_new_disk = receiver.known[from.number()] == from.directory_id() ||
-                                   receiver.lists.contains(from.id(), from.directory_id());
+  if (sent_at < sender.disk_replaced_at) {
+    const bool knows_of_new_disk =
+        receiver.known_directory_id[from.number()] == from.directory_id() ||
+        receiver.lists.contains(from.id(), from.directory_id());
     // Drop the message if the receiver knows that the sender's disk was replaced. A real receiver
     // would have closed the old connection by then.
     return !knows_of_new_disk;
@@ -152,30 +156,32 @@ void Directories::after_step(const TallyHost& host) {
   const Raft& raft = host.node().raft();
   Node& node = nodes_[host.number()];
   const LogIndex index = raft.members_index();
-  const bool is_new = index != node.lists.own().index;
+  const bool list_changed = index != node.lists.own().index;
   const bool is_newly_committed = index > node.committed_index && index <= raft.commit_index();
-  if (!is_new && !is_newly_committed) return;
+  if (!list_changed && !is_newly_committed) return;
   node.lists.set_own({index, raft.reachable_members()});
   // The node uses the new member list at once. But the steps below must wait until the list is
   // committed, because a new leader can still overwrite an uncommitted list.
   if (!is_newly_committed) return;
   node.committed_index = index;
   node.lists.add_report(kNoNode, node.lists.own());
-  node.waits =
-      node.was_added && waits_to_join(node.lists.own().members, host.id(), host.directory_id());
+  node.is_waiting_to_join = node.was_added && is_waiting_to_join(node.lists.own().members,
+                                                                 host.id(), host.directory_id());
   // Remember the id of each member's data directory. A different id later reveals that the member
   // has lost its data.
   for (const Member& member : node.lists.own().members) {
-    if (member.directory_id != 0) node.known[member.id.value() - 1] = member.directory_id;
+    if (member.directory_id != 0) {
+      node.known_directory_id[member.id.value() - 1] = member.directory_id;
+    }
   }
 }
 
 void Directories::on_new_disk(const TallyHost& host, VirtualTime at) {
   Node& node = nodes_[host.number()];
   node = Node();
-  node.disk_since = at;
-  node.was_added = node.waits = true;
-  node.known.resize(nodes_.size());
+  node.disk_replaced_at = at;
+  node.was_added = node.is_waiting_to_join = true;
+  node.known_directory_id.resize(nodes_.size());
 }
 
 }  // namespace tally::sim

@@ -28,7 +28,7 @@ class Directories {
   // Returns true if the message that `from` sent at time `sent_at` reaches `to`, and false if
   // either node refuses the connection. For example, nodes refuse a peer that has lost its data and
   // restarted with an empty disk.
-  bool are_connected(const TallyHost& from, VirtualTime sent_at, const TallyHost& to);
+  bool try_connect(const TallyHost& from, VirtualTime sent_at, const TallyHost& to);
   // Returns true if `host` may count `peer` towards a quorum. If `peer` has replaced its disk, it
   // counts only once the new disk appears in `host`'s own member list.
   bool is_listed(const TallyHost& host, const TallyHost& peer) const;
@@ -41,32 +41,32 @@ class Directories {
   // Every data directory has a random id. Nodes remember each other's ids, because a changed id
   // reveals that a node has lost its data. This function returns the id that `host` remembers for
   // `peer`, or 0 if it has none yet.
-  uint64_t known(const TallyHost& host, NodeId peer) const;
+  uint64_t known_directory_id(const TallyHost& host, NodeId peer) const;
   // A new node is not a member until an administrator adds it to the group. Returns true if the
   // node on `host` is still waiting for that. A real administrator would see this in the node's
   // status.
-  bool is_new(const TallyHost& host) const;
+  bool is_new_node(const TallyHost& host) const;
   // Returns true if `peer`'s node id appears in `host`'s own member list, or in a newer list that
   // `host` has received.
   bool has_heard_of(const TallyHost& host, const TallyHost& peer) const;
   // Returns the hosts that can never reconnect, because every member they know was replaced while
   // they were down. The simulated operator must replace these hosts.
-  std::vector<uint32_t> left_behind(const std::vector<const TallyHost*>& running) const;
+  std::vector<uint32_t> stranded_hosts(const std::vector<const TallyHost*>& running) const;
 
  private:
   // One node's view of the group: who the members are, and whether the node itself has joined yet.
   struct Node {
     // The time at which this host's disk was last replaced. From then on, the host counts as a new
     // node.
-    VirtualTime disk_since = VirtualTime::min();
+    VirtualTime disk_replaced_at = VirtualTime::min();
     // True if this node did not belong to the group when the run began.
     bool was_added = false;
     // True if this is a new node that is still waiting for a committed membership change to make it
     // a voter.
-    bool waits = false;
+    bool is_waiting_to_join = false;
     // For each other node: the id of its data directory, as this node remembers it. 0 if the two
     // nodes have never been in contact.
-    std::vector<uint64_t> known;
+    std::vector<uint64_t> known_directory_id;
     // A node accepts connections only from members, but its own log may be too old to mention the
     // newest ones. So nodes send each other their lists of members. This field holds the node's own
     // list and the lists that it has received.

@@ -53,12 +53,12 @@ SystemAnswer::Result result_of(const ClientResponse& response) {
 // these nodes. The groups are numbered from 1.
 class GroupNode final : public SystemNode, private Clock, private Network {
  public:
-  // `words` describes the requests of clients in the trace.
-  GroupNode(NodeEnv& env, uint64_t group, Disk& disk, Outbox& outbox, const Workload& words)
+  // `workload` describes the requests of clients in the trace.
+  GroupNode(NodeEnv& env, uint64_t group, Disk& disk, Outbox& outbox, const Workload& workload)
       : env_(env),
         group_(group),
         outbox_(outbox),
-        words_(words),
+        workload_(workload),
         wal_(disk, wal_config_of(env.params())),
         node_(make_config(), *this, *this, wal_, std::make_unique<Counters>()) {
     node_.start();
@@ -99,7 +99,7 @@ class GroupNode final : public SystemNode, private Clock, private Network {
       // small.
       message.operation = ExecuteOnceRequest{.key = {env_.random_bits(), request.number},
                                              .lifetime = ms(1),
-                                             .command = Bytes::passing(request.bytes)};
+                                             .command = Bytes::short_lived(request.bytes)};
     }
     node_.receive({kFirstClient, endpoint_of(env_.node_id()), std::move(message)});
   }
@@ -153,13 +153,13 @@ class GroupNode final : public SystemNode, private Clock, private Network {
     encode_frame(envelope, {kClusterId, group_}, packet.bytes);
     if (!env_.is_traced()) return;
     add_to_list(packet.text, "; ",
-                fmt::format("g{}: {}", group_, message_text({std::move(envelope)}, words_)));
+                fmt::format("g{}: {}", group_, message_text({std::move(envelope)}, workload_)));
   }
 
   NodeEnv& env_;
   const uint64_t group_;
   Outbox& outbox_;
-  const Workload& words_;
+  const Workload& workload_;
   Time deadline_ = kNever;
   Wal wal_;
   Node node_;
@@ -174,10 +174,11 @@ class Process final : public SystemNode {
       : env_(env),
         oracles_(oracles),
         start_count_(start_count),
-        words_(0, env.params()),
+        workload_(0, env.params()),
         disk_(env.node_disk()) {
     for (uint64_t group = 1; group <= oracles.size(); ++group) {
-      nodes_.emplace_back(env, group, disk_.add_part(fmt::format("g{}.", group)), outbox_, words_);
+      nodes_.emplace_back(env, group, disk_.add_part(fmt::format("g{}.", group)), outbox_,
+                          workload_);
     }
     end_step();
   }
@@ -222,7 +223,7 @@ class Process final : public SystemNode {
   NodeEnv& env_;
   std::deque<GeneralOracles>& oracles_;
   const uint64_t start_count_;
-  const CounterWorkload words_;
+  const CounterWorkload workload_;
   SharedDisk disk_;
   Outbox outbox_;
   std::deque<GroupNode> nodes_;
@@ -249,7 +250,7 @@ class GroupsSystem final : public System {
  private:
   const int64_t group_count_;
   // An empty list of hosts, because the constructor of GeneralOracles requires a list. That class
-  // uses it only in are_quorum(), which is never called here.
+  // uses it only in is_quorum(), which is never called here.
   const Hosts no_hosts_;
   std::deque<GeneralOracles> oracles_;
   uint64_t start_count_ = 0;

@@ -70,27 +70,27 @@ void LocalReads::schedule_next(uint32_t host) {
   queue_.push(queue_.now() + Duration(static_cast<int64_t>(pause)), EventKind::kLocalRead, host);
 }
 
-std::optional<Envelope> LocalReads::begin(uint32_t host) {
+std::optional<Envelope> LocalReads::begin_read(uint32_t host) {
   if (stopped_) return std::nullopt;
   Reader& reader = readers_[host];
   ++reader.id.sequence;
   reader.read.Clear();
   workload_.draw_query(bits(reader.id, kQuery), reader.read);
   reader.invoke_ns = queue_.now().time_since_epoch().count();
-  reader.manner =
-      static_cast<Manner>(scale(bits(reader.id, kReadKind), static_cast<uint64_t>(Manner::kCount)));
-  reader.token = reader.manner == Manner::kToken ? newest_token_ : Token{};
-  reader.open = true;
+  reader.read_kind = static_cast<ReadKind>(
+      scale(bits(reader.id, kReadKind), static_cast<uint64_t>(ReadKind::kCount)));
+  reader.token = reader.read_kind == ReadKind::kToken ? newest_token_ : Token{};
+  reader.is_pending = true;
   reader.committed = oracles_.committed_index();
   reader.index.reset();
   schedule_next(host);
   ClientRequest request;
   request.request_id = reader.id.sequence;
-  if (reader.manner == Manner::kReadIndex) {
+  if (reader.read_kind == ReadKind::kReadIndex) {
     request.operation = ReadIndexRequest{};
   } else {
     request.operation = QueryRequest{workload_.request(reader.id, reader.read), reader.token,
-                                     reader.manner == Manner::kStale};
+                                     reader.read_kind == ReadKind::kStale};
   }
   return Envelope{kLocalClient, endpoint_of(NodeId(host + 1)), std::move(request)};
 }
@@ -99,19 +99,19 @@ bool LocalReads::take_answer(uint32_t host, const Envelope& envelope) {
   if (envelope.to != kLocalClient) return false;
   Reader& reader = readers_[host];
   const auto& answer = std::get<ClientResponse>(envelope.message);
-  if (!reader.open || answer.request_id != reader.id.sequence) return true;
-  if (answer.outcome == Outcome::kOk && reader.manner == Manner::kReadIndex) {
+  if (!reader.is_pending || answer.request_id != reader.id.sequence) return true;
+  if (answer.outcome == Outcome::kOk && reader.read_kind == ReadKind::kReadIndex) {
     reader.index = answer.index;
     return true;
   }
-  reader.open = false;
+  reader.is_pending = false;
   if (answer.outcome == Outcome::kRejected) {
     oracles_.violate("reads", "a read is rejected",
                      fmt::format("n{} rejects a read: {}", host + 1, answer.error_msg));
   }
   if (answer.outcome != Outcome::kOk) return true;
-  check(reader, answer.index, answer.age);
-  if (answer.age == Duration(0)) end(reader, answer.index, answer.reply);
+  check_answer(reader, answer.index, answer.age);
+  if (answer.age == Duration(0)) record_answer(reader, answer.index, answer.reply);
   if (answer.index > newest_token_.index) newest_token_ = {answer.term, answer.index};
   return true;
 }
@@ -119,23 +119,23 @@ bool LocalReads::take_answer(uint32_t host, const Envelope& envelope) {
 void LocalReads::after_step(const TallyHost& host) {
   if (params_.local_read_ms() == 0) return;
   const LogIndex committed = oracles_.committed_index();
-  if (committed_.empty() || committed_.back().index < committed) {
-    committed_.push_back({queue_.now(), committed});
+  if (commit_history_.empty() || commit_history_.back().index < committed) {
+    commit_history_.push_back({queue_.now(), committed});
   }
   Reader& reader = readers_[host.number()];
-  if (!reader.open || !reader.index) return;
+  if (!reader.is_pending || !reader.index) return;
   const ReplicatedState& state = host.node().state();
   if (state.applied_index() < *reader.index) return;
-  reader.open = false;
-  check(reader, *reader.index, Duration(0));
+  reader.is_pending = false;
+  check_answer(reader, *reader.index, Duration(0));
   std::string reply;
   state.machine().read(workload_.request(reader.id, reader.read), reply);
-  end(reader, state.applied_index(), std::move(reply));
+  record_answer(reader, state.applied_index(), std::move(reply));
 }
 
 // A node has answered a read, and says: "My data includes log entry `index`, and is at most `age`
 // old." This function checks that claim. It also checks that the client allowed data that old.
-void LocalReads::check(const Reader& reader, LogIndex index, Duration age) {
+void LocalReads::check_answer(const Reader& reader, LogIndex index, Duration age) {
   const std::string who = fmt::format("n{} answers a read from the state after entry {}",
                                       reader.id.lane - readers_.front().id.lane + 1, index.value());
   if (index < reader.token.index) {
@@ -143,7 +143,7 @@ void LocalReads::check(const Reader& reader, LogIndex index, Duration age) {
                      fmt::format("{}. But its client has shown the token of entry {}", who,
                                  reader.token.index.value()));
   }
-  const bool may_be_old = reader.manner == Manner::kStale || reader.token.index != LogIndex(0);
+  const bool may_be_old = reader.read_kind == ReadKind::kStale || reader.token.index != LogIndex(0);
   if (age != Duration(0) && !may_be_old) {
     oracles_.violate("reads", "an old answer that nobody has asked for", who);
   }
@@ -169,26 +169,28 @@ LogIndex LocalReads::committed_before(Duration age) const {
       static_cast<__int128>(age.count()) * kMillion / (kMillion - clock_rate_ppm_max_);
   const __int128 at = queue_.now().time_since_epoch().count() - longest - kMillion;
   const auto later = std::partition_point(
-      committed_.begin(), committed_.end(),
+      commit_history_.begin(), commit_history_.end(),
       [&](const CommittedAt& each) { return each.at.time_since_epoch().count() < at; });
-  return later == committed_.begin() ? LogIndex(0) : std::prev(later)->index;
+  return later == commit_history_.begin() ? LogIndex(0) : std::prev(later)->index;
 }
 
 // Stores the answer to a linearizable read. `index` is the last log entry that had been applied
 // when the answer was computed.
-void LocalReads::end(Reader& reader, LogIndex index, std::string reply) {
-  ended_.push_back({reader.id,
-                    reader.read,
-                    {.status = Operation::Status::kOk,
-                     .invoke_ns = reader.invoke_ns,
-                     .return_ns = queue_.now().time_since_epoch().count(),
-                     .index = index,
-                     .reply = std::move(reply)}});
+void LocalReads::record_answer(Reader& reader, LogIndex index, std::string reply) {
+  completed_reads_.push_back({reader.id,
+                              reader.read,
+                              {.status = Operation::Status::kOk,
+                               .invoke_ns = reader.invoke_ns,
+                               .return_ns = queue_.now().time_since_epoch().count(),
+                               .index = index,
+                               .reply = std::move(reply)}});
 }
 
 void LocalReads::finish() {
-  for (Ended& ended : ended_) workload_.record(ended.id, ended.read, std::move(ended.ending));
-  ended_.clear();
+  for (CompletedRead& completed : completed_reads_) {
+    workload_.record(completed.id, completed.read, std::move(completed.result));
+  }
+  completed_reads_.clear();
 }
 
 }  // namespace tally::sim

@@ -45,7 +45,7 @@ class LocalReads {
   // Each host has a simulated client that reads from time to time. This function creates that
   // client's read request, and sets a timer for the next read. Returns nullopt if stop() was
   // called.
-  std::optional<Envelope> begin(uint32_t host);
+  std::optional<Envelope> begin_read(uint32_t host);
   // If `envelope` is addressed to the local client on `host`, delivers it and returns true. Call
   // this for every outgoing message, and send the message only if it returns false.
   bool take_answer(uint32_t host, const Envelope& envelope);
@@ -59,7 +59,7 @@ class LocalReads {
 
  private:
   // How a client reads.
-  enum class Manner : uint8_t {
+  enum class ReadKind : uint8_t {
     // The client asks the node for a read index, waits until the node has applied that index, and
     // then reads the state machine directly. The Redis front end reads in this way.
     kReadIndex,
@@ -76,10 +76,10 @@ class LocalReads {
     // Identifies the client's most recent read. Used to match an answer to its request.
     OperationId id;
     ClientOperation read;
-    Manner manner = Manner::kQuery;
+    ReadKind read_kind = ReadKind::kQuery;
     int64_t invoke_ns = 0;
     // True until the read has ended.
-    bool open = false;
+    bool is_pending = false;
     // How many log entries were committed when the read began. An answer that claims to be up to
     // date must include all of them.
     LogIndex committed;
@@ -97,17 +97,17 @@ class LocalReads {
     LogIndex index;
   };
   // A linearizable read that has got an answer.
-  struct Ended {
+  struct CompletedRead {
     OperationId id;
     ClientOperation read;
-    Ending ending;
+    OperationResult result;
   };
 
   uint64_t bits(const OperationId& id, uint64_t aspect) const;
   void schedule_next(uint32_t host);
-  void check(const Reader& reader, LogIndex index, Duration age);
+  void check_answer(const Reader& reader, LogIndex index, Duration age);
   LogIndex committed_before(Duration age) const;
-  void end(Reader& reader, LogIndex index, std::string reply);
+  void record_answer(Reader& reader, LogIndex index, std::string reply);
 
   const uint64_t seed_;
   const Params::Workload params_;
@@ -122,11 +122,11 @@ class LocalReads {
   // reads can send it to demand data at least that new.
   Token newest_token_;
   // The history of the commit index, oldest first, with one element for each time that it grew.
-  std::vector<CommittedAt> committed_;
+  std::vector<CommittedAt> commit_history_;
   bool stopped_ = false;
   // Collects the completed linearizable reads, so that their results can be checked when the run is
   // over.
-  std::vector<Ended> ended_;
+  std::vector<CompletedRead> completed_reads_;
 };
 
 }  // namespace tally::sim

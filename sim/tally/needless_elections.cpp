@@ -14,7 +14,7 @@ namespace {
 
 std::string name_of(const TallyHost& host) { return fmt::format("n{}", host.id().value()); }
 
-bool has_noted(const TallyHost& host, std::initializer_list<NoteKind> kinds) {
+bool has_any_note(const TallyHost& host, std::initializer_list<NoteKind> kinds) {
   const auto& notes = host.node().last_notes();
   return std::any_of(notes.begin(), notes.end(), [&](const Note& note) {
     return std::find(kinds.begin(), kinds.end(), note.kind) != kinds.end();
@@ -29,64 +29,66 @@ NeedlessElections::NeedlessElections(uint32_t node_count, Duration timeout)
     : timeout_(timeout), nodes_(node_count) {}
 
 void NeedlessElections::on_start(const TallyHost& host) {
-  Watched& node = nodes_[host.number()];
-  node = Watched();
+  ObservedNode& node = nodes_[host.number()];
+  node = ObservedNode();
   node.hard_state = host.node().raft().hard_state();
 }
 
 void NeedlessElections::on_receive(const TallyHost& host, const Envelope& envelope) {
   if (is_client(envelope.from)) return;
-  Watched& node = nodes_[host.number()];
+  ObservedNode& node = nodes_[host.number()];
   const NodeId from = node_of(envelope.from);
-  const auto hear = [&](Term term) {
-    node.told_term = std::max(node.told_term, term);
-    if (term < node.arrived_term) return;
-    node.arrived_term = term;
-    node.arrived_from = from;
-    node.is_arrived_gone = false;
+  const auto note_leader_message = [&](Term term) {
+    node.received_term_max = std::max(node.received_term_max, term);
+    if (term < node.pending_leader_term) return;
+    node.pending_leader_term = term;
+    node.pending_leader = from;
+    node.is_pending_leader_gone = false;
   };
   if (const auto* append = std::get_if<AppendRequest>(&envelope.message)) {
-    hear(append->term);
+    note_leader_message(append->term);
   } else if (const auto* append_reply = std::get_if<AppendReply>(&envelope.message)) {
     on_answer(node, from, append_reply->term, append_reply->sent_at, append_reply->repair,
               append_reply->full);
   } else if (const auto* snapshot = std::get_if<SnapshotRequest>(&envelope.message)) {
-    hear(snapshot->term);
+    note_leader_message(snapshot->term);
   } else if (const auto* snapshot_reply = std::get_if<SnapshotReply>(&envelope.message)) {
     on_answer(node, from, snapshot_reply->term, snapshot_reply->sent_at, /*repair=*/0,
               /*full=*/false);
   } else if (const auto* timeout_now = std::get_if<TimeoutNow>(&envelope.message)) {
     // A leader sends TimeoutNow to ask this node to take over. The node will then start an election
     // in the next term. That is why we add 1.
-    node.told_term = std::max(node.told_term, timeout_now->term + 1);
+    node.received_term_max = std::max(node.received_term_max, timeout_now->term + 1);
   } else if (const auto* vote = std::get_if<VoteReply>(&envelope.message)) {
-    if (!vote->granted) node.told_term = std::max(node.told_term, vote->term);
+    if (!vote->granted) node.received_term_max = std::max(node.received_term_max, vote->term);
   } else if (const auto* request = std::get_if<VoteRequest>(&envelope.message)) {
     // True if the candidate is this node's own leader. For example, the leader may have stepped
     // down and be running for election again.
-    const bool is_from_leader = from == node.leader || from == node.arrived_from;
+    const bool is_from_leader = from == node.leader || from == node.pending_leader;
     // A node that has a leader must ignore other candidates (thesis §4.2.3), unless the leader has
     // asked the candidate to take over.
-    const bool counts = is_from_leader || asked_for_.contains({from, request->term});
-    if (counts && !request->pre_vote) node.told_term = std::max(node.told_term, request->term);
+    const bool counts = is_from_leader || handover_candidacies_.contains({from, request->term});
+    if (counts && !request->pre_vote) {
+      node.received_term_max = std::max(node.received_term_max, request->term);
+    }
   }
 }
 
 // Records that `leader` got an answer from the follower `from`. Also notes whether the follower
 // reported a full disk or a damaged log.
-void NeedlessElections::on_answer(Watched& leader, NodeId from, Term term, Time sent_at,
+void NeedlessElections::on_answer(ObservedNode& leader, NodeId from, Term term, Time sent_at,
                                   uint64_t repair, bool full) {
-  leader.told_term = std::max(leader.told_term, term);
-  if (term != leader.leads_term || leader.answered.empty()) return;
-  Time& answered = leader.answered[from.value() - 1];
-  answered = std::max(answered, sent_at);
+  leader.received_term_max = std::max(leader.received_term_max, term);
+  if (term != leader.leading_term || leader.answered_sent_at.empty()) return;
+  Time& answered_sent_at = leader.answered_sent_at[from.value() - 1];
+  answered_sent_at = std::max(answered_sent_at, sent_at);
   const uint32_t bit = uint32_t{1} << (from.value() - 1);
-  const bool is_newest_reply = sent_at == answered;
+  const bool is_newest_reply = sent_at == answered_sent_at;
   // Record whether the follower's disk is full. Replies can arrive out of order, so trust only the
   // newest one.
   if (is_newest_reply) leader.full = full ? leader.full | bit : leader.full & ~bit;
   // Remember that this follower has reported a damaged log.
-  if (repair != 0) leader.damaged |= bit;
+  if (repair != 0) leader.damaged_mask |= bit;
 }
 
 void NeedlessElections::on_send(const TallyHost& host, const Envelope& envelope, Oracles& oracles) {
@@ -94,12 +96,12 @@ void NeedlessElections::on_send(const TallyHost& host, const Envelope& envelope,
     if (!reply->pre_vote || !reply->granted) return;
     pre_votes_[{node_of(envelope.to), reply->term}] |= uint32_t{1} << host.id().value();
   } else if (const auto* timeout_now = std::get_if<TimeoutNow>(&envelope.message)) {
-    asked_for_.insert({node_of(envelope.to), timeout_now->term + 1});
+    handover_candidacies_.insert({node_of(envelope.to), timeout_now->term + 1});
   } else if (const auto* request = std::get_if<VoteRequest>(&envelope.message)) {
     if (request->pre_vote) return;
     const Candidacy candidacy(host.id(), request->term);
     if (request->transfer) {
-      if (asked_for_.contains(candidacy)) return;
+      if (handover_candidacies_.contains(candidacy)) return;
       oracles.violate(
           "leadership", "an election that no leader asked for",
           fmt::format("{} begins an election in term {} as if a leader had asked for it",
@@ -123,93 +125,97 @@ void NeedlessElections::on_send(const TallyHost& host, const Envelope& envelope,
 // Called when the node on `host` learns that another node, `gone`, has stopped running. If `gone`
 // was the leader, there is no need to wait for the election timeout before voting for a new one.
 void NeedlessElections::on_gone(const TallyHost& host, NodeId gone) {
-  Watched& node = nodes_[host.number()];
+  ObservedNode& node = nodes_[host.number()];
   if (node.leader == gone) node.heard_at = Time::min();
-  if (node.arrived_from == gone) node.is_arrived_gone = true;
+  if (node.pending_leader == gone) node.is_pending_leader_gone = true;
 }
 
 void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
-  Watched& node = nodes_[host.number()];
+  ObservedNode& node = nodes_[host.number()];
   const Raft& raft = host.node().raft();
   if (raft.hard_state() != node.hard_state || !host.node().last_notes().empty()) {
     check_votes(host, node, oracles);
   }
-  if (node.leads_term != Term(0) && !raft.is_leader() && raft.term() == node.leads_term) {
+  if (node.leading_term != Term(0) && !raft.is_leader() && raft.term() == node.leading_term) {
     check_step_down(host, node, oracles);
   }
-  if (node.arrived_from != kNoNode && node.arrived_term == raft.term()) {
-    node.leader = node.arrived_from;
-    node.leader_term = node.arrived_term;
-    node.heard_at = node.is_arrived_gone ? Time::min() : host.clock();
+  if (node.pending_leader != kNoNode && node.pending_leader_term == raft.term()) {
+    node.leader = node.pending_leader;
+    node.leader_term = node.pending_leader_term;
+    node.heard_at = node.is_pending_leader_gone ? Time::min() : host.clock();
   }
-  if (raft.is_leader() && node.leads_term != raft.term()) {
-    node.answered.assign(nodes_.size(), host.clock());
-    node.damaged = 0;
+  if (raft.is_leader() && node.leading_term != raft.term()) {
+    node.answered_sent_at.assign(nodes_.size(), host.clock());
+    node.damaged_mask = 0;
     node.full = 0;
     node.full_before = node.full;
     // For a new leader, all members count as new.
-    node.members = 0;
-    meet_members(host, node);
+    node.member_mask = 0;
+    track_new_members(host, node);
   }
-  node.leads_term = raft.is_leader() ? raft.term() : Term(0);
-  watch_disk(host, node);
+  node.leading_term = raft.is_leader() ? raft.term() : Term(0);
+  track_disk_writes(host, node);
   if (raft.is_leader()) {
-    if (has_noted(host, {NoteKind::members_change_begun, NoteKind::members_changed})) {
+    if (has_any_note(host, {NoteKind::members_change_begun, NoteKind::members_changed})) {
       // The leader has just changed the group's membership, so record the new members.
-      meet_members(host, node);
+      track_new_members(host, node);
     } else {
       // Run these quorum checks only if the membership has not just changed. Otherwise, the leader
       // may have acted on the old member list, and we would report a false bug.
-      check_leads_on(host, node, oracles);
-      check_room(host, node, oracles);
+      check_may_stay_leader(host, node, oracles);
+      check_quorum_has_space(host, node, oracles);
     }
     node.full_before = node.full;
   }
   node.hard_state = raft.hard_state();
-  node.arrived_from = kNoNode;
-  node.arrived_term = Term(0);
-  node.is_arrived_gone = false;
-  node.told_term = Term(0);
+  node.pending_leader = kNoNode;
+  node.pending_leader_term = Term(0);
+  node.is_pending_leader_gone = false;
+  node.received_term_max = Term(0);
 }
 
 // Reports a violation if the node has just granted a vote or pre-vote that it should have refused.
-void NeedlessElections::check_votes(const TallyHost& host, const Watched& node,
+void NeedlessElections::check_votes(const TallyHost& host, const ObservedNode& node,
                                     Oracles& oracles) const {
   const HardState& now = host.node().raft().hard_state();
   if (now != node.hard_state && now.voted_for != kNoNode && now.voted_for != host.id()) {
     // Normally, a node must not vote while it still hears from its leader. Skip this check if a
     // leader has asked the candidate to take over.
     const Candidacy candidacy(now.voted_for, now.term);
-    if (!asked_for_.contains(candidacy)) check_vote(host, node, candidacy, "vote", oracles);
+    if (!handover_candidacies_.contains(candidacy)) {
+      check_vote(host, node, candidacy, "vote", oracles);
+    }
   }
   for (const Note& note : host.node().last_notes()) {
-    if (note.kind == NoteKind::pre_vote_granted)
+    if (note.kind == NoteKind::pre_vote_granted) {
       check_vote(host, node, {note.peer, Term(note.a)}, "pre-vote", oracles);
+    }
   }
 }
 
 // Reports a violation if the node has just voted for a candidate although it recently heard from a
 // different leader. `node` holds what we knew about the node before the vote. `kind` is "vote" or
 // "pre-vote".
-void NeedlessElections::check_vote(const TallyHost& host, const Watched& node, Candidacy candidacy,
-                                   std::string_view kind, Oracles& oracles) const {
+void NeedlessElections::check_vote(const TallyHost& host, const ObservedNode& node,
+                                   Candidacy candidacy, std::string_view kind,
+                                   Oracles& oracles) const {
   // It is a bug if a node votes for another candidate while its leader still works. Skip this check
   // if the node has just received a higher term than its own, because its leader is then out of
   // date.
-  if (node.told_term > node.hard_state.term) return;
-  const bool led = node.leads_term != Term(0);
+  if (node.received_term_max > node.hard_state.term) return;
+  const bool led = node.leading_term != Term(0);
   const bool followed = node.leader != kNoNode && node.leader != candidacy.first &&
                         node.leader_term == node.hard_state.term;
   // Do not compute `host.clock() - node.heard_at` here. It would overflow if heard_at is
   // Time::min().
   const bool is_silent = node.heard_at <= host.clock() - timeout_;
   const bool gave_up =
-      led && has_noted(host, {NoteKind::stepped_down_full_disk, NoteKind::stepped_down_removed});
+      led && has_any_note(host, {NoteKind::stepped_down_full_disk, NoteKind::stepped_down_removed});
   if (led ? gave_up : !followed || is_silent) return;
   oracles.violate("leadership", "a vote against a leader that was heard lately",
                   fmt::format("{} grants n{} a {} for term {}, and {}", name_of(host),
                               candidacy.first.value(), kind, candidacy.second.value(),
-                              led ? fmt::format("leads term {} itself", node.leads_term.value())
+                              led ? fmt::format("leads term {} itself", node.leading_term.value())
                                   : fmt::format("has heard n{}, the leader of term {}, {} ms ago",
                                                 node.leader.value(), node.leader_term.value(),
                                                 in_ms(host.clock() - node.heard_at))));
@@ -217,69 +223,70 @@ void NeedlessElections::check_vote(const TallyHost& host, const Watched& node, C
 
 // Returns true if the leader is still in contact with a quorum. The followers in the bit mask
 // `ignored` do not count.
-bool NeedlessElections::is_answered(const TallyHost& host, const Watched& node,
-                                    uint32_t ignored) const {
+bool NeedlessElections::has_quorum_contact(const TallyHost& host, const ObservedNode& node,
+                                           uint32_t ignored) const {
   // A follower counts towards the quorum if it has answered a recent message from the leader.
   // "Recent" means sent within the last election timeout.
   const Time since = host.clock() - timeout_;
   return host.node().raft().members().quorum_value<bool>([&](NodeId id) {
     const uint64_t number = id.value() - 1;
-    return id == host.id() || (node.answered[number] > since && (ignored >> number & 1) == 0);
+    return id == host.id() ||
+           (node.answered_sent_at[number] > since && (ignored >> number & 1) == 0);
   });
 }
 
 // Gives each new member a full election timeout to answer the leader, by pretending that the member
 // has just answered.
-void NeedlessElections::meet_members(const TallyHost& host, Watched& node) {
-  uint32_t members = 0;
+void NeedlessElections::track_new_members(const TallyHost& host, ObservedNode& node) {
+  uint32_t member_mask = 0;
   for (const Member& member : host.node().raft().members().all()) {
     const uint32_t bit = uint32_t{1} << member.id.value();
-    members |= bit;
-    if ((node.members & bit) != 0) continue;
-    node.answered[member.id.value() - 1] = host.clock();
+    member_mask |= bit;
+    if ((node.member_mask & bit) != 0) continue;
+    node.answered_sent_at[member.id.value() - 1] = host.clock();
     node.full &= ~(uint32_t{1} << (member.id.value() - 1));
   }
-  node.members = members;
+  node.member_mask = member_mask;
 }
 
 // Tracks the node's unfinished disk writes and when each one began, so that we can detect a disk
 // that hangs.
-void NeedlessElections::watch_disk(const TallyHost& host, Watched& node) {
+void NeedlessElections::track_disk_writes(const TallyHost& host, ObservedNode& node) {
   const uint64_t number = host.node().last_output().persist_number;
   if (number > node.persist_number) {
     node.persist_number = number;
-    node.persisting.emplace_back(number, host.clock());
+    node.pending_writes.emplace_back(number, host.clock());
   }
-  while (!node.persisting.empty() &&
-         node.persisting.front().first <= host.node().durable_number()) {
-    node.persisting.pop_front();
+  while (!node.pending_writes.empty() &&
+         node.pending_writes.front().first <= host.node().durable_persist_number()) {
+    node.pending_writes.pop_front();
   }
 }
 
 // The leader has stepped down, although it has not seen a newer term. This function checks that it
 // had a good reason, such as a full disk. `node` is its state from just before.
-void NeedlessElections::check_step_down(const TallyHost& host, const Watched& node,
+void NeedlessElections::check_step_down(const TallyHost& host, const ObservedNode& node,
                                         Oracles& oracles) const {
   // Followers do not count towards a quorum while they repair a damaged log. We cannot see when a
   // repair ends, so assume that it lasts the whole term.
-  const bool has_quorum = is_answered(host, node, /*ignored=*/node.damaged);
+  const bool has_quorum = has_quorum_contact(host, node, /*ignored=*/node.damaged_mask);
   // Losing contact with a quorum is a valid reason for a leader to step down.
   if (!has_quorum) return;
-  if (has_noted(host, {NoteKind::stepped_down_slow_disk, NoteKind::stepped_down_full_disk,
-                       NoteKind::stepped_down_removed})) {
+  if (has_any_note(host, {NoteKind::stepped_down_slow_disk, NoteKind::stepped_down_full_disk,
+                          NoteKind::stepped_down_removed})) {
     return;
   }
   oracles.violate(
       "leadership", "a leader steps down although a quorum answers it",
       fmt::format("{} no longer leads term {}; a quorum has answered what it sent within "
                   "the last {} ms",
-                  name_of(host), node.leads_term.value(), in_ms(timeout_)));
+                  name_of(host), node.leading_term.value(), in_ms(timeout_)));
 }
 
 // Checks that the leader stops accepting writes when so many followers have reported full disks
 // that no quorum could store the data.
-void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
-                                   Oracles& oracles) const {
+void NeedlessElections::check_quorum_has_space(const TallyHost& host, const ObservedNode& node,
+                                               Oracles& oracles) const {
   if (host.node().last_output().accepted.empty()) return;
   // Use only the "disk full" reports that arrived before the leader accepted the write. It could
   // not have known about later ones.
@@ -291,31 +298,31 @@ void NeedlessElections::check_room(const TallyHost& host, const Watched& node,
   oracles.violate("leadership", "a leader takes writes that no quorum has room for",
                   fmt::format("{} takes a write in term {}; {} of {} nodes have told it that their "
                               "disks are full",
-                              name_of(host), node.leads_term.value(), full_count, nodes_.size()));
+                              name_of(host), node.leading_term.value(), full_count, nodes_.size()));
 }
 
 // A leader cannot serve clients if it has lost contact with a quorum, or if its disk hangs. This
 // function checks that the leader steps down once either problem has lasted for an election
 // timeout.
-void NeedlessElections::check_leads_on(const TallyHost& host, const Watched& node,
-                                       Oracles& oracles) const {
+void NeedlessElections::check_may_stay_leader(const TallyHost& host, const ObservedNode& node,
+                                              Oracles& oracles) const {
   // Count replies from every follower. Even one that once reported a damaged log may have repaired
   // it by now.
-  const bool hears_quorum = is_answered(host, node, /*ignored=*/0);
+  const bool hears_quorum = has_quorum_contact(host, node, /*ignored=*/0);
   // A leader must step down if no quorum has answered it within the last election timeout.
   if (!hears_quorum) {
     oracles.violate("leadership", "a leader leads on although no quorum answers it",
                     fmt::format("{} leads term {}; no quorum has answered anything that it sent "
                                 "within the last {} ms",
-                                name_of(host), node.leads_term.value(), in_ms(timeout_)));
+                                name_of(host), node.leading_term.value(), in_ms(timeout_)));
   }
   // A leader must also step down if its disk hangs, so that a healthy node can take over.
-  if (node.persisting.empty()) return;
-  const Duration busy = host.clock() - node.persisting.front().second;
+  if (node.pending_writes.empty()) return;
+  const Duration busy = host.clock() - node.pending_writes.front().second;
   if (busy < timeout_) return;
   oracles.violate("leadership", "a leader leads on although its disk hangs",
                   fmt::format("{} leads term {}; its disk has been busy with a write for {} ms",
-                              name_of(host), node.leads_term.value(), in_ms(busy)));
+                              name_of(host), node.leading_term.value(), in_ms(busy)));
 }
 
 }  // namespace tally::sim

@@ -76,11 +76,11 @@ class NeedlessElections {
   // The recent history of one node, such as when it last heard from a leader. We need this history
   // to judge the node's actions. For example, a node must not vote for a new leader just after
   // hearing from the current one.
-  struct Watched {
+  struct ObservedNode {
     // The node's last known term and vote. We keep this copy so that we can tell when they change.
     HardState hard_state;
     // If the node was the leader at the end of its previous step: its term. Otherwise 0.
-    Term leads_term;
+    Term leading_term;
     // The last leader that the node has heard from, that leader's term, and when the node heard
     // from it (on the node's clock). For one minimum election timeout after that, the node must not
     // vote for another candidate.
@@ -90,60 +90,62 @@ class NeedlessElections {
     // The sender and term of a leader's message that has arrived, but that the node has not handled
     // yet. kNoNode and 0 if there is no such message. If there are several, the one with the
     // highest term is kept.
-    NodeId arrived_from;
-    Term arrived_term;
+    NodeId pending_leader;
+    Term pending_leader_term;
     // True if the node has just received both a message from a leader and, after it, the news that
     // this leader has died.
-    bool is_arrived_gone = false;
+    bool is_pending_leader_gone = false;
     // The highest term in the messages that this node has just received, except for messages that
     // Raft requires it to ignore.
-    Term told_term;
+    Term received_term_max;
     // For each follower: the send time of the newest message that it has answered, by the leader's
     // clock. We use these times to check that a leader steps down when it loses contact with a
     // quorum.
-    std::vector<Time> answered;
+    std::vector<Time> answered_sent_at;
     // A bit mask of this leader's followers that currently report a full disk. Bit 0 stands for
     // node 1, bit 1 for node 2, and so on.
     uint32_t full = 0;
     // We need to notice when a leader adds a member. So we keep its previous list of members here,
     // as a bit mask. Bit N stands for node N.
-    uint32_t members = 0;
+    uint32_t member_mask = 0;
     // A bit mask of the followers whose disks the leader knew to be full before it handled the
     // current event. Bit 0 is node 1.
     uint32_t full_before = 0;
     // For a leader: the followers that have reported a damaged log at any time in this term. Bit 0
     // stands for node 1.
-    uint32_t damaged = 0;
+    uint32_t damaged_mask = 0;
     // A leader must step down if a disk write takes too long. So we keep a queue of its unfinished
     // writes. Each pair is a write's sequence number and its start time by the node's clock.
-    std::deque<std::pair<uint64_t, Time>> persisting;
+    std::deque<std::pair<uint64_t, Time>> pending_writes;
     // The number of the node's latest disk write. Writes are numbered 1, 2, 3 and so on, so a
     // higher number means a new write.
     uint64_t persist_number = 0;
   };
 
-  void check_votes(const TallyHost& host, const Watched& node, Oracles& oracles) const;
-  void check_vote(const TallyHost& host, const Watched& node, Candidacy candidacy,
+  void check_votes(const TallyHost& host, const ObservedNode& node, Oracles& oracles) const;
+  void check_vote(const TallyHost& host, const ObservedNode& node, Candidacy candidacy,
                   std::string_view kind, Oracles& oracles) const;
-  void check_step_down(const TallyHost& host, const Watched& node, Oracles& oracles) const;
-  void check_room(const TallyHost& host, const Watched& node, Oracles& oracles) const;
-  void check_leads_on(const TallyHost& host, const Watched& node, Oracles& oracles) const;
-  bool is_answered(const TallyHost& host, const Watched& node, uint32_t ignored) const;
-  static void meet_members(const TallyHost& host, Watched& node);
-  static void watch_disk(const TallyHost& host, Watched& node);
-  static void on_answer(Watched& leader, NodeId from, Term term, Time sent_at, uint64_t repair,
+  void check_step_down(const TallyHost& host, const ObservedNode& node, Oracles& oracles) const;
+  void check_quorum_has_space(const TallyHost& host, const ObservedNode& node,
+                              Oracles& oracles) const;
+  void check_may_stay_leader(const TallyHost& host, const ObservedNode& node,
+                             Oracles& oracles) const;
+  bool has_quorum_contact(const TallyHost& host, const ObservedNode& node, uint32_t ignored) const;
+  static void track_new_members(const TallyHost& host, ObservedNode& node);
+  static void track_disk_writes(const TallyHost& host, ObservedNode& node);
+  static void on_answer(ObservedNode& leader, NodeId from, Term term, Time sent_at, uint64_t repair,
                         bool full);
 
   Duration timeout_;
   // One record per node: nodes_[i] describes the node on host i.
-  std::vector<Watched> nodes_;
+  std::vector<ObservedNode> nodes_;
   // For each candidate and term: a bit mask of the nodes that have granted a pre-vote. Bit N stands
   // for the node with id N. The candidate may begin an election only if these nodes and the
   // candidate form a quorum.
   std::map<Candidacy, uint32_t> pre_votes_;
   // The candidates that a leader has asked to take over. Such a candidate may skip the pre-vote,
   // and the others may vote for it even if they still hear from the leader.
-  std::set<Candidacy> asked_for_;
+  std::set<Candidacy> handover_candidacies_;
 };
 
 }  // namespace tally::sim

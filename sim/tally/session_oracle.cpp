@@ -15,7 +15,7 @@ void SessionOracle::after_apply(const TallyHost& host, Oracles& oracles) {
   const ReplicatedState& state = host.node().state();
   const Log& log = host.node().raft().log();
   if (state.applied_index() <= index_ || log.base_index() > index_) return;
-  while (index_ < state.applied_index()) follow(log.at(index_ + 1));
+  while (index_ < state.applied_index()) apply_entry(log.at(index_ + 1));
   if (state.key_count() != keys_.size()) {
     oracles.violate(
         "sessions", "a key is remembered for too long, or not long enough",
@@ -38,46 +38,47 @@ bool SessionOracle::is_open(const SessionId& id, LogIndex index) const {
 
 // Applies the next committed log entry to our own model of the sessions and idempotency keys. We
 // later compare the nodes with this model.
-void SessionOracle::follow(const Entry& entry) {
+void SessionOracle::apply_entry(const Entry& entry) {
   index_ = entry.index;
   now_ = std::max(now_, entry.log_time);
-  if (now_ > due_) remove_expired();
+  if (now_ > next_expiry_at_) remove_expired();
   if (entry.type != EntryType::kCommand) return;
   std::string_view data = entry.data.view();
   LogCommand command;
   while (!data.empty() && read_log_command(data, command)) {
     const auto session = sessions_.find(command.session.number);
-    const bool is_client =
+    const bool is_valid_session =
         session != sessions_.end() && session->second.secret == command.session.secret;
     switch (command.kind) {
       case LogCommand::Kind::kOpenSession:
         if (sessions_.size() >= command.session_count_max) break;
         sessions_[entry.index.value()] = {command.session.secret, now_, command.timeout_ns};
-        due_ = std::min(due_, later(now_, command.timeout_ns));
+        next_expiry_at_ = std::min(next_expiry_at_, saturating_add(now_, command.timeout_ns));
         break;
       case LogCommand::Kind::kCloseSession:
-        if (is_client) sessions_.erase(session);
+        if (is_valid_session) sessions_.erase(session);
         break;
       case LogCommand::Kind::kExecute:
-        if (is_client) session->second.used_at = now_;
+        if (is_valid_session) session->second.used_at = now_;
         break;
       case LogCommand::Kind::kExecuteOnce: use_key(command); break;
     }
   }
 }
 
-// Removes all sessions and idempotency keys that have expired. Sets `due_` to the earliest time at
-// which one of the remaining ones can expire.
+// Removes all sessions and idempotency keys that have expired. Sets `next_expiry_at_` to the
+// earliest time at which one of the remaining ones can expire.
 void SessionOracle::remove_expired() {
   std::erase_if(sessions_, [&](const auto& each) {
     return now_ - each.second.used_at > each.second.timeout_ns;
   });
-  std::erase_if(keys_, [&](const auto& each) { return each.second.forgotten_at < now_; });
-  due_ = LogTime(UINT64_MAX);
+  std::erase_if(keys_, [&](const auto& each) { return each.second.delete_at < now_; });
+  next_expiry_at_ = LogTime(UINT64_MAX);
   for (const auto& [number, session] : sessions_) {
-    due_ = std::min(due_, later(session.used_at, session.timeout_ns));
+    next_expiry_at_ =
+        std::min(next_expiry_at_, saturating_add(session.used_at, session.timeout_ns));
   }
-  for (const auto& [name, key] : keys_) due_ = std::min(due_, key.forgotten_at);
+  for (const auto& [name, key] : keys_) next_expiry_at_ = std::min(next_expiry_at_, key.delete_at);
 }
 
 // Returns true if the command's new idempotency key fits within both the total limit and the limit
@@ -90,7 +91,7 @@ bool SessionOracle::has_room_for(const LogCommand& command) const {
   const auto held =
       static_cast<uint64_t>(std::count_if(keys_.begin(), keys_.end(), [&](const auto& each) {
         return each.second.origin == command.origin &&
-               each.second.is_question == command.command.empty();
+               each.second.is_outcome_lookup == command.command.empty();
       }));
   // The number of keys `held` by one IP address must be below a fixed maximum. It must also be
   // below the number of free slots, to leave room for other clients.
@@ -108,10 +109,10 @@ void SessionOracle::use_key(const LogCommand& command) {
   } else if (!has_room_for(command)) {
     return;
   }
-  const LogTime expires_at = later(now_, command.key_lifetime_ns);
-  keys_[command.key] = {expires_at, later(expires_at, command.key_lifetime_ns), command.origin,
-                        command.command.empty()};
-  due_ = std::min(due_, keys_[command.key].forgotten_at);
+  const LogTime expires_at = saturating_add(now_, command.key_lifetime_ns);
+  keys_[command.key] = {expires_at, saturating_add(expires_at, command.key_lifetime_ns),
+                        command.origin, command.command.empty()};
+  next_expiry_at_ = std::min(next_expiry_at_, keys_[command.key].delete_at);
 }
 
 }  // namespace tally::sim

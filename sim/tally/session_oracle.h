@@ -7,8 +7,8 @@
 // for exactly the time that its request specifies.
 //
 // A client must also not be told that its session has expired while the session is still open,
-// because it could then no longer repeat its requests safely. Oracles::on_expired() checks this
-// rule.
+// because it could then no longer repeat its requests safely. Oracles::on_session_expired() checks
+// this rule.
 //
 // The oracle reads the committed log, and computes on its own which sessions and keys should exist.
 // It uses no code from core/session, except to decode the commands. Otherwise, it would repeat the
@@ -46,13 +46,13 @@ class SessionOracle {
   };
 
   struct Key {
-    LogTime expires_at;    // until then, no further command with this key is executed
-    LogTime forgotten_at;  // until then, the nodes remember the key
-    Origin origin;         // the address of the client that has sent the key
-    bool is_question;      // the client has only asked for the outcome of a command
+    LogTime expires_at;      // until then, no further command with this key is executed
+    LogTime delete_at;       // until then, the nodes remember the key
+    Origin origin;           // the address of the client that has sent the key
+    bool is_outcome_lookup;  // the client has only asked for the outcome of a command
   };
 
-  void follow(const Entry& entry);
+  void apply_entry(const Entry& entry);
   void remove_expired();
   bool has_room_for(const LogCommand& command) const;
   void use_key(const LogCommand& command);
@@ -62,7 +62,7 @@ class SessionOracle {
   LogTime now_;
   // Searching for expired sessions and idempotency keys after every log entry would be slow. So we
   // store the earliest time at which one can expire, and search only after that time.
-  LogTime due_{UINT64_MAX};
+  LogTime next_expiry_at_{UINT64_MAX};
   // The sessions that we expect to be open, based on the log entries read so far. The key is the
   // session number.
   std::map<uint64_t, Session> sessions_;

@@ -24,8 +24,8 @@ class SharedDisk final : private DiskClient {
  private:
   class Part final : public Disk {
    public:
-    Part(SharedDisk& whole, std::string prefix)
-        : whole_(whole), disk_(whole.disk_), prefix_(std::move(prefix)) {}
+    Part(SharedDisk& shared, std::string prefix)
+        : shared_(shared), disk_(shared.disk_), prefix_(std::move(prefix)) {}
 
     void set_client(DiskClient* client) override { client_ = client; }
     std::vector<std::string> list() override {
@@ -40,31 +40,31 @@ class SharedDisk final : private DiskClient {
                     std::string& out) override {
       return disk_.read(path(file), offset, length, out);
     }
-    bool lock() override { return whole_.is_locked_; }
+    bool lock() override { return shared_.is_locked_; }
     void start_read(std::string_view file, uint64_t offset, size_t length, std::string* out,
                     DiskToken token) override {
-      disk_.start_read(path(file), offset, length, out, remember(token));
+      disk_.start_read(path(file), offset, length, out, register_call(token));
     }
     void create(std::string_view file, DiskToken token) override {
-      disk_.create(path(file), remember(token));
+      disk_.create(path(file), register_call(token));
     }
     void write(std::string_view file, uint64_t offset, std::span<const std::byte> data,
                DiskToken token) override {
-      disk_.write(path(file), offset, data, remember(token));
+      disk_.write(path(file), offset, data, register_call(token));
     }
     void truncate(std::string_view file, uint64_t size, DiskToken token) override {
-      disk_.truncate(path(file), size, remember(token));
+      disk_.truncate(path(file), size, register_call(token));
     }
     void sync(std::string_view file, DiskToken token) override {
-      disk_.sync(path(file), remember(token));
+      disk_.sync(path(file), register_call(token));
     }
     void rename(std::string_view from, std::string_view to, DiskToken token) override {
-      disk_.rename(path(from), path(to), remember(token));
+      disk_.rename(path(from), path(to), register_call(token));
     }
     void remove(std::string_view file, DiskToken token) override {
-      disk_.remove(path(file), remember(token));
+      disk_.remove(path(file), register_call(token));
     }
-    void sync_directory(DiskToken token) override { disk_.sync_directory(remember(token)); }
+    void sync_directory(DiskToken token) override { disk_.sync_directory(register_call(token)); }
     uint64_t free_bytes() override { return disk_.free_bytes(); }
 
    private:
@@ -72,14 +72,14 @@ class SharedDisk final : private DiskClient {
     // The caller of a disk operation picks a number (a token), and gets it back when the operation
     // completes. Several Raft groups share this disk, so their tokens could collide. This function
     // remembers `token` and returns a unique replacement.
-    DiskToken remember(DiskToken token) {
+    DiskToken register_call(DiskToken token) {
       // Store the caller (`client_`) along with its token, so that we know whom to notify when the
       // operation completes.
-      whole_.calls_[++whole_.call_count_] = {client_, token};
-      return whole_.call_count_;
+      shared_.calls_[++shared_.call_count_] = {client_, token};
+      return shared_.call_count_;
     }
 
-    SharedDisk& whole_;
+    SharedDisk& shared_;
     Disk& disk_;
     const std::string prefix_;
     DiskClient* client_ = nullptr;

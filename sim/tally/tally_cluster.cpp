@@ -34,7 +34,7 @@ void TallyCluster::connect_to_running_nodes(const TallyHost& host) {
     // Outside the simulator, two nodes connect only if each knows the other as a member of the
     // group. Apply the same rule here.
     if (!directories_.has_heard_of(host, peer) || !directories_.has_heard_of(peer, host)) continue;
-    directories_.are_connected(host, env_.queue.now(), peer);
+    directories_.try_connect(host, env_.queue.now(), peer);
   }
 }
 
@@ -42,16 +42,17 @@ bool TallyCluster::admit(const Host& host, const Packet& packet, VirtualTime sen
   const TallyHost& receiver = host_at(host.number());
   if (!is_client(packet.from)) {
     const TallyHost& sender = host_at(node_of(packet.from).value() - 1);
-    if (!directories_.are_connected(sender, sent_at, receiver)) {
+    if (!directories_.try_connect(sender, sent_at, receiver)) {
       // The connection was refused, perhaps because one of the two nodes has an outdated list of
       // members. Let both nodes get the latest list from their other peers, as they would in
       // production. Then try the connection again.
       connect_to_running_nodes(sender);
       connect_to_running_nodes(receiver);
-      if (!directories_.are_connected(sender, sent_at, receiver)) return false;
+      if (!directories_.try_connect(sender, sent_at, receiver)) return false;
     }
-    if (counts_for_quorum(packet.message) && !directories_.is_listed(receiver, sender))
+    if (counts_for_quorum(packet.message) && !directories_.is_listed(receiver, sender)) {
       return false;
+    }
   }
   oracles_.on_receive(receiver, packet);
   return true;
@@ -63,10 +64,10 @@ void TallyCluster::after_step(Host& stepped) {
   directories_.after_step(host);
   local_reads_.after_step(host);
   const Raft& raft = host.node().raft();
-  while (shown_index_ < raft.commit_index() && !oracles_.violation()) {
-    workload_.on_commit(raft.log().at(++shown_index_));
+  while (last_reported_index_ < raft.commit_index() && !oracles_.violation()) {
+    workload_.on_commit(raft.log().at(++last_reported_index_));
   }
-  if (host.is_damaged()) host.settle_damage();
+  if (host.is_damaged()) host.clear_damage_if_recovered();
   for (const Note& note : host.last_notes()) {
     // A follower may lose log entries only if a fault has made its disk lose a write.
     const bool lost = note.kind == NoteKind::follower_lost_entries &&
@@ -81,12 +82,12 @@ void TallyCluster::after_step(Host& stepped) {
   }
 }
 
-std::vector<uint32_t> TallyCluster::left_behind(const std::vector<uint32_t>& running) const {
+std::vector<uint32_t> TallyCluster::stranded_hosts(const std::vector<uint32_t>& running) const {
   std::vector<const TallyHost*> hosts;
   for (const uint32_t number : running) {
     if (hosts_[number]->has_node()) hosts.push_back(&host_at(number));
   }
-  return directories_.left_behind(hosts);
+  return directories_.stranded_hosts(hosts);
 }
 
 void TallyCluster::before_new_disk(const Host& host) {
@@ -96,7 +97,7 @@ void TallyCluster::before_new_disk(const Host& host) {
     if (!can_connect(host, *other)) continue;
     // We call this only for its side effect: both nodes learn each other's data directory id, even
     // if they have never exchanged a message.
-    directories_.are_connected(host_at(host.number()), env_.queue.now(), host_at(other->number()));
+    directories_.try_connect(host_at(host.number()), env_.queue.now(), host_at(other->number()));
   }
 }
 
@@ -109,12 +110,12 @@ void TallyCluster::on_new_disk(const Host& host) {
 // be added again only as a new node, with an empty data directory.
 bool TallyCluster::needs_new_disk(const Host& leader, const Host& host) const {
   return !leader.status().is_changing_members && leader.members().find(host.id()) == nullptr &&
-         host.has_node() && !directories_.is_new(host_at(host.number()));
+         host.has_node() && !directories_.is_new_node(host_at(host.number()));
 }
 
 std::optional<std::vector<Member>> TallyCluster::next_members(
     const Host& leader, const Fault& fault, const std::vector<uint32_t>& targets) const {
-  std::vector<Member> next = next_step(leader, fault, targets);
+  std::vector<Member> next = members_for_next_step(leader, fault, targets);
   if (next == leader.members().list()) return std::nullopt;
   const TallyHost& host = host_at(leader.number());
   // A member's directory id identifies its disk, so that a replaced disk can be detected. For
@@ -122,8 +123,8 @@ std::optional<std::vector<Member>> TallyCluster::next_members(
   // that it has learned, so the simulator does the same.
   for (Member& member : next) {
     if (member.directory_id != 0) continue;
-    member.directory_id =
-        member.id == host.id() ? host.directory_id() : directories_.known(host, member.id);
+    member.directory_id = member.id == host.id() ? host.directory_id()
+                                                 : directories_.known_directory_id(host, member.id);
   }
   return next;
 }
@@ -138,8 +139,8 @@ std::optional<std::vector<Member>> TallyCluster::next_members(
 // 2. Targets that are not members yet are added as learners. Only nodes that run and wait for this
 //    can be added.
 // 3. The targets get a vote, and nodes that are no longer wanted are removed.
-std::vector<Member> TallyCluster::next_step(const Host& leader, const Fault& fault,
-                                            const std::vector<uint32_t>& targets) const {
+std::vector<Member> TallyCluster::members_for_next_step(
+    const Host& leader, const Fault& fault, const std::vector<uint32_t>& targets) const {
   const Members& members = leader.members();
   const auto is_target = [&](const Member& member) {
     return std::find(targets.begin(), targets.end(), member.id.value() - 1) != targets.end();
@@ -153,7 +154,7 @@ std::vector<Member> TallyCluster::next_step(const Host& leader, const Fault& fau
   std::vector<Member> with_learners = members.list();
   for (const uint32_t number : targets) {
     const TallyHost& target = host_at(number);
-    if (members.find(target.id()) != nullptr || !directories_.is_new(target)) continue;
+    if (members.find(target.id()) != nullptr || !directories_.is_new_node(target)) continue;
     with_learners.push_back(
         {.id = target.id(), .votes = false, .directory_id = target.directory_id()});
   }

@@ -27,22 +27,22 @@ class TallyCluster final : public Cluster {
   std::optional<std::vector<Member>> next_members(
       const Host& leader, const Fault& fault, const std::vector<uint32_t>& targets) const override;
   bool needs_new_disk(const Host& leader, const Host& host) const override;
-  std::vector<uint32_t> left_behind(const std::vector<uint32_t>& running) const override;
+  std::vector<uint32_t> stranded_hosts(const std::vector<uint32_t>& running) const override;
   void before_new_disk(const Host& host) override;
   void on_new_disk(const Host& host) override;
   void start_local_reads() override { local_reads_.start(); }
   void stop_local_reads() override { local_reads_.stop(); }
   void finish_local_reads() override { local_reads_.finish(); }
   std::optional<Envelope> begin_local_read(const Host& host) override {
-    return local_reads_.begin(host.number());
+    return local_reads_.begin_read(host.number());
   }
 
  private:
   TallyHost& host_at(size_t number) const { return static_cast<TallyHost&>(*hosts_[number]); }
   bool can_connect(const Host& one, const Host& other) const;
   void connect_to_running_nodes(const TallyHost& host);
-  std::vector<Member> next_step(const Host& leader, const Fault& fault,
-                                const std::vector<uint32_t>& targets) const;
+  std::vector<Member> members_for_next_step(const Host& leader, const Fault& fault,
+                                            const std::vector<uint32_t>& targets) const;
 
   const HostEnv env_;
   Workload& workload_;
@@ -52,7 +52,7 @@ class TallyCluster final : public Cluster {
   Hosts hosts_;
   // The last committed log entry that was passed to Workload::on_commit(). Each entry must be
   // passed to it exactly once, in order.
-  LogIndex shown_index_;
+  LogIndex last_reported_index_;
 };
 
 }  // namespace tally::sim

@@ -29,10 +29,10 @@ std::vector<std::string> command_texts(const Entry& entry, const Workload& workl
       request.operation = ExecuteRequest{.session = command.session,
                                          .sequence = command.sequence,
                                          .first_outstanding = command.first_outstanding,
-                                         .command = Bytes::passing(command.command)};
+                                         .command = Bytes::short_lived(command.command)};
     } else if (command.kind == LogCommand::Kind::kExecuteOnce) {
       request.operation = ExecuteOnceRequest{
-          .key = command.key, .lifetime = {}, .command = Bytes::passing(command.command)};
+          .key = command.key, .lifetime = {}, .command = Bytes::short_lived(command.command)};
     } else if (command.kind == LogCommand::Kind::kCloseSession) {
       request.operation = CloseSessionRequest{command.session};
     }
@@ -96,13 +96,14 @@ NodeStatus status_of(const Node& node) {
 TallyHost::TallyHost(const HostEnv& env, uint32_t number, TallyOracles& oracles,
                      LocalReads* local_reads)
     : Host(env, number), oracles_(oracles), local_reads_(local_reads) {
-  name_directory();
+  choose_directory_id();
 }
 
 // Chooses the id of a new data directory.
-void TallyHost::name_directory() {
+void TallyHost::choose_directory_id() {
   directory_id_ =
-      draw(env_.seed, static_cast<uint64_t>(Stream::kIdentity), number(), disk_number_) | 1;
+      draw(env_.seed, static_cast<uint64_t>(Stream::kIdentity), number(), disk_replacement_count_) |
+      1;
 }
 
 void TallyHost::set_seed(uint64_t seed) {
@@ -119,8 +120,8 @@ NodeConfig TallyHost::node_config() const {
   config.raft.id = id();
   config.raft.directory_id = directory_id();
   const int64_t voter_count = env_.params.nodes() - env_.params.spares();
-  const bool was_there = number() < voter_count && disk_number_ == 0;
-  for (int64_t node = 1; node <= voter_count && was_there; ++node) {
+  const bool is_initial_voter = number() < voter_count && disk_replacement_count_ == 0;
+  for (int64_t node = 1; node <= voter_count && is_initial_voter; ++node) {
     config.raft.voters.push_back(NodeId(static_cast<uint64_t>(node)));
   }
   config.raft.seed = election_seed();
@@ -153,18 +154,18 @@ std::string TallyHost::damage(const Fault& fault) {
   std::string what;
   if (fault.kind() == NEW_DISK) {
     disk_.wipe();
-    ++disk_number_;
-    name_directory();
+    ++disk_replacement_count_;
+    choose_directory_id();
     known_batch_ = newest_batch_ = 0;
     lost_index_ = LogIndex(0);
-    copy_.reset();
+    disk_copy_.reset();
     what = "the data directory is lost; a new node begins with an empty one";
   } else {
     what = fault.kind() == LOST_WRITE ? lose_write() : Host::damage(fault);
   }
   if (what.empty()) return what;
   if (fault.kind() == WIPE || fault.kind() == OLD_COPY) known_batch_ = newest_batch_;
-  damage_shows_at_ = start_count() + 1;
+  first_start_after_damage_ = start_count() + 1;
   return what;
 }
 
@@ -183,7 +184,7 @@ std::string TallyHost::lose_write() {
     std::vector<Entry> entries;
     bool only_entries = true;
   } newest;
-  for (const std::string& file : disk_.media_list()) {
+  for (const std::string& file : disk_.durable_file_names()) {
     if (!segment_number(file)) continue;
     for_each_record(*disk_.media(file), [&](size_t offset, const RecordView& record) {
       BatchHeader header;
@@ -202,8 +203,8 @@ std::string TallyHost::lose_write() {
   // fault should destroy only log entries.
   const bool is_first = newest.offset <= kSegmentRecordBytes;
   if (newest.entries.empty() || !newest.only_entries || is_first) return {};
-  if (!oracles_.may_lose(number(), newest.entries)) return {};
-  disk_.lose(newest.file, newest.offset, newest.bytes);
+  if (!oracles_.try_lose_entries(number(), newest.entries)) return {};
+  disk_.lose_range(newest.file, newest.offset, newest.bytes);
   lost_index_ = newest.entries.back().index;
   return fmt::format("{} loses its newest write, with entries {} to {}", newest.file,
                      newest.entries.front().index.value(), lost_index_.value());
@@ -214,16 +215,16 @@ const Member* TallyHost::find_in(const Members& members) const {
   if (member == nullptr) return nullptr;
   // When a node loses its disk, its replacement gets the same node id but a new directory id. So
   // compare directory ids to tell the two apart.
-  const bool is_same =
-      is_listed_node(member->directory_id, directory_id(), /*was_added=*/disk_number_ > 0);
+  const bool is_same = is_listed_node(member->directory_id, directory_id(),
+                                      /*was_added=*/disk_replacement_count_ > 0);
   return is_same ? member : nullptr;
 }
 
-void TallyHost::settle_damage() {
-  if (start_count() < damage_shows_at_ || !has_whole_node()) return;
+void TallyHost::clear_damage_if_recovered() {
+  if (start_count() < first_start_after_damage_ || !has_undamaged_node()) return;
   const Member* member = find_in(node_->raft().members());
-  if (disk_number_ > 0 && (member == nullptr || !member->votes)) return;
-  if (node_->raft().durable_index() >= lost_index_) damage_shows_at_ = 0;
+  if (disk_replacement_count_ > 0 && (member == nullptr || !member->votes)) return;
+  if (node_->raft().durable_index() >= lost_index_) first_start_after_damage_ = 0;
 }
 
 bool TallyHost::request_transfer(NodeId to) {
@@ -266,8 +267,8 @@ uint64_t TallyHost::priority() const {
 // still reach the same state.
 void TallyHost::change_limits() {
   const Duration period = ms(env_.params.raft().limits_ms());
-  if (period == Duration(0) || env_.queue.now() < limits_due_at_) return;
-  limits_due_at_ = env_.queue.now() + period;
+  if (period == Duration(0) || env_.queue.now() < next_limits_change_at_) return;
+  next_limits_change_at_ = env_.queue.now() + period;
   uint64_t bits = draw(env_.seed, static_cast<uint64_t>(Stream::kLimits), number(),
                        env_.queue.now().time_since_epoch() / period);
   NodeLimits limits = node_config_of(env_.params);
@@ -304,7 +305,7 @@ void TallyHost::disk_synced(std::string_view file, uint64_t offset, std::string_
       return !is_batch;
     });
   }
-  oracles_.on_media(number(), bytes);
+  oracles_.on_disk_synced(number(), bytes);
 }
 
 NodeStatus TallyHost::status() const { return status_of(*node_); }
@@ -332,8 +333,9 @@ std::string TallyHost::entry_text(LogIndex index) const {
     if (!members) return "?";
     return (members->is_changing() ? "members are " : "new members: ") + members_text(*members);
   }
-  for (const std::string& command : command_texts(entry, env_.workload))
+  for (const std::string& command : command_texts(entry, env_.workload)) {
     add_to_list(text, "; ", command);
+  }
   return text;
 }
 
@@ -345,12 +347,12 @@ std::string TallyHost::proposals_text(const std::string& causes) const {
   for (const Output::Accepted& accepted : node_->last_output().accepted) {
     if (accepted.index <= log.base_index() || accepted.index > log.last_index()) continue;
     add_to_list(text, "; ", fmt::format("proposes entry {}", accepted.index.value()));
-    std::string untold;
+    std::string unmentioned;
     for (const std::string& what : command_texts(log.at(accepted.index), env_.workload)) {
       // To keep the trace short, list only the commands that have not been mentioned yet.
-      if (causes.find(what) == std::string::npos) add_to_list(untold, ", ", what);
+      if (causes.find(what) == std::string::npos) add_to_list(unmentioned, ", ", what);
     }
-    if (!untold.empty()) text += ": " + untold;
+    if (!unmentioned.empty()) text += ": " + unmentioned;
   }
   return text;
 }

@@ -33,7 +33,7 @@ class TallyHost final : public Host, private tally::Network {
 
   // Checks whether the node has recovered from a disk fault, and if so, clears the "damaged" flag.
   // Call this after every event while that flag is set.
-  void settle_damage();
+  void clear_damage_if_recovered();
   // Returns true if this host's disk has ever silently lost a write. The node may then lack log
   // entries that it has acknowledged, and the simulator must not report this as a bug in the node.
   bool has_lost_write() const { return lost_index_ != LogIndex(0); }
@@ -47,7 +47,9 @@ class TallyHost final : public Host, private tally::Network {
 
   // The class Host explains the following functions.
   std::string damage(const Fault& fault) override;
-  bool is_replaced() const override { return disk_number_ > 0 && is_damaged(); }
+  bool is_pending_replacement() const override {
+    return disk_replacement_count_ > 0 && is_damaged();
+  }
   const Member* find_in(const Members& members) const override;
   bool request_transfer(NodeId to) override;
   bool can_choose_successor() const override { return true; }
@@ -75,7 +77,7 @@ class TallyHost final : public Host, private tally::Network {
   void send(Envelope&& envelope) override;
   void disk_synced(std::string_view file, uint64_t offset, std::string_view bytes) override;
 
-  void name_directory();
+  void choose_directory_id();
   uint64_t priority() const;
   void change_limits();
   NodeConfig node_config() const;
@@ -91,10 +93,10 @@ class TallyHost final : public Host, private tally::Network {
   // there was no such fault. The node has recovered when its durable log reaches this index again.
   LogIndex lost_index_;
   // When the node gets new limits again (see change_limits()).
-  VirtualTime limits_due_at_;
+  VirtualTime next_limits_change_at_;
   // How many times the fault NEW_DISK has replaced this host's data directory by an empty one. The
   // id of the data directory is computed from this number.
-  uint64_t disk_number_ = 0;
+  uint64_t disk_replacement_count_ = 0;
   uint64_t directory_id_ = 0;
   // The log is written in numbered batches. This is the number of the latest batch that became
   // durable, even if a fault has since destroyed that batch.

@@ -77,7 +77,7 @@ class TallyOracles final : public Oracles {
   // Asks whether the simulator is allowed to delete `entries` from the host's disk, to simulate a
   // lost write. Returns true only if each entry is also durable on a quorum of other nodes. In that
   // case, this function records the entries as lost, and the caller must delete them.
-  bool may_lose(uint32_t host, const std::vector<Entry>& entries);
+  bool try_lose_entries(uint32_t host, const std::vector<Entry>& entries);
   // Call this when the host has lost its data directory, before it starts a new node with an empty
   // one.
   void on_new_disk(const TallyHost& host);
@@ -94,42 +94,42 @@ class TallyOracles final : public Oracles {
   void on_send(const TallyHost& host, const Envelope& envelope);
   // Call this whenever data is synced to the host's disk, in the order of the writes. The log
   // records in `bytes` tell us what the node has stored.
-  void on_media(uint32_t host, std::string_view bytes);
+  void on_disk_synced(uint32_t host, std::string_view bytes);
   // Call this each time that the host's node has handled an event, such as a message or a timer.
   void after_step(const TallyHost& host);
 
   // These functions implement the interface Oracles.
-  LogIndex committed_index() const override { return LogIndex(ledger_.size()); }
-  bool are_quorum(const std::vector<NodeId>& ids) const override;
+  LogIndex committed_index() const override { return LogIndex(committed_entries_.size()); }
+  bool is_quorum(const std::vector<NodeId>& ids) const override;
   MemberChanges member_changes() const override;
-  void on_clock_jump(Duration by) override { jumped_ += by; }
-  void on_expired(const SessionId& session, LogIndex index) override;
+  void on_clock_jump(Duration by) override { clock_jump_total_ += by; }
+  void on_session_expired(const SessionId& session, LogIndex index) override;
 
  private:
   // What we remember about each entry that has appeared in any node's log, so that we can compare
   // other nodes' copies with it.
-  struct Placed {
+  struct SeenEntry {
     Term term;
     // A hash over this entry and all entries before it. Two logs with the same hash here are equal
     // up to this entry.
-    uint64_t chain;
+    uint64_t prefix_hash;
     LogTime log_time;
     // The virtual time at which the entry was first seen in a log.
     VirtualTime seen_at;
     // The sum of all forward clock jumps that the simulator had injected before this entry was
     // created. Log timestamps may be ahead by this much.
-    Duration jumped;
+    Duration clock_jump_total;
   };
   struct Committed {
     Term term;
     // A hash over this entry and all entries before it.
-    uint64_t chain;
+    uint64_t prefix_hash;
     // The term in which this entry was first committed. It can be later than the entry's own term,
     // because a new leader also commits older entries.
     Term committed_in;
   };
   // The data that a host has synced to its disk, and that must therefore survive a crash.
-  struct Media {
+  struct DurableState {
     HardState hard_state;
     // The terms of the log entries. The first element is the term of the entry at index 1.
     std::vector<Term> terms;
@@ -148,24 +148,24 @@ class TallyOracles final : public Oracles {
   };
   // The state of one node after the last event that it handled. After the node's next event, this
   // class compares the new state with this one to find out what has changed.
-  struct Watched {
+  struct ObservedNode {
     // The id of the node's data directory.
     uint64_t directory_id = 0;
     HardState hard_state;
     LogIndex commit_index;
     LogIndex applied_index;
     // The node's term if it was the leader after its most recent step, and otherwise 0.
-    Term leads_term;
+    Term leading_term;
     // For each entry of the node's log, from index 1: a hash over this entry and all entries before
     // it.
-    std::vector<uint64_t> chains;
+    std::vector<uint64_t> prefix_hashes;
     // The term of each entry in the node's log, beginning with index 1. The terms are kept even
     // after a snapshot has replaced the entries.
     std::vector<Term> terms;
     // Every list of members that the node knows, oldest first: its initial list, and then one list
     // for each log entry that changes the members.
-    std::vector<MembersAt> members_at;
-    Media media;
+    std::vector<MembersAt> member_lists;
+    DurableState on_disk;
     // The last log index that the node's snapshot on disk covers. Entries up to here count as
     // durable, even if the log on disk lacks them, because a node stores a snapshot before it
     // updates its log.
@@ -178,9 +178,9 @@ class TallyOracles final : public Oracles {
     bool repairing = false;
     // How many entries were committed when the node began to repair its damaged log. The node must
     // have all of them when the repair ends.
-    uint64_t repair_needs = 0;
+    uint64_t committed_at_repair_start = 0;
     // The log, term and vote that the node had on disk before the disk was damaged.
-    Media lost;
+    DurableState before_damage;
     // True if damage to the node's disk has destroyed its stored term and vote. The node must not
     // vote until it has repaired its log with the leader's help.
     bool votes_lost = false;
@@ -191,54 +191,55 @@ class TallyOracles final : public Oracles {
     //
     // A machine that loses its disk comes back as a new node. We still need the old node's state,
     // because it stays a member until the group removes it.
-    std::vector<Watched> earlier;
+    std::vector<ObservedNode> earlier;
   };
 
-  void undamaged(const TallyHost& host, const std::string& message);
-  void check_lost(const TallyHost& host);
-  void forget_candidacy(const TallyHost& host, Watched& watched);
-  void check_kept(const TallyHost& host, const Media& before);
+  void report_false_damage(const TallyHost& host, const std::string& message);
+  void check_vote_really_lost(const TallyHost& host);
+  void forget_candidacy(const TallyHost& host, ObservedNode& observed);
+  void check_entries_recovered(const TallyHost& host, const DurableState& before);
   static bool has_entries(const TallyHost& host, const std::vector<Term>& terms);
-  void check_repair(const TallyHost& host, Watched& watched);
-  void check_terms(const TallyHost& host, Watched& watched);
-  void begin_log(const TallyHost& host, Watched& watched);
-  void check_log(const TallyHost& host, Watched& watched, LogIndex first);
-  void learn_members(const TallyHost& host, Watched& watched, const Entry& entry);
-  void check_members(const TallyHost& host, const Watched& watched);
-  void check_log_time(const TallyHost& host, LogIndex index, const Placed& entry);
-  void check_elected(const TallyHost& host, const Watched& watched);
-  static bool has_vote(const TallyHost& host, const Watched& watched);
-  const Watched& watched_as(const Member& member) const;
+  void check_repair(const TallyHost& host, ObservedNode& observed);
+  void check_term_and_vote(const TallyHost& host, ObservedNode& observed);
+  void reset_log_to_snapshot(const TallyHost& host, ObservedNode& observed);
+  void check_log(const TallyHost& host, ObservedNode& observed, LogIndex first);
+  void on_members_entry(const TallyHost& host, ObservedNode& observed, const Entry& entry);
+  void check_members(const TallyHost& host, const ObservedNode& observed);
+  void check_log_time(const TallyHost& host, LogIndex index, const SeenEntry& entry);
+  void check_elected(const TallyHost& host, const ObservedNode& observed);
+  static bool may_campaign(const TallyHost& host, const ObservedNode& observed);
+  const ObservedNode& observed_node_of(const Member& member) const;
   Change* find_change(LogIndex index, Term term);
-  void check_leader(const TallyHost& host, Watched& watched);
-  void check_commit(const TallyHost& host, Watched& watched);
+  void check_leader(const TallyHost& host, ObservedNode& observed);
+  void check_commit(const TallyHost& host, ObservedNode& observed);
   void check_lease(const TallyHost& host);
-  void check_applied(const TallyHost& host, Watched& watched);
-  void check_silence(const TallyHost& host, const Message& message);
-  void check_vote_shown(const TallyHost& host, Watched& watched, Term term, NodeId candidate);
+  void check_applied(const TallyHost& host, ObservedNode& observed);
+  void check_sent_during_repair(const TallyHost& host, const Message& message);
+  void check_sent_vote(const TallyHost& host, ObservedNode& observed, Term term, NodeId candidate);
   void check_transfer(const TallyHost& host, NodeId to);
-  void check_acknowledged(const TallyHost& host, const Watched& watched, const AppendReply& reply);
-  static bool holds(const Watched& watched, LogIndex index, Term term);
-  std::vector<NodeId> media_holders(LogIndex index, Term term) const;
-  bool is_on_quorum(const Watched& watched, LogIndex index, Term term) const;
+  void check_acknowledged(const TallyHost& host, const ObservedNode& observed,
+                          const AppendReply& reply);
+  static bool stores_entry(const ObservedNode& observed, LogIndex index, Term term);
+  std::vector<NodeId> nodes_storing_entry(LogIndex index, Term term) const;
+  bool is_durable_on_quorum(const ObservedNode& observed, LogIndex index, Term term) const;
   std::vector<Term> committed_terms(LogIndex last) const;
   static std::string name_of(const TallyHost& host);
 
-  Duration jumped_{0};
+  Duration clock_jump_total_{0};
   // How much faster or slower than virtual time a host's clock may run, in parts per million.
   int64_t clock_rate_ppm_max_;
   NeedlessElections needless_elections_;
   SessionOracle sessions_;
   // What we have observed about each node, indexed by host number.
-  std::vector<Watched> nodes_;
+  std::vector<ObservedNode> nodes_;
   // For each term, the first node that was seen as its leader. There must never be a second one.
   std::map<Term, NodeId> leaders_;
   // In Raft, two entries with the same index and term must be identical. To check this,
-  // placed_[i - 1] keeps every entry that any node has ever had at index i.
-  std::vector<std::vector<Placed>> placed_;
+  // seen_entries_[i - 1] keeps every entry that any node has ever had at index i.
+  std::vector<std::vector<SeenEntry>> seen_entries_;
   // All entries that were committed by any node, in order. All other nodes must commit the same
   // entries. The first element is the entry at index 1.
-  std::vector<Committed> ledger_;
+  std::vector<Committed> committed_entries_;
   // All committed member lists, oldest first. We keep our own copy because the nodes delete old log
   // entries after a snapshot.
   std::vector<MembersAt> committed_members_;

@@ -21,7 +21,7 @@ namespace {
 // A huge increment for testing overflow: INT64_MAX rounded down to a multiple of 100. The
 // linearizability checker is slow, and may give up, unless each increment (1, 10, 100 and this one)
 // is a multiple of the one before.
-constexpr int64_t kEdgeDelta = 9'223'372'036'854'775'800;
+constexpr int64_t kHugeDelta = 9'223'372'036'854'775'800;
 
 // Each kind of random choice has its own constant. It is mixed into the random seed, so that the
 // choices are independent.
@@ -32,12 +32,12 @@ enum Aspect : uint64_t {
   kZero = 6,
   kNegative = 9,
   kBounded = 10,
-  kEdge = 11,
+  kNearsOverflow = 11,
 };
 // A dummy thread id. Our random number function takes the id of a simulated client thread, so that
 // each thread gets different numbers. We pass this id when we choose a counter's settings, such as
 // its bounds, which belong to no thread. It is higher than all real ids.
-constexpr uint64_t kNameKey = 1'000'000;
+constexpr uint64_t kCounterSettingsLane = 1'000'000;
 
 Increment increment_of(const ClientOperation& operation) {
   Increment increment{.name = operation.counter(), .delta = operation.add()};
@@ -51,18 +51,21 @@ Increment increment_of(const ClientOperation& operation) {
 CounterWorkload::CounterWorkload(uint64_t seed, const Params& params)
     : seed_(seed), params_(params.workload()) {
   for (uint64_t i = 0; i < static_cast<uint64_t>(params_.names()); ++i) {
-    Name name;
-    name.text = fmt::format("c{}", i);
-    name.negative = percent(bits(kNameKey, i, kNegative), params_.negative_percent());
-    name.edge = percent(bits(kNameKey, i, kEdge), params_.edge_percent());
-    if (!name.edge && percent(bits(kNameKey, i, kBounded), params_.bounded_percent())) {
-      if (name.negative) {
-        name.lower = -params_.bound();
+    CounterSpec spec;
+    spec.counter_name = fmt::format("c{}", i);
+    spec.negative =
+        percent_chance(bits(kCounterSettingsLane, i, kNegative), params_.negative_percent());
+    spec.nears_overflow =
+        percent_chance(bits(kCounterSettingsLane, i, kNearsOverflow), params_.edge_percent());
+    if (!spec.nears_overflow &&
+        percent_chance(bits(kCounterSettingsLane, i, kBounded), params_.bounded_percent())) {
+      if (spec.negative) {
+        spec.lower = -params_.bound();
       } else {
-        name.upper = params_.bound();
+        spec.upper = params_.bound();
       }
     }
-    names_.push_back(std::move(name));
+    counter_specs_.push_back(std::move(spec));
   }
 }
 
@@ -75,19 +78,20 @@ std::unique_ptr<StateMachine> CounterWorkload::make_machine() const {
 }
 
 void CounterWorkload::draw_command(const OperationId& id, ClientOperation& operation) const {
-  const Name& name = names_[scale(bits(id.lane, id.sequence, kName), names_.size())];
+  const CounterSpec& spec =
+      counter_specs_[scale(bits(id.lane, id.sequence, kName), counter_specs_.size())];
   const uint64_t pick = scale(bits(id.lane, id.sequence, kDelta), 20);
   int64_t delta = pick < 12 ? 1 : pick < 17 ? 10 : 100;
-  if (name.edge && pick == 19) delta = kEdgeDelta;
-  if (percent(bits(id.lane, id.sequence, kZero), params_.zero_percent())) delta = 0;
-  operation.set_counter(name.text);
-  operation.set_add(name.negative ? -delta : delta);
-  if (name.lower) operation.set_lower(*name.lower);
-  if (name.upper) operation.set_upper(*name.upper);
+  if (spec.nears_overflow && pick == 19) delta = kHugeDelta;
+  if (percent_chance(bits(id.lane, id.sequence, kZero), params_.zero_percent())) delta = 0;
+  operation.set_counter(spec.counter_name);
+  operation.set_add(spec.negative ? -delta : delta);
+  if (spec.lower) operation.set_lower(*spec.lower);
+  if (spec.upper) operation.set_upper(*spec.upper);
 }
 
 void CounterWorkload::draw_query(uint64_t random, ClientOperation& operation) const {
-  operation.set_counter(names_[scale(random, names_.size())].text);
+  operation.set_counter(counter_specs_[scale(random, counter_specs_.size())].counter_name);
   operation.set_get(true);
 }
 
@@ -98,7 +102,7 @@ void CounterWorkload::choose_probe(ClientOperation& operation) const {
 
 std::string CounterWorkload::request(const OperationId& /*id*/,
                                      const ClientOperation& operation) const {
-  if (operation.get()) return get_query(operation.counter());
+  if (operation.get()) return value_query(operation.counter());
   std::string command;
   append_operation(increment_of(operation), command);
   if (operation.manner() == ClientOperation::PIPELINED) {
@@ -114,38 +118,38 @@ std::string CounterWorkload::forged_command(const ClientOperation& operation) co
 }
 
 Operation::Status CounterWorkload::record(const OperationId& id, const ClientOperation& operation,
-                                          Ending ending) {
-  std::string_view reply = ending.reply;
+                                          OperationResult result) {
+  std::string_view reply = result.reply;
   const CounterAnswer answer = take_answer(reply);
   // A pipelined command contains two operations: an increment, and then a read of the counter.
   const bool pipelined = operation.manner() == ClientOperation::PIPELINED;
   const bool refused = pipelined && answer.error != CounterAnswer::Error::kNone;
   // A command with several operations reports kOk even if its increment was refused. Record such a
   // command as rejected.
-  if (ending.status == Operation::Status::kOk && refused) {
-    ending.status = Operation::Status::kRejected;
+  if (result.status == Operation::Status::kOk && refused) {
+    result.status = Operation::Status::kRejected;
   }
   const Increment increment = increment_of(operation);
   Operation& seen = history_.emplace_back();
   seen.client = id.lane;
   seen.sequence = id.sequence;
   seen.kind = operation.get() ? Operation::Kind::kGet : Operation::Kind::kAdd;
-  seen.status = ending.status;
+  seen.status = result.status;
   seen.counter = operation.counter();
   seen.delta = increment.delta;
   seen.lower = increment.lower;
   seen.upper = increment.upper;
-  seen.invoke_ns = ending.invoke_ns;
-  seen.return_ns = ending.return_ns;
-  if (ending.status == Operation::Status::kOk) {
+  seen.invoke_ns = result.invoke_ns;
+  seen.return_ns = result.return_ns;
+  if (result.status == Operation::Status::kOk) {
     seen.value = (pipelined ? first_answer(reply) : answer).value;
   }
-  if (ending.status == Operation::Status::kRejected) {
+  if (result.status == Operation::Status::kRejected) {
     seen.reject_reason = answer.error == CounterAnswer::Error::kBounds
                              ? Operation::RejectReason::kBounds
                              : Operation::RejectReason::kOverflow;
   }
-  return ending.status;
+  return result.status;
 }
 
 // Checks that each increment was counted exactly once: the final value of a counter must be the sum
@@ -158,7 +162,7 @@ Operation::Status CounterWorkload::record(const OperationId& id, const ClientOpe
 //
 // All increments of a counter have the same sign, so the final value must lie between these two
 // sums.
-void CounterWorkload::judge_sums(const StateMachine& final_state, Oracles& oracles,
+void CounterWorkload::check_sums(const StateMachine& final_state, Oracles& oracles,
                                  RunResult& result) const {
   struct Sum {
     __int128 certain = 0;
@@ -193,15 +197,16 @@ void CounterWorkload::judge_sums(const StateMachine& final_state, Oracles& oracl
 }
 
 void CounterWorkload::judge(const StateMachine* final_state, Oracles& oracles, RunResult& result) {
-  if (final_state != nullptr) judge_sums(*final_state, oracles, result);
+  if (final_state != nullptr) check_sums(*final_state, oracles, result);
   if (!oracles.violation()) {
     const CheckResult checked = check_history(history_, CheckOptions{});
     if (checked.verdict == CheckResult::Verdict::kViolation) {
       oracles.violate("linearizability", "no order explains what clients saw",
-                      in_words(checked.reason, history_, checked.culprits), checked.culprits);
+                      spell_out_operations(checked.reason, history_, checked.culprits),
+                      checked.culprits);
     } else if (checked.verdict == CheckResult::Verdict::kUnknown) {
       result.verdict = RunResult::Verdict::kUndecided;
-      result.reason = in_words(checked.reason, history_, checked.culprits);
+      result.reason = spell_out_operations(checked.reason, history_, checked.culprits);
     }
   }
   result.history = std::move(history_);

@@ -33,7 +33,7 @@ class CounterWorkload final : public Workload {
   std::string request(const OperationId& id, const ClientOperation& operation) const override;
   std::string forged_command(const ClientOperation& operation) const override;
   Operation::Status record(const OperationId& id, const ClientOperation& operation,
-                           Ending ending) override;
+                           OperationResult result) override;
   // Checks the answers that the clients got, and also stores the history and the final values of
   // the counters in `result`.
   void judge(const StateMachine* final_state, Oracles& oracles, RunResult& result) override;
@@ -44,14 +44,14 @@ class CounterWorkload final : public Workload {
  private:
   // Describes one counter and how the clients increment it. These settings are chosen at random
   // before the run.
-  struct Name {
+  struct CounterSpec {
     // The name of the counter, such as "c0".
-    std::string text;
+    std::string counter_name;
     // True if all increments of this counter are negative.
     bool negative = false;
     // True if some increments of this counter are so large that its value gets close to the 64-bit
     // limit.
-    bool edge = false;
+    bool nears_overflow = false;
     // The bounds that the clients specify in each increment of this counter. The cluster rejects an
     // increment if the result would be outside these bounds.
     std::optional<int64_t> lower;
@@ -59,11 +59,11 @@ class CounterWorkload final : public Workload {
   };
 
   uint64_t bits(uint64_t lane, uint64_t number, uint64_t aspect) const;
-  void judge_sums(const StateMachine& final_state, Oracles& oracles, RunResult& result) const;
+  void check_sums(const StateMachine& final_state, Oracles& oracles, RunResult& result) const;
 
   const uint64_t seed_;
   const Params::Workload params_;
-  std::vector<Name> names_;
+  std::vector<CounterSpec> counter_specs_;
   History history_;
 };
 

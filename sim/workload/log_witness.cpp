@@ -26,7 +26,7 @@ constexpr uint64_t kCommandAspect = 4;
 // the run.
 struct Executed {
   OperationId id;
-  Ending answer;
+  OperationResult answer;
 };
 
 // Returns `command` with `id` in front. This makes every command unique, so that we can detect if
@@ -103,7 +103,7 @@ std::string printable(std::string_view bytes) {
 
 // Returns a readable description of `bytes`. Uses the user's function `text` if there is one, and
 // printable() otherwise.
-std::string in_words(const SimpleWorkload::Text& text, std::string_view bytes) {
+std::string readable_text(const SimpleWorkload::Text& text, std::string_view bytes) {
   return text ? text(bytes) : printable(bytes);
 }
 
@@ -119,7 +119,7 @@ void LogWitness::draw_command(const OperationId& id, ClientOperation& operation)
   const std::string error = machine_.command_error(command);
   CHECK(error.empty(),
         "the workload draws a command that the state machine does not accept: {}: {}",
-        in_words(requests_.command_text, command), error);
+        readable_text(requests_.command_text, command), error);
   operation.set_request(command);
 }
 
@@ -141,90 +141,92 @@ std::string LogWitness::forged_command(const ClientOperation& operation) const {
 }
 
 Operation::Status LogWitness::record(const OperationId& id, const ClientOperation& operation,
-                                     Ending ending) {
-  const Operation::Status status = ending.status;
+                                     OperationResult result) {
+  const Operation::Status status = result.status;
   if (!operation.get()) {
-    commands_[id] = {id, operation, std::move(ending)};
+    commands_[id] = {id, operation, std::move(result)};
   } else if (status == Operation::Status::kOk) {
-    queries_.push_back({id, operation, std::move(ending)});
+    queries_.push_back({id, operation, std::move(result)});
   }
   return status;
 }
 
 std::string LogWitness::request_text(const ClientOperation& operation) const {
-  return in_words(operation.get() ? requests_.query_text : requests_.command_text,
-                  operation.request());
+  return readable_text(operation.get() ? requests_.query_text : requests_.command_text,
+                       operation.request());
 }
 
-std::string LogWitness::answer_text(const Ending& ending) const {
-  switch (ending.status) {
+std::string LogWitness::answer_text(const OperationResult& result) const {
+  switch (result.status) {
     case Operation::Status::kOk:
-      return fmt::format("answered '{}' at entry {}", reply_text(ending.reply),
-                         ending.index.value());
+      return fmt::format("answered '{}' at entry {}", reply_text(result.reply),
+                         result.index.value());
     case Operation::Status::kRejected:
-      return fmt::format("refused with '{}' at entry {}", reply_text(ending.reply),
-                         ending.index.value());
+      return fmt::format("refused with '{}' at entry {}", reply_text(result.reply),
+                         result.index.value());
     case Operation::Status::kUnknown: return "unanswered";
     case Operation::Status::kFailed: return "failed";
   }
   return "?";
 }
 
-std::string LogWitness::text_of(const Seen& seen) const {
-  const Ending& ending = seen.ending;
+std::string LogWitness::text_of(const RecordedOperation& seen) const {
+  const OperationResult& result = seen.result;
   return fmt::format("client {}'s '{}' ({}, {} to {} ms)", client_of_lane(seen.id.lane),
-                     request_text(seen.operation), answer_text(ending), ms_text(ending.invoke_ns),
-                     ending.return_ns ? ms_text(*ending.return_ns) : "?");
+                     request_text(seen.operation), answer_text(result), ms_text(result.invoke_ns),
+                     result.return_ns ? ms_text(*result.return_ns) : "?");
 }
 
 // Describes an operation that is involved in a violation. `tallysim explain` searches the trace for
 // this description, so the text must match what the trace prints.
-InvolvedRequest LogWitness::involved(const Seen& seen) const {
+InvolvedRequest LogWitness::to_involved_request(const RecordedOperation& seen) const {
   const std::string text = request_text(seen.operation);
-  return {client_of_lane(seen.id.lane), seen.ending.invoke_ns, seen.ending.return_ns,
+  return {client_of_lane(seen.id.lane), seen.result.invoke_ns, seen.result.return_ns,
           seen.operation.get() ? "get " + text : text + " ("};
 }
 
 // Compares the answer that the client received (`seen`) with the correct one (`expected`).
-void LogWitness::check_answer(const Seen& seen, const Ending& expected, Oracles& oracles) const {
-  const Ending& ending = seen.ending;
-  if (ending.status == Operation::Status::kUnknown) return;
-  if (ending.status == Operation::Status::kFailed) {
+void LogWitness::check_answer(const RecordedOperation& seen, const OperationResult& expected,
+                              Oracles& oracles) const {
+  const OperationResult& result = seen.result;
+  if (result.status == Operation::Status::kUnknown) return;
+  if (result.status == Operation::Status::kFailed) {
     return oracles.violate(
         "witness", "a failed command was executed",
         fmt::format("{} is in the log: {}", text_of(seen), answer_text(expected)), {},
-        {involved(seen)});
+        {to_involved_request(seen)});
   }
-  if (ending.status == expected.status && ending.reply == expected.reply &&
-      ending.index == expected.index) {
+  if (result.status == expected.status && result.reply == expected.reply &&
+      result.index == expected.index) {
     return;
   }
   oracles.violate("witness", "an answer differs from that of the model",
                   fmt::format("{}; the model has {}", text_of(seen), answer_text(expected)), {},
-                  {involved(seen)});
+                  {to_involved_request(seen)});
 }
 
 // Checks that the order of the log agrees with real time: if operation A ended before operation B
 // began, A must come before B in the log.
 void LogWitness::check_real_time(Oracles& oracles) const {
-  const Seen* latest = nullptr;  // of all operations so far, the one that began last
-  for (const Seen* seen : order_) {
-    const std::optional<int64_t>& end_ns = seen->ending.return_ns;
-    const bool known = seen->ending.status != Operation::Status::kUnknown;
-    if (latest != nullptr && known && end_ns && *end_ns < latest->ending.invoke_ns) {
+  const RecordedOperation* latest = nullptr;  // of all operations so far, the one that began last
+  for (const RecordedOperation* seen : order_) {
+    const std::optional<int64_t>& end_ns = seen->result.return_ns;
+    const bool known = seen->result.status != Operation::Status::kUnknown;
+    if (latest != nullptr && known && end_ns && *end_ns < latest->result.invoke_ns) {
       return oracles.violate("witness", "the log contradicts real time",
                              fmt::format("{} ended before {} began, but comes after it in the "
                                          "order of the log",
                                          text_of(*seen), text_of(*latest)),
-                             {}, {involved(*seen), involved(*latest)});
+                             {}, {to_involved_request(*seen), to_involved_request(*latest)});
     }
-    if (latest == nullptr || seen->ending.invoke_ns > latest->ending.invoke_ns) latest = seen;
+    if (latest == nullptr || seen->result.invoke_ns > latest->result.invoke_ns) latest = seen;
   }
 }
 
 // Called for each command that is executed when we replay the log. Reports a bug if no client sent
 // it, if it was already executed, or if the client got a wrong answer.
-void LogWitness::check_command(const OperationId& id, const Ending& expected, Oracles& oracles) {
+void LogWitness::check_command(const OperationId& id, const OperationResult& expected,
+                               Oracles& oracles) {
   // A client must really have sent the command.
   const auto found = commands_.find(id);
   if (found == commands_.end()) {
@@ -232,12 +234,12 @@ void LogWitness::check_command(const OperationId& id, const Ending& expected, Or
                            fmt::format("entry {} contains it", expected.index.value()), {}, {},
                            expected.index);
   }
-  Seen& seen = found->second;
+  RecordedOperation& seen = found->second;
   if (seen.executed) {
     return oracles.violate(
         "witness", "a command was executed twice",
         fmt::format("{}: the second time at entry {}", text_of(seen), expected.index.value()), {},
-        {involved(seen)});
+        {to_involved_request(seen)});
   }
   seen.executed = true;
   // Check that the answer that the client received matches `expected`, the correct answer.
@@ -250,10 +252,11 @@ void LogWitness::judge(const StateMachine* /*final_state*/, Oracles& oracles,
   if (oracles.violation()) return;
   // Sort the queries by the log index at which they read the state. Break ties by start time, so
   // that the order agrees with real time.
-  std::sort(queries_.begin(), queries_.end(), [](const Seen& a, const Seen& b) {
-    return std::tuple(a.ending.index, a.ending.invoke_ns, a.id) <
-           std::tuple(b.ending.index, b.ending.invoke_ns, b.id);
-  });
+  std::sort(queries_.begin(), queries_.end(),
+            [](const RecordedOperation& a, const RecordedOperation& b) {
+              return std::tuple(a.result.index, a.result.invoke_ns, a.id) <
+                     std::tuple(b.result.index, b.result.invoke_ns, b.id);
+            });
   std::vector<Executed> executed;
   ReplicatedState model(std::make_unique<MachineWithIds>(
       requests_.model == nullptr ? machine_.make_new() : requests_.model->make_new(), &executed));
@@ -264,8 +267,8 @@ void LogWitness::judge(const StateMachine* /*final_state*/, Oracles& oracles,
       one.answer.index = index;
       check_command(one.id, one.answer, oracles);
     }
-    for (; query != queries_.end() && query->ending.index == index; ++query) {
-      Ending expected{.status = Operation::Status::kOk, .index = index};
+    for (; query != queries_.end() && query->result.index == index; ++query) {
+      OperationResult expected{.status = Operation::Status::kOk, .index = index};
       model.machine().read(query->operation.request(), expected.reply);
       check_answer(*query, expected, oracles);
       order_.push_back(&*query);
@@ -273,14 +276,14 @@ void LogWitness::judge(const StateMachine* /*final_state*/, Oracles& oracles,
   }
   if (query != queries_.end()) {
     oracles.violate("witness", "an answer comes from behind the end of the log", text_of(*query),
-                    {}, {involved(*query)});
+                    {}, {to_involved_request(*query)});
   }
   for (const auto& [id, seen] : commands_) {
-    const bool answered = seen.ending.status == Operation::Status::kOk ||
-                          seen.ending.status == Operation::Status::kRejected;
+    const bool answered = seen.result.status == Operation::Status::kOk ||
+                          seen.result.status == Operation::Status::kRejected;
     if (answered && !seen.executed) {
       oracles.violate("witness", "an answered command is not in the log", text_of(seen), {},
-                      {involved(seen)});
+                      {to_involved_request(seen)});
     }
   }
   check_real_time(oracles);
@@ -288,32 +291,33 @@ void LogWitness::judge(const StateMachine* /*final_state*/, Oracles& oracles,
 
 std::string LogWitness::command_text(std::string_view command) const {
   take_id(command);
-  return in_words(requests_.command_text, command);
+  return readable_text(requests_.command_text, command);
 }
 
 std::string LogWitness::query_text(std::string_view query) const {
-  return "get " + in_words(requests_.query_text, query);
+  return "get " + readable_text(requests_.query_text, query);
 }
 
 std::string LogWitness::reply_text(std::string_view reply) const {
-  return in_words(requests_.reply_text, reply);
+  return readable_text(requests_.reply_text, reply);
 }
 
 void LogWitness::add_requests_to(Story& story) const {
-  std::vector<const Seen*> all;
+  std::vector<const RecordedOperation*> all;
   for (const auto& [id, seen] : commands_) all.push_back(&seen);
-  for (const Seen& seen : queries_) all.push_back(&seen);
-  std::stable_sort(all.begin(), all.end(), [](const Seen* a, const Seen* b) {
-    return a->ending.invoke_ns < b->ending.invoke_ns;
-  });
-  for (const Seen* seen : all) {
+  for (const RecordedOperation& seen : queries_) all.push_back(&seen);
+  std::stable_sort(all.begin(), all.end(),
+                   [](const RecordedOperation* a, const RecordedOperation* b) {
+                     return a->result.invoke_ns < b->result.invoke_ns;
+                   });
+  for (const RecordedOperation* seen : all) {
     story.add_request({.lane = seen->id.lane,
                        .is_read = seen->operation.get(),
-                       .status = seen->ending.status,
-                       .begin_ns = seen->ending.invoke_ns,
-                       .end_ns = seen->ending.return_ns,
+                       .status = seen->result.status,
+                       .begin_ns = seen->result.invoke_ns,
+                       .end_ns = seen->result.return_ns,
                        .text = request_text(seen->operation),
-                       .answer = reply_text(seen->ending.reply)});
+                       .answer = reply_text(seen->result.reply)});
   }
 }
 

@@ -48,7 +48,7 @@ class LogWitness final : public Workload {
   std::string forged_command(const ClientOperation& operation) const override;
   void on_commit(const Entry& entry) override { log_.push_back(entry); }
   Operation::Status record(const OperationId& id, const ClientOperation& operation,
-                           Ending ending) override;
+                           OperationResult result) override;
   void judge(const StateMachine* final_state, Oracles& oracles, RunResult& result) override;
   std::string command_text(std::string_view command) const override;
   std::string query_text(std::string_view query) const override;
@@ -58,21 +58,22 @@ class LogWitness final : public Workload {
  private:
   // One operation as its client saw it: the command or query that the client sent, and the answer,
   // if any.
-  struct Seen {
+  struct RecordedOperation {
     OperationId id;
     ClientOperation operation;
-    Ending ending;
+    OperationResult result;
     // Each command must be executed at most once. This flag is set the first time, so that a second
     // time can be reported as a bug. Queries don't use it.
     bool executed = false;
   };
 
   std::string request_text(const ClientOperation& operation) const;
-  std::string answer_text(const Ending& ending) const;
-  std::string text_of(const Seen& seen) const;
-  InvolvedRequest involved(const Seen& seen) const;
-  void check_answer(const Seen& seen, const Ending& expected, Oracles& oracles) const;
-  void check_command(const OperationId& id, const Ending& expected, Oracles& oracles);
+  std::string answer_text(const OperationResult& result) const;
+  std::string text_of(const RecordedOperation& seen) const;
+  InvolvedRequest to_involved_request(const RecordedOperation& seen) const;
+  void check_answer(const RecordedOperation& seen, const OperationResult& expected,
+                    Oracles& oracles) const;
+  void check_command(const OperationId& id, const OperationResult& expected, Oracles& oracles);
   void check_real_time(Oracles& oracles) const;
 
   const uint64_t seed_;
@@ -81,12 +82,12 @@ class LogWitness final : public Workload {
   // All entries that any node has committed, in the order of the log. After the run, a second state
   // machine executes them again, to find out which answers the clients should have got.
   std::vector<Entry> log_;
-  std::map<OperationId, Seen> commands_;
+  std::map<OperationId, RecordedOperation> commands_;
   // All queries that were answered.
-  std::vector<Seen> queries_;
+  std::vector<RecordedOperation> queries_;
   // All executed commands and all answered queries, in the order of the log. If operation A ended
   // before operation B began, A must come before B in this list. check_real_time() verifies this.
-  std::vector<const Seen*> order_;
+  std::vector<const RecordedOperation*> order_;
 };
 
 }  // namespace tally::sim

@@ -43,7 +43,8 @@ class RecordsModel final : public StateMachine {
                            request.version, version);
       return false;
     }
-    if (ids.empty() && !request.id.empty() && request.version > 0 && request.version != kAny) {
+    if (ids.empty() && !request.id.empty() && request.version > 0 &&
+        request.version != kAnyVersion) {
       reply += fmt::format("the record '{}' does not exist any more", request.id);
       return false;
     }
@@ -94,7 +95,7 @@ class RecordsModel final : public StateMachine {
   }
 
  private:
-  static constexpr uint64_t kAny = UINT64_MAX;
+  static constexpr uint64_t kAnyVersion = UINT64_MAX;
 
   struct Record {
     std::map<std::string, std::string> labels;
@@ -126,7 +127,7 @@ class RecordsModel final : public StateMachine {
       for (std::string word; stream >> word;) words.push_back(word);
     }
     std::string verb, table, id, selector;
-    uint64_t version = kAny;
+    uint64_t version = kAnyVersion;
     std::vector<std::string> words;
   };
 
@@ -137,12 +138,12 @@ class RecordsModel final : public StateMachine {
     if (table == tables_.end()) return ids;
     for (const auto& [id, record] : table->second) {
       const bool wanted =
-          request.id.empty() ? meets_all(record, request.selector) : id == request.id;
+          request.id.empty() ? matches_selector(record, request.selector) : id == request.id;
       if (wanted) ids.push_back(id);
     }
     return ids;
   }
-  static bool meets_all(const Record& record, const std::string& selector) {
+  static bool matches_selector(const Record& record, const std::string& selector) {
     // A selector is a list of requirements separated by " , ", such as "env = a , ! size". Each
     // requirement has the form "KEY OPERATOR VALUE", "KEY" or "! KEY".
     std::istringstream stream(selector);
@@ -153,12 +154,12 @@ class RecordsModel final : public StateMachine {
         words.push_back(word);
         continue;
       }
-      if (!words.empty() && !meets(record, words)) return false;
+      if (!words.empty() && !matches_requirement(record, words)) return false;
       words.clear();
     }
     return true;
   }
-  static bool meets(const Record& record, const std::vector<std::string>& words) {
+  static bool matches_requirement(const Record& record, const std::vector<std::string>& words) {
     if (words[0] == "!") return !record.labels.contains(words[1]);
     const auto label = record.labels.find(words[0]);
     const bool exists = label != record.labels.end();

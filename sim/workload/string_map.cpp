@@ -13,7 +13,7 @@ namespace {
 
 constexpr std::string_view kNoValue = "-";
 
-std::vector<std::string> words_in(std::string_view text) {
+std::vector<std::string> split_words(std::string_view text) {
   std::istringstream stream{std::string(text)};
   std::vector<std::string> words;
   for (std::string word; stream >> word;) words.push_back(word);
@@ -57,14 +57,14 @@ class StringMapModel final : public StringMap {
 }  // namespace
 
 std::string StringMap::command_error(std::string_view command) const {
-  const std::vector<std::string> words = words_in(command);
+  const std::vector<std::string> words = split_words(command);
   const std::string verb = words.empty() ? "" : words[0];
   const bool valid = (verb == "put" && words.size() == 3) || (verb == "swap" && words.size() == 4);
   return valid ? "" : "a command is 'put KEY VALUE' or 'swap KEY OLD NEW'";
 }
 
 bool StringMap::apply(LogTime /*time*/, std::string_view command, std::string& reply) {
-  const std::vector<std::string> words = words_in(command);
+  const std::vector<std::string> words = split_words(command);
   std::string before;
   read(words[1], before);
   reply += before;
@@ -87,7 +87,7 @@ std::string StringMap::save() const {
 }
 
 std::string StringMap::load(std::string_view saved) {
-  const std::vector<std::string> words = words_in(saved);
+  const std::vector<std::string> words = split_words(saved);
   if (words.size() % 2 != 0) return "a key has no value";
   for (size_t i = 0; i < words.size(); i += 2) values_[words[i]] = words[i + 1];
   return {};

@@ -10,19 +10,19 @@ namespace tally::sim {
 namespace {
 
 // The arguments that were passed to set_state_machine(). Both are null until it is called.
-const StateMachine* own_machine = nullptr;
-const SimpleWorkload* own_requests = nullptr;
+const StateMachine* custom_machine = nullptr;
+const SimpleWorkload* custom_requests = nullptr;
 
 }  // namespace
 
 void set_state_machine(const StateMachine& machine, const SimpleWorkload& requests) {
-  own_machine = &machine;
-  own_requests = &requests;
+  custom_machine = &machine;
+  custom_requests = &requests;
 }
 
 std::unique_ptr<Workload> make_workload(uint64_t seed, const Params& params) {
-  if (own_machine != nullptr) {
-    return std::make_unique<LogWitness>(seed, *own_machine, *own_requests);
+  if (custom_machine != nullptr) {
+    return std::make_unique<LogWitness>(seed, *custom_machine, *custom_requests);
   }
   if (has_counters(params)) return std::make_unique<CounterWorkload>(seed, params);
   if (params.workload().records()) {
@@ -36,7 +36,7 @@ std::unique_ptr<Workload> make_workload(uint64_t seed, const Params& params) {
 }
 
 bool has_counters(const Params& params) {
-  return own_machine == nullptr && !params.workload().map() && !params.workload().records();
+  return custom_machine == nullptr && !params.workload().map() && !params.workload().records();
 }
 
 }  // namespace tally::sim

@@ -48,7 +48,7 @@ struct OperationId {
 };
 
 // The result of one operation, as the client saw it.
-struct Ending {
+struct OperationResult {
   // How the operation has ended. Two of the values are easy to confuse: kRejected means that the
   // state machine has refused the command. kFailed means that the command never reached the state
   // machine, and never will.
@@ -95,13 +95,13 @@ class Workload {
 
   // Tells the workload that `entry` has just been committed. Called once per entry, in log order.
   virtual void on_commit(const Entry& entry) { static_cast<void>(entry); }
-  // Stores an operation and its result (`ending`), to be checked after the run. Called once for
+  // Stores an operation and its result (`result`), to be checked after the run. Called once for
   // each operation that a client has sent, even if the client got no answer.
   //
-  // Returns the status to count in the statistics, normally `ending.status`. An implementation may
+  // Returns the status to count in the statistics, normally `result.status`. An implementation may
   // return kRejected instead if the reply says that the command was refused.
   virtual Operation::Status record(const OperationId& id, const ClientOperation& operation,
-                                   Ending ending) = 0;
+                                   OperationResult result) = 0;
   // Called once, after the run. Checks the answers to all recorded operations, and reports wrong
   // answers to `oracles`. If the workload cannot decide whether the answers are correct, it sets
   // `result.verdict` to kUndecided, and gives the reason in `result.reason`.

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <vector>
 
@@ -27,6 +28,8 @@ class Cluster {
   // Returns true if the nodes report their roles and their logs to the simulator. If they do not,
   // the simulator can check only the answers that the clients get.
   virtual bool has_status() const = 0;
+  // Returns true if the system works only while all its nodes are running, and not just a majority.
+  virtual bool needs_all_nodes() const { return false; }
 
   // Returns true if `host` should receive this packet. Returns false if a real node would refuse
   // the connection, for example because the sender's disk was wiped.
@@ -51,7 +54,7 @@ class Cluster {
   virtual bool needs_new_disk(const Host& /*leader*/, const Host& /*host*/) const { return false; }
   // A node can never rejoin the group if all the members that it knows were replaced while it was
   // away. Returns the hosts in `running` that are in this situation.
-  virtual std::vector<uint32_t> left_behind(const std::vector<uint32_t>& /*running*/) const {
+  virtual std::vector<uint32_t> stranded_hosts(const std::vector<uint32_t>& /*running*/) const {
     return {};
   }
   // Called just before the simulator tries to replace the host's disk with an empty one. The old
@@ -76,5 +79,9 @@ class Cluster {
   // nullopt if such reads are not supported, or have been turned off.
   virtual std::optional<Envelope> begin_local_read(const Host& /*host*/) { return std::nullopt; }
 };
+
+// Creates the cluster for a run: Tally's own nodes, or those of another system under test. If
+// `is_traced` is true, the nodes write trace messages. Defined in sim/make_cluster.cpp.
+std::unique_ptr<Cluster> make_cluster(const HostEnv& env, Workload& workload, bool is_traced);
 
 }  // namespace tally::sim

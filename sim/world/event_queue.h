@@ -68,7 +68,7 @@ enum class EventKind : uint8_t {
   kClientReceive,
   // A client notices that its connection to a node is broken. The event stores the client's number
   // in Event::who, and the node's id in Event::a.
-  kClientBroken,
+  kClientConnectionLost,
   // It is time for a client thread to send its next request. Event::who is the client's number, and
   // Event::a is the thread's number.
   kClientOperation,
@@ -116,8 +116,8 @@ class EventQueue {
   // REQUIRES: at >= now()
   void push(VirtualTime at, EventKind kind, uint32_t who, uint64_t a = 0) {
     CHECK(at >= now_);
-    const uint64_t order = ++pushed_;
-    if (remembers_) origins_.push_back(current_);
+    const uint64_t order = ++pushed_count_;
+    if (remembers_origins_) origins_.push_back(current_event_);
     if (soon_count_ == soon_.size()) {
       if (at >= soon_.front().at) return push_to_heap({at, order, kind, who, a});
       push_to_heap(soon_.front());
@@ -133,10 +133,10 @@ class EventQueue {
   // Makes the queue remember, for each event, which earlier event has scheduled it. This is needed
   // to explain a failure later.
   // REQUIRES: nothing has been pushed yet.
-  void remember_origins() { remembers_ = true; }
+  void remember_origins() { remembers_origins_ = true; }
   // Tells the queue which event is being handled now. The queue records it as the cause of all
   // events that are pushed from now on.
-  void set_current(uint64_t number) { current_ = number; }
+  void set_current_event(uint64_t number) { current_event_ = number; }
   // Returns the number of the earlier event that caused `event`, or 0 if no event caused it.
   // REQUIRES: remember_origins() was called.
   uint64_t origin_of(const Event& event) const { return origins_[event.order - 1]; }
@@ -167,9 +167,9 @@ class EventQueue {
   }
 
   VirtualTime now_{};
-  uint64_t pushed_ = 0;
-  bool remembers_ = false;
-  uint64_t current_ = 0;
+  uint64_t pushed_count_ = 0;
+  bool remembers_origins_ = false;
+  uint64_t current_event_ = 0;
   // For each pushed event, the number of the earlier event that caused it. The elements are in push
   // order. Empty unless remember_origins() was called.
   std::vector<uint64_t> origins_;

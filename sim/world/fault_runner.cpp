@@ -44,7 +44,7 @@ DiskPoint disk_point(const Fault& fault) {
 
 // A CRASH_POINT fault specifies when a host crashes, such as "before the third sync". Returns true
 // if the host's latest crash happened at the moment that `fault` specifies.
-bool is_at_point(const Fault& fault, const Host& host) {
+bool matches_crash_point(const Fault& fault, const Host& host) {
   if (disk_point(fault) != host.last_crash_point()) return false;
   return !fault.has_ordinal() ||
          static_cast<uint64_t>(fault.ordinal()) == host.point_count(host.last_crash_point());
@@ -53,54 +53,58 @@ bool is_at_point(const Fault& fault, const Host& host) {
 }  // namespace
 
 FaultRunner::FaultRunner(Env env)
-    : env_(std::move(env)), ongoing_(env_.plan.size()), fired_(FaultKind_MAX + 1) {}
+    : env_(std::move(env)), fault_states_(env_.plan.size()), fired_(FaultKind_MAX + 1) {}
 
 void FaultRunner::begin(size_t position) {
   if (stopped_) return;
   const Fault& fault = env_.plan[position];
   const FaultScope scope = traits_of(fault.kind()).scope;
-  Ongoing& ongoing = ongoing_[position];
+  FaultState& state = fault_states_[position];
   bool effective = resolve_targets(position);
-  touch_story(ongoing);
+  record_affected_hosts(state);
   if (effective) {
     choose_links(position);
-    effective = scope == FaultScope::kHost ? apply_to_hosts(position)
-                                           : fault.clients() || contains(ongoing.link_held, true);
+    effective = scope == FaultScope::kHost
+                    ? apply_to_hosts(position)
+                    : fault.clients() || contains(state.affected_links, true);
   }
   if (effective && scope == FaultScope::kMessages) {
-    begin_messages(position);
+    begin_message_fault(position);
   } else if (effective && scope != FaultScope::kHost) {
-    apply_links(position, +1);
+    apply_to_links(position, +1);
   }
   std::string text;
-  if (env_.narrator.on())
-    text = fault_text(fault) + roles_text(fault, ongoing.targets, ongoing.peers);
-  env_.narrator.line(env_.queue.now(), "fault", text + (effective ? "" : " (nothing to act on)"));
+  if (env_.narrator.is_enabled()) {
+    text = fault_text(fault) + roles_text(fault, state.targets, state.peers);
+  }
+  env_.narrator.write_line(env_.queue.now(), "fault",
+                           text + (effective ? "" : " (nothing to act on)"));
   if (!effective) {
-    ++idle_count_;
+    ++no_effect_count_;
     return;
   }
   if (env_.story != nullptr) {
-    env_.story->begin_fault({position, env_.queue.now(), std::nullopt, ongoing.targets, text});
+    env_.story->begin_fault({position, env_.queue.now(), std::nullopt, state.targets, text});
     const FaultTraits& traits = traits_of(fault.kind());
-    if (traits.at_once || (traits.damages && !has_end(fault)))
+    if (traits.is_instant || (traits.damages_disk && !has_end(fault))) {
       env_.story->end_fault(position, env_.queue.now());
-  }
-  ongoing.begun = true;
-  ongoing.begun_at = env_.queue.now();
-  has_begun_ = true;
-  if (fault.kind() == DISK_FULL) {
-    for (const uint32_t number : ongoing.targets) {
-      ongoing.capacities.push_back(env_.hosts[number]->disk().used_bytes() +
-                                   static_cast<uint64_t>(fault.room_bytes()));
     }
   }
-  for (const uint32_t number : ongoing.targets) set_disk_faults(*env_.hosts[number]);
+  state.begun = true;
+  state.begun_at = env_.queue.now();
+  has_begun_ = true;
+  if (fault.kind() == DISK_FULL) {
+    for (const uint32_t number : state.targets) {
+      state.capacities.push_back(env_.hosts[number]->disk().used_bytes() +
+                                 static_cast<uint64_t>(fault.room_bytes()));
+    }
+  }
+  for (const uint32_t number : state.targets) set_disk_faults(*env_.hosts[number]);
   // Count the fault in the statistics. A fault like "fail the next sync" is counted later instead,
   // when the sync actually fails.
   if (!traits_of(fault.kind()).waits_for_call) count_fired(position);
   if (fault.kind() == FLAP) {
-    ongoing.flap_cut = true;
+    state.flap_cut = true;
     env_.queue.push(env_.queue.now() + ms(fault.period_ms()), EventKind::kFaultStep, 0, position);
   }
   if (fault.kind() == CHANGE_MEMBERS || fault.kind() == NEW_DISK) {
@@ -109,7 +113,9 @@ void FaultRunner::begin(size_t position) {
     env_.queue.push(env_.queue.now() + ms(fault.period_ms()), EventKind::kFaultStep, 0, position);
   }
   if (fault.kind() == FALSE_ALARM) {
-    for (const uint32_t number : ongoing.targets) tell_peers(*env_.hosts[number], ongoing.peers);
+    for (const uint32_t number : state.targets) {
+      tell_peers_node_gone(*env_.hosts[number], state.peers);
+    }
   }
   if (has_end(fault)) {
     env_.queue.push(env_.queue.now() + ms(fault.duration_ms()), EventKind::kFaultEnd, 0, position);
@@ -121,12 +127,12 @@ void FaultRunner::begin(size_t position) {
 void FaultRunner::count_fired(size_t position) {
   const FaultKind kind = env_.plan[position].kind();
   ++fired_[static_cast<size_t>(kind)];
-  for (size_t other = 0; other < ongoing_.size(); ++other) {
+  for (size_t other = 0; other < fault_states_.size(); ++other) {
     const Fault& fault = env_.plan[other];
     // True if `fault` is active now. Faults without a duration, such as clock jumps, never count as
     // active, because they are over at once.
-    const bool acts = ongoing_[other].begun && !ongoing_[other].ended && has_end(fault) &&
-                      (!traits_of(fault.kind()).waits_for_call || ongoing_[other].hit);
+    const bool acts = fault_states_[other].begun && !fault_states_[other].ended && has_end(fault) &&
+                      (!traits_of(fault.kind()).waits_for_call || fault_states_[other].hit);
     if (acts && other != position) coincided_.insert(std::minmax(kind, fault.kind()));
   }
 }
@@ -134,58 +140,59 @@ void FaultRunner::count_fired(size_t position) {
 // Handles one step of a fault that acts every Fault::period_ms, and schedules the next step. For
 // example, a fault of kind FLAP cuts network links in one step, and restores them in the next.
 void FaultRunner::step(size_t position) {
-  Ongoing& ongoing = ongoing_[position];
-  if (stopped_ || ongoing.ended) return;
+  FaultState& state = fault_states_[position];
+  if (stopped_ || state.ended) return;
   const Fault& fault = env_.plan[position];
-  ++ongoing.step_count;
+  ++state.step_count;
   if (fault.kind() == FLAP) {
-    apply_links(position, ongoing.flap_cut ? -1 : +1);
-    ongoing.flap_cut = !ongoing.flap_cut;
+    apply_to_links(position, state.flap_cut ? -1 : +1);
+    state.flap_cut = !state.flap_cut;
   } else if (fault.kind() == TRANSFER) {
-    transfer(fault, *env_.hosts[ongoing.targets[ongoing.step_count % ongoing.targets.size()]]);
+    transfer(fault, *env_.hosts[state.targets[state.step_count % state.targets.size()]]);
   } else {
-    change_members(fault, ongoing.targets);
+    change_members(fault, state.targets);
   }
   env_.queue.push(env_.queue.now() + ms(fault.period_ms()), EventKind::kFaultStep, 0, position);
 }
 
 void FaultRunner::end(size_t position) {
   const Fault& fault = env_.plan[position];
-  Ongoing& ongoing = ongoing_[position];
-  if (stopped_ || !ongoing.begun || ongoing.ended) return;
-  ongoing.ended = true;
-  touch_story(ongoing);
+  FaultState& state = fault_states_[position];
+  if (stopped_ || !state.begun || state.ended) return;
+  state.ended = true;
+  record_affected_hosts(state);
   if (env_.story != nullptr) env_.story->end_fault(position, env_.queue.now());
-  if (env_.narrator.on())
-    env_.narrator.line(env_.queue.now(), "fault", "ends: " + fault_text(fault));
+  if (env_.narrator.is_enabled()) {
+    env_.narrator.write_line(env_.queue.now(), "fault", "ends: " + fault_text(fault));
+  }
   switch (traits_of(fault.kind()).scope) {
-    case FaultScope::kMessages: env_.network.end_strike(position); break;
+    case FaultScope::kMessages: env_.network.remove_filter(position); break;
     case FaultScope::kCut:
     case FaultScope::kLink:
-      if (fault.kind() != FLAP || ongoing.flap_cut) apply_links(position, -1);
+      if (fault.kind() != FLAP || state.flap_cut) apply_to_links(position, -1);
       break;
     case FaultScope::kHost:
-      for (const uint32_t number : ongoing.targets) release_host(fault, *env_.hosts[number]);
+      for (const uint32_t number : state.targets) release_host(fault, *env_.hosts[number]);
       break;
   }
 }
 
 void FaultRunner::stop() {
   stopped_ = true;
-  for (size_t position = 0; position < ongoing_.size(); ++position) {
-    Ongoing& ongoing = ongoing_[position];
-    if (ongoing.armed) give_up(position, "not before the safety phase ends");
-    const bool waits = ongoing.begun && traits_of(env_.plan[position].kind()).waits_for_call;
-    if (waits && !ongoing.hit) ++idle_count_;
+  for (size_t position = 0; position < fault_states_.size(); ++position) {
+    FaultState& state = fault_states_[position];
+    if (state.armed) cancel_fault(position, "not before the safety phase ends");
+    const bool waits = state.begun && traits_of(env_.plan[position].kind()).waits_for_call;
+    if (waits && !state.hit) ++no_effect_count_;
     if (env_.story != nullptr) env_.story->end_fault(position, env_.queue.now());
-    ongoing.ended = true;
+    state.ended = true;
   }
   for (const auto& host : env_.hosts) set_disk_faults(*host);
 }
 
 std::vector<int64_t> FaultRunner::begun_ns() const {
   std::vector<int64_t> all;
-  for (const Ongoing& fault : ongoing_) {
+  for (const FaultState& fault : fault_states_) {
     all.push_back(fault.begun ? fault.begun_at.time_since_epoch().count() : -1);
   }
   return all;
@@ -193,47 +200,51 @@ std::vector<int64_t> FaultRunner::begun_ns() const {
 
 // ---- faults that act on links and messages
 
-void FaultRunner::hold_link(Ongoing& ongoing, uint32_t from, uint32_t to) {
-  if (from != to) ongoing.link_held[from * env_.hosts.size() + to] = true;
+void FaultRunner::mark_link_affected(FaultState& state, uint32_t from, uint32_t to) {
+  if (from != to) state.affected_links[from * env_.hosts.size() + to] = true;
 }
 
 // Works out which network links the fault affects. For example, a partition that names only host 1
 // affects all links between host 1 and the other hosts.
 void FaultRunner::choose_links(size_t position) {
   const Fault& fault = env_.plan[position];
-  Ongoing& ongoing = ongoing_[position];
+  FaultState& state = fault_states_[position];
   const auto count = static_cast<uint32_t>(env_.hosts.size());
-  ongoing.link_held.assign(size_t{count} * count, false);
+  state.affected_links.assign(size_t{count} * count, false);
   for (uint32_t from = 0; from < count; ++from) {
     for (uint32_t to = 0; to < count; ++to) {
-      const bool from_target = contains(ongoing.targets, from);
-      const bool to_target = contains(ongoing.targets, to);
-      const bool to_peer = ongoing.peers.empty() ? !to_target : contains(ongoing.peers, to);
-      const bool from_peer = ongoing.peers.empty() ? !from_target : contains(ongoing.peers, from);
+      const bool from_target = contains(state.targets, from);
+      const bool to_target = contains(state.targets, to);
+      const bool to_peer = state.peers.empty() ? !to_target : contains(state.peers, to);
+      const bool from_peer = state.peers.empty() ? !from_target : contains(state.peers, from);
       switch (fault.kind()) {
         case ONE_WAY:
         case SLOW_LINK:
-          if (from_target && to_peer) hold_link(ongoing, from, to);
+          if (from_target && to_peer) mark_link_affected(state, from, to);
           break;
         case RESET_LINKS:
-          if (from_target || to_target) hold_link(ongoing, from, to);
+          if (from_target || to_target) mark_link_affected(state, from, to);
           break;
         case BRIDGE:
           if (from_target || to_target) break;
-          if (contains(ongoing.peers, from) != contains(ongoing.peers, to)) {
-            hold_link(ongoing, from, to);
+          if (contains(state.peers, from) != contains(state.peers, to)) {
+            mark_link_affected(state, from, to);
           }
           break;
         case MESSAGES:
-          if ((ongoing.targets.empty() || from_target) && (ongoing.peers.empty() || to_peer)) {
-            hold_link(ongoing, from, to);
+          if ((state.targets.empty() || from_target) && (state.peers.empty() || to_peer)) {
+            mark_link_affected(state, from, to);
           }
           break;
         case RING:
-          if ((from + 1) % count != to && (to + 1) % count != from) hold_link(ongoing, from, to);
+          if ((from + 1) % count != to && (to + 1) % count != from) {
+            mark_link_affected(state, from, to);
+          }
           break;
         default:
-          if ((from_target && to_peer) || (from_peer && to_target)) hold_link(ongoing, from, to);
+          if ((from_target && to_peer) || (from_peer && to_target)) {
+            mark_link_affected(state, from, to);
+          }
           break;
       }
     }
@@ -242,15 +253,15 @@ void FaultRunner::choose_links(size_t position) {
 
 // Turns a network fault on (`change` is 1) or off (`change` is -1). `position` is the fault's index
 // in the list of faults.
-void FaultRunner::apply_links(size_t position, int change) {
+void FaultRunner::apply_to_links(size_t position, int change) {
   const Fault& fault = env_.plan[position];
-  const Ongoing& ongoing = ongoing_[position];
+  const FaultState& state = fault_states_[position];
   const auto count = static_cast<uint32_t>(env_.hosts.size());
   for (uint32_t from = 0; from < count; ++from) {
     for (uint32_t to = 0; to < count; ++to) {
-      if (!ongoing.link_held[from * count + to]) continue;
+      if (!state.affected_links[from * count + to]) continue;
       if (fault.kind() == SLOW_LINK) {
-        env_.network.slow(from, to, ms(fault.by_ms()) * change);
+        env_.network.add_latency(from, to, ms(fault.by_ms()) * change);
       } else if (fault.kind() == RESET_LINKS || fault.kind() == FALSE_ALARM) {
         env_.network.reset(from, to);
       } else {
@@ -259,44 +270,44 @@ void FaultRunner::apply_links(size_t position, int change) {
     }
   }
   if (!fault.clients()) return;
-  for (const uint32_t target : ongoing.targets) env_.network.cut_clients(target, change);
+  for (const uint32_t target : state.targets) env_.network.cut_clients(target, change);
 }
 
-void FaultRunner::begin_messages(size_t position) {
+void FaultRunner::begin_message_fault(size_t position) {
   const Fault& fault = env_.plan[position];
-  SimNetwork::Strike strike;
-  strike.id = position;
-  strike.links = ongoing_[position].link_held;
-  for (const int type : fault.message()) strike.types |= uint32_t{1} << type;
-  strike.names.assign(fault.message_name().begin(), fault.message_name().end());
-  if (strike.types == 0 && strike.names.empty()) strike.types = ~uint32_t{0};
-  strike.effect = fault.effect();
-  strike.by = ms(fault.by_ms());
-  strike.left = fault.has_count() ? static_cast<uint64_t>(fault.count()) : UINT64_MAX;
-  env_.network.strike(std::move(strike));
+  SimNetwork::MessageFilter filter;
+  filter.id = position;
+  filter.links = fault_states_[position].affected_links;
+  for (const int type : fault.message()) filter.types |= uint32_t{1} << type;
+  filter.names.assign(fault.message_name().begin(), fault.message_name().end());
+  if (filter.types == 0 && filter.names.empty()) filter.types = ~uint32_t{0};
+  filter.effect = fault.effect();
+  filter.by = ms(fault.by_ms());
+  filter.remaining_count = fault.has_count() ? static_cast<uint64_t>(fault.count()) : UINT64_MAX;
+  env_.network.filter(std::move(filter));
 }
 
 // Reports the messages that faults have dropped, delayed or duplicated since the last call. Writes
 // them to the trace and updates the fault statistics.
 void FaultRunner::trace_affected_messages() {
-  for (const SimNetwork::Struck& struck : env_.network.take_struck()) {
-    const Fault& fault = env_.plan[struck.id];
-    Ongoing& ongoing = ongoing_[struck.id];
-    if (!ongoing.hit) count_fired(struck.id);
-    ongoing.hit = true;
-    if (env_.story != nullptr) env_.story->touch(struck.from);
-    env_.narrator.line(env_.queue.now(), "fault",
-                       fmt::format("fault {} strikes {} from n{} to n{}", fault.id(), struck.what,
-                                   struck.from + 1, struck.to + 1));
+  for (const SimNetwork::AffectedMessage& affected : env_.network.take_affected_messages()) {
+    const Fault& fault = env_.plan[affected.id];
+    FaultState& state = fault_states_[affected.id];
+    if (!state.hit) count_fired(affected.id);
+    state.hit = true;
+    if (env_.story != nullptr) env_.story->mark_host_affected(affected.from);
+    env_.narrator.write_line(env_.queue.now(), "fault",
+                             fmt::format("fault {} strikes {} from n{} to n{}", fault.id(),
+                                         affected.what, affected.from + 1, affected.to + 1));
   }
 }
 
 // Records which hosts this fault affects, so that `tallysim explain` can trace later events on
 // these hosts back to the fault.
-void FaultRunner::touch_story(const Ongoing& ongoing) {
+void FaultRunner::record_affected_hosts(const FaultState& state) {
   if (env_.story == nullptr) return;
-  for (const uint32_t number : ongoing.targets) env_.story->touch(number);
-  for (const uint32_t number : ongoing.peers) env_.story->touch(number);
+  for (const uint32_t number : state.targets) env_.story->mark_host_affected(number);
+  for (const uint32_t number : state.peers) env_.story->mark_host_affected(number);
 }
 
 // ---- faults that act on hosts
@@ -305,14 +316,14 @@ void FaultRunner::touch_story(const Ongoing& ongoing) {
 // example because the node that should crash was already down.
 bool FaultRunner::apply_to_hosts(size_t position) {
   bool effective = false;
-  for (const uint32_t number : ongoing_[position].targets) {
-    effective |= strike(env_.plan[position], *env_.hosts[number]);
+  for (const uint32_t number : fault_states_[position].targets) {
+    effective |= apply_to_host(env_.plan[position], *env_.hosts[number]);
   }
   return effective;
 }
 
 // Applies the fault to one host. Returns false if it had no effect on this host.
-bool FaultRunner::strike(const Fault& fault, Host& host) {
+bool FaultRunner::apply_to_host(const Fault& fault, Host& host) {
   switch (fault.kind()) {
     case CRASH:
     case CRASH_ALL:
@@ -357,32 +368,32 @@ bool FaultRunner::take_down(const Fault& fault, Host& host) {
   if (host.state() == Host::State::kDown) return false;
   if (fault.kind() == KILL) {
     host.kill();
-    tell_peers(host, {});
+    tell_peers_node_gone(host, {});
   } else {
     host.crash();
   }
-  tell_clients(host);
+  tell_clients_node_down(host);
   return true;
 }
 
 // Tells some clients that the node is down, to simulate a broken connection. The others find out
 // when their requests time out.
-void FaultRunner::tell_clients(const Host& host) {
+void FaultRunner::tell_clients_node_down(const Host& host) {
   env_.clients.on_node_down(host.id(), ++down_count_);
 }
 
 // Tells other nodes that the process on the host `gone` has ended. Real nodes notice this because
 // their connections to it are closed. `peers` lists the hosts to tell. If it is empty, all other
 // hosts are told.
-void FaultRunner::tell_peers(const Host& gone, const std::vector<uint32_t>& peers) {
+void FaultRunner::tell_peers_node_gone(const Host& gone, const std::vector<uint32_t>& peers) {
   for (const auto& other : env_.hosts) {
     if (!peers.empty() && !contains(peers, other->number())) continue;
     if (other.get() == &gone || other->state() != Host::State::kUp || !other->has_node()) continue;
-    if (env_.narrator.on()) {
-      env_.narrator.cause(*other, fmt::format("n{} refuses connections", gone.id().value()));
+    if (env_.narrator.is_enabled()) {
+      env_.narrator.add_cause(*other, fmt::format("n{} refuses connections", gone.id().value()));
     }
     if (other->report_gone(gone.id())) env_.after_step(*other);
-    after_node_end(*other, other->take_end());
+    handle_node_exit(*other, other->take_exit_reason());
   }
 }
 
@@ -395,37 +406,37 @@ bool FaultRunner::damage(const Fault& fault, Host& host) {
   }
   // The hosts with intact disks must remain a quorum, unless `faults.damage_majority` is set.
   const bool keeps_quorum_intact = env_.params.faults().damage_majority() == 0;
-  if (keeps_quorum_intact && !env_.oracles.are_quorum(intact)) return false;
-  const bool is_lost = fault.kind() == NEW_DISK;
-  const bool stops_node = takes_down(fault) || fault.kind() == OLD_COPY || is_lost;
+  if (keeps_quorum_intact && !env_.oracles.is_quorum(intact)) return false;
+  const bool is_disk_replaced = fault.kind() == NEW_DISK;
+  const bool stops_node = takes_down(fault) || fault.kind() == OLD_COPY || is_disk_replaced;
   if (stops_node) take_down(fault, host);
-  if (is_lost) env_.cluster.on_new_disk(host);
+  if (is_disk_replaced) env_.cluster.on_new_disk(host);
   const std::string what = host.damage(fault);
   if (what.empty()) return stops_node;
-  env_.narrator.line(env_.queue.now(), fmt::format("n{}", host.id().value()), what);
+  env_.narrator.write_line(env_.queue.now(), fmt::format("n{}", host.id().value()), what);
   return true;
 }
 
 // Asks the current leader to hand leadership over to `to`. Returns false if there is no leader, if
 // it is paused, or if it would be its own successor.
 bool FaultRunner::transfer(const Fault& fault, const Host& to) {
-  const Host* leads = leader_of(env_.hosts);
-  if (leads == nullptr || leads->state() != Host::State::kUp) return false;
+  const Host* leader_host = leader_of(env_.hosts);
+  if (leader_host == nullptr || leader_host->state() != Host::State::kUp) return false;
   NodeId successor = to.id();
   // A handover can go to a specific node, or to any node. In the second case, the leader chooses
   // its own successor.
   if (lets_leader_choose(fault)) {
     // In some systems, a leader cannot choose the next leader itself. In that case, hand leadership
     // to the node with the next number.
-    const Host& next = *env_.hosts[(leads->number() + 1) % env_.hosts.size()];
-    successor = leads->can_choose_successor() ? kNoNode : next.id();
+    const Host& next = *env_.hosts[(leader_host->number() + 1) % env_.hosts.size()];
+    successor = leader_host->can_choose_successor() ? kNoNode : next.id();
   }
-  if (successor == leads->id()) return false;
-  Host& from = *env_.hosts[leads->number()];
-  if (env_.narrator.on()) env_.narrator.cause(from, "asked to hand over");
-  if (env_.story != nullptr) env_.story->touch(from.number());
+  if (successor == leader_host->id()) return false;
+  Host& from = *env_.hosts[leader_host->number()];
+  if (env_.narrator.is_enabled()) env_.narrator.add_cause(from, "asked to hand over");
+  if (env_.story != nullptr) env_.story->mark_host_affected(from.number());
   if (from.request_transfer(successor)) env_.after_step(from);
-  after_node_end(from, from.take_end());
+  handle_node_exit(from, from.take_exit_reason());
   return true;
 }
 
@@ -453,24 +464,24 @@ void FaultRunner::change_members(const Fault& fault, const std::vector<uint32_t>
     }
     std::optional<std::vector<Member>> next = env_.cluster.next_members(*host, fault, targets);
     if (!next) continue;
-    if (env_.narrator.on()) env_.narrator.cause(*host, "asked to change the members");
-    if (env_.story != nullptr) env_.story->touch(host->number());
+    if (env_.narrator.is_enabled()) env_.narrator.add_cause(*host, "asked to change the members");
+    if (env_.story != nullptr) env_.story->mark_host_affected(host->number());
     std::string refusal;
     if (host->request_members(std::move(*next), refusal)) env_.after_step(*host);
     if (!refusal.empty()) {
-      env_.narrator.line(env_.queue.now(), fmt::format("n{}", host->id().value()),
-                         "does not change the members: " + refusal);
+      env_.narrator.write_line(env_.queue.now(), fmt::format("n{}", host->id().value()),
+                               "does not change the members: " + refusal);
     }
-    after_node_end(*host, host->take_end());
+    handle_node_exit(*host, host->take_exit_reason());
   }
 }
 
 // Asks the host's node to take a snapshot. Returns false if no node runs there.
 bool FaultRunner::snapshot(Host& host) {
   if (host.state() != Host::State::kUp || !host.has_node()) return false;
-  if (env_.narrator.on()) env_.narrator.cause(host, "asked for a snapshot");
+  if (env_.narrator.is_enabled()) env_.narrator.add_cause(host, "asked for a snapshot");
   if (host.request_snapshot()) env_.after_step(host);
-  after_node_end(host, host.take_end());
+  handle_node_exit(host, host.take_exit_reason());
   return true;
 }
 
@@ -481,7 +492,7 @@ void FaultRunner::release_host(const Fault& fault, Host& host) {
   const bool restored = fault.kind() == OLD_COPY && damage(fault, host);
   if (restored || takes_down(fault) || traits_of(fault.kind()).waits_for_call) start_node(host);
   if (fault.kind() != PAUSE) return;
-  for (size_t position = 0; position < ongoing_.size(); ++position) {
+  for (size_t position = 0; position < fault_states_.size(); ++position) {
     if (env_.plan[position].kind() == PAUSE && acts_on(position, host.number())) return;
   }
   host.resume();
@@ -490,12 +501,12 @@ void FaultRunner::release_host(const Fault& fault, Host& host) {
 // Returns true if the given fault is active and targets the given host. `position` is the fault's
 // index in the list of faults, and `number` is the host's index.
 bool FaultRunner::acts_on(size_t position, uint32_t number) const {
-  const Ongoing& ongoing = ongoing_[position];
-  return ongoing.begun && !ongoing.ended && contains(ongoing.targets, number);
+  const FaultState& state = fault_states_[position];
+  return state.begun && !state.ended && contains(state.targets, number);
 }
 
 // Returns true if the host `number` must stay down because of the fault env_.plan[position].
-bool FaultRunner::holds_down(size_t position, uint32_t number) const {
+bool FaultRunner::keeps_host_down(size_t position, uint32_t number) const {
   const Fault& fault = env_.plan[position];
   // A fault with an ordinal number, such as "crash at the 3rd sync", is defined to restart the node
   // right after the crash.
@@ -504,7 +515,7 @@ bool FaultRunner::holds_down(size_t position, uint32_t number) const {
   const bool never_keeps_node_down = restarts_at_once || fault.kind() == MESSAGES;
   // Some faults take the node down immediately. Others, such as "crash at the next sync", take it
   // down only once they have been triggered (`hit`).
-  const bool down = takes_down(fault) || (ongoing_[position].hit && !never_keeps_node_down);
+  const bool down = takes_down(fault) || (fault_states_[position].hit && !never_keeps_node_down);
   return down && acts_on(position, number);
 }
 
@@ -514,13 +525,13 @@ bool FaultRunner::holds_down(size_t position, uint32_t number) const {
 void FaultRunner::set_disk_faults(Host& host) {
   Host::DiskFaults faults;
   Host::CrashPoints points;
-  for (size_t position = 0; position < ongoing_.size(); ++position) {
+  for (size_t position = 0; position < fault_states_.size(); ++position) {
     const Fault& fault = env_.plan[position];
-    const Ongoing& ongoing = ongoing_[position];
+    const FaultState& state = fault_states_[position];
     if (!acts_on(position, host.number())) continue;
     if (fault.kind() == SLOW_DISK) {
       faults.slowdown = std::max(faults.slowdown, static_cast<uint32_t>(fault.factor()));
-    } else if (fault.kind() == CRASH_POINT && !ongoing.hit) {
+    } else if (fault.kind() == CRASH_POINT && !state.hit) {
       const auto point = static_cast<size_t>(disk_point(fault));
       if (fault.has_ordinal()) {
         points.ordinals[point].insert(static_cast<uint64_t>(fault.ordinal()));
@@ -529,12 +540,12 @@ void FaultRunner::set_disk_faults(Host& host) {
       }
     } else if (fault.kind() == DISK_STALL) {
       faults.stalled = true;
-    } else if (fault.kind() == SYNC_FAILS && !ongoing.hit) {
+    } else if (fault.kind() == SYNC_FAILS && !state.hit) {
       faults.sync_fails = true;
     } else if (fault.kind() == DISK_FULL) {
-      for (size_t i = 0; i < ongoing.targets.size(); ++i) {
-        if (ongoing.targets[i] != host.number()) continue;
-        faults.capacity = std::min(faults.capacity, ongoing.capacities[i]);
+      for (size_t i = 0; i < state.targets.size(); ++i) {
+        if (state.targets[i] != host.number()) continue;
+        faults.capacity = std::min(faults.capacity, state.capacities[i]);
       }
     }
   }
@@ -544,44 +555,45 @@ void FaultRunner::set_disk_faults(Host& host) {
 
 void FaultRunner::start_node(Host& host) {
   if (host.state() != Host::State::kDown) return;
-  for (size_t position = 0; position < ongoing_.size(); ++position) {
-    if (holds_down(position, host.number())) return;
+  for (size_t position = 0; position < fault_states_.size(); ++position) {
+    if (keeps_host_down(position, host.number())) return;
   }
   env_.narrator.forget_causes(host);
-  if (env_.narrator.on()) env_.narrator.cause(host, "starts");
+  if (env_.narrator.is_enabled()) env_.narrator.add_cause(host, "starts");
   host.start();
   if (host.has_node()) {
     env_.after_step(host);
     return;
   }
   if (!host.refusal().empty()) {
-    env_.narrator.line(env_.queue.now(), fmt::format("n{}", host.id().value()),
-                       "stays out: " + host.refusal());
+    env_.narrator.write_line(env_.queue.now(), fmt::format("n{}", host.id().value()),
+                             "stays out: " + host.refusal());
   }
-  after_node_end(host, host.take_end());
+  handle_node_exit(host, host.take_exit_reason());
 }
 
-void FaultRunner::after_node_end(Host& host, Host::End end) {
-  if (end == Host::End::kNone) return;
+void FaultRunner::handle_node_exit(Host& host, Host::ExitReason reason) {
+  if (reason == Host::ExitReason::kNone) return;
   env_.narrator.forget_causes(host);
-  env_.narrator.line(env_.queue.now(), fmt::format("n{}", host.id().value()),
-                     end == Host::End::kCrashPoint ? "crashes right here" : "stops by itself");
-  tell_clients(host);
-  for (size_t position = 0; position < ongoing_.size(); ++position) {
+  env_.narrator.write_line(
+      env_.queue.now(), fmt::format("n{}", host.id().value()),
+      reason == Host::ExitReason::kCrashPoint ? "crashes right here" : "stops by itself");
+  tell_clients_node_down(host);
+  for (size_t position = 0; position < fault_states_.size(); ++position) {
     const Fault& fault = env_.plan[position];
-    if (ongoing_[position].hit || !acts_on(position, host.number())) continue;
-    const bool at_point =
-        fault.kind() == CRASH_POINT && end == Host::End::kCrashPoint && is_at_point(fault, host);
+    if (fault_states_[position].hit || !acts_on(position, host.number())) continue;
+    const bool at_point = fault.kind() == CRASH_POINT && reason == Host::ExitReason::kCrashPoint &&
+                          matches_crash_point(fault, host);
     const bool by_sync = fault.kind() == SYNC_FAILS && !host.disk().sync_fails();
     if (!at_point && !by_sync) continue;
-    ongoing_[position].hit = true;
+    fault_states_[position].hit = true;
     count_fired(position);
     if (fault.has_ordinal()) env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());
   }
   // An injected fault, such as a disk error, can make a node shut itself down. Normally, we restart
   // the node when that fault ends. But the fault may have ended already, so schedule a restart
   // here.
-  if (end == Host::End::kStopped) {
+  if (reason == Host::ExitReason::kStopped) {
     // Try to restart the node now. If an active fault requires the node to stay down, it starts
     // when that fault ends instead.
     env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());

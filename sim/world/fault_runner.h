@@ -58,15 +58,15 @@ class FaultRunner {
   void step(size_t position);
   void end(size_t position);
   // Call this for each trace event that a node reports, because such an event can trigger a fault.
-  void see_note(const Host& host, NoteKind kind) {
-    if (awaited_[static_cast<size_t>(kind)] > 0) count_note(host, kind);
+  void on_note(const Host& host, NoteKind kind) {
+    if (note_waiter_counts_[static_cast<size_t>(kind)] > 0) count_note(host, kind);
   }
   // Call this after each event of the run. Schedules the faults whose conditions became true in
   // this event.
   void after_event() {
-    if (watched_count_ > 0) check_conditions();
-    if (!due_.empty()) schedule_due();
-    if (env_.network.has_struck()) trace_affected_messages();
+    if (condition_waiter_count_ > 0) check_conditions();
+    if (!due_faults_.empty()) schedule_due_faults();
+    if (env_.network.has_affected_messages()) trace_affected_messages();
   }
   // Ends all faults, and prevents further ones until the end of the run. Hosts that are down or
   // paused stay in that state until the caller starts or resumes them.
@@ -74,9 +74,9 @@ class FaultRunner {
 
   // Starts a node on the host, if the host is down and no active fault prevents the start.
   void start_node(Host& host);
-  // Call this after every call into a node. If `end` says that the node crashed or stopped, this
+  // Call this after every call into a node. If `reason` says that the node crashed or stopped, this
   // function updates the fault statistics and makes sure that the node restarts later.
-  void after_node_end(Host& host, Host::End end);
+  void handle_node_exit(Host& host, Host::ExitReason reason);
 
   // For each FaultKind, the number of faults of this kind that had an effect.
   const std::vector<uint64_t>& fired() const { return fired_; }
@@ -85,7 +85,7 @@ class FaultRunner {
   const std::set<std::pair<FaultKind, FaultKind>>& coincided() const { return coincided_; }
   // How many faults of the plan had no effect, for example because the node that should crash was
   // already down. The count is complete after stop().
-  uint64_t idle_count() const { return idle_count_; }
+  uint64_t no_effect_count() const { return no_effect_count_; }
   // Returns true once any fault has begun.
   bool has_begun() const { return has_begun_; }
   // Returns the time at which each fault began, in the order of the plan. The time is -1 for a
@@ -94,7 +94,7 @@ class FaultRunner {
 
  private:
   // The state of one fault in the plan.
-  struct Ongoing {
+  struct FaultState {
     // True while the fault is waiting for the condition that starts it, such as "node 2 leads".
     bool armed = false;
     bool begun = false;
@@ -124,7 +124,7 @@ class FaultRunner {
     std::vector<uint32_t> peers;
     // True for each link that the fault acts on. The link from host A to host B has the index A *
     // (number of hosts) + B.
-    std::vector<bool> link_held;
+    std::vector<bool> affected_links;
     // How many bytes each target's disk can hold during a DISK_FULL fault. Empty for other faults.
     std::vector<uint64_t> capacities;
   };
@@ -132,54 +132,54 @@ class FaultRunner {
   // ---- Deciding when a fault begins and which hosts it affects (defined in fault_triggers.cpp)
   void count_note(const Host& host, NoteKind kind);
   void check_conditions();
-  bool holds(size_t position);
-  bool holds_uncommitted(const Host& host, LogIndex index) const;
-  void schedule_due();
+  bool is_condition_met(size_t position);
+  bool has_uncommitted_entry(const Host& host, LogIndex index) const;
+  void schedule_due_faults();
   void disarm(size_t position);
-  void give_up(size_t position, const std::string& reason);
+  void cancel_fault(size_t position, const std::string& reason);
   bool resolve_targets(size_t position);
-  bool resolve(const Target& target, const Ongoing& ongoing, std::vector<uint32_t>& found) const;
-  void add_side_of(const Host& first, size_t count, std::vector<uint32_t>& found) const;
+  bool resolve(const Target& target, const FaultState& state, std::vector<uint32_t>& found) const;
+  void add_partition_side(const Host& first, size_t count, std::vector<uint32_t>& found) const;
 
   // ---- fault_runner.cpp: lets faults act on hosts and links
   void choose_links(size_t position);
-  void hold_link(Ongoing& ongoing, uint32_t from, uint32_t to);
-  void apply_links(size_t position, int change);
-  void begin_messages(size_t position);
+  void mark_link_affected(FaultState& state, uint32_t from, uint32_t to);
+  void apply_to_links(size_t position, int change);
+  void begin_message_fault(size_t position);
   void trace_affected_messages();
-  void touch_story(const Ongoing& ongoing);
+  void record_affected_hosts(const FaultState& state);
   bool apply_to_hosts(size_t position);
-  bool strike(const Fault& fault, Host& host);
+  bool apply_to_host(const Fault& fault, Host& host);
   bool take_down(const Fault& fault, Host& host);
   bool damage(const Fault& fault, Host& host);
   bool transfer(const Fault& fault, const Host& to);
   bool snapshot(Host& host);
   bool replace_disk(const Fault& fault, Host& host);
   void change_members(const Fault& fault, const std::vector<uint32_t>& targets);
-  void tell_clients(const Host& host);
-  void tell_peers(const Host& gone, const std::vector<uint32_t>& peers);
+  void tell_clients_node_down(const Host& host);
+  void tell_peers_node_gone(const Host& gone, const std::vector<uint32_t>& peers);
   void count_fired(size_t position);
   bool acts_on(size_t position, uint32_t number) const;
-  bool holds_down(size_t position, uint32_t number) const;
+  bool keeps_host_down(size_t position, uint32_t number) const;
   void set_disk_faults(Host& host);
   void release_host(const Fault& fault, Host& host);
 
   const Env env_;
   // The state of each fault, indexed by its position in the plan.
-  std::vector<Ongoing> ongoing_;
+  std::vector<FaultState> fault_states_;
   // How many faults are waiting for each kind of event, such as "became leader". Lets us quickly
   // skip events that no fault needs.
-  std::array<uint32_t, kNoteCount> awaited_{};
+  std::array<uint32_t, kNoteCount> note_waiter_counts_{};
   // The number of faults that are waiting for the cluster to reach a certain state, such as "node 2
   // leads". While it is above 0, their conditions are checked after each event of the run.
-  size_t watched_count_ = 0;
+  size_t condition_waiter_count_ = 0;
   // The faults whose start condition, such as "a leader is elected", has just become true. They
   // have not been scheduled yet. Each element is an index into the list of planned faults.
-  std::vector<size_t> due_;
+  std::vector<size_t> due_faults_;
   bool stopped_ = false;
   bool has_begun_ = false;
   uint64_t down_count_ = 0;
-  uint64_t idle_count_ = 0;
+  uint64_t no_effect_count_ = 0;
   std::vector<uint64_t> fired_;
   std::set<std::pair<FaultKind, FaultKind>> coincided_;
 };

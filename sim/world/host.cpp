@@ -11,13 +11,13 @@ namespace tally::sim {
 Host::Host(const HostEnv& env, uint32_t number)
     : env_(env), disk_(*this), number_(number), seed_(env.seed) {
   const auto& clock = env_.params.clock();
-  const auto draw_to = [&](uint64_t aspect, int64_t bound) {
+  const auto draw_up_to = [&](uint64_t aspect, int64_t bound) {
     if (bound == 0) return int64_t{0};
     const uint64_t bits = draw(env_.seed, static_cast<uint64_t>(Stream::kClock), number_, aspect);
     return static_cast<int64_t>(scale(bits, static_cast<uint64_t>(bound) + 1));
   };
-  clock_offset_ = us(draw_to(1, clock.offset_ms_max() * 1000));
-  clock_rate_ = kMillion - clock.rate_ppm_max() + draw_to(2, 2 * clock.rate_ppm_max());
+  clock_offset_ = us(draw_up_to(1, clock.offset_ms_max() * 1000));
+  clock_rate_ = kMillion - clock.rate_ppm_max() + draw_up_to(2, 2 * clock.rate_ppm_max());
   const auto& disk = env_.params.disk();
   disk_.set_latency({.write_min = us(disk.write_us_min()),
                      .write_max = us(disk.write_us_max()),
@@ -46,10 +46,10 @@ void Host::drop_node() {
   timer_at_ = VirtualTime::max();
   ++timer_generation_;
   wake_pending_ = false;
-  for (const Event& event : stalled_) {
+  for (const Event& event : deferred_events_) {
     if (event.kind == EventKind::kDeliver) env_.network.drop(event.a);
   }
-  stalled_.clear();
+  deferred_events_.clear();
   crashing_ = false;
 }
 
@@ -70,21 +70,21 @@ std::string Host::damage(const Fault& fault) {
   const auto place = static_cast<uint64_t>(fault.place());
   std::string what;
   switch (fault.kind()) {
-    case BIT_ROT: what = disk_.rot(place, fault.file()); break;
-    case MISDIRECTED_WRITE: what = disk_.misdirect(place, fault.file()); break;
-    case READ_ERROR: what = disk_.spoil(place, fault.file()); break;
+    case BIT_ROT: what = disk_.flip_bit(place, fault.file()); break;
+    case MISDIRECTED_WRITE: what = disk_.misdirect_write(place, fault.file()); break;
+    case READ_ERROR: what = disk_.make_unreadable(place, fault.file()); break;
     case WIPE:
       disk_.wipe();
       what = "the disk is empty";
       break;
     case OLD_COPY:
-      if (!copy_) break;  // NEW_DISK has replaced the disk since then, and deleted the copy
-      disk_.restore(*copy_);
+      if (!disk_copy_) break;  // NEW_DISK has replaced the disk since then, and deleted the copy
+      disk_.restore(*disk_copy_);
       what = "an older copy of the disk takes its place";
       break;
     default: CHECK(false, "fault kind {} is no damage", static_cast<int>(fault.kind()));
   }
-  if (!what.empty()) damage_shows_at_ = start_count_ + 1;
+  if (!what.empty()) first_start_after_damage_ = start_count_ + 1;
   return what;
 }
 
@@ -95,10 +95,10 @@ void Host::pause() {
 void Host::resume() {
   if (state_ != State::kPaused) return;
   state_ = State::kUp;
-  for (const Event& event : stalled_) {
+  for (const Event& event : deferred_events_) {
     env_.queue.push(env_.queue.now(), event.kind, event.who, event.a);
   }
-  stalled_.clear();
+  deferred_events_.clear();
 }
 
 void Host::freeze() { state_ = State::kFrozen; }
@@ -116,7 +116,7 @@ bool Host::on_timer(uint64_t generation) {
   // The node has moved its deadline to a later time since this timer event was scheduled. So do not
   // wake the node yet, but schedule another timer event.
   if (now() < deadline_) {
-    rearm();
+    rearm_timer();
     return false;
   }
   return wake_node();
@@ -161,7 +161,7 @@ bool Host::wake_node() {
 bool Host::end_callback() {
   if (state_ == State::kDown) return false;
   if (crashing_ || !has_node()) {
-    end_ = crashing_ ? End::kCrashPoint : End::kStopped;
+    exit_reason_ = crashing_ ? ExitReason::kCrashPoint : ExitReason::kStopped;
     if (crashing_) {
       // The simulator has cut the power during a disk call. Unsynced writes may be lost.
       crash();
@@ -175,7 +175,7 @@ bool Host::end_callback() {
   return true;
 }
 
-Time Host::local(VirtualTime at) const {
+Time Host::to_local_time(VirtualTime at) const {
   // Compute `ns * clock_rate_ / kMillion` without overflowing 64 bits: handle the whole
   // milliseconds and the remaining nanoseconds separately.
   const int64_t ns = at.time_since_epoch().count();
@@ -183,7 +183,7 @@ Time Host::local(VirtualTime at) const {
   return Time(Duration(passed)) + clock_offset_;
 }
 
-VirtualTime Host::first_at_or_after(Time local_time) const {
+VirtualTime Host::to_virtual_time(Time local_time) const {
   const __int128 scaled =
       static_cast<__int128>((local_time - clock_offset_).time_since_epoch().count()) * kMillion;
   const auto at = static_cast<int64_t>((scaled + clock_rate_ - 1) / clock_rate_);
@@ -193,16 +193,16 @@ VirtualTime Host::first_at_or_after(Time local_time) const {
 void Host::set_deadline(Time deadline) {
   if (deadline == deadline_ && timer_at_ != VirtualTime::max()) return;
   deadline_ = deadline;
-  rearm();
+  rearm_timer();
 }
 
 // Makes sure that a timer event is scheduled at or before the node's deadline.
-void Host::rearm() {
+void Host::rearm_timer() {
   if (deadline_ == kNever) return;
   // No new timer is needed if one is already set to fire before the deadline. Check this first, to
-  // avoid the slow division in first_at_or_after().
-  if (timer_at_ != VirtualTime::max() && local(timer_at_) < deadline_) return;
-  const VirtualTime at = std::max(first_at_or_after(deadline_), env_.queue.now());
+  // avoid the slow division in to_virtual_time().
+  if (timer_at_ != VirtualTime::max() && to_local_time(timer_at_) < deadline_) return;
+  const VirtualTime at = std::max(to_virtual_time(deadline_), env_.queue.now());
   // Nodes postpone their deadlines all the time, and a new timer event for each change would flood
   // the queue. So if a deadline moves from 100 ms to 150 ms, keep the event at 100 ms. When it
   // fires, on_timer() sees that it is too early, and schedules an event at 150 ms.
@@ -241,7 +241,7 @@ const Host* leader_of(const Hosts& hosts) {
   return found;
 }
 
-const Host* most_advanced_of(const Hosts& hosts) {
+const Host* host_with_highest_term(const Hosts& hosts) {
   const Host* found = nullptr;
   for (const auto& host : hosts) {
     if (!host->has_node()) continue;

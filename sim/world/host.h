@@ -84,7 +84,7 @@ class Host : public tally::Clock, private SimDiskHost {
   // this clock.
   void jump_clock(Duration by) {
     clock_offset_ += by;
-    rearm();
+    rearm_timer();
   }
   // The combined effect of all active faults on this host's disk.
   struct DiskFaults {
@@ -110,19 +110,19 @@ class Host : public tally::Clock, private SimDiskHost {
   virtual std::string damage(const Fault& fault);
   // Stores a copy of the disk's current content. The simulated fault OLD_COPY later replaces the
   // content of the disk with this copy, as if somebody had restored an old backup.
-  void copy_disk() { copy_ = disk_.copy(); }
+  void copy_disk() { disk_copy_ = disk_.copy(); }
   // Returns true if this host's disk was damaged, and its node has not yet restarted and fully
   // recovered (log restored, able to vote again).
-  bool is_damaged() const { return damage_shows_at_ != 0; }
+  bool is_damaged() const { return first_start_after_damage_ != 0; }
   // Returns true if this host's disk was replaced by an empty one, and its node is still waiting to
   // become a voter. Until then, the node does not count towards a quorum.
-  virtual bool is_replaced() const { return false; }
+  virtual bool is_pending_replacement() const { return false; }
   // Looks up this node in `members`, and returns null if it is not there. By default, a matching id
   // is enough. A subclass may be stricter: in Tally, a node with a new disk is a different member.
   virtual const Member* find_in(const Members& members) const { return members.find(id()); }
   // Returns true if the node's process is alive and is not repairing a damaged log. Only then can
   // the node be part of a quorum.
-  bool has_whole_node() const { return has_node() && !status().is_repairing; }
+  bool has_undamaged_node() const { return has_node() && !status().is_repairing; }
   // Says when the simulator should crash this host. A crash can happen before a disk write, after a
   // write, before a sync, or after a sync. The enum DiskPoint names these four moments.
   struct CrashPoints {
@@ -164,7 +164,7 @@ class Host : public tally::Clock, private SimDiskHost {
   virtual bool request_members(std::vector<Member> members, std::string& refusal) = 0;
   // Stores an event that arrives while the host is paused. The event is handled when the host
   // resumes.
-  void stall(const Event& event) { stalled_.push_back(event); }
+  void defer_event(const Event& event) { deferred_events_.push_back(event); }
   // Returns true if `generation` is the number of the newest timer event. Older timer events are
   // out of date and must be ignored.
   bool timer_is_current(uint64_t generation) const { return generation == timer_generation_; }
@@ -188,10 +188,10 @@ class Host : public tally::Clock, private SimDiskHost {
   // - kNone: it did not go down.
   // - kCrashPoint: the simulator crashed the host during a disk call.
   // - kStopped: the node shut itself down, for example because a sync failed.
-  enum class End : uint8_t { kNone, kCrashPoint, kStopped };
+  enum class ExitReason : uint8_t { kNone, kCrashPoint, kStopped };
   // Returns the reason why the node went down (a crash or its own shutdown), and then clears that
   // reason. Returns kNone if there is nothing new to report.
-  End take_end() { return std::exchange(end_, End::kNone); }
+  ExitReason take_exit_reason() { return std::exchange(exit_reason_, ExitReason::kNone); }
   // The reason why the node refused to start. Empty if the last start succeeded.
   const std::string& refusal() const { return refusal_; }
 
@@ -225,7 +225,7 @@ class Host : public tally::Clock, private SimDiskHost {
   virtual std::string step_text(const std::string& causes) const = 0;
 
   // Returns the current time on this host's own clock, which may be wrong.
-  Time clock() const { return local(env_.queue.now()); }
+  Time clock() const { return to_local_time(env_.queue.now()); }
 
   // These two functions implement tally::Clock, with which the node reads the time and sets its
   // timer.
@@ -256,10 +256,10 @@ class Host : public tally::Clock, private SimDiskHost {
   // Damage to the disk may go unnoticed until the node's next start. This is the number of that
   // start: 4 if the damage happened after the third start. It is 0 if there is no damage, or the
   // node has recovered.
-  uint64_t damage_shows_at_ = 0;
+  uint64_t first_start_after_damage_ = 0;
   // An earlier copy of the disk's files, used to simulate an operator who restores an old backup.
   // Replacing the disk discards the copy.
-  std::optional<SimDisk::Files> copy_;
+  std::optional<SimDisk::Files> disk_copy_;
 
  private:
   // These functions implement SimDiskHost, through which the disk communicates with this host.
@@ -270,11 +270,11 @@ class Host : public tally::Clock, private SimDiskHost {
                    std::string_view /*bytes*/) override {}
 
   // Returns what this host's clock shows at the virtual time `at`.
-  Time local(VirtualTime at) const;
+  Time to_local_time(VirtualTime at) const;
   // Converts a time on this host's clock to the simulator's time. Rounds up, so that a timer never
   // fires early.
-  VirtualTime first_at_or_after(Time local_time) const;
-  void rearm();
+  VirtualTime to_virtual_time(Time local_time) const;
+  void rearm_timer();
   bool wake_node();
   bool end_callback();
   void drop_node();
@@ -306,7 +306,7 @@ class Host : public tally::Clock, private SimDiskHost {
   // generator that picks the delay of each wake-up.
   uint64_t wake_count_ = 0;
   // Events that arrived while the host was paused, in order.
-  std::vector<Event> stalled_;
+  std::vector<Event> deferred_events_;
 
   bool disk_stalled_ = false;
   CrashPoints crash_points_;
@@ -316,7 +316,7 @@ class Host : public tally::Clock, private SimDiskHost {
   // then, because the node's code is still on the call stack. So it sets this flag, and destroys
   // the node once that code has returned.
   bool crashing_ = false;
-  End end_ = End::kNone;
+  ExitReason exit_reason_ = ExitReason::kNone;
 };
 
 // All hosts of a run, indexed by their numbers.
@@ -327,6 +327,6 @@ using Hosts = std::vector<std::unique_ptr<Host>>;
 const Host* leader_of(const Hosts& hosts);
 // Returns the host whose node has the highest term, or null if no node runs. While there is no
 // leader, faults that are meant for the leader use this host instead.
-const Host* most_advanced_of(const Hosts& hosts);
+const Host* host_with_highest_term(const Hosts& hosts);
 
 }  // namespace tally::sim

@@ -13,7 +13,7 @@ namespace {
 constexpr int64_t kProgressTimeouts = 20;
 // How long the leader must stay in office at the end of a run, in multiples of the longest election
 // timeout.
-constexpr int64_t kStayTimeouts = 3;
+constexpr int64_t kKeepLeaderTimeouts = 3;
 // When all healed nodes have the same log and the same state, the voter with the highest priority
 // must become the leader within this time. The unit is the longest possible election timeout, which
 // is twice the shortest one. The time is this long because two pauses can delay the new leader:
@@ -25,12 +25,12 @@ constexpr int64_t kPriorityTimeouts = 200;
 
 }  // namespace
 
-LivenessPhase::LivenessPhase(const Env& env) : env_(env), pieces_(env.hosts.size()) {}
+LivenessPhase::LivenessPhase(const Env& env) : env_(env), snapshot_piece_max_(env.hosts.size()) {}
 
 void LivenessPhase::begin(const std::vector<int64_t>& healed) {
   begun_at_ = env_.queue.now();
   for (const int64_t node : healed) healed_.push_back(static_cast<uint32_t>(node - 1));
-  complete_healed();
+  heal_until_quorum();
   bool all = true;
   for (const auto& host : env_.hosts) {
     if (std::binary_search(healed_.begin(), healed_.end(), host->number())) continue;
@@ -38,11 +38,11 @@ void LivenessPhase::begin(const std::vector<int64_t>& healed) {
     all = false;
   }
   const bool silent = env_.params.workload().silent_end() && env_.cluster.has_status();
-  env_.narrator.line(
+  env_.narrator.write_line(
       env_.queue.now(), "phase",
       fmt::format("liveness: healed {}{}{}", healed_text(), all ? "" : ", froze the rest",
                   silent ? "; they must become equal without clients" : ""));
-  set_goal(silent ? Goal::kEqualInSilence : Goal::kServe);
+  set_goal(silent ? Goal::kConvergeWithoutClients : Goal::kCommitTestCommand);
 }
 
 std::string LivenessPhase::healed_text() const {
@@ -69,34 +69,37 @@ void LivenessPhase::heal(Host& host) {
 // repair, it stays among the healed nodes, and its repair must be complete at the end of the run.
 // If it refuses to start, it is removed from the healed nodes, provided that a quorum is undamaged
 // without it.
-void LivenessPhase::complete_healed() {
-  std::vector<NodeId> whole;
-  const auto counts = [](const Host& host) { return host.has_whole_node() && !host.is_replaced(); };
+void LivenessPhase::heal_until_quorum() {
+  std::vector<NodeId> undamaged;
+  const auto counts_for_quorum = [](const Host& host) {
+    return host.has_undamaged_node() && !host.is_pending_replacement();
+  };
   for (const uint32_t number : healed_) {
     heal(*env_.hosts[number]);
-    if (counts(*env_.hosts[number])) whole.push_back(env_.hosts[number]->id());
+    if (counts_for_quorum(*env_.hosts[number])) undamaged.push_back(env_.hosts[number]->id());
   }
   for (uint32_t number = 0; number < env_.hosts.size(); ++number) {
-    if (env_.oracles.are_quorum(whole)) break;
+    if (env_.oracles.is_quorum(undamaged)) break;
     if (std::find(healed_.begin(), healed_.end(), number) != healed_.end()) continue;
     heal(*env_.hosts[number]);
-    if (!counts(*env_.hosts[number])) continue;
+    if (!counts_for_quorum(*env_.hosts[number])) continue;
     healed_.push_back(number);
-    whole.push_back(env_.hosts[number]->id());
+    undamaged.push_back(env_.hosts[number]->id());
   }
   // Nodes may disagree about who the members are. Check whether the undamaged nodes form a quorum
   // according to every node's member list.
-  const bool quorum_in_all_lists = env_.oracles.are_quorum(whole);
+  const bool quorum_in_all_lists = env_.oracles.is_quorum(undamaged);
   // A candidate needs a quorum only of its own member list. So an election may succeed even if some
   // other node's list has no quorum.
   if (quorum_in_all_lists || can_elect_leader()) {
     // Some disk damage (a lost term and vote) can be repaired only if all other nodes are healthy.
-    // `all` is true if they are.
-    const bool all = healed_.size() == env_.hosts.size() && whole.size() + 1 == env_.hosts.size();
+    // `are_others_healthy` is true if they are.
+    const bool are_others_healthy =
+        healed_.size() == env_.hosts.size() && undamaged.size() + 1 == env_.hosts.size();
     // Do not demand progress from nodes that have failed to start or cannot be repaired.
     std::erase_if(healed_, [&](uint32_t number) {
       const Host& host = *env_.hosts[number];
-      return !host.has_node() || (host.status().votes_lost && !all);
+      return !host.has_node() || (host.status().votes_lost && !are_others_healthy);
     });
   }
   std::sort(healed_.begin(), healed_.end());
@@ -105,7 +108,7 @@ void LivenessPhase::complete_healed() {
 // Returns the longest possible election timeout, in virtual time. A node measures the timeout with
 // its own clock, and waits longer if that clock is slow. The result therefore assumes the slowest
 // clock that the parameters allow.
-Duration LivenessPhase::timeout_max() const {
+Duration LivenessPhase::election_timeout_max() const {
   const int64_t timeout_ms = 2 * env_.params.raft().election_timeout_ms() * kMillion /
                              (kMillion - env_.params.clock().rate_ppm_max());
   return ms(timeout_ms + 1);
@@ -114,53 +117,55 @@ Duration LivenessPhase::timeout_max() const {
 void LivenessPhase::set_goal(Goal goal) {
   goal_ = goal;
   if (goal == Goal::kNone) return;
-  if (goal == Goal::kEqualInSilence) env_.network.hold_clients(true);
-  if (goal == Goal::kServe) send_test_command();
-  deadline_ = env_.queue.now() + timeout_max() * kProgressTimeouts;
-  if (goal == Goal::kStay) {
+  if (goal == Goal::kConvergeWithoutClients) env_.network.set_clients_cut_off(true);
+  if (goal == Goal::kCommitTestCommand) send_test_command();
+  deadline_ = env_.queue.now() + election_timeout_max() * kProgressTimeouts;
+  if (goal == Goal::kKeepLeader) {
     // The faults are over, and all nodes have the same log and state. So from now on, the current
     // leader is expected to stay in office.
-    if (!equal_since_) equal_since_ = env_.queue.now();
-    const Host* leads = leader();
-    leader_ = leads->id();
-    leader_term_ = leads->status().term;
-    leader_priority_ = leads->status().priority;
-    deadline_ = env_.queue.now() + timeout_max() * kStayTimeouts;
+    if (!converged_at_) converged_at_ = env_.queue.now();
+    const Host* leader_host = leader();
+    leader_ = leader_host->id();
+    leader_term_ = leader_host->status().term;
+    leader_priority_ = leader_host->status().priority;
+    deadline_ = env_.queue.now() + election_timeout_max() * kKeepLeaderTimeouts;
   }
-  wait_for_work();
+  wait_for_progress();
 }
 
 // Starts waiting for the nodes to make progress. Remembers their current state for comparison, and
 // schedules a check at the deadline.
-void LivenessPhase::wait_for_work() {
+void LivenessPhase::wait_for_progress() {
   env_.queue.push(deadline_, EventKind::kPhase, 0);
   // Remember where the longest log ends now. Later entries do not count as progress, because client
   // retries make the logs grow even in a stuck cluster.
-  work_end_ = LogIndex(0);
+  progress_index_max_ = LogIndex(0);
   for (const uint32_t number : healed_) {
     const Host& host = *env_.hosts[number];
-    if (host.has_node()) work_end_ = std::max(work_end_, host.status().last_index);
+    if (host.has_node()) {
+      progress_index_max_ = std::max(progress_index_max_, host.status().last_index);
+    }
   }
-  work_done_ = work_done();
+  progress_ = measure_progress();
 }
 
 void LivenessPhase::next_goal() {
   const auto say = [&](std::string_view text) {
-    env_.narrator.line(env_.queue.now(), "phase", text);
+    env_.narrator.write_line(env_.queue.now(), "phase", text);
   };
   switch (goal_) {
-    case Goal::kEqualInSilence:
+    case Goal::kConvergeWithoutClients:
       say("the healed nodes are equal; clients can reach them again");
-      env_.network.hold_clients(false);
-      return set_goal(Goal::kServe);
-    case Goal::kServe:
+      env_.network.set_clients_cut_off(false);
+      return set_goal(Goal::kCommitTestCommand);
+    case Goal::kCommitTestCommand:
       if (!env_.cluster.has_status()) return set_goal(Goal::kNone);
       say("the healed nodes serve; waiting for equal replicas");
-      return set_goal(Goal::kEqual);
-    case Goal::kEqual:
+      return set_goal(Goal::kConverge);
+    case Goal::kConverge:
       say("the healed nodes are equal; their leader must stay");
-      return set_goal(Goal::kStay);
-    case Goal::kStay:
+      return set_goal(Goal::kKeepLeader);
+    case Goal::kKeepLeader:
     case Goal::kNone: return set_goal(Goal::kNone);
   }
 }
@@ -170,49 +175,51 @@ void LivenessPhase::next_goal() {
 void LivenessPhase::send_test_command() {
   std::vector<NodeId> nodes;
   for (const uint32_t number : healed_) nodes.push_back(env_.hosts[number]->id());
-  env_.narrator.line(
+  env_.narrator.write_line(
       env_.queue.now(), "phase",
       endpoint_text(kFirstClient + (env_.clients.client_count() - 1)) + " sends a test command");
   env_.clients.probe(std::chrono::hours(1000), std::move(nodes));
 }
 
-void LivenessPhase::see_note(const Host& host, const Note& note) {
+void LivenessPhase::on_note(const Host& host, const Note& note) {
   // The simulator may have requested this leadership transfer just before it stopped injecting
   // faults. Remember that, so that we do not report the leader change as a bug.
-  if (note.kind == NoteKind::transfer_received && env_.queue.now() < begun_at_ + timeout_max()) {
+  if (note.kind == NoteKind::transfer_received &&
+      env_.queue.now() < begun_at_ + election_timeout_max()) {
     allows_leader_change_ = true;
   }
   if (note.kind != NoteKind::snapshot_piece_received) return;
   // Receiving a piece of a snapshot counts as progress.
-  uint64_t& piece = pieces_[host.number()];
+  uint64_t& piece = snapshot_piece_max_[host.number()];
   piece = std::max(piece, note.a);
 }
 
 // Returns a number that grows while the nodes make progress. It counts the log entries that they
 // have stored, committed and applied, and the snapshot pieces that they have received.
-uint64_t LivenessPhase::work_done() const {
+uint64_t LivenessPhase::measure_progress() const {
   uint64_t done = 0;
   for (const uint32_t number : healed_) {
-    done += pieces_[number];
+    done += snapshot_piece_max_[number];
     if (!env_.hosts[number]->has_node()) continue;
     const NodeStatus node = env_.hosts[number]->status();
     // Do not count newly added entries as progress. Clients keep retrying, so the logs grow even
     // when the cluster is stuck.
-    done += std::min(node.durable_index, work_end_).value() +
-            std::min(node.commit_index, work_end_).value() +
-            std::min(node.applied_index, work_end_).value();
+    done += std::min(node.durable_index, progress_index_max_).value() +
+            std::min(node.commit_index, progress_index_max_).value() +
+            std::min(node.applied_index, progress_index_max_).value();
   }
   return done;
 }
 
 void LivenessPhase::after_event() {
-  if (goal_ == Goal::kNone || goal_ == Goal::kStay) return;
-  const bool reached = goal_ == Goal::kServe ? env_.clients.probe_done() : are_equal();
+  if (goal_ == Goal::kNone || goal_ == Goal::kKeepLeader) return;
+  const bool reached =
+      goal_ == Goal::kCommitTestCommand ? env_.clients.probe_done() : have_converged();
   if (reached) return next_goal();
-  const uint64_t done = work_done();
-  if (done <= work_done_) return;
-  work_done_ = done;
-  deadline_ = env_.queue.now() + timeout_max() * kProgressTimeouts;
+  const uint64_t done = measure_progress();
+  if (done <= progress_) return;
+  progress_ = done;
+  deadline_ = env_.queue.now() + election_timeout_max() * kProgressTimeouts;
 }
 
 // After the faults, the simulator restores and reconnects some of the nodes (the "healed" nodes).
@@ -230,7 +237,7 @@ const Host* LivenessPhase::leader() const {
   return found;
 }
 
-const Host& LivenessPhase::most_applied() const {
+const Host& LivenessPhase::most_applied_host() const {
   const auto applied = [&](uint32_t number) {
     const Host& host = *env_.hosts[number];
     return host.has_node() ? host.status().applied_index : LogIndex(0);
@@ -248,20 +255,20 @@ const Host& LivenessPhase::most_applied() const {
 // Checking that the log is durable matters for the next goal, in which the leader must stay. A disk
 // may still be busy with a write that began while a fault slowed the disk down, and a leader with
 // such a disk steps down.
-bool LivenessPhase::are_equal() const {
-  const Host* leads = leader();
-  if (leads == nullptr) return false;
-  const NodeStatus leader = leads->status();
+bool LivenessPhase::have_converged() const {
+  const Host* leader_host = leader();
+  if (leader_host == nullptr) return false;
+  const NodeStatus leader = leader_host->status();
   if (leader.is_changing_members) return false;
   const LogIndex end = leader.last_index;
   return std::all_of(healed_.begin(), healed_.end(), [&](uint32_t number) {
     const Host& host = *env_.hosts[number];
-    if (host.find_in(leads->members()) == nullptr) return true;
-    if (!host.has_whole_node()) return false;
+    if (host.find_in(leader_host->members()) == nullptr) return true;
+    if (!host.has_undamaged_node()) return false;
     const NodeStatus node = host.status();
-    return node.leader == leads->id() && node.term == leader.term && node.last_index == end &&
+    return node.leader == leader_host->id() && node.term == leader.term && node.last_index == end &&
            node.durable_index == end && node.applied_index == end &&
-           host.state_hash() == leads->state_hash();
+           host.state_hash() == leader_host->state_hash();
   });
 }
 
@@ -270,14 +277,14 @@ bool LivenessPhase::are_equal() const {
 bool LivenessPhase::can_elect_leader() const {
   // Look for a candidate that could get the votes of a quorum.
   for (const uint32_t candidate : healed_) {
-    if (!env_.hosts[candidate]->has_whole_node()) continue;
+    if (!env_.hosts[candidate]->has_undamaged_node()) continue;
     const NodeStatus log = env_.hosts[candidate]->status();
     const Members& members = env_.hosts[candidate]->members();
     if (members.list().empty()) continue;
     std::vector<NodeId> voters;
     for (const uint32_t voter : healed_) {
       // A node cannot vote while it is down or repairing a damaged log.
-      if (!env_.hosts[voter]->has_whole_node()) continue;
+      if (!env_.hosts[voter]->has_undamaged_node()) continue;
       const NodeStatus other = env_.hosts[voter]->status();
       const bool linked = voter == candidate || (!env_.network.is_cut(candidate, voter) &&
                                                  !env_.network.is_cut(voter, candidate));
@@ -294,20 +301,20 @@ bool LivenessPhase::can_elect_leader() const {
 // Returns true if the leader is busy rather than stuck: it has committed new entries during the
 // wait, and still has more to commit.
 bool LivenessPhase::has_backlog() const {
-  const Host* leads = leader();
-  if (leads == nullptr) return false;
-  const NodeStatus status = leads->status();
-  return status.commit_index > work_end_ && status.commit_index < status.last_index;
+  const Host* leader_host = leader();
+  if (leader_host == nullptr) return false;
+  const NodeStatus status = leader_host->status();
+  return status.commit_index > progress_index_max_ && status.commit_index < status.last_index;
 }
 
 // Stops expecting progress from nodes that can never rejoin the group. This happens when a node was
 // down for so long that it knows none of the current members. Returns true if there was such a
 // node.
-bool LivenessPhase::give_up_on_left_behind() {
-  const std::vector<uint32_t> left_behind = env_.cluster.left_behind(healed_);
-  if (left_behind.empty()) return false;
-  for (const uint32_t number : left_behind) {
-    env_.narrator.line(
+bool LivenessPhase::exclude_stranded_hosts() {
+  const std::vector<uint32_t> stranded_hosts = env_.cluster.stranded_hosts(healed_);
+  if (stranded_hosts.empty()) return false;
+  for (const uint32_t number : stranded_hosts) {
+    env_.narrator.write_line(
         env_.queue.now(), "phase",
         fmt::format("n{} cannot rejoin: it knows none of the running members", number + 1));
     std::erase(healed_, number);
@@ -327,29 +334,29 @@ void LivenessPhase::on_deadline() {
     env_.queue.push(deadline_, EventKind::kPhase, 0);
     return;
   }
-  if (goal_ != Goal::kStay) {
+  if (goal_ != Goal::kKeepLeader) {
     // The nodes have not recovered in time. But the leader may just be working through a backlog of
     // client retries, which is not a bug. In that case, extend the deadline, but only once.
-    if (give_up_on_left_behind() ||
+    if (exclude_stranded_hosts() ||
         (has_backlog() && !std::exchange(has_waited_for_backlog_, true))) {
-      deadline_ = env_.queue.now() + timeout_max() * kProgressTimeouts;
-      wait_for_work();
+      deadline_ = env_.queue.now() + election_timeout_max() * kProgressTimeouts;
+      wait_for_progress();
       return after_event();
     }
     if (can_elect_leader()) return report_failure();
     excused_ = true;
     return set_goal(Goal::kNone);
   }
-  const Host* leads = leader();
-  const bool has_stayed =
-      leads != nullptr && leads->id() == leader_ && leads->status().term == leader_term_;
-  if (has_better_voter()) {
+  const Host* leader_host = leader();
+  const bool has_stayed = leader_host != nullptr && leader_host->id() == leader_ &&
+                          leader_host->status().term == leader_term_;
+  if (has_higher_priority_voter()) {
     // A voter with a higher priority should take over as leader. That can take a while, so do not
     // fail the run until the time limit has passed.
-    if (env_.queue.now() < *equal_since_ + timeout_max() * kPriorityTimeouts) {
-      // Same leader as before: go on checking that it stays in office (kStay). New leader: go back
-      // to waiting until all nodes have equal logs (kEqual).
-      return set_goal(has_stayed ? Goal::kStay : Goal::kEqual);
+    if (env_.queue.now() < *converged_at_ + election_timeout_max() * kPriorityTimeouts) {
+      // Same leader as before: go on checking that it stays in office (kKeepLeader). New leader: go
+      // back to waiting until all nodes have equal logs (kConverge).
+      return set_goal(has_stayed ? Goal::kKeepLeader : Goal::kConverge);
     }
     env_.oracles.violate(
         "leadership", "a voter with a higher priority does not take over",
@@ -359,29 +366,30 @@ void LivenessPhase::on_deadline() {
     return;
   }
   if (has_stayed) return next_goal();
-  if (std::exchange(allows_leader_change_, false)) return set_goal(Goal::kEqual);
+  if (std::exchange(allows_leader_change_, false)) return set_goal(Goal::kConverge);
   env_.oracles.violate(
       "leadership", "the healed nodes replaced their leader",
       fmt::format("n{} led term {}, every node and link was healed, and yet {} election timeouts "
                   "later {}",
-                  leader_.value(), leader_term_.value(), kStayTimeouts,
-                  leads == nullptr ? std::string("nobody leads")
-                                   : fmt::format("n{} leads term {}", leads->id().value(),
-                                                 leads->status().term.value())));
+                  leader_.value(), leader_term_.value(), kKeepLeaderTimeouts,
+                  leader_host == nullptr
+                      ? std::string("nobody leads")
+                      : fmt::format("n{} leads term {}", leader_host->id().value(),
+                                    leader_host->status().term.value())));
 }
 
 // Returns true if a running, undamaged voter has a higher priority than the leader, and so should
 // become the leader instead.
-bool LivenessPhase::has_better_voter() const {
+bool LivenessPhase::has_higher_priority_voter() const {
   // To find out who the voters are, ask the node that has applied the most entries. Other nodes,
   // such as removed ones, may have an outdated member list.
-  const Host& newest = most_applied();
+  const Host& newest = most_applied_host();
   if (!newest.has_node()) return false;
   const Members& members = newest.members();
   return std::any_of(healed_.begin(), healed_.end(), [&](uint32_t number) {
     const Host& host = *env_.hosts[number];
     const Member* member = host.find_in(members);
-    return member != nullptr && member->votes && host.has_whole_node() &&
+    return member != nullptr && member->votes && host.has_undamaged_node() &&
            host.status().priority > leader_priority_;
   });
 }
@@ -392,10 +400,10 @@ void LivenessPhase::report_failure() {
   const std::string within = fmt::format(
       "no progress for {} ms ({} of the longest election timeouts), with every link and node among "
       "them healed",
-      timeout_max() * kProgressTimeouts / ms(1), kProgressTimeouts);
+      election_timeout_max() * kProgressTimeouts / ms(1), kProgressTimeouts);
   if (leader() == nullptr && env_.cluster.has_status()) {
     env_.oracles.violate("liveness", "the healed nodes elect nobody", within);
-  } else if (goal_ == Goal::kServe) {
+  } else if (goal_ == Goal::kCommitTestCommand) {
     env_.oracles.violate("liveness", "the healed nodes do not serve", within);
   } else {
     env_.oracles.violate("convergence", "the healed nodes have different replicas", within);

@@ -59,7 +59,7 @@ class LivenessPhase {
   void begin(const std::vector<int64_t>& healed);
   // Once the faults have ended, call this for each event that a node reports, such as "received a
   // piece of a snapshot".
-  void see_note(const Host& host, const Note& note);
+  void on_note(const Host& host, const Note& note);
   // Checks how far the cluster has recovered, and gives it more time if it is making progress. Call
   // this after every event once the faults have ended.
   void after_event();
@@ -76,26 +76,32 @@ class LivenessPhase {
   // Returns the host that has applied the most log entries, among those that were brought back up
   // after the faults. We check the clients' answers against this host's state, because the other
   // hosts may lag behind.
-  const Host& most_applied() const;
+  const Host& most_applied_host() const;
 
  private:
-  enum class Goal : uint8_t { kEqualInSilence, kServe, kEqual, kStay, kNone };
+  enum class Goal : uint8_t {
+    kConvergeWithoutClients,
+    kCommitTestCommand,
+    kConverge,
+    kKeepLeader,
+    kNone
+  };
 
   void heal(Host& host);
-  void complete_healed();
+  void heal_until_quorum();
   void set_goal(Goal goal);
   void next_goal();
   void send_test_command();
-  uint64_t work_done() const;
-  void wait_for_work();
+  uint64_t measure_progress() const;
+  void wait_for_progress();
   bool has_backlog() const;
-  bool give_up_on_left_behind();
-  bool are_equal() const;
+  bool exclude_stranded_hosts();
+  bool have_converged() const;
   bool can_elect_leader() const;
-  bool has_better_voter() const;
+  bool has_higher_priority_voter() const;
   void report_failure();
   const Host* leader() const;
-  Duration timeout_max() const;
+  Duration election_timeout_max() const;
   std::string healed_text() const;
 
   const Env env_;
@@ -115,19 +121,19 @@ class LivenessPhase {
   // This deadline is used in two ways:
   // - While we wait for the nodes to do something, such as commit a command, it is a timeout. Any
   //   progress extends it.
-  // - At the very end (kStay), the same leader must stay in office until this time. It is then not
-  //   extended.
+  // - At the very end (kKeepLeader), the same leader must stay in office until this time. It is
+  //   then not extended.
   VirtualTime deadline_{};
   // Clients keep retrying, and each retry adds a log entry, so even a stuck cluster's logs keep
   // growing. The simulator therefore measures progress only on the entries that already existed
   // when it began to wait. This is the index of the last of these entries.
-  LogIndex work_end_;
+  LogIndex progress_index_max_;
   // How much work, such as committing entries, the recovering nodes have done so far. If this
   // number stops growing, they may be stuck.
-  uint64_t work_done_ = 0;
+  uint64_t progress_ = 0;
   // For each host, the highest-numbered snapshot piece that it has received. Receiving further
   // pieces counts as progress, so that a long snapshot transfer does not fail the run.
-  std::vector<uint64_t> pieces_;
+  std::vector<uint64_t> snapshot_piece_max_;
   // The node that is expected to remain the leader, with its term and priority. Only a voter with a
   // higher priority may replace it.
   NodeId leader_;
@@ -136,7 +142,7 @@ class LivenessPhase {
   // Once all nodes in `healed_` have the same log and state, the voter with the highest priority
   // must become leader within a time limit. This is when that limit started, or nullopt if it has
   // not started yet.
-  std::optional<VirtualTime> equal_since_;
+  std::optional<VirtualTime> converged_at_;
 };
 
 }  // namespace tally::sim

@@ -12,7 +12,7 @@ namespace tally::sim {
 namespace {
 
 // Returns what a successful answer contains.
-std::string value_in(const ClientResponse& response, const Workload& workload) {
+std::string result_text(const ClientResponse& response, const Workload& workload) {
   // Some requests, such as opening a session, return only a log index and leave `reply` empty. Show
   // that index as the result.
   if (response.reply.empty()) return fmt::format("{}", response.index.value());
@@ -21,7 +21,7 @@ std::string value_in(const ClientResponse& response, const Workload& workload) {
 
 // Returns true if the message is a client's request or an answer to one. This includes requests and
 // answers that nodes forward to each other.
-bool is_of_client(const Message& message) {
+bool is_client_message(const Message& message) {
   return std::holds_alternative<ClientRequest>(message) ||
          std::holds_alternative<ClientResponse>(message);
 }
@@ -144,7 +144,7 @@ std::string message_text(const Packet& packet, const Workload& workload) {
     return fmt::format("campaign now: term {}", timeout_now->term.value());
   }
   const auto& response = std::get<ClientResponse>(message);
-  if (response.outcome == Outcome::kOk) return "answer: " + value_in(response, workload);
+  if (response.outcome == Outcome::kOk) return "answer: " + result_text(response, workload);
   return fmt::format("answer: {} ({})", to_string(response.outcome),
                      response.reason == Reason::kRefused ? workload.reply_text(response.reply)
                                                          : std::string(to_string(response.reason)));
@@ -170,50 +170,50 @@ Narrator::Pending& Narrator::pending(size_t number) {
   return pending_[number];
 }
 
-void Narrator::cause_message(const Host& host, const Packet& packet, Duration late_by) {
-  cause(host,
-        fmt::format("{} of {}{}", text_of(packet), endpoint_text(packet.from), late_text(late_by)));
+void Narrator::add_message_cause(const Host& host, const Packet& packet, Duration late_by) {
+  add_cause(host, fmt::format("{} of {}{}", text_of(packet), endpoint_text(packet.from),
+                              late_text(late_by)));
 }
 
-void Narrator::cause(const Host& host, std::string text) {
+void Narrator::add_cause(const Host& host, std::string text) {
   add_to_list(pending(host.number()).causes, " + ", text);
-  acting_ = host.number();
+  running_host_ = host.number();
 }
 
-void Narrator::cause_wake(const Host& host) {
-  if (pending(host.number()).causes.empty()) cause(host, "wakes up");
-  acting_ = host.number();
+void Narrator::add_wake_cause(const Host& host) {
+  if (pending(host.number()).causes.empty()) add_cause(host, "wakes up");
+  running_host_ = host.number();
 }
 
 void Narrator::forget_causes(const Host& host) { pending(host.number()) = Pending(); }
 
 void Narrator::step(VirtualTime at, const Host& host, bool always) {
-  const Pending now = std::exchange(pending(host.number()), Pending());
-  std::string effects = host.step_text(now.causes);
-  add_to_list(effects, "; ", now.effects);
-  if (now.read) {
+  const Pending collected = std::exchange(pending(host.number()), Pending());
+  std::string effects = host.step_text(collected.causes);
+  add_to_list(effects, "; ", collected.effects);
+  if (collected.read) {
     effects += fmt::format(", from its state after entry {}", host.status().applied_index.value());
   }
   if (effects.empty() && always) effects = "nothing to tell";
   if (effects.empty()) return;
   std::vector<NoteKind> notes;
   for (const Note& note : host.last_notes()) notes.push_back(note.kind);
-  line(at, fmt::format("n{}", host.id().value()), fmt::format("{} -> {}", now.causes, effects),
-       now.noise, std::move(notes));
+  write_line(at, fmt::format("n{}", host.id().value()),
+             fmt::format("{} -> {}", collected.causes, effects), collected.noise, std::move(notes));
 }
 
-void Narrator::step_fails(VirtualTime at, const std::string& why) {
-  if (acting_ == kNobody) {
-    line(at, "world", why);
+void Narrator::on_check_failed(VirtualTime at, const std::string& why) {
+  if (running_host_ == kNoHost) {
+    write_line(at, "world", why);
     return;
   }
-  Pending now = std::exchange(pending(acting_), Pending());
-  add_to_list(now.effects, "; ", why);
-  line(at, fmt::format("n{}", acting_ + 1), fmt::format("{} -> {}", now.causes, now.effects),
-       now.noise);
+  Pending collected = std::exchange(pending(running_host_), Pending());
+  add_to_list(collected.effects, "; ", why);
+  write_line(at, fmt::format("n{}", running_host_ + 1),
+             fmt::format("{} -> {}", collected.causes, collected.effects), collected.noise);
 }
 
-void Narrator::sent(VirtualTime at, const Packet& packet) {
+void Narrator::on_sent(VirtualTime at, const Packet& packet) {
   const std::string to = endpoint_text(packet.to);
   if (const auto* request = std::get_if<ClientRequest>(&packet.message)) {
     const std::string text = request_text(*request, workload_);
@@ -224,8 +224,8 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
     // The lowest bits of a request id hold the number of the attempt: 1 for the first attempt, and
     // 2 or more for a retry.
     const bool again = (request->request_id & ((uint64_t{1} << kAttemptBits) - 1)) > 1;
-    line(at, endpoint_text(packet.from),
-         fmt::format("asks {}{}: {}", to, again ? " again" : "", text));
+    write_line(at, endpoint_text(packet.from),
+               fmt::format("asks {}{}: {}", to, again ? " again" : "", text));
     return;
   }
   const auto* response = std::get_if<ClientResponse>(&packet.message);
@@ -234,7 +234,7 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   // appears on one trace line.
   Pending& node = pending(packet.from.value() - 1);
   const std::string request = request_of(packet);
-  std::string text = fmt::format("answers {}: {}", to, value_in(*response, workload_));
+  std::string text = fmt::format("answers {}: {}", to, result_text(*response, workload_));
   const bool told = node.causes.find(request) != std::string::npos;
   if (!told) text += " to " + request;
   add_to_list(node.effects, "; ", text);
@@ -246,8 +246,8 @@ void Narrator::sent(VirtualTime at, const Packet& packet) {
   node.read |= !is_forwarded;
 }
 
-void Narrator::message_ends(VirtualTime at, const Packet& packet, MessageType type,
-                            VirtualTime sent_at, MessageFate fate) {
+void Narrator::record_message_fate(VirtualTime at, const Packet& packet, MessageType type,
+                                   VirtualTime sent_at, MessageFate fate) {
   if (story_ == nullptr) return;
   story_->add_message({.sent_at = sent_at,
                        .at = at,
@@ -258,12 +258,12 @@ void Narrator::message_ends(VirtualTime at, const Packet& packet, MessageType ty
                        .text = text_of(packet)});
 }
 
-void Narrator::lost(VirtualTime at, const Packet& packet, bool by_chance) {
-  if (!by_chance && !is_of_client(packet.message)) return;
+void Narrator::on_lost(VirtualTime at, const Packet& packet, bool by_chance) {
+  if (!by_chance && !is_client_message(packet.message)) return;
   const std::string text =
       fmt::format("lost on the way to {}: {}", endpoint_text(packet.to), text_of(packet));
   if (is_client(packet.from)) {
-    line(at, endpoint_text(packet.from), text, by_chance);
+    write_line(at, endpoint_text(packet.from), text, by_chance);
     return;
   }
   Pending& node = pending(packet.from.value() - 1);
@@ -271,27 +271,29 @@ void Narrator::lost(VirtualTime at, const Packet& packet, bool by_chance) {
   node.noise |= by_chance;
 }
 
-void Narrator::lost_under_way(VirtualTime at, const Packet& packet) {
-  if (!is_of_client(packet.message)) return;
-  line(at, endpoint_text(packet.to),
-       fmt::format("does not receive {} from {}: the link was cut or reset", text_of(packet),
-                   endpoint_text(packet.from)));
+void Narrator::on_lost_in_flight(VirtualTime at, const Packet& packet) {
+  if (!is_client_message(packet.message)) return;
+  write_line(at, endpoint_text(packet.to),
+             fmt::format("does not receive {} from {}: the link was cut or reset", text_of(packet),
+                         endpoint_text(packet.from)));
 }
 
-void Narrator::ignored(VirtualTime at, const Packet& packet) {
+void Narrator::on_ignored(VirtualTime at, const Packet& packet) {
   if (story_ != nullptr) story_->ignore_last_message();
-  line(at, endpoint_text(packet.to),
-       fmt::format("ignores {} from {}: one of the two nodes does not accept the other as a member",
-                   text_of(packet), endpoint_text(packet.from)));
+  write_line(
+      at, endpoint_text(packet.to),
+      fmt::format("ignores {} from {}: one of the two nodes does not accept the other as a member",
+                  text_of(packet), endpoint_text(packet.from)));
 }
 
-void Narrator::client_receives(VirtualTime at, const Packet& packet, Duration late_by) {
-  line(at, endpoint_text(packet.to),
-       fmt::format("{}: {}{}", endpoint_text(packet.from), text_of(packet), late_text(late_by)));
+void Narrator::on_client_receive(VirtualTime at, const Packet& packet, Duration late_by) {
+  write_line(
+      at, endpoint_text(packet.to),
+      fmt::format("{}: {}{}", endpoint_text(packet.from), text_of(packet), late_text(late_by)));
 }
 
-void Narrator::line(VirtualTime at, std::string_view who, std::string_view text, bool noise,
-                    std::vector<NoteKind> notes) {
+void Narrator::write_line(VirtualTime at, std::string_view who, std::string_view text, bool noise,
+                          std::vector<NoteKind> notes) {
   if (story_ != nullptr) {
     story_->add_line(at, who, text, noise || who == "fault", std::move(notes));
   }

@@ -41,24 +41,24 @@ class Narrator {
       : reader_(std::move(reader)), story_(story), workload_(workload) {}
   // Returns true if anybody reads or records the trace of this run. If nobody does, callers can
   // skip building the text for the trace.
-  bool on() const {
+  bool is_enabled() const {
     return __builtin_expect(reader_ != nullptr || story_ != nullptr, false);  // sweeps have neither
   }
 
   // The next three functions record a node's inputs, such as a message or a timeout, for its next
   // trace line. Call them before the node handles the input.
-  // REQUIRES: tracing is on (on() returns true).
+  // REQUIRES: tracing is on (is_enabled() returns true).
 
   // Logs an incoming message in the trace. Pass 0 as `late_by` if the message arrived on time, and
   // its age if it arrived late.
-  void cause_message(const Host& host, const Packet& packet, Duration late_by);
+  void add_message_cause(const Host& host, const Packet& packet, Duration late_by);
   // The trace has lines such as "its timer went off -> became candidate". This function supplies
-  // the text before the arrow. For a received message, use cause_message() instead.
-  void cause(const Host& host, std::string text);
+  // the text before the arrow. For a received message, use add_message_cause() instead.
+  void add_cause(const Host& host, std::string text);
   // A node's line in the trace has the form "cause -> effect". This function sets the cause to
   // "wakes up", but only if no other cause has been recorded yet. Call it when the node wakes up to
   // handle its input.
-  void cause_wake(const Host& host);
+  void add_wake_cause(const Host& host);
   // Call this when a node goes down. It discards the inputs that the node received but never
   // handled, so that they do not appear in the node's next trace line.
   void forget_causes(const Host& host);
@@ -68,42 +68,42 @@ class Narrator {
   void step(VirtualTime at, const Host& host, bool always);
   // Call this when a CHECK has failed. It writes the error message `why` to the trace, and names
   // the node that was running, if any.
-  void step_fails(VirtualTime at, const std::string& why);
+  void on_check_failed(VirtualTime at, const std::string& why);
   // Records that no node's code is running any more. Call this at the end of each event. Otherwise,
   // if a CHECK failed later, the trace would wrongly blame the node that ran last.
-  void end_event() { acting_ = kNobody; }
+  void end_event() { running_host_ = kNoHost; }
 
   // Call this whenever a node or client sends a message. Printing every message would flood the
   // trace. So this function prints only client requests and successful answers.
-  void sent(VirtualTime at, const Packet& packet);
+  void on_sent(VirtualTime at, const Packet& packet);
   // Saves the fate of a message (delivered or lost) for the reports made after the run. Call this
   // for every message. It prints nothing.
-  void message_ends(VirtualTime at, const Packet& packet, MessageType type, VirtualTime sent_at,
-                    MessageFate fate);
+  void record_message_fate(VirtualTime at, const Packet& packet, MessageType type,
+                           VirtualTime sent_at, MessageFate fate);
   // Reports a message that was lost at the moment of sending. `by_chance` says why:
   // - true: bad luck, for example the network dropped the message at random.
   // - false: the simulator has cut the link, for example in a network partition.
-  void lost(VirtualTime at, const Packet& packet, bool by_chance);
+  void on_lost(VirtualTime at, const Packet& packet, bool by_chance);
   // Call this when a message was lost on its way, because its link was cut or reset after the
   // message had been sent.
-  void lost_under_way(VirtualTime at, const Packet& packet);
+  void on_lost_in_flight(VirtualTime at, const Packet& packet);
   // Writes to the trace that a message was ignored, because one of the two nodes does not accept
   // the other as a member of the group.
-  void ignored(VirtualTime at, const Packet& packet);
+  void on_ignored(VirtualTime at, const Packet& packet);
   // Adds a trace line for an answer that has reached a client. If `late_by` is not 0, the line ends
   // with "sent <late_by> ms ago".
-  void client_receives(VirtualTime at, const Packet& packet, Duration late_by);
+  void on_client_receive(VirtualTime at, const Packet& packet, Duration late_by);
 
   // Adds a line to the trace.
   // - `who`: whom the line is about, such as "client 0".
   // - `noise`: true if the line reports a randomly lost message. `tallysim explain` then treats the
   //   loss as a possible cause of a failure.
   // - `notes`: the kinds of events that the line reports, such as "became leader".
-  void line(VirtualTime at, std::string_view who, std::string_view text, bool noise = false,
-            std::vector<NoteKind> notes = {});
+  void write_line(VirtualTime at, std::string_view who, std::string_view text, bool noise = false,
+                  std::vector<NoteKind> notes = {});
 
  private:
-  static constexpr size_t kNobody = ~size_t{0};
+  static constexpr size_t kNoHost = ~size_t{0};
   // The trace shows a node's inputs and its reactions on one line: "causes -> effects". The parts
   // become known one by one. This struct collects them until the line is printed.
   struct Pending {
@@ -132,9 +132,9 @@ class Narrator {
   const Workload& workload_;
   // For each host, the trace text that has been collected but not printed yet.
   std::vector<Pending> pending_;
-  // The index of the host that is running right now, or kNobody. Used to say in the trace on which
+  // The index of the host that is running right now, or kNoHost. Used to say in the trace on which
   // host a CHECK failed.
-  size_t acting_ = kNobody;
+  size_t running_host_ = kNoHost;
   // The text of every request sent so far, keyed by (sender, request id). Used to print each answer
   // together with its request.
   std::map<std::pair<uint64_t, uint64_t>, std::string> requests_;

@@ -6,13 +6,13 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "core/raft/raft.h"
+#include "core/types.h"
 
 namespace tally::sim {
 
 struct NodeStatus {
   // kFollower, kPreCandidate (the node asks for pre-votes), kCandidate or kLeader.
-  using Role = Raft::Role;
+  using Role = NodeRole;
   Role role = Role::kFollower;
   Term term{};
   NodeId voted_for{};

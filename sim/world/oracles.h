@@ -83,7 +83,7 @@ class Oracles {
   virtual LogIndex committed_index() const = 0;
   // During a membership change, the nodes can have different member lists. This function returns
   // true only if `ids` is a quorum according to all of these lists. Empty lists are ignored.
-  virtual bool are_quorum(const std::vector<NodeId>& ids) const = 0;
+  virtual bool is_quorum(const std::vector<NodeId>& ids) const = 0;
   virtual MemberChanges member_changes() const { return {}; }
   // Call this when the simulator sets a host's clock forward, so that the resulting jump in the
   // log's timestamps is not reported as a bug.
@@ -91,7 +91,7 @@ class Oracles {
   // Call this when a node answers a client with "session expired". It reports a bug if the session
   // is in fact still open. `index` is the log index that came with the answer
   // (ClientResponse::index).
-  virtual void on_expired(const SessionId& /*session*/, LogIndex /*index*/) {}
+  virtual void on_session_expired(const SessionId& /*session*/, LogIndex /*index*/) {}
 
  protected:
   VirtualTime event_time() const { return now_; }

@@ -16,7 +16,7 @@ namespace {
 // numbers that are independent of the other kinds.
 enum Aspect : uint64_t {
   // Some of the missing numbers are used by sim/workload/.
-  kThink = 1,
+  kThinkTime = 1,
   kKind = 2,
   kQuery = 3,
   kIdle = 5,
@@ -27,12 +27,12 @@ enum Aspect : uint64_t {
   kSecret,
   kNode,
   kRestart,
-  kAsk,
+  kAskOutcome,
   kOneNode,
   kNoRetry,
   kUnreached,
-  kLeave = 100,
-  kHurry,
+  kCloseSession = 100,
+  kHalveTimeout,
 };
 
 // Returns true if `request` is newer than `other`: it belongs to a later session, or has a higher
@@ -45,16 +45,16 @@ bool is_later(const ExecuteRequest& request, const ExecuteRequest& other) {
 }  // namespace
 
 SimClients::SimClients(uint64_t seed, const Params& params,
-                       const std::vector<ClientOperation>& given, EventQueue& queue,
+                       const std::vector<ClientOperation>& given_operations, EventQueue& queue,
                        SimNetwork& network, Oracles& oracles, Workload& work, bool has_sessions)
     : seed_(seed),
       params_(params),
       queue_(queue),
       network_(network),
       oracles_(oracles),
-      work_(work),
+      workload_(work),
       has_sessions_(has_sessions),
-      drawn_(given.empty()) {
+      has_random_operations_(given_operations.empty()) {
   const auto& workload = params_.workload();
   clients_.resize(static_cast<size_t>(workload.clients()) + 1);
   for (uint32_t number = 0; number < clients_.size(); ++number) {
@@ -70,15 +70,15 @@ SimClients::SimClients(uint64_t seed, const Params& params,
     config.operation_timeout = ms(workload.operation_timeout_ms());
     config.backoff = ms(std::max<int64_t>(1, params_.raft().election_timeout_ms() / 10));
     config.session_idle_max = ms(workload.session_idle_ms());
-    config.forward = !percent(bits(number, 0, kRedirect), workload.redirect_percent());
+    config.forward = !percent_chance(bits(number, 0, kRedirect), workload.redirect_percent());
     config.operations_max = kLanesPerClient;
-    config.retry = !percent(bits(number, 0, kNoRetry), workload.no_retry_percent());
-    if (percent(bits(number, 0, kOneNode), workload.one_node_percent())) {
+    config.retry = !percent_chance(bits(number, 0, kNoRetry), workload.no_retry_percent());
+    if (percent_chance(bits(number, 0, kOneNode), workload.one_node_percent())) {
       config.nodes = {config.nodes[number % config.nodes.size()]};
       config.forward = true;
       config.is_in_node = true;
     }
-    config.repeats_unknown = has_sessions_;
+    config.retry_if_maybe_applied = has_sessions_;
     client.client.emplace(config);
     client.links.resize(static_cast<size_t>(params_.nodes()));
     const auto lanes = prober ? 1 : static_cast<uint64_t>(workload.pipeline());
@@ -86,10 +86,10 @@ SimClients::SimClients(uint64_t seed, const Params& params,
       client.lanes.emplace_back().id.lane = number * kLanesPerClient + lane + 1;
     }
   }
-  for (const ClientOperation& operation : given) {
+  for (const ClientOperation& operation : given_operations) {
     clients_[static_cast<size_t>(operation.client())]
         .lanes[static_cast<size_t>(operation.lane())]
-        .given.push_back(operation);
+        .given_operations.push_back(operation);
   }
 }
 
@@ -109,17 +109,17 @@ void SimClients::schedule_next(uint32_t client, uint64_t lane_number) {
   const auto& workload = params_.workload();
   const Lane& lane = clients_[client].lanes[lane_number];
   const uint64_t operation = lane.id.sequence + 1;
-  if (!drawn_) {
-    if (lane.id.sequence == lane.given.size()) return;
-    const ClientOperation& next = lane.given[lane.id.sequence];
+  if (!has_random_operations_) {
+    if (lane.id.sequence == lane.given_operations.size()) return;
+    const ClientOperation& next = lane.given_operations[lane.id.sequence];
     const VirtualTime at(Duration(next.at_us() * 1000 + next.plus_ns()));
     queue_.push(std::max(at, queue_.now()), EventKind::kClientOperation, client, lane_number);
     return;
   }
   Duration pause(
-      static_cast<int64_t>(scale(bits(lane.id.lane, operation, kThink),
+      static_cast<int64_t>(scale(bits(lane.id.lane, operation, kThinkTime),
                                  static_cast<uint64_t>(workload.think_us_max()) * 1000)));
-  if (percent(bits(lane.id.lane, operation, kIdle), workload.idle_percent())) {
+  if (percent_chance(bits(lane.id.lane, operation, kIdle), workload.idle_percent())) {
     pause += ms(2 * workload.session_timeout_ms());
   }
   queue_.push(queue_.now() + pause, EventKind::kClientOperation, client, lane_number);
@@ -130,29 +130,29 @@ void SimClients::schedule_next(uint32_t client, uint64_t lane_number) {
 // the same on every call. If the run was given a fixed list of operations, the operation is looked
 // up there instead.
 void SimClients::choose(const OperationId& id, ClientOperation& operation) const {
-  if (!drawn_) {
+  if (!has_random_operations_) {
     const Lane& lane = clients_[client_of_lane(id.lane)].lanes[(id.lane - 1) % kLanesPerClient];
-    operation = lane.given[id.sequence - 1];
+    operation = lane.given_operations[id.sequence - 1];
     if (operation.get() || !has_sessions_) operation.clear_manner();
     return;
   }
   operation.Clear();
-  if (percent(bits(id.lane, id.sequence, kKind), params_.workload().get_percent())) {
-    work_.draw_query(bits(id.lane, id.sequence, kQuery), operation);
+  if (percent_chance(bits(id.lane, id.sequence, kKind), params_.workload().get_percent())) {
+    workload_.draw_query(bits(id.lane, id.sequence, kQuery), operation);
     return;
   }
-  work_.draw_command(id, operation);
+  workload_.draw_command(id, operation);
   if (has_sessions_) operation.set_manner(draw_manner(id));
 }
 
-std::vector<ClientOperation> SimClients::begun() const {
+std::vector<ClientOperation> SimClients::started_operations() const {
   std::vector<ClientOperation> all;
-  for (const Begun& begun : begun_) {
+  for (const StartedOperation& started : started_operations_) {
     ClientOperation& operation = all.emplace_back();
-    choose(begun.id, operation);
-    operation.set_client(client_of_lane(begun.id.lane));
-    const auto lane = static_cast<int64_t>((begun.id.lane - 1) % kLanesPerClient);
-    const int64_t at_ns = begun.at.time_since_epoch().count();
+    choose(started.id, operation);
+    operation.set_client(client_of_lane(started.id.lane));
+    const auto lane = static_cast<int64_t>((started.id.lane - 1) % kLanesPerClient);
+    const int64_t at_ns = started.at.time_since_epoch().count();
     operation.set_lane(lane);
     operation.set_at_us(at_ns / 1000);
     operation.set_plus_ns(at_ns % 1000);
@@ -167,44 +167,51 @@ std::vector<ClientOperation> SimClients::begun() const {
 
 ClientOperation::Manner SimClients::draw_manner(const OperationId& id) const {
   const auto& workload = params_.workload();
-  const auto one_in = [&](uint64_t what, int64_t share) {
-    return percent(draw(bits(id.lane, id.sequence, kHowToSend), what), share);
+  const auto is_chosen = [&](uint64_t what, int64_t share) {
+    return percent_chance(draw(bits(id.lane, id.sequence, kHowToSend), what), share);
   };
-  if (one_in(ClientOperation::KEYED, workload.keyed_percent())) return ClientOperation::KEYED;
-  if (one_in(ClientOperation::ASKED, workload.asked_percent())) return ClientOperation::ASKED;
-  if (one_in(ClientOperation::REUSED, workload.reuse_percent())) return ClientOperation::REUSED;
-  if (one_in(ClientOperation::GUESSED, workload.stranger_percent()))
+  if (is_chosen(ClientOperation::KEYED, workload.keyed_percent())) return ClientOperation::KEYED;
+  if (is_chosen(ClientOperation::ASKED, workload.asked_percent())) return ClientOperation::ASKED;
+  if (is_chosen(ClientOperation::REUSED, workload.reuse_percent())) return ClientOperation::REUSED;
+  if (is_chosen(ClientOperation::GUESSED, workload.stranger_percent())) {
     return ClientOperation::GUESSED;
-  if (one_in(ClientOperation::RESUMED, workload.resumed_percent())) return ClientOperation::RESUMED;
-  if (one_in(ClientOperation::PIPELINED, workload.pipelined_percent()))
+  }
+  if (is_chosen(ClientOperation::RESUMED, workload.resumed_percent())) {
+    return ClientOperation::RESUMED;
+  }
+  if (is_chosen(ClientOperation::PIPELINED, workload.pipelined_percent())) {
     return ClientOperation::PIPELINED;
+  }
   return ClientOperation::NUMBERED;
 }
 
 void SimClients::on_operation(uint32_t number, uint64_t lane_number) {
   SimClient& client = clients_[number];
   Lane& lane = client.lanes[lane_number];
-  if (lane.open) return resume(number, lane_number);
-  const auto limit =
-      drawn_ ? static_cast<uint64_t>(params_.workload().operations_max()) : lane.given.size();
+  if (lane.is_in_flight) return resume(number, lane_number);
+  const auto limit = has_random_operations_
+                         ? static_cast<uint64_t>(params_.workload().operations_max())
+                         : lane.given_operations.size();
   if (stopped_ || (limit > 0 && lane.id.sequence >= limit)) return;
-  const bool leaves =
-      percent(bits(lane.id.lane, lane.id.sequence, kLeave), params_.workload().leave_percent());
-  if (leaves && client.client->open_count() == 0) client.client->leave_session();
+  const bool leaves = percent_chance(bits(lane.id.lane, lane.id.sequence, kCloseSession),
+                                     params_.workload().leave_percent());
+  if (leaves && client.client->open_count() == 0) client.client->close_session();
   if (params_.raft().limits_ms() > 0) {
     // A real server can change the operation timeout at runtime. To test this, halve the timeout
     // for 25 % of the operations.
-    const int halves = percent(bits(lane.id.lane, lane.id.sequence, kHurry), 25) ? 1 : 2;
+    const int halves =
+        percent_chance(bits(lane.id.lane, lane.id.sequence, kHalveTimeout), 25) ? 1 : 2;
     client.client->set_timeouts(ms(params_.workload().attempt_timeout_ms()),
                                 ms(params_.workload().operation_timeout_ms()) * halves / 2);
   }
   ++lane.id.sequence;
   choose(lane.id, lane.operation);
-  lane.open = true;
+  lane.is_in_flight = true;
   lane.numbered = {};
-  begun_.push_back({queue_.now(), lane.id});
+  started_operations_.push_back({queue_.now(), lane.id});
   if (lane.operation.get()) {
-    client.client->start(now(), lane_number, Client::Query{work_.request(lane.id, lane.operation)});
+    client.client->start(now(), lane_number,
+                         Client::Query{workload_.request(lane.id, lane.operation)});
   } else {
     begin_command(number, lane_number);
   }
@@ -222,8 +229,8 @@ void SimClients::begin_command(uint32_t number, uint64_t lane_number) {
     client.client->start(now(), lane_number, Client::OpenSession{session_secret(lane)});
     return;
   }
-  if (lane.operation.manner() == ClientOperation::GUESSED) guess_session(number, lane);
-  Client::Execute request = as_request(client, lane);
+  if (lane.operation.manner() == ClientOperation::GUESSED) send_forged_command(number, lane);
+  Client::Execute request = build_request(client, lane);
   if (lane.operation.manner() == ClientOperation::ASKED) {
     send_once(
         number, lane,
@@ -237,12 +244,12 @@ void SimClients::begin_command(uint32_t number, uint64_t lane_number) {
 // Returns the bytes of the command that the client must send for its current operation,
 // `lane.operation`.
 Bytes SimClients::command_of(const Lane& lane) const {
-  return Bytes::passing(work_.request(lane.id, lane.operation));
+  return Bytes::short_lived(workload_.request(lane.id, lane.operation));
 }
 
 // Builds the request that the client sends to execute `lane.operation`.
 // REQUIRES: the operation is a command, not a read.
-Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
+Client::Execute SimClients::build_request(SimClient& client, Lane& lane) {
   Client::Execute execute{command_of(lane)};
   // These requests do not use a session, so they have no sequence number by which to recognise a
   // retry. Give them a random idempotency key instead.
@@ -266,29 +273,31 @@ Client::Execute SimClients::as_request(SimClient& client, Lane& lane) {
   }
   // A REUSED operation makes a deliberate mistake: it sends a new command with the sequence number
   // of an earlier one.
-  const ExecuteRequest& newest = client.newest;
+  const ExecuteRequest& newest_request = client.newest_request;
   // We want to test that the nodes reject a new command with an already used sequence number. For
   // that, the command must differ from the one last sent with this number. Otherwise, it would just
   // be a valid retry.
-  const bool differs = !client.newest_reused && newest.command.view() != execute.command.view();
-  if (lane.operation.manner() == ClientOperation::REUSED && newest.sequence != 0 && differs) {
+  const bool differs =
+      !client.newest_reused && newest_request.command.view() != execute.command.view();
+  if (lane.operation.manner() == ClientOperation::REUSED && newest_request.sequence != 0 &&
+      differs) {
     client.newest_reused = true;
-    execute.identity =
-        Client::Execute::Numbered{newest.session, newest.sequence, newest.first_outstanding};
+    execute.identity = Client::Execute::Numbered{newest_request.session, newest_request.sequence,
+                                                 newest_request.first_outstanding};
   }
   return execute;
 }
 
 // Simulates an attacker who sends a command in the client's session, with the right session number
 // and sequence number but a wrong secret. The nodes must reject it.
-void SimClients::guess_session(uint32_t number, const Lane& lane) {
-  const ExecuteRequest& newest = clients_[number].newest;
-  ExecuteRequest guess = newest;
+void SimClients::send_forged_command(uint32_t number, const Lane& lane) {
+  const ExecuteRequest& newest_request = clients_[number].newest_request;
+  ExecuteRequest guess = newest_request;
   guess.session.secret.low ^= 1;
   ++guess.sequence;
   // The nodes must reject this forged request. Give it a command that changes the state, so that
   // the simulator notices if a buggy node executes it anyway.
-  guess.command = Bytes::passing(work_.forged_command(lane.operation));
+  guess.command = Bytes::short_lived(workload_.forged_command(lane.operation));
   send_once(number, lane, std::move(guess));
 }
 
@@ -308,7 +317,7 @@ void SimClients::send_and_restart(uint32_t number, uint64_t lane_number) {
   const uint64_t sequence = client.kept_next_sequence++;
   uint64_t first_outstanding = sequence;
   for (const Lane& other : client.lanes) {
-    if (!other.open || other.numbered.session != client.kept_session) continue;
+    if (!other.is_in_flight || other.numbered.session != client.kept_session) continue;
     first_outstanding = std::min(first_outstanding, other.numbered.sequence);
   }
   lane.numbered = {client.kept_session, sequence, first_outstanding};
@@ -329,7 +338,7 @@ void SimClients::send_and_restart(uint32_t number, uint64_t lane_number) {
 void SimClients::resume(uint32_t number, uint64_t lane_number) {
   SimClient& client = clients_[number];
   const Lane& lane = client.lanes[lane_number];
-  const bool asks = percent(bits(lane.id.lane, lane.id.sequence, kAsk), 50);
+  const bool asks = percent_chance(bits(lane.id.lane, lane.id.sequence, kAskOutcome), 50);
   client.client->start(now(), lane_number,
                        Client::Execute{asks ? Bytes() : command_of(lane), lane.numbered});
   flush(number);
@@ -355,7 +364,7 @@ void SimClients::probe(Duration limit, std::vector<NodeId> nodes) {
   config.attempt_timeout = 2 * ms(params_.raft().election_timeout_ms());
   config.operation_timeout = limit;
   config.backoff = ms(std::max<int64_t>(1, params_.raft().election_timeout_ms() / 10));
-  config.repeats_unknown = has_sessions_;
+  config.retry_if_maybe_applied = has_sessions_;
   client.client.emplace(config);
   begin_probe();
   flush(number);
@@ -366,9 +375,9 @@ void SimClients::begin_probe() {
   Lane& lane = client.lanes[0];
   ++lane.id.sequence;
   lane.operation.Clear();
-  work_.choose_probe(lane.operation);
-  lane.open = true;
-  client.client->start(now(), 0, as_request(client, lane));
+  workload_.choose_probe(lane.operation);
+  lane.is_in_flight = true;
+  client.client->start(now(), 0, build_request(client, lane));
 }
 
 void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
@@ -392,37 +401,38 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
 // decision.
 void SimClients::check_expired(SimClient& client, const SessionId& own_session, LogIndex index) {
   const auto& sends = client.client->sends();
-  const bool left = std::any_of(sends.begin(), sends.end(), [](const Client::Send& send) {
-    return std::holds_alternative<CloseSessionRequest>(send.request.operation);
-  });
-  // A client gives up its session in two cases: it closes the session itself (`left`), or a node
-  // says that the session has expired.
-  const bool was_told_expired = !left && client.client->session() != own_session;
+  const bool is_closing_session =
+      std::any_of(sends.begin(), sends.end(), [](const Client::Send& send) {
+        return std::holds_alternative<CloseSessionRequest>(send.request.operation);
+      });
+  // A client gives up its session in two cases: it closes the session itself
+  // (`is_closing_session`), or a node says that the session has expired.
+  const bool was_told_expired = !is_closing_session && client.client->session() != own_session;
   // A node has told the client that its session has expired. Report a bug if the session is in fact
   // still open.
-  if (was_told_expired) oracles_.on_expired(own_session, index);
+  if (was_told_expired) oracles_.on_session_expired(own_session, index);
   // Some commands use a second session, which the client keeps across restarts. If such a command
   // failed with "session expired", check that its session has really expired.
-  for (const Client::Done& done : client.client->dones()) {
+  for (const Client::Done& done : client.client->results()) {
     if (done.reason != Reason::kExpired) continue;
     const SessionId& session = client.lanes[done.operation_id].numbered.session;
-    oracles_.on_expired(session, index);
+    oracles_.on_session_expired(session, index);
     if (session == client.kept_session) client.kept_session = {};
   }
 }
 
 void SimClients::on_refused(uint32_t client, NodeId node) {
-  if (std::exchange(clients_[client].links[node.value() - 1].breaking, true)) return;
-  queue_.push(queue_.now() + network_.plain_latency(), EventKind::kClientBroken, client,
-              node.value());
+  if (std::exchange(clients_[client].links[node.value() - 1].is_break_pending, true)) return;
+  queue_.push(queue_.now() + network_.normal_latency_max(), EventKind::kClientConnectionLost,
+              client, node.value());
 }
 
-void SimClients::on_broken(uint32_t client, NodeId node) {
+void SimClients::on_connection_lost(uint32_t client, NodeId node) {
   Link& link = clients_[client].links[node.value() - 1];
-  link.breaking = false;
-  link.refuses = percent(draw(bits(client, ++link.broken_count, kUnreached), node.value()),
-                         params_.workload().unreached_percent());
-  clients_[client].client->on_broken(now(), node);
+  link.is_break_pending = false;
+  link.refuses = percent_chance(draw(bits(client, ++link.broken_count, kUnreached), node.value()),
+                                params_.workload().unreached_percent());
+  clients_[client].client->on_connection_lost(now(), node);
   flush(client);
 }
 
@@ -458,13 +468,13 @@ void SimClients::on_node_down(NodeId node, uint64_t crash_number) {
 // Client does no I/O itself, so call this after every call of a Client method.
 void SimClients::flush(uint32_t number) {
   SimClient& client = clients_[number];
-  while (!client.client->sends().empty() || !client.client->dones().empty()) {
+  while (!client.client->sends().empty() || !client.client->results().empty()) {
     std::set<NodeId> unreached;
     for (Client::Send& send : client.client->sends()) {
       const auto* execute = std::get_if<ExecuteRequest>(&send.request.operation);
       const bool is_own = execute != nullptr && execute->session == client.client->session();
-      if (is_own && is_later(*execute, client.newest)) {
-        client.newest = *execute;
+      if (is_own && is_later(*execute, client.newest_request)) {
+        client.newest_request = *execute;
         client.newest_reused = false;
       }
       if (client.links[send.to.value() - 1].refuses) {
@@ -476,9 +486,9 @@ void SimClients::flush(uint32_t number) {
     client.client->sends().clear();
     for (const NodeId node : unreached) {
       client.links[node.value() - 1].refuses = false;
-      client.client->on_unreached(now(), node);
+      client.client->on_connect_failed(now(), node);
     }
-    for (Client::Done& done : std::exchange(client.client->dones(), {})) {
+    for (Client::Done& done : std::exchange(client.client->results(), {})) {
       Lane& lane = client.lanes[done.operation_id];
       if (opens_session(lane)) {
         if (done.outcome == Outcome::kOk) {
@@ -557,7 +567,7 @@ void SimClients::count(Operation::Status status) {
 }
 
 void SimClients::record(Client::Done& done, Lane& lane) {
-  lane.open = false;
+  lane.is_in_flight = false;
   const std::optional<Time> originally_sent_at = std::exchange(lane.originally_sent_at, {});
   const std::optional<Time> first_sent_at =
       originally_sent_at ? originally_sent_at : done.first_sent_at;
@@ -568,28 +578,28 @@ void SimClients::record(Client::Done& done, Lane& lane) {
   // may have succeeded. So the outcome is unknown.
   const bool undecided = originally_sent_at &&
                          (done.outcome == Outcome::kNotApplied || done.reason == Reason::kExpired);
-  count(work_.record(lane.id, lane.operation,
-                     {.status = undecided ? Operation::Status::kUnknown : status_of(done),
-                      .invoke_ns = first_sent_at->time_since_epoch().count(),
-                      .return_ns = queue_.now().time_since_epoch().count(),
-                      .index = done.index,
-                      .reply = std::move(done.reply)}));
+  count(workload_.record(lane.id, lane.operation,
+                         {.status = undecided ? Operation::Status::kUnknown : status_of(done),
+                          .invoke_ns = first_sent_at->time_since_epoch().count(),
+                          .return_ns = queue_.now().time_since_epoch().count(),
+                          .index = done.index,
+                          .reply = std::move(done.reply)}));
 }
 
 void SimClients::finish() {
   for (SimClient& client : clients_) {
     for (Lane& lane : client.lanes) {
-      if (!lane.open) continue;
+      if (!lane.is_in_flight) continue;
       const uint64_t operation_id = static_cast<uint64_t>(&lane - client.lanes.data());
       const std::optional<Time> sent_at = lane.originally_sent_at
                                               ? lane.originally_sent_at
                                               : client.client->first_sent_at(operation_id);
-      lane.open = false;
+      lane.is_in_flight = false;
       // If the client never sent a request for this operation, the operation cannot have had an
       // effect, and need not be recorded.
       if (!sent_at || opens_session(lane)) continue;
-      count(work_.record(lane.id, lane.operation,
-                         {.invoke_ns = sent_at->time_since_epoch().count()}));
+      count(workload_.record(lane.id, lane.operation,
+                             {.invoke_ns = sent_at->time_since_epoch().count()}));
     }
   }
 }

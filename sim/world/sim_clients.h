@@ -41,16 +41,16 @@ class SimClients {
   // highest number. In the liveness phase, the prober sends one command to test whether the nodes
   // can still commit entries.
   //
-  // If `given` is not empty, the clients execute these operations instead of random ones. Each
-  // operation names its client and its lane. A lane executes one operation at a time, and a client
-  // can have several lanes.
+  // If `given_operations` is not empty, the clients execute these operations instead of random
+  // ones. Each operation names its client and its lane. A lane executes one operation at a time,
+  // and a client can have several lanes.
   //
   // If `has_sessions` is false, the nodes cannot recognise a repeated command. The clients then
   // open no sessions, and never repeat a command that may have been executed.
-  // REQUIRES: the clients and lanes in `given` exist.
-  SimClients(uint64_t seed, const Params& params, const std::vector<ClientOperation>& given,
-             EventQueue& queue, SimNetwork& network, Oracles& oracles, Workload& work,
-             bool has_sessions);
+  // REQUIRES: the clients and lanes in `given_operations` exist.
+  SimClients(uint64_t seed, const Params& params,
+             const std::vector<ClientOperation>& given_operations, EventQueue& queue,
+             SimNetwork& network, Oracles& oracles, Workload& work, bool has_sessions);
 
   // Starts the clients by scheduling their first operations. Skips the last client, which is
   // reserved for a final health check of the cluster.
@@ -65,7 +65,7 @@ class SimClients {
   bool probe_done() const { return probe_done_; }
 
   void on_receive(uint32_t client, const Envelope& envelope);
-  void on_broken(uint32_t client, NodeId node);
+  void on_connection_lost(uint32_t client, NodeId node);
   // Call this when a client has sent a request to a node that is down. After a short delay, the
   // client notices that its connection is broken.
   void on_refused(uint32_t client, NodeId node);
@@ -98,7 +98,7 @@ class SimClients {
   const Counts& counts() const { return counts_; }
   // Returns the operations that the clients have started so far, oldest first. Another run can
   // replay them by passing this list to the constructor.
-  std::vector<ClientOperation> begun() const;
+  std::vector<ClientOperation> started_operations() const;
   // The number of clients, including the prober.
   uint32_t client_count() const { return static_cast<uint32_t>(clients_.size()); }
 
@@ -109,7 +109,7 @@ class SimClients {
     // The id of the operation that is running now, or that ran last.
     OperationId id;
     // True while `operation` is in flight.
-    bool open = false;
+    bool is_in_flight = false;
     ClientOperation operation;
     // The current command's idempotency key, if it has one. A retry carries the same key, so that
     // the nodes do not execute the command twice.
@@ -122,13 +122,13 @@ class SimClients {
     std::optional<Time> originally_sent_at;
     // The operations that this simulated client thread must execute, in order. Empty if the run
     // chooses its operations at random.
-    std::vector<ClientOperation> given;
+    std::vector<ClientOperation> given_operations;
   };
   // The connection from a client to one node.
   struct Link {
     // True if the connection is broken, but the client has not noticed yet. The event in which it
     // will notice is already scheduled.
-    bool breaking = false;
+    bool is_break_pending = false;
     // Simulates a refused connection. If true, the client's next requests to this node are dropped,
     // and the client is told that it could not reach the node.
     bool refuses = false;
@@ -139,7 +139,7 @@ class SimClients {
     std::vector<Lane> lanes;
     // The newest request in the client's main session. The client sometimes sends a different
     // command with the same sequence number, to test that the nodes reject it.
-    ExecuteRequest newest;
+    ExecuteRequest newest_request;
     // True if the client has already reused its newest sequence number for a different command. It
     // makes this deliberate mistake at most once per number, to test the nodes.
     bool newest_reused = false;
@@ -156,7 +156,7 @@ class SimClients {
     uint64_t timer_generation = 0;
     std::vector<Link> links;  // one for each node
   };
-  struct Begun {
+  struct StartedOperation {
     VirtualTime at;
     OperationId id;
   };
@@ -169,8 +169,8 @@ class SimClients {
   void begin_probe();
   void begin_command(uint32_t client, uint64_t lane);
   Bytes command_of(const Lane& lane) const;
-  Client::Execute as_request(SimClient& client, Lane& lane);
-  void guess_session(uint32_t client, const Lane& lane);
+  Client::Execute build_request(SimClient& client, Lane& lane);
+  void send_forged_command(uint32_t client, const Lane& lane);
   // To test a restart, a client opens a session, sends a command, restarts, and resumes the
   // session. Returns true if `lane` is at the first of these steps.
   static bool opens_session(const Lane& lane) {
@@ -194,16 +194,16 @@ class SimClients {
   EventQueue& queue_;
   SimNetwork& network_;
   Oracles& oracles_;
-  Workload& work_;
+  Workload& workload_;
   const bool has_sessions_;
   std::vector<SimClient> clients_;
   bool stopped_ = false;
   bool probe_done_ = false;
   // True if the clients choose their operations at random. False if the run was given a list of
   // operations.
-  const bool drawn_;
+  const bool has_random_operations_;
   Counts counts_;
-  std::vector<Begun> begun_;
+  std::vector<StartedOperation> started_operations_;
 };
 
 }  // namespace tally::sim

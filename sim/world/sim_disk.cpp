@@ -41,17 +41,19 @@ uint64_t SimDisk::hash_name(std::string_view name) {
 }
 
 uint32_t SimDisk::find(std::string_view name) const {
-  if (found_ < names_.size() && names_[found_].name == name) return names_[found_].file;
+  if (last_lookup_ < names_.size() && names_[last_lookup_].name == name) {
+    return names_[last_lookup_].file;
+  }
   for (uint32_t i = 0; i < names_.size(); ++i) {
     if (names_[i].name == name) {
-      found_ = i;
+      last_lookup_ = i;
       return names_[i].file;
     }
   }
   return kNone;
 }
 
-uint32_t SimDisk::take_file(std::string_view name) {
+uint32_t SimDisk::allocate_file(std::string_view name) {
   uint32_t slot = 0;
   while (slot < files_.size() && files_[slot].used) ++slot;
   if (slot == files_.size()) files_.emplace_back();
@@ -66,26 +68,26 @@ uint32_t SimDisk::take_file(std::string_view name) {
 // Frees the memory of deleted files. A file is kept as long as a disk call is using it, or as long
 // as a power loss could bring it back.
 void SimDisk::free_unreferenced_files() {
-  if (!names_dropped_) return;
-  names_dropped_ = false;
+  if (!may_have_deleted_files_) return;
+  may_have_deleted_files_ = false;
   for (uint32_t slot = 0; slot < files_.size(); ++slot) {
     File& file = files_[slot];
     if (!file.used) continue;
     const auto refers = [slot](const auto& entry) { return entry.file == slot; };
     if (std::any_of(names_.begin(), names_.end(), refers)) continue;
-    if (std::any_of(media_names_.begin(), media_names_.end(), refers)) continue;
+    if (std::any_of(durable_names_.begin(), durable_names_.end(), refers)) continue;
     if (file.first_op != kNone || std::any_of(name_changes_.begin(), name_changes_.end(), refers)) {
       // It is too early to free this deleted file, because pending operations still use it.
       // Remember that there is still something to clean up.
-      names_dropped_ = true;
+      may_have_deleted_files_ = true;
       continue;
     }
     used_bytes_ -= file.size;
     file.used = false;
     file.media.clear();
-    file.newest_offset = 0;
-    file.struck_end = 0;
-    file.spoiled.clear();
+    file.newest_write_offset = 0;
+    file.damage_end = 0;
+    file.unreadable_sectors.clear();
     file.dirty.clear();
     file.dirty_data.clear();
   }
@@ -104,13 +106,13 @@ void SimDisk::change_name(const NameChange& change, std::vector<Name>& names) {
     const auto replaced = position(change.target);
     if (replaced != names.end() && replaced->file != change.file) {
       names.erase(replaced);
-      names_dropped_ = true;
+      may_have_deleted_files_ = true;
     }
     position(change.name)->name = change.target;
     return;
   }
   names.erase(position(change.name));
-  names_dropped_ = true;
+  may_have_deleted_files_ = true;
 }
 
 void SimDisk::add_name_change(DiskCall call, std::string_view name, std::string_view target,
@@ -127,7 +129,7 @@ void SimDisk::add_name_change(DiskCall call, std::string_view name, std::string_
 // Returns how many directory changes, such as renames, would become durable if the directory were
 // synced now. These are the unsynced changes that have completed. Changes that are still in
 // progress do not count.
-size_t SimDisk::completed_names() const {
+size_t SimDisk::completed_name_change_count() const {
   // Count the completed changes. They are all at the front of the list, because changes complete in
   // order.
   size_t count = 0;
@@ -138,7 +140,7 @@ size_t SimDisk::completed_names() const {
 void SimDisk::make_names_durable(uint64_t covered) {
   if (covered <= names_ordinal_) return;
   const size_t count = static_cast<size_t>(covered - names_ordinal_);
-  for (size_t i = 0; i < count; ++i) change_name(name_changes_[i], media_names_);
+  for (size_t i = 0; i < count; ++i) change_name(name_changes_[i], durable_names_);
   name_changes_.erase(name_changes_.begin(),
                       name_changes_.begin() + static_cast<std::ptrdiff_t>(count));
   names_ordinal_ = covered;
@@ -171,12 +173,12 @@ DiskStatus SimDisk::read_file(uint32_t slot, uint64_t offset, size_t length,
   const File& file = files_[slot];
   if (offset >= file.size) return DiskStatus::kOk;
   const uint64_t end = offset + std::min<uint64_t>(length, file.size - offset);
-  if (is_spoiled(file, offset, end)) return DiskStatus::kIoError;
+  if (is_unreadable(file, offset, end)) return DiskStatus::kIoError;
   out.resize(end - offset);
-  copy_shared(file.media, 0, offset, end, out.data());
+  copy_overlap(file.media, 0, offset, end, out.data());
   for (const Dirty& dirty : file.dirty) {
     const std::string_view data(file.dirty_data.data() + dirty.data, dirty.bytes);
-    copy_shared(data, dirty.offset, offset, end, out.data());
+    copy_overlap(data, dirty.offset, offset, end, out.data());
   }
   return DiskStatus::kOk;
 }
@@ -188,7 +190,7 @@ bool SimDisk::lock() {
   for (File& file : files_) {
     if (file.used) make_durable(file, file.ordinal);
   }
-  make_names_durable(names_ordinal_ + completed_names());
+  make_names_durable(names_ordinal_ + completed_name_change_count());
   return true;
 }
 
@@ -214,7 +216,7 @@ uint64_t SimDisk::free_bytes() {
 
 // Begins a call that changes the disk, such as a write or a sync. Returns false if the host has
 // crashed. The caller must then skip the call.
-bool SimDisk::begin(DiskCall call, std::string_view name, uint32_t slot, DiskStatus& status) {
+bool SimDisk::begin_call(DiskCall call, std::string_view name, uint32_t slot, DiskStatus& status) {
   if (frozen_) return false;
   host_.disk_point(is_sync(call) ? DiskPoint::kBeforeSync : DiskPoint::kBeforeWrite, name);
   if (frozen_) return false;
@@ -226,7 +228,7 @@ bool SimDisk::begin(DiskCall call, std::string_view name, uint32_t slot, DiskSta
   // the directory's counter.
   const uint64_t ordinal = has_file ? files_[slot].ordinal++ : directory_ordinal_++;
   // Give the simulator a chance to inject an error into this disk call.
-  if (faults_asked_ && status == DiskStatus::kOk) status = host_.disk_fault(call, key, ordinal);
+  if (faults_enabled_ && status == DiskStatus::kOk) status = host_.disk_fault(call, key, ordinal);
   if (is_sync(call) && sync_fails_ && status == DiskStatus::kOk) {
     sync_fails_ = false;
     status = DiskStatus::kIoError;
@@ -252,9 +254,9 @@ void SimDisk::start_read(std::string_view name, uint64_t offset, size_t length, 
 
 void SimDisk::create(std::string_view name, DiskToken token) {
   DiskStatus status = find(name) == kNone ? DiskStatus::kOk : DiskStatus::kExists;
-  if (!begin(DiskCall::kCreate, name, kNone, status)) return;
+  if (!begin_call(DiskCall::kCreate, name, kNone, status)) return;
   if (status == DiskStatus::kOk) {
-    add_name_change(DiskCall::kCreate, name, {}, take_file(name));
+    add_name_change(DiskCall::kCreate, name, {}, allocate_file(name));
   }
   enqueue(DiskCall::kCreate, kNone, token, status, 0);
 }
@@ -262,7 +264,7 @@ void SimDisk::create(std::string_view name, DiskToken token) {
 void SimDisk::rename(std::string_view from, std::string_view to, DiskToken token) {
   const uint32_t slot = find(from);
   DiskStatus status = slot == kNone ? DiskStatus::kNotFound : DiskStatus::kOk;
-  if (!begin(DiskCall::kRename, from, kNone, status)) return;
+  if (!begin_call(DiskCall::kRename, from, kNone, status)) return;
   if (status == DiskStatus::kOk) {
     add_name_change(DiskCall::kRename, from, to, slot);
     files_[slot].name = to;
@@ -274,15 +276,16 @@ void SimDisk::rename(std::string_view from, std::string_view to, DiskToken token
 void SimDisk::remove(std::string_view name, DiskToken token) {
   const uint32_t slot = find(name);
   DiskStatus status = slot == kNone ? DiskStatus::kNotFound : DiskStatus::kOk;
-  if (!begin(DiskCall::kRemove, name, kNone, status)) return;
+  if (!begin_call(DiskCall::kRemove, name, kNone, status)) return;
   if (status == DiskStatus::kOk) add_name_change(DiskCall::kRemove, name, {}, slot);
   enqueue(DiskCall::kRemove, kNone, token, status, 0);
 }
 
 void SimDisk::sync_directory(DiskToken token) {
   DiskStatus status = DiskStatus::kOk;
-  if (!begin(DiskCall::kSyncDirectory, {}, kNone, status)) return;
-  enqueue(DiskCall::kSyncDirectory, kNone, token, status, names_ordinal_ + completed_names());
+  if (!begin_call(DiskCall::kSyncDirectory, {}, kNone, status)) return;
+  enqueue(DiskCall::kSyncDirectory, kNone, token, status,
+          names_ordinal_ + completed_name_change_count());
 }
 
 void SimDisk::write(std::string_view name, uint64_t offset, std::span<const std::byte> data,
@@ -297,7 +300,7 @@ void SimDisk::write(std::string_view name, uint64_t offset, std::span<const std:
     bytes = room_end > offset ? room_end - offset : 0;
   }
   const bool full = status == DiskStatus::kNoSpace;
-  if (!begin(DiskCall::kWrite, name, slot, status)) return;
+  if (!begin_call(DiskCall::kWrite, name, slot, status)) return;
   if (status == DiskStatus::kOk || (full && bytes > 0)) {
     File& file = files_[slot];
     file.dirty_data.append(reinterpret_cast<const char*>(data.data()), bytes);
@@ -312,7 +315,7 @@ void SimDisk::truncate(std::string_view name, uint64_t size, DiskToken token) {
   if (slot != kNone && size > files_[slot].size && size - files_[slot].size > free_bytes()) {
     status = DiskStatus::kNoSpace;
   }
-  if (!begin(DiskCall::kTruncate, name, slot, status)) return;
+  if (!begin_call(DiskCall::kTruncate, name, slot, status)) return;
   if (status == DiskStatus::kOk) {
     // Treat the truncation as a write of zeros over the bytes that are cut off. These bytes must
     // read as zeros if the file is extended again later.
@@ -327,7 +330,7 @@ void SimDisk::truncate(std::string_view name, uint64_t size, DiskToken token) {
 void SimDisk::sync(std::string_view name, DiskToken token) {
   const uint32_t slot = find(name);
   DiskStatus status = slot == kNone ? DiskStatus::kNotFound : DiskStatus::kOk;
-  if (!begin(DiskCall::kSync, name, slot, status)) return;
+  if (!begin_call(DiskCall::kSync, name, slot, status)) return;
   // Work out which writes this sync will make durable: those that had completed when sync() was
   // called.
   uint64_t covered = 0;
@@ -343,8 +346,8 @@ void SimDisk::sync(std::string_view name, DiskToken token) {
 }
 
 // Records a write or truncation as unsynced, so that a simulated crash can still undo it.
-// REQUIRES: the caller has just numbered this change with SimDisk::begin(), and appended its data
-// to file.dirty_data.
+// REQUIRES: the caller has just numbered this change with SimDisk::begin_call(), and appended its
+// data to file.dirty_data.
 void SimDisk::add_dirty(File& file, uint64_t offset, uint64_t bytes, uint64_t size_after,
                         bool is_write) {
   Dirty dirty;
@@ -416,14 +419,16 @@ void SimDisk::schedule(uint32_t slot) {
 void SimDisk::set_stalled(bool stalled) {
   stalled_ = stalled;
   if (stalled) return;
-  for (const uint64_t op_id : std::exchange(held_, {})) host_.disk_schedule(op_id, Duration(0));
+  for (const uint64_t op_id : std::exchange(stalled_op_ids_, {})) {
+    host_.disk_schedule(op_id, Duration(0));
+  }
 }
 
 void SimDisk::complete(uint64_t op_id) {
   const uint32_t slot = static_cast<uint32_t>(op_id & kSlotMask);
   if (frozen_ || slot >= ops_.size() || ops_[slot].id != op_id) return;
   if (stalled_) {
-    held_.push_back(op_id);
+    stalled_op_ids_.push_back(op_id);
     return;
   }
   const Op op = ops_[slot];
@@ -443,7 +448,8 @@ void SimDisk::complete(uint64_t op_id) {
   if (op.file != kNone) {
     File& file = files_[op.file];
     if (op.call == DiskCall::kSync) {
-      op.status == DiskStatus::kOk ? make_durable(file, op.covered) : settle(file, op.covered);
+      op.status == DiskStatus::kOk ? make_durable(file, op.covered)
+                                   : persist_random_sectors(file, op.covered);
     } else {
       const auto dirty = std::ranges::lower_bound(file.dirty, op.ordinal, {}, &Dirty::ordinal);
       if (dirty != file.dirty.end() && dirty->ordinal == op.ordinal) dirty->completed = true;
@@ -454,7 +460,7 @@ void SimDisk::complete(uint64_t op_id) {
     } else {
       // A create, rename or remove has finished. These calls finish in order, so mark the oldest
       // unfinished one as completed.
-      name_changes_[completed_names()].completed = true;
+      name_changes_[completed_name_change_count()].completed = true;
     }
   }
 

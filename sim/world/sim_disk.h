@@ -146,7 +146,7 @@ class SimDiskHost {
   // writes that survive a crash by luck.
   virtual void disk_synced(std::string_view file, uint64_t offset, std::string_view bytes) = 0;
   // Asks the host whether a disk call should fail. Returns the error that the call should report,
-  // or kOk to let it succeed. SimDisk asks only after set_faults(true).
+  // or kOk to let it succeed. SimDisk asks only after set_faults_enabled(true).
   virtual DiskStatus disk_fault(DiskCall call, uint64_t file_key, uint64_t ordinal) {
     static_cast<void>(call), static_cast<void>(file_key), static_cast<void>(ordinal);
     return DiskStatus::kOk;
@@ -201,7 +201,7 @@ class SimDisk final : public Disk {
   void set_capacity(uint64_t bytes) { capacity_bytes_ = bytes; }
   // Switches simulated failures of disk calls on (true) or off (false). While they are on, the disk
   // asks SimDiskHost::disk_fault() whether a call should fail.
-  void set_faults(bool asked) { faults_asked_ = asked; }
+  void set_faults_enabled(bool enabled) { faults_enabled_ = enabled; }
   // While the disk is stalled, no call completes. When the stall ends, the calls that should have
   // completed in the meantime do so in their original order.
   void set_stalled(bool stalled);
@@ -223,13 +223,13 @@ class SimDisk final : public Disk {
 
   // Simulates bit rot by flipping one bit on the disk. The bit's position is computed from `place`,
   // which can be any number: a value that is too large wraps around.
-  std::string rot(uint64_t place, std::string_view prefix);
+  std::string flip_bit(uint64_t place, std::string_view prefix);
   // A faulty disk may write data to the wrong sector. To simulate this, copy one sector over
   // another, and fill the original with zeros. Both sectors are computed from the random number
   // `place`.
-  std::string misdirect(uint64_t place, std::string_view prefix);
+  std::string misdirect_write(uint64_t place, std::string_view prefix);
   // Makes one sector unreadable. `place` selects the sector.
-  std::string spoil(uint64_t place, std::string_view prefix);
+  std::string make_unreadable(uint64_t place, std::string_view prefix);
 
   // Completes a disk call at its scheduled time. Does nothing if the call no longer exists, because
   // the node was killed or the host has crashed since then.
@@ -256,21 +256,21 @@ class SimDisk final : public Disk {
   void restore(const Files& files);
   // Simulates the loss of a write that was already durable, by filling the given range with zeros.
   // REQUIRES: nothing uses the disk, and the file is durable and contains this range.
-  void lose(std::string_view file, uint64_t offset, uint64_t bytes);
+  void lose_range(std::string_view file, uint64_t offset, uint64_t bytes);
 
   // Returns the durable content of a file, or nullopt if no file with this name is durable. The
   // result is valid until the next call on this object.
   std::optional<std::string_view> media(std::string_view file) const;
   // Returns the offset just after the last damaged byte in `file`, or 0 if the file was never
   // damaged.
-  uint64_t struck_end(std::string_view file) const;
+  uint64_t damage_end(std::string_view file) const;
   // Returns the names of all durable files, sorted.
-  std::vector<std::string> media_list() const;
+  std::vector<std::string> durable_file_names() const;
   // Returns true if there is a durable file for which `is_wanted(name)` is true. This is faster
-  // than searching media_list(), because it copies no names.
+  // than searching durable_file_names(), because it copies no names.
   template <class IsWanted>
-  bool has_media_file(IsWanted is_wanted) const {
-    return std::any_of(media_names_.begin(), media_names_.end(),
+  bool has_durable_file(IsWanted is_wanted) const {
+    return std::any_of(durable_names_.begin(), durable_names_.end(),
                        [&](const Name& entry) { return is_wanted(entry.name); });
   }
   // What was lost in crashes and failed syncs since the beginning of the run, for statistics.
@@ -312,12 +312,12 @@ class SimDisk final : public Disk {
     // The offset at which the file's newest durable write starts. The simulator damages only bytes
     // before this offset, because a node would mistake damage in the newest write for a write that
     // a crash left unfinished.
-    uint64_t newest_offset = 0;
+    uint64_t newest_write_offset = 0;
     // The offset just after the last byte that was ever damaged, or 0 if the file was never
     // damaged.
-    uint64_t struck_end = 0;
+    uint64_t damage_end = 0;
     // The numbers of the sectors that cannot be read, sorted.
-    std::vector<uint64_t> spoiled;
+    std::vector<uint64_t> unreadable_sectors;
     // The writes and truncations that are not synced yet, in the order in which they were made.
     std::vector<Dirty> dirty;
     // One shared buffer for the bytes of all unsynced changes to this file, oldest first.
@@ -370,41 +370,43 @@ class SimDisk final : public Disk {
   static uint64_t hash_name(std::string_view name);
   // `bytes` holds file data that starts at offset `from`. `out` is a buffer for the file range
   // [begin, end). This function copies the part of `bytes` that falls within that range.
-  static void copy_shared(std::string_view bytes, uint64_t from, uint64_t begin, uint64_t end,
-                          char* out);
+  static void copy_overlap(std::string_view bytes, uint64_t from, uint64_t begin, uint64_t end,
+                           char* out);
   uint32_t find(std::string_view name) const;
-  uint32_t take_file(std::string_view name);
+  uint32_t allocate_file(std::string_view name);
   void free_unreferenced_files();
-  bool begin(DiskCall call, std::string_view name, uint32_t slot, DiskStatus& status);
+  bool begin_call(DiskCall call, std::string_view name, uint32_t slot, DiskStatus& status);
   DiskStatus read_file(uint32_t slot, uint64_t offset, size_t length, std::string& out) const;
   uint32_t enqueue(DiskCall call, uint32_t file, DiskToken token, DiskStatus status,
                    uint64_t covered);
   void schedule(uint32_t slot);
   // The position of the byte that a fault will damage. `file` is kNone if no suitable byte exists,
   // for example because the disk is empty.
-  struct Spot {
+  struct DamagePosition {
     uint32_t file = kNone;
     uint64_t offset = 0;
   };
-  Spot spot(uint64_t place, std::string_view prefix) const;
+  DamagePosition choose_damage_position(uint64_t place, std::string_view prefix) const;
   // Remembers where the last damaged byte of `file` is. Call this after damaging some bytes, with
   // `end` set to the offset just after them.
-  static void strike(File& file, uint64_t end) { file.struck_end = std::max(file.struck_end, end); }
+  static void record_damage(File& file, uint64_t end) {
+    file.damage_end = std::max(file.damage_end, end);
+  }
   // Returns true if the range [begin, end) overlaps an unreadable sector.
-  bool is_spoiled(const File& file, uint64_t begin, uint64_t end) const;
+  bool is_unreadable(const File& file, uint64_t begin, uint64_t end) const;
   // Makes any unreadable sectors in the byte range [begin, end) readable. Called when the range is
   // overwritten, because a write makes a bad sector usable again.
-  void mend(File& file, uint64_t begin, uint64_t end);
+  void make_readable(File& file, uint64_t begin, uint64_t end);
   void add_dirty(File& file, uint64_t offset, uint64_t bytes, uint64_t size_after, bool is_write);
   void make_durable(File& file, uint64_t covered);
-  void settle(File& file, uint64_t covered);
+  void persist_random_sectors(File& file, uint64_t covered);
   void apply_sector(File& file, const Dirty& dirty, uint64_t sector);
   void count_losses(const File& file, size_t count);
   void drop_dirty(File& file, size_t count);
   void change_name(const NameChange& change, std::vector<Name>& names);
   void add_name_change(DiskCall call, std::string_view name, std::string_view target,
                        uint32_t file);
-  size_t completed_names() const;
+  size_t completed_name_change_count() const;
   void make_names_durable(uint64_t covered);
 
   SimDiskHost& host_;
@@ -414,13 +416,13 @@ class SimDisk final : public Disk {
   uint64_t capacity_bytes_ = UINT64_MAX;
   // The size of all files together, as the node sees them.
   uint64_t used_bytes_ = 0;
-  bool faults_asked_ = false;
+  bool faults_enabled_ = false;
   bool frozen_ = false;
   bool stalled_ = false;
   bool sync_fails_ = false;
   // The ids of the calls that should have completed while the disk was stalled. They complete when
   // the stall ends.
-  std::vector<uint64_t> held_;
+  std::vector<uint64_t> stalled_op_ids_;
 
   // All files. Elsewhere in this class, a file's `slot` is its position in this vector.
   std::vector<File> files_;
@@ -429,7 +431,7 @@ class SimDisk final : public Disk {
   std::vector<Name> names_;
   // The names of the files that are durable, which means that they would still exist after a power
   // loss.
-  std::vector<Name> media_names_;
+  std::vector<Name> durable_names_;
   // The directory changes (creating, renaming or removing a file) that are not synced yet, oldest
   // first. A power loss can undo them.
   std::vector<NameChange> name_changes_;
@@ -439,10 +441,10 @@ class SimDisk final : public Disk {
   uint64_t names_ordinal_ = 0;
   // True if there may be a deleted file whose memory has not been freed yet. If false,
   // free_unreferenced_files() can skip its search.
-  bool names_dropped_ = false;
+  bool may_have_deleted_files_ = false;
   // The position in names_ of the last successful lookup. The next lookup tries this position
   // first, because the node often uses the same file many times in a row.
-  mutable uint32_t found_ = kNone;
+  mutable uint32_t last_lookup_ = kNone;
 
   std::vector<Op> ops_;
   // The first free element of ops_.
@@ -455,7 +457,7 @@ class SimDisk final : public Disk {
   uint32_t last_directory_op_ = kNone;
   // Scratch space for simulating a crash or a failed sync, kept as a member to avoid allocations.
   // Each pair holds a sector number and the index of an unsynced write that changed this sector.
-  std::vector<std::pair<uint64_t, uint32_t>> touched_;
+  std::vector<std::pair<uint64_t, uint32_t>> touched_sectors_;
   // Scratch space for simulating a crash or a failed sync. surviving_sectors_[i] is how many
   // sectors of the i-th unsynced write reached the disk.
   std::vector<uint32_t> surviving_sectors_;

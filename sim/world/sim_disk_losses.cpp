@@ -14,8 +14,8 @@
 
 namespace tally::sim {
 
-void SimDisk::copy_shared(std::string_view bytes, uint64_t from, uint64_t begin, uint64_t end,
-                          char* out) {
+void SimDisk::copy_overlap(std::string_view bytes, uint64_t from, uint64_t begin, uint64_t end,
+                           char* out) {
   const uint64_t shared_begin = std::max(from, begin);
   const uint64_t shared_end = std::min(from + bytes.size(), end);
   if (shared_begin >= shared_end) return;
@@ -31,10 +31,10 @@ void SimDisk::make_durable(File& file, uint64_t covered) {
     const Dirty& dirty = file.dirty[count++];
     const std::string_view data(file.dirty_data.data() + dirty.data, dirty.bytes);
     if (file.media.size() != dirty.size_after) file.media.resize(dirty.size_after);
-    copy_shared(data, dirty.offset, 0, file.media.size(), file.media.data());
-    if (dirty.bytes > 0) mend(file, dirty.offset, dirty.offset + dirty.bytes);
+    copy_overlap(data, dirty.offset, 0, file.media.size(), file.media.data());
+    if (dirty.bytes > 0) make_readable(file, dirty.offset, dirty.offset + dirty.bytes);
     if (dirty.is_write) {
-      file.newest_offset = dirty.offset;
+      file.newest_write_offset = dirty.offset;
       host_.disk_synced(file.name, dirty.offset, data);
     }
   }
@@ -44,22 +44,22 @@ void SimDisk::make_durable(File& file, uint64_t covered) {
 // Decides at random which parts of the unsynced writes to `file` survive a crash or a failed sync.
 // A real disk, too, may store some parts and lose others. Writes are numbered in the order in which
 // they were made, and only those with a number below `covered` are affected.
-void SimDisk::settle(File& file, uint64_t covered) {
-  touched_.clear();
+void SimDisk::persist_random_sectors(File& file, uint64_t covered) {
+  touched_sectors_.clear();
   size_t count = 0;
-  uint64_t size_most = file.media.size();
+  uint64_t size_max = file.media.size();
   bool resized = false;
   for (; count < file.dirty.size() && file.dirty[count].ordinal < covered; ++count) {
     const Dirty& dirty = file.dirty[count];
     resized = resized || dirty.size_after != file.media.size();
     // Protect this write from simulated corruption. It may end up as the file's last write, where a
     // node cannot tell corruption from a crash.
-    file.newest_offset = std::min(file.newest_offset, dirty.offset);
-    size_most = std::max(size_most, dirty.size_after);
+    file.newest_write_offset = std::min(file.newest_write_offset, dirty.offset);
+    size_max = std::max(size_max, dirty.size_after);
     if (dirty.bytes == 0) continue;
     const uint64_t last_sector = (dirty.offset + dirty.bytes - 1) / kSectorBytes;
     for (uint64_t sector = dirty.offset / kSectorBytes; sector <= last_sector; ++sector) {
-      touched_.emplace_back(sector, static_cast<uint32_t>(count));
+      touched_sectors_.emplace_back(sector, static_cast<uint32_t>(count));
     }
   }
   if (count == 0) return;
@@ -75,16 +75,16 @@ void SimDisk::settle(File& file, uint64_t covered) {
     const uint64_t survivors = draw_count(DiskAspect::kCrashSize, 0, count);
     if (survivors > 0) size = file.dirty[survivors - 1].size_after;
   }
-  file.media.resize(size_most);
+  file.media.resize(size_max);
   surviving_sectors_.assign(count, 0);
-  std::sort(touched_.begin(), touched_.end());
-  for (size_t begin = 0, end = 0; begin < touched_.size(); begin = end) {
-    const uint64_t sector = touched_[begin].first;
-    while (end < touched_.size() && touched_[end].first == sector) ++end;
+  std::sort(touched_sectors_.begin(), touched_sectors_.end());
+  for (size_t begin = 0, end = 0; begin < touched_sectors_.size(); begin = end) {
+    const uint64_t sector = touched_sectors_[begin].first;
+    while (end < touched_sectors_.size() && touched_sectors_[end].first == sector) ++end;
     const uint64_t survivors = draw_count(DiskAspect::kCrashSector, sector, end - begin);
     for (size_t i = begin; i < begin + survivors; ++i) {
-      apply_sector(file, file.dirty[touched_[i].second], sector);
-      if (sector * kSectorBytes < size) ++surviving_sectors_[touched_[i].second];
+      apply_sector(file, file.dirty[touched_sectors_[i].second], sector);
+      if (sector * kSectorBytes < size) ++surviving_sectors_[touched_sectors_[i].second];
     }
   }
   file.media.resize(size);
@@ -117,24 +117,25 @@ void SimDisk::apply_sector(File& file, const Dirty& dirty, uint64_t sector) {
   const uint64_t begin = sector * kSectorBytes;
   const uint64_t end = std::min<uint64_t>(begin + kSectorBytes, file.media.size());
   if (begin >= end) return;
-  copy_shared(data, dirty.offset, begin, end, file.media.data() + begin);
-  mend(file, begin, end);
+  copy_overlap(data, dirty.offset, begin, end, file.media.data() + begin);
+  make_readable(file, begin, end);
 }
 
 // ---- Damage to durable data ----
 
 // Selects the byte that a fault will damage, among the durable bytes of the files whose names begin
 // with `prefix`.
-SimDisk::Spot SimDisk::spot(uint64_t place, std::string_view prefix) const {
+SimDisk::DamagePosition SimDisk::choose_damage_position(uint64_t place,
+                                                        std::string_view prefix) const {
   std::vector<std::pair<std::string_view, uint32_t>> candidates;
   uint64_t total = 0;
-  for (const Name& entry : media_names_) {
+  for (const Name& entry : durable_names_) {
     if (entry.name.substr(0, prefix.size()) != prefix) continue;
     candidates.emplace_back(entry.name, entry.file);
     const File& file = files_[entry.file];
     // Corrupt only bytes before the file's newest write. Even a correct node cannot detect
     // corruption in that write, because it looks like a write interrupted by a crash.
-    total += std::min<uint64_t>(file.newest_offset, file.media.size());
+    total += std::min<uint64_t>(file.newest_write_offset, file.media.size());
   }
   if (total == 0) return {};
   std::sort(candidates.begin(), candidates.end());
@@ -143,25 +144,25 @@ SimDisk::Spot SimDisk::spot(uint64_t place, std::string_view prefix) const {
   uint64_t left = place % total;
   for (const auto& [name, slot] : candidates) {
     const File& file = files_[slot];
-    const uint64_t bytes = std::min<uint64_t>(file.newest_offset, file.media.size());
+    const uint64_t bytes = std::min<uint64_t>(file.newest_write_offset, file.media.size());
     if (left < bytes) return {slot, left};
     left -= bytes;
   }
   return {};
 }
 
-std::string SimDisk::rot(uint64_t place, std::string_view prefix) {
-  const Spot at = spot(place, prefix);
+std::string SimDisk::flip_bit(uint64_t place, std::string_view prefix) {
+  const DamagePosition at = choose_damage_position(place, prefix);
   if (at.file == kNone) return {};
   char& byte = files_[at.file].media[at.offset];
   byte = static_cast<char>(byte ^ (1 << (place >> 40 & 7)));
-  strike(files_[at.file], at.offset + 1);
+  record_damage(files_[at.file], at.offset + 1);
   return fmt::format("{} byte {} rots", files_[at.file].name, at.offset);
 }
 
-std::string SimDisk::misdirect(uint64_t place, std::string_view prefix) {
-  const Spot from = spot(place, prefix);
-  const Spot to = spot(place >> 20, prefix);
+std::string SimDisk::misdirect_write(uint64_t place, std::string_view prefix) {
+  const DamagePosition from = choose_damage_position(place, prefix);
+  const DamagePosition to = choose_damage_position(place >> 20, prefix);
   if (from.file == kNone) return {};
   File& source = files_[from.file];
   File& target = files_[to.file];
@@ -170,8 +171,8 @@ std::string SimDisk::misdirect(uint64_t place, std::string_view prefix) {
     const uint64_t begin = offset / kSectorBytes * kSectorBytes;
     // If the newest write were damaged, the node would assume that a crash had interrupted it, and
     // silently drop it. Even a correct node would then lose data. So damage only bytes before
-    // `newest_offset`.
-    const uint64_t most = std::min<uint64_t>(file.newest_offset, file.media.size());
+    // `newest_write_offset`.
+    const uint64_t most = std::min<uint64_t>(file.newest_write_offset, file.media.size());
     return std::pair(begin, std::min(begin + kSectorBytes, most) - begin);
   };
   const auto source_at = sector(source, from.offset);
@@ -180,35 +181,38 @@ std::string SimDisk::misdirect(uint64_t place, std::string_view prefix) {
   const uint64_t bytes = std::min(source_at.second, target_at.second);
   source.media.replace(source_at.first, source_at.second, source_at.second, '\0');
   target.media.replace(target_at.first, bytes, stray, 0, bytes);
-  strike(source, source_at.first + source_at.second);
-  strike(target, target_at.first + bytes);
+  record_damage(source, source_at.first + source_at.second);
+  record_damage(target, target_at.first + bytes);
   return fmt::format("{} sector at {} was written to {} at {}", source.name, source_at.first,
                      target.name, target_at.first);
 }
 
-std::string SimDisk::spoil(uint64_t place, std::string_view prefix) {
-  const Spot at = spot(place, prefix);
+std::string SimDisk::make_unreadable(uint64_t place, std::string_view prefix) {
+  const DamagePosition at = choose_damage_position(place, prefix);
   if (at.file == kNone) return {};
   File& file = files_[at.file];
   const uint64_t sector = at.offset / kSectorBytes;
   // Do not damage a sector that contains part of the file's newest write. The node would mistake
   // the damage for a write that a crash has interrupted, and would not report any damage.
-  if ((sector + 1) * kSectorBytes > file.newest_offset) return {};
-  const auto where = std::lower_bound(file.spoiled.begin(), file.spoiled.end(), sector);
-  if (where == file.spoiled.end() || *where != sector) file.spoiled.insert(where, sector);
-  strike(file, (sector + 1) * kSectorBytes);
+  if ((sector + 1) * kSectorBytes > file.newest_write_offset) return {};
+  const auto where =
+      std::lower_bound(file.unreadable_sectors.begin(), file.unreadable_sectors.end(), sector);
+  if (where == file.unreadable_sectors.end() || *where != sector) {
+    file.unreadable_sectors.insert(where, sector);
+  }
+  record_damage(file, (sector + 1) * kSectorBytes);
   return fmt::format("{} sector at {} cannot be read", file.name, sector * kSectorBytes);
 }
 
-bool SimDisk::is_spoiled(const File& file, uint64_t begin, uint64_t end) const {
-  const auto first =
-      std::lower_bound(file.spoiled.begin(), file.spoiled.end(), begin / kSectorBytes);
-  return begin < end && first != file.spoiled.end() && *first * kSectorBytes < end;
+bool SimDisk::is_unreadable(const File& file, uint64_t begin, uint64_t end) const {
+  const auto first = std::lower_bound(file.unreadable_sectors.begin(),
+                                      file.unreadable_sectors.end(), begin / kSectorBytes);
+  return begin < end && first != file.unreadable_sectors.end() && *first * kSectorBytes < end;
 }
 
-void SimDisk::mend(File& file, uint64_t begin, uint64_t end) {
-  if (file.spoiled.empty()) return;
-  std::erase_if(file.spoiled, [&](uint64_t sector) {
+void SimDisk::make_readable(File& file, uint64_t begin, uint64_t end) {
+  if (file.unreadable_sectors.empty()) return;
+  std::erase_if(file.unreadable_sectors, [&](uint64_t sector) {
     return sector >= begin / kSectorBytes && sector * kSectorBytes < end;
   });
 }
@@ -233,7 +237,7 @@ void SimDisk::drop_dirty(File& file, size_t count) {
 void SimDisk::detach_client() {
   client_ = nullptr;
   frozen_ = false;
-  held_.clear();
+  stalled_op_ids_.clear();
   free_op_ = kNone;
   for (uint32_t slot = static_cast<uint32_t>(ops_.size()); slot > 0; --slot) {
     ops_[slot - 1].id = 0;
@@ -253,7 +257,7 @@ void SimDisk::detach_client() {
 void SimDisk::crash() {
   detach_client();
   for (File& file : files_) {
-    if (file.used) settle(file, file.ordinal);
+    if (file.used) persist_random_sectors(file, file.ordinal);
   }
   if (!name_changes_.empty()) {
     // Choose at random how many of the unsynced file creations, renames and removals survive the
@@ -261,13 +265,13 @@ void SimDisk::crash() {
     const uint64_t bits =
         host_.disk_draw(0, names_ordinal_, static_cast<uint64_t>(DiskAspect::kCrashNames), 0);
     const uint64_t survivors = scale(bits, name_changes_.size() + 1);
-    for (size_t i = 0; i < survivors; ++i) change_name(name_changes_[i], media_names_);
+    for (size_t i = 0; i < survivors; ++i) change_name(name_changes_[i], durable_names_);
     losses_.names_lost += name_changes_.size() - survivors;
     names_ordinal_ += name_changes_.size();
     name_changes_.clear();
-    names_dropped_ = true;
+    may_have_deleted_files_ = true;
   }
-  names_ = media_names_;
+  names_ = durable_names_;
   for (const Name& entry : names_) {
     files_[entry.file].name = entry.name;
     files_[entry.file].key = hash_name(entry.name);
@@ -278,8 +282,8 @@ void SimDisk::crash() {
 void SimDisk::wipe() {
   detach_client();
   names_.clear();
-  media_names_.clear();
-  names_dropped_ = true;
+  durable_names_.clear();
+  may_have_deleted_files_ = true;
   names_ordinal_ += name_changes_.size();
   name_changes_.clear();
   free_unreferenced_files();
@@ -287,48 +291,48 @@ void SimDisk::wipe() {
 
 SimDisk::Files SimDisk::copy() const {
   Files files;
-  for (const Name& entry : media_names_) files.emplace_back(entry.name, files_[entry.file].media);
+  for (const Name& entry : durable_names_) files.emplace_back(entry.name, files_[entry.file].media);
   return files;
 }
 
 void SimDisk::restore(const Files& files) {
   wipe();
   for (const auto& [name, content] : files) {
-    const uint32_t slot = take_file(name);
+    const uint32_t slot = allocate_file(name);
     files_[slot].media = content;
     files_[slot].size = content.size();
     used_bytes_ += content.size();
     names_.push_back({name, slot});
   }
-  media_names_ = names_;
+  durable_names_ = names_;
 }
 
-void SimDisk::lose(std::string_view name, uint64_t offset, uint64_t bytes) {
+void SimDisk::lose_range(std::string_view name, uint64_t offset, uint64_t bytes) {
   const uint32_t slot = find(name);
   CHECK(slot != kNone && offset + bytes <= files_[slot].media.size());
   std::fill_n(files_[slot].media.data() + offset, bytes, '\0');
   // The simulator must never corrupt a file's newest write, but after erasing data we no longer
   // know which write that is. The value 0 protects the whole file until it is written again.
-  files_[slot].newest_offset = 0;
+  files_[slot].newest_write_offset = 0;
 }
 
 std::optional<std::string_view> SimDisk::media(std::string_view file) const {
-  for (const Name& entry : media_names_) {
+  for (const Name& entry : durable_names_) {
     if (entry.name == file) return std::string_view(files_[entry.file].media);
   }
   return std::nullopt;
 }
 
-uint64_t SimDisk::struck_end(std::string_view file) const {
-  for (const Name& entry : media_names_) {
-    if (entry.name == file) return files_[entry.file].struck_end;
+uint64_t SimDisk::damage_end(std::string_view file) const {
+  for (const Name& entry : durable_names_) {
+    if (entry.name == file) return files_[entry.file].damage_end;
   }
   return 0;
 }
 
-std::vector<std::string> SimDisk::media_list() const {
+std::vector<std::string> SimDisk::durable_file_names() const {
   std::vector<std::string> result;
-  for (const Name& entry : media_names_) result.push_back(entry.name);
+  for (const Name& entry : durable_names_) result.push_back(entry.name);
   std::sort(result.begin(), result.end());
   return result;
 }

@@ -63,10 +63,10 @@ SimNetwork::SimNetwork(uint64_t seed, const Params::Network& params, int64_t ste
       steady_ms_(steady_ms),
       params_(params),
       node_count_(node_count),
-      side_(node_count + client_count),
+      endpoint_count_(node_count + client_count),
       group_(group),
       queue_(queue),
-      links_(size_t{side_} * side_) {}
+      links_(size_t{endpoint_count_} * endpoint_count_) {}
 
 uint64_t SimNetwork::bits(uint32_t link_number, uint64_t ordinal, NetworkAspect aspect) const {
   return draw(seed_, static_cast<uint64_t>(Stream::kNetwork), link_number, ordinal,
@@ -82,7 +82,7 @@ SimNetwork::Effects SimNetwork::choose_effects(uint32_t link_number, uint64_t or
   const uint64_t message =
       draw(seed_, static_cast<uint64_t>(Stream::kNetwork), link_number, ordinal);
   // Returns true if an effect, such as a loss, happens to this message. It always happens if
-  // force() has requested it. Otherwise, the chance is `ppm` in a million.
+  // force_noise() has requested it. Otherwise, the chance is `ppm` in a million.
   const auto happens = [&](NetworkAspect aspect, int64_t ppm) {
     return is_forced(aspect) || (ppm > 0 && scale(draw(message, static_cast<uint64_t>(aspect)),
                                                   kMillion) < static_cast<uint64_t>(ppm));
@@ -112,9 +112,9 @@ bool SimNetwork::is_forced(NetworkAspect aspect) const {
   return (forced_mask_ >> static_cast<int>(aspect) & 1) != 0;
 }
 
-void SimNetwork::force(const std::vector<NoiseEvent>& noise) {
+void SimNetwork::force_noise(const std::vector<NoiseEvent>& noise) {
   for (const NoiseEvent& event : noise) {
-    Forced forced{
+    ForcedNoise forced{
         event.at_us(), {}, static_cast<uint64_t>(event.ordinal()), aspect_of(event.effect())};
     if (event.has_message()) forced.type = event.message();
     const auto client = static_cast<uint32_t>(node_count_ + event.client());
@@ -122,43 +122,43 @@ void SimNetwork::force(const std::vector<NoiseEvent>& noise) {
     const uint32_t to = event.has_to() ? static_cast<uint32_t>(event.to() - 1) : client;
     link(from, to).forced.push_back(forced);
   }
-  for (Link& way : links_) {
-    std::stable_sort(way.forced.begin(), way.forced.end(),
-                     [](const Forced& a, const Forced& b) { return a.at_us < b.at_us; });
+  for (Link& link_state : links_) {
+    std::stable_sort(link_state.forced.begin(), link_state.forced.end(),
+                     [](const ForcedNoise& a, const ForcedNoise& b) { return a.at_us < b.at_us; });
   }
 }
 
 // Prepares to send a message: notes its link, time and type, and checks whether it was scheduled to
 // be lost, delayed or otherwise disturbed.
 void SimNetwork::begin_send(uint32_t link_number, const Packet& packet) {
-  Link& way = links_[link_number];
+  Link& link_state = links_[link_number];
   const int64_t now_us = queue_.now().time_since_epoch().count() / 1000;
   const MessageType type = type_of(packet);
-  if (way.sent_at_us != now_us) way.sent_types.clear();
-  way.sent_at_us = now_us;
-  way.sent_types.push_back(type);
-  const auto ordinal = std::count(way.sent_types.begin(), way.sent_types.end(), type);
+  if (link_state.sent_at_us != now_us) link_state.sent_types.clear();
+  link_state.sent_at_us = now_us;
+  link_state.sent_types.push_back(type);
+  const auto ordinal = std::count(link_state.sent_types.begin(), link_state.sent_types.end(), type);
   // Save the details of the message that we are sending, so that we can log them if it gets lost or
   // delayed.
   sending_ = {link_number, now_us, type, static_cast<uint64_t>(ordinal), {}};
   // Find out whether a test has forced this message to be lost, delayed, duplicated or corrupted.
   forced_mask_ = 0;
-  for (size_t i = 0; i < way.forced.size() && way.forced[i].at_us <= now_us;) {
-    Forced& forced = way.forced[i];
-    const bool strikes = forced.type.value_or(type) == type && --forced.left == 0;
-    if (!strikes) {
+  for (size_t i = 0; i < link_state.forced.size() && link_state.forced[i].at_us <= now_us;) {
+    ForcedNoise& forced = link_state.forced[i];
+    const bool applies = forced.type.value_or(type) == type && --forced.remaining_count == 0;
+    if (!applies) {
       ++i;
       continue;
     }
     if (!healed_) forced_mask_ |= uint32_t{1} << static_cast<int>(forced.effect);
-    way.forced.erase(way.forced.begin() + static_cast<ptrdiff_t>(i));
+    link_state.forced.erase(link_state.forced.begin() + static_cast<ptrdiff_t>(i));
   }
 }
 
 NoiseEvent SimNetwork::noise_event(const Noise& noise) const {
   NoiseEvent event;
-  const uint32_t from = noise.link / side_;
-  const uint32_t to = noise.link % side_;
+  const uint32_t from = noise.link / endpoint_count_;
+  const uint32_t to = noise.link % endpoint_count_;
   if (from < node_count_) event.set_from(from + 1);
   if (to < node_count_) event.set_to(to + 1);
   if (from >= node_count_) event.set_client(from - node_count_);
@@ -187,43 +187,45 @@ Duration SimNetwork::latency(uint32_t link_number, uint64_t ordinal, NetworkAspe
 }
 
 void SimNetwork::send(Packet&& packet) {
-  const uint32_t from = slot_of(packet.from);
-  const uint32_t to = slot_of(packet.to);
-  CHECK(from < side_ && to < side_);
-  const uint32_t number = from * side_ + to;
-  Link& way = links_[number];
-  const uint64_t ordinal = ++way.sent_count;
+  const uint32_t from = endpoint_number(packet.from);
+  const uint32_t to = endpoint_number(packet.to);
+  CHECK(from < endpoint_count_ && to < endpoint_count_);
+  const uint32_t number = from * endpoint_count_ + to;
+  Link& link_state = links_[number];
+  const uint64_t ordinal = ++link_state.sent_count;
   const bool between_nodes = from < node_count_ && to < node_count_;
   begin_send(number, packet);
-  if (narrator_ != nullptr) narrator_->sent(queue_.now(), packet);
-  if (way.cuts > 0) return tell_loss(packet, MessageFate::kCut);
+  if (narrator_ != nullptr) narrator_->on_sent(queue_.now(), packet);
+  if (link_state.cuts > 0) return report_loss(packet, MessageFate::kCut);
   const Effects effects = choose_effects(number, ordinal, between_nodes);
   Duration after = latency(number, ordinal, NetworkAspect::kLatency, effects.delayed);
   if (!between_nodes) {
     if (effects.delayed) record(NetworkAspect::kTail);
     return deliver(std::move(packet), number, after, /*in_order=*/true);
   }
-  const std::optional<Strike> strike = find_strike(from, to, packet);
-  if (strike && strike->effect == NoiseEvent::LOSE) {
+  const std::optional<MessageFilter> filter = match_filter(from, to, packet);
+  if (filter && filter->effect == NoiseEvent::LOSE) {
     // Record the loss without printing it, because FaultRunner already prints it in the trace.
-    return tell_fate(packet, queue_.now(), MessageFate::kLost);
+    return report_fate(packet, queue_.now(), MessageFate::kLost);
   }
   if (effects.lost) {
     record(NetworkAspect::kLoss);
-    return tell_loss(packet, MessageFate::kLost);
+    return report_loss(packet, MessageFate::kLost);
   }
   if (effects.encoded && packet.foreign == nullptr &&
-      !pass_codec(packet, number, ordinal, effects.corrupted)) {
-    return tell_loss(packet, MessageFate::kCorrupted);
+      !encode_and_decode(packet, number, ordinal, effects.corrupted)) {
+    return report_loss(packet, MessageFate::kCorrupted);
   }
   if (effects.delayed) record(NetworkAspect::kTail);
-  after += way.slow_by;
-  if (!queue_for_bandwidth(way, packet, after)) return tell_loss(packet, MessageFate::kLost);
+  after += link_state.slow_by;
+  if (!queue_for_bandwidth(link_state, packet, after)) {
+    return report_loss(packet, MessageFate::kLost);
+  }
   if (effects.duplicated) {
     record(NetworkAspect::kDuplicate);
     const Duration copy_after =
         latency(number, ordinal, NetworkAspect::kDuplicateLatency, /*delayed=*/false);
-    deliver_copy(packet, number, copy_after + way.slow_by);
+    deliver_copy(packet, number, copy_after + link_state.slow_by);
   }
   if (effects.replayed) {
     record(NetworkAspect::kReplay);
@@ -232,50 +234,50 @@ void SimNetwork::send(Packet&& packet) {
     const uint64_t late = scale(bits(number, key, NetworkAspect::kReplayDelay), span);
     deliver_copy(packet, number, after + Duration(static_cast<int64_t>(late)));
   }
-  if (strike && strike->effect == NoiseEvent::DELAY) after += strike->by;
-  if (strike && strike->effect == NoiseEvent::DUPLICATE) {
-    deliver_copy(packet, number, after + strike->by);
+  if (filter && filter->effect == NoiseEvent::DELAY) after += filter->by;
+  if (filter && filter->effect == NoiseEvent::DUPLICATE) {
+    deliver_copy(packet, number, after + filter->by);
   }
   deliver(std::move(packet), number, after, params_.fifo());
 }
 
 // Returns the fault that will lose, delay or duplicate this packet, or nullopt if no fault applies
 // to it.
-std::optional<SimNetwork::Strike> SimNetwork::find_strike(uint32_t from, uint32_t to,
-                                                          const Packet& packet) {
-  if (strikes_.empty()) return std::nullopt;
+std::optional<SimNetwork::MessageFilter> SimNetwork::match_filter(uint32_t from, uint32_t to,
+                                                                  const Packet& packet) {
+  if (filters_.empty()) return std::nullopt;
   const MessageType type = type_of(packet);
   const std::string& name =
       packet.foreign != nullptr ? packet.foreign->name : MessageType_Name(type);
-  for (Strike& strike : strikes_) {
+  for (MessageFilter& filter : filters_) {
     const bool matches =
-        (strike.types >> type & 1) != 0 ||
-        std::find(strike.names.begin(), strike.names.end(), name) != strike.names.end();
-    if (!matches || strike.left == 0 || !strike.links[from * node_count_ + to]) continue;
+        (filter.types >> type & 1) != 0 ||
+        std::find(filter.names.begin(), filter.names.end(), name) != filter.names.end();
+    if (!matches || filter.remaining_count == 0 || !filter.links[from * node_count_ + to]) continue;
     // The fault applies to this message. Reduce the number of messages that the fault can still
     // disturb, and save the details for the trace.
-    --strike.left;
-    struck_.push_back({strike.id, from, to, name});
-    return strike;
+    --filter.remaining_count;
+    affected_messages_.push_back({filter.id, from, to, name});
+    return filter;
   }
   return std::nullopt;
 }
 
-void SimNetwork::end_strike(uint64_t id) {
-  std::erase_if(strikes_, [&](const Strike& strike) { return strike.id == id; });
+void SimNetwork::remove_filter(uint64_t id) {
+  std::erase_if(filters_, [&](const MessageFilter& filter) { return filter.id == id; });
 }
 
 // On a link with limited bandwidth, a message must wait for the messages ahead of it. This function
 // adds that wait and the message's own transmission time to `after`. If the queue is full, it
 // returns false, and the message must be dropped.
-bool SimNetwork::queue_for_bandwidth(Link& way, const Packet& packet, Duration& after) {
+bool SimNetwork::queue_for_bandwidth(Link& link_state, const Packet& packet, Duration& after) {
   const int64_t rate = params_.bandwidth_bytes_per_ms();
   if (rate == 0) return true;
   const VirtualTime now = queue_.now();
-  const VirtualTime begin = std::max(now, way.busy_until);
+  const VirtualTime begin = std::max(now, link_state.busy_until);
   if ((begin - now).count() * rate > params_.queue_bytes() * kMillion) return false;
-  way.busy_until = begin + Duration(wire_bytes(packet) * kMillion / rate);
-  after += way.busy_until - now;
+  link_state.busy_until = begin + Duration(wire_bytes(packet) * kMillion / rate);
+  after += link_state.busy_until - now;
   return true;
 }
 
@@ -284,12 +286,12 @@ bool SimNetwork::queue_for_bandwidth(Link& way, const Packet& packet, Duration& 
 // the same link.
 void SimNetwork::deliver(Packet&& packet, uint32_t link_number, Duration after, bool in_order,
                          bool is_copy) {
-  Link& way = links_[link_number];
-  const uint32_t to = link_number % side_;
+  Link& link_state = links_[link_number];
+  const uint32_t to = link_number % endpoint_count_;
   VirtualTime at = queue_.now() + after;
   if (in_order) {
-    at = std::max(at, way.last_delivery);
-    way.last_delivery = at;
+    at = std::max(at, link_state.last_delivery);
+    link_state.last_delivery = at;
   }
   uint32_t slot;
   if (free_slots_.empty()) {
@@ -300,7 +302,7 @@ void SimNetwork::deliver(Packet&& packet, uint32_t link_number, Duration after, 
     free_slots_.pop_back();
   }
   slots_[slot].packet = std::move(packet);
-  slots_[slot].epoch = way.epoch;
+  slots_[slot].epoch = link_state.epoch;
   slots_[slot].sent_at = queue_.now();
   slots_[slot].is_copy = is_copy;
   if (to < node_count_) {
@@ -319,34 +321,34 @@ void SimNetwork::deliver_copy(Packet copy, uint32_t link_number, Duration after)
 bool SimNetwork::receive(uint64_t slot, Packet& out) {
   out = std::move(slots_[slot].packet);
   free_slots_.push_back(static_cast<uint32_t>(slot));
-  const Link& way = link(slot_of(out.from), slot_of(out.to));
-  const bool arrives = way.hard_cuts == 0 && way.epoch == slots_[slot].epoch;
-  tell_fate(out, slots_[slot].sent_at,
-            !arrives                      ? MessageFate::kCut
-            : slots_[slot].is_copy        ? MessageFate::kDuplicate
-            : late_by(slot) > Duration(0) ? MessageFate::kLate
-                                          : MessageFate::kArrived);
+  const Link& link_state = link(endpoint_number(out.from), endpoint_number(out.to));
+  const bool arrives = link_state.hard_cuts == 0 && link_state.epoch == slots_[slot].epoch;
+  report_fate(out, slots_[slot].sent_at,
+              !arrives                      ? MessageFate::kCut
+              : slots_[slot].is_copy        ? MessageFate::kDuplicate
+              : late_by(slot) > Duration(0) ? MessageFate::kLate
+                                            : MessageFate::kArrived);
   return arrives;
 }
 
 Duration SimNetwork::late_by(uint64_t slot) const {
-  const Duration under_way = queue_.now() - slots_[slot].sent_at;
-  return under_way > 2 * plain_latency() ? under_way : Duration(0);
+  const Duration in_flight_for = queue_.now() - slots_[slot].sent_at;
+  return in_flight_for > 2 * normal_latency_max() ? in_flight_for : Duration(0);
 }
 
-void SimNetwork::tell_fate(const Packet& packet, VirtualTime sent_at, MessageFate fate) {
+void SimNetwork::report_fate(const Packet& packet, VirtualTime sent_at, MessageFate fate) {
   if (narrator_ == nullptr) return;
-  narrator_->message_ends(queue_.now(), packet, type_of(packet), sent_at, fate);
+  narrator_->record_message_fate(queue_.now(), packet, type_of(packet), sent_at, fate);
 }
 
-void SimNetwork::tell_loss(const Packet& packet, MessageFate fate) {
-  tell_fate(packet, queue_.now(), fate);
+void SimNetwork::report_loss(const Packet& packet, MessageFate fate) {
+  report_fate(packet, queue_.now(), fate);
   if (narrator_ == nullptr) return;
-  narrator_->lost(queue_.now(), packet, /*by_chance=*/fate != MessageFate::kCut);
+  narrator_->on_lost(queue_.now(), packet, /*by_chance=*/fate != MessageFate::kCut);
 }
 
 void SimNetwork::drop(uint64_t slot) {
-  tell_fate(slots_[slot].packet, slots_[slot].sent_at, MessageFate::kNodeDown);
+  report_fate(slots_[slot].packet, slots_[slot].sent_at, MessageFate::kNodeDown);
   slots_[slot].packet = Packet();
   free_slots_.push_back(static_cast<uint32_t>(slot));
 }
@@ -354,13 +356,14 @@ void SimNetwork::drop(uint64_t slot) {
 // Encodes the message and decodes it again, to test the codec. If `corrupt` is true, a byte is
 // changed in between, and decoding must fail. Returns true if the message can be delivered, and
 // stores any bug in codec_error_.
-bool SimNetwork::pass_codec(Packet& packet, uint32_t link_number, uint64_t ordinal, bool corrupt) {
+bool SimNetwork::encode_and_decode(Packet& packet, uint32_t link_number, uint64_t ordinal,
+                                   bool corrupt) {
   frame_.clear();
   encode_frame(packet, group_, frame_);
   if (corrupt) {
     // Change one byte. The decoder must then reject the message.
     record(NetworkAspect::kCorrupt);
-    const uint64_t where = bits(link_number, ordinal, NetworkAspect::kCorruptWhere);
+    const uint64_t where = bits(link_number, ordinal, NetworkAspect::kCorruptPosition);
     char& byte = frame_[scale(where, frame_.size())];
     byte = static_cast<char>(byte ^ static_cast<char>(1 + where % 255));
   }
@@ -391,13 +394,13 @@ void SimNetwork::cut(uint32_t from, uint32_t to, int change, bool sent_arrive) {
 }
 
 void SimNetwork::cut_clients(uint32_t node, int change) {
-  for (uint32_t client = node_count_; client < side_; ++client) {
+  for (uint32_t client = node_count_; client < endpoint_count_; ++client) {
     cut(client, node, change);
     cut(node, client, change);
   }
 }
 
-void SimNetwork::slow(uint32_t from, uint32_t to, Duration change) {
+void SimNetwork::add_latency(uint32_t from, uint32_t to, Duration change) {
   if (!healed_) link(from, to).slow_by += change;
 }
 
@@ -405,26 +408,26 @@ void SimNetwork::reset(uint32_t from, uint32_t to) { ++link(from, to).epoch; }
 
 void SimNetwork::heal() {
   healed_ = true;
-  strikes_.clear();
+  filters_.clear();
   params_.set_heavy_tail_ppm(0);
   params_.set_loss_ppm(0);
   params_.set_duplicate_ppm(0);
   params_.set_replay_ppm(0);
   params_.set_corrupt_ppm(0);
   params_.set_bandwidth_bytes_per_ms(0);
-  for (Link& way : links_) {
-    way.cuts = 0;
-    way.hard_cuts = 0;
-    way.slow_by = Duration(0);
-    way.last_delivery = queue_.now();
-    ++way.epoch;
+  for (Link& link_state : links_) {
+    link_state.cuts = 0;
+    link_state.hard_cuts = 0;
+    link_state.slow_by = Duration(0);
+    link_state.last_delivery = queue_.now();
+    ++link_state.epoch;
   }
 }
 
-void SimNetwork::hold_clients(bool held) {
-  for (uint32_t client = node_count_; client < side_; ++client) {
+void SimNetwork::set_clients_cut_off(bool is_cut_off) {
+  for (uint32_t client = node_count_; client < endpoint_count_; ++client) {
     for (uint32_t node = 0; node < node_count_; ++node) {
-      link(client, node).cuts = link(node, client).cuts = held ? 1 : 0;
+      link(client, node).cuts = link(node, client).cuts = is_cut_off ? 1 : 0;
     }
   }
 }

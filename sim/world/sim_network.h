@@ -95,7 +95,7 @@ class SimNetwork {
 
   // From now on, the network reports sent and lost messages to `narrator`, which writes the trace.
   // `narrator` must outlive the network.
-  void narrate(Narrator* narrator) { narrator_ = narrator; }
+  void set_narrator(Narrator* narrator) { narrator_ = narrator; }
 
   // Replaces the seed from which the random delays and losses are computed. The simulator does this
   // in the middle of a run, to see how else the run could have continued (see RunSpec::redraw).
@@ -104,7 +104,7 @@ class SimNetwork {
   // Makes the network lose, delay, duplicate or corrupt the messages listed in `noise`, in addition
   // to any random faults.
   // REQUIRES: all nodes mentioned in `noise` exist.
-  void force(const std::vector<NoiseEvent>& noise);
+  void force_noise(const std::vector<NoiseEvent>& noise);
 
   // Sends a message: schedules an event for its delivery, unless the message is lost.
   void send(Packet&& packet);
@@ -133,7 +133,7 @@ class SimNetwork {
   // one earlier cut if `change` is -1.
   void cut_clients(uint32_t node, int change);
   // Adds `change` to the latency of the link. A negative `change` undoes an earlier call.
-  void slow(uint32_t from, uint32_t to, Duration change);
+  void add_latency(uint32_t from, uint32_t to, Duration change);
   // Loses all messages that are in flight on this link.
   void reset(uint32_t from, uint32_t to);
   bool is_cut(uint32_t from, uint32_t to) const { return link(from, to).cuts > 0; }
@@ -141,7 +141,7 @@ class SimNetwork {
   // A fault of kind MESSAGES tells the network to lose, delay or duplicate certain messages. For
   // example: "lose the next 3 heartbeats from node 1 to node 2". This struct holds one such rule
   // while it is active.
-  struct Strike {
+  struct MessageFilter {
     // The position of the fault in the plan.
     uint64_t id = 0;
     // For each link between two nodes: true if the fault affects messages on it. The index of a
@@ -157,10 +157,10 @@ class SimNetwork {
     // The additional delay of a delayed message, or of the second copy of a duplicated message.
     Duration by{0};
     // How many more messages the fault will affect.
-    uint64_t left = 0;
+    uint64_t remaining_count = 0;
   };
   // A message that was lost, delayed or duplicated by a fault of kind MESSAGES.
-  struct Struck {
+  struct AffectedMessage {
     // The position of the fault in the plan.
     uint64_t id;
     uint32_t from;
@@ -170,39 +170,41 @@ class SimNetwork {
   };
   // Adds a rule that makes the network lose, delay or duplicate certain messages. If several rules
   // match a message, only the oldest rule applies.
-  void strike(Strike strike) { strikes_.push_back(std::move(strike)); }
-  void end_strike(uint64_t id);
-  bool has_struck() const { return !struck_.empty(); }
-  // A caller can use strike() to make the network lose, delay or duplicate certain messages. The
+  void filter(MessageFilter filter) { filters_.push_back(std::move(filter)); }
+  void remove_filter(uint64_t id);
+  bool has_affected_messages() const { return !affected_messages_.empty(); }
+  // A caller can use filter() to make the network lose, delay or duplicate certain messages. The
   // network keeps a list of the affected messages. This function returns that list and clears it.
-  std::vector<Struck> take_struck() { return std::exchange(struck_, {}); }
+  std::vector<AffectedMessage> take_affected_messages() {
+    return std::exchange(affected_messages_, {});
+  }
 
   // Makes the network reliable for the rest of the run: ends all faults, and stops losing,
   // delaying, duplicating and corrupting messages at random. The messages that are in flight at
   // this moment are lost.
   void heal();
-  // Cuts all clients off from the nodes if `held` is true, and reconnects them if it is false. Used
-  // to test whether the nodes make progress without requests. Call this only after heal() has ended
-  // all network faults.
-  void hold_clients(bool held);
+  // Cuts all clients off from the nodes if `is_cut_off` is true, and reconnects them if it is
+  // false. Used to test whether the nodes make progress without requests. Call this only after
+  // heal() has ended all network faults.
+  void set_clients_cut_off(bool is_cut_off);
 
   // Returns the number that SimNetwork uses for an endpoint (a node or a client). The nodes have
   // the first numbers, beginning with 0, and the clients have the numbers after them.
-  uint32_t slot_of(Endpoint endpoint) const {
+  uint32_t endpoint_number(Endpoint endpoint) const {
     return static_cast<uint32_t>(is_client(endpoint)
                                      ? node_count_ + (endpoint.value() - kFirstClient.value())
                                      : endpoint.value() - 1);
   }
   // Returns the longest normal latency of a message. The simulator also uses this value as the time
   // that a client needs to notice a refused or broken connection.
-  Duration plain_latency() const { return Duration(params_.latency_us_max() * 1000); }
+  Duration normal_latency_max() const { return Duration(params_.latency_us_max() * 1000); }
 
   // How many messages the network has corrupted on purpose, to test whether the receivers notice
   // it.
   uint64_t corrupted_count() const { return corrupted_count_; }
   // Returns the messages that the network has lost, delayed, duplicated or corrupted, at random or
-  // because of force(). The effects of overload and of planned faults, such as partitions, are not
-  // included.
+  // because of force_noise(). The effects of overload and of planned faults, such as partitions,
+  // are not included.
   const std::vector<Noise>& noise() const { return noise_; }
   // Converts `noise` (for example, a random message loss) to its protobuf form, so that it can be
   // saved and replayed.
@@ -215,7 +217,7 @@ class SimNetwork {
  private:
   // A scenario can demand that one specific message is lost, delayed or otherwise disturbed. This
   // struct stores the demand until that message is sent.
-  struct Forced {
+  struct ForcedNoise {
     // The time, in microseconds, from which this fault is active. It ignores messages that are sent
     // earlier.
     int64_t at_us;
@@ -223,7 +225,7 @@ class SimNetwork {
     std::optional<MessageType> type;
     // A countdown to the message that this fault will hit: 1 means the next matching message, and 2
     // means the one after that.
-    uint64_t left;
+    uint64_t remaining_count;
     NetworkAspect effect;
   };
   struct Link {
@@ -253,7 +255,7 @@ class SimNetwork {
     std::vector<MessageType> sent_types;
     // Faults scheduled for future messages on this link, such as "lose the first heartbeat after 50
     // ms". Sorted by time.
-    std::vector<Forced> forced;
+    std::vector<ForcedNoise> forced;
   };
   // What random noise does to one message.
   struct Effects {
@@ -275,13 +277,13 @@ class SimNetwork {
     bool is_copy = false;
   };
 
-  const Link& link(uint32_t from, uint32_t to) const { return links_[from * side_ + to]; }
-  Link& link(uint32_t from, uint32_t to) { return links_[from * side_ + to]; }
+  const Link& link(uint32_t from, uint32_t to) const { return links_[from * endpoint_count_ + to]; }
+  Link& link(uint32_t from, uint32_t to) { return links_[from * endpoint_count_ + to]; }
   uint64_t bits(uint32_t link_number, uint64_t ordinal, NetworkAspect aspect) const;
   Effects choose_effects(uint32_t link_number, uint64_t ordinal, bool between_nodes) const;
   void record(NetworkAspect effect);
-  void tell_fate(const Packet& packet, VirtualTime sent_at, MessageFate fate);
-  void tell_loss(const Packet& packet, MessageFate fate);
+  void report_fate(const Packet& packet, VirtualTime sent_at, MessageFate fate);
+  void report_loss(const Packet& packet, MessageFate fate);
   void begin_send(uint32_t link_number, const Packet& packet);
   bool is_forced(NetworkAspect aspect) const;
   Duration latency(uint32_t link_number, uint64_t ordinal, NetworkAspect aspect,
@@ -289,17 +291,17 @@ class SimNetwork {
   void deliver(Packet&& packet, uint32_t link_number, Duration after, bool in_order,
                bool is_copy = false);
   void deliver_copy(Packet copy, uint32_t link_number, Duration after);
-  bool pass_codec(Packet& packet, uint32_t link_number, uint64_t ordinal, bool corrupt);
-  std::optional<Strike> find_strike(uint32_t from, uint32_t to, const Packet& packet);
+  bool encode_and_decode(Packet& packet, uint32_t link_number, uint64_t ordinal, bool corrupt);
+  std::optional<MessageFilter> match_filter(uint32_t from, uint32_t to, const Packet& packet);
   bool queue_for_bandwidth(Link& link, const Packet& packet, Duration& after);
 
   uint64_t seed_;
   const int64_t steady_ms_;
   Params::Network params_;
   const uint32_t node_count_;
-  // The number of nodes plus the number of clients. links_ has side_ * side_ elements, one for each
-  // pair of a sender and a receiver.
-  const uint32_t side_;
+  // The number of nodes plus the number of clients. links_ has endpoint_count_ * endpoint_count_
+  // elements, one for each pair of a sender and a receiver.
+  const uint32_t endpoint_count_;
   const GroupId group_;
   EventQueue& queue_;
   // Writes the trace of the run. Null if no trace is wanted.
@@ -315,12 +317,12 @@ class SimNetwork {
   // A test can force the network to lose, delay, duplicate or corrupt a message. This mask has a
   // bit set for each fault that is forced on the current message.
   uint32_t forced_mask_ = 0;
-  std::vector<Strike> strikes_;
-  std::vector<Struck> struck_;
+  std::vector<MessageFilter> filters_;
+  std::vector<AffectedMessage> affected_messages_;
   uint64_t corrupted_count_ = 0;
   std::string codec_error_;
-  // A buffer in which pass_codec() encodes a message. This is a member, and not a local variable,
-  // so that its memory is used again for the next message.
+  // A buffer in which encode_and_decode() encodes a message. This is a member, and not a local
+  // variable, so that its memory is used again for the next message.
   std::string frame_;
 };
 

@@ -9,10 +9,10 @@ namespace tally::sim {
 namespace {
 
 // A special value that means "this event did not happen on any host or client".
-constexpr uint32_t kNowhere = ~uint32_t{0};
+constexpr uint32_t kNoEndpoint = ~uint32_t{0};
 
 bool is_client_event(EventKind kind) {
-  return kind == EventKind::kClientReceive || kind == EventKind::kClientBroken ||
+  return kind == EventKind::kClientReceive || kind == EventKind::kClientConnectionLost ||
          kind == EventKind::kClientOperation || kind == EventKind::kClientTimer;
 }
 
@@ -25,48 +25,48 @@ bool is_host_event(EventKind kind) {
 
 Story::Story(uint32_t host_count, uint32_t client_count)
     : host_count_(host_count),
-      last_(host_count + client_count, 0),
+      last_events_(host_count + client_count, 0),
       unhandled_(host_count),
       latest_state_(host_count),
       latest_details_(host_count),
       log_terms_(host_count) {}
 
 void Story::begin_event(const Event& event, uint64_t origin) {
-  Happened happened;
-  happened.at = event.at;
-  happened.endpoint = kNowhere;
-  if (is_host_event(event.kind)) happened.endpoint = event.who;
-  if (is_client_event(event.kind)) happened.endpoint = host_count_ + event.who;
-  if (origin > 0) happened.before.push_back(origin);
-  happened_.push_back(std::move(happened));
-  if (happened_.back().endpoint != kNowhere) follow(happened_.back().endpoint);
+  EventRecord record;
+  record.at = event.at;
+  record.endpoint = kNoEndpoint;
+  if (is_host_event(event.kind)) record.endpoint = event.who;
+  if (is_client_event(event.kind)) record.endpoint = host_count_ + event.who;
+  if (origin > 0) record.causes.push_back(origin);
+  events_.push_back(std::move(record));
+  if (events_.back().endpoint != kNoEndpoint) link_to_previous_event(events_.back().endpoint);
 }
 
 // Links the newest event to the previous event on the same host or client (`endpoint`), because the
 // earlier event may have caused it.
-void Story::follow(uint32_t endpoint) {
-  uint64_t& last = last_[endpoint];
-  if (last > 0 && last < happened_.size()) happened_.back().before.push_back(last);
-  last = happened_.size();
+void Story::link_to_previous_event(uint32_t endpoint) {
+  uint64_t& last = last_events_[endpoint];
+  if (last > 0 && last < events_.size()) events_.back().causes.push_back(last);
+  last = events_.size();
 }
 
-void Story::touch(uint32_t host) {
-  if (!happened_.empty()) follow(host);
+void Story::mark_host_affected(uint32_t host) {
+  if (!events_.empty()) link_to_previous_event(host);
 }
 
 void Story::add_line(VirtualTime at, std::string_view who, std::string_view text, bool is_fault,
                      std::vector<NoteKind> notes) {
-  if (happened_.empty()) return;
-  happened_.back().lines.push_back(
-      {happened_.size(), at, std::string(who), std::string(text), is_fault, std::move(notes)});
+  if (events_.empty()) return;
+  events_.back().lines.push_back(
+      {events_.size(), at, std::string(who), std::string(text), is_fault, std::move(notes)});
 }
 
 void Story::add_message(Message message) {
-  message.event = happened_.size();
+  message.event = events_.size();
   if (!is_client(message.to)) {
     const auto host = static_cast<uint32_t>(message.to.value() - 1);
     const bool is_down =
-        !latest_state_[host] || node_states_[*latest_state_[host]].power == Host::State::kDown;
+        !latest_state_[host] || node_states_[*latest_state_[host]].host_state == Host::State::kDown;
     const bool arrives = message.fate <= MessageFate::kDuplicate;
     if (arrives && is_down) message.fate = MessageFate::kNodeDown;
     if (arrives && !is_down) unhandled_[host].push_back(messages_.size());
@@ -80,27 +80,27 @@ void Story::ignore_last_message() {
   std::erase(unhandled_[message.to.value() - 1], messages_.size() - 1);
 }
 
-void Story::node_ran(uint32_t host) {
-  for (const size_t position : unhandled_[host]) messages_[position].event = happened_.size();
+void Story::mark_messages_handled(uint32_t host) {
+  for (const size_t position : unhandled_[host]) messages_[position].event = events_.size();
   unhandled_[host].clear();
 }
 
-void Story::see_host(const Host& host) {
+void Story::record_host_state(const Host& host) {
   NodeState now;
-  now.event = happened_.size();
-  now.at = happened_.empty() ? VirtualTime() : happened_.back().at;
+  now.event = events_.size();
+  now.at = events_.empty() ? VirtualTime() : events_.back().at;
   now.host = host.number();
-  now.power = host.state();
+  now.host_state = host.state();
   now.unsynced_bytes = host.disk().unsynced_bytes();
-  see_detail(now, Topic::kUnsyncedFiles, host.disk().unsynced_files_text());
+  record_detail(now, Topic::kUnsyncedFiles, host.disk().unsynced_files_text());
   if (host.has_node()) {
     static_cast<NodeStatus&>(now) = host.status();
     now.votes = host.members().is_voter(host.id());
     now.is_member = host.members().find(host.id()) != nullptr;
-    see_log(host);
-    see_detail(now, Topic::kMembers, members_text(host.members()));
-    see_detail(now, Topic::kFollowers, host.followers_text());
-    see_detail(now, Topic::kSessions, host.sessions_text());
+    record_log_entries(host);
+    record_detail(now, Topic::kMembers, members_text(host.members()));
+    record_detail(now, Topic::kFollowers, host.followers_text());
+    record_detail(now, Topic::kSessions, host.sessions_text());
   } else {
     unhandled_[host.number()].clear();
   }
@@ -116,7 +116,7 @@ void Story::see_host(const Host& host) {
 }
 
 // Records one part of a host's state, such as its open sessions, as text. `topic` says which part.
-void Story::see_detail(const NodeState& state, Topic topic, std::string text) {
+void Story::record_detail(const NodeState& state, Topic topic, std::string text) {
   const auto number = static_cast<size_t>(topic);
   std::string& latest = latest_details_[state.host][number];
   // Record only changes: skip the text if it equals the last one for this host and topic.
@@ -126,7 +126,7 @@ void Story::see_detail(const NodeState& state, Topic topic, std::string text) {
 }
 
 // Records the entries that were added to the host's log since the last call.
-void Story::see_log(const Host& host) {
+void Story::record_log_entries(const Host& host) {
   const NodeStatus status = host.status();
   std::vector<Term>& terms = log_terms_[host.number()];
   terms.resize(status.last_index.value());
@@ -139,9 +139,8 @@ void Story::see_log(const Host& host) {
   }
   for (LogIndex index = known + 1; index <= status.last_index; ++index) {
     terms[index.value() - 1] = host.term_at(index);
-    log_entries_.push_back({happened_.size(),
-                            happened_.empty() ? VirtualTime() : happened_.back().at, host.number(),
-                            index, host.term_at(index), host.entry_text(index)});
+    log_entries_.push_back({events_.size(), events_.empty() ? VirtualTime() : events_.back().at,
+                            host.number(), index, host.term_at(index), host.entry_text(index)});
   }
 }
 
@@ -153,29 +152,29 @@ void Story::end_fault(size_t position, VirtualTime at) {
 
 std::vector<Story::Line> Story::lines() const {
   std::vector<Line> all;
-  for (const Happened& event : happened_) {
+  for (const EventRecord& event : events_) {
     all.insert(all.end(), event.lines.begin(), event.lines.end());
   }
   return all;
 }
 
-std::vector<Story::Line> Story::past_of(const std::vector<uint64_t>& events) const {
-  std::vector<bool> in_past(happened_.size() + 1, false);
-  std::vector<uint64_t> open;
+std::vector<Story::Line> Story::lines_leading_to(const std::vector<uint64_t>& events) const {
+  std::vector<bool> is_ancestor(events_.size() + 1, false);
+  std::vector<uint64_t> to_visit;
   for (const uint64_t event : events) {
-    if (event > 0 && event <= happened_.size()) open.push_back(event);
+    if (event > 0 && event <= events_.size()) to_visit.push_back(event);
   }
-  while (!open.empty()) {
-    const uint64_t event = open.back();
-    open.pop_back();
-    if (in_past[event]) continue;
-    in_past[event] = true;
-    for (const uint64_t cause : happened_[event - 1].before) open.push_back(cause);
+  while (!to_visit.empty()) {
+    const uint64_t event = to_visit.back();
+    to_visit.pop_back();
+    if (is_ancestor[event]) continue;
+    is_ancestor[event] = true;
+    for (const uint64_t cause : events_[event - 1].causes) to_visit.push_back(cause);
   }
   std::vector<Line> lines;
-  for (uint64_t event = 1; event <= happened_.size(); ++event) {
-    if (!in_past[event]) continue;
-    const std::vector<Line>& told = happened_[event - 1].lines;
+  for (uint64_t event = 1; event <= events_.size(); ++event) {
+    if (!is_ancestor[event]) continue;
+    const std::vector<Line>& told = events_[event - 1].lines;
     lines.insert(lines.end(), told.begin(), told.end());
   }
   return lines;
@@ -186,8 +185,8 @@ std::vector<Story::Line> Story::past_of(const std::vector<uint64_t>& events) con
 template <class Matches>
 std::vector<uint64_t> Story::events_with(Matches matches) const {
   std::vector<uint64_t> events;
-  for (uint64_t event = 1; event <= happened_.size(); ++event) {
-    const std::vector<Line>& lines = happened_[event - 1].lines;
+  for (uint64_t event = 1; event <= events_.size(); ++event) {
+    const std::vector<Line>& lines = events_[event - 1].lines;
     if (std::any_of(lines.begin(), lines.end(), matches)) events.push_back(event);
   }
   return events;
@@ -197,14 +196,14 @@ std::vector<uint64_t> Story::events_about(std::string_view who) const {
   return events_with([&](const Line& line) { return line.who == who; });
 }
 
-std::vector<uint64_t> Story::events_that_tell(std::string_view text) const {
+std::vector<uint64_t> Story::events_containing(std::string_view text) const {
   return events_with([&](const Line& line) { return line.text.find(text) != std::string::npos; });
 }
 
 uint64_t Story::client_event_at(uint32_t client, VirtualTime at) const {
-  for (uint64_t event = happened_.size(); event > 0; --event) {
-    const Happened& happened = happened_[event - 1];
-    if (happened.at == at && happened.endpoint == host_count_ + client) return event;
+  for (uint64_t event = events_.size(); event > 0; --event) {
+    const EventRecord& record = events_[event - 1];
+    if (record.at == at && record.endpoint == host_count_ + client) return event;
   }
   return 0;
 }

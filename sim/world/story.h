@@ -48,7 +48,7 @@ class Story {
     // kinds of notes in this trace line, if any.
     std::vector<NoteKind> notes = {};
 
-    bool tells(NoteKind kind) const {
+    bool has_note(NoteKind kind) const {
       return std::find(notes.begin(), notes.end(), kind) != notes.end();
     }
   };
@@ -74,7 +74,7 @@ class Story {
     uint64_t event = 0;
     VirtualTime at;
     uint32_t host = 0;
-    Host::State power = Host::State::kDown;
+    Host::State host_state = Host::State::kDown;
     // How many bytes were written to the host's disk and not synced yet. A power loss could destroy
     // them.
     uint64_t unsynced_bytes = 0;
@@ -145,7 +145,7 @@ class Story {
   void begin_event(const Event& event, uint64_t origin);
   // Records that the current event affects `host`. A fault can affect several hosts, so call this
   // once for each of them.
-  void touch(uint32_t host);
+  void mark_host_affected(uint32_t host);
   // Stores a line of the trace as part of the current event. `who` says what the line is about: the
   // name of a node or a client, or a word such as "fault".
   void add_line(VirtualTime at, std::string_view who, std::string_view text, bool is_fault,
@@ -157,9 +157,9 @@ class Story {
   void ignore_last_message();
   // Records that the node on `host` has just handled all messages that were waiting for it. Call
   // this each time the node has processed its inputs.
-  void node_ran(uint32_t host);
+  void mark_messages_handled(uint32_t host);
   // Records the current state of the host and the entries of its log, if they have changed.
-  void see_host(const Host& host);
+  void record_host_state(const Host& host);
   void begin_fault(FaultSpan fault) { faults_.push_back(std::move(fault)); }
   // Records that a fault has ended. `position` is its index in the list of the run's planned
   // faults.
@@ -179,7 +179,7 @@ class Story {
   std::vector<Line> lines() const;
   // Returns the part of the trace that shows `events` and everything that led to them, oldest line
   // first.
-  std::vector<Line> past_of(const std::vector<uint64_t>& events) const;
+  std::vector<Line> lines_leading_to(const std::vector<uint64_t>& events) const;
   // Returns the number of the event that happened on this client exactly at the time `at`, or 0 if
   // there is none. If there are several, returns the last one.
   uint64_t client_event_at(uint32_t client, VirtualTime at) const;
@@ -188,33 +188,33 @@ class Story {
   std::vector<uint64_t> events_about(std::string_view who) const;
   // Searches the trace for lines that contain `text`. Returns the events that produced these lines,
   // as a list of event numbers.
-  std::vector<uint64_t> events_that_tell(std::string_view text) const;
+  std::vector<uint64_t> events_containing(std::string_view text) const;
   // The result has one element for each host, and then one for each client. Each element is the
   // number of the last event that happened there, or 0 if none did.
-  const std::vector<uint64_t>& last_events() const { return last_; }
-  uint64_t event_count() const { return happened_.size(); }
+  const std::vector<uint64_t>& last_events() const { return last_events_; }
+  uint64_t event_count() const { return events_.size(); }
 
  private:
-  struct Happened {
+  struct EventRecord {
     VirtualTime at;
     uint32_t endpoint = 0;
     // The numbers of the events that led directly to this event.
-    std::vector<uint64_t> before;
+    std::vector<uint64_t> causes;
     std::vector<Line> lines;
   };
 
-  void follow(uint32_t endpoint);
-  void see_log(const Host& host);
-  void see_detail(const NodeState& state, Topic topic, std::string text);
+  void link_to_previous_event(uint32_t endpoint);
+  void record_log_entries(const Host& host);
+  void record_detail(const NodeState& state, Topic topic, std::string text);
   template <class Matches>
   std::vector<uint64_t> events_with(Matches matches) const;
 
   const uint32_t host_count_;
   // All events so far. The event with number N is at position N - 1.
-  std::vector<Happened> happened_;
+  std::vector<EventRecord> events_;
   // The number of the latest event on each host and each client, or 0 if there has been none. The
   // hosts come first in the vector, followed by the clients.
-  std::vector<uint64_t> last_;
+  std::vector<uint64_t> last_events_;
   std::vector<Message> messages_;
   // For each host: the messages that have arrived, but that its node has not handled yet. They are
   // stored as positions in messages_.

@@ -4,27 +4,17 @@
 
 #include "core/check.h"
 #include "core/draw.h"
-#include "sim/foreign/foreign_cluster.h"
 #include "sim/plan/plan.h"
-#include "sim/tally/tally_cluster.h"
 
 namespace tally::sim {
 namespace {
 
 constexpr GroupId kGroup{.cluster_id = 1, .group_id = 1};
 
-std::unique_ptr<Cluster> make_cluster(const RunSpec& spec, const HostEnv& env, Workload& workload) {
-  std::unique_ptr<System> system = make_system(spec.params);
-  if (system == nullptr) return std::make_unique<TallyCluster>(env, workload);
-  const bool is_traced = spec.explain || spec.trace != nullptr || spec.trail != nullptr;
-  return std::make_unique<ForeignCluster>(env, std::move(system), is_traced);
-}
-
 // Returns the ids of the nodes that the simulator heals (restarts and reconnects) at the end of the
 // run. These nodes must then show that they can commit entries again.
-std::vector<int64_t> nodes_to_heal(const RunSpec& spec) {
-  const std::unique_ptr<System> system = make_system(spec.params);
-  if (system == nullptr || !system->needs_all_nodes()) {
+std::vector<int64_t> nodes_to_heal(const RunSpec& spec, const Cluster& cluster) {
+  if (!cluster.needs_all_nodes()) {
     return spec.healed.empty() ? draw_healed(spec.seed, spec.params) : spec.healed;
   }
   std::vector<int64_t> all;
@@ -50,8 +40,9 @@ World::World(const RunSpec& spec)
                static_cast<uint32_t>(spec.params.nodes()),
                static_cast<uint32_t>(spec.params.workload().clients() + 1), kGroup, queue_),
       workload_(make_workload(spec.seed, spec.params)),
-      cluster_(
-          make_cluster(spec, {spec.seed, spec_.params, queue_, network_, *workload_}, *workload_)),
+      cluster_(make_cluster(
+          {spec.seed, spec_.params, queue_, network_, *workload_}, *workload_,
+          /*is_traced=*/spec.explain || spec.trace != nullptr || spec.trail != nullptr)),
       hosts_(cluster_->hosts()),
       oracles_(cluster_->oracles()),
       clients_(spec.seed, spec.params, spec.operations, queue_, network_, oracles_, *workload_,
@@ -80,8 +71,8 @@ World::World(const RunSpec& spec)
                  .faults = faults_,
                  .oracles = oracles_,
                  .narrator = narrator_}) {
-  network_.force(spec.noise);
-  if (narrator_.on()) network_.narrate(&narrator_);
+  network_.force_noise(spec.noise);
+  if (narrator_.is_enabled()) network_.set_narrator(&narrator_);
   if (story_ != nullptr) queue_.remember_origins();
   result_.seed = spec.seed;
   result_.notes.resize(kNoteCount);
@@ -100,7 +91,7 @@ RunResult World::run() {
   cluster_->start_local_reads();
   queue_.push(VirtualTime(ms(spec_.params.duration_ms())), EventKind::kPhase, 0);
   const auto limit = static_cast<uint64_t>(spec_.params.event_count_max());
-  while (!over()) {
+  while (!is_over()) {
     CHECK(!queue_.empty());
     const Event event = queue_.pop();
     if (!dispatch(event)) continue;
@@ -148,11 +139,11 @@ bool World::dispatch(const Event& event) {
   ++event_count_;
   oracles_.begin_event(event_count_, event.at);
   if (story_ != nullptr) {
-    queue_.set_current(event_count_);
+    queue_.set_current_event(event_count_);
     story_->begin_event(event, queue_.origin_of(event));
   }
   fold(event);
-  if (spec_.trail != nullptr) described_ = describe(event);
+  if (spec_.trail != nullptr) event_description_ = describe(event);
   switch (event.kind) {
     case EventKind::kStart:
     case EventKind::kDeliver:
@@ -160,13 +151,13 @@ bool World::dispatch(const Event& event) {
     case EventKind::kWake:
     case EventKind::kDisk: dispatch_to_host(event); break;
     case EventKind::kLocalRead: begin_local_read(*hosts_[event.who]); break;
-    case EventKind::kClientReceive: client_receives(event); break;
-    case EventKind::kClientBroken:
-      if (narrator_.on()) {
-        narrator_.line(queue_.now(), fmt::format("client {}", event.who),
-                       fmt::format("its connection to n{} breaks", event.a));
+    case EventKind::kClientReceive: on_client_receive(event); break;
+    case EventKind::kClientConnectionLost:
+      if (narrator_.is_enabled()) {
+        narrator_.write_line(queue_.now(), fmt::format("client {}", event.who),
+                             fmt::format("its connection to n{} breaks", event.a));
       }
-      clients_.on_broken(event.who, NodeId(event.a));
+      clients_.on_connection_lost(event.who, NodeId(event.a));
       break;
     case EventKind::kClientOperation: clients_.on_operation(event.who, event.a); break;
     case EventKind::kClientTimer: clients_.on_timer(event.who); break;
@@ -180,14 +171,14 @@ bool World::dispatch(const Event& event) {
     case EventKind::kFaultEnd: faults_.end(event.a); break;
     case EventKind::kPhase:
       if (phase_ == Phase::kSafety) {
-        if (!extend_calm()) begin_liveness();
+        if (!extend_safety_phase()) begin_liveness();
       } else {
         liveness_.on_deadline();
       }
       break;
   }
   if (story_ != nullptr) {
-    for (const auto& host : hosts_) story_->see_host(*host);
+    for (const auto& host : hosts_) story_->record_host_state(*host);
   }
   digest_.end_event(event_count_);
   print_trail();
@@ -195,22 +186,22 @@ bool World::dispatch(const Event& event) {
   return true;
 }
 
-void World::client_receives(const Event& event) {
+void World::on_client_receive(const Event& event) {
   const Duration late_by = network_.late_by(event.a);
-  if (!network_.receive(event.a, arrived_)) {
-    if (narrator_.on()) narrator_.lost_under_way(queue_.now(), arrived_);
+  if (!network_.receive(event.a, arrived_packet_)) {
+    if (narrator_.is_enabled()) narrator_.on_lost_in_flight(queue_.now(), arrived_packet_);
     return;
   }
-  if (narrator_.on()) narrator_.client_receives(queue_.now(), arrived_, late_by);
-  clients_.on_receive(event.who, arrived_);
+  if (narrator_.is_enabled()) narrator_.on_client_receive(queue_.now(), arrived_packet_, late_by);
+  clients_.on_receive(event.who, arrived_packet_);
 }
 
 void World::begin_local_read(Host& host) {
-  std::optional<Envelope> question = cluster_->begin_local_read(host);
-  if (!question || host.state() != Host::State::kUp) return;
-  if (narrator_.on()) narrator_.cause(host, "its local client reads");
-  if (host.on_deliver({std::move(*question)})) after_step(host);
-  faults_.after_node_end(host, host.take_end());
+  std::optional<Envelope> read_request = cluster_->begin_local_read(host);
+  if (!read_request || host.state() != Host::State::kUp) return;
+  if (narrator_.is_enabled()) narrator_.add_cause(host, "its local client reads");
+  if (host.on_deliver({std::move(*read_request)})) after_step(host);
+  faults_.handle_node_exit(host, host.take_exit_reason());
 }
 
 void World::dispatch_to_host(const Event& event) {
@@ -222,7 +213,7 @@ void World::dispatch_to_host(const Event& event) {
     return;
   }
   if (host.state() == Host::State::kPaused) {
-    host.stall(event);
+    host.defer_event(event);
     return;
   }
   if (host.state() == Host::State::kFrozen) {
@@ -235,8 +226,8 @@ void World::dispatch_to_host(const Event& event) {
       const Endpoint from = network_.peek(event.a).from;
       const VirtualTime sent_at = network_.sent_at(event.a);
       const Duration late_by = network_.late_by(event.a);
-      if (!network_.receive(event.a, arrived_)) {
-        if (narrator_.on()) narrator_.lost_under_way(queue_.now(), arrived_);
+      if (!network_.receive(event.a, arrived_packet_)) {
+        if (narrator_.is_enabled()) narrator_.on_lost_in_flight(queue_.now(), arrived_packet_);
         return;
       }
       if (host.state() == Host::State::kDown) {
@@ -247,29 +238,29 @@ void World::dispatch_to_host(const Event& event) {
         }
         return;
       }
-      if (!cluster_->admit(host, arrived_, sent_at)) {
-        if (narrator_.on()) narrator_.ignored(queue_.now(), arrived_);
+      if (!cluster_->admit(host, arrived_packet_, sent_at)) {
+        if (narrator_.is_enabled()) narrator_.on_ignored(queue_.now(), arrived_packet_);
         return;
       }
-      if (narrator_.on()) narrator_.cause_message(host, arrived_, late_by);
-      stepped = host.on_deliver(std::move(arrived_));
+      if (narrator_.is_enabled()) narrator_.add_message_cause(host, arrived_packet_, late_by);
+      stepped = host.on_deliver(std::move(arrived_packet_));
       break;
     }
     case EventKind::kTimer:
-      if (narrator_.on()) narrator_.cause(host, "its timer went off");
+      if (narrator_.is_enabled()) narrator_.add_cause(host, "its timer went off");
       stepped = host.on_timer(event.a);
       break;
     case EventKind::kWake:
-      if (narrator_.on()) narrator_.cause_wake(host);
+      if (narrator_.is_enabled()) narrator_.add_wake_cause(host);
       stepped = host.on_wake(event.a);
       break;
     default:
-      if (narrator_.on()) narrator_.cause(host, "a disk call completed");
+      if (narrator_.is_enabled()) narrator_.add_cause(host, "a disk call completed");
       stepped = host.on_disk(event.a);
       break;
   }
   if (stepped) after_step(host);
-  faults_.after_node_end(host, host.take_end());
+  faults_.handle_node_exit(host, host.take_exit_reason());
 }
 
 // Called each time that a node has run. Runs the simulator's checks on the node, counts its trace
@@ -278,20 +269,20 @@ void World::after_step(Host& host) {
   cluster_->after_step(host);
   for (const Note& note : host.last_notes()) {
     ++result_.notes[static_cast<size_t>(note.kind)];
-    faults_.see_note(host, note.kind);
-    if (phase_ == Phase::kLiveness) liveness_.see_note(host, note);
+    faults_.on_note(host, note.kind);
+    if (phase_ == Phase::kLiveness) liveness_.on_note(host, note);
     if (note.kind == NoteKind::became_leader && result_.first_leader_ms < 0) {
       result_.first_leader_ms = queue_.now().time_since_epoch().count() / 1'000'000;
     }
   }
-  if (story_ != nullptr) story_->node_ran(host.number());
-  if (!narrator_.on()) return;
+  if (story_ != nullptr) story_->mark_messages_handled(host.number());
+  if (!narrator_.is_enabled()) return;
   narrator_.step(queue_.now(), host, /*always=*/oracles_.violation().has_value());
 }
 
 // A run proves nothing if its clients got almost no answers. This function gives such a run more
 // time, and returns true if it has done so. Call it just before fault injection ends.
-bool World::extend_calm() {
+bool World::extend_safety_phase() {
   constexpr int64_t kExtraTimeouts = 100;
   const Params& params = spec_.params;
   // Some runs have a "calm" period without planned faults, so that the clients can get answers.
@@ -302,8 +293,8 @@ bool World::extend_calm() {
   // The phase is extended at most once.
   const bool is_extended = queue_.now() > VirtualTime(ms(params.duration_ms()));
   if (!has_calm || !has_random_clients || has_answers || is_extended) return false;
-  narrator_.line(queue_.now(), "phase",
-                 "the clients have hardly got any answers, so the safety phase goes on");
+  narrator_.write_line(queue_.now(), "phase",
+                       "the clients have hardly got any answers, so the safety phase goes on");
   queue_.push(queue_.now() + kExtraTimeouts * ms(params.raft().election_timeout_ms()),
               EventKind::kPhase, 0);
   return true;
@@ -312,8 +303,8 @@ bool World::extend_calm() {
 // Ends the safety phase, in which faults happen, and begins the liveness phase, which checks that
 // the cluster recovers.
 void World::begin_liveness() {
-  const Host* leads = leader_of(hosts_);
-  result_.safety_leader = leads == nullptr ? kNoNode : leads->id();
+  const Host* leader_host = leader_of(hosts_);
+  result_.leader_at_safety_end = leader_host == nullptr ? kNoNode : leader_host->id();
   result_.committed_count = oracles_.committed_index().value();
   phase_ = Phase::kLiveness;
   faults_.stop();
@@ -322,7 +313,7 @@ void World::begin_liveness() {
   cluster_->stop_local_reads();
   // The faults are over. Bring at least a majority of the nodes back up, and check that the cluster
   // works again.
-  liveness_.begin(nodes_to_heal(spec_));
+  liveness_.begin(nodes_to_heal(spec_, *cluster_));
 }
 
 // Adds the event to the digest, which is a hash of everything that happens in the run. The hash
@@ -378,7 +369,7 @@ void World::fill_counts() {
   result_.ops = clients_.counts();
   result_.faults_fired = faults_.fired();
   result_.faults_coincided = faults_.coincided();
-  result_.faults_idle = faults_.idle_count();
+  result_.faults_without_effect = faults_.no_effect_count();
   result_.liveness_excused = liveness_.is_excused();
   if (phase_ == Phase::kSafety) {
     result_.committed_count = oracles_.committed_index().value();
@@ -386,7 +377,9 @@ void World::fill_counts() {
   if (!spec_.record) return;
   RunRecord& record = result_.record;
   for (const Noise& noise : network_.noise()) *record.add_noise() = network_.noise_event(noise);
-  for (const ClientOperation& operation : clients_.begun()) *record.add_operation() = operation;
+  for (const ClientOperation& operation : clients_.started_operations()) {
+    *record.add_operation() = operation;
+  }
   for (const int64_t begun_ns : faults_.begun_ns()) record.add_begun_ns(begun_ns);
 }
 
@@ -400,7 +393,8 @@ RunResult World::result_of_failed_check(const std::string& message) {
     clause = clause.substr(begin, end + 1 - begin);
   }
   const size_t named = message.find("CHECK(");
-  narrator_.step_fails(queue_.now(), named == std::string::npos ? message : message.substr(named));
+  narrator_.on_check_failed(queue_.now(),
+                            named == std::string::npos ? message : message.substr(named));
   print_trail();
   result_.violation = Violation{"check", clause, message, event_count_};
   result_.verdict = RunResult::Verdict::kViolation;

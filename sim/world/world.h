@@ -47,7 +47,7 @@ struct RunSpec {
   // REQUIRES: they are valid, which you can check with params_error().
   Params params;
   // The faults to inject, such as crashes and partitions.
-  // REQUIRES: they are valid, which you can check with complete_plan().
+  // REQUIRES: they are valid, which you can check with assign_ids_and_validate().
   std::vector<Fault> plan;
   // The ids of the nodes that must make progress at the end of the run, when all faults are over.
   // The simulator restarts and reconnects them for this test. If the list is empty, it chooses the
@@ -73,7 +73,7 @@ struct RunSpec {
 
   // If this run is a random variation of a scenario, this is the scenario's name. Empty for all
   // other runs. Scenarios are the files in scenarios/.
-  std::string begins_like;
+  std::string variation_of;
   // If true, the run records which event led to which other event, and World::story() returns this
   // record after the run.
   bool explain = false;
@@ -127,7 +127,7 @@ struct RunResult {
   int64_t first_leader_ms = -1;
   // The leader at the end of the safety phase, or kNoNode if there was none. The safety phase is
   // the first part of a run, in which faults happen.
-  NodeId safety_leader;
+  NodeId leader_at_safety_end;
   // For each NoteKind: how many trace events of this kind the nodes have reported.
   std::vector<uint64_t> notes;
   // For each FaultKind: how many faults of this kind actually happened.
@@ -137,7 +137,7 @@ struct RunResult {
   std::set<std::pair<FaultKind, FaultKind>> faults_coincided;
   // How many planned faults had no effect, for example because the node to crash was already down.
   // The count may be incomplete if the run stopped while faults were still being injected.
-  uint64_t faults_idle = 0;
+  uint64_t faults_without_effect = 0;
   // The final values of all counters that the clients have incremented.
   std::map<std::string, int64_t> values;
   // How many messages the network has corrupted on purpose. The receivers must reject them.
@@ -187,15 +187,15 @@ class World {
   void redraw();
   bool dispatch(const Event& event);
   void dispatch_to_host(const Event& event);
-  void client_receives(const Event& event);
+  void on_client_receive(const Event& event);
   void begin_local_read(Host& host);
   void after_step(Host& host);
-  bool extend_calm();
+  bool extend_safety_phase();
   void begin_liveness();
   void fold(const Event& event);
   RunResult result();
   void fill_counts();
-  bool over() const { return phase_ == Phase::kDone || oracles_.violation().has_value(); }
+  bool is_over() const { return phase_ == Phase::kDone || oracles_.violation().has_value(); }
 
   // ---- world_trail.cpp: writes hashes of the run to a file, for comparison with another run
   std::string describe(const Event& event) const;
@@ -203,7 +203,7 @@ class World {
 
   // ---- world_verdict.cpp: the verdict at the end of the run
   void judge();
-  void judge_vacuity();
+  void check_if_vacuous();
 
   const RunSpec spec_;
   EventQueue queue_;
@@ -227,10 +227,10 @@ class World {
   uint64_t event_count_ = 0;
   // The message that is being delivered. This is a member, and not a local variable, so that its
   // memory is used again for the next message.
-  Packet arrived_;
+  Packet arrived_packet_;
   // The current event, described as text. Filled only if the user wants the events written to a
   // file, to compare two runs.
-  std::string described_;
+  std::string event_description_;
 };
 
 // Simulates the run that `spec` describes.

@@ -18,7 +18,7 @@ std::string_view kind_name(EventKind kind) {
     case EventKind::kWake: return "wakes";
     case EventKind::kDisk: return "disk operation";
     case EventKind::kClientReceive: return "receives";
-    case EventKind::kClientBroken: return "connection breaks";
+    case EventKind::kClientConnectionLost: return "connection breaks";
     case EventKind::kClientOperation: return "operation in lane";
     case EventKind::kClientTimer: return "timer";
     case EventKind::kFault: return "begins";
@@ -47,13 +47,13 @@ std::string World::describe(const Event& event) const {
       break;
     }
     case EventKind::kDisk: what += fmt::format(" {}", event.a); break;
-    case EventKind::kClientBroken: what += fmt::format(" to n{}", event.a); break;
+    case EventKind::kClientConnectionLost: what += fmt::format(" to n{}", event.a); break;
     case EventKind::kClientOperation: what += fmt::format(" {}", event.a); break;
     default: break;
   }
   switch (event.kind) {
     case EventKind::kClientReceive:
-    case EventKind::kClientBroken:
+    case EventKind::kClientConnectionLost:
     case EventKind::kClientOperation:
     case EventKind::kClientTimer: who = fmt::format("client {}", event.who); break;
     case EventKind::kFault:
@@ -68,8 +68,8 @@ std::string World::describe(const Event& event) const {
 // Writes the event number and a hash of the run so far to the trail file. Comparing two runs' files
 // shows where the runs diverge.
 void World::print_trail() {
-  if (described_.empty()) return;
-  const std::string described = std::exchange(described_, "");
+  if (event_description_.empty()) return;
+  const std::string described = std::exchange(event_description_, "");
   // Normally, only every 64th event is printed. But from event number `trail_first` to
   // `trail_last`, every event is printed, together with its description.
   const bool each = event_count_ >= spec_.trail_first && event_count_ <= spec_.trail_last;

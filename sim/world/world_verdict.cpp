@@ -12,16 +12,16 @@ void World::judge() {
   // If the run has already failed, workload_->judge() skips its checks. We still call it because it
   // also saves the clients' operations in `result_`, which helps to debug the failure.
   if (oracles_.violation()) return workload_->judge(nullptr, oracles_, result_);
-  const Host& host = liveness_.most_applied();
+  const Host& host = liveness_.most_applied_host();
   const bool recovered = host.has_node() && !liveness_.is_excused() && cluster_->has_status();
   workload_->judge(recovered ? host.machine() : nullptr, oracles_, result_);
-  if (!oracles_.violation() && result_.verdict == RunResult::Verdict::kOk) judge_vacuity();
+  if (!oracles_.violation() && result_.verdict == RunResult::Verdict::kOk) check_if_vacuous();
 }
 
 // Gives the run the verdict kVacuous if it proves nothing. This is the case if no entry was
 // committed, if no client received an answer that could be checked, or if none of the planned
 // faults actually happened.
-void World::judge_vacuity() {
+void World::check_if_vacuous() {
   uint64_t fired = 0;
   for (const uint64_t count : faults_.fired()) fired += count;
   const uint64_t answer_count = clients_.counts().ok + clients_.counts().rejected;

@@ -119,7 +119,7 @@ class PageReader(html.parser.HTMLParser):
 
 
 class Verdicts(unittest.TestCase):
-    def test_ok(self):
+    def test_a_correct_history_exits_with_0(self):
         result = run(FINE)
         self.assertEqual(result.returncode, 0, result.stderr)
         self.assertTrue(result.stdout.startswith("ok: 2 operations"), result.stdout)
@@ -131,12 +131,12 @@ class Verdicts(unittest.TestCase):
         self.assertIn("nothing to judge", result.stdout)
         self.assertEqual(json.loads(run([], "--json").stdout)["verdict"], "unknown")
 
-    def test_violation(self):
+    def test_a_violation_exits_with_1(self):
         result = run(STALE)
         self.assertEqual(result.returncode, 1)
         self.assertTrue(result.stdout.startswith("violation: 2 operations"), result.stdout)
 
-    def test_unknown(self):
+    def test_an_exhausted_budget_gives_unknown_and_exits_with_4(self):
         result = run(hard_history(), "--budget", "10", "--json")
         self.assertEqual(result.returncode, 4, result.stdout + result.stderr)
         said = json.loads(result.stdout)
@@ -145,7 +145,7 @@ class Verdicts(unittest.TestCase):
         explained = run(hard_history(), "--budget", "10", "--explain").stdout
         self.assertIn("--budget 10", explained)
 
-    def test_jobs_change_nothing(self):
+    def test_the_output_does_not_depend_on_the_number_of_jobs(self):
         def of(counter, operations):  # each counter gets its own clients
             return [dict(fields, counter=counter, client=1000 * counter_number + fields["client"])
                     for fields in operations]
@@ -187,7 +187,7 @@ class Verdicts(unittest.TestCase):
                                   text=True, check=False, preexec_fn=limit)
 
     @unittest.skipIf(os.environ.get("TALLY_SANITIZE"), "a sanitizer needs its own address space")
-    def test_memory_is_bounded_like_states(self):
+    def test_the_search_gives_up_at_the_memory_limit(self):
         # A full check of these histories would need over a gigabyte. With --memory 32, the checker
         # must give up at 32 MB.
         for operations in (far_sums(30), far_sums(1000)):
@@ -196,14 +196,14 @@ class Verdicts(unittest.TestCase):
             self.assertIn("the memory a search may take (32 MB) was full", result.stdout)
 
     @unittest.skipIf(os.environ.get("TALLY_SANITIZE"), "a sanitizer needs its own address space")
-    def test_no_memory_is_no_crash(self):
+    def test_running_out_of_memory_gives_an_error_not_a_crash(self):
         for jobs in ("1", "2"):
             result = self.run_within_150_mb(far_sums(1000), "--jobs", jobs)
             self.assertEqual(result.returncode, 3, result.stdout + result.stderr)
             self.assertEqual(result.stdout, "")
             self.assertRegex(result.stderr, "^tallysim: the system gives no more memory; .*\n$")
 
-    def test_every_unknown_says_why(self):
+    def test_an_unknown_verdict_gives_its_reason(self):
         # Build a history that is hard enough to make the checker run out of its search budget.
         chain = [unknown(10 * i + k, 1, 0, 2 ** k, upper=10**9) for i in range(9) for k in range(9)]
         # Make the history harder: add 30 rejected increments, which are expensive to verify.
@@ -217,12 +217,12 @@ class Verdicts(unittest.TestCase):
             self.assertIn("its budget of 5 states was spent", said["reason"])
             self.assertRegex(said["reason"], r"client \d+ seq|operations open")
 
-    def test_initial(self):
+    def test_the_initial_flag_sets_the_starting_value(self):
         history = [get(1, 1, 0, 1, 41)]
         self.assertEqual(run(history).returncode, 1)
         self.assertEqual(run(history, "--initial", "41").returncode, 0)
 
-    def test_a_gap_as_wide_as_64_bits(self):
+    def test_a_gap_from_int64_min_to_max_does_not_overflow(self):
         history = [unknown(1, 1, 0, 2), unknown(2, 1, 0, 3), get(3, 1, 1, 2, 2**63 - 1)]
         result = run(history, "--initial", str(-2**63))
         self.assertEqual(result.returncode, 1, result.stdout + result.stderr)
@@ -237,14 +237,14 @@ class Verdicts(unittest.TestCase):
         # 5, both may have happened at time 15, so the get may miss the increment.
         self.assertEqual(run(STALE, "--max-clock-error", "5").returncode, 0)
 
-    def test_standard_input(self):
+    def test_a_history_can_be_read_from_standard_input(self):
         result = subprocess.run([TALLYSIM, "check", "-"], input=lines_of(STALE), text=True,
                                 capture_output=True, check=False)
         self.assertEqual(result.returncode, 1, result.stderr)
 
 
 class Output(unittest.TestCase):
-    def test_json(self):
+    def test_json_output_has_the_expected_fields(self):
         result = run(AMBIGUOUS, "--json")
         self.assertEqual(result.stdout, '{"verdict":"ok","ops":4,"unknown_used":1,'
                                         '"unknown_unspent":1,"reason":null}\n')
@@ -260,7 +260,7 @@ class Output(unittest.TestCase):
         self.assertIn('  client 7 seq 3 read 0 from "hits", between 20 and 30\n', said)
         self.assertNotIn("  client 2 seq 1", said)
 
-    def test_explain_shows_an_order_and_what_stayed_unspent(self):
+    def test_explain_shows_an_order_and_counts_unused_increments(self):
         said = run(AMBIGUOUS, "--explain").stdout.splitlines()
         order = [line for line in said if line.startswith("  client")]
         self.assertEqual([line.split()[1] for line in order], ["1", "2", "4"])
@@ -268,7 +268,7 @@ class Output(unittest.TestCase):
         self.assertTrue(said[-1].startswith("1 operation"), said)
         self.assertIn("hides nothing", run(FINE, "--explain").stdout)
 
-    def test_explain_is_whole_sentences(self):
+    def test_explanations_word_bounds_and_counts_correctly(self):
         bounded = [add(1, 1, 0, 10, 1, 1, upper=5), add(1, 2, 20, 30, 1, 2, lower=-3, upper=5)]
         said = run(bounded + AMBIGUOUS[1:2], "--explain").stdout
         self.assertIn('added +1 to "hits" within [-inf, 5] and got 1', said)
@@ -277,7 +277,7 @@ class Output(unittest.TestCase):
         said = run(hard_history(), "--budget", "0").stdout
         self.assertRegex(said, r"with \d+ operations? open at once and 1 state to tell apart\.")
 
-    def test_explanations_are_true(self):
+    def test_explanations_say_why_unanswered_adds_do_not_suffice(self):
         bounded = [unknown(1, 1, 0, 5, upper=8), unknown(2, 1, 0, 5, upper=8),
                    get(3, 1, 10, 11, 10)]
         said = run(bounded).stdout
@@ -292,7 +292,7 @@ class Output(unittest.TestCase):
         self.assertIn("what is missing in the gap before it, since the value 0, cannot all be made",
                       said)
 
-    def test_explain_leaves_json_alone(self):
+    def test_explain_goes_to_stderr_when_json_is_requested(self):
         result = run(STALE, "--explain", "--json")
         json.loads(result.stdout)
         self.assertIn("client 2 seq 1 read 0", result.stderr)
@@ -306,7 +306,7 @@ class Refusals(unittest.TestCase):
         for part in parts:
             self.assertIn(part, result.stderr)
 
-    def test_bad_lines(self):
+    def test_invalid_lines_are_refused_with_line_and_reason(self):
         good = lines_of(FINE)
         self.refused(good + '{"client":1,"se', "history.jsonl:3: ", 'found `{"client":1,"se`',
                      "expected one operation")
@@ -319,14 +319,14 @@ class Refusals(unittest.TestCase):
         self.refused(good.replace('"ok"', '"fine"'), ":1: ", '`"fine"`',
                      "must be one of: ok, unknown, rejected, failed")
 
-    def test_what_is_no_text(self):
+    def test_a_bom_and_control_characters_are_reported_readably(self):
         good = lines_of(FINE)
         self.refused("\ufeff" + good, ":1: begins with a byte order mark")
         self.refused(good + "\0" + good, ":3: holds a NUL byte (the 1. of the line)")
         bad_name = good.replace('"value"', '"x\\u001b[31m": 1, "value"')
         self.refused(bad_name, ":1: unknown field `x?[31m`")
 
-    def test_the_first_of_several_is_named(self):
+    def test_the_earliest_invalid_line_is_reported(self):
         # Each of the three clients makes one mistake. Clients 9 and 1 use a sequence number twice,
         # and client 8 runs two operations at once.
         lines = [add(9, 1, 0, 1, 1, 1), add(9, 1, 2, 3, 1, 2), add(8, 1, 0, 9, 1, 3),
@@ -339,7 +339,7 @@ class Refusals(unittest.TestCase):
         long = [add(1, 1, 0, 100, 1, 1), add(1, 2, 50, 60, 1, 2), add(1, 3, 10, 20, 1, 3)]
         self.refused(lines_of(long), "history.jsonl:2: ", "at once", "line 1")
 
-    def test_bad_lines_far_into_the_input(self):
+    def test_errors_in_a_large_file_have_the_right_line_number(self):
         # The checker parses a large file in blocks. An error message must contain the line number
         # in the whole file, not in the block.
         many = [get(1, i, 10 * i, 10 * i + 5, 0) for i in range(1, 100_001)]
@@ -348,14 +348,14 @@ class Refusals(unittest.TestCase):
         self.refused(text + "oops\n" + text, "history.jsonl:100001: found `oops`, ")
         self.refused(text + lines_of([many[6]]), "history.jsonl:100001: ", "twice", "line 7")
 
-    def test_what_cannot_be_read(self):
+    def test_an_unreadable_path_is_refused(self):
         for path in ("no/such/history.jsonl", "tests"):
             result = subprocess.run([TALLYSIM, "check", path], capture_output=True, text=True,
                                     check=False)
             self.assertEqual(result.returncode, 2)
             self.assertIn(f"{path}: cannot be read", result.stderr)
 
-    def test_flags(self):
+    def test_invalid_flags_are_refused(self):
         for flags in (["--max-clock-error", "-1"], ["--budget", "x"], ["--budget", "-1"],
                       ["--jobs", "0"], ["--what"], ["--initial", str(2**63)],
                       ["--initial", str(-2**63 - 1)], ["--initial", "010"], ["--initial", "0x10"],
@@ -368,7 +368,7 @@ class Refusals(unittest.TestCase):
 
 
 class OtherTools(unittest.TestCase):
-    def test_the_conversion_of_the_readme(self):
+    def test_the_conversion_script_in_the_readme_works(self):
         readme = pathlib.Path(__file__).parents[2] / "sim" / "README.md"
         script = readme.read_text(encoding="utf-8").split("```python\n")[1].split("```")[0]
         events = [(0, "invoke", "add", 5, 100), (1, "invoke", "read", None, 110),
@@ -449,7 +449,7 @@ class LongInput(unittest.TestCase):
 
 
 class Terminal(unittest.TestCase):
-    def test_shows_progress_of_the_judging(self):
+    def test_shows_progress_during_a_long_search(self):
         easy = [add(1000 + i, 1, 2000 + 10 * i, 2005 + 10 * i, 1, i + 1, counter="easy")
                 for i in range(100)]
         terminal, far_end = pty.openpty()
@@ -493,13 +493,13 @@ class Picture(unittest.TestCase):
         self.assertIn("client 7 seq 3 (get -&gt; 0, [20, 30])", text)
         self.assertIn('class="reason"', text)
 
-    def test_draws_the_order_of_an_ok(self):
+    def test_draws_the_linearization_of_a_correct_history(self):
         text = self.picture(AMBIGUOUS)
         self.assertIn('class="path"', text)
         self.assertIn("step 3 of the order, the value is 2 then", text)
         self.assertNotIn(' bad"', text)
 
-    def test_undecided_and_empty(self):
+    def test_undecided_and_empty_histories_get_a_valid_page(self):
         self.assertIn('class="unknown"', self.picture(hard_history(), "--budget", "10"))
         self.assertIn("nothing to draw", self.picture([]))
 
@@ -516,7 +516,7 @@ class Picture(unittest.TestCase):
         result = run(history, "--json")
         self.assertIn("x" + "é" * 31 + "...", json.loads(result.stdout)["reason"])
 
-    def test_a_long_history_shows_a_segment_and_says_so(self):
+    def test_a_long_history_shows_an_excerpt_and_says_so(self):
         many = [add(1, i, 10 * i, 10 * i + 5, 1, i) for i in range(1, 5001)]
         many[4000]["value"] = 17
         text = self.picture(many)
@@ -526,11 +526,11 @@ class Picture(unittest.TestCase):
         many[4000]["value"] = 4001
         self.assertIn("300 of its 5,000 operations: the first to take effect", self.picture(many))
 
-    def test_names_are_text(self):
+    def test_html_in_counter_names_is_escaped(self):
         text = self.picture([get(1, 1, 0, 1, 7, counter="<script>alert(1)</script>")])
         self.assertNotIn("<script>alert", text)
 
-    def test_a_page_that_cannot_be_written(self):
+    def test_an_unwritable_html_path_exits_with_3(self):
         result = run(FINE, "--html", "no/such/page.html")
         self.assertEqual(result.returncode, 3)
         self.assertIn("--html no/such/page.html: cannot be written", result.stderr)

@@ -142,11 +142,11 @@ TEST(CheckerHandMade, CountsOperations) {
   EXPECT_EQ(result.verdict, Verdict::kOk);
   EXPECT_EQ(result.op_count, 5u);
   EXPECT_EQ(result.unknown_used_count, 1u);
-  EXPECT_EQ(result.unknown_unspent_count, 1u);
+  EXPECT_EQ(result.unknown_unused_count, 1u);
   EXPECT_EQ(result.linearization, (std::vector<uint32_t>{0, 2, 1, 4}));
 }
 
-TEST(CheckerHandMade, ClockErrorWidens) {
+TEST(CheckerHandMade, AllowedClockErrorWidensOperationIntervals) {
   const History history = parse_history("+1->1 [0,1]; get->0 [2,3]");
   EXPECT_EQ(check_history(history, {}).verdict, Verdict::kViolation);
   CheckOptions options;
@@ -156,7 +156,7 @@ TEST(CheckerHandMade, ClockErrorWidens) {
 
 // A counter must not wrap around. For example, if adding -1 to INT64_MIN returns INT64_MAX, the
 // checker must report a violation.
-TEST(CheckerHandMade, NothingStartsFromOutside64Bits) {
+TEST(CheckerHandMade, ACounterThatWrapsAroundIsAViolation) {
   CheckOptions options;
   options.initial = std::numeric_limits<int64_t>::min();
   EXPECT_EQ(check_history(parse_history("-1->9223372036854775807 [0,1]"), options).verdict,
@@ -166,7 +166,7 @@ TEST(CheckerHandMade, NothingStartsFromOutside64Bits) {
             Verdict::kViolation);
 }
 
-TEST(CheckerHandMade, UnknownSaysWhereAndWhy) {
+TEST(CheckerHandMade, AnUnknownVerdictNamesTheBudgetAndTheOperations) {
   const History history = parse_history("+2->2 [0,9]; -1->1 [0,9]; +1->2 [0,9]; -2->0 [0,9]");
   CheckOptions options;
   options.budget = 1;
@@ -179,7 +179,7 @@ TEST(CheckerHandMade, UnknownSaysWhereAndWhy) {
 
 // A scalability test: the checker must handle 50,000 increments with unknown outcomes quickly, and
 // without overflowing the stack.
-TEST(CheckerHandMade, AGapThatTakesThousands) {
+TEST(CheckerHandMade, ThousandsOfUnansweredIncrementsNeedFewSearchStates) {
   constexpr int64_t kThreeCount = 50'000;
   History history;
   for (int64_t i = 0; i < kThreeCount + 2; ++i) {
@@ -202,7 +202,7 @@ TEST(CheckerHandMade, AGapThatTakesThousands) {
 // When the checker runs out of memory, it must report "unknown" and name memory as the reason.
 // Here, 40 unanswered increments can be combined into so many different sums that the checker
 // cannot store them all.
-TEST(CheckerHandMade, MemoryRunsOutWithAReason) {
+TEST(CheckerHandMade, RunningOutOfMemoryGivesUnknownAndSaysWhy) {
   History history;
   for (int64_t i = 0; i < 40; ++i) {
     history.push_back(parse_history("amb+1 [0")[0]);
@@ -222,7 +222,7 @@ TEST(CheckerHandMade, MemoryRunsOutWithAReason) {
 
 // The checker must stay fast on a history with 1200 increments that timed out and 200 that were
 // rejected. It must not repeat its search for every rejected increment.
-TEST(CheckerHandMade, ManyBoundsBehindOnePool) {
+TEST(CheckerHandMade, ManyRejectedIncrementsNeedOnlyOneShortSearch) {
   History history;
   // These increments got no answer, so any of them may have raised the counter.
   for (int64_t i = 0; i < 1200; ++i) {
@@ -246,7 +246,7 @@ TEST(CheckerHandMade, ManyBoundsBehindOnePool) {
 
 // A violation report must point to the cause: the operations whose answers contradict each other.
 // Showing where the search got stuck is not enough.
-TEST(CheckerHandMade, AViolationComesDownToWhatContradicts) {
+TEST(CheckerHandMade, AViolationBlamesTheContradictingOperations) {
   const History lost = parse_history("+1->1 [0,1]; +1->1 [0,1]; -1->0 [5,6]");
   const CheckResult result = check_history(lost, {});
   EXPECT_EQ(result.culprits, (std::vector<size_t>{0, 1})) << result.reason;

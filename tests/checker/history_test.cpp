@@ -96,7 +96,7 @@ TEST(HistoryReader, EmptyLinesAndFieldOrderDoNotMatter) {
             "");
 }
 
-TEST(HistoryReader, NamesFileAndLine) {
+TEST(HistoryReader, ErrorsNameTheFileAndTheLine) {
   const std::string good = add_line(1, 1, 0, 1);
   EXPECT_THAT(error_of("\n" + good + "\n{\n" + add_line(1, 2, 1, 2)), StartsWith("h.jsonl:4: "));
 }
@@ -115,7 +115,7 @@ TEST(HistoryReader, RefusesBrokenJson) {
   }
 }
 
-TEST(HistoryReader, EveryFieldIsNeededOnce) {
+TEST(HistoryReader, RefusesMissingDuplicateAndUnknownFields) {
   EXPECT_THAT(error_with(R"("client":1,)", ""), HasSubstr("no \"client\""));
   EXPECT_THAT(error_with(R"("seq":7,)", ""), HasSubstr("no \"seq\""));
   EXPECT_THAT(error_with(R"("op":"add",)", ""), HasSubstr("no \"op\""));
@@ -129,7 +129,7 @@ TEST(HistoryReader, EveryFieldIsNeededOnce) {
   EXPECT_THAT(error_with(R"("seq":7)", R"("seq":7,"upperr":7)"), HasSubstr("unknown field"));
 }
 
-TEST(HistoryReader, ValuesAreOfTheirKindAndRange) {
+TEST(HistoryReader, RefusesValuesOfTheWrongTypeOrOutOfRange) {
   EXPECT_THAT(error_with(R"("client":1)", R"("client":-1)"), HasSubstr("\"client\" is `-1`, not"));
   EXPECT_THAT(error_with(R"("seq":7)", R"("seq":7.0)"), HasSubstr("\"seq\" is `7.0`, not"));
   EXPECT_THAT(error_with(R"("seq":7)", R"("seq":"7")"), HasSubstr("\"seq\" is `\"7\"`, not"));
@@ -147,7 +147,7 @@ TEST(HistoryReader, ValuesAreOfTheirKindAndRange) {
   EXPECT_THAT(error_with(R"("status":"ok")", R"("status":"fail")"), HasSubstr("one of: ok, unk"));
 }
 
-TEST(HistoryReader, CountersAreCounterNames) {
+TEST(HistoryReader, RefusesInvalidCounterNames) {
   EXPECT_EQ(error_with("hits", "a\\n\\u00e9\\\\\\\""), "");
   EXPECT_THAT(error_with("hits", ""), HasSubstr("empty"));
   EXPECT_THAT(error_with("hits", std::string(256, 'x')), HasSubstr("256"));
@@ -175,7 +175,7 @@ TEST(HistoryReader, FieldsMustFitTheOperation) {
               HasSubstr("never rejected"));
 }
 
-TEST(HistoryReader, AnswersHaveATime) {
+TEST(HistoryReader, AnAnsweredOperationNeedsAValidReturnTime) {
   EXPECT_THAT(error_with("1890", "null"), HasSubstr("\"return\" is null on status \"ok\""));
   EXPECT_THAT(error_with("1890", "1199"), HasSubstr("before its invoke"));
   EXPECT_EQ(error_with("1890", "1200"), "");
@@ -183,7 +183,7 @@ TEST(HistoryReader, AnswersHaveATime) {
   EXPECT_EQ(error_with(R"(1890,"status":"ok","value":17)", R"(null,"status":"failed")"), "");
 }
 
-TEST(HistoryReader, DuplicateIsNamedWithBothLines) {
+TEST(HistoryReader, ADuplicateOperationIsReportedWithBothLineNumbers) {
   EXPECT_EQ(error_of(add_line(1, 1, 0, 1) + add_line(2, 1, 0, 1)), "");
   const std::string error =
       error_of(add_line(1, 1, 0, 1) + "\n" + add_line(1, 2, 1, 2) + add_line(1, 1, 3, 4));
@@ -191,7 +191,7 @@ TEST(HistoryReader, DuplicateIsNamedWithBothLines) {
   EXPECT_THAT(error, HasSubstr("(see line 1)"));
 }
 
-TEST(HistoryReader, LaneHasOneOperationOpen) {
+TEST(HistoryReader, OperationsOfOneLaneMayNotOverlap) {
   EXPECT_EQ(error_of(add_line(1, 1, 0, 5) + add_line(1, 2, 5, 9)), "") << "touching";
   EXPECT_THAT(error_of(add_line(1, 1, 0, 5) + add_line(1, 2, 4, 9)),
               StartsWith("h.jsonl:2: client 1 has two operations open at once"));
@@ -202,7 +202,7 @@ TEST(HistoryReader, LaneHasOneOperationOpen) {
   EXPECT_EQ(error_of(add_line(1, 1, 0, 5) + add_line(2, 2, 4, 9)), "") << "another lane";
 }
 
-TEST(HistoryReader, LaneEndsWithWhatNeverReturned) {
+TEST(HistoryReader, AnOperationThatNeverReturnedMustBeLastInItsLane) {
   EXPECT_EQ(error_of(add_line(1, 1, 0, 5) + add_line(1, 2, 5, std::nullopt)), "");
   EXPECT_THAT(error_of(add_line(1, 1, 0, std::nullopt) + add_line(1, 2, 9, 10)),
               StartsWith("h.jsonl:2: client 1 goes on"));
@@ -267,7 +267,7 @@ RC_GTEST_PROP(HistoryProperty, RoundTrip, ()) {
   for (size_t i = 0; i < read.size(); ++i) RC_ASSERT(same(read[i], history[i]));
 }
 
-RC_GTEST_PROP(HistoryProperty, AnyDamageIsSafe, ()) {
+RC_GTEST_PROP(HistoryProperty, CorruptedInputNeverCrashesTheParser, ()) {
   std::string text = add_line(1, 1, 0, 5) + std::string(kGoodLine) + "\n" + add_line(3, 1, 0, 5);
   const auto count = *rc::gen::inRange(1, 4);
   for (int i = 0; i < count; ++i) {
@@ -276,7 +276,7 @@ RC_GTEST_PROP(HistoryProperty, AnyDamageIsSafe, ()) {
   error_of(text);
 }
 
-TEST(HistoryReader, ReadsAMillionLinesASecond) {
+TEST(HistoryReader, ParsesALargeHistoryAndRecordsTheSpeed) {
   const uint64_t line_count = 100'000;
   std::string text;
   for (uint64_t i = 0; i < line_count; ++i) {

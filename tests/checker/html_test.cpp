@@ -44,14 +44,14 @@ History long_history(size_t op_count) {
   return history;
 }
 
-TEST(CheckerHtml, AnEmptyHistoryIsAWholePage) {
+TEST(CheckerHtml, AnEmptyHistoryGivesACompletePage) {
   const std::string page = picture({});
   EXPECT_EQ(page.find("<!doctype html>"), 0u);
   EXPECT_EQ(count_of("</html>", page), 1u);
   EXPECT_EQ(count_of("<g class=\"op", page), 0u);
 }
 
-TEST(CheckerHtml, NamesAndTitlesAreText) {
+TEST(CheckerHtml, HtmlInNamesAndTitlesIsEscaped) {
   History history = {add(1, 1, 1, 2, 0, 1)};
   history[0].counter = "<b>&'\"";
   const std::string page = picture(history, {}, "</title><script>");
@@ -60,7 +60,7 @@ TEST(CheckerHtml, NamesAndTitlesAreText) {
   EXPECT_NE(page.find("&lt;/title&gt;&lt;script&gt;"), std::string::npos);
 }
 
-TEST(CheckerHtml, AnOkShowsEveryStepAndNoMark) {
+TEST(CheckerHtml, ACorrectHistoryShowsEveryStepAndHighlightsNothing) {
   const std::string page = picture(long_history(20));
   EXPECT_EQ(count_of("<g class=\"op add\" id", page), 20u);
   EXPECT_NE(page.find("step 20 of the order, the value is 20 then"), std::string::npos);
@@ -79,7 +79,7 @@ TEST(CheckerHtml, AViolationMarksItsOperations) {
   EXPECT_EQ(count_of("step ", page.substr(page.find("<body"))), 1u) << "only the hint names steps";
 }
 
-TEST(CheckerHtml, ALongViolationShowsWhatIsAround) {
+TEST(CheckerHtml, ALongHistoryShowsOnlyOperationsNearTheViolation) {
   History history = long_history(3000);
   history[2000].value = 17;
   const std::string page = picture(history);
@@ -91,13 +91,13 @@ TEST(CheckerHtml, ALongViolationShowsWhatIsAround) {
   EXPECT_EQ(count_of("id=\"op-1000\"", page), 0u);
 }
 
-TEST(CheckerHtml, ALongOkShowsItsBeginning) {
+TEST(CheckerHtml, ALongCorrectHistoryShowsOnlyItsBeginning) {
   const std::string page = picture(long_history(3000));
   EXPECT_EQ(count_of("id=\"op-299\"", page), 1u);
   EXPECT_EQ(count_of("id=\"op-300\"", page), 0u);
 }
 
-TEST(CheckerHtml, OneCounterIsDrawn) {
+TEST(CheckerHtml, OnlyTheCounterWithTheViolationIsDrawn) {
   History history = {add(1, 1, 1, 1, 0, 1), add(2, 1, 1, 2, 0, 1)};
   history[1].counter = "d";
   const std::string page = picture(history);

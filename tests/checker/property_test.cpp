@@ -80,7 +80,7 @@ RC_GTEST_PROP(CheckerProperty, NegatingAllValuesChangesNothing, ()) {
   RC_ASSERT(verdict_of(test) == before);
 }
 
-RC_GTEST_PROP(CheckerProperty, MovingAllValuesChangesNothing, ()) {
+RC_GTEST_PROP(CheckerProperty, AddingAConstantToAllValuesChangesNothing, ()) {
   TestCase test = any_movable_case();
   const Verdict before = verdict_of(test);
   const int64_t shift = *rc::gen::inRange<int64_t>(-1'000'000, 1'000'000);
@@ -129,7 +129,7 @@ RC_GTEST_PROP(CheckerProperty, AClockErrorIsTheSameAsWiderIntervals, ()) {
   RC_ASSERT(verdict_of(test) == before);
 }
 
-RC_GTEST_PROP(CheckerProperty, MergingTwoCountersIsJudgedAnew, ()) {
+RC_GTEST_PROP(CheckerProperty, AgreesWithTheOracleAfterMergingAllCountersIntoOne, ()) {
   TestCase test = any_case();
   for (Operation& op : test.history) op.counter.assign(1, 'm');
   const bool accepted = oracle_accepts(test.history, test.options);
@@ -138,7 +138,7 @@ RC_GTEST_PROP(CheckerProperty, MergingTwoCountersIsJudgedAnew, ()) {
 
 // The checker's verdict on one counter does not depend on other counters, no matter how their
 // operations are interleaved in the history.
-RC_GTEST_PROP(CheckerProperty, CountersSideBySideAreJudgedOneByOne, ()) {
+RC_GTEST_PROP(CheckerProperty, InterleavedCountersAreJudgedIndependently, ()) {
   TestCase test = any_case();
   TestCase other = any_case();
   other.options = test.options;
@@ -174,7 +174,7 @@ RC_GTEST_PROP(CheckerProperty, TheOrderInWhichCountersAreJudgedChangesNothing, (
   RC_ASSERT(after.verdict == before.verdict);
   RC_ASSERT(after.op_count == before.op_count);
   RC_ASSERT(after.unknown_used_count == before.unknown_used_count);
-  RC_ASSERT(after.unknown_unspent_count == before.unknown_unspent_count);
+  RC_ASSERT(after.unknown_unused_count == before.unknown_unused_count);
   RC_ASSERT(after.states_visited == before.states_visited);
   RC_ASSERT(after.reason == before.reason);
   RC_ASSERT(after.culprits == before.culprits);
@@ -184,7 +184,7 @@ RC_GTEST_PROP(CheckerProperty, TheOrderInWhichCountersAreJudgedChangesNothing, (
 // The checker may run out of its search budget at any point. This must never lead to a wrong
 // verdict. The checker must either give the correct one, or say "undecided" and name some of the
 // operations involved.
-TEST(CheckerBudgets, EndAnywhere) {
+TEST(CheckerBudgets, RunningOutOfBudgetNeverGivesAWrongVerdict) {
   uint64_t undecided_count = 0;
   for (uint64_t seed = 0; seed < effort(20'000); ++seed) {
     TestCase test = make_small_case(seed);
@@ -220,7 +220,7 @@ TEST(CheckerLongHistories, LinearizableOnesAreNeverViolations) {
 }
 
 // This history has so many counters that the checker's hash table of counter names has to grow.
-TEST(CheckerLongHistories, ManyNamesAndOperations) {
+TEST(CheckerLongHistories, AHistoryWithManyCountersIsJudgedCorrectly) {
   History history;
   for (uint64_t i = 0; i < 20'000; ++i) {
     Operation op;
@@ -243,7 +243,7 @@ TEST(CheckerLongHistories, ManyNamesAndOperations) {
 
 // Tests the radix sort that the checker uses for long histories. To make sorting difficult, the
 // operations are in random order, some times are negative, and many times are equal.
-TEST(CheckerLongHistories, BothSignsFromLinesInNoOrder) {
+TEST(CheckerLongHistories, AShuffledHistoryWithNegativeTimesIsJudgedCorrectly) {
   constexpr int64_t kCount = 12'000;
   History history;
   for (int64_t i = 0; i < kCount; ++i) {
@@ -267,7 +267,7 @@ TEST(CheckerLongHistories, BothSignsFromLinesInNoOrder) {
 }
 
 // The checker must accept a correct history even if it runs short of memory.
-TEST(CheckerLongHistories, ManyOrdersToForget) {
+TEST(CheckerLongHistories, ACorrectHistoryIsAcceptedEvenWithLittleMemory) {
   TestRandom random(7);
   History history;
   int64_t value = 0;
@@ -293,7 +293,7 @@ TEST(CheckerLongHistories, ManyOrdersToForget) {
   EXPECT_GT(result.states_visited, 60'000u) << "or nothing had to be tidied up";
 }
 
-TEST(CheckerLongHistories, OneStaleGetAmongAHundredThousand) {
+TEST(CheckerLongHistories, OneStaleGetAmongAHundredThousandIsFound) {
   History history;
   for (uint64_t i = 0; i < 100'000; ++i) {
     Operation op;

@@ -34,17 +34,17 @@ class CheckerStates : public testing::Test {
 
   void SetUp() override {
     next_.clear();
-    space_.make_start(direct_);
+    space_.add_initial_state(direct_);
     // Copy the initial state (counter = 0), and apply a +1 and a -1 to the copy. This gives the
     // tests two states with the same value, but reached in different ways.
     detour_ = direct_;
-    space_.expand_closure(detour_, 0);
+    space_.expand_any_ambiguous(detour_, 0);
     keep_from(detour_, 1, kClassCount);
-    space_.expand_closure(detour_, 0);
+    space_.expand_any_ambiguous(detour_, 0);
     keep_from(detour_, 2, kClassCount);
     ASSERT_EQ(detour_.states.size(), 1u);
     ASSERT_EQ(detour_.states[0].value, 0);
-    ASSERT_EQ(detour_.states[0].spent_count, 2u);
+    ASSERT_EQ(detour_.states[0].used_ambiguous_count, 2u);
   }
 
   CounterOps ops_ = ops_with_a_detour();
@@ -60,19 +60,19 @@ class CheckerStates : public testing::Test {
   Layer next_;
 };
 
-TEST_F(CheckerStates, WhatSpentMoreIsDropped) {
+TEST_F(CheckerStates, AStateThatUsedMoreUnansweredIncrementsIsDropped) {
   space_.expand_completed(direct_, 0, next_);
   space_.expand_completed(detour_, 0, next_);
   ASSERT_EQ(next_.states.size(), 1u);
-  EXPECT_EQ(next_.states[0].spent_count, 0u);
+  EXPECT_EQ(next_.states[0].used_ambiguous_count, 0u);
 }
 
-TEST_F(CheckerStates, WhatSpentLessIsKept) {
+TEST_F(CheckerStates, AStateThatUsedFewerUnansweredIncrementsIsKept) {
   space_.expand_completed(detour_, 0, next_);
   space_.expand_completed(direct_, 0, next_);
   ASSERT_EQ(next_.states.size(), 2u);
-  EXPECT_EQ(next_.states[0].spent_count, 2u);
-  EXPECT_EQ(next_.states[1].spent_count, 0u);
+  EXPECT_EQ(next_.states[0].used_ambiguous_count, 2u);
+  EXPECT_EQ(next_.states[1].used_ambiguous_count, 0u);
 }
 
 TEST_F(CheckerStates, VariantsBeyondTheLimitAreDropped) {
@@ -110,21 +110,21 @@ size_t several_lead_up(int64_t last_invoke) {
   Layer start;
   Layer next;
   next.clear();
-  space.make_start(start);
+  space.add_initial_state(start);
   // First, allow the search only one increment (several = false). It finds nothing, because a
   // single +1 cannot take the counter from 0 to 3.
-  space.expand_directed(start, 0, false, next);
+  space.expand_needed_ambiguous(start, 0, false, next);
   EXPECT_TRUE(next.states.empty());
   // With `true`, the search may combine all three.
-  space.expand_directed(start, 0, true, next);
+  space.expand_needed_ambiguous(start, 0, true, next);
   for (const State& state : next.states) {
     EXPECT_EQ(state.value, 5);
-    EXPECT_EQ(state.spent_count, 3u);
+    EXPECT_EQ(state.used_ambiguous_count, 3u);
   }
   return next.states.size();
 }
 
-TEST(CheckerDirectedSteps, EqualOnesAreUsedTogether) {
+TEST(CheckerDirectedSteps, EqualUnansweredIncrementsAreAppliedInOneStep) {
   EXPECT_EQ(several_lead_up(0), 1u);
   // A client saw the effect of an increment by time 10. That is possible (1) if the increment
   // started at time 10, but impossible (0) if it started at time 11.

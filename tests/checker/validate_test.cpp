@@ -68,7 +68,7 @@ TEST(ValidateHistory, RefusesAnswersWithoutReturn) {
   EXPECT_EQ(validate_history(history), "");
 }
 
-TEST(ValidateHistory, RefusesRejectedGetsAndStrayEnums) {
+TEST(ValidateHistory, RefusesRejectedGetsAndInvalidEnumValues) {
   History history = {add(1, 1, 0, 1, 0, 5)};
   history[0].kind = Operation::Kind::kGet;
   history[0].status = Operation::Status::kRejected;
@@ -80,7 +80,7 @@ TEST(ValidateHistory, RefusesRejectedGetsAndStrayEnums) {
   expect_error(history, "unknown status 9");
 }
 
-TEST(ValidateHistory, NamesTheFirstByPosition) {
+TEST(ValidateHistory, ReportsTheFirstInvalidOperation) {
   expect_error({add(1, 1, 1, 1, 0, 5), add(1, 2, 1, 2, 4, 9), add(2, 1, 1, 1, 5, 4)},
                "operation 1 ");
   expect_error({add(2, 1, 1, 1, 5, 4), add(1, 1, 1, 1, 0, 5), add(1, 2, 1, 2, 4, 9)},
@@ -111,13 +111,13 @@ class VerifyLinearization : public testing::Test {
   }();
 };
 
-TEST_F(VerifyLinearization, AcceptsProofs) {
+TEST_F(VerifyLinearization, AcceptsValidOrders) {
   EXPECT_EQ(verify_linearization(history_, {}, {0, 1, 3}), "");
   EXPECT_EQ(verify_linearization(history_, {}, {0, 3, 1, 2}), "");
   EXPECT_EQ(verify_linearization({}, {}, {}), "");
 }
 
-TEST_F(VerifyLinearization, RefusesEverythingElse) {
+TEST_F(VerifyLinearization, RefusesEachKindOfInvalidOrder) {
   expect_wrong({0, 1}, "operation 3 (client 3 seq 1) is missing");
   expect_wrong({0, 3}, "operation 1 (client 1 seq 2) is missing");
   expect_wrong({0, 0, 1, 3}, "appears twice");
@@ -132,7 +132,7 @@ TEST_F(VerifyLinearization, RefusesEverythingElse) {
   expect_wrong({1, 0, 3}, "returned before an operation ahead of it");
 }
 
-TEST_F(VerifyLinearization, RefusalsHaveTheirTimeToo) {
+TEST_F(VerifyLinearization, RejectedOperationsMustAlsoRespectRealTimeOrder) {
   // Let operation 3 end at the very moment when operation 1 starts. Such operations count as
   // concurrent, so either order is valid.
   history_[3].return_ns = 6;
@@ -143,7 +143,7 @@ TEST_F(VerifyLinearization, RefusalsHaveTheirTimeToo) {
 
 // verify_linearization() remembers the value of only one counter at a time. An order such as
 // "counter A, counter B, counter A" would make it forget A's value. So it must reject such orders.
-TEST_F(VerifyLinearization, RefusesScatteredCounters) {
+TEST_F(VerifyLinearization, RefusesAnOrderThatInterleavesCounters) {
   history_[3].counter.push_back('2');
   history_[3].upper = -1;
   EXPECT_EQ(verify_linearization(history_, {}, {0, 1, 3}), "");

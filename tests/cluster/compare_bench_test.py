@@ -11,14 +11,14 @@ from compare_bench import median_interval  # noqa: E402  (found beside this file
 
 
 class MedianInterval(unittest.TestCase):
-    def test_disturbed_rounds_have_no_influence(self):
+    def test_outliers_barely_affect_the_median_interval(self):
         quiet = [1 + number / 1000 for number in range(-20, 21)]
         disturbed = [0.1, 0.1, 9, 9] + quiet
         self.assertAlmostEqual(median_interval(disturbed)[0], 1)
         self.assertGreater(median_interval(disturbed)[1], 0.97)
         self.assertLess(median_interval(disturbed)[2], 1.03)
 
-    def test_holds_the_true_median_in_95_of_100_comparisons(self):
+    def test_the_interval_has_about_95_percent_coverage(self):
         random.seed(1)
         hits = 0
         for _ in range(2000):
@@ -27,7 +27,7 @@ class MedianInterval(unittest.TestCase):
         self.assertGreater(hits / 2000, 0.94)
         self.assertLess(hits / 2000, 0.99)
 
-    def test_few_values(self):
+    def test_a_single_value_gives_an_interval_of_zero_width(self):
         self.assertEqual(median_interval([2.0]), (2.0, 2.0, 2.0))
 
 

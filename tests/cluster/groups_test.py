@@ -127,7 +127,7 @@ def test_one_command_replaces_a_node_in_all_groups():
             cluster.wait_value(group, 4, 5)
 
 
-def test_leaders_are_spread_and_their_heartbeats_travel_together():
+def test_leaders_are_rebalanced_and_heartbeats_are_batched():
     names = ["counter", *(f"g{number}" for number in range(11))]
     with Groups(",".join(names)) as cluster:
         # Rebalancing should make each node the leader of four groups. On a busy computer, an

@@ -45,7 +45,7 @@ def http(port, path, method="GET"):
         return error.code, error.read().decode()
 
 
-def test_counts_and_survives_the_leader():
+def test_counters_survive_a_leader_crash_and_restarts():
     with Cluster(BIN, flags=FAST) as cluster:
         leader = cluster.wait_leader()
         expect(cluster.ctl("inc", "hits", "5").stdout == "5\n", "inc prints the value alone")
@@ -105,7 +105,7 @@ def test_counts_and_survives_the_leader():
         cluster.assert_running()
 
 
-def test_a_key_counts_once():
+def test_an_increment_with_an_idempotency_key_applies_once():
     with Cluster(BIN, flags=STEADY) as cluster:
         leader = cluster.wait_leader()
         cluster.ctl("inc", "stock", "10")
@@ -179,7 +179,7 @@ def test_a_key_counts_once():
         expect(cluster.ctl("get", "stock").stdout == f"{value}\n", f"{said}")
 
 
-def test_leadership_moves():
+def test_leadership_is_transferred_on_request_or_shutdown():
     with Cluster(BIN, flags=STEADY) as cluster:
         leader = cluster.wait_leader()
         cluster.ctl("inc", "hits")
@@ -221,7 +221,7 @@ def test_leadership_moves():
         cluster.stop(leader)
 
 
-def test_a_transfer_that_the_leader_gives_up_ends_at_once():
+def test_tallyctl_reports_an_aborted_transfer_promptly():
     with Cluster(BIN, flags=("--election-timeout-ms", "2000")) as cluster:
         leader = cluster.wait_leader()
         paused = next(node for node in cluster.ids if node != leader)
@@ -267,7 +267,7 @@ def flip_a_bit(path, offset):
         file.write(bytes([byte ^ 4]))
 
 
-def test_members_change_while_the_cluster_counts():
+def test_membership_changes_under_load_lose_no_increments():
     with Cluster(BIN, nodes=5, flags=FAST, starts=3) as cluster:
         cluster.wait_leader()
         with Adders(cluster) as adders:
@@ -314,7 +314,7 @@ def test_members_change_while_the_cluster_counts():
         expect(left == [node for node in cluster.ids if node != leader], f"{left}")
 
 
-def test_all_voters_can_change_at_once():
+def test_several_voters_can_be_replaced_in_one_command():
     with Cluster(BIN, nodes=5, flags=FAST, starts=3) as cluster:
         cluster.wait_leader()
         cluster.ctl("inc", "hits")
@@ -338,7 +338,7 @@ def test_all_voters_can_change_at_once():
         wait_for(lambda: silent_nodes() == ["5"], "only node 5 does not answer")
 
 
-def test_a_node_that_was_down_meets_new_members():
+def test_a_restarted_node_follows_a_newly_added_leader():
     # While node 3 is down, node 4 joins the group and becomes the leader, and node 1 leaves.
     with Cluster(BIN, nodes=4, flags=FAST, starts=3) as cluster:
         cluster.wait_leader()
@@ -357,7 +357,7 @@ def test_a_node_that_was_down_meets_new_members():
         cluster.ctl("--timeout-ms", "15000", "inc", "hits")
 
 
-def test_a_damaged_node_meets_a_replaced_leader():
+def test_a_damaged_node_is_repaired_by_a_newly_added_leader():
     # While node 5 is down, node 1 is replaced by a new node, which becomes the leader.
     with Cluster(BIN, nodes=5, flags=FAST) as cluster:
         cluster.wait_leader()
@@ -402,7 +402,7 @@ def test_a_change_that_needs_a_damaged_node_is_refused():
         expect("are damaged: node 4" in said, said)
 
 
-def test_a_node_catches_up_through_old_lists_of_members():
+def test_a_node_catches_up_across_two_membership_changes():
     # Node 3 is down while nodes 4 and 5 join the group. It then gets the missing log entries from
     # the new leader, node 5.
     with Cluster(BIN, nodes=5, flags=FAST, starts=3) as cluster:
@@ -441,7 +441,7 @@ def test_a_new_node_catches_up_although_all_earlier_members_have_left():
             cluster.stop(node - 1)
 
 
-def test_a_removed_node_is_not_new_after_a_restart():
+def test_a_removed_node_cannot_rejoin_with_its_old_data():
     with Cluster(BIN, nodes=2, flags=FAST, starts=1) as cluster:
         cluster.wait_leader()
         cluster.join(2)
@@ -453,7 +453,7 @@ def test_a_removed_node_is_not_new_after_a_restart():
         expect("is not waiting to be added" in said, said)
 
 
-def test_a_paused_node_meets_new_members():
+def test_a_resumed_node_follows_a_newly_added_leader():
     # A node normally hears about new members when it connects to its peers. But a node that was
     # only paused keeps its old connections. This test checks that it still learns about a new
     # member.
@@ -474,7 +474,7 @@ def test_a_paused_node_meets_new_members():
         cluster.wait_equal(limit=10)
 
 
-def test_a_new_disk_gets_no_vote_from_a_stranger():
+def test_a_wiped_node_and_a_new_node_cannot_elect_a_leader():
     # In this test, node 2 loses its disk and node 3 is new, so only node 1 has the committed data.
     # While node 1 is down, the two empty nodes must not elect a leader.
     with Cluster(BIN, flags=FAST) as cluster:
@@ -563,7 +563,7 @@ def test_the_last_learner_can_be_removed_with_an_empty_list():
         expect("learner" not in said, said)
 
 
-def test_clients_find_a_group_that_has_moved():
+def test_clients_find_the_group_through_a_removed_node():
     # The clients know only node 1, which was removed from the group, but still runs. They must find
     # node 2 through node 1.
     with Cluster(BIN, nodes=2, flags=FAST, starts=1) as cluster:
@@ -579,7 +579,7 @@ def test_clients_find_a_group_that_has_moved():
         cluster.ctl("--timeout-ms", "1500", "get", "hits", "--node", "1", peers=old, code=2)
 
 
-def test_members_changes_are_refused_with_a_reason():
+def test_bad_membership_changes_are_refused_with_a_reason():
     with Cluster(BIN, nodes=4, flags=STEADY, starts=3) as cluster:
         leader = cluster.wait_leader()
         new = f"4={cluster.address(4)}"
@@ -630,7 +630,7 @@ def test_members_changes_are_refused_with_a_reason():
         cluster.ctl("inc", "hits")
 
 
-def test_nodes_are_updated_one_after_the_other():
+def test_a_rolling_upgrade_loses_no_increments():
     """Updates the nodes one after the other, while clients send increments. The environment
     variable TALLY_WIRE_VERSION makes a node behave like a newer or an older release.
     """
@@ -689,7 +689,7 @@ def test_the_node_with_the_highest_priority_leads():
         cluster.ctl("inc", "hits")
 
 
-def test_a_lost_majority_is_overcome():
+def test_unsafe_recover_revives_a_group_without_a_majority():
     with Cluster(BIN, nodes=5, flags=FAST, starts=3) as cluster:
         cluster.wait_leader()
         cluster.ctl("inc", "hits", "5")
@@ -735,7 +735,7 @@ def test_a_lost_majority_is_overcome():
         expect(cluster.ctl("get", "hits", peers=one).stdout == "7\n", "nothing is lost")
 
 
-def test_one_node_alone():
+def test_a_single_node_cluster_works_and_survives_a_restart():
     with Cluster(BIN, nodes=1, flags=FAST) as cluster:
         cluster.wait_leader()
         for value in ("1\n", "2\n"):
@@ -748,7 +748,7 @@ def test_one_node_alone():
         expect(cluster.ctl("get", "hits").stdout == "2\n", "durable")
 
 
-def test_tells_about_itself():
+def test_a_node_reports_its_health_metrics_and_status():
     with Cluster(BIN, flags=FAST) as cluster:
         leader = cluster.wait_leader()
         cluster.ctl("inc", "hits")
@@ -837,7 +837,7 @@ def open_sessions(cluster, node, count):
     return connection
 
 
-def test_a_full_session_table_is_no_secret():
+def test_a_full_session_table_is_reported():
     with tempfile.NamedTemporaryFile("w", suffix=".txtpb") as config:
         config.write("sessions_max: 5")
         config.flush()
@@ -868,7 +868,7 @@ def test_a_full_session_table_is_no_secret():
                 expect("session refused: the table is full" in cluster.log(leader), "the log")
 
 
-def test_snapshots_replace_the_log():
+def test_all_nodes_get_a_snapshot_when_the_log_grows():
     with Cluster(BIN, flags=FAST + ("--snapshot-log-bytes", "20000")) as cluster:
         leader = cluster.wait_leader()
         behind = next(node for node in cluster.ids if node != leader)
@@ -884,10 +884,10 @@ def test_snapshots_replace_the_log():
             time.sleep(0.1)
 
 
-def test_a_full_disk_frees_what_it_can():
+def test_a_node_with_a_full_disk_recovers_by_compacting():
     why_not = SmallDisk.possible()
     if why_not:
-        print(f"NOT RUN test_a_full_disk_frees_what_it_can: {why_not}")
+        print(f"NOT RUN test_a_node_with_a_full_disk_recovers_by_compacting: {why_not}")
         return
     with tempfile.NamedTemporaryFile("w", suffix=".txtpb") as config:
         # The node can make room only by deleting whole log files (segments), so make these files
@@ -975,7 +975,7 @@ def refused_start(arguments, words, code=3, setup=None):
         expect(setup is not None or left <= {"LOCK"}, f"{arguments}: left behind: {left}")
 
 
-def test_stops_while_it_asks_its_peers():
+def test_sigterm_stops_a_node_waiting_for_peers_at_startup():
     """At its first start, a node asks its peers whether they know it. In this test the peers
     never answer. The node must still stop when it receives SIGTERM.
     """
@@ -994,7 +994,7 @@ def test_stops_while_it_asks_its_peers():
         expect(node.returncode == 0, f"exit {node.returncode}: {said}")
 
 
-def test_refuses_to_start():
+def test_a_node_refuses_to_start_with_bad_options_or_data():
     port, other = free_ports(2)
     good = ["--id", "1", "--data", "DATA", "--peers", f"1=127.0.0.1:{port}"]
     refused_start(good, ["is empty", "--bootstrap"])
@@ -1062,7 +1062,7 @@ def test_refuses_to_start():
                           [f"{flag}: ", f"127.0.0.1:{other}", "in use"])
 
 
-def test_the_file_node_and_the_log_are_of_one_directory():
+def test_a_damaged_or_foreign_node_file_prevents_startup():
     with Cluster(BIN, flags=FAST) as cluster:
         leader = cluster.wait_leader()
         cluster.ctl("inc", "hits")
@@ -1124,7 +1124,7 @@ def test_the_file_node_and_the_log_are_of_one_directory():
         cluster.wait_equal()
 
 
-def test_a_damaged_node_says_so_and_is_repaired():
+def test_a_node_reports_log_damage_and_is_repaired():
     with Cluster(BIN, flags=FAST) as cluster:
         cluster.wait_leader()
         for _ in range(5):
@@ -1226,7 +1226,7 @@ def test_an_outdated_directory_is_noticed_and_repaired():
             expect(cluster.ctl("get", "hits").stdout == f"{total}\n", "every increment is there")
 
 
-def test_an_outdated_directory_is_noticed_by_a_node_that_was_killed():
+def test_an_outdated_directory_is_noticed_after_a_peer_crash():
     # Each node remembers how long its peers' logs are, so that it can warn a peer that was restored
     # from an old backup. This test checks that the node still remembers after a crash.
     with Cluster(BIN, flags=FAST) as cluster:
@@ -1258,7 +1258,7 @@ def test_an_outdated_directory_is_noticed_by_a_node_that_was_killed():
 
 # A node that was restored from an old backup starts while its peers are down. It must find out that
 # its data is outdated when a peer connects later.
-def test_an_outdated_directory_is_noticed_later():
+def test_an_outdated_directory_is_noticed_when_a_peer_starts():
     with Cluster(BIN, flags=FAST) as cluster:
         cluster.wait_leader()
         cluster.ctl("inc", "hits")
@@ -1291,7 +1291,7 @@ def test_an_outdated_directory_is_noticed_later():
         expect(cluster.ctl("get", "hits").stdout == "2\n", "every increment is there")
 
 
-def test_the_log_says_that_a_follower_has_lost_entries():
+def test_the_leader_reports_a_follower_that_lost_entries():
     """A follower loses its newest entry, and no node can tell it so when it starts. The leader
     notices the loss later, and must mention it in its text log.
     """
@@ -1320,7 +1320,7 @@ def test_the_log_says_that_a_follower_has_lost_entries():
         expect(any(is_noticed_by_leader() for _ in range(20)), cluster.log(leader))
 
 
-def test_a_wiped_node_stays_out():
+def test_a_wiped_node_is_refused_by_its_peers():
     with Cluster(BIN, flags=FAST) as cluster:
         leader = cluster.wait_leader()
         cluster.ctl("inc", "hits")
@@ -1353,7 +1353,7 @@ def test_a_wiped_node_stays_out():
         expect("cluster 'other'" in done.stderr, done.stderr)
 
 
-def test_a_stray_node_stops_nobody():
+def test_a_node_with_foreign_data_does_not_stop_the_cluster():
     with Cluster(BIN, flags=FAST) as old, Cluster(BIN, flags=FAST) as cluster:
         old.wait_leader()
         for node in old.ids:
@@ -1387,7 +1387,7 @@ def test_a_stray_node_stops_nobody():
         cluster.assert_running()
 
 
-def test_wrong_flags_at_the_first_start_are_forgiven():
+def test_a_failed_first_start_can_be_retried_with_new_flags():
     with Cluster(BIN, flags=FAST) as cluster:
         cluster.wait_leader()
         cluster.kill(3)
@@ -1414,7 +1414,7 @@ def test_wrong_flags_at_the_first_start_are_forgiven():
         cluster.wait_equal()
 
 
-def test_a_burst_of_clients_gets_in():
+def test_a_burst_of_clients_is_served_without_an_election():
     with Cluster(BIN) as cluster:
         leader = cluster.wait_leader()
         term = cluster.status()[leader - 1]["term"]
@@ -1432,7 +1432,7 @@ def test_a_burst_of_clients_gets_in():
             raise TooSlow(f"the heartbeats were so late that there was an election: {node}")
 
 
-def test_bytes_of_any_kind_do_no_harm():
+def test_a_node_survives_garbage_and_closes_the_connections():
     with Cluster(BIN, flags=FAST) as cluster:
         leader = cluster.wait_leader()
         port = cluster.ports[leader]
@@ -1466,7 +1466,7 @@ def test_bytes_of_any_kind_do_no_harm():
         cluster.assert_running()
 
 
-def test_a_log_that_nobody_takes_stops_nobody():
+def test_a_node_keeps_serving_if_stderr_is_unwritable():
     for how in ("2>/dev/full", "2>&-", "2>&1 | sleep 60"):
         with Cluster(BIN, nodes=1, flags=FAST, entry=("sh", "-c", f'exec "$0" "$@" {how}')) as one:
             one.wait_leader()
@@ -1480,7 +1480,7 @@ def test_a_log_that_nobody_takes_stops_nobody():
                 subprocess.run(["pkill", "-f", str(one.data(1))], check=False)
 
 
-def test_clients_leave_room_for_peers():
+def test_clients_cannot_use_up_file_descriptors_for_peers():
     # This limit allows each node to open 332 files. A node reserves 320 of them for itself, so
     # there is room for only 12 clients.
     with Cluster(BIN, flags=FAST, entry=("prlimit", "--nofile=332")) as cluster:
@@ -1507,7 +1507,7 @@ def test_clients_leave_room_for_peers():
     expect(done.returncode == 3 and "ulimit -n" in done.stderr, done.stderr)
 
 
-def test_a_cut_leader_serves_nothing():
+def test_an_isolated_leader_serves_only_explicit_stale_reads():
     with Cluster(BIN, proxied=True, flags=FAST) as cluster:
         leader = cluster.wait_leader()
         cluster.ctl("inc", "hits", "7")
@@ -1528,7 +1528,7 @@ def test_a_cut_leader_serves_nothing():
         expect(cluster.ctl("get", "hits", peers=alone).stdout == "8\n", "it catches up")
 
 
-def test_a_proxy_does_not_hide_the_end_of_a_leader():
+def test_a_leader_crash_is_noticed_quickly_through_a_proxy():
     # The followers must notice at once that the process of the leader has ended, although a proxy
     # is between the nodes. If they had to wait for the election timeout, this would take 3 seconds.
     with Cluster(BIN, proxied=True,
@@ -1635,7 +1635,7 @@ def increments_through_power_losses(rounds, seed=1, **options):
         return acknowledged, value, forgotten
 
 
-def test_power_losses():
+def test_acknowledged_increments_survive_power_losses():
     if "TALLY_POWER_LOSS" not in os.environ:
         print("NOT RUN: the power-loss layer cannot be preloaded into a sanitized program")
         return
@@ -1645,7 +1645,7 @@ def test_power_losses():
     expect(value >= acknowledged > 0, f"lost: {acknowledged} acknowledged, {value} there")
 
 
-def test_the_power_loss_layer_bites():
+def test_simulated_power_loss_loses_data_if_syncs_are_off():
     """Checks that the simulated power losses really lose data. In this test, syncs do nothing,
     so acknowledged increments must get lost. Sometimes a node notices the damage and refuses to
     start. Such a run proves nothing, so the test tries the next seed.
@@ -1665,7 +1665,7 @@ def test_the_power_loss_layer_bites():
     raise Failure("nothing is lost without syncs: the layer does not work")
 
 
-def test_a_hung_disk_holds_up_nobody():
+def test_a_leader_with_a_hung_disk_hands_over_and_forwards():
     """If a sync does not return, the node must keep running. It must transfer its leadership to
     another node, still answer, and still forward requests.
     """
@@ -1704,7 +1704,7 @@ def test_a_hung_disk_holds_up_nobody():
         expect(cluster.ctl("inc", "hits").stdout == "23\n", "all that was acknowledged")
 
 
-def test_short_chaos():
+def test_a_short_chaos_run_passes():
     done = subprocess.run(
         [sys.executable, "-B", pathlib.Path(__file__).with_name("chaos.py"), BIN, "--rounds", "1",
          "--clients", "8", "--rate", "1000"], stdout=subprocess.PIPE, text=True, check=False)
@@ -1757,7 +1757,7 @@ class LastWords:
             pass
 
 
-def test_one_foreign_address_does_not_decide():
+def test_tallyctl_handles_an_address_of_another_cluster():
     with Cluster(BIN, nodes=1, flags=FAST) as good, \
          Cluster(BIN, nodes=1, flags=(*FAST, "--cluster", "other")) as foreign:
         good.wait_leader()
@@ -1799,7 +1799,7 @@ def test_one_foreign_address_does_not_decide():
         expect("refused" in done.stderr and "safe to try again" in done.stderr, done.stderr)
 
 
-def test_numbers_are_decimal_and_fit():
+def test_tallyctl_accepts_only_decimal_numbers_in_range():
     with Cluster(BIN, nodes=1, flags=FAST) as cluster:
         cluster.wait_leader()
         for wrong in ("99999999999999999999", "9223372036854775808", "010", "0x10", "1.5", "1e3",
@@ -1828,7 +1828,7 @@ def test_numbers_are_decimal_and_fit():
             expect(words in done.stderr, done.stderr)
 
 
-def test_trouble_is_named():
+def test_tallyctl_explains_why_a_request_failed():
     with tempfile.TemporaryDirectory() as home:
         config = pathlib.Path(home) / "config.txtpb"
         config.write_text("keys_max: 1")
@@ -1877,7 +1877,7 @@ def trouble_is_named(config):
         expect("not applied" in done.stderr and "safe to try again" in done.stderr, done.stderr)
 
 
-def test_timeouts_hold_with_most_nodes_paused():
+def test_tallyctl_honours_timeouts_with_most_nodes_paused():
     with Cluster(BIN, flags=FAST) as cluster:
         leader = cluster.wait_leader()
         cluster.ctl("inc", "hits")
@@ -1911,7 +1911,7 @@ def test_timeouts_hold_with_most_nodes_paused():
             expect_within(1.1, seconds, f"{verb} with a timeout of 0.6 s")
 
 
-def test_bench_tells_what_it_did_not_do():
+def test_bench_reports_a_missed_rate_and_unwritable_history():
     with Cluster(BIN, flags=FAST) as cluster:
         cluster.wait_leader()
         wanted = ("bench", "--seconds", "2", "--clients", "1", "--rate")
@@ -1936,7 +1936,7 @@ def test_bench_tells_what_it_did_not_do():
         expect_within(5, time.monotonic() - began, "a bench that cannot write its history")
 
 
-def test_admin_verbs_say_how_it_ended():
+def test_admin_commands_report_their_outcome():
     with Cluster(BIN, flags=STEADY) as cluster:
         cluster.wait_leader()
         cluster.ctl("inc", "hits")

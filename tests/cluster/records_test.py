@@ -130,7 +130,7 @@ def test_a_read_without_a_majority_fails_at_once():
         expect(time.monotonic() - begun < 1, "the node did not refuse the read at once")
 
 
-def test_certificates_say_what_a_client_may_do():
+def test_certificates_set_the_permissions_of_http_clients():
     with tempfile.TemporaryDirectory() as home:
         subprocess.run([sys.executable, "-B", TOP / "tools/dev/certs.py", home,
                         "--clients", "writer=count,reader=read"],
@@ -159,7 +159,7 @@ def test_certificates_say_what_a_client_may_do():
             expect(status == 400 and "needs TLS" in answer, f"without TLS: {status} {answer}")
 
 
-def test_records_in_the_terminal():
+def test_tallyctl_puts_merges_selects_and_deletes_records():
     with Records() as cluster:
         cluster.wait_until_ready()
         flags = ("--group", "metadata")

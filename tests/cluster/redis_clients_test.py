@@ -146,7 +146,7 @@ def test_the_metrics_count_every_client_of_a_combined_request():
             expect(20000 <= count < 22000, f"{name} is {count} after 20000 increments")
 
 
-def test_whole_pipelines():
+def test_long_pipelines_are_answered_in_order():
     """Many libraries send all commands of a pipeline before they read the first answer. This
     must work for long pipelines, too.
     """
@@ -208,7 +208,7 @@ print(client.get("guarded"), client.pipeline().incr("free").execute(), client.db
 """
 
 
-def test_watch_protects_by_refusing():
+def test_redis_watch_is_refused_and_aborts_the_transaction():
     with RedisCluster() as cluster:
         leader = cluster.wait_served()
         port = str(cluster.redis_ports[leader])
@@ -219,7 +219,7 @@ def test_watch_protects_by_refusing():
         expect(said[2] == "None [1] 2", said[2])
 
 
-def test_users():
+def test_redis_users_are_authenticated_and_reloaded():
     def line(name, password, permissions):
         return f"user {name} on #{hashlib.sha256(password.encode()).hexdigest()} {permissions}\n"
 
@@ -246,7 +246,7 @@ def test_users():
             expect("redis client refused" in cluster.log(leader), "the log tells of the refusal")
 
 
-def test_libraries_count_through_leader_kills():
+def test_client_libraries_lose_no_increments_in_failovers():
     with tempfile.TemporaryDirectory() as home, RedisCluster() as cluster:
         hiredis = pathlib.Path(home) / "hiredis"
         run("g++", "-std=c++20", "-o", str(hiredis), str(HERE / "clients/hiredis.cpp"), "-lhiredis")
@@ -375,7 +375,7 @@ PERL = 'print Redis->new(server => "127.0.0.1:$ARGV[0]")->incr("lost")'
 PYTHON = 'import redis, sys; print(redis.Redis(port=int(sys.argv[1])).incr("lost"))'
 
 
-def test_which_libraries_repeat_a_command():
+def test_libraries_retry_after_a_lost_reply_as_documented():
     """Checks the table "Libraries that repeat commands" in net/README.md."""
     programs = {
         "redis-py before version 6": (["/usr/bin/python3", "-c", PYTHON], False),
@@ -402,7 +402,7 @@ def test_which_libraries_repeat_a_command():
             expect(said.stdout.strip() == (str(before + 2) if repeats else ""), f"{name}: {said}")
 
 
-def test_a_history_through_a_leader_kill_is_linearizable():
+def test_the_history_is_linearizable_despite_leader_kills():
     with RedisCluster() as cluster:
         leader = cluster.wait_served()
         lines = []
@@ -523,7 +523,7 @@ def test_exactly_once_across_the_clients_own_retries():
         expect(done >= 200 and cluster.value("once") == done, f"{cluster.value('once')} of {done}")
 
 
-def test_redirection():
+def test_a_follower_redirects_redis_clients_with_moved():
     with RedisCluster("--redis-redirect") as cluster:
         leader = cluster.wait_leader()
         follower = next(node for node in cluster.ids if node != leader)
@@ -542,7 +542,7 @@ def memory_kib(process):
     return int(re.search("VmRSS:\\s+(\\d+)", status).group(1))
 
 
-def test_bytes_that_no_library_sends():
+def test_the_redis_port_survives_garbage_and_stalled_clients():
     with RedisCluster() as cluster:
         leader = cluster.wait_served()
         port = cluster.redis_ports[leader]

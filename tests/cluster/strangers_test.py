@@ -54,7 +54,7 @@ def occupy(port, greeting, count, source=STRANGER):
     return connections
 
 
-def test_idle_connections_lock_out_nobody():
+def test_idle_connections_do_not_lock_out_other_addresses():
     # Each node may open 720 files, and reserves 320 of them for itself. This leaves room for 200
     # clients on its main port, and 200 on its Redis port.
     with Cluster(BIN, flags=FAST, redis=True, entry=("prlimit", "--nofile=720")) as cluster:
@@ -124,7 +124,7 @@ class SilentFlood:
             connection.close()
 
 
-def test_silent_connections_keep_no_member_away():
+def test_a_node_rejoins_despite_a_connection_flood():
     with Cluster(BIN, flags=FAST) as cluster:
         leader = cluster.wait_leader()
         behind = next(node for node in cluster.ids if node != leader)
@@ -193,7 +193,7 @@ def test_one_address_cannot_take_all_sessions():
         expect("session refused address=127.0.0.1:" in cluster.log(leader), "no address")
 
 
-def test_urgent_data_does_not_stall_a_connection():
+def test_tcp_urgent_data_does_not_stall_a_connection():
     # The node must answer a PING that has a byte of TCP "urgent" data in the middle. A socket read
     # stops at such a byte, even if more data is waiting, so the node must read twice.
     with Cluster(BIN, flags=FAST, redis=True) as cluster:
@@ -209,7 +209,7 @@ def test_urgent_data_does_not_stall_a_connection():
             expect(client.recv(100) == b"+PONG\r\n", "the command is answered")
 
 
-def test_strangers_leave_the_redis_ports_their_sessions():
+def test_attackers_cannot_take_sessions_reserved_for_nodes():
     # Clients can open 90 of the 100 sessions. The other 10 are reserved for the nodes, which need
     # sessions of their own to execute the commands of Redis clients.
     with Cluster(BIN, flags=(*FAST, "--sessions-max", "100"), redis=True) as cluster:
@@ -275,7 +275,7 @@ def test_long_answers_cannot_fill_the_memory():
         expect(refused == 50 * 64, f"only {refused} commands were refused")
 
 
-def test_one_address_cannot_take_all_keys():
+def test_one_address_cannot_take_all_idempotency_keys():
     limits = ("--keys-max", "100", "--keys-per-address-max", "20")
     with Cluster(BIN, flags=limits, redis=True) as cluster:
         cluster.wait_leader()
@@ -310,7 +310,7 @@ def test_one_address_cannot_take_all_keys():
         expect(cluster.ctl("inc", "hits").stdout == "41\n", "other increments need no key")
 
 
-def test_a_few_addresses_cannot_take_all_keys():
+def test_a_few_addresses_cannot_take_all_idempotency_keys():
     # This test fills the table of idempotency keys, so make the table small. It has 40 slots. Two
     # are reserved for the command `tallyctl outcome`, so the test can fill 38.
     with Cluster(BIN, flags=("--keys-max", "40"), redis=True) as cluster:
@@ -353,7 +353,7 @@ def test_a_few_addresses_cannot_take_all_keys():
         expect("never_applied" in said, said)
 
 
-def test_counters_have_a_limit():
+def test_new_counters_are_refused_beyond_counters_max():
     with Cluster(BIN, flags=(*FAST, "--counters-max", "3"), redis=True) as cluster:
         leader = cluster.wait_leader()
         for name in "abc":
@@ -377,7 +377,7 @@ def test_counters_have_a_limit():
         cluster.ctl("inc", "d")
 
 
-def test_a_pipeline_that_reaches_the_limit_for_counters_fails_only_in_part():
+def test_a_pipeline_fails_only_in_part_at_the_counter_limit():
     with Cluster(BIN, nodes=1, flags=(*FAST, "--counters-max", "5"), redis=True) as cluster:
         cluster.wait_leader()
         cluster.ctl("inc", "k")
@@ -393,7 +393,7 @@ def test_a_pipeline_that_reaches_the_limit_for_counters_fails_only_in_part():
             expect(said == ["+OK", "+QUEUED", "+QUEUED", "-ERR", "$1", "3"], f"{said}")
 
 
-def test_a_question_about_an_outcome_names_the_limit_for_keys():
+def test_a_refused_outcome_query_names_the_key_limit():
     flags = (*FAST, "--keys-max", "100", "--keys-per-address-max", "1")
     with Cluster(BIN, nodes=1, flags=flags, redis=True) as cluster:
         cluster.wait_leader()
@@ -403,7 +403,7 @@ def test_a_question_about_an_outcome_names_the_limit_for_keys():
             expect(b"--keys-per-address-max" in error, f"{error}")
 
 
-def test_useless_counters_are_found_and_removed():
+def test_counters_can_be_listed_and_removed_by_prefix():
     flags = (*FAST, "--counters-max", "700")
     with Cluster(BIN, flags=flags, redis=True) as cluster:
         leader = cluster.wait_leader()
@@ -442,7 +442,7 @@ def test_useless_counters_are_found_and_removed():
         cluster.ctl("inc", "new")
 
 
-def test_counters_in_a_list_are_removed():
+def test_counters_listed_in_a_file_are_removed_if_unchanged():
     with Cluster(BIN, flags=FAST) as cluster:
         cluster.wait_leader()
         names = ("hits", "3f2a", "back\\x0aslash", "new\nline", "changed")
@@ -549,7 +549,7 @@ def test_a_forged_entry_is_reported_and_repaired():
         expect(cluster.ctl("get", "hits", "--node", str(victim)).stdout == "2\n", "repaired")
 
 
-def test_a_counter_that_changes_is_not_removed():
+def test_counter_removal_is_safe_during_increments():
     with Cluster(BIN, flags=FAST, redis=True) as cluster:
         leader = cluster.wait_leader()
         stopped = threading.Event()

@@ -88,7 +88,7 @@ def restart_each(cluster, *flags_of_all, directory=None):
         wait_for(caught_up, f"node {node} is back")
 
 
-def test_a_running_cluster_moves_to_tls():
+def test_a_running_cluster_switches_to_tls_without_downtime():
     """Changes a running cluster to TLS, with the same steps as in docs/operations.md. Clients
     must be served all the time.
     """
@@ -172,7 +172,7 @@ class Flood:
         self.thread.join()
 
 
-def test_handshakes_of_strangers_lock_nobody_out():
+def test_a_handshake_flood_does_not_block_peers_or_clients():
     """If the nodes accepted P-384 for the key exchange, each handshake would cost them about 5 ms.
     They would then have no time for anybody else.
     """
@@ -214,7 +214,7 @@ def talk(cluster, node, certificate, authority):
         return str(error)
 
 
-def test_certificates_that_are_not_valid():
+def test_invalid_certificates_are_refused():
     with contextlib.ExitStack() as stack:
         home = stack.enter_context(certificates())
         foreign = stack.enter_context(certificates())
@@ -261,7 +261,7 @@ def test_only_administrators_may_administer():
             cluster.ctl(*admin, "snapshot")
 
 
-def test_more_certificates_for_the_same_cluster():
+def test_the_certs_script_adds_and_renews_certificates():
     def read(home):
         return {path.relative_to(home).as_posix(): path.read_bytes()
                 for path in home.glob("*/*") if path.is_file()}
@@ -303,7 +303,7 @@ def test_more_certificates_for_the_same_cluster():
         expect(read(home) == renewed, "nothing has changed")
 
 
-def test_handshakes_that_stop_half_way():
+def test_stalled_handshakes_are_closed_and_block_no_clients():
     with certificates() as home:
         with Cluster(BIN, nodes=1, flags=(*FAST, "--tls", str(home / "node1"))) as cluster:
             client = ["--tls", str(home / "client")]
@@ -372,7 +372,7 @@ print(client.get("many").decode())
 """
 
 
-def test_redis_clients():
+def test_redis_clients_authenticate_and_work_over_tls():
     with certificates("--clients", "client=count,reader=read") as home:
         users = home / "users"
         users.write_text(f"user shop on #{hashlib.sha256(b'secret').hexdigest()} +@read +@write\n")
@@ -416,7 +416,7 @@ def test_redis_clients():
             expect(said == "1", said)
 
 
-def test_an_urgent_byte_does_not_keep_the_node_busy():
+def test_tcp_urgent_data_does_not_make_the_node_spin():
     # Check that the node stays idle after a stranger sends it one byte of TCP urgent data
     # (MSG_OOB). A normal read does not consume such a byte. If epoll kept waking the node for it,
     # the node would spin at 100% CPU.
@@ -433,7 +433,7 @@ def test_an_urgent_byte_does_not_keep_the_node_busy():
             expect(used < 0.3, f"the idle node used {used} s of processor time in one second")
 
 
-def test_a_node_without_tls_is_not_open_to_others_by_accident():
+def test_a_public_port_requires_tls_or_the_insecure_flag():
     with tempfile.TemporaryDirectory() as home, certificates() as files:
         port, redis_port, metrics_port = free_ports(3)
 

@@ -110,7 +110,7 @@ def test_watch_prints_plain_lines_into_a_pipe():
         expect("3 of 3 nodes answer; " in lines[2], lines[2])
 
 
-def test_watch_explains_why_it_cannot_begin():
+def test_watch_fails_with_a_reason_if_all_nodes_refuse_it():
     with Cluster(BIN, flags=FAST) as cluster:
         cluster.wait_leader()
         refused = cluster.ctl("--cluster", "other", "watch", code=2)

@@ -82,11 +82,11 @@ class ClientTest : public ::testing::Test {
 
   // ---- What the client reports to its user
 
-  void expect_open() { EXPECT_TRUE(client_->dones().empty()); }
+  void expect_open() { EXPECT_TRUE(client_->results().empty()); }
   void expect_done(uint64_t id, Outcome outcome, Reason reason = Reason::kNone) {
-    ASSERT_FALSE(client_->dones().empty()) << "operation " << id << " is not done";
-    const Client::Done done = client_->dones().front();
-    client_->dones().erase(client_->dones().begin());
+    ASSERT_FALSE(client_->results().empty()) << "operation " << id << " is not done";
+    const Client::Done done = client_->results().front();
+    client_->results().erase(client_->results().begin());
     EXPECT_EQ(done.operation_id, id);
     EXPECT_EQ(to_string(done.outcome), to_string(outcome));
     EXPECT_EQ(to_string(done.reason), to_string(reason));
@@ -169,7 +169,7 @@ TEST_F(ClientTest, OneSessionIsOpenedForTheFirstCommands) {
   EXPECT_NE(first.request.request_id, second.request.request_id);
 }
 
-TEST_F(ClientTest, AFullWindowHasRoomOnceItsOldestCommandIsDone) {
+TEST_F(ClientTest, AFullSessionWindowWaitsForItsOldestCommand) {
   config_.operations_max = kSessionWindow;
   client_.emplace(config_);
   execute(1);
@@ -186,7 +186,7 @@ TEST_F(ClientTest, AFullWindowHasRoomOnceItsOldestCommandIsDone) {
   EXPECT_EQ(request_in(next).sequence - request_in(next).first_outstanding, 0u);
 }
 
-TEST_F(ClientTest, WithoutRetriesTheFirstRefusalEndsACommandThatNeverArrivedElsewhere) {
+TEST_F(ClientTest, WithoutRetriesARefusalIsFinalUnlessAnAttemptIsUnknown) {
   config_.retry = false;
   client_.emplace(config_);
   answer(sent_command(1), Outcome::kNotApplied, Reason::kBusy);
@@ -210,7 +210,7 @@ TEST_F(ClientTest, AReadNeedsNoSession) {
   EXPECT_EQ(client_->deadline(), kNever);
 }
 
-TEST_F(ClientTest, AnUnansweredOpeningIsTriedAgainElsewhere) {
+TEST_F(ClientTest, AnUnansweredOpenSessionIsRetriedOnAnotherNode) {
   execute(1);
   const Client::Send first = take_send();
   wait();
@@ -224,7 +224,7 @@ TEST_F(ClientTest, AnUnansweredOpeningIsTriedAgainElsewhere) {
   EXPECT_EQ(client_->session(), SessionId(9));
 }
 
-TEST_F(ClientTest, AFullSessionTableIsTriedAgainUntilTimeIsUp) {
+TEST_F(ClientTest, OpenSessionIsRetriedUntilTimeoutIfTheTableIsFull) {
   execute(1);
   for (int i = 0; i < 3; ++i) {
     answer(take_send(), Outcome::kRejected, Reason::kSessionsFull);
@@ -248,7 +248,7 @@ TEST_F(ClientTest, AFullSessionTableIsTriedAgainUntilTimeIsUp) {
 // If a client lacks the permission to change counters, the node also refuses to open a session for
 // it. The client must then report its commands as failed, instead of asking for a session again and
 // again.
-TEST_F(ClientTest, ACommandEndsIfNoSessionMayBeOpened) {
+TEST_F(ClientTest, ACommandFailsIfOpeningASessionIsForbidden) {
   execute(1);
   execute(2);
   answer(take_send(), Outcome::kRejected, Reason::kBadRequest);
@@ -264,7 +264,7 @@ TEST_F(ClientTest, ACommandEndsIfNoSessionMayBeOpened) {
 
 // ---- Repeated attempts of the same request
 
-TEST_F(ClientTest, ARetryKeepsSessionAndSequenceAndGoesElsewhere) {
+TEST_F(ClientTest, ARetryGoesToAnotherNodeWithTheSameSessionAndSequence) {
   const Client::Send first = sent_command();
   wait();
   const Client::Send second = take_send();
@@ -287,7 +287,7 @@ TEST_F(ClientTest, ALateAnswerToAnEarlierAttemptCounts) {
   expect_open();
 }
 
-TEST_F(ClientTest, ALateFailureOfAnEarlierAttemptDoesNot) {
+TEST_F(ClientTest, ALateFailureOfAnEarlierAttemptIsIgnored) {
   const Client::Send first = sent_command();
   wait();
   const Client::Send second = take_send();
@@ -318,14 +318,14 @@ TEST_F(ClientTest, ARedirectIsFollowed) {
   }
 }
 
-TEST_F(ClientTest, ARedirectToAStrangerIsIgnored) {
+TEST_F(ClientTest, ARedirectToAnUnknownNodeIsIgnored) {
   const Client::Send send = sent_command();
   answer(send, Outcome::kNotApplied, Reason::kNotLeader, 0, NodeId(9));
   wait();
   EXPECT_LE(take_send().to, NodeId(3));
 }
 
-TEST_F(ClientTest, ANodeThatWasAddedIsNoStranger) {
+TEST_F(ClientTest, ARedirectToAnAddedNodeIsFollowed) {
   client_->add_node(NodeId(9));
   client_->add_node(NodeId(9));
   query(1);
@@ -334,18 +334,19 @@ TEST_F(ClientTest, ANodeThatWasAddedIsNoStranger) {
   EXPECT_EQ(take_send().to, NodeId(9));
 }
 
-TEST_F(ClientTest, ARefusalWithoutAHintMovesOn) {
+TEST_F(ClientTest, ARefusalWithoutALeaderHintIsRetriedOnAnotherNode) {
   const Client::Send send = sent_command();
   answer(send, Outcome::kNotApplied, Reason::kNotLeader);
   wait();
   EXPECT_NE(take_send().to, send.to);
 }
 
-TEST_F(ClientTest, ABrokenConnectionIsNoAnswer) {
+TEST_F(ClientTest, ALostConnectionCausesARetryOnAnotherNode) {
   const Client::Send send = sent_command();
-  client_->on_broken(now_, NodeId(send.to.value() % 3 + 1));  // not the node that has the request
+  client_->on_connection_lost(
+      now_, NodeId(send.to.value() % 3 + 1));  // not the node that has the request
   EXPECT_TRUE(silent());
-  client_->on_broken(now_, send.to);
+  client_->on_connection_lost(now_, send.to);
   wait();
   const Client::Send again = take_send();
   EXPECT_NE(again.to, send.to);
@@ -354,29 +355,29 @@ TEST_F(ClientTest, ABrokenConnectionIsNoAnswer) {
 
 // If the client could not connect to a node, that node has certainly not applied the request. But
 // if an established connection broke, the node may have received the request and applied it.
-TEST_F(ClientTest, ANodeThatWasNotReachedHasAppliedNothing) {
+TEST_F(ClientTest, AFailedConnectIsNotAppliedButALostConnectionIsUnknown) {
   for (const bool reached : {false, true}) {
     client_.emplace(config_);
     const Client::Send send = sent_command();
     // The request went to the node `send.to`. Report a different node as unreachable. The client
     // must do nothing.
-    client_->on_unreached(now_, NodeId(send.to.value() % 3 + 1));
+    client_->on_connect_failed(now_, NodeId(send.to.value() % 3 + 1));
     EXPECT_TRUE(silent());
     if (reached) {
-      client_->on_broken(now_, send.to);
+      client_->on_connection_lost(now_, send.to);
     } else {
-      client_->on_unreached(now_, send.to);
+      client_->on_connect_failed(now_, send.to);
     }
     wait();
     const Client::Send again = take_send();
     EXPECT_NE(again.to, send.to);
-    client_->on_unreached(now_, again.to);
+    client_->on_connect_failed(now_, again.to);
     pass(config_.operation_timeout);
     expect_done(1, reached ? Outcome::kUnknown : Outcome::kNotApplied, Reason::kTimedOut);
   }
 }
 
-TEST_F(ClientTest, ForwardingIsAskedForOrNot) {
+TEST_F(ClientTest, RequestsCarryTheConfiguredForwardFlag) {
   EXPECT_TRUE(sent_command().request.forward);
   config_.forward = false;
   client_.emplace(config_);
@@ -386,7 +387,7 @@ TEST_F(ClientTest, ForwardingIsAskedForOrNot) {
 
 // ---- Tests for how the client tracks its oldest unanswered command
 
-TEST_F(ClientTest, FirstOutstandingIsTheOldestOneWithoutAnAnswer) {
+TEST_F(ClientTest, FirstOutstandingIsTheOldestUnansweredCommand) {
   const Client::Send first = sent_command(1);
   const Client::Send second = sent_command(2);
   EXPECT_EQ(request_in(first).first_outstanding, 1u);
@@ -399,7 +400,7 @@ TEST_F(ClientTest, FirstOutstandingIsTheOldestOneWithoutAnAnswer) {
 
 // ---- The final outcome of an operation
 
-TEST_F(ClientTest, NoAnswerAtAllIsUnknown) {
+TEST_F(ClientTest, AnUnansweredCommandTimesOutAsUnknown) {
   sent_command();
   pass(config_.operation_timeout);
   expect_done(1, Outcome::kUnknown, Reason::kTimedOut);
@@ -407,7 +408,7 @@ TEST_F(ClientTest, NoAnswerAtAllIsUnknown) {
   EXPECT_EQ(client_->open_count(), 0u);
 }
 
-TEST_F(ClientTest, OnlyRefusalsAreNotApplied) {
+TEST_F(ClientTest, ACommandThatIsAlwaysRefusedTimesOutAsNotApplied) {
   answer(sent_command(), Outcome::kNotApplied, Reason::kBusy);
   pass(milliseconds(40));
   answer(take_send(), Outcome::kNotApplied, Reason::kBusy);
@@ -416,7 +417,7 @@ TEST_F(ClientTest, OnlyRefusalsAreNotApplied) {
   expect_done(1, Outcome::kNotApplied, Reason::kTimedOut);
 }
 
-TEST_F(ClientTest, ARefusalAfterAnUnknownAttemptIsUnknown) {
+TEST_F(ClientTest, AnUnknownOutcomeStaysUnknownIfTheRetryIsRefused) {
   answer(sent_command(), Outcome::kUnknown, Reason::kLeadershipLost);
   wait();
   answer(take_send(), Outcome::kNotApplied, Reason::kBusy);
@@ -424,7 +425,7 @@ TEST_F(ClientTest, ARefusalAfterAnUnknownAttemptIsUnknown) {
   expect_done(1, Outcome::kUnknown, Reason::kTimedOut);
 }
 
-TEST_F(ClientTest, ARefusalAfterASilentAttemptIsUnknown) {
+TEST_F(ClientTest, AnUnansweredCommandStaysUnknownIfTheRetryIsRefused) {
   sent_command();
   wait();
   answer(take_send(), Outcome::kNotApplied, Reason::kBusy);
@@ -432,14 +433,14 @@ TEST_F(ClientTest, ARefusalAfterASilentAttemptIsUnknown) {
   expect_done(1, Outcome::kUnknown, Reason::kTimedOut);
 }
 
-TEST_F(ClientTest, AReadIsNeverUnknown) {
+TEST_F(ClientTest, AnUnansweredReadTimesOutAsNotApplied) {
   query(1);
   take_send();
   pass(config_.operation_timeout);
   expect_done(1, Outcome::kNotApplied, Reason::kTimedOut);
 }
 
-TEST_F(ClientTest, ARejectionIsForGood) {
+TEST_F(ClientTest, ARejectedCommandIsNotRetried) {
   answer(sent_command(1), Outcome::kRejected, Reason::kRefused, 5);
   expect_done(1, Outcome::kRejected, Reason::kRefused);
   EXPECT_EQ(reply_, "reply at 5") << "it says why";
@@ -447,10 +448,10 @@ TEST_F(ClientTest, ARejectionIsForGood) {
   expect_done(3, Outcome::kNotApplied, Reason::kBadRequest);
 }
 
-TEST_F(ClientTest, TheDeadlineIsTheOperationsNotTheAttempts) {
+TEST_F(ClientTest, RetriesDoNotExtendTheOperationTimeout) {
   sent_command();
   const Time ends_at = now_ + config_.operation_timeout;
-  while (client_->dones().empty()) {
+  while (client_->results().empty()) {
     ASSERT_LE(client_->deadline(), ends_at);
     pass(client_->deadline() - now_);
     client_->sends().clear();
@@ -461,7 +462,7 @@ TEST_F(ClientTest, TheDeadlineIsTheOperationsNotTheAttempts) {
 
 // ---- Expired sessions
 
-TEST_F(ClientTest, AnExpiredSessionIsReplacedWhenNothingMayHaveBeenApplied) {
+TEST_F(ClientTest, AnExpiredSessionIsReplacedIfTheCommandWasNotApplied) {
   answer(sent_command(), Outcome::kRejected, Reason::kExpired);
   expect_open();
   open_session(50);
@@ -475,7 +476,7 @@ TEST_F(ClientTest, AnExpiredSessionIsReplacedWhenNothingMayHaveBeenApplied) {
 // Normally, the Client class numbers the commands itself. Here, the application supplies a sequence
 // number that was already used for another command. Client must report this error, and must not
 // retry with a different number.
-TEST_F(ClientTest, ASequenceNumberOfTheCallerThatWasUsedBeforeIsRejected) {
+TEST_F(ClientTest, ASequenceNumberThatTheCallerReusesIsRejected) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Numbered{SessionId(7), 1, 1}});
   answer(take_send(), Outcome::kRejected, Reason::kOtherCommand);
@@ -494,7 +495,7 @@ TEST_F(ClientTest, AnExpiredSessionLeavesAnEarlierAttemptUnknown) {
 
 // The session has expired, and the node cannot tell whether the command was applied before that. So
 // the client must report the outcome as unknown.
-TEST_F(ClientTest, AnExpiryThatSpeaksOfOneCopyEndsAsUnknown) {
+TEST_F(ClientTest, ACommandIsNotRetriedAfterAnExpiryWithUnknownOutcome) {
   answer(sent_command(), Outcome::kUnknown, Reason::kExpired);
   expect_done(1, Outcome::kUnknown, Reason::kExpired);
   EXPECT_EQ(client_->session(), SessionId(0));
@@ -503,7 +504,7 @@ TEST_F(ClientTest, AnExpiryThatSpeaksOfOneCopyEndsAsUnknown) {
   EXPECT_TRUE(silent());
 }
 
-TEST_F(ClientTest, AnIdleSessionIsLeftBeforeItCanHaveExpired) {
+TEST_F(ClientTest, AnIdleSessionIsClosedAfterTheIdleLimit) {
   config_.session_idle_max = milliseconds(500);
   client_.emplace(config_);
   answer(sent_command(1), Outcome::kOk, Reason::kNone, 1);
@@ -523,12 +524,12 @@ TEST_F(ClientTest, AnIdleSessionIsLeftBeforeItCanHaveExpired) {
   EXPECT_EQ(request_in(send).sequence, 1u);
 }
 
-TEST_F(ClientTest, ASessionIsGivenBackWhenItIsLeft) {
-  client_->leave_session();
+TEST_F(ClientTest, CloseSessionSendsOneRequestAndDoesNotWait) {
+  client_->close_session();
   EXPECT_TRUE(silent()) << "there is none";
   answer(sent_command(1), Outcome::kOk, Reason::kNone, 1);
   expect_done(1, Outcome::kOk);
-  client_->leave_session();
+  client_->close_session();
   const Client::Send closing = expect_closing(SessionId(2));
   EXPECT_EQ(client_->session(), SessionId(0));
   EXPECT_EQ(client_->deadline(), kNever) << "nobody waits for an answer";
@@ -537,7 +538,7 @@ TEST_F(ClientTest, ASessionIsGivenBackWhenItIsLeft) {
   EXPECT_EQ(request_in(sent_command(2)).sequence, 1u);
 }
 
-TEST_F(ClientTest, ASessionWithARequestUnderWayIsNotLeft) {
+TEST_F(ClientTest, ASessionWithAPendingRequestIsNotClosedAsIdle) {
   config_.session_idle_max = milliseconds(50);
   client_.emplace(config_);
   sent_command(1);
@@ -547,7 +548,7 @@ TEST_F(ClientTest, ASessionWithARequestUnderWayIsNotLeft) {
   EXPECT_EQ(request_in(again).sequence, 1u);
 }
 
-TEST_F(ClientTest, AnExpiredSessionDecidesAllThatWasSentInIt) {
+TEST_F(ClientTest, SessionExpiryEndsOtherPendingCommandsAsUnknown) {
   const Client::Send first = sent_command(1);
   sent_command(2);  // has no answer, so it may have been applied
   answer(first, Outcome::kRejected, Reason::kExpired);

@@ -250,7 +250,7 @@ RC_GTEST_PROP(CodecProperty, AnyBytesAreSafe, (const std::string& bytes)) {
 
 // Decodes frames that have random content but correct checksums. The checksums cannot reject such a
 // frame, so the decoder itself must handle every content safely.
-RC_GTEST_PROP(CodecProperty, AnyIntactContentIsSafe, ()) {
+RC_GTEST_PROP(CodecProperty, RandomContentWithValidChecksumsIsDecodedSafely, ()) {
   const RawFrame raw{.type = *rc::gen::inRange<uint8_t>(0, 8),
                      .body = any_text(),
                      .entries = *rc::gen::arbitrary<bool>() ? any_text() : "",
@@ -258,7 +258,7 @@ RC_GTEST_PROP(CodecProperty, AnyIntactContentIsSafe, ()) {
   status_of(raw_frame(raw));
 }
 
-RC_GTEST_PROP(CodecProperty, DamagedBodiesUnderRightChecksumsAreSafe, ()) {
+RC_GTEST_PROP(CodecProperty, DamagedContentWithValidChecksumsIsDecodedSafely, ()) {
   const std::string frame = frame_of(Envelope{Endpoint(1), Endpoint(2), any_message()});
   const uint32_t body_bytes = get_little_endian<uint32_t>(frame.data() + 24);
   RawFrame raw{.type = static_cast<uint8_t>(frame[36]),

@@ -103,7 +103,7 @@ TEST(Codec, EveryFlippedBitIsCaught) {
   }
 }
 
-TEST(Codec, EveryByteValueAtEveryPlaceIsCaught) {
+TEST(Codec, EveryChangeOfASingleByteIsDetected) {
   const std::string frame = frame_of(append_of(1));
   for (size_t at = 0; at < frame.size(); ++at) {
     for (int value = 0; value < 256; ++value) {
@@ -115,7 +115,7 @@ TEST(Codec, EveryByteValueAtEveryPlaceIsCaught) {
   }
 }
 
-TEST(Codec, EveryPrefixNeedsMore) {
+TEST(Codec, ATruncatedFrameIsReportedAsIncomplete) {
   for (const std::string& frame : sample_frames()) {
     for (size_t size = 0; size < frame.size(); ++size) {
       ASSERT_EQ(status_of(std::string_view(frame).substr(0, size)), FrameStatus::kNeedMore) << size;
@@ -139,13 +139,13 @@ TEST(Codec, FramesInARowAreReadOneByOne) {
   EXPECT_EQ(again, stream);
 }
 
-TEST(Codec, SomethingElseIsRefusedAtItsFirstByte) {
+TEST(Codec, AnotherProtocolIsRefusedAtTheFirstWrongByte) {
   EXPECT_EQ(status_of("G"), FrameStatus::kCorrupt);
   EXPECT_EQ(status_of("GET / HTTP/1.1\r\n"), FrameStatus::kCorrupt);
   EXPECT_EQ(status_of("TLLZ"), FrameStatus::kCorrupt);
 }
 
-TEST(Codec, OtherVersionClusterAndGroupAreNamed) {
+TEST(Codec, AWrongVersionClusterOrGroupIsReported) {
   std::string frame = frame_of(VoteReply{});
   EXPECT_EQ(status_of(frame, {.cluster_id = 1, .group_id = 9}), FrameStatus::kWrongGroup);
   EXPECT_EQ(status_of(frame, {.cluster_id = kGroup.cluster_id, .group_id = 8}),
@@ -155,7 +155,7 @@ TEST(Codec, OtherVersionClusterAndGroupAreNamed) {
   EXPECT_EQ(status_of(frame.substr(0, 16)), FrameStatus::kWrongVersion) << "before the rest came";
 }
 
-TEST(Codec, AnOldProgramGetsNoNewFields) {
+TEST(Codec, AnOlderWireVersionOmitsNewerFields) {
   AppendReply reply;
   reply.priority = 7;
   ClientRequest query{.operation = QueryRequest{.query = "q", .at_least = {Term(2), LogIndex(3)}}};
@@ -193,7 +193,7 @@ TEST(Codec, AConnectionCanUseAnotherVersion) {
   EXPECT_EQ(common_version(newer, 0), kWireVersionMin) << "an old program names no version";
 }
 
-TEST(Codec, SizesAreLimitedBeforeAnythingIsWaitedFor) {
+TEST(Codec, AnOversizedFrameIsRefusedWithoutWaitingForItsBody) {
   EXPECT_EQ(status_of(raw_frame({.body_bytes_added = kFrameBodyBytesMax + 1})),
             FrameStatus::kTooLarge);
   EXPECT_EQ(status_of(raw_frame({.body_bytes_added = kFrameBodyBytesMax})), FrameStatus::kNeedMore);
@@ -217,7 +217,7 @@ TEST(Codec, LargestAppendFits) {
   EXPECT_EQ(status_of(frame), FrameStatus::kOk);
 }
 
-TEST(Codec, EntriesMustBeTheAnnouncedContiguousOnes) {
+TEST(Codec, EntriesMustBeContiguousAndMatchTheAnnouncedCount) {
   const std::string frame = frame_of(append_of(2));
   const uint32_t body_bytes = get_little_endian<uint32_t>(frame.data() + 24);
   const std::string body = frame.substr(kFrameHeaderBytes, body_bytes);
@@ -316,7 +316,7 @@ TEST(Codec, CommandsAndQueriesHaveAnySizeUpToTheLimit) {
   }
 }
 
-TEST(Codec, KeysAreRememberedForALimitedTime) {
+TEST(Codec, AKeyedRequestHasLimitsOnLifetimeAndCommandSize) {
   for (const auto& [lifetime, wanted] :
        {std::pair{Duration(1), FrameStatus::kOk}, std::pair{kKeyLifetimeMax, FrameStatus::kOk},
         std::pair{Duration(0), FrameStatus::kCorrupt},
@@ -324,7 +324,7 @@ TEST(Codec, KeysAreRememberedForALimitedTime) {
     const ClientRequest once{.operation = ExecuteOnceRequest{{1, 2}, lifetime, Bytes("+5")}};
     EXPECT_EQ(status_of(frame_of(once)), wanted) << lifetime.count();
   }
-  const std::string long_command(kOnceCommandBytesMax + 1, 'x');
+  const std::string long_command(kKeyedCommandBytesMax + 1, 'x');
   EXPECT_EQ(status_of(frame_of(ClientRequest{
                 .operation = ExecuteOnceRequest{{1, 2}, Duration(1), Bytes(long_command)}})),
             FrameStatus::kCorrupt);
@@ -344,7 +344,7 @@ TEST(Codec, ReusedEnvelopeKeepsNothingOfTheLastMessage) {
   EXPECT_TRUE(std::get<AppendRequest>(out.message).entries.empty());
 }
 
-TEST(CodecDeathTest, GapInSentEntriesIsADefect) {
+TEST(CodecDeathTest, EncodingEntriesWithAGapAborts) {
   AppendRequest append = append_of(2);
   append.entries[1].index = LogIndex(44);
   EXPECT_DEATH(frame_of(append), "sending entry 44 in the place of entry 43");

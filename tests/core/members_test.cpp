@@ -60,7 +60,7 @@ TEST(Members, ANodeThatLostItsDataIsNotTheSameNode) {
 
 // A peer may tell us about members that we do not know yet. It must not be able to remove or
 // replace the members that our own log lists, because it might be lying.
-TEST(MemberLists, AReportOnlyAddsNodes) {
+TEST(MemberLists, APeersReportCanAddMembersButNotOverrideOurLog) {
   MemberLists lists;
   lists.set_own({LogIndex(5), {{.id = NodeId(1)}, {.id = NodeId(2), .directory_id = 22}}});
   lists.add_report(NodeId(1), {LogIndex(9), {{.id = NodeId(3), .directory_id = 33}}});
@@ -97,13 +97,13 @@ TEST(Members, DuringAChangeBothQuorumsAreNeeded) {
   EXPECT_EQ(joint.without_previous(), Members(members_of({3, 4, 5})));
 }
 
-TEST(Members, LearnersComeAndGoInOneStep) {
+TEST(Members, AddingALearnerNeedsNoJointConsensus) {
   const Members before(members_of({1, 2}));
   EXPECT_FALSE(before.change_to(members_of({1, 2, -3})).is_changing());
   EXPECT_TRUE(before.change_to(members_of({1, -2})).is_changing()) << "a voter becomes a learner";
 }
 
-TEST(Members, BytesGiveTheSameMembersBack) {
+TEST(Members, EncodingRoundTripsAndInvalidBytesAreRejected) {
   std::vector<Member> next = members_of({2, -7});
   next[1].address = "db7.example:7001";
   next[1].directory_id = 0x123456789abcdef0;
@@ -140,13 +140,13 @@ class RaftMembers : public Test {
   Members members(NodeNumber node) const { return group.raft(node).members(); }
 };
 
-TEST_F(RaftMembers, ANodeWithoutMembersNeverCampaigns) {
+TEST_F(RaftMembers, ANodeWaitingToBeAddedNeverCampaigns) {
   group.run(10s);
   EXPECT_EQ(group.term(4), 0u);
   EXPECT_GT(group.noted(4, NoteKind::waits_without_vote), 2u);
 }
 
-TEST_F(RaftMembers, ALearnerGetsTheLogAndCountsForNothing) {
+TEST_F(RaftMembers, ALearnerGetsTheLogButDoesNotCountTowardsAQuorum) {
   change({1, 2, 3, -4});
   group.propose(1, "a");
   group.run(200ms);
@@ -165,7 +165,7 @@ TEST_F(RaftMembers, ALearnerGetsTheLogAndCountsForNothing) {
 
 // A node may become a voter only after it has caught up with the log. Until then, it cannot
 // acknowledge new entries, so as a voter it could delay every commit (§4.2.1 of the Raft thesis).
-TEST_F(RaftMembers, ANodeVotesOnlyAfterItHasCaughtUp) {
+TEST_F(RaftMembers, ANodeBecomesAVoterOnlyAfterItHasCaughtUp) {
   EXPECT_EQ(
       group.change_members(1, members_of({1, 2, 3, 4})),
       "node 4 has none of the log yet: add it as a learner first, and let it vote when it has "
@@ -183,7 +183,7 @@ TEST_F(RaftMembers, ANodeVotesOnlyAfterItHasCaughtUp) {
 }
 
 // A learner must not become a voter if it has never answered, even if it lacks only a few entries.
-TEST_F(RaftMembers, ALearnerThatHasNeverAnsweredGetsNoVoteEvenIfTheLogIsShort) {
+TEST_F(RaftMembers, ASilentLearnerIsNotPromotedEvenIfTheLogIsShort) {
   group.isolate(4);
   ASSERT_EQ(group.change_members(1, members_of({1, 2, 3, -4})), "");
   while (group.raft(1).is_changing_members()) group.run(1ms);
@@ -233,7 +233,7 @@ TEST_F(RaftMembers, DuringAChangeAnElectionNeedsBothQuorums) {
 
 // A change of the members takes effect as soon as its entry is in a node's log. So if a new leader
 // removes this entry, the change must be undone, too (§4.1 of the Raft thesis).
-TEST_F(RaftMembers, AChangeIsUndoneWithItsEntry) {
+TEST_F(RaftMembers, AChangeIsUndoneWhenItsEntryIsOverwritten) {
   group.isolate(1);
   ASSERT_EQ(group.change_members(1, members_of({1, 2, 3, -4})), "");
   EXPECT_NE(members(1).find(NodeId(4)), nullptr);
@@ -245,7 +245,7 @@ TEST_F(RaftMembers, AChangeIsUndoneWithItsEntry) {
 
 // A node must ignore a change of the members that a correct leader would never make. Otherwise, an
 // attacker could remove all honest nodes before anybody notices.
-TEST_F(RaftMembers, AForgedChangeThatNoLeaderCanHaveMadeIsIgnored) {
+TEST_F(RaftMembers, AForgedChangeThatSkipsJointConsensusIsIgnored) {
   group.expect_forgery();
   // The attacker wants node 3 to be the only member, and skips the joint consensus that Raft
   // requires for this change.
@@ -261,7 +261,7 @@ TEST_F(RaftMembers, AForgedChangeThatNoLeaderCanHaveMadeIsIgnored) {
   EXPECT_EQ(group.noted(2, NoteKind::impossible_append), 1u);
 }
 
-TEST_F(RaftMembers, OnlyOneChangeIsUnderWay) {
+TEST_F(RaftMembers, AChangeIsRefusedWhileAnotherIsInProgress) {
   group.isolate(1);
   ASSERT_EQ(group.change_members(1, members_of({1, 2, 3, -4})), "");
   EXPECT_EQ(group.change_members(1, members_of({1, 2, 3, -5})),
@@ -354,10 +354,10 @@ TEST_F(RaftMembers, ARemovedLeaderHandsOverToANodeThatCanWin) {
 // A leader must know that a quorum still follows it before it tells a follower which log index is
 // safe for reads (§6.4 of the Raft thesis). With three voters, the leader and the asking follower
 // are already a quorum, so the leader can reply at once. With four voters, it cannot.
-TEST_F(RaftMembers, TheQuestionOfAFollowerMustMakeAQuorum) {
+TEST_F(RaftMembers, AReadIndexIsImmediateOnlyIfLeaderAndFollowerAreAQuorum) {
   const uint64_t term = group.term(1);
-  const auto index_for = [&](NodeNumber from, uint64_t its_term) {
-    return group.raft(1).read_index_for(NodeId(from), Term(its_term)).value();
+  const auto index_for = [&](NodeNumber from, uint64_t follower_term) {
+    return group.raft(1).read_index_for(NodeId(from), Term(follower_term)).value();
   };
   // Node 2 asks the leader for the commit index, to serve a read. It gets the index only if its
   // term matches the leader's, and 0 otherwise.
@@ -402,7 +402,7 @@ TEST_F(RaftMembers, ARemovedVoterCanLeadUntilTheChangeIsCommitted) {
 
 // A node that was removed from the group while it was isolated does not know about its removal. So
 // it begins elections, which must not disturb the other nodes (§4.2.3 of the Raft thesis).
-TEST_F(RaftMembers, ARemovedNodeDisturbsNobody) {
+TEST_F(RaftMembers, ARemovedNodeDoesNotDeposeTheLeader) {
   group.isolate(3);
   group.run(2s);
   change({1, 2});

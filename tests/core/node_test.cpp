@@ -87,7 +87,7 @@ class MemoryStorage final : public Storage {
   }
   void compact(LogIndex base) override { compacted_ = base; }
   bool is_full() const override { return full_; }
-  void try_again() override { ++tries_; }
+  void retry_if_room() override { ++tries_; }
 
   bool full_ = false;
   int tries_ = 0;
@@ -161,7 +161,7 @@ class NodeTest : public ::testing::Test {
   // used as the request's id, and also as its sequence number in the client's session.
   void queue_increment(uint64_t id, int64_t delta) { request_later(id, execute(delta, id)); }
   void get(uint64_t id, bool forward = true) {
-    request(id, QueryRequest{get_query("hits")}, forward);
+    request(id, QueryRequest{value_query("hits")}, forward);
   }
 
   void sync() {
@@ -314,7 +314,7 @@ class NodeTest : public ::testing::Test {
 
 // ---- Durability
 
-TEST_F(NodeTest, AVoteLeavesOnlyWhenItIsDurable) {
+TEST_F(NodeTest, AVoteIsSentOnlyAfterItIsDurable) {
   start();
   sync_all();
   receive(2, VoteRequest{.term = Term(1),
@@ -342,7 +342,7 @@ TEST_F(NodeTest, AFollowerAcknowledgesOnlyWhatIsDurable) {
 }
 
 TEST_F(NodeTest, ALogOfANewerReleaseIsRefusedWithAReason) {
-  storage_.recovered_.outcome = Recovered::Outcome::kWhole;
+  storage_.recovered_.outcome = Recovered::Outcome::kIntact;
   storage_.recovered_.entries = {
       {LogIndex(1), Term(1), LogTime(1), EntryType::kNoop, Bytes()},
       {LogIndex(2), Term(1), LogTime(1), static_cast<EntryType>(9), Bytes("new")}};
@@ -352,7 +352,7 @@ TEST_F(NodeTest, ALogOfANewerReleaseIsRefusedWithAReason) {
   EXPECT_NE(node_->message().find("newer release"), std::string::npos) << node_->message();
 }
 
-TEST_F(NodeTest, AnEntryThatNobodyCouldApplyIsNeverStored) {
+TEST_F(NodeTest, AnEntryWithAnInvalidCommandIsNeverStored) {
   start();
   follow(2);
   // The data of a log entry that is correctly encoded, but contains "?" instead of a valid counter
@@ -378,7 +378,7 @@ TEST_F(NodeTest, ALeadersAppendsDoNotWaitForItsDisk) {
   EXPECT_EQ(last_to<AppendRequest>(2)->entries.back().index, LogIndex(3));
 }
 
-TEST_F(NodeTest, WhatComesDuringAWriteJoinsTheNextOne) {
+TEST_F(NodeTest, EntriesThatArriveDuringAWriteShareTheNextWrite) {
   lead_with_session();
   for (const uint64_t id : {1u, 2u, 3u}) increment(id, 1, id);
   ASSERT_EQ(storage_.writes_.size(), 1u);
@@ -403,7 +403,7 @@ TEST_F(NodeTest, AFailedWriteStopsTheNode) {
   EXPECT_TRUE(network_.sent_.empty()) << "a stopped node says nothing";
 }
 
-TEST_F(NodeTest, AFullDiskRefusesWritesServesReadsAndGoesOn) {
+TEST_F(NodeTest, AFullDiskMakesTheLeaderStepDownAndPollForSpace) {
   lead_with_session();
   storage_.full_ = true;
   pass(std::chrono::milliseconds(1));
@@ -421,7 +421,7 @@ TEST_F(NodeTest, AFullDiskRefusesWritesServesReadsAndGoesOn) {
 // When its disk is full, a node takes a snapshot without being asked. Then it deletes all log
 // entries that the snapshot covers, even the entries that it would otherwise keep for slow
 // followers.
-TEST_F(NodeTest, AFullDiskMakesItsLogAsShortAsItCan) {
+TEST_F(NodeTest, AFullDiskTriggersASnapshotAndFullCompaction) {
   lead_with_session();
   increment_until(5);
   storage_.full_ = true;
@@ -436,7 +436,7 @@ TEST_F(NodeTest, AFullDiskMakesItsLogAsShortAsItCan) {
   EXPECT_FALSE(storage_.snapshot_call_) << "nothing was applied since";
 }
 
-TEST_F(NodeTest, AFullDiskThatTakesNoSnapshotIsAskedAgainNowAndThen) {
+TEST_F(NodeTest, AFullDiskMakesTheNodeRetryAFailedSnapshotLater) {
   lead_with_session();
   storage_.full_ = true;
   pass(milliseconds(1));
@@ -449,7 +449,7 @@ TEST_F(NodeTest, AFullDiskThatTakesNoSnapshotIsAskedAgainNowAndThen) {
   EXPECT_TRUE(storage_.snapshot_call_);
 }
 
-TEST_F(NodeTest, ALeaderWithAFullDiskSaysThatNothingWasApplied) {
+TEST_F(NodeTest, ALeaderWithAFullDiskRefusesWritesAsNotApplied) {
   lead_with_session();
   // Test the case in which the leader first notices its full disk while it is handling a request.
   storage_.full_ = true;
@@ -457,7 +457,7 @@ TEST_F(NodeTest, ALeaderWithAFullDiskSaysThatNothingWasApplied) {
   expect_answer(1, Outcome::kNotApplied, Reason::kDiskFull);
 }
 
-TEST_F(NodeTest, WhenNoQuorumHasRoomWritesAreRefusedAndReadsAreNot) {
+TEST_F(NodeTest, WhenNoQuorumHasRoomOnDiskWritesFailButReadsWork) {
   lead_with_session();
   // Neither of the two followers can store entries: n2 reports a full disk, and n3 does not answer.
   // After ten heartbeats, the leader concludes that n3 is down. It then knows that no quorum can
@@ -524,7 +524,7 @@ TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
   EXPECT_TRUE(std::holds_alternative<CloseSessionRequest>(forwarded->operation));
 }
 
-TEST_F(NodeTest, ALeaderThatHandsOverSaysThatNothingWasApplied) {
+TEST_F(NodeTest, ALeaderRefusesWritesAsNotAppliedDuringAHandover) {
   lead_with_session();
   node_->request_transfer(NodeId(2));
   pass(std::chrono::milliseconds(1));
@@ -548,7 +548,7 @@ TEST_F(NodeTest, LimitsMayChangeWhileTheNodeRuns) {
 // record_count_max limits how many counters can exist, here to two. Three commands arrive together,
 // and each creates a counter. The third must be rejected, although the first two have not been
 // applied yet.
-TEST_F(NodeTest, ThereIsALimitForRecords) {
+TEST_F(NodeTest, NewCountersAreRejectedAtTheRecordLimit) {
   config_.record_count_max = 2;
   lead_with_session();
   request_later(1, execute(1, 1, "a"));
@@ -575,7 +575,7 @@ TEST_F(NodeTest, ThereIsALimitForRecords) {
   EXPECT_EQ(value(7), 1) << "a counter that is 0 again makes room";
 }
 
-TEST_F(NodeTest, TheNumberOfCommandsInAnEntryMayChange) {
+TEST_F(NodeTest, TheLimitOnCommandsPerEntryCanChangeAtRunTime) {
   lead_with_session();
   NodeLimits limits = config_;
   limits.entry_command_count_max = 1;
@@ -588,7 +588,7 @@ TEST_F(NodeTest, TheNumberOfCommandsInAnEntryMayChange) {
 
 // The timestamps in log entries decide when sessions expire. If the leader's clock jumps forward,
 // the timestamps must not jump with it, or all sessions would expire at once.
-TEST_F(NodeTest, AJumpOfTheClockDoesNotEnterTheLog) {
+TEST_F(NodeTest, AClockJumpDoesNotAdvanceLogTime) {
   lead_with_session();
   const LogTime before = node_->raft().log().last_log_time();
   // Simulate a computer that wakes up after being suspended for an hour.
@@ -599,7 +599,7 @@ TEST_F(NodeTest, AJumpOfTheClockDoesNotEnterTheLog) {
   expect_answer(1, Outcome::kNotApplied, Reason::kNotLeader);
 }
 
-TEST_F(NodeTest, FollowersAreListedByTheirIds) {
+TEST_F(NodeTest, FollowersAreListedInIdOrder) {
   config_.raft.voters = {NodeId(3), NodeId(1), NodeId(2)};
   lead_with_session();
   const std::vector<Raft::Follower> followers = node_->raft().followers();
@@ -614,7 +614,7 @@ TEST_F(NodeTest, AStorageThatFailsBetweenWritesStopsTheNode) {
   EXPECT_EQ(node_->message(), "sync of a snapshot failed");
 }
 
-TEST_F(NodeTest, ARefusedDirectoryKeepsTheNodeOut) {
+TEST_F(NodeTest, ANodeDoesNotStartIfItsDataDirectoryIsRefused) {
   storage_.recovered_.outcome = Recovered::Outcome::kRefused;
   storage_.recovered_.message = "wal-1 belongs to node 7";
   start();
@@ -624,15 +624,15 @@ TEST_F(NodeTest, ARefusedDirectoryKeepsTheNodeOut) {
   EXPECT_TRUE(network_.sent_.empty());
 }
 
-TEST_F(NodeTest, ANodeWithoutTermsForElectionsSaysHowToGoOn) {
-  storage_.recovered_.outcome = Recovered::Outcome::kWhole;
+TEST_F(NodeTest, ANodeAtTheMaximumTermRefusesToStartAndGivesAdvice) {
+  storage_.recovered_.outcome = Recovered::Outcome::kIntact;
   storage_.recovered_.hard_state.term = Term(UINT64_MAX);
   start();
   EXPECT_FALSE(node_->running());
   EXPECT_NE(node_->message().find("keep the file NODE"), std::string::npos) << node_->message();
 }
 
-TEST_F(NodeTest, ADamagedNodeThatIsAloneIsNotToldToWaitForOthers) {
+TEST_F(NodeTest, ADamagedSoleVoterReportsThatThereAreNoOtherNodes) {
   for (const bool alone : {false, true}) {
     if (alone) config_.raft.voters = {config_.raft.id};
     storage_.recovered_.outcome = Recovered::Outcome::kDamaged;
@@ -645,7 +645,7 @@ TEST_F(NodeTest, ADamagedNodeThatIsAloneIsNotToldToWaitForOthers) {
 // If the last write in the log is corrupt, a restarting node assumes that a crash interrupted it,
 // and drops it. That would be wrong if the write was complete and the disk damaged it later. So an
 // idle node "seals" its log with an empty write, and the real data is no longer last.
-TEST_F(NodeTest, AnIdleLogIsSealed) {
+TEST_F(NodeTest, AnIdleLogIsSealedWithOneEmptyWrite) {
   lead_with_session();
   increment(1);
   sync();
@@ -666,7 +666,7 @@ TEST_F(NodeTest, AnIdleLogIsSealed) {
 
 // A node with a damaged log must not vote or count towards commits until it has recovered all
 // entries that were committed when its repair began.
-TEST_F(NodeTest, ADamagedNodeIsSilentUntilItHoldsWhatWasCommittedWhenItAsked) {
+TEST_F(NodeTest, ADamagedNodeRefusesVotesUntilItsRepairIsDurable) {
   storage_.recovered_.outcome = Recovered::Outcome::kDamaged;
   storage_.recovered_.hard_state = {Term(4), NodeId(3)};
   start();
@@ -703,7 +703,7 @@ TEST_F(NodeTest, ADamagedNodeIsSilentUntilItHoldsWhatWasCommittedWhenItAsked) {
   EXPECT_TRUE(node_->raft().is_repairing());
   append.repair = stored.repair;
   receive(3, append);
-  ASSERT_TRUE(storage_.writes_.back().whole);
+  ASSERT_TRUE(storage_.writes_.back().completes_repair);
   EXPECT_NE(last_to<AppendReply>(3)->repair, 0u) << "not before it is durable";
   sync_all();
   EXPECT_FALSE(node_->raft().is_repairing());
@@ -711,7 +711,7 @@ TEST_F(NodeTest, ADamagedNodeIsSilentUntilItHoldsWhatWasCommittedWhenItAsked) {
   EXPECT_EQ(last_to<AppendReply>(3)->repair, 0u);
 }
 
-TEST_F(NodeTest, ADamagedNodeMustHearFromEachNewLeaderWhatItLacks) {
+TEST_F(NodeTest, ADamagedNodeNeedsANewRepairIndexFromEachNewLeader) {
   storage_.recovered_.outcome = Recovered::Outcome::kDamaged;
   storage_.recovered_.hard_state = {Term(4), NodeId(3)};
   start();
@@ -737,7 +737,7 @@ TEST_F(NodeTest, ADamagedNodeMustHearFromEachNewLeaderWhatItLacks) {
   EXPECT_FALSE(node_->raft().is_repairing());
 }
 
-TEST_F(NodeTest, ADamagedNodeThatHearsNobodyWaitsAndSaysSo) {
+TEST_F(NodeTest, ADamagedNodeWithoutALeaderWaitsInsteadOfCampaigning) {
   storage_.recovered_.outcome = Recovered::Outcome::kDamaged;
   start();
   sync_all();
@@ -747,8 +747,8 @@ TEST_F(NodeTest, ADamagedNodeThatHearsNobodyWaitsAndSaysSo) {
   EXPECT_TRUE(network_.sent_.empty());
 }
 
-TEST_F(NodeTest, WhatWasRecoveredIsThere) {
-  storage_.recovered_.outcome = Recovered::Outcome::kWhole;
+TEST_F(NodeTest, ANodeStartsWithItsRecoveredTermAndLog) {
+  storage_.recovered_.outcome = Recovered::Outcome::kIntact;
   storage_.recovered_.hard_state = {Term(4), NodeId(3)};
   storage_.recovered_.entries = {
       Entry{LogIndex(1), Term(4), LogTime(1), EntryType::kNoop, Bytes()}};
@@ -772,7 +772,7 @@ TEST_F(NodeTest, AnIncrementIsAnsweredWhenItIsCommitted) {
   EXPECT_EQ(value(1), 5);
 }
 
-TEST_F(NodeTest, ARetryIsAnsweredAndNotExecuted) {
+TEST_F(NodeTest, ARetryIsAnsweredButNotExecutedAgain) {
   lead_with_session();
   increment(1, 5);
   increment(2, 5);  // a repeated request: same session, same sequence number
@@ -798,7 +798,7 @@ TEST_F(NodeTest, AReadWaitsForTheLeadersFirstCommitAndForAQuorum) {
   expect_answer(1, Outcome::kOk, Reason::kNone);
 }
 
-TEST_F(NodeTest, AReadSeesAllThatWasAnsweredBefore) {
+TEST_F(NodeTest, AReadSeesAllAcknowledgedWrites) {
   lead_with_session();
   increment(1, 5);
   sync_all();
@@ -810,7 +810,7 @@ TEST_F(NodeTest, AReadSeesAllThatWasAnsweredBefore) {
   EXPECT_EQ(value(2), 5);
 }
 
-TEST_F(NodeTest, AReadIndexCoversAllThatWasAnsweredBefore) {
+TEST_F(NodeTest, AReadIndexCoversAllAcknowledgedWrites) {
   lead_with_session();
   increment(1, 5);
   sync_all();
@@ -824,7 +824,7 @@ TEST_F(NodeTest, AReadIndexCoversAllThatWasAnsweredBefore) {
 
 // With three nodes, the leader can answer a follower's read request without a round of heartbeats.
 // The leader and that follower are already a majority.
-TEST_F(NodeTest, AFollowersQuestionConfirmsTheLeader) {
+TEST_F(NodeTest, AFollowersReadIndexRequestCountsTowardsTheQuorum) {
   lead_with_session();
   // Node 2, a follower, wants to serve a read. It asks the leader for the commit index, so that it
   // does not return stale data.
@@ -845,7 +845,7 @@ TEST_F(NodeTest, AFollowersQuestionConfirmsTheLeader) {
   EXPECT_EQ(last_to<ClientResponse>(2)->request_id, 6u);
 }
 
-TEST_F(NodeTest, ALearnersQuestionDoesNotConfirmTheLeader) {
+TEST_F(NodeTest, ALearnersReadIndexRequestDoesNotCountTowardsTheQuorum) {
   lead_with_session();
   const std::vector<Member> voters = node_->raft().members().list();
   std::vector<Member> members = voters;
@@ -876,7 +876,7 @@ TEST_F(NodeTest, AClosedSessionExecutesNothingMore) {
   EXPECT_EQ(node_->state().session_count(), 0u);
 }
 
-TEST_F(NodeTest, ABadNameIsRejectedAtOnce) {
+TEST_F(NodeTest, AnOversizedNameOrCommandIsRejectedAtOnce) {
   lead_with_session();
   request(1, execute(1, 1, std::string(256, 'x')));
   expect_answer(1, Outcome::kRejected, Reason::kBadRequest);
@@ -890,7 +890,7 @@ TEST_F(NodeTest, ABadNameIsRejectedAtOnce) {
 
 TEST_F(NodeTest, AQueryThatIsNotValidIsRejected) {
   lead_with_session();
-  request(1, QueryRequest{get_query("")});
+  request(1, QueryRequest{value_query("")});
   keep_leading();
   expect_answer(1, Outcome::kRejected, Reason::kBadRequest);
   EXPECT_NE(answer(1)->error_msg.find("name is empty"), std::string::npos);
@@ -905,7 +905,7 @@ class Listener final : public LeaderListener {
   std::vector<std::string> heard_;
 };
 
-TEST_F(NodeTest, AListenerHearsWhoLeads) {
+TEST_F(NodeTest, AListenerIsNotifiedOfEachLeaderChange) {
   Listener listener;
   start();
   node_->set_leader_listener(&listener);
@@ -924,7 +924,7 @@ TEST_F(NodeTest, AListenerHearsWhoLeads) {
   EXPECT_EQ(listener.heard_.back(), "0 in 3") << "no leader is heard any more";
 }
 
-TEST_F(NodeTest, WaitingIsBounded) {
+TEST_F(NodeTest, RequestsAreRefusedAsBusyIfTooManyAreWaiting) {
   config_.waiting_count_max = 2;
   lead_with_session();
   increment(1, 1, 1);
@@ -937,7 +937,7 @@ TEST_F(NodeTest, WaitingIsBounded) {
   EXPECT_EQ(node_->raft().log().last_index(), LogIndex(3)) << "refused means not proposed";
 }
 
-TEST_F(NodeTest, WhoWaitsTooLongIsToldTheTruth) {
+TEST_F(NodeTest, ATimeoutEndsWritesAsUnknownAndReadsAsNotApplied) {
   lead_with_session();
   increment(1);
   get(2);
@@ -956,7 +956,7 @@ TEST_F(NodeTest, WhoWaitsTooLongIsToldTheTruth) {
   expect_answer(1, Outcome::kUnknown, Reason::kTimedOut);
 }
 
-TEST_F(NodeTest, WhoLosesTheLeaderIsToldTheTruth) {
+TEST_F(NodeTest, SteppingDownEndsWritesAsUnknownAndReadsAsNotApplied) {
   lead_with_session();
   increment(1);
   get(2);
@@ -980,7 +980,7 @@ TEST_F(NodeTest, WithoutALeaderARequestIsRefused) {
 // During an election, a node refuses requests with kNotLeader. If there is still no leader after
 // much longer than an election takes, the reason changes to kNoMajority. This tells clients that
 // waiting will probably not help.
-TEST_F(NodeTest, ANodeSaysThatThereIsNoMajority) {
+TEST_F(NodeTest, ANodeReportsNoMajorityAfterALongTimeWithoutALeader) {
   start();
   get(1);
   expect_answer(1, Outcome::kNotApplied, Reason::kNotLeader);
@@ -1006,7 +1006,7 @@ TEST_F(NodeTest, AnAnswerSaysWhetherALeaseHasConfirmedIt) {
   EXPECT_FALSE(answer(8)->by_lease);
 }
 
-TEST_F(NodeTest, AFollowerRedirectsWhoAsksForIt) {
+TEST_F(NodeTest, AFollowerRedirectsIfTheClientDisablesForwarding) {
   start();
   follow(3);
   increment(1, 1, 1, /*forward=*/false);
@@ -1015,7 +1015,7 @@ TEST_F(NodeTest, AFollowerRedirectsWhoAsksForIt) {
   EXPECT_EQ(last_to<ClientRequest>(3), nullptr);
 }
 
-TEST_F(NodeTest, AFollowerPassesARequestOnAndTheAnswerBack) {
+TEST_F(NodeTest, AFollowerForwardsARequestAndRelaysTheAnswer) {
   start();
   follow(3);
   increment(77);
@@ -1050,7 +1050,7 @@ TEST_F(NodeTest, AFollowerAnswersReadsWithoutWaitingForAHeartbeat) {
   EXPECT_EQ(answer(7)->term, Term(1));
 }
 
-TEST_F(NodeTest, AFollowerAnswersNoReadBeforeItHasAppliedEnough) {
+TEST_F(NodeTest, AFollowerDelaysAReadUntilTheReadIndexIsApplied) {
   start();
   follow(2);
   append_and_commit(1, 1);
@@ -1070,13 +1070,13 @@ TEST_F(NodeTest, AFollowerAnswersNoReadBeforeItHasAppliedEnough) {
       << answer(8)->error_msg;
 }
 
-TEST_F(NodeTest, ReadsOfAFollowerShareAQuestionButNotAnOldAnswer) {
+TEST_F(NodeTest, FollowerReadsShareAReadIndexButNeverUseAnOlderOne) {
   start();
   follow(2);
   append_and_commit(1, 1);
   apply_all();
-  request_later(1, QueryRequest{get_query("hits")});
-  request_later(2, QueryRequest{get_query("hits")});
+  request_later(1, QueryRequest{value_query("hits")});
+  request_later(2, QueryRequest{value_query("hits")});
   node_->wake();
   const uint64_t first = last_to<ClientRequest>(2)->request_id;
   EXPECT_EQ(std::count_if(network_.sent_.begin(), network_.sent_.end(),
@@ -1102,7 +1102,7 @@ TEST_F(NodeTest, ReadsOfAFollowerShareAQuestionButNotAnOldAnswer) {
 
 // A client wants to read its own last write. It sends that write's term and index (a "token") with
 // the read. Any node that has applied this entry can answer without asking the leader.
-TEST_F(NodeTest, ATokenIsReadWithoutTheLeader) {
+TEST_F(NodeTest, AReadWithATokenSkipsTheLeaderIfItsEntryIsApplied) {
   start();
   follow(2);
   append_and_commit(1, 1);
@@ -1110,7 +1110,7 @@ TEST_F(NodeTest, ATokenIsReadWithoutTheLeader) {
   // Sends a read that the node may answer only after it has applied the log entry with this `term`
   // and `index`.
   const auto read = [&](uint64_t id, uint64_t term, uint64_t index) {
-    request(id, QueryRequest{get_query("hits"), {Term(term), LogIndex(index)}});
+    request(id, QueryRequest{value_query("hits"), {Term(term), LogIndex(index)}});
   };
   read(1, 1, 1);
   expect_answer(1, Outcome::kOk, Reason::kNone);
@@ -1149,30 +1149,30 @@ TEST_F(NodeTest, WithoutALeaderOnlyAStaleReadIsAnswered) {
   expect_answer(1, Outcome::kOk, Reason::kNone);
   pass(milliseconds(5));
   get(2);
-  request(3, QueryRequest{.query = get_query("hits"), .stale = true});
+  request(3, QueryRequest{.query = value_query("hits"), .stale = true});
   EXPECT_EQ(answer(3), nullptr) << "the leader may still confirm this node";
   while (node_->raft().leader() != kNoNode) pass(milliseconds(100));
   expect_answer(2, Outcome::kNotApplied, Reason::kLeadershipLost);
   expect_answer(3, Outcome::kOk, Reason::kNone);
   EXPECT_EQ(answer(3)->age, clock_.now_ - read_at);
-  request(4, QueryRequest{.query = get_query("hits"), .stale = true});
+  request(4, QueryRequest{.query = value_query("hits"), .stale = true});
   expect_answer(4, Outcome::kOk, Reason::kNone);
   // The client accepts old data, but nothing older than log entry 2. The node has only entry 1 and
   // no leader, so it must refuse.
-  request(5, QueryRequest{get_query("hits"), {Term(1), LogIndex(2)}, true});
+  request(5, QueryRequest{value_query("hits"), {Term(1), LogIndex(2)}, true});
   expect_answer(5, Outcome::kNotApplied, Reason::kNotLeader);
 }
 
-TEST_F(NodeTest, ARequestIsNeverPassedOnTwice) {
+TEST_F(NodeTest, AForwardedRequestIsNotForwardedAgain) {
   start();
   follow(3);
-  receive(2, ClientRequest{5, true, /*forwarded=*/true, QueryRequest{get_query("hits")}});
+  receive(2, ClientRequest{5, true, /*forwarded=*/true, QueryRequest{value_query("hits")}});
   EXPECT_EQ(last_to<ClientRequest>(3), nullptr);
   ASSERT_NE(last_to<ClientResponse>(2), nullptr);
   EXPECT_EQ(last_to<ClientResponse>(2)->outcome, Outcome::kNotApplied);
 }
 
-TEST_F(NodeTest, AForwardedWriteIsNeverSaidToBeNotApplied) {
+TEST_F(NodeTest, AForwardedWriteIsReportedAsUnknownIfTheLeaderIsBusy) {
   start();
   follow(3);
   increment(1);
@@ -1193,7 +1193,7 @@ TEST_F(NodeTest, AForwardedWriteIsNeverSaidToBeNotApplied) {
 
 // The network can deliver a forwarded request twice. If the leader rejects one copy, it may still
 // have executed the other. So the follower must report the outcome as unknown.
-TEST_F(NodeTest, ARefusalOfAForwardedWriteSpeaksOfOneCopyOnly) {
+TEST_F(NodeTest, ARejectedForwardedWriteIsUnknownIfACopyMayHaveRun) {
   start();
   follow(3);
   uint64_t id = 0;
@@ -1244,7 +1244,7 @@ TEST_F(NodeTest, AForwardedRequestTimesOut) {
 // When another node becomes leader, a follower stops waiting for the answers to the requests that
 // it has forwarded, because the old leader may never answer. The clients are told at once and can
 // try again without waiting for a timeout.
-TEST_F(NodeTest, ForwardedRequestsAreGivenUpWhenAnotherLeads) {
+TEST_F(NodeTest, ForwardedRequestsFailWhenTheLeaderChanges) {
   start();
   follow(3);
   increment(1);
@@ -1272,7 +1272,7 @@ TEST_F(NodeTest, ForwardedRequestsAreGivenUpWhenAnotherLeads) {
 
 // When a follower has forwarded a request to the leader, it must ignore answers from any other
 // node. Otherwise, any node could claim that an increment was applied.
-TEST_F(NodeTest, OnlyTheLeaderAnswersForwardedRequests) {
+TEST_F(NodeTest, AnswersToForwardsAreAcceptedOnlyFromTheLeader) {
   start();
   follow(3);
   increment(1);
@@ -1283,7 +1283,7 @@ TEST_F(NodeTest, OnlyTheLeaderAnswersForwardedRequests) {
   EXPECT_EQ(value(1), 5);
 }
 
-TEST_F(NodeTest, AnswersMayComeInAnyOrderAndTwice) {
+TEST_F(NodeTest, AnswersToForwardsMayBeReorderedOrDuplicated) {
   start();
   follow(3);
   std::vector<uint64_t> passed;
@@ -1303,7 +1303,7 @@ TEST_F(NodeTest, AnswersMayComeInAnyOrderAndTwice) {
   EXPECT_EQ(node_->waiting_count(), 0u);
 }
 
-TEST_F(NodeTest, AnAnswerFromBeforeARestartIsNobodys) {
+TEST_F(NodeTest, AnAnswerToAForwardFromBeforeARestartIsIgnored) {
   start();
   follow(3);
   increment(1);
@@ -1338,7 +1338,7 @@ void NodeTest::finish_snapshot() {
   }
 }
 
-TEST_F(NodeTest, TakesASnapshotAfterSoManyBytesAndCompactsItsLog) {
+TEST_F(NodeTest, TheLogSizeLimitTriggersASnapshotAndCompaction) {
   config_.snapshot_log_bytes = 250;
   config_.snapshot_piece_bytes = 1;
   config_.kept_log_bytes = 0;
@@ -1360,7 +1360,7 @@ TEST_F(NodeTest, TakesASnapshotAfterSoManyBytesAndCompactsItsLog) {
   // Restart the node from its snapshot and the remaining log entries. Its state must be the same as
   // before.
   const uint64_t hash = node_->state().state_hash();
-  storage_.recovered_.outcome = Recovered::Outcome::kWhole;
+  storage_.recovered_.outcome = Recovered::Outcome::kIntact;
   storage_.recovered_.hard_state = node_->raft().hard_state();
   storage_.recovered_.base = node_->raft().log().base();
   storage_.recovered_.snapshot = storage_.snapshot_;
@@ -1383,7 +1383,7 @@ TEST_F(NodeTest, TakesASnapshotAfterSoManyBytesAndCompactsItsLog) {
 
 // The node must build each piece of a snapshot in short steps. Building it in one go would keep the
 // node from applying log entries for too long.
-TEST_F(NodeTest, APieceIsFilledOverSeveralStepsThatComeAtOnce) {
+TEST_F(NodeTest, ASnapshotPieceIsBuiltInShortStepsWithoutSleeping) {
   lead_with_session();
   for (char name = 'a'; name < 'a' + 20; ++name) {
     const uint64_t next = node_->raft().log().last_index().value() + 1;
@@ -1411,7 +1411,7 @@ TEST_F(NodeTest, APieceIsFilledOverSeveralStepsThatComeAtOnce) {
   EXPECT_TRUE(loader.is_complete());
 }
 
-TEST_F(NodeTest, TakesASnapshotByTimeAndOnRequestIfAnythingWasApplied) {
+TEST_F(NodeTest, ARequestedSnapshotIsTakenOnlyIfNewEntriesWereApplied) {
   config_.snapshot_interval = std::chrono::seconds(10);
   lead_with_session();
   node_->request_snapshot();
@@ -1425,7 +1425,7 @@ TEST_F(NodeTest, TakesASnapshotByTimeAndOnRequestIfAnythingWasApplied) {
   EXPECT_EQ(node_->raft().log().base_index(), LogIndex(0)) << "the rest is within the bound";
 }
 
-TEST_F(NodeTest, ASnapshotThatItsDiskDoesNotTakeIsGivenUp) {
+TEST_F(NodeTest, AFailedSnapshotWriteDoesNotStopTheNode) {
   lead_with_session();
   node_->request_snapshot();
   node_->wake();
@@ -1460,8 +1460,8 @@ struct Sent {
       state.apply(entry);
     }
     state_hash = state.state_hash();
-    SnapshotReader reader(state, 1);
-    while (!reader.take_piece(pieces.emplace_back())) {
+    SnapshotEncoder encoder(state, 1);
+    while (!encoder.take_piece(pieces.emplace_back())) {
     }
     id.last = {LogIndex(9), Term(1), LogTime(9)};
     id.piece_count = pieces.size();
@@ -1524,7 +1524,7 @@ TEST_F(NodeTest, ALeadersSnapshotReplacesLogAndState) {
 
 // A node must ignore a snapshot that is labelled with the wrong log index or hash. Installing it
 // would break the node's log, and make the next restart fail.
-TEST_F(NodeTest, ASnapshotThatIsNotWhatItClaimsIsIgnored) {
+TEST_F(NodeTest, ASnapshotWithAWrongIndexOrHashIsIgnored) {
   start();
   follow(2);
   for (const bool wrong_index : {true, false}) {
@@ -1542,12 +1542,12 @@ TEST_F(NodeTest, ASnapshotThatIsNotWhatItClaimsIsIgnored) {
   EXPECT_FALSE(storage_.snapshot_);
 }
 
-TEST_F(NodeTest, ASnapshotOfAnotherReleaseIsNamedAndStopsTheStart) {
+TEST_F(NodeTest, ANodeRefusesToStartFromAnUnknownSnapshotFormat) {
   Sent sent;
   // The third byte of a snapshot contains the number of its format. Set it to 99, a format that
   // this release does not know.
   sent.pieces[0][2] = 99;
-  storage_.recovered_.outcome = Recovered::Outcome::kWhole;
+  storage_.recovered_.outcome = Recovered::Outcome::kIntact;
   storage_.recovered_.base = sent.id.last;
   storage_.recovered_.snapshot = sent.id;
   storage_.recovered_.pieces = sent.pieces;
@@ -1559,7 +1559,7 @@ TEST_F(NodeTest, ASnapshotOfAnotherReleaseIsNamedAndStopsTheStart) {
 
 // ---- Increments that arrive together share a log entry
 
-TEST_F(NodeTest, IncrementsOfOneStepShareAnEntryAndHaveAnAnswerEach) {
+TEST_F(NodeTest, QueuedIncrementsShareAnEntryButGetSeparateAnswers) {
   lead_with_session();
   queue_increment(1, 5);
   queue_increment(2, 7);
@@ -1577,7 +1577,7 @@ TEST_F(NodeTest, IncrementsOfOneStepShareAnEntryAndHaveAnAnswerEach) {
   EXPECT_EQ(node_->applied_count(), 4u);
 }
 
-TEST_F(NodeTest, AnEntryHasSoManyIncrementsAtTheMost) {
+TEST_F(NodeTest, TheNumberOfCommandsPerEntryIsLimited) {
   config_.entry_command_count_max = 2;
   lead_with_session();
   for (uint64_t i = 1; i <= 5; ++i) queue_increment(i, 1);
@@ -1591,7 +1591,7 @@ TEST_F(NodeTest, AnEntryHasSoManyIncrementsAtTheMost) {
 // The leader packs many increments into one log entry, but begins a new entry after 16 KiB, so that
 // an entry stays much smaller than a log file. The test uses long counter names to reach the limit
 // quickly.
-TEST_F(NodeTest, AnEntryHasSoManyBytesAtTheMost) {
+TEST_F(NodeTest, TheLeaderBeginsANewEntryAfter16KiB) {
   lead_with_session();
   for (uint64_t i = 1; i <= 64; ++i) {
     request_later(i, execute(1, i, std::string(255, 'x')));
@@ -1603,7 +1603,7 @@ TEST_F(NodeTest, AnEntryHasSoManyBytesAtTheMost) {
   EXPECT_EQ(node_->proposed_count(), 65u);
 }
 
-TEST_F(NodeTest, TheOpeningOfASessionHasAnEntryOfItsOwnInItsPlace) {
+TEST_F(NodeTest, OpenSessionGetsItsOwnEntryInArrivalOrder) {
   lead_with_session();
   queue_increment(1, 5);
   request_later(2, OpenSessionRequest{});
@@ -1617,7 +1617,7 @@ TEST_F(NodeTest, TheOpeningOfASessionHasAnEntryOfItsOwnInItsPlace) {
   EXPECT_EQ(value(3), 12);
 }
 
-TEST_F(NodeTest, AllIncrementsOfAnEntryAreGivenUpTogether) {
+TEST_F(NodeTest, AllIncrementsOfAnEntryTimeOutTogether) {
   lead_with_session();
   queue_increment(1, 5);
   queue_increment(2, 7);
@@ -1635,7 +1635,7 @@ TEST_F(NodeTest, AllIncrementsOfAnEntryAreGivenUpTogether) {
   EXPECT_EQ(value(3), 23);
 }
 
-TEST_F(NodeTest, AllIncrementsOfAnEntryThatIsRefusedAreToldSo) {
+TEST_F(NodeTest, AllIncrementsOfARefusedEntryEndAsNotApplied) {
   lead_with_session();
   node_->request_transfer(NodeId(3));
   node_->wake();
@@ -1661,7 +1661,7 @@ void NodeTest::append_and_commit(uint64_t index, uint64_t commit) {
   receive(2, append);
 }
 
-TEST_F(NodeTest, AFollowerAcknowledgesBeforeItAppliesWhatItLearnsToBeCommitted) {
+TEST_F(NodeTest, AFollowerAcknowledgesEntriesBeforeItAppliesThem) {
   start();
   follow(2);
   append_and_commit(1, 1);
@@ -1679,7 +1679,7 @@ TEST_F(NodeTest, AFollowerAcknowledgesBeforeItAppliesWhatItLearnsToBeCommitted) 
   EXPECT_GT(clock_.deadline_, clock_.now_);
 }
 
-TEST_F(NodeTest, AFollowerThatNeverRestsAppliesBesideItsWrites) {
+TEST_F(NodeTest, ABusyFollowerAppliesWhileItsNextWriteIsInFlight) {
   start();
   follow(2);
   append_and_commit(1, 1);
@@ -1704,7 +1704,7 @@ TEST_F(NodeTest, AFollowerWithNothingToWriteAppliesAtOnce) {
   EXPECT_EQ(node_->state().applied_index(), LogIndex(1));
 }
 
-TEST_F(NodeTest, ALeaderAppliesAtOnceForSomebodyWaits) {
+TEST_F(NodeTest, ALeaderAppliesWithoutWaitingForItsOwnWrite) {
   lead_with_session();
   increment(1);
   acknowledge(3);
@@ -1720,7 +1720,7 @@ TEST_F(NodeTest, ALeaderAppliesAtOnceForSomebodyWaits) {
 
 // A follower normally waits a little before it applies committed entries. It must not wait if a
 // client is about to read their effects.
-TEST_F(NodeTest, AFollowerWhoseStateIsReadAppliesAtOnce) {
+TEST_F(NodeTest, AFollowerAppliesAtOnceIfAReadNeedsTheEntry) {
   start();
   follow(2);
   append_and_commit(1, 0);
@@ -1748,7 +1748,7 @@ TEST_F(NodeTest, AFollowersApplyDoesNotWaitForADiskThatHangs) {
   EXPECT_EQ(node_->state().applied_index(), LogIndex(1));
 }
 
-TEST_F(NodeTest, AFollowerWithAFullDiskAppliesAtOnceForItsSnapshotMakesRoom) {
+TEST_F(NodeTest, AFollowerWithAFullDiskAppliesAtOnce) {
   start();
   follow(2);
   storage_.full_ = true;
@@ -1774,7 +1774,7 @@ TEST_F(NodeTest, AFollowerThatCatchesUpAppliesAtOnce) {
 // Pieces of an older snapshot may arrive after a newer snapshot was installed. The node must ignore
 // them. If the older snapshot replaced the newer one, the log entries between the two would be
 // missing.
-TEST_F(NodeTest, ALatePieceOfAnOlderSnapshotIsNothingOnceANewerOneIsInstalled) {
+TEST_F(NodeTest, ALatePieceOfAnOlderSnapshotIsIgnored) {
   start();
   follow(2);
   const Sent sent;
@@ -1796,7 +1796,7 @@ TEST_F(NodeTest, ALatePieceOfAnOlderSnapshotIsNothingOnceANewerOneIsInstalled) {
   EXPECT_EQ(storage_.snapshot_, sent.id);
 }
 
-TEST_F(NodeTest, ATransferGoesOnUnderAnotherLeader) {
+TEST_F(NodeTest, ASnapshotTransferResumesUnderANewLeader) {
   start();
   follow(2);
   const Sent sent;
@@ -1814,7 +1814,7 @@ TEST_F(NodeTest, ATransferGoesOnUnderAnotherLeader) {
   EXPECT_EQ(last_to<SnapshotReply>(3)->next_piece, 2u);
 }
 
-TEST_F(NodeTest, APieceOfAnUnknownSnapshotAsksForTheFirst) {
+TEST_F(NodeTest, AFollowerAsksForTheFirstPieceOfAnUnknownSnapshot) {
   start();
   follow(2);
   receive(2, Sent().piece(1));
@@ -1823,7 +1823,7 @@ TEST_F(NodeTest, APieceOfAnUnknownSnapshotAsksForTheFirst) {
   EXPECT_EQ(last_to<SnapshotReply>(2)->next_piece, 0u);
 }
 
-TEST_F(NodeTest, ASnapshotOfWhatIsCommittedIsNotNeeded) {
+TEST_F(NodeTest, AFollowerSkipsASnapshotOfEntriesItHasCommitted) {
   start();
   AppendRequest append;
   append.term = Term(1);
@@ -1921,7 +1921,7 @@ TEST_F(NodeTest, ALeadersSnapshotThatCannotBeReadIsTakenAgain) {
   EXPECT_FALSE(last_to<SnapshotRequest>(3)->data.view().empty());
 }
 
-TEST_F(NodeTest, OptionsThatDoNotFitAreNamed) {
+TEST_F(NodeTest, ConfigErrorDescribesInvalidOptions) {
   EXPECT_EQ(config_error(config_), "");
   NodeConfig config = config_;
   config.waiting_count_max = 0;

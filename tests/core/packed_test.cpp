@@ -26,7 +26,7 @@ TEST(Packed, NumbersHaveTheDocumentedBytes) {
   EXPECT_EQ(bytes, std::string("\0\1\2\3\4", 5));
 }
 
-TEST(Packed, EveryValueHasOneEncoding) {
+TEST(Packed, TruncatedAndOverlongNumbersAreRejected) {
   const auto reads = [](std::string_view bytes) {
     PackedReader reader(bytes);
     reader.number();
@@ -39,7 +39,7 @@ TEST(Packed, EveryValueHasOneEncoding) {
   EXPECT_FALSE(reads(std::string(10, '\xFF') + "\x01")) << "eleven bytes";
 }
 
-TEST(Packed, AFailureLasts) {
+TEST(Packed, AReaderStaysFailedAfterAnError) {
   // The length byte announces five characters, but fewer follow.
   PackedReader reader("\x05hi\x01");
   EXPECT_EQ(reader.text(), "");
@@ -48,7 +48,8 @@ TEST(Packed, AFailureLasts) {
   EXPECT_FALSE(reader.is_complete());
 }
 
-RC_GTEST_PROP(Packed, ValuesComeBack, (uint64_t number, int64_t signed_number, std::string text)) {
+RC_GTEST_PROP(Packed, NumbersAndTextsSurviveARoundTrip,
+              (uint64_t number, int64_t signed_number, std::string text)) {
   const auto shift = *rc::gen::inRange(0, 64);
   std::string bytes;
   put_number(number >> shift, bytes);
@@ -64,7 +65,7 @@ RC_GTEST_PROP(Packed, ValuesComeBack, (uint64_t number, int64_t signed_number, s
 
 // Each value has only one valid encoding. So if random bytes can be decoded at all, encoding the
 // value again must give the same bytes.
-RC_GTEST_PROP(Packed, WhatIsReadIsWrittenAlike, (const std::string& bytes)) {
+RC_GTEST_PROP(Packed, ADecodedNumberEncodesToTheSameBytes, (const std::string& bytes)) {
   PackedReader reader(bytes);
   const uint64_t value = reader.number();
   RC_PRE(reader.ok());

@@ -55,7 +55,7 @@ class RaftForgery : public ::testing::Test {
 
 // A forged message contains a term close to 2^64. The nodes must not adopt this term: no higher
 // terms would be left, so no further election would be possible.
-TEST_F(RaftForgery, AForgedTermDoesNotEndAllElections) {
+TEST_F(RaftForgery, AForgedMaximumTermDoesNotPreventElections) {
   for (const NodeNumber to : {1u, 2u, 3u}) {
     forge(to % 3 + 1, to, VoteReply{.term = Term(kMax), .pre_vote = false, .granted = false});
     three.run(3s);
@@ -66,7 +66,7 @@ TEST_F(RaftForgery, AForgedTermDoesNotEndAllElections) {
 
 // A forged message has raised the term of n2 far above the terms of the other nodes. The next
 // election must succeed nevertheless.
-TEST_F(RaftForgery, TheNextElectionSucceeds) {
+TEST_F(RaftForgery, TheNextElectionSucceedsAfterAForgedTerm) {
   three.isolate(1);
   forge(1, 2, VoteReply{.term = Term(kMax), .pre_vote = false, .granted = false});
   three.lapse(3);
@@ -75,7 +75,7 @@ TEST_F(RaftForgery, TheNextElectionSucceeds) {
   EXPECT_EQ(three.leader(), 2u);
 }
 
-TEST_F(RaftForgery, NoFloodOfMessagesUsesUpTheTerms) {
+TEST_F(RaftForgery, AFloodOfForgedMessagesCannotExhaustTheTerms) {
   for (uint64_t i = 0; i < effort(10'000); ++i) {
     for (const NodeNumber to : {1u, 2u, 3u}) {
       AppendReply reply;
@@ -125,7 +125,7 @@ TEST_F(RaftForgery, ALeaderIgnoresAnswersToWhatItNeverSent) {
 // Each reply of a follower carries a timestamp, which tells the leader when it last had contact
 // with that follower. Here, n2 forges a timestamp far in the future. The leader must not believe
 // it, or it would never step down after losing contact with its followers.
-TEST_F(RaftForgery, AnAnswerFromTheFutureIsNoContact) {
+TEST_F(RaftForgery, AReplyWithAFutureTimestampDoesNotPreventAStepDown) {
   AppendReply reply = answer();
   reply.success = true;
   reply.sent_at = Time::max();
@@ -135,7 +135,7 @@ TEST_F(RaftForgery, AnAnswerFromTheFutureIsNoContact) {
   EXPECT_NE(three.role(1), Raft::Role::kLeader);
 }
 
-TEST_F(RaftForgery, ATermHasOneLeader) {
+TEST_F(RaftForgery, AnAppendFromASecondLeaderOfTheSameTermIsIgnored) {
   AppendRequest append;
   append.term = three.raft(1).term();
   forge(3, 1, append);
@@ -146,7 +146,7 @@ TEST_F(RaftForgery, ATermHasOneLeader) {
   EXPECT_EQ(three.raft(2).leader(), NodeId(1));
 }
 
-TEST_F(RaftForgery, CommittedEntriesStay) {
+TEST_F(RaftForgery, ForgedMessagesCannotOverwriteCommittedEntries) {
   const std::vector<uint64_t> terms = three.log_terms(2);
   AppendRequest append;
   append.term = three.raft(2).term() + 1;
@@ -168,7 +168,7 @@ TEST_F(RaftForgery, CommittedEntriesStay) {
 
 // If a node with a tampered log becomes the leader, the group must replace it. It could never
 // commit anything, because the others reject its log.
-TEST_F(RaftForgery, ALeaderWithForgedEntriesDoesNotStay) {
+TEST_F(RaftForgery, TheGroupRecoversFromALeaderWithAForgedLog) {
   three.expect_forgery();
   const uint64_t term = three.term(1);
   // Give n2 a forged log that contradicts a committed entry. The log looks newer than all others
@@ -181,7 +181,7 @@ TEST_F(RaftForgery, ALeaderWithForgedEntriesDoesNotStay) {
 
 // Sends one forged message of any type to one of the nodes, for many seeds. Afterwards, the group
 // must still be able to elect a leader and commit entries.
-TEST(RaftForgeries, AGroupServesAfterAnyMessage) {
+TEST(RaftForgeries, AGroupStillCommitsAfterARandomForgedMessage) {
   for (uint64_t seed = 1; seed <= effort(1500); ++seed) {
     std::string bytes;
     for (uint64_t i = 0; i < 40; ++i) bytes += static_cast<char>(draw(seed, 1, i) >> 56);
@@ -231,7 +231,7 @@ TEST_F(RaftForgery, ALeaderNoticesThatAFollowerHasLostEntries) {
 // n2 acknowledges an entry, but the acknowledgement is delayed. Then disk damage destroys the entry
 // on n2. The leader notices the loss, because n2 refuses its next append request. When the old
 // acknowledgement finally arrives, the leader must ignore it.
-TEST_F(RaftForgery, AnAcknowledgementFromBeforeTheLossDoesNotCount) {
+TEST_F(RaftForgery, ALateAcknowledgementOfALostEntryDoesNotCount) {
   three.isolate(3);
   three.propose(1, "b");
   three.deliver(1, 2);
@@ -255,7 +255,7 @@ TEST_F(RaftForgery, AnAcknowledgementFromBeforeTheLossDoesNotCount) {
 // n2 first refuses an append because it lacks an entry, and later acknowledges this entry. The
 // network delivers the refusal after the acknowledgement. The leader must not conclude that n2 has
 // lost the entry.
-TEST_F(RaftForgery, ARefusalThatWasOvertakenIsNoLoss) {
+TEST_F(RaftForgery, ADelayedRefusalIsNotMistakenForLostEntries) {
   three.isolate(3);
   three.propose(1, "b");
   three.drop(1, 2);

@@ -310,7 +310,7 @@ bool RaftCluster::propose(NodeNumber node, const std::string& data) {
 }
 
 std::string RaftCluster::change_members(NodeNumber node, const std::vector<Member>& members) {
-  std::string error = raft(node).change_error(members);
+  std::string error = raft(node).members_change_error(members);
   step(node, {ChangeMembers{members}});
   return error;
 }
@@ -391,8 +391,8 @@ void RaftCluster::take_output(Node& node) {
   invariants_.on_step(*node.raft, output_, node.clock, all_media());
   narrate_sends(node, output_.send_now, "sends");
   for (const Envelope& envelope : output_.send_now) transmit(node, envelope);
-  narrate_sends(node, output_.send_after, "will, once durable, send");
-  for (const Envelope& envelope : output_.send_after) {
+  narrate_sends(node, output_.send_when_durable, "will, once durable, send");
+  for (const Envelope& envelope : output_.send_when_durable) {
     node.held.push_back({output_.persist_number, envelope});
   }
 }

@@ -111,7 +111,7 @@ TEST_F(RaftPaper, RequestsOfAnOldTermAreRefused) {
 
 // A follower must answer an outdated leader with the newer term. The outdated leader may have no
 // other way to learn that term, because it may be cut off from the new leader.
-TEST_F(RaftPaper, AnAppendOfAnOldTermIsAnsweredWithTheNewOne) {
+TEST_F(RaftPaper, AnAppendOfAnOldTermIsAnsweredWithTheCurrentTerm) {
   three.boot(2, at_term(5), {});
   send(three, 1, 2, append_request(4, {0, 0}));
   EXPECT_EQ(newest<AppendReply>(three, 2, 1).term, Term(5));
@@ -119,7 +119,7 @@ TEST_F(RaftPaper, AnAppendOfAnOldTermIsAnsweredWithTheNewOne) {
 
 // ---- §3.4: leader election
 
-TEST_F(RaftPaper, AFollowerThatHearsNobodyAsksForVotes) {
+TEST_F(RaftPaper, AFollowerAsksForPreVotesAfterAnElectionTimeout) {
   three.timeout(1);
   EXPECT_EQ(three.role(1), Role::kPreCandidate);
   EXPECT_EQ(three.in_flight(1, 0).size(), 2u);
@@ -141,7 +141,7 @@ TEST_F(RaftPaper, ACandidateWithAMajorityLeads) {
   EXPECT_EQ(five.role(1), Role::kLeader);
 }
 
-TEST_F(RaftPaper, AVoteRepeatedCountsOnce) {
+TEST_F(RaftPaper, ADuplicateVoteCountsOnce) {
   campaign(five, 1);
   five.deliver(1, 2);
   const VoteReply vote = newest<VoteReply>(five, 2, 1);
@@ -203,7 +203,7 @@ TEST_F(RaftPaper, HeartbeatsKeepTheLeaderInOffice) {
   EXPECT_EQ(three.term(3), 1u);
 }
 
-TEST_F(RaftPaper, ElectionTimeoutsAreRandomBetweenTheMinimumAndTwice) {
+TEST_F(RaftPaper, ElectionTimeoutsAreRandomUpToTwiceTheMinimum) {
   std::set<Duration> drawn;
   three.isolate(1);
   for (int i = 0; i < 20; ++i) {
@@ -243,20 +243,20 @@ TEST_F(RaftPaper, AFollowerRefusesProposals) {
   EXPECT_EQ(three.log_terms(2), Terms({1}));
 }
 
-TEST_F(RaftPaper, AnAppendIsRefusedWhereTheEntryBeforeItIsMissing) {
+TEST_F(RaftPaper, AnAppendIsRefusedIfThePreviousEntryIsMissing) {
   three.boot(2, at_term(1), {1});
   send(three, 1, 2, append_request(2, {2, 1}));
   EXPECT_EQ(three.noted(2, NoteKind::append_refused_log_short), 1u);
 }
 
-TEST_F(RaftPaper, AnAppendIsRefusedWhereTheEntryBeforeItHasAnotherTerm) {
+TEST_F(RaftPaper, AnAppendIsRefusedIfThePreviousEntryHasAnotherTerm) {
   three.boot(2, at_term(1), {1});
   send(three, 1, 2, append_request(3, {1, 2}));
   EXPECT_EQ(three.noted(2, NoteKind::append_refused_term_differs), 1u);
   EXPECT_EQ(three.log_terms(2), Terms({1}));
 }
 
-TEST_F(RaftPaper, TheLeadersLogReplacesWhatConflicts) {
+TEST_F(RaftPaper, TheLeaderOverwritesAFollowersConflictingEntries) {
   three.boot(1, at_term(3), {1, 3});
   three.boot(2, at_term(2), {1, 2, 2, 2});
   three.boot(3, at_term(3), {1, 3});
@@ -278,7 +278,7 @@ TEST_F(RaftPaper, AnAppendThatArrivesTwiceOrLateChangesNothing) {
   EXPECT_EQ(newest<AppendReply>(three, 2, 1).match_index, LogIndex(2));
 }
 
-TEST_F(RaftPaper, ALeaderSendsAgainUntilAllFollowersStore) {
+TEST_F(RaftPaper, ALeaderResendsLostEntriesToAllFollowers) {
   three.elect(1);
   three.propose(1, "a");
   three.drop(1, 0);
@@ -289,7 +289,7 @@ TEST_F(RaftPaper, ALeaderSendsAgainUntilAllFollowersStore) {
 
 // A follower may commit only entries that it knows to match the leader's log (figure 3.1 of the
 // thesis, AppendEntries, step 5).
-TEST_F(RaftPaper, AHeartbeatCommitsNoMoreThanItVerifies) {
+TEST_F(RaftPaper, AHeartbeatCommitsOnlyEntriesKnownToMatch) {
   three.boot(1, at_term(2), {1, 2});
   three.boot(3, at_term(2), {1, 2});
   three.boot(2, at_term(1), {1, 1, 1});
@@ -302,7 +302,7 @@ TEST_F(RaftPaper, AHeartbeatCommitsNoMoreThanItVerifies) {
   EXPECT_EQ(three.commit(2), 1u);
 }
 
-TEST_F(RaftPaper, AnEmptyAppendAcknowledgesOnlyWhatItVerifies) {
+TEST_F(RaftPaper, AHeartbeatReplyAcknowledgesOnlyEntriesKnownToMatch) {
   three.boot(1, at_term(2), {1, 2});
   three.boot(2, at_term(1), {1, 1, 1});
   three.boot(3, at_term(2), {1, 2});
@@ -315,7 +315,7 @@ TEST_F(RaftPaper, AnEmptyAppendAcknowledgesOnlyWhatItVerifies) {
 // A follower may acknowledge only entries that it knows to match the current leader's log. Here,
 // the follower has two entries on its disk, but the new leader has confirmed only entry 1. So the
 // follower must not acknowledge entry 2.
-TEST_F(RaftPaper, ASyncAcknowledgesOnlyWhatThisLeaderVerified) {
+TEST_F(RaftPaper, AReplyAfterASyncAcknowledgesOnlyEntriesKnownToMatch) {
   five.elect(3);
   five.propose(3, "a");
   five.deliver(3, 2);
@@ -330,7 +330,7 @@ TEST_F(RaftPaper, ASyncAcknowledgesOnlyWhatThisLeaderVerified) {
   EXPECT_EQ(newest<AppendReply>(five, 2, 1).match_index, LogIndex(1));
 }
 
-TEST_F(RaftPaper, AnAnswerToAnEarlierLeadershipIsNotCounted) {
+TEST_F(RaftPaper, AnAppendReplyFromAnEarlierTermIsIgnored) {
   three.elect(1);
   three.isolate(1);
   three.propose(1, "a");
@@ -350,7 +350,7 @@ TEST_F(RaftPaper, AnAnswerToAnEarlierLeadershipIsNotCounted) {
   EXPECT_EQ(three.noted(2, NoteKind::append_reply_ignored_stale), 1u);
 }
 
-TEST_F(RaftPaper, ARefusalSkipsAWholeTerm) {
+TEST_F(RaftPaper, ALeaderBacktracksAWholeTermPerRefusedAppend) {
   three.boot(1, at_term(5), {1, 4, 4, 4, 4, 5});
   three.boot(2, at_term(3), {1, 2, 2, 2, 2, 2, 3});
   three.boot(3, at_term(5), {1, 4, 4, 4, 4, 5});
@@ -376,7 +376,7 @@ TEST_F(RaftPaper, AVoterRefusesAShorterLogOfTheSameTerm) {
   EXPECT_EQ(three.term(2), 4u);
 }
 
-TEST_F(RaftPaper, AVoterAcceptsAShorterLogOfALaterTermAndAnEqualOne) {
+TEST_F(RaftPaper, AVoterAcceptsALogThatIsAtLeastAsUpToDate) {
   three.boot(2, at_term(3), {1, 2, 2});
   send(three, 1, 2, vote_request(4, {2, 3}));
   send(three, 3, 2, vote_request(5, {3, 2}));
@@ -385,7 +385,7 @@ TEST_F(RaftPaper, AVoterAcceptsAShorterLogOfALaterTermAndAnEqualOne) {
 
 // §3.6.2: A leader must not commit an entry of an older term just because a majority stores it.
 // tests/core/transcripts/figure-8.txt shows the complete example from the thesis.
-TEST_F(RaftPaper, EntriesOfOlderTermsAreNotCommittedByCounting) {
+TEST_F(RaftPaper, EntriesOfOlderTermsAreNotCommittedByCountingReplicas) {
   RaftCluster cluster({.append_entry_count_max = 1});
   cluster.boot(1, at_term(1), {1, 1});
   cluster.boot(2, at_term(1), {});
@@ -404,7 +404,7 @@ TEST_F(RaftPaper, EntriesOfOlderTermsAreNotCommittedByCounting) {
 
 // ---- §3.8: data that must be durable
 
-TEST_F(RaftPaper, AVoteIsToldOnlyOnceItIsDurable) {
+TEST_F(RaftPaper, AVoteIsSentOnlyOnceItIsDurable) {
   three.hold_syncs(2);
   campaign(three, 1);
   three.deliver(1, 2);
@@ -413,7 +413,7 @@ TEST_F(RaftPaper, AVoteIsToldOnlyOnceItIsDurable) {
   EXPECT_TRUE(newest<VoteReply>(three, 2, 1).granted);
 }
 
-TEST_F(RaftPaper, ACandidateAsksOnlyOnceItsOwnVoteIsDurable) {
+TEST_F(RaftPaper, ACandidateRequestsVotesOnlyOnceItsOwnVoteIsDurable) {
   three.hold_syncs(1);
   campaign(three, 1);
   EXPECT_TRUE(three.in_flight(1, 2).empty());
@@ -438,7 +438,7 @@ TEST_F(RaftPaper, AnEntryIsAcknowledgedOnlyOnceItIsDurable) {
   EXPECT_EQ(newest<AppendReply>(three, 2, 1).match_index, LogIndex(2));
 }
 
-TEST_F(RaftPaper, AGroupOfOneCommitsOnlyWhatItsDiskHolds) {
+TEST_F(RaftPaper, ASingleNodeGroupCommitsOnlyDurableEntries) {
   RaftCluster one({.node_count = 1, .sync_at_once = false});
   one.sync(1);
   one.timeout(1);
@@ -471,7 +471,7 @@ TEST_F(RaftPaper, AServerThatHearsALeaderIgnoresVoteRequests) {
   EXPECT_EQ(three.noted(2, NoteKind::vote_refused_leader_alive), 1u);
 }
 
-TEST_F(RaftPaper, TheProtectionEndsWithTheMinimalTimeout) {
+TEST_F(RaftPaper, AServerVotesAgainAfterTheMinimumElectionTimeout) {
   three.elect(1);
   three.isolate(1);
   three.lapse(2);
@@ -481,7 +481,7 @@ TEST_F(RaftPaper, TheProtectionEndsWithTheMinimalTimeout) {
 
 // ---- §3.10: leadership transfer
 
-TEST_F(RaftPaper, LeadershipGoesToAServerOnceItHoldsAllOfTheLog) {
+TEST_F(RaftPaper, ATransferWaitsUntilTheTargetHasTheWholeLog) {
   three.elect(1);
   three.cut(1, 2);
   three.propose(1, "a");
@@ -497,7 +497,7 @@ TEST_F(RaftPaper, LeadershipGoesToAServerOnceItHoldsAllOfTheLog) {
   EXPECT_EQ(three.violation(), "");
 }
 
-TEST_F(RaftPaper, ATransferGoesToTheServerThatHoldsMostWhenNoneIsNamed) {
+TEST_F(RaftPaper, ATransferWithoutATargetPicksTheMostUpToDateServer) {
   three.elect(1);
   three.cut(1, 2);
   three.propose(1, "a");
@@ -526,7 +526,7 @@ TEST_F(RaftPaper, TheServerWithTheHighestPriorityTakesOverOnceItHasCaughtUp) {
 
 // A leader tries to transfer leadership to a node with a higher priority, and clients must wait
 // during each attempt. If that node cannot win an election, the leader must not try too often.
-TEST_F(RaftPaper, APriorityThatCannotBeMetDisturbsLittle) {
+TEST_F(RaftPaper, APreferredServerThatCannotWinBlocksFewProposals) {
   five.elect(1);
   // Cut all links except those of n1, so that only n1 can win an election.
   for (NodeNumber a : {2u, 3u, 4u, 5u}) {
@@ -551,7 +551,7 @@ TEST_F(RaftPaper, APriorityThatCannotBeMetDisturbsLittle) {
 
 // Followers normally refuse to vote just after they have heard from their leader. During a handover
 // they must vote anyway, because the leader itself wants the election.
-TEST_F(RaftPaper, ATransferDisregardsTheProtectionOfTheLeader) {
+TEST_F(RaftPaper, ATransferSkipsPreVoteAndGetsVotesDespiteALiveLeader) {
   three.elect(1);
   three.forget_notes();
   three.step(1, {Transfer{NodeId(2)}});
@@ -565,7 +565,7 @@ TEST_F(RaftPaper, ATransferDisregardsTheProtectionOfTheLeader) {
   EXPECT_TRUE(three.propose(2, "b"));
 }
 
-TEST_F(RaftPaper, ATransferToAServerThatIsGoneEndsAfterTheMinimalTimeout) {
+TEST_F(RaftPaper, ATransferToACrashedServerTimesOut) {
   three.elect(1);
   three.crash(2);
   three.step(1, {Transfer{NodeId(2)}});
@@ -577,7 +577,7 @@ TEST_F(RaftPaper, ATransferToAServerThatIsGoneEndsAfterTheMinimalTimeout) {
   EXPECT_EQ(three.leader(), 1u);
 }
 
-TEST_F(RaftPaper, ATransferThatCannotBeIsRefused) {
+TEST_F(RaftPaper, AnInvalidTransferRequestIsRefused) {
   three.elect(1);
   three.step(1, {Transfer{NodeId(1)}});
   three.step(1, {Transfer{NodeId(9)}});
@@ -587,7 +587,7 @@ TEST_F(RaftPaper, ATransferThatCannotBeIsRefused) {
   EXPECT_TRUE(three.propose(1, "a"));
 }
 
-TEST_F(RaftPaper, OnlyTheLeaderOfItsTermMakesAServerCampaign) {
+TEST_F(RaftPaper, TimeoutNowIsIgnoredUnlessItIsFromTheCurrentLeader) {
   three.elect(1);
   send(three, 3, 2, TimeoutNow{Term(1)});
   send(three, 1, 2, TimeoutNow{Term(0)});
@@ -616,7 +616,7 @@ TEST_F(RaftPaper, WithAllDisksFullANewLeaderCommitsItsNoOpAndServesReads) {
   EXPECT_EQ(three.violation(), "");
 }
 
-TEST_F(RaftPaper, AFullFollowerTakesNoEntryThatIsNoNoOp) {
+TEST_F(RaftPaper, AFollowerWithAFullDiskStoresNoNewCommands) {
   three.elect(1);
   three.deliver_all();
   three.step(2, {StorageFull{true}});
@@ -626,60 +626,60 @@ TEST_F(RaftPaper, AFullFollowerTakesNoEntryThatIsNoNoOp) {
   EXPECT_GE(three.noted(2, NoteKind::entries_not_taken), 1u);
 }
 
-TEST_F(RaftPaper, ALeaderWithRoomKnowsThatNoQuorumHasItAndWhenOneHasItAgain) {
+TEST_F(RaftPaper, ALeaderWithRoomOnDiskTracksWhetherAQuorumHasRoom) {
   three.elect(1);
   three.step(2, {StorageFull{true}});
   three.run(200ms);
-  EXPECT_FALSE(three.raft(1).lacks_room()) << "n1 and n3 are a quorum";
+  EXPECT_FALSE(three.raft(1).is_quorum_disk_full()) << "n1 and n3 are a quorum";
   three.step(3, {StorageFull{true}});
-  EXPECT_FALSE(three.raft(1).lacks_room()) << "nobody has said so yet";
+  EXPECT_FALSE(three.raft(1).is_quorum_disk_full()) << "nobody has said so yet";
   three.run(200ms);
-  EXPECT_TRUE(three.raft(1).lacks_room());
-  EXPECT_FALSE(three.raft(2).lacks_room()) << "it does not lead";
+  EXPECT_TRUE(three.raft(1).is_quorum_disk_full());
+  EXPECT_FALSE(three.raft(2).is_quorum_disk_full()) << "it does not lead";
   const uint64_t read = three.read(1);
   three.run(20s);
   EXPECT_TRUE(three.read_ready(read).has_value());
   EXPECT_EQ(three.role(1), Role::kLeader);
-  EXPECT_TRUE(three.raft(1).lacks_room());
+  EXPECT_TRUE(three.raft(1).is_quorum_disk_full());
   three.step(3, {StorageFull{false}});
   three.run(200ms);
-  EXPECT_FALSE(three.raft(1).lacks_room());
+  EXPECT_FALSE(three.raft(1).is_quorum_disk_full());
 }
 
-TEST_F(RaftPaper, WhatWasAppendedBeforeTheLeaderKnewIsCommittedOnceThereIsRoom) {
+TEST_F(RaftPaper, APendingEntryCommitsOnceAQuorumHasDiskSpaceAgain) {
   three.elect(1);
   three.step(2, {StorageFull{true}});
   three.step(3, {StorageFull{true}});
   three.propose(1, "a");
   three.run(20s);
   EXPECT_EQ(three.commit(1), 1u);
-  EXPECT_TRUE(three.raft(1).lacks_room());
+  EXPECT_TRUE(three.raft(1).is_quorum_disk_full());
   three.step(2, {StorageFull{false}});
   three.run(200ms);
   EXPECT_EQ(three.commit(1), 2u);
 }
 
-TEST_F(RaftPaper, AFollowerThatIsSilentOrDamagedTakesNothingEither) {
+TEST_F(RaftPaper, ASilentOrDamagedFollowerCountsAsHavingNoDiskSpace) {
   five.elect(1);
   five.step(2, {StorageFull{true}});
   five.step(3, {StorageFull{true}});
   five.run(200ms);
-  EXPECT_FALSE(five.raft(1).lacks_room());
+  EXPECT_FALSE(five.raft(1).is_quorum_disk_full());
   five.crash(4);
   five.run(900ms);
-  EXPECT_FALSE(five.raft(1).lacks_room()) << "it may have an answer under way";
+  EXPECT_FALSE(five.raft(1).is_quorum_disk_full()) << "it may have an answer under way";
   five.run(200ms);
-  EXPECT_TRUE(five.raft(1).lacks_room());
+  EXPECT_TRUE(five.raft(1).is_quorum_disk_full());
   EXPECT_EQ(five.role(1), Role::kLeader);
   five.start(4);
   five.run(200ms);
-  EXPECT_FALSE(five.raft(1).lacks_room());
+  EXPECT_FALSE(five.raft(1).is_quorum_disk_full());
   AppendReply damaged;
   damaged.term = Term(1);
   damaged.sent_at = five.clock(1);
   damaged.repair = 7;
   send(five, 5, 1, damaged);
-  EXPECT_TRUE(five.raft(1).lacks_room());
+  EXPECT_TRUE(five.raft(1).is_quorum_disk_full());
 }
 
 // After disk damage, a follower normally needs only the committed entries back before it takes part
@@ -709,7 +709,7 @@ TEST_F(RaftPaper, AFollowerThatHasForgottenItsVotesMustRestoreTheWholeLog) {
   }
 }
 
-TEST_F(RaftPaper, AnOlderAnswerDoesNotMakeAFollowerFullAgain) {
+TEST_F(RaftPaper, ALeaderIgnoresAnOutdatedReportOfAFullDisk) {
   three.elect(1);
   three.step(2, {StorageFull{true}});
   three.isolate(3);
@@ -722,7 +722,7 @@ TEST_F(RaftPaper, AnOlderAnswerDoesNotMakeAFollowerFullAgain) {
   three.run(1500ms);
   ASSERT_EQ(three.role(1), Role::kLeader);
   send(three, 2, 1, full);
-  EXPECT_FALSE(three.raft(1).lacks_room());
+  EXPECT_FALSE(three.raft(1).is_quorum_disk_full());
 }
 
 // ---- §6.2: a leader that cannot reach a quorum
@@ -736,7 +736,7 @@ TEST_F(RaftPaper, ALeaderWithoutAQuorumStepsDownWithinTheTimeout) {
   EXPECT_EQ(three.role(1), Role::kFollower);
 }
 
-TEST_F(RaftPaper, ALeaderWithAQuorumStays) {
+TEST_F(RaftPaper, ALeaderWithAQuorumDoesNotStepDown) {
   five.elect(1);
   five.crash(4);
   five.crash(5);
@@ -747,7 +747,7 @@ TEST_F(RaftPaper, ALeaderWithAQuorumStays) {
 
 // ---- §6.4: reads that need no log entry
 
-TEST_F(RaftPaper, AReadWaitsForAQuorumOfItsOwnRound) {
+TEST_F(RaftPaper, AReadWaitsUntilAQuorumConfirmsTheLeader) {
   three.elect(1);
   const uint64_t read = three.read(1);
   EXPECT_FALSE(three.read_ready(read).has_value());
@@ -756,7 +756,7 @@ TEST_F(RaftPaper, AReadWaitsForAQuorumOfItsOwnRound) {
   EXPECT_EQ(three.read_ready(read), LogIndex(1));
 }
 
-TEST_F(RaftPaper, AReadDoesNotCountAnswersFromBeforeIt) {
+TEST_F(RaftPaper, AReadIsNotConfirmedByRepliesToEarlierHeartbeats) {
   three.elect(1);
   three.advance(1, 100ms);
   three.deliver(1, 0);
@@ -768,7 +768,7 @@ TEST_F(RaftPaper, AReadDoesNotCountAnswersFromBeforeIt) {
 // Before it answers a read, a leader checks with a heartbeat that it still leads. Heartbeat numbers
 // start again in every term, so a reply to a heartbeat from an earlier term can look current. Such
 // a reply must not count.
-TEST_F(RaftPaper, AReadIsNotConfirmedByAnswersToAnEarlierLeadership) {
+TEST_F(RaftPaper, AReadIsNotConfirmedByHeartbeatsOfAnEarlierTerm) {
   three.elect(1);
   three.read(1);
   three.read(1);
@@ -795,7 +795,7 @@ TEST_F(RaftPaper, AReadOfANewLeaderWaitsForItsNoop) {
   EXPECT_EQ(three.read_ready(read), LogIndex(3));
 }
 
-TEST_F(RaftPaper, AReadFailsWithItsLeader) {
+TEST_F(RaftPaper, APendingReadFailsWhenTheLeaderStepsDown) {
   three.elect(1);
   three.isolate(1);
   const uint64_t read = three.read(1);
@@ -817,7 +817,7 @@ TEST_F(RaftPaper, ACutOffServerDoesNotRaiseItsTerm) {
   EXPECT_EQ(three.term(1), 1u);
 }
 
-TEST_F(RaftPaper, APreVotePromisesNothing) {
+TEST_F(RaftPaper, GrantingAPreVoteChangesNeitherTermNorVote) {
   three.timeout(1);
   three.timeout(2);
   three.deliver(1, 3);
@@ -826,7 +826,7 @@ TEST_F(RaftPaper, APreVotePromisesNothing) {
   EXPECT_EQ(three.raft(3).hard_state(), HardState{});
 }
 
-TEST_F(RaftPaper, APreVoteChecksTheLog) {
+TEST_F(RaftPaper, APreVoteIsRefusedIfTheCandidatesLogIsBehind) {
   three.boot(1, at_term(1), {});
   three.boot(2, at_term(1), {1});
   three.timeout(1);
@@ -850,7 +850,7 @@ TEST_F(RaftPaper, FollowersGrantThePreVoteOfTheirOwnLeader) {
 
 // A node that is asking for pre-votes must stop doing so when it votes for another node. Otherwise,
 // it would compete with the candidate that it has just voted for.
-TEST_F(RaftPaper, AServerThatGrantsAVoteBacksItsCandidate) {
+TEST_F(RaftPaper, APreCandidateThatGrantsAVoteBecomesAFollower) {
   three.boot(2, at_term(1), {});
   three.timeout(2);
   ASSERT_EQ(three.role(2), Role::kPreCandidate);
@@ -860,7 +860,7 @@ TEST_F(RaftPaper, AServerThatGrantsAVoteBacksItsCandidate) {
 
 // ---- §10.2: parallel disk writes, pipelining
 
-TEST_F(RaftPaper, AppendsLeaveWhileTheLeadersDiskStillWrites) {
+TEST_F(RaftPaper, AppendsAreSentBeforeTheLeadersOwnWriteIsDurable) {
   three.elect(1);
   three.hold_syncs(1);
   three.propose(1, "a");
@@ -888,7 +888,7 @@ TEST_F(RaftPaper, AppendsDoNotWaitForAnswers) {
   EXPECT_EQ(three.commit(1), 6u);
 }
 
-TEST_F(RaftPaper, AFollowerWithASlowDiskIsNotADeadOne) {
+TEST_F(RaftPaper, AFollowerWithASlowDiskStillKeepsTheLeaderInOffice) {
   three.elect(1);
   three.crash(3);
   three.hold_syncs(2);
@@ -913,7 +913,7 @@ TEST_F(RaftPaper, ALeaderWithASlowDiskStepsDown) {
 // ---- Fast failover (not in Ongaro's thesis): when followers learn that the leader has crashed,
 // they elect a new one without waiting for an election timeout
 
-TEST_F(RaftPaper, FollowersReplaceALeaderThatIsGoneWithoutATimeout) {
+TEST_F(RaftPaper, FollowersReplaceACrashedLeaderWithoutAnElectionTimeout) {
   five.elect(1);
   five.run(200ms);
   five.crash(1);
@@ -924,7 +924,7 @@ TEST_F(RaftPaper, FollowersReplaceALeaderThatIsGoneWithoutATimeout) {
 
 // Node 3 must become the leader within 100 ms after node 1 crashes, even though node 2 tries first
 // and fails because its log is out of date.
-TEST_F(RaftPaper, WithoutTheLeaderTheNextFollowerTriesSoon) {
+TEST_F(RaftPaper, FailoverIsFastEvenIfTheFirstCandidateCannotWin) {
   three.elect(1);
   three.run(200ms);
   three.cut(1, 2);

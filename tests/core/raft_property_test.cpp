@@ -274,8 +274,9 @@ class World {
     }
     if (!cluster_.is_up(to.value())) return;
     if (count % 2 == 0) inputs.insert(inputs.begin() + 1, Propose{++proposed_, Bytes("batch")});
-    if (count % 3 == 0)
+    if (count % 3 == 0) {
       inputs.insert(inputs.begin(), ReadRequest{(uint64_t{1} << 40) + ++proposed_});
+    }
     cluster_.step(to.value(), std::move(inputs));
   }
 
@@ -366,8 +367,9 @@ RaftCluster::Options options_from(uint64_t seed) {
   const uint64_t sizes[] = {1, 2, 3, 3, 3, 4, 5, 5};
   options.node_count = sizes[scale(draw(seed, 1), std::size(sizes))];
   // In a quarter of the runs, some of the nodes do not belong to the group at the beginning.
-  if (scale(draw(seed, 8), 4) == 0)
+  if (scale(draw(seed, 8), 4) == 0) {
     options.voter_count = 1 + scale(draw(seed, 9), options.node_count);
+  }
   options.append_entry_count_max = 1 + scale(draw(seed, 2), 4);
   options.append_bytes_max = scale(draw(seed, 3), 2) == 0 ? 1 : 256 << 10;
   options.inflight_append_count_max = 1 + scale(draw(seed, 4), 4);
@@ -399,7 +401,7 @@ rc::Gen<Actions> actions_of(uint64_t seed) {
 
 // Runs random actions. If a run fails, rapidcheck shrinks the list of actions, and the test prints
 // what happened in the shortest run that still fails.
-RC_GTEST_PROP(RaftProperty, NoInvariantBreaksInAShrinkableWorld, ()) {
+RC_GTEST_PROP(RaftProperty, InvariantsHoldUnderRandomActions, ()) {
   const auto seed =
       *rc::gen::noShrink(rc::gen::resize(rc::kNominalSize, rc::gen::arbitrary<uint32_t>()));
   const Actions actions = *actions_of(seed);
@@ -420,7 +422,7 @@ RC_GTEST_PROP(RaftProperty, NoInvariantBreaksInAShrinkableWorld, ()) {
 
 // Shrinking a failing list of 400 actions must take only a few attempts. Each attempt is a whole
 // test run, and a developer is waiting for the result.
-TEST(RaftProperty, ALongListShrinksInFewRuns) {
+TEST(RaftProperty, ALongListOfActionsShrinksInFewRuns) {
   Actions actions;
   actions.list.assign(400, Action{Kind::kRun, 0, 0});
   for (const size_t at : {17u, 18u, 250u, 399u}) actions.list[at].kind = Kind::kCrash;

@@ -298,7 +298,7 @@ std::vector<std::string> transcript_names() {
 
 class RaftTranscript : public ::testing::TestWithParam<std::string> {};
 
-TEST_P(RaftTranscript, HappensAsWritten) {
+TEST_P(RaftTranscript, EventsMatchTheTranscriptFile) {
   const std::filesystem::path path = transcript_folder() / (GetParam() + ".txt");
   Interpreter interpreter;
   std::string rewritten;

@@ -36,7 +36,7 @@ TEST(Record, SizesArePaddedToEight) {
   EXPECT_EQ(one_record("123456789").size(), 56u);
 }
 
-TEST(Record, ReadsBackInsideOtherBytes) {
+TEST(Record, ConsecutiveRecordsAreReadOneByOne) {
   std::string bytes = one_record("first");
   const size_t first_bytes = bytes.size();
   bytes += one_record("second") + "tail";
@@ -62,20 +62,21 @@ TEST(Record, EveryFlippedBitIsCaught) {
   }
 }
 
-TEST(Record, EveryPrefixIsShort) {
+TEST(Record, ATruncatedRecordIsReportedAsShort) {
   const std::string bytes = one_record();
   for (size_t size = 0; size < bytes.size(); ++size) {
-    EXPECT_EQ(status_of(std::string_view(bytes).substr(0, size)), RecordStatus::kShort) << size;
+    EXPECT_EQ(status_of(std::string_view(bytes).substr(0, size)), RecordStatus::kIncomplete)
+        << size;
   }
 }
 
 TEST(Record, ZeroesAreEmptyNotInvalid) {
   EXPECT_EQ(status_of(std::string(8, '\0')), RecordStatus::kEmpty);
   EXPECT_EQ(status_of(std::string(4096, '\0')), RecordStatus::kEmpty);
-  EXPECT_EQ(status_of(std::string(7, '\0')), RecordStatus::kShort);
+  EXPECT_EQ(status_of(std::string(7, '\0')), RecordStatus::kIncomplete);
 }
 
-TEST(Record, LengthIsCheckedBeforeItIsBelieved) {
+TEST(Record, APayloadLengthAboveTheLimitIsInvalid) {
   std::string bytes = one_record();
   // Make the record announce a payload of two gigabytes.
   bytes[11] = 0x7F;
@@ -84,7 +85,7 @@ TEST(Record, LengthIsCheckedBeforeItIsBelieved) {
   EXPECT_EQ(status_of(largest), RecordStatus::kOk);
 }
 
-TEST(Record, OnlyEntryTypesAreEntries) {
+TEST(Record, OnlyRecordTypes1To31ConvertToLogEntries) {
   RecordView record{.index = 1, .term = 1, .log_time_ns = 1, .payload = "x"};
   for (int type = 0; type < 256; ++type) {
     record.type = static_cast<RecordType>(type);
@@ -93,7 +94,7 @@ TEST(Record, OnlyEntryTypesAreEntries) {
   }
 }
 
-TEST(RecordDeathTest, TooLargeAPayloadIsADefectOfTheCaller) {
+TEST(RecordDeathTest, EncodingAnOversizedPayloadAborts) {
   EXPECT_DEATH(one_record(std::string(kRecordPayloadBytesMax + 1, 'x')), "payload");
 }
 
@@ -124,16 +125,16 @@ TEST(Record, ExampleInReadme) { EXPECT_EQ(readme_example("record"), hex_of(one_r
 #ifndef TALLY_SANITIZED
 // Short-lived values must not share a memory block with log entries. A block is freed only when all
 // its values are gone, so one long-lived entry would keep the whole block allocated.
-TEST(Bytes, WhatPassesDoesNotLieBesideWhatStays) {
+TEST(Bytes, ShortLivedValuesDoNotShareBlocksWithLogEntries) {
   std::vector<Bytes> log;
-  const void* passing = nullptr;
+  const void* short_lived = nullptr;
   size_t apart = 0;
   for (int i = 0; i < 1000; ++i) {
     // Mix short-lived allocations with long-lived log entries, as a real node does. This must not
     // fragment the memory.
-    passing = Bytes::passing(std::string(200, 'x')).view().data();
+    short_lived = Bytes::short_lived(std::string(200, 'x')).view().data();
     log.emplace_back(Bytes("an entry"));
-    ASSERT_NE(passing, log.back().view().data());
+    ASSERT_NE(short_lived, log.back().view().data());
     if (i > 0 && log[log.size() - 2].view().data() + 8 != log.back().view().data()) ++apart;
   }
   EXPECT_LE(apart, 1u) << "8,000 bytes need one new block at the most";

@@ -110,7 +110,7 @@ TEST(Records, ReturnsLargeAnswersInPages) {
                                                           after.empty() ? "" : " after ", after));
       EXPECT_LT(reply.size(), 64u << 10);
       count += static_cast<size_t>(std::count(reply.begin(), reply.end(), '\n'));
-      after = next_record(reply);
+      after = next_page_cursor(reply);
     } while (!after.empty());
     EXPECT_EQ(count, 2500u) << selector;
   }
@@ -136,7 +136,7 @@ TEST(Records, LimitsTheWorkOfARequest) {
   std::string selector = "!n";
   for (int i = 0; i < 400; ++i) selector += ",!a";
   const std::string few = read(records, fmt::format("select hosts {{{}}}", selector));
-  EXPECT_LT(next_record(few), "h11") << few;
+  EXPECT_LT(next_page_cursor(few), "h11") << few;
   // With the index, only a single record is examined.
   EXPECT_EQ(execute(records, "delete hosts {!x, n=11999}"), "version=12001 count=1");
   for (int i = 0; i < 200; ++i) execute(records, fmt::format("put wide h{}", i));
@@ -167,7 +167,7 @@ TEST(Records, ChangesAFewRecordsOfALargeTableWithTheIndex) {
 
 // Changes records at random, and finds matching records in two ways: with a query that uses the
 // index, and by testing every record. Both ways must give the same result.
-TEST(Records, FindsTheSameRecordsWithTheIndex) {
+TEST(Records, AnIndexedQueryAgreesWithAFullScan) {
   Records records;
   const std::vector<std::string> selectors = {"a=0", "a in (0,1)", "a=1,b=2", "b in (0,1,2),!a",
                                               "a",   "a>0",        "b<2,a",   "a in (1,1)"};

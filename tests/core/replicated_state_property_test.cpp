@@ -49,7 +49,7 @@ class Model {
     std::erase_if(sessions_, [&](const auto& item) {
       return now_ - item.second.last_use > item.second.timeout;
     });
-    std::erase_if(keys_, [&](const auto& item) { return now_ > item.second.forgotten_at; });
+    std::erase_if(keys_, [&](const auto& item) { return now_ > item.second.delete_at; });
     if (step.kind == Step::Kind::kNoop) return {};
     if (step.kind == Step::Kind::kAdd) return add(step.request, index);
     if (step.kind == Step::Kind::kAddOnce) return add_once(step, index);
@@ -78,7 +78,7 @@ class Model {
       for (const auto& [sequence, done] : session.done) out += text_of(sequence, done);
     }
     for (const auto& [key, value] : keys_) {
-      out += fmt::format("key until {} and {} from {}\n", value.expires_at, value.forgotten_at,
+      out += fmt::format("key until {} and {} from {}\n", value.expires_at, value.delete_at,
                          value.origin) +
              text_of(key, value.done);
     }
@@ -100,7 +100,7 @@ class Model {
   };
   struct Key {
     uint64_t expires_at = 0;
-    uint64_t forgotten_at = 0;
+    uint64_t delete_at = 0;
     uint64_t origin = 0;
     Done done;
   };
@@ -129,7 +129,7 @@ class Model {
     Key& key = keys_[step.key];
     key.origin = step.origin;
     key.expires_at = now_ + static_cast<uint64_t>(step.timeout_ns);
-    key.forgotten_at = key.expires_at + static_cast<uint64_t>(step.timeout_ns);
+    key.delete_at = key.expires_at + static_cast<uint64_t>(step.timeout_ns);
     return answer_first(key.done, step.request, index);
   }
 
@@ -311,7 +311,7 @@ RC_GTEST_PROP(ReplicatedStateProperty, AgreesWithTheModel, ()) {
 }
 
 // Increments that share one log entry must have the same effect as increments in separate entries.
-RC_GTEST_PROP(ReplicatedStateProperty, IncrementsThatShareAnEntry, ()) {
+RC_GTEST_PROP(ReplicatedStateProperty, IncrementsGiveTheSameResultsInOneEntryAsInSeveral, ()) {
   auto asked = *rc::gen::container<std::vector<SessionIncrement>>(requests());
   if (asked.empty()) return;
   ReplicatedState apart = counter_state();

@@ -157,7 +157,7 @@ TEST_F(CounterListTest, AQueryThatIsNotCompleteIsRefused) {
 
 // A correct leader never writes an entry that opens two sessions. If there is such an entry
 // nevertheless, the second session must not replace the first one.
-TEST_F(ReplicatedStateTest, AnEntryOpensOneSession) {
+TEST_F(ReplicatedStateTest, AnEntryOpensAtMostOneSession) {
   const std::string open(open_data().view());
   const std::span<const Answer> answers =
       state_.apply({LogIndex(1), Term(1), LogTime(0), EntryType::kCommand, Bytes(open + open)});
@@ -167,7 +167,7 @@ TEST_F(ReplicatedStateTest, AnEntryOpensOneSession) {
   EXPECT_EQ(add(SessionId(1), 1, 5), ok(5));
 }
 
-TEST_F(ReplicatedStateTest, AnswersNameTheEntryThatHasDecided) {
+TEST_F(ReplicatedStateTest, AnAnswerCarriesTheLogIndexOfTheFirstAttempt) {
   const SessionId session = opened();
   const auto index_of = [&](const Bytes& data) {
     return state_
@@ -192,7 +192,7 @@ TEST_F(ReplicatedStateTest, RepeatedSequenceIsAnsweredNotExecuted) {
 
 // If a different command reuses a sequence number, it must be rejected. It must not get the answer
 // that is stored for that number.
-TEST_F(ReplicatedStateTest, AnAnswerBelongsToOneCommand) {
+TEST_F(ReplicatedStateTest, ReusingASequenceNumberForAnotherCommandIsRejected) {
   const SessionId session = opened();
   // An attacker sends a command with the client's next sequence number.
   const Result first = add(session, 1, 0, 1, "junk");
@@ -225,7 +225,7 @@ TEST_F(ReplicatedStateTest, SessionsDoNotShareSequences) {
   EXPECT_EQ(add(two, 1, 5), ok(10));
 }
 
-TEST_F(ReplicatedStateTest, ASessionBelongsToWhoKnowsItsSecret) {
+TEST_F(ReplicatedStateTest, UsingOrClosingASessionRequiresItsSecret) {
   const Bits128 secret{7, 8};
   apply(EntryType::kCommand, data_of({.kind = LogCommand::Kind::kOpenSession,
                                       .timeout_ns = 1000,
@@ -240,7 +240,7 @@ TEST_F(ReplicatedStateTest, ASessionBelongsToWhoKnowsItsSecret) {
   EXPECT_EQ(state_.session_count(), 0u);
 }
 
-TEST_F(ReplicatedStateTest, AKeyCountsOnceForItsLifetime) {
+TEST_F(ReplicatedStateTest, AKeyPreventsDuplicatesUntilItsLifetimeEnds) {
   const Bits128 key{1, 2};
   EXPECT_EQ(add_once(key, {.delta = 5}), ok(5));
   now_ = 1000;
@@ -252,7 +252,7 @@ TEST_F(ReplicatedStateTest, AKeyCountsOnceForItsLifetime) {
   EXPECT_EQ(state_.key_count(), 2u);
 }
 
-TEST_F(ReplicatedStateTest, AnExpiredKeyIsNotMistakenForANewOne) {
+TEST_F(ReplicatedStateTest, AnOutcomeQueryReportsARecentlyExpiredKeyAsExpired) {
   const SessionIncrement question{.asks = true};
   EXPECT_EQ(add_once({0, 1}, {.delta = 5}), ok(5));
   now_ = 1001;
@@ -273,7 +273,7 @@ TEST_F(ReplicatedStateTest, NoKeyIsForgottenToMakeRoom) {
   EXPECT_EQ(add_once({0, 3}, {.delta = 1}, 1000, 2), ok(3)) << "one was forgotten";
 }
 
-TEST_F(ReplicatedStateTest, TheKeysOfOneAddressLeaveRoomForOthers) {
+TEST_F(ReplicatedStateTest, TheNumberOfKeysPerClientAddressIsLimited) {
   const auto add = [&](uint64_t key, uint64_t origin) {
     return apply(EntryType::kCommand,
                  once_data({0, key}, {.delta = 1}, 10, /*key_count_max=*/4, Origin(origin),
@@ -344,7 +344,7 @@ TEST_F(ReplicatedStateTest, AnExpiredKeyCanBeUsedAgainInAFullTable) {
   EXPECT_EQ(add_once({0, 1}, {.delta = 1}, 10, key_count_max), ok(3)) << "the limit is lower now";
 }
 
-TEST_F(ReplicatedStateTest, WhoAsksForAnOutcomeSettlesIt) {
+TEST_F(ReplicatedStateTest, AskingForAnOutcomePreventsALateExecution) {
   const SessionIncrement question{.asks = true};
   const Result never = rejected(Reason::kNeverApplied);
   EXPECT_EQ(add_once({0, 1}, question), never);
@@ -380,7 +380,7 @@ TEST_F(ReplicatedStateTest, SessionEndsOnceIdleLongerThanItsTimeout) {
   EXPECT_EQ(hits(), 5);
 }
 
-TEST_F(ReplicatedStateTest, EveryUseRenews) {
+TEST_F(ReplicatedStateTest, EveryRequestRenewsItsSession) {
   const SessionId session = opened(1000);
   add(session, 1, 5);
   now_ = 900;
@@ -417,7 +417,7 @@ TEST_F(ReplicatedStateTest, EachSessionHasItsOwnTimeout) {
   EXPECT_EQ(add(last, 1, 1), ok(2)) << "a deadline beyond 64 bits is never reached";
 }
 
-TEST_F(ReplicatedStateTest, FullTableRefusesAndNeverEvicts) {
+TEST_F(ReplicatedStateTest, AFullSessionTableRefusesNewSessionsAndEvictsNone) {
   const SessionId first = opened();
   EXPECT_EQ(open(1000, 2).outcome, Outcome::kOk);
   EXPECT_EQ(open(1000, 2), rejected(Reason::kSessionsFull));
@@ -443,7 +443,7 @@ TEST_F(ReplicatedStateTest, AClosedSessionIsExpiredAndMakesRoom) {
 // The deadlines of sessions are kept in a heap, which is rebuilt when too many of them belong to
 // closed sessions. This test closes enough sessions to cause a rebuild. The open sessions must
 // still expire at the right time.
-TEST_F(ReplicatedStateTest, ManyClosedSessionsLeaveTheOthersTheirTime) {
+TEST_F(ReplicatedStateTest, SessionsExpireOnTimeAfterManyOthersWereClosed) {
   const SessionId quick = opened(10);
   const SessionId slow = opened(1000);
   for (int i = 0; i < 300; ++i) close(opened(500));
@@ -477,7 +477,7 @@ TEST_F(ReplicatedStateTest, SequenceBelowFirstOutstandingIsNeverExecuted) {
   }
 }
 
-TEST_F(ReplicatedStateTest, WindowBoundsWhatASessionKeeps) {
+TEST_F(ReplicatedStateTest, ASequenceNumberBeyondTheWindowIsRejected) {
   const SessionId session = opened();
   EXPECT_EQ(add(session, kSessionWindow, 1), ok(1));
   EXPECT_EQ(add(session, kSessionWindow + 1, 1), rejected(Reason::kWindow));
@@ -508,7 +508,7 @@ TEST_F(ReplicatedStateTest, OverflowIsRefusedAtBothEnds) {
   EXPECT_EQ(add_within(session, 6, -1, 0, 1), kOverflows) << "before bounds";
 }
 
-TEST_F(ReplicatedStateTest, RefusalIsRememberedAsTheAnswer) {
+TEST_F(ReplicatedStateTest, ARetryOfARefusedCommandGetsTheSameRefusal) {
   const SessionId session = opened();
   EXPECT_EQ(add_within(session, 1, 5, std::nullopt, 3), kOutOfBounds);
   EXPECT_EQ(add(session, 2, -3), ok(-3)) << "5 would fit under 3 now";
@@ -516,7 +516,7 @@ TEST_F(ReplicatedStateTest, RefusalIsRememberedAsTheAnswer) {
   EXPECT_EQ(hits(), -3);
 }
 
-TEST_F(ReplicatedStateTest, ZeroIsAbsent) {
+TEST_F(ReplicatedStateTest, ACounterWithValueZeroIsNotStored) {
   const SessionId session = opened();
   EXPECT_EQ(add(session, 1, 0), ok(0));
   EXPECT_EQ(counters_in(state_).counter_count(), 0u);
@@ -565,7 +565,7 @@ TEST_F(StateHashTest, TouchedButZeroCountersLeaveNoTrace) {
   EXPECT_NE(state_.history_hash(), other_.history_hash());
 }
 
-TEST_F(StateHashTest, OrderOfNamesDoesNotMatterValuesDo) {
+TEST_F(StateHashTest, TheHashDependsOnValuesButNotOnInsertionOrder) {
   add(SessionId(1), 1, 3, 1, "a");
   add(SessionId(1), 2, 4, 1, "b");
   swap();
@@ -579,7 +579,7 @@ TEST_F(StateHashTest, OrderOfNamesDoesNotMatterValuesDo) {
   EXPECT_NE(state_.state_hash(), other_.state_hash()) << "swapped: a=4,b=4 against a=3,b=5";
 }
 
-TEST_F(StateHashTest, LogTimeAndAnswersAreState) {
+TEST_F(StateHashTest, TheHashChangesWhenLogTimeAdvances) {
   const uint64_t before = state_.state_hash();
   noop();
   EXPECT_EQ(state_.state_hash(), before);
@@ -588,7 +588,7 @@ TEST_F(StateHashTest, LogTimeAndAnswersAreState) {
   EXPECT_NE(state_.state_hash(), before);
 }
 
-TEST_F(StateHashTest, EmptyStateIsOneStateHoweverReached) {
+TEST_F(StateHashTest, AnExpiredSessionLeavesNoTraceInTheHash) {
   ReplicatedState fresh = counter_state();
   ReplicatedState used = counter_state();
   used.apply({LogIndex(1), Term(1), LogTime(7), EntryType::kCommand, open_data(0)});
@@ -627,7 +627,7 @@ TEST(StateHash, DoesNotDependOnWhenItIsComputed) {
   EXPECT_EQ(asked_once.state_hash(), asked_often.state_hash());
 }
 
-TEST(CounterName, BoundariesOfLengthAndUtf8) {
+TEST(CounterName, MustBeValidUtf8Of1To255Bytes) {
   EXPECT_NE(counter_name_error(""), "");
   EXPECT_EQ(counter_name_error("x"), "");
   EXPECT_EQ(counter_name_error(std::string(255, 'x')), "");
@@ -648,7 +648,7 @@ TEST(CounterName, BoundariesOfLengthAndUtf8) {
 
 using ReplicatedStateDeathTest = ReplicatedStateTest;
 
-TEST_F(ReplicatedStateDeathTest, WhatDoesNotDecodeStopsTheNode) {
+TEST_F(ReplicatedStateDeathTest, ApplyingAnUndecodableCommandAborts) {
   const auto dies = [this](std::string_view data, const char* why) {
     EXPECT_DEATH(apply(EntryType::kCommand, Bytes(data)), why);
   };
@@ -666,7 +666,7 @@ TEST_F(ReplicatedStateDeathTest, WhatDoesNotDecodeStopsTheNode) {
   dies(execute(SessionIncrement{.name = "\xFF"}.command().view()), "not valid UTF-8");
 }
 
-TEST_F(ReplicatedStateDeathTest, EntriesComeInOrderAndOfKnownType) {
+TEST_F(ReplicatedStateDeathTest, ApplyingAnOutOfOrderOrInvalidEntryAborts) {
   const Entry second{LogIndex(2), Term(1), LogTime(0), EntryType::kNoop, {}};
   EXPECT_DEATH(state_.apply(second), "applying entry 2 after entry 0");
   EXPECT_DEATH(apply(EntryType::kNoop, Bytes("x")), "type 1 with 1 bytes");

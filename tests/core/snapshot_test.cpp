@@ -71,9 +71,9 @@ void expect_equal(const ReplicatedState& a, const ReplicatedState& b) {
 
 std::vector<std::string> read_all(ReplicatedState& state, size_t piece_bytes) {
   std::vector<std::string> pieces;
-  SnapshotReader reader(state, piece_bytes);
+  SnapshotEncoder encoder(state, piece_bytes);
   bool last = false;
-  while (!last) last = reader.take_piece(pieces.emplace_back());
+  while (!last) last = encoder.take_piece(pieces.emplace_back());
   return pieces;
 }
 
@@ -87,7 +87,7 @@ ReplicatedState loaded(const std::vector<std::string>& pieces) {
   return loader.take_state();
 }
 
-RC_GTEST_PROP(Snapshot, EqualsThePrefixAndTheLogGoesOnFromIt, ()) {
+RC_GTEST_PROP(Snapshot, SnapshotPlusRemainingLogEqualsTheWholeLog, ()) {
   const auto seed = *rc::gen::arbitrary<uint32_t>();
   const auto count = *rc::gen::inRange<size_t>(1, 300);
   const auto cut = *rc::gen::inRange<size_t>(0, count + 1);
@@ -106,16 +106,16 @@ RC_GTEST_PROP(Snapshot, EqualsThePrefixAndTheLogGoesOnFromIt, ()) {
   std::vector<std::string> pieces;
   size_t next = cut;
   {
-    SnapshotReader reader(state, piece_bytes);
+    SnapshotEncoder encoder(state, piece_bytes);
     bool last = false;
     while (!last) {
       // Build the next piece of the snapshot in small steps. Apply a log entry after each step, so
       // that the state changes while the snapshot is being taken.
       for (size_t part = 0; part < parts; ++part) {
-        if (reader.fill(work_bytes)) break;
+        if (encoder.encode_some(work_bytes)) break;
         if (next < count) state.apply(entries[next++]);
       }
-      last = reader.take_piece(pieces.emplace_back());
+      last = encoder.take_piece(pieces.emplace_back());
       for (size_t i = 0; i < applies_per_piece && next < count; ++i) state.apply(entries[next++]);
     }
   }
@@ -133,7 +133,7 @@ RC_GTEST_PROP(Snapshot, EqualsThePrefixAndTheLogGoesOnFromIt, ()) {
 
 // Two nodes must create identical snapshots of the same log index, even if one of the nodes started
 // from an earlier snapshot.
-RC_GTEST_PROP(Snapshot, IsTheSameWhereverItIsTaken, ()) {
+RC_GTEST_PROP(Snapshot, ARestoredStateProducesIdenticalSnapshots, ()) {
   const auto seed = *rc::gen::arbitrary<uint32_t>();
   const std::vector<Entry> entries = random_log(seed, 200);
   ReplicatedState first = applied(entries, 90);
@@ -174,11 +174,11 @@ RC_GTEST_PROP(Snapshot, ADamagedListOfPiecesNeverLoads, ()) {
   RC_ASSERT(!loads(pieces));
 }
 
-RC_GTEST_PROP(Snapshot, AnyBytesAreRefusedInPeace, (const std::string& bytes)) {
+RC_GTEST_PROP(Snapshot, RandomBytesAreRejectedSafely, (const std::string& bytes)) {
   RC_ASSERT(!loads({bytes}));
 }
 
-TEST(Snapshot, ALaterFormatIsNamed) {
+TEST(Snapshot, ANewerFormatIsRefusedWithItsNumber) {
   ReplicatedState state = counter_state();
   std::string piece = read_all(state, 100).front();
   ASSERT_EQ(piece.substr(1, 2), "\x01\x04") << "the kind of the first item, and the format";
@@ -190,7 +190,7 @@ TEST(Snapshot, ALaterFormatIsNamed) {
 // A snapshot is sent in pieces, and each piece costs a network round trip. One-byte pieces would
 // take forever. So a piece holds at least one whole item, such as a session, even if we ask for
 // less.
-TEST(Snapshot, APieceHasRoomForAWholeItem) {
+TEST(Snapshot, APieceHoldsAtLeastOneWholeItem) {
   ReplicatedState state = counter_state();
   state.apply({LogIndex(1), Term(1), LogTime(1), EntryType::kCommand, open_data()});
   // Ask for pieces of a single byte.
@@ -229,7 +229,7 @@ class Text final : public SmallStateMachine {
 
 // This state machine saves its whole state as one long text. The text does not fit into one piece
 // of a snapshot, so it must be split up and joined again.
-TEST(Snapshot, ASmallStateMachineIsSavedAsItWas) {
+TEST(Snapshot, ASmallStateMachineIsSavedAsItWasWhenTheSnapshotBegan) {
   const std::string old_text(200'000, 'x');
   ReplicatedState state(std::make_unique<Text>());
   const auto write = [&](std::string_view text) {
@@ -244,9 +244,9 @@ TEST(Snapshot, ASmallStateMachineIsSavedAsItWas) {
   const uint64_t old_hash = state.state_hash();
   std::vector<std::string> pieces;
   {
-    SnapshotReader reader(state, 300);
+    SnapshotEncoder encoder(state, 300);
     write("new");
-    while (!reader.take_piece(pieces.emplace_back())) {
+    while (!encoder.take_piece(pieces.emplace_back())) {
     }
   }
   EXPECT_EQ(pieces.size(), 5u);

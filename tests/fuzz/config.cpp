@@ -10,7 +10,7 @@
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string text(reinterpret_cast<const char*>(data), size);
   tally::ServerOptions options;
-  tally::OptionPlaces places;
+  tally::OptionPositions places;
   if (tally::parse_config(text, "fuzz", options, places).empty()) {
     tally::options_error(options, places);
   }

@@ -21,7 +21,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     CHECK(request_bytes > 0 && request_bytes <= bytes.size());
     std::string text;
     std::string reply;
-    if (tally::record_request_of(http, text) == 200) {
+    if (tally::to_record_request(http, text) == 200) {
       if (http.method == "GET") {
         records.read(text, reply);
       } else {

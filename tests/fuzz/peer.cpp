@@ -184,7 +184,7 @@ class PeerFuzz {
         if (forger_.choose(2) == 0) {
           request.operation = OpenSessionRequest{};
         } else {
-          request.operation = QueryRequest{get_query("a")};
+          request.operation = QueryRequest{value_query("a")};
         }
         return request;
       }
@@ -232,9 +232,9 @@ class PeerFuzz {
     for (uint64_t i = 1; i <= last; ++i) {
       state.apply({LogIndex(i), Term(1), LogTime(i), EntryType::kNoop, Bytes()});
     }
-    SnapshotReader reader(state, 10);
+    SnapshotEncoder encoder(state, 10);
     std::vector<std::string> pieces;
-    while (!reader.take_piece(pieces.emplace_back())) {
+    while (!encoder.take_piece(pieces.emplace_back())) {
     }
     SnapshotRequest request;
     request.term = target_->node().raft().term() + forger_.choose(2);

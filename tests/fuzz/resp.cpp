@@ -31,7 +31,7 @@ void take_commands(std::string& bytes, bool& failed, std::string& seen) {
   while (!failed && !bytes.empty()) {
     const RespStatus status = parse_command(bytes, kFuzzLimits, command);
     if (status == RespStatus::kNeedMore) {
-      CHECK(command.need > bytes.size());
+      CHECK(command.bytes_needed > bytes.size());
       CHECK(bytes.size() < kFuzzLimits.command_bytes_max, "{} bytes held", bytes.size());
       return;
     }
@@ -88,8 +88,9 @@ class FuzzOwner final : public RedisOwner {
       response.request_id = std::get<ClientRequest>(request.message).request_id;
       const uint8_t byte = static_cast<uint8_t>(bytes_[next_++ % bytes_.size()]);
       response.outcome = byte % 2 == 0 ? Outcome::kOk : static_cast<Outcome>(byte / 2 % 4);
-      if (response.outcome != Outcome::kOk)
+      if (response.outcome != Outcome::kOk) {
         response.reason = static_cast<Reason>(byte % (static_cast<int>(kReasonMax) + 1));
+      }
       if (std::holds_alternative<ExecuteRequest>(
               std::get<ClientRequest>(request.message).operation)) {
         append_answer({.value = byte}, response.reply);

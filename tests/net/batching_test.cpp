@@ -18,11 +18,11 @@ class BatchingTest : public testing::Test {
  protected:
   // Simulates one iteration ("turn") of the server's event loop. The parameters describe what
   // happened in it, and are documented in Batching::Turn.
-  void turn(Duration at, uint64_t last, uint64_t committed, bool heard = true, bool leads = true,
-            size_t answered = 10) {
+  void turn(Duration at, uint64_t last, uint64_t committed, bool polled_clients = true,
+            bool leads = true, size_t answered = 10) {
     batching_.on_turn({.began = kStart + at,
                        .ended = kStart + at,
-                       .heard = heard,
+                       .polled_clients = polled_clients,
                        .answered_count = answered,
                        .leads = leads,
                        .last = LogIndex(last),
@@ -37,7 +37,7 @@ class BatchingTest : public testing::Test {
     last_ += count;
     now_ += microseconds(500);
     turn(now_, last_, last_);
-    waited_ = batching_.keeps();
+    waited_ = batching_.is_holding();
     if (waited_) batching_.release(back);
   }
 
@@ -47,39 +47,39 @@ class BatchingTest : public testing::Test {
   bool waited_ = false;
 };
 
-TEST_F(BatchingTest, LeavesClientsAloneUntilTheBatchIsCommitted) {
-  EXPECT_EQ(batching_.deaf_until(), Time::min());
+TEST_F(BatchingTest, ReadingFromClientsPausesUntilTheBatchIsCommitted) {
+  EXPECT_EQ(batching_.clients_paused_until(), Time::min());
   turn(microseconds(0), 110, 100);
   // While the leader commits a batch, it pauses reading from its clients, so that their requests
-  // pile up into a larger batch. deaf_until() is the end of this pause.
-  EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
+  // pile up into a larger batch. clients_paused_until() is the end of this pause.
+  EXPECT_EQ(batching_.clients_paused_until(), kStart + microseconds(2000));
   // The pause ends at 2000 microseconds. At 300 microseconds, the leader appends more entries
   // without having heard from any client. This must not move the end of the pause.
-  turn(microseconds(300), 115, 105, /*heard=*/false);
-  EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2000));
-  EXPECT_FALSE(batching_.keeps());
-  turn(microseconds(400), 115, 115, /*heard=*/false);
-  EXPECT_EQ(batching_.deaf_until(), Time::min());
+  turn(microseconds(300), 115, 105, /*polled_clients=*/false);
+  EXPECT_EQ(batching_.clients_paused_until(), kStart + microseconds(2000));
+  EXPECT_FALSE(batching_.is_holding());
+  turn(microseconds(400), 115, 115, /*polled_clients=*/false);
+  EXPECT_EQ(batching_.clients_paused_until(), Time::min());
 }
 
-TEST_F(BatchingTest, WaitsForThoseThatWereAnsweredAsLongAsTheBatchTook) {
+TEST_F(BatchingTest, WaitsForAnsweredClientsAtMostAsLongAsTheCommitTook) {
   turn(microseconds(0), 110, 100);
   turn(microseconds(300), 110, 110);
-  ASSERT_TRUE(batching_.keeps());
-  EXPECT_EQ(batching_.keeps_until(), kStart + microseconds(600));
-  EXPECT_FALSE(batching_.is_over(kStart + microseconds(599), 9));
-  EXPECT_TRUE(batching_.is_over(kStart + microseconds(301), 10));
-  EXPECT_TRUE(batching_.is_over(kStart + microseconds(600), 0));
+  ASSERT_TRUE(batching_.is_holding());
+  EXPECT_EQ(batching_.hold_until(), kStart + microseconds(600));
+  EXPECT_FALSE(batching_.should_release(kStart + microseconds(599), 9));
+  EXPECT_TRUE(batching_.should_release(kStart + microseconds(301), 10));
+  EXPECT_TRUE(batching_.should_release(kStart + microseconds(600), 0));
   batching_.release(10);
-  EXPECT_FALSE(batching_.keeps());
-  EXPECT_EQ(batching_.keeps_until(), kNever);
+  EXPECT_FALSE(batching_.is_holding());
+  EXPECT_EQ(batching_.hold_until(), kNever);
 }
 
-TEST_F(BatchingTest, CountsTheBatchFromTheBeginningOfItsTurnAndTheWaitFromTheEnd) {
+TEST_F(BatchingTest, CommitTimeCountsFromTurnStartAndWaitsFromTurnEnd) {
   const auto long_turn = [&](int began, int ended, uint64_t last, uint64_t committed) {
     batching_.on_turn({.began = kStart + microseconds(began),
                        .ended = kStart + microseconds(ended),
-                       .heard = true,
+                       .polled_clients = true,
                        .answered_count = 10,
                        .leads = true,
                        .last = LogIndex(last),
@@ -87,25 +87,25 @@ TEST_F(BatchingTest, CountsTheBatchFromTheBeginningOfItsTurnAndTheWaitFromTheEnd
                        .applied_count = committed});
   };
   long_turn(0, 100, 110, 100);
-  EXPECT_EQ(batching_.deaf_until(), kStart + microseconds(2100));
+  EXPECT_EQ(batching_.clients_paused_until(), kStart + microseconds(2100));
   long_turn(500, 580, 110, 110);
-  EXPECT_EQ(batching_.keeps_until(), kStart + microseconds(1080));
+  EXPECT_EQ(batching_.hold_until(), kStart + microseconds(1080));
 }
 
-TEST_F(BatchingTest, NeverWaitsLongerThanItLeavesClientsAlone) {
+TEST_F(BatchingTest, TheWaitForRequestsIsCappedAfterASlowCommit) {
   turn(microseconds(0), 110, 100);
   turn(microseconds(900'000), 110, 110);
-  EXPECT_EQ(batching_.keeps_until(), kStart + microseconds(902'000));
+  EXPECT_EQ(batching_.hold_until(), kStart + microseconds(902'000));
 }
 
 // After a commit, the leader answers its clients, and they usually send new requests right away.
 // The leader wants to write them all to disk in one batch. So if it has applied 40 commands, it
 // waits briefly for 40 requests.
-TEST_F(BatchingTest, WaitsForAsManyAsWereAppliedNotForEntries) {
+TEST_F(BatchingTest, WaitsForOneRequestPerAppliedCommandNotPerEntry) {
   const auto turn_with = [&](uint64_t last, uint64_t committed, uint64_t applied_count) {
     batching_.on_turn({.began = kStart,
                        .ended = kStart,
-                       .heard = true,
+                       .polled_clients = true,
                        .answered_count = 10,
                        .leads = true,
                        .last = LogIndex(last),
@@ -116,54 +116,55 @@ TEST_F(BatchingTest, WaitsForAsManyAsWereAppliedNotForEntries) {
   // A single log entry can apply many commands. Here, the leader commits only entry 101, and the
   // total number of applied commands rises by 40, from 5000 to 5040.
   turn_with(101, 101, 5040);
-  ASSERT_TRUE(batching_.keeps());
-  EXPECT_FALSE(batching_.is_over(kStart - microseconds(1), 39));
-  EXPECT_TRUE(batching_.is_over(kStart - microseconds(1), 40));
+  ASSERT_TRUE(batching_.is_holding());
+  EXPECT_FALSE(batching_.should_release(kStart - microseconds(1), 39));
+  EXPECT_TRUE(batching_.should_release(kStart - microseconds(1), 40));
 }
 
-TEST_F(BatchingTest, OneAloneNeedNotWait) {
+TEST_F(BatchingTest, DoesNotWaitAfterABatchOfOneRequest) {
   turn(microseconds(0), 100, 100);
   turn(microseconds(10), 101, 100);
   turn(microseconds(300), 101, 101);
-  EXPECT_FALSE(batching_.keeps());
+  EXPECT_FALSE(batching_.is_holding());
 }
 
-TEST_F(BatchingTest, WaitsForFewConnectionsOnly) {
+TEST_F(BatchingTest, DoesNotWaitIfManyClientsWereAnswered) {
   turn(microseconds(0), 200, 100);
   turn(microseconds(300), 200, 200, true, true, 25);
-  EXPECT_FALSE(batching_.keeps());
+  EXPECT_FALSE(batching_.is_holding());
   turn(microseconds(310), 300, 200);
   turn(microseconds(600), 300, 300, true, true, 24);
-  EXPECT_TRUE(batching_.keeps());
+  EXPECT_TRUE(batching_.is_holding());
 }
 
 // After a commit, the leader normally waits for the clients that it has just answered to send
 // again, so that it can batch their requests. If it has answered no client, there is nobody to wait
 // for.
-TEST_F(BatchingTest, WaitsForNobodyWhenNobodyWasAnswered) {
+TEST_F(BatchingTest, DoesNotWaitIfNoClientWasAnswered) {
   turn(microseconds(0), 200, 100);
   // The leader commits the entries, but has no clients to answer. This can happen if it inherited
   // the entries from an earlier leader.
-  turn(microseconds(300), 200, /*committed=*/200, /*heard=*/true, /*leads=*/true, /*answered=*/0);
-  EXPECT_FALSE(batching_.keeps());
+  turn(microseconds(300), 200, /*committed=*/200, /*polled_clients=*/true, /*leads=*/true,
+       /*answered=*/0);
+  EXPECT_FALSE(batching_.is_holding());
 }
 
-TEST_F(BatchingTest, WhatOthersLeadToIsNoneOfItsBusiness) {
+TEST_F(BatchingTest, AFollowerNeitherPausesClientsNorHoldsRequests) {
   turn(microseconds(0), 110, 100, true, /*leads=*/false);
-  EXPECT_EQ(batching_.deaf_until(), Time::min());
+  EXPECT_EQ(batching_.clients_paused_until(), Time::min());
   turn(microseconds(300), 110, 110, true, /*leads=*/false);
-  EXPECT_FALSE(batching_.keeps());
+  EXPECT_FALSE(batching_.is_holding());
 }
 
-TEST_F(BatchingTest, WhoLeadsNoLongerKeepsNothing) {
+TEST_F(BatchingTest, HeldRequestsAreReleasedWhenLeadershipIsLost) {
   turn(microseconds(0), 110, 100);
   turn(microseconds(300), 110, 110);
-  ASSERT_TRUE(batching_.keeps());
+  ASSERT_TRUE(batching_.is_holding());
   turn(microseconds(310), 110, 110, true, /*leads=*/false);
-  EXPECT_TRUE(batching_.is_over(kStart + microseconds(310), 0));
+  EXPECT_TRUE(batching_.should_release(kStart + microseconds(310), 0));
 }
 
-TEST_F(BatchingTest, WhoNeverComesBackIsWaitedForOnlyNowAndThen) {
+TEST_F(BatchingTest, WaitingBecomesRareUntilItPaysOffAgain) {
   // Simulate eight batches. After each, the leader waits for 10 new requests, but only 9 arrive.
   for (int i = 0; i < 8; ++i) {
     batch(10, 9);

@@ -43,7 +43,7 @@ TEST_F(ClientSlotsTest, OneAddressMayUseAllSlots) {
   EXPECT_TRUE(come(5, 7));
 }
 
-TEST_F(ClientSlotsTest, OthersGetAPlaceFromTheAddressWithTheMost) {
+TEST_F(ClientSlotsTest, ANewAddressTakesASlotFromTheAddressWithTheMost) {
   for (const uint64_t client : {1u, 2u, 3u, 4u}) come(client, 7);
   slots_.touch(clients_.at(1));
   // All four connection slots are taken by clients from one IP address (7). A client from another
@@ -65,7 +65,7 @@ TEST_F(ClientSlotsTest, OthersGetAPlaceFromTheAddressWithTheMost) {
   EXPECT_FALSE(come(8, 11)) << "each of the four addresses has one slot";
 }
 
-TEST_F(ClientSlotsTest, AnAddressMayHaveALimitOfItsOwn) {
+TEST_F(ClientSlotsTest, ThePerAddressLimitIsEnforced) {
   ClientSlots slots(10, 2);
   ClientSlots::Slot a;
   ClientSlots::Slot b;

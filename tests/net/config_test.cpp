@@ -14,7 +14,7 @@ using testing::ElementsAre;
 
 ServerOptions options_of(const std::string& text) {
   ServerOptions options;
-  OptionPlaces places;
+  OptionPositions places;
   EXPECT_EQ(parse_config(text, "file", options, places), "");
   return options;
 }
@@ -26,15 +26,15 @@ std::string error_of(const std::string& text) {
   options.id = NodeId(1);
   options.data_directory = "data";
   options.members = {{NodeId(1), "127.0.0.1:8081"}};
-  OptionPlaces places;
+  OptionPositions places;
   const std::string error = parse_config(text, "file", options, places);
   return error.empty() ? options_error(options, places) : error;
 }
 
-TEST(Config, EveryFieldThatDiffersIsNamed) {
+TEST(Config, AChangeToAnyOptionIsDetected) {
   const ServerOptions defaults;
   for (const ServerOption& option : server_options()) {
-    if (option.only_flag) continue;
+    if (option.is_flag_only) continue;
     std::string value = option.name == "segment_bytes" ? "77777" : "7";
     if (std::holds_alternative<std::string ServerOptions::*>(option.member)) value = "'7'";
     if (std::holds_alternative<bool ServerOptions::*>(option.member)) {
@@ -98,14 +98,14 @@ TEST(Config, ErrorsNameTheFlag) {
   EXPECT_TRUE(options_error(options).starts_with("--election-timeout-ms: 50 ms is too short"));
 }
 
-TEST(Config, ARunningNodeTakesOverSomeOptions) {
+TEST(Config, AReloadAppliesOnlyReloadableOptions) {
   const ServerOptions was = options_of("");
   const ServerOptions is = options_of("sessions_max: 5 segment_bytes: 100000");
-  EXPECT_THAT(changed_options(was, reloaded(was, is)), ElementsAre("sessions_max"));
-  EXPECT_THAT(changed_options(reloaded(was, is), is), ElementsAre("segment_bytes"));
+  EXPECT_THAT(changed_options(was, options_after_reload(was, is)), ElementsAre("sessions_max"));
+  EXPECT_THAT(changed_options(options_after_reload(was, is), is), ElementsAre("segment_bytes"));
 }
 
-TEST(Config, EveryOptionIsSetByItsOwnText) {
+TEST(Config, EveryOptionRoundTripsThroughText) {
   const ServerOptions options = options_of("id: 7 peers { id: 7 address: 'a:1' }");
   for (const ServerOption& option : server_options()) {
     ServerOptions copy = options;

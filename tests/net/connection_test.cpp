@@ -61,7 +61,27 @@ class ConnectionTest : public testing::Test, protected ConnectionOwner {
   int connected_count_ = 0;
 };
 
-TEST_F(ConnectionTest, ANameIsLookedUpAndEachOfItsAddressesTried) {
+TEST_F(ConnectionTest, BytesThatWereSentEarlyAreNotSentAgain) {
+  const Envelope envelope{Endpoint(1), Endpoint(2), AppendRequest()};
+  std::string expected;
+  for (int i = 0; i < 50'000; ++i) {
+    connection_->queue(envelope);
+    encode_frame(envelope, kGroup, expected);
+  }
+  connection_->send_early();
+  // The socket has taken only a part of the bytes. flush() must continue right behind this part.
+  ASSERT_GT(connection_->queued_bytes(), 0u);
+  ASSERT_LT(connection_->queued_bytes(), expected.size());
+  std::string received;
+  char buffer[65536];
+  for (ssize_t count; (count = recv(other_end_, buffer, sizeof buffer, 0)) > 0;) {
+    received.append(buffer, static_cast<size_t>(count));
+    ASSERT_TRUE(connection_->flush());
+  }
+  EXPECT_TRUE(received == expected);
+}
+
+TEST_F(ConnectionTest, ConnectResolvesAHostNameInTheBackground) {
   std::string error;
   const int listening = listen_on("127.0.0.1:0", error);
   ASSERT_GE(listening, 0) << error;
@@ -94,7 +114,7 @@ TEST_F(ConnectionTest, TheAddressOfAClientIsKnownAfterItHasDisconnected) {
   close(listening);
 }
 
-TEST_F(ConnectionTest, WhatIsNoNameBreaksLaterAndNobodyWaits) {
+TEST_F(ConnectionTest, AnInvalidHostNameFailsAsynchronously) {
   Connection named(loop_, *this, kGroup, 2);
   ASSERT_EQ(named.connect("a..b:80"), "");
   const Time until = monotonic_now() + std::chrono::seconds(60);
@@ -115,7 +135,7 @@ TEST_F(ConnectionTest, AFrameMayComeInPieces) {
   EXPECT_EQ(std::get<AppendRequest>(frames_[0].message).entries.at(0).data.size(), 3000u);
 }
 
-TEST_F(ConnectionTest, AFrameThatIsTooLongForTheOtherEndIsNotWaitedFor) {
+TEST_F(ConnectionTest, AnOversizedFrameIsRejectedBeforeItIsComplete) {
   connection_->set_frame_bytes_max(1000);
   const std::string frame = append_of(3000);
   say(frame.substr(0, 900));
@@ -124,14 +144,14 @@ TEST_F(ConnectionTest, AFrameThatIsTooLongForTheOtherEndIsNotWaitedFor) {
   EXPECT_EQ(broken_, "a frame of more than 1000 bytes");
 }
 
-TEST_F(ConnectionTest, NorTakenWhenItComesAtOnce) {
+TEST_F(ConnectionTest, AnOversizedFrameIsRejectedIfItArrivesWhole) {
   connection_->set_frame_bytes_max(1000);
   say(append_of(3000));
   EXPECT_NE(broken_, "");
   EXPECT_TRUE(frames_.empty());
 }
 
-TEST(Logger, ForeignWordsCannotLookLikeALine) {
+TEST(Logger, ControlCharactersInUntrustedTextAreEscaped) {
   EXPECT_EQ(printable("a\n2026 error \x1b[31mred\x7f é"), "a\\x0a2026 error \\x1b[31mred\\x7f é");
 }
 

@@ -12,9 +12,9 @@ class HeldSessionsTest : public testing::Test {
  protected:
   // Asks for a session for a client with the address `origin`. Returns true if the limit allows it.
   bool open(uint64_t origin) {
-    if (!sessions_.ask(Origin(origin), now_).empty()) return false;
+    if (!sessions_.try_reserve(Origin(origin), now_).empty()) return false;
     open_.insert(++last_);
-    sessions_.answer(Origin(origin), LogIndex(last_));
+    sessions_.finish_reservation(Origin(origin), LogIndex(last_));
     return true;
   }
 
@@ -40,15 +40,15 @@ TEST_F(HeldSessionsTest, SessionsThatHaveEndedMakeRoom) {
   EXPECT_FALSE(open(1));
 }
 
-TEST_F(HeldSessionsTest, RequestsWithoutAnAnswerCount) {
-  for (int i = 0; i < 3; ++i) EXPECT_EQ(sessions_.ask(Origin(1), now_), "");
+TEST_F(HeldSessionsTest, PendingReservationsCountTowardsTheLimit) {
+  for (int i = 0; i < 3; ++i) EXPECT_EQ(sessions_.try_reserve(Origin(1), now_), "");
   EXPECT_FALSE(open(1));
-  sessions_.answer(Origin(1), LogIndex(0));  // no session was opened
+  sessions_.finish_reservation(Origin(1), LogIndex(0));  // no session was opened
   EXPECT_TRUE(open(1));
 }
 
 // HeldSessions must forget ended sessions, or its memory would grow with every client address.
-TEST_F(HeldSessionsTest, ManyAddressesComeAndGo) {
+TEST_F(HeldSessionsTest, EndedSessionsAreForgottenEvenBelowTheLimit) {
   // HeldSessions normally cleans up ended sessions only when a client address reaches its limit.
   // Here, 10,000 addresses each open one session and end it at once, so none reaches the limit. We
   // expect HeldSessions to clean up anyway.

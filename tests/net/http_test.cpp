@@ -95,7 +95,7 @@ class HttpServerTest : public ::testing::Test {
   std::vector<int> clients_;
 };
 
-TEST_F(HttpServerTest, WaitsWhenThereAreNoDescriptorsLeft) {
+TEST_F(HttpServerTest, DoesNotSpinWhenOutOfFileDescriptors) {
 #ifdef TALLY_SANITIZED
   GTEST_SKIP() << "UndefinedBehaviorSanitizer needs a file descriptor to look at an object's type";
 #endif
@@ -128,7 +128,7 @@ TEST_F(HttpServerTest, AnswersSeveralRequestsOnOneConnection) {
   EXPECT_TRUE(answer.ends_with("GET /4  \nclosed")) << answer;
 }
 
-TEST_F(HttpServerTest, AnswersLaterIfTheClientIsStillThere) {
+TEST_F(HttpServerTest, ALateAnswerToAnEvictedClientIsDropped) {
   const int client = connect();
   const std::string question = "GET /later HTTP/1.1\r\n\r\n";
   for (const int each : {client, connect()}) {

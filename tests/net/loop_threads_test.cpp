@@ -16,7 +16,7 @@ namespace {
 
 using std::chrono::milliseconds;
 
-TEST(LoopThreads, KeepsTheLoopOnOneThreadWhileNobodyIsAwayLong) {
+TEST(LoopThreads, TheLoopStaysOnOneThreadDuringShortBlockingCalls) {
   LoopThreads threads(std::chrono::seconds(10));
   std::set<std::thread::id> drivers;
   int turns = 0;
@@ -34,7 +34,7 @@ TEST(LoopThreads, KeepsTheLoopOnOneThreadWhileNobodyIsAwayLong) {
 
 // If the thread that runs the event loop blocks, a second thread must take over. Otherwise, this
 // test hangs.
-TEST(LoopThreads, TheOtherThreadTakesOverFromOneThatStaysAway) {
+TEST(LoopThreads, TheOtherThreadTakesOverDuringALongBlockingCall) {
   constexpr milliseconds kPatience(5);
   LoopThreads threads(kPatience);
   // When the first thread blocks, a second thread takes over the event loop. This counts the
@@ -92,7 +92,7 @@ void wait_for(const std::atomic<bool>& flag) {
 
 // Checks that run() returns only after both threads have finished, even if one is still in a slow
 // call when the event loop ends.
-TEST(LoopThreads, EndsOnlyWhenTheOtherThreadIsBack) {
+TEST(LoopThreads, RunWaitsForABlockedThreadBeforeReturning) {
   LoopThreads threads(milliseconds(2));
   const std::thread::id first = std::this_thread::get_id();
   std::atomic<bool> taken_over = false;  // the second thread runs the loop

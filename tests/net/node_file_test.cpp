@@ -29,8 +29,8 @@ class NodeFileTest : public ::testing::Test {
     EXPECT_FALSE(file.exists());
     EXPECT_EQ(file.create(identity(), "tally", "counter", {1, 2, 3}), "");
     EXPECT_EQ(file.remember_peer(NodeId(3), 0x4711, /*peer_was_added=*/false), "");
-    file.see_peer_batch(0x4711, {70, "proof"});
-    EXPECT_EQ(file.see_batch(5), "");
+    file.record_peer_batch_count(0x4711, {70, "proof"});
+    EXPECT_EQ(file.record_batch_count(5), "");
   }
   ~NodeFileTest() override { std::filesystem::remove_all(directory_); }
 
@@ -57,20 +57,20 @@ class NodeFileTest : public ::testing::Test {
   std::string directory_;
 };
 
-TEST_F(NodeFileTest, WhatWasSavedComesBack) {
+TEST_F(NodeFileTest, SavedFieldsAreLoadedUnchanged) {
   NodeFile file;
   ASSERT_EQ(file.load(directory_), "");
   EXPECT_TRUE(file.exists());
   EXPECT_EQ(file.batch(), 5u);
-  EXPECT_EQ(file.peer_batch(0x4711).number, 70u);
-  EXPECT_EQ(file.peer_batch(0x4711).proof, "proof");
-  EXPECT_EQ(file.peer_batch(0x4712).number, 0u);
+  EXPECT_EQ(file.peer_batch_count(0x4711).number, 70u);
+  EXPECT_EQ(file.peer_batch_count(0x4711).proof, "proof");
+  EXPECT_EQ(file.peer_batch_count(0x4712).number, 0u);
   EXPECT_EQ(file.directory_id(), 0x1234u);
   EXPECT_EQ(file.peer_directory_id(NodeId(3)), 0x4711u);
   EXPECT_EQ(file.peer_directory_id(NodeId(2)), 0u);
 }
 
-TEST_F(NodeFileTest, TellsOneOwnerFromAnother) {
+TEST_F(NodeFileTest, RejectsADifferentNodeClusterOrPeerList) {
   NodeFile file;
   ASSERT_EQ(file.load(directory_), "");
   EXPECT_EQ(file.check(identity(), {1, 2, 3}), "");
@@ -80,7 +80,7 @@ TEST_F(NodeFileTest, TellsOneOwnerFromAnother) {
       tells(file.check(identity(), {1, 2}), "the nodes 1, 2, 3, but --peers lists the nodes 1, 2"));
 }
 
-TEST_F(NodeFileTest, NoByteMayChangeUnnoticed) {
+TEST_F(NodeFileTest, AnyChangedByteOrTruncationIsDetected) {
   const std::string whole = read();
   ASSERT_EQ(load(whole), "");
   for (size_t at = 0; at < whole.size(); ++at) {
@@ -99,39 +99,39 @@ TEST_F(NodeFileTest, NoByteMayChangeUnnoticed) {
   EXPECT_TRUE(tells(error, "Bring it back from any copy of this directory")) << error;
 }
 
-TEST_F(NodeFileTest, TheProgressOfTheLogsIsStoredWhenItIsAskedFor) {
+TEST_F(NodeFileTest, BatchCountsAreSavedOnlyOnRequest) {
   NodeFile file;
   ASSERT_EQ(file.load(directory_), "");
   const std::string before = read();
-  ASSERT_EQ(file.see_batch(9), "");
-  file.see_peer_batch(0x4711, {90, ""});
-  file.see_peer_batch(0x4712, {7, ""});  // this node does not know the directory 0x4712
+  ASSERT_EQ(file.record_batch_count(9), "");
+  file.record_peer_batch_count(0x4711, {90, ""});
+  file.record_peer_batch_count(0x4712, {7, ""});  // this node does not know the directory 0x4712
   EXPECT_EQ(file.batch(), 9u);
   EXPECT_EQ(read(), before);
-  ASSERT_EQ(file.store_batches(), "");
+  ASSERT_EQ(file.store_batch_counts(), "");
   NodeFile again;
   ASSERT_EQ(again.load(directory_), "");
   EXPECT_EQ(again.batch(), 9u);
-  EXPECT_EQ(again.peer_batch(0x4711).number, 90u);
-  EXPECT_EQ(again.peer_batch(0x4712).number, 0u);
+  EXPECT_EQ(again.peer_batch_count(0x4711).number, 90u);
+  EXPECT_EQ(again.peer_batch_count(0x4712).number, 0u);
 }
 
-TEST_F(NodeFileTest, OnlyThisDirectoryCanProveABatchNumber) {
+TEST_F(NodeFileTest, ASignatureIsValidOnlyForItsBatchCountAndDirectory) {
   NodeFile file;
   ASSERT_EQ(file.load(directory_), "");
-  const std::string proof = file.prove_batch(7);
+  const std::string proof = file.sign_batch_count(7);
   NodeFile again;  // the same directory after a restart, or a copy of it
   ASSERT_EQ(again.load(directory_), "");
-  EXPECT_TRUE(again.is_proven(7, proof));
-  EXPECT_FALSE(again.is_proven(8, proof));
-  EXPECT_FALSE(again.is_proven(7, ""));
-  EXPECT_FALSE(again.is_proven(7, proof.substr(0, 1)));
+  EXPECT_TRUE(again.is_valid_proof(7, proof));
+  EXPECT_FALSE(again.is_valid_proof(8, proof));
+  EXPECT_FALSE(again.is_valid_proof(7, ""));
+  EXPECT_FALSE(again.is_valid_proof(7, proof.substr(0, 1)));
   again.remove();
   ASSERT_EQ(again.create(identity(), "tally", "counter", {1, 2, 3}), "");
-  EXPECT_FALSE(again.is_proven(7, proof)) << "each directory has its own key";
+  EXPECT_FALSE(again.is_valid_proof(7, proof)) << "each directory has its own key";
 }
 
-TEST_F(NodeFileTest, AFileWithoutAKeyGetsOne) {
+TEST_F(NodeFileTest, AMissingSigningKeyIsCreatedAndSavedWithBatchCounts) {
   std::string text = read();
   const size_t key = text.find("key: ");
   ASSERT_NE(key, std::string::npos);
@@ -139,24 +139,24 @@ TEST_F(NodeFileTest, AFileWithoutAKeyGetsOne) {
   ASSERT_EQ(load(fmt::format("{}# checksum {:016x}\n", text, name_id(text))), "");
   NodeFile file;
   ASSERT_EQ(file.load(directory_), "");
-  const std::string proof = file.prove_batch(7);
-  EXPECT_TRUE(file.is_proven(9, "made with a lost key"));
+  const std::string proof = file.sign_batch_count(7);
+  EXPECT_TRUE(file.is_valid_proof(9, "made with a lost key"));
   // The file had no signing key, so load() has created one. store_members() must not save this key.
   //
   // A node signs the length of its log and sends it to its peers. They send it back later, so that
   // the node can notice lost entries. A node without a saved key cannot check the signature, so it
   // trusts the peers. Once the new key is saved, the node rejects lengths that were signed before,
-  // and must rely on its own file. So only store_batches(), which updates the length in the file,
-  // may save the key.
+  // and must rely on its own file. So only store_batch_counts(), which updates the length in the
+  // file, may save the key.
   ASSERT_EQ(file.store_members({LogIndex(5), {{.id = NodeId(3), .directory_id = 0x33}}}), "");
   NodeFile again;
   ASSERT_EQ(again.load(directory_), "");
-  EXPECT_TRUE(again.is_proven(9, "made with a lost key"));
-  ASSERT_EQ(file.store_batches(), "");
+  EXPECT_TRUE(again.is_valid_proof(9, "made with a lost key"));
+  ASSERT_EQ(file.store_batch_counts(), "");
   NodeFile last;
   ASSERT_EQ(last.load(directory_), "");
-  EXPECT_TRUE(last.is_proven(7, proof));
-  EXPECT_FALSE(last.is_proven(9, "made with a lost key"));
+  EXPECT_TRUE(last.is_valid_proof(7, proof));
+  EXPECT_FALSE(last.is_valid_proof(9, "made with a lost key"));
 }
 
 // After losing its log, a node receives the old entries again, including outdated lists of members.
@@ -189,7 +189,7 @@ TEST_F(NodeFileTest, ANewNodeAcceptsEveryPeerUntilItIsAMember) {
 
 // Delete the line that says "this node has written a log" from the NODE file. Loading must fail, or
 // a lost log could go unnoticed.
-TEST_F(NodeFileTest, TheLogCannotBeMadeNotToHaveBegun) {
+TEST_F(NodeFileTest, LoadingFailsIfTheBatchCountLineIsDeleted) {
   std::string text = read();
   // This line says that the node has written at least 5 batches to its log.
   const std::string began = "batch: 5\n";
@@ -199,26 +199,26 @@ TEST_F(NodeFileTest, TheLogCannotBeMadeNotToHaveBegun) {
 
 // `tallyctl unsafe-recover` removes all members of a group except one survivor. The survivor must
 // never accept the removed nodes again.
-TEST_F(NodeFileTest, ANodeThatWasLeftBehindIsRecognisedByItsDirectory) {
+TEST_F(NodeFileTest, ANodeRemovedByUnsafeRecoverIsRefusedByDirectoryId) {
   const Member self{.id = NodeId(1), .directory_id = 0x1234};
   const Member added{.id = NodeId(3), .directory_id = 0x4712};
   NodeFile file;
   ASSERT_EQ(file.load(directory_), "");
-  EXPECT_FALSE(file.has_left(0x4711));
-  ASSERT_EQ(file.leave_others(self, {}), "");
+  EXPECT_FALSE(file.was_left_behind(0x4711));
+  ASSERT_EQ(file.become_sole_member(self, {}), "");
   EXPECT_EQ(file.members().members, std::vector<Member>{self});
   ASSERT_EQ(file.store_members({LogIndex(9), {self, added}}), "");
   NodeFile again;
   ASSERT_EQ(again.load(directory_), "");
-  EXPECT_TRUE(again.has_left(0x4711));
-  EXPECT_FALSE(again.has_left(0x4712));
+  EXPECT_TRUE(again.was_left_behind(0x4711));
+  EXPECT_FALSE(again.was_left_behind(0x4712));
   // Node 3 was removed, and a new node 3 was added. They differ only in the id of their data
   // directory. The new node (0x4712) must be accepted, and the old one (0x4711) refused.
   EXPECT_TRUE(again.accepts(NodeId(3), 0x4712, /*peer_was_added=*/true));
   EXPECT_FALSE(again.accepts(NodeId(3), 0x4711, /*peer_was_added=*/false));
 }
 
-TEST_F(NodeFileTest, AnotherFormatIsNamed) {
+TEST_F(NodeFileTest, AnUnsupportedFormatVersionIsReported) {
   const std::string error = load("version: 2 cluster: \"tally\" node_id: 1");
   EXPECT_TRUE(tells(error, "format 2, this program reads 4; run the release that wrote it"))
       << error;

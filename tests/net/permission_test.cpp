@@ -36,7 +36,7 @@ std::string row(Permission permission) {
                      fmt::join(native, ", "), fmt::join(redis, ", "));
 }
 
-TEST(Permission, TheTableInTheReadmeIsTrue) {
+TEST(Permission, TheTableInTheReadmeMatchesTheCode) {
   std::ifstream file(TALLY_SOURCE_DIR "/net/README.md");
   const std::string text((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());
   for (const Permission permission :

@@ -21,7 +21,7 @@ std::string translate(std::string_view method, std::string_view address,
   if (!query.empty()) query.remove_prefix(1);
   std::string text;
   const int code =
-      record_request_of({.method = method, .path = path, .query = query, .body = body}, text);
+      to_record_request({.method = method, .path = path, .query = query, .body = body}, text);
   EXPECT_FALSE(text.empty());
   return code == 200 ? text : std::to_string(code);
 }
@@ -65,7 +65,7 @@ TEST(RecordsServer, RefusesInvalidRequests) {
 
 // The server builds a command from parts of the URL, such as the name of the table. A client must
 // not be able to inject further words into this command, for example with an encoded space (%20).
-TEST(RecordsServer, DoesNotLetClientsAddWords) {
+TEST(RecordsServer, RefusesCommandInjectionThroughTheUrl) {
   for (const char* address :
        {"/v1/tables/t%20b/records/a", "/v1/tables/t/records/a%20x=y", "/v1/tables/t/records/a@1",
         "/v1/tables/t/records/%7b%7d", "/v1/tables/t/records?selector=a%7d%20x=y%20%7b",

@@ -172,7 +172,7 @@ class RedisTest : public testing::Test, protected RedisOwner {
   std::vector<int> fds_;
 };
 
-TEST_F(RedisTest, CountersAnswerAsInRedis) {
+TEST_F(RedisTest, CounterCommandsReplyLikeRedis) {
   EXPECT_EQ(ask("INCR hits"), ":1\r\n");
   EXPECT_EQ(ask("incrby hits 41"), ":42\r\n");
   EXPECT_EQ(ask("DECR hits"), ":41\r\n");
@@ -183,7 +183,7 @@ TEST_F(RedisTest, CountersAnswerAsInRedis) {
   EXPECT_EQ(ask("EXISTS hits nothing hits"), ":2\r\n");
 }
 
-TEST_F(RedisTest, ErrorsAreInRedisWords) {
+TEST_F(RedisTest, ErrorMessagesMatchThoseOfRedis) {
   EXPECT_EQ(ask("INCRBY hits 9223372036854775807"), ":9223372036854775807\r\n");
   EXPECT_EQ(ask("INCR hits"), "-ERR increment or decrement would overflow\r\n");
   EXPECT_EQ(ask("INCRBY hits 9223372036854775808"),
@@ -201,7 +201,7 @@ TEST_F(RedisTest, ErrorsAreInRedisWords) {
   EXPECT_EQ(ask("HELLO 4"), "-NOPROTO unsupported protocol version\r\n");
 }
 
-TEST_F(RedisTest, WhatIsNoCounterIsRefusedAndNeverEmulated) {
+TEST_F(RedisTest, NonCounterCommandsAreRefusedAsUnsupported) {
   for (const char* line :
        {"SET a 1", "del a", "EXPIRE a 1", "WATCH a", "INCRBYFLOAT a 0.5", "SCAN 0", "KEYS *"}) {
     const std::string answer = ask(line);
@@ -212,7 +212,7 @@ TEST_F(RedisTest, WhatIsNoCounterIsRefusedAndNeverEmulated) {
   EXPECT_EQ(state_.applied_index(), LogIndex(0));
 }
 
-TEST_F(RedisTest, NamesAreText) {
+TEST_F(RedisTest, EmptyNonUtf8OrOverlongCounterNamesAreRefused) {
   const int fd = connect();
   for (const std::string& name : {""s, "\xFF"s, std::string(256, 'x')}) {
     for (const std::string verb : {"INCR", "GET", "MGET"}) {
@@ -228,7 +228,7 @@ TEST_F(RedisTest, NamesAreText) {
   EXPECT_EQ(state_.applied_index(), LogIndex(0));
 }
 
-TEST_F(RedisTest, Resp3IsAskedForByHello) {
+TEST_F(RedisTest, HelloSwitchesTheConnectionToResp3) {
   EXPECT_EQ(ask("HELLO 3 AUTH default x SETNAME me").substr(0, 4), "%7\r\n");
   EXPECT_EQ(ask("GET nothing"), "_\r\n");
   EXPECT_EQ(ask("CLIENT GETNAME"), "$2\r\nme\r\n");
@@ -238,7 +238,7 @@ TEST_F(RedisTest, Resp3IsAskedForByHello) {
   EXPECT_EQ(ask("HELLO 2").substr(0, 5), "*14\r\n");
 }
 
-TEST_F(RedisTest, WhatRepliesTellIsWellFormed) {
+TEST_F(RedisTest, CommandInfoAndPingGiveWellFormedReplies) {
   for (const char* line :
        {"COMMAND", "COMMAND DOCS", "COMMAND INFO incr nothing", "COMMAND LIST"}) {
     EXPECT_EQ(ask(line).front(), '*') << line;
@@ -252,7 +252,7 @@ TEST_F(RedisTest, WhatRepliesTellIsWellFormed) {
   EXPECT_EQ(ask("PING \"\\r\\n\""), "$2\r\n\r\n\r\n");
 }
 
-TEST_F(RedisTest, IncrementsOfAPipelineAreUnderWayTogether) {
+TEST_F(RedisTest, PipelinedIncrementsShareOneRequest) {
   const int fd = connect();
   say(fd, "INCR a\r\nINCR a\r\nINCR b\r\nMGET a\r\nINCR a\r\nPING\r\n");
   step();
@@ -312,7 +312,7 @@ TEST_F(RedisTest, ATransactionIsOneRequest) {
   EXPECT_EQ(ask("EXEC"), "-ERR EXEC without MULTI\r\n");
 }
 
-TEST_F(RedisTest, ACommandThatCannotBeQueuedSpoilsTheTransaction) {
+TEST_F(RedisTest, ACommandThatCannotBeQueuedAbortsTheTransaction) {
   for (const char* wrong : {"SET a 1", "INCR", "WATCH a", "TALLY.OPEN", "AUTH a b", "HELLO 3",
                             "SELECT 0", "CLIENT SETNAME a", "nonsense"}) {
     EXPECT_EQ(ask("MULTI"), "+OK\r\n");
@@ -401,7 +401,7 @@ TEST_F(RedisTest, ATransactionThatIsTooLongIsRefusedAsAWhole) {
   EXPECT_EQ(counters_in(state_).value("a"), 0);
 }
 
-TEST_F(RedisTest, AnUnknownOutcomeIsThatOfAllCommandsSentTogether) {
+TEST_F(RedisTest, AnUnknownOutcomeAppliesToAllIncrementsOfARequest) {
   ask("INCR a");
   const int fd = fds_.front();
   say(fd, "INCR a\r\nGET a\r\nINCR a\r\n");
@@ -474,7 +474,7 @@ TEST_F(RedisTest, ASharedRequestHasALimitedSize) {
   EXPECT_EQ(counters_in(state_).value(name), 101);
 }
 
-TEST_F(RedisTest, ARefusedNewCounterDoesNotSpoilTheIncrementsOfOtherClients) {
+TEST_F(RedisTest, ARefusedNewCounterDoesNotAffectOtherClients) {
   ask("INCR a");
   const int creates = crowd_says(1, "INCR a\r\nINCR new\r\n").front();
   const std::vector<int> crowd = crowd_says(30, "INCR a\r\n");
@@ -486,7 +486,7 @@ TEST_F(RedisTest, ARefusedNewCounterDoesNotSpoilTheIncrementsOfOtherClients) {
   for (const int fd : crowd) EXPECT_EQ(heard(fd).substr(0, 1), ":");
 }
 
-TEST_F(RedisTest, AFollowerCombinesNothingAndShedsWhatDoesNotFitIntoItsSessions) {
+TEST_F(RedisTest, AFollowerDoesNotMergeRequestsAndShedsTheExcess) {
   config_.limits.waiting_count_max = 120;  // enough for one session with 63 requests
   leads_ = false;
   start();
@@ -529,7 +529,7 @@ TEST_F(RedisTest, RepliesKeepTheOrderOfCommands) {
   EXPECT_EQ(heard(fd), ":2\r\n:1\r\n");
 }
 
-TEST_F(RedisTest, APartOfACommandWaitsForTheRest) {
+TEST_F(RedisTest, ACommandMayArriveOneByteAtATime) {
   const int fd = connect();
   const std::string bytes = "*2\r\n$4\r\nINCR\r\n$4\r\nhits\r\nPING\r\n";
   for (const char byte : bytes) {
@@ -540,7 +540,7 @@ TEST_F(RedisTest, APartOfACommandWaitsForTheRest) {
   EXPECT_EQ(heard(fd), ":1\r\n+PONG\r\n");
 }
 
-TEST_F(RedisTest, AProtocolErrorIsAnsweredAfterWhatCameBeforeAndEndsTheConnection) {
+TEST_F(RedisTest, AProtocolErrorClosesTheConnectionAfterEarlierReplies) {
   const int fd = connect();
   say(fd, "INCR a\r\n*1\r\n:5\r\nINCR a\r\n");
   serve();
@@ -549,7 +549,7 @@ TEST_F(RedisTest, AProtocolErrorIsAnsweredAfterWhatCameBeforeAndEndsTheConnectio
   EXPECT_EQ(server_->counts().connections, 0u);
 }
 
-TEST_F(RedisTest, OneQuestionServesAllReadsThatWait) {
+TEST_F(RedisTest, WaitingReadsShareOneReadIndexRequest) {
   ask("INCR a");
   const int first = connect();
   const int second = connect();
@@ -563,7 +563,7 @@ TEST_F(RedisTest, OneQuestionServesAllReadsThatWait) {
   EXPECT_EQ(heard(second), "$1\r\n1\r\n");
 }
 
-TEST_F(RedisTest, AReadIsNotServedByAnIndexOlderThanItself) {
+TEST_F(RedisTest, AReadDoesNotReuseAnEarlierReadIndexRequest) {
   ask("INCR a");
   const int fd = connect();
   say(fd, "GET a\r\n");
@@ -577,7 +577,7 @@ TEST_F(RedisTest, AReadIsNotServedByAnIndexOlderThanItself) {
   EXPECT_EQ(heard(fd), "$1\r\n1\r\n");
 }
 
-TEST_F(RedisTest, AReadWaitsUntilTheStateIsThere) {
+TEST_F(RedisTest, AReadWaitsUntilItsReadIndexIsApplied) {
   ask("INCR a");
   const int fd = connect();
   say(fd, "GET a\r\n");
@@ -591,7 +591,7 @@ TEST_F(RedisTest, AReadWaitsUntilTheStateIsThere) {
   EXPECT_EQ(heard(fd), "$1\r\n1\r\n");
 }
 
-TEST_F(RedisTest, AReadWithoutALeaderFailsInTime) {
+TEST_F(RedisTest, AReadWithoutALeaderFailsAfterTheTimeout) {
   const int fd = connect();
   say(fd, "GET a\r\nPING\r\n");
   step();
@@ -612,7 +612,7 @@ TEST_F(RedisTest, AReadWithoutAMajorityFailsAtOnce) {
   EXPECT_EQ(heard(fd).substr(0, 25), "-CLUSTERDOWN NOT_APPLIED ");
 }
 
-TEST_F(RedisTest, AnUnknownOutcomeIsRepeatedByTheSameIdAndExecutesOnce) {
+TEST_F(RedisTest, ARequestWithUnknownOutcomeIsRetriedAndAppliedOnce) {
   ask("INCR a");
   const int fd = fds_.front();
   say(fd, "INCR a\r\n");
@@ -626,7 +626,7 @@ TEST_F(RedisTest, AnUnknownOutcomeIsRepeatedByTheSameIdAndExecutesOnce) {
   EXPECT_EQ(counters_in(state_).value("a"), 2);
 }
 
-TEST_F(RedisTest, AFullSessionTableIsSaid) {
+TEST_F(RedisTest, AFullSessionTableIsReportedAfterTheTimeout) {
   const int fd = connect();
   say(fd, "INCR a\r\n");
   step();
@@ -637,7 +637,7 @@ TEST_F(RedisTest, AFullSessionTableIsSaid) {
   EXPECT_EQ(heard(fd).find("-TRYAGAIN NOT_APPLIED there are too many sessions"), 0u);
 }
 
-TEST_F(RedisTest, OnlyWhatWasCertainlyNotAppliedMayBeRetriedByLibraries) {
+TEST_F(RedisTest, TimeoutErrorsDistinguishNotAppliedFromUnknown) {
   ask("INCR a");
   const int fd = fds_.front();
   say(fd, "INCR a\r\n");
@@ -657,7 +657,7 @@ TEST_F(RedisTest, OnlyWhatWasCertainlyNotAppliedMayBeRetriedByLibraries) {
   EXPECT_FALSE(is_closed(fd));
 }
 
-TEST_F(RedisTest, NewLimitsHoldForWhatBeginsThen) {
+TEST_F(RedisTest, ChangedLimitsApplyToNewRequests) {
   ask("INCR a");
   server_->set_limits({.request_timeout = std::chrono::milliseconds(200), .waiting_count_max = 1});
   const int fd = fds_.front();
@@ -693,7 +693,7 @@ TEST_F(RedisTest, WithoutForwardingClientsAreSentToTheLeader) {
   EXPECT_EQ(counters_in(state_).value("foo"), 1);
 }
 
-TEST_F(RedisTest, ASessionOfTheClientsOwnExecutesOnce) {
+TEST_F(RedisTest, ARequestInAnExplicitSessionIsExecutedOnce) {
   const std::string session = open_session();
   const std::string once = "TALLY.INCRBY a 5 SESSION " + session + " SEQ 1 FIRST 1";
   EXPECT_EQ(ask(once), ":5\r\n");
@@ -732,7 +732,7 @@ TEST_F(RedisTest, ASessionIdIsLongAndCannotBeGuessed) {
 // The server sends all INCR commands through one session, and numbers them 1, 2, 3, and so on. If
 // an attacker could send number 2 first, the real number 2 would be dropped as a duplicate. So the
 // attacker's commands must be refused.
-TEST_F(RedisTest, AStrangerCannotMakeIncrementsVanish) {
+TEST_F(RedisTest, AForgedSessionIdCannotSuppressIncrements) {
   EXPECT_EQ(ask("INCR orders"), ":1\r\n");
   // The attacker can guess the session's number, but not its secret.
   for (int sequence = 2; sequence < 64; ++sequence) {
@@ -761,7 +761,7 @@ TEST_F(RedisTest, AFollowerSaysWhyASequenceNumberIsWrong) {
   }
 }
 
-TEST_F(RedisTest, ANewCounterWithoutRoomDoesNotSpoilAPipeline) {
+TEST_F(RedisTest, ARefusedNewCounterDoesNotFailTheRestOfAPipeline) {
   config_.limits.record_count_max = 10;
   start();
   for (int i = 0; i < 9; ++i) ask("INCR c" + std::to_string(i));
@@ -777,7 +777,7 @@ TEST_F(RedisTest, ANewCounterWithoutRoomDoesNotSpoilAPipeline) {
   EXPECT_EQ(heard(fd), ":2\r\n$1\r\n2\r\n");
 }
 
-TEST_F(RedisTest, AKeyCountsOnce) {
+TEST_F(RedisTest, AnIncrementWithAnIdempotencyKeyIsAppliedOnce) {
   EXPECT_EQ(ask("TALLY.INCRBY stock 5 ONCE order-1"), ":5\r\n");
   EXPECT_EQ(ask("tally.incrby stock 5 once order-1 for 7d"), ":5\r\n");
   EXPECT_EQ(ask("TALLY.INCRBY sold 5 ONCE order-1"), ":5\r\n") << "another counter";
@@ -795,14 +795,14 @@ TEST_F(RedisTest, AKeyCountsOnce) {
   EXPECT_EQ(counters_in(state_).value("stock"), 15);
 }
 
-TEST_F(RedisTest, ClientsLeaveTheServerTheSessionsThatItNeeds) {
+TEST_F(RedisTest, ClientsCannotUseUpSessionsReservedForTheServer) {
   limits_.session_count_max = 10;
   for (int i = 0; i < 9; ++i) open_session();
   EXPECT_EQ(ask("TALLY.OPEN").substr(0, 45), "-TRYAGAIN NOT_APPLIED there are too many sess");
   EXPECT_EQ(ask("INCR a"), ":1\r\n");
 }
 
-TEST_F(RedisTest, WhenNoIncrementCanUseANewKeyAnOutcomeCanStillBeAsked) {
+TEST_F(RedisTest, TheOutcomeCommandWorksWhenNewKeysAreRefused) {
   limits_.key_count_max = 20;
   for (int i = 0; i < 19; ++i) ask("TALLY.INCRBY a 1 ONCE key-" + std::to_string(i));
   EXPECT_EQ(ask("TALLY.INCRBY a 1 ONCE lost").substr(0, 22), "-TRYAGAIN NOT_APPLIED ");
@@ -810,7 +810,7 @@ TEST_F(RedisTest, WhenNoIncrementCanUseANewKeyAnOutcomeCanStillBeAsked) {
   EXPECT_EQ(counters_in(state_).value("a"), 19);
 }
 
-TEST_F(RedisTest, AnOutcomeIsFinal) {
+TEST_F(RedisTest, TheOutcomeCommandReportsARequestsFinalResult) {
   EXPECT_EQ(ask("TALLY.INCRBY a 5 ONCE k"), ":5\r\n");
   ask("TALLY.INCRBY a 5 ONCE l MAX 5");
   ask("INCR a");
@@ -845,7 +845,7 @@ TEST_F(RedisTest, AnOutcomeIsFinal) {
 // A client asks whether an earlier increment was applied, and the cluster fails to answer. The
 // client must be told "unknown". "Not applied" would be misleading, because only the question has
 // failed, and the increment may have succeeded.
-TEST_F(RedisTest, AnUnansweredQuestionSaysNothingAboutTheIncrement) {
+TEST_F(RedisTest, AFailedOutcomeCommandRepliesUnknown) {
   ask("INCR a");
   const int fd = connect();
   say(fd, "TALLY.OUTCOME a ONCE k\r\n");
@@ -856,7 +856,7 @@ TEST_F(RedisTest, AnUnansweredQuestionSaysNothingAboutTheIncrement) {
   EXPECT_EQ(heard(fd).substr(0, 9), "-UNKNOWN ");
 }
 
-TEST_F(RedisTest, TooManyAtOnceAreShed) {
+TEST_F(RedisTest, RequestsBeyondTheWaitingLimitAreShed) {
   config_.limits.waiting_count_max = 100;
   start();
   ask("INCR a");
@@ -907,7 +907,7 @@ TEST_F(RedisTest, ALongPipelineIsServedInParts) {
   EXPECT_EQ(replies, wanted);
 }
 
-TEST_F(RedisTest, WhoGoesAwayDoesNotUndoWhatIsUnderWay) {
+TEST_F(RedisTest, ADisconnectDoesNotCancelIncrementsInFlight) {
   ask("INCR a");
   const int fd = connect();
   say(fd, "INCR a\r\nINCR a\r\n");
@@ -922,7 +922,7 @@ TEST_F(RedisTest, WhoGoesAwayDoesNotUndoWhatIsUnderWay) {
   EXPECT_EQ(ask("GET a"), "$1\r\n3\r\n") << "and its place serves others";
 }
 
-TEST_F(RedisTest, WhoOnlyHalfClosesIsAnswered) {
+TEST_F(RedisTest, AHalfClosedConnectionStillGetsItsReplies) {
   const int fd = connect();
   say(fd, "INCR a\r\nGET a\r\n");
   shutdown(fd, SHUT_WR);
@@ -938,7 +938,7 @@ TEST_F(RedisTest, InputThatIsTooLongForOneReadIsExecutedCompletely) {
   EXPECT_EQ(heard(fd), ":1\r\n");
 }
 
-TEST_F(RedisTest, QuitIsAnsweredAndNothingBehindItExecuted) {
+TEST_F(RedisTest, QuitIsAnsweredAndLaterCommandsAreIgnored) {
   const int fd = connect();
   say(fd, "QUIT\r\nINCR a\r\n");
   serve();
@@ -947,7 +947,7 @@ TEST_F(RedisTest, QuitIsAnsweredAndNothingBehindItExecuted) {
   EXPECT_EQ(counters_in(state_).value("a"), 0);
 }
 
-TEST_F(RedisTest, WhoSendsAWholePipelineBeforeReadingGetsAllReplies) {
+TEST_F(RedisTest, AClientMaySendAHugePipelineBeforeReadingReplies) {
   const int fd = connect(/*buffer_bytes=*/4096);
   std::string bytes;
   std::string wanted;
@@ -964,7 +964,7 @@ TEST_F(RedisTest, WhoSendsAWholePipelineBeforeReadingGetsAllReplies) {
   EXPECT_TRUE(replies == wanted) << replies.size() << " of " << wanted.size() << " bytes";
 }
 
-TEST_F(RedisTest, WithTooManyUnreadRepliesTheRestIsNotExecuted) {
+TEST_F(RedisTest, AClientWithTooManyUnreadRepliesIsCutOff) {
   config_.unread_bytes_max = size_t{1} << 20;
   start();
   const int fd = connect(/*buffer_bytes=*/4096);
@@ -983,7 +983,7 @@ TEST_F(RedisTest, WithTooManyUnreadRepliesTheRestIsNotExecuted) {
   EXPECT_EQ(replies.find('\n', end), replies.size() - 1) << "and nothing follows";
 }
 
-TEST_F(RedisTest, WhoHoldsMostMemoryIsCutOffFirst) {
+TEST_F(RedisTest, TheClientUsingTheMostMemoryIsCutOffFirst) {
   config_.held_bytes_max = 100'000;
   start();
   const int small = connect(/*buffer_bytes=*/4096);
@@ -1002,19 +1002,19 @@ TEST_F(RedisTest, WhoHoldsMostMemoryIsCutOffFirst) {
   EXPECT_FALSE(is_closed(small));
 }
 
-TEST_F(RedisTest, WhoNeitherReadsNorSendsIsCutOff) {
+TEST_F(RedisTest, AnIdleClientWithUnreadRepliesTimesOut) {
   const int fd = connect(/*buffer_bytes=*/4096);
   for (int i = 0; i < 1000; ++i) say_all(fd, "ECHO " + std::string(1000, 'x') + "\r\n");
-  skipped_ += config_.unread_max / 2;
+  skipped_ += config_.unread_timeout / 2;
   step();
   EXPECT_EQ(server_->counts().connections, 1u);
-  skipped_ += config_.unread_max;
+  skipped_ += config_.unread_timeout;
   step();
   EXPECT_EQ(server_->counts().connections, 0u);
   EXPECT_EQ(server_->counts().cut_off, 1u);
 }
 
-TEST_F(RedisTest, WhoReadsLateGetsEverything) {
+TEST_F(RedisTest, ASlowReaderReceivesAllReplies) {
   const int fd = connect(/*buffer_bytes=*/4096);
   std::string command;
   put_array(command, 2);
@@ -1044,7 +1044,7 @@ TEST_F(RedisTest, ConnectionsAreLimited) {
   EXPECT_EQ(server_->counts().refused_connections, 1u);
 }
 
-TEST_F(RedisTest, WithUsersEveryoneMustSayWhoTheyAre) {
+TEST_F(RedisTest, AUsersFileEnforcesAuthenticationAndPermissions) {
   // The SHA-256 hashes of the passwords "secret" and "other".
   const std::string secret = "#2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b";
   const std::string other = "#d9298a10d1b0735837dc4bd85dac641b0f3cef27a47e5d53a54f2f3f5b2fcffa";
@@ -1082,7 +1082,7 @@ TEST_F(RedisTest, WithUsersEveryoneMustSayWhoTheyAre) {
   EXPECT_TRUE(is_closed(fds_.front())) << "the password has changed";
 }
 
-TEST_F(RedisTest, WhoSpeaksHttpIsClosed) {
+TEST_F(RedisTest, AnHttpRequestClosesTheConnection) {
   const int fd = connect();
   say(fd, "POST / HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\nINCR a\r\n");
   serve();

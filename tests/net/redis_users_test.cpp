@@ -41,7 +41,7 @@ TEST(RedisUsers, AUserHasPasswordsAndAPermission) {
   EXPECT_EQ(users.user_without_password(), nullptr);
 }
 
-TEST(RedisUsers, WhatRedisWritesIsUnderstood) {
+TEST(RedisUsers, AnAclFileWrittenByRedisIsAccepted) {
   RedisUsers users;
   ASSERT_EQ(users.parse("user default on nopass sanitize-payload ~* &* +@all\n"
                         "user shop on sanitize-payload " +
@@ -68,14 +68,14 @@ TEST(RedisUsers, ErrorsNameTheLineAndKeepThePresentUsers) {
   EXPECT_EQ(users.load("."), ". is a directory, not a file");
 }
 
-TEST(RedisUsers, AUserThatWasChangedIsNotTheSame) {
+TEST(RedisUsers, FindIdenticalFindsOnlyUnchangedUsers) {
   RedisUsers users;
   ASSERT_EQ(users.parse("user a on " + kSecret + "\nuser b on " + kSecret, "users"), "");
   const RedisUser a = *users.authenticate("a", "secret");
   const RedisUser b = *users.authenticate("b", "secret");
   ASSERT_EQ(users.parse("user b on " + kSecret + "\nuser a on " + kOther, "users"), "");
-  EXPECT_EQ(users.same(a), nullptr);
-  EXPECT_NE(users.same(b), nullptr);
+  EXPECT_EQ(users.find_identical(a), nullptr);
+  EXPECT_NE(users.find_identical(b), nullptr);
 }
 
 }  // namespace

@@ -35,7 +35,7 @@ void take(std::string& bytes, const RespLimits& limits, Seen& seen) {
         seen.commands.emplace_back(command.arguments.begin(), command.arguments.end());
         bytes.erase(0, command.consumed);
         break;
-      case RespStatus::kNeedMore: EXPECT_GT(command.need, bytes.size()); return;
+      case RespStatus::kNeedMore: EXPECT_GT(command.bytes_needed, bytes.size()); return;
       case RespStatus::kError: seen.error = command.error; break;
     }
   }
@@ -85,7 +85,7 @@ TEST(Resp, ALineOfWordsIsACommand) {
   EXPECT_THAT(words_of("*-1\r\n"), IsEmpty());
 }
 
-TEST(Resp, ErrorsAreInRedisWords) {
+TEST(Resp, ErrorMessagesMatchThoseOfRedis) {
   EXPECT_EQ(error_of("*x\r\n"), "Protocol error: invalid multibulk length");
   EXPECT_EQ(error_of("*16385\r\n"), "Protocol error: invalid multibulk length");
   EXPECT_EQ(error_of("*01\r\n"), "Protocol error: invalid multibulk length");
@@ -102,7 +102,7 @@ TEST(Resp, ErrorsAreInRedisWords) {
   EXPECT_EQ(see(std::string(4095, 'a')).left, 4095u);
 }
 
-TEST(Resp, LimitsHoldBeforeTheBytesAreThere) {
+TEST(Resp, LimitsAreEnforcedBeforeThePayloadArrives) {
   const RespLimits limits{.argument_count_max = 3,
                           .argument_bytes_max = 10,
                           .command_bytes_max = 30,
@@ -116,10 +116,10 @@ TEST(Resp, LimitsHoldBeforeTheBytesAreThere) {
   EXPECT_EQ(error_of("a b c d\n", limits), "Protocol error: too big inline request");
 }
 
-TEST(Resp, AnUnfinishedArgumentSaysHowMuchIsMissing) {
+TEST(Resp, AnIncompleteCommandReportsTheBytesNeeded) {
   RespCommand command;
   EXPECT_EQ(parse_command("*1\r\n$100\r\nabc", kLimits, command), RespStatus::kNeedMore);
-  EXPECT_EQ(command.need, 4u + 6u + 100u + 2u);
+  EXPECT_EQ(command.bytes_needed, 4u + 6u + 100u + 2u);
 }
 
 RC_GTEST_PROP(Resp, AnySplitOfTheBytesGivesTheSameCommands, ()) {
@@ -137,25 +137,26 @@ RC_GTEST_PROP(Resp, AnySplitOfTheBytesGivesTheSameCommands, ()) {
 
   Seen split;
   std::string held;
-  size_t need = 0;
+  size_t bytes_needed = 0;
   while (!bytes.empty() && split.error.empty()) {
     const size_t count = *rc::gen::inRange<size_t>(1, 9);
     held += bytes.substr(0, count);
     bytes.erase(0, std::min(count, bytes.size()));
     // As the real server does, call the parser again only when all the bytes that it has asked for
-    // (`need`) have arrived.
-    if (held.size() < need) continue;
+    // (`bytes_needed`) have arrived.
+    if (held.size() < bytes_needed) continue;
     take(held, kLimits, split);
     RespCommand command;
     const bool more = !held.empty() && split.error.empty();
-    need =
-        more && parse_command(held, kLimits, command) == RespStatus::kNeedMore ? command.need : 0;
+    bytes_needed = more && parse_command(held, kLimits, command) == RespStatus::kNeedMore
+                       ? command.bytes_needed
+                       : 0;
   }
   RC_ASSERT(split.commands == whole.commands);
   RC_ASSERT(split.error == whole.error);
 }
 
-RC_GTEST_PROP(Resp, WhatIsEncodedIsReadAgain, (const Words& words)) {
+RC_GTEST_PROP(Resp, AnEncodedCommandIsParsedBackUnchanged, (const Words& words)) {
   RC_PRE(words.size() <= kLimits.argument_count_max);
   const Seen seen = see(encoded(words));
   RC_ASSERT(seen.commands == std::vector<Words>{words});
@@ -173,7 +174,7 @@ TEST(Resp, IntegersAreStrict) {
   }
 }
 
-TEST(Resp, RepliesOfBothVersions) {
+TEST(Resp, RepliesAreEncodedForResp2AndResp3) {
   std::string out;
   put_simple(out, "OK");
   put_error(out, "ERR a\r\nb");
@@ -190,7 +191,7 @@ TEST(Resp, RepliesOfBothVersions) {
             "*2\r\n*6\r\n%3\r\n");
 }
 
-TEST(Resp, SlotsAreThoseOfRedisCluster) {
+TEST(Resp, HashSlotsMatchRedisCluster) {
   EXPECT_EQ(key_slot("123456789"), 0x31C3);
   EXPECT_EQ(key_slot("foo"), 12182);
   EXPECT_EQ(key_slot("{foo}bar"), 12182);

@@ -43,7 +43,7 @@ struct End {
     const ssize_t result = stream.receive(fd, bytes_max, bytes);
     if (result > 0) received += bytes;
     if (result > 0 || (result < 0 && errno == EAGAIN)) return true;
-    if (error.empty()) error = stream.why_ended(result, "recv");
+    if (error.empty()) error = stream.close_reason(result, "recv");
     return false;
   }
 
@@ -78,12 +78,12 @@ void connect(End& client, End& server, uint64_t wanted_node) {
   complete_handshake(client, server);
 }
 
-TEST(Tls, ManyBytesArriveWholeAlthoughTheSocketTakesFewAtATime) {
+TEST(Tls, ALargeTransferArrivesIntactDespiteAFullSocket) {
   End client("good/client");
   End server("good/node1", NodeId(1));
   connect(client, server, 1);
-  ASSERT_FALSE(client.stream.is_shaking_hands()) << client.error << server.error;
-  ASSERT_FALSE(server.stream.is_shaking_hands()) << client.error << server.error;
+  ASSERT_FALSE(client.stream.is_handshaking()) << client.error << server.error;
+  ASSERT_FALSE(server.stream.is_handshaking()) << client.error << server.error;
   EXPECT_EQ(server.stream.identity()->permission, Permission::kCount);
   EXPECT_EQ(client.stream.identity()->node, NodeId(1));
 
@@ -107,7 +107,7 @@ TEST(Tls, ManyBytesArriveWholeAlthoughTheSocketTakesFewAtATime) {
   EXPECT_TRUE(server.received == text);
 }
 
-TEST(Tls, WhatArrivesWithTheEndOfTheStreamIsNotLost) {
+TEST(Tls, DataSentJustBeforeShutdownIsNotLost) {
   End client("good/client");
   End server("good/node1");
   connect(client, server, 1);
@@ -151,7 +151,7 @@ TEST(Tls, ACertificateOfAnotherNodeOrAuthorityIsRefused) {
     End client(client_name);
     End server(server_name);
     connect(client, server, wanted_node);
-    EXPECT_EQ(client.stream.trouble(), TlsTrouble::kCertificate) << client.error;
+    EXPECT_EQ(client.stream.tls_failure(), TlsFailure::kCertificate) << client.error;
     EXPECT_EQ(server.received, "");
     return client.error;
   };
@@ -167,7 +167,7 @@ TEST(Tls, ACertificateOfAnotherNodeOrAuthorityIsRefused) {
   EXPECT_THAT(error_of("mixed", "good/node2", 2), HasSubstr("refuses the certificate of this"));
 }
 
-TEST(Tls, AnEndThatSpeaksNoTlsIsNamedAsSuch) {
+TEST(Tls, APeerThatClosesWithoutAHandshakeIsReported) {
   End client("good/client");
   int ends[2];
   ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
@@ -176,10 +176,10 @@ TEST(Tls, AnEndThatSpeaksNoTlsIsNamedAsSuch) {
   EXPECT_TRUE(client.receive());
   close(ends[1]);
   EXPECT_FALSE(client.receive());
-  EXPECT_EQ(client.stream.trouble(), TlsTrouble::kNoHandshake);
+  EXPECT_EQ(client.stream.tls_failure(), TlsFailure::kNoHandshake);
 }
 
-TEST(Tls, HandshakesWaitWhenTheyHaveTakenTheirTime) {
+TEST(Tls, HandshakesArePostponedWhenTheTimeBudgetIsUsedUp) {
   End client("good/client");
   End server("good/node1");
   open(client, server, 1);
@@ -193,7 +193,7 @@ TEST(Tls, HandshakesWaitWhenTheyHaveTakenTheirTime) {
   pollfd readable{.fd = server.fd, .events = POLLIN, .revents = 0};
   EXPECT_EQ(poll(&readable, 1, 0), 1);
   complete_handshake(client, server);
-  EXPECT_FALSE(client.stream.is_shaking_hands()) << client.error << server.error;
+  EXPECT_FALSE(client.stream.is_handshaking()) << client.error << server.error;
 }
 
 TEST(Tls, OtherNodesDoNotWaitForTheHandshakesOfStrangers) {
@@ -235,7 +235,7 @@ TEST(Tls, AClientCannotChooseAnExpensiveKeyExchange) {
   close(ends[0]);
 }
 
-TEST(Tls, WhoMakesTlsAnswerAndDoesNotReadIsCutOff) {
+TEST(Tls, AClientThatNeverReadsKeyUpdateRepliesIsCutOff) {
   End client("good/client");
   End server("good/node1");
   int ends[2];
@@ -262,7 +262,7 @@ TEST(Tls, WhoMakesTlsAnswerAndDoesNotReadIsCutOff) {
   close(ends[0]);
 }
 
-TEST(TlsCredentials, AFileThatCannotBeUsedIsNamed) {
+TEST(TlsCredentials, LoadExplainsWhyACertificateOrKeyIsUnusable) {
   const auto error_of = [](const std::string& name, NodeId self = kNoNode) {
     return TlsCredentials(certificates().path(name), "tally", self).load();
   };
@@ -288,7 +288,7 @@ TEST(TlsCredentials, AFileThatCannotBeUsedIsNamed) {
   EXPECT_THAT(error_of("broken"), HasSubstr("broken/tls.key: not the private key of"));
 }
 
-TEST(TlsCredentials, AnErrorAtAReloadChangesNothing) {
+TEST(TlsCredentials, AFailedReloadKeepsTheOldCredentials) {
   certificates().copy("good/node1", "reloaded");
   End client("good/client");
   End server("reloaded");
@@ -296,7 +296,7 @@ TEST(TlsCredentials, AnErrorAtAReloadChangesNothing) {
   std::filesystem::rename(key, key + ".away");
   EXPECT_THAT(server.credentials.load(), HasSubstr("tls.key: No such file"));
   connect(client, server, 1);
-  EXPECT_FALSE(client.stream.is_shaking_hands()) << client.error << server.error;
+  EXPECT_FALSE(client.stream.is_handshaking()) << client.error << server.error;
 }
 
 }  // namespace

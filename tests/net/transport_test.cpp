@@ -301,7 +301,7 @@ TEST_F(TransportTest, NodesWithCertificatesReachEachOther) {
   EXPECT_TRUE(one.credentials().has_handshake_time(Origin(INADDR_LOOPBACK)));
 }
 
-TEST_F(TransportTest, NodesOfTwoReleasesKnowWhatBothUnderstand) {
+TEST_F(TransportTest, NodesOfTwoReleasesAgreeOnTheOlderWireVersion) {
   TestNode one(loop_, 1, {}, kWireVersion);
   TestNode two(loop_, 2, {}, kWireVersion + 1);
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
@@ -313,7 +313,7 @@ TEST_F(TransportTest, NodesOfTwoReleasesKnowWhatBothUnderstand) {
 
 // In the following tests, an attacker has taken over the computer of node 3.
 
-TEST_F(TransportTest, AFalseReportDoesNotSeparateHonestNodes) {
+TEST_F(TransportTest, AForgedMemberListDoesNotSeparateHonestNodes) {
   TestNode one(loop_, 1, {}, kWireVersion, 3);
   Visitor liar(loop_, "", 3);
   liar.report(UINT64_MAX, {{.id = NodeId(2), .directory_id = 99, .address = address_of(9)}});
@@ -324,7 +324,7 @@ TEST_F(TransportTest, AFalseReportDoesNotSeparateHonestNodes) {
 }
 
 // A peer that lies about a new member must not be able to keep that member from connecting.
-TEST_F(TransportTest, FalseReportsKeepNoNewMemberOut) {
+TEST_F(TransportTest, AForgedMemberListCannotLockOutANewMember) {
   // Node 4 has just joined the cluster. Two peers will tell node 1 about it, but one of them lies.
   // This is the list that the honest peer sends.
   const std::vector<Member> real = {{.id = NodeId(4), .directory_id = 4, .address = address_of(4)}};
@@ -404,8 +404,8 @@ TEST_F(TransportTest, AnOlderCopyOfADataDirectoryIsNoticed) {
   TestNode one(loop_, 1, {});
   TestNode two(loop_, 2, {});
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
-  one.transport().tell_progress(70);
-  run({&one, &two}, [&] { return two.file().peer_batch(1).number == 70; });
+  one.transport().broadcast_log_progress(70);
+  run({&one, &two}, [&] { return two.file().peer_batch_count(1).number == 70; });
   // Simulate restoring an old backup: after the restart, node 1's log has 0 batches instead of 70.
   one.restart();
   EXPECT_EQ(one.file().batch(), 0u);
@@ -473,7 +473,7 @@ TEST_F(TransportTest, TheStatusSaysWhyAPeerIsRefused) {
   EXPECT_THAT(one.peer().refused_because(), HasSubstr("tallyctl members replace 2 2=HOST:PORT"));
 }
 
-TEST_F(TransportTest, ANodeWithoutTlsIsReachedOnlyWhileThatIsAllowed) {
+TEST_F(TransportTest, ANodeWithoutTlsConnectsOnlyIfPlaintextIsAllowed) {
   {
     TestNode one(loop_, 1, {.certificate = "good/node1", .allows_plain = true});
     TestNode two(loop_, 2, {});
@@ -514,7 +514,7 @@ TEST_F(TransportTest, ACertificateProvesWhoConnects) {
   EXPECT_THAT(refusal("", 2), HasSubstr("only connections with TLS are accepted"));
 }
 
-TEST_F(TransportTest, ACertificateSaysWhatItsOwnerMayDo) {
+TEST_F(TransportTest, AnAdminCommandRequiresAnAdminCertificate) {
   TestNode node(loop_, 1, {"good/node1"});
   for (const auto& [certificate, accepted] :
        {std::pair{"good/client", false}, {"good/admin", true}}) {

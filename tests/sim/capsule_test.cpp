@@ -63,20 +63,20 @@ RunResult run_of(const Capsule& capsule) {
 }
 
 ReplayOutcome replay(const Capsule& capsule, const RunResult& result) {
-  Parting parting;
-  return judge_replay(capsule, result, parting);
+  Divergence divergence;
+  return judge_replay(capsule, result, divergence);
 }
 
 TEST(Capsule, ReproducesEventForEvent) {
   const Capsule capsule = read_back(capsule_of(spec_of(kFailing)));
-  Parting parting;
-  EXPECT_EQ(judge_replay(capsule, run_of(capsule), parting), ReplayOutcome::kReproduced);
-  EXPECT_TRUE(parting.same);
+  Divergence divergence;
+  EXPECT_EQ(judge_replay(capsule, run_of(capsule), divergence), ReplayOutcome::kReproduced);
+  EXPECT_TRUE(divergence.same);
   EXPECT_EQ(fingerprint(capsule), "hang: the event budget is spent");
   EXPECT_GT(capsule.checkpoint_size(), 10);
 }
 
-TEST(Capsule, OfASwarmSeedDrawsNothingOfTheSwarm) {
+TEST(Capsule, StoresTheParametersAndFaultsOfARandomRunExplicitly) {
   for (uint64_t seed = 1; seed <= effort(8); ++seed) {
     RunSpec drawn;
     ASSERT_EQ(make_run_spec(swarm_scenario(), seed, {}, drawn), "");
@@ -89,7 +89,7 @@ TEST(Capsule, OfASwarmSeedDrawsNothingOfTheSwarm) {
   }
 }
 
-TEST(Capsule, SurvivesFieldsOfTheFuture) {
+TEST(Capsule, UnknownFieldsAreIgnored) {
   std::string text = capsule_text(capsule_of(spec_of(kFailing)));
   text += "novelty { of: 3 kind: FANCY }\nstatistic: 12.5\n";
   Capsule capsule;
@@ -97,25 +97,26 @@ TEST(Capsule, SurvivesFieldsOfTheFuture) {
   EXPECT_EQ(replay(capsule, run_of(capsule)), ReplayOutcome::kReproduced);
 }
 
-TEST(Capsule, ReproducesAlsoWhenTheRunIsAnotherOne) {
+TEST(Capsule, TheSameFailureCountsAsReproducedEvenIfEventsDiffer) {
   Capsule capsule = capsule_of(spec_of(kFailing));
   capsule.clear_marks();
   *capsule.mutable_checkpoint(3) = "0123456789abcdef";
-  for (int i = 4; i < capsule.checkpoint_size(); ++i)
+  for (int i = 4; i < capsule.checkpoint_size(); ++i) {
     *capsule.mutable_checkpoint(i) = "f00f00f00f00f00f";
-  Parting parting;
-  EXPECT_EQ(judge_replay(capsule, run_of(capsule), parting), ReplayOutcome::kReproduced);
-  EXPECT_EQ(parting.first, 3 * Digest::kCheckpointInterval + 1);
-  EXPECT_EQ(parting.last, 4 * Digest::kCheckpointInterval);
+  }
+  Divergence divergence;
+  EXPECT_EQ(judge_replay(capsule, run_of(capsule), divergence), ReplayOutcome::kReproduced);
+  EXPECT_EQ(divergence.first, 3 * Digest::kCheckpointInterval + 1);
+  EXPECT_EQ(divergence.last, 4 * Digest::kCheckpointInterval);
 }
 
-TEST(Capsule, IsGoneWhenTheRunEndsOkAndWasTheSameUntilTheFirstFault) {
+TEST(Capsule, TheFailureIsGoneIfAMatchingReplayPasses) {
   Capsule capsule = capsule_of(spec_of(kFailing));
   capsule.mutable_scenario()->mutable_params()->set_event_count_max(1'000'000);
   EXPECT_EQ(replay(capsule, run_of(capsule)), ReplayOutcome::kGone);
 }
 
-TEST(Capsule, HasDivergedWhenTheRunWasAnotherOneBeforeTheFirstFault) {
+TEST(Capsule, APassingReplayThatDiffersBeforeAnyFaultHasDiverged) {
   Capsule capsule = capsule_of(spec_of(kFailing));
   capsule.mutable_scenario()->mutable_params()->set_event_count_max(1'000'000);
   capsule.mutable_scenario()->mutable_params()->mutable_raft()->set_heartbeat_ms(11);
@@ -138,21 +139,21 @@ Capsule parted_at(Capsule capsule, uint64_t event) {
   return capsule;
 }
 
-TEST(Capsule, TellsTheVeryEventInWhichRunsPart) {
+TEST(Capsule, FindsTheExactEventAtWhichAReplayDiverges) {
   const Capsule whole = capsule_of(spec_of(kFailing));
   const RunResult result = run_of(whole);
   ASSERT_EQ(whole.checkpoint_interval(), 64);
   ASSERT_EQ(whole.marks_size(), (whole.events() + 1 + 63) / 64) << "each event, and the end";
   for (const uint64_t event : {1u, 2u, 64u, 65u, 128u, 1000u, 1999u, 2000u}) {
-    Parting parting;
+    Divergence divergence;
     const Capsule capsule = read_back(parted_at(whole, event));
-    EXPECT_EQ(judge_replay(capsule, result, parting), ReplayOutcome::kReproduced);
-    EXPECT_EQ(parting.first, event);
-    EXPECT_EQ(parting.last, event);
+    EXPECT_EQ(judge_replay(capsule, result, divergence), ReplayOutcome::kReproduced);
+    EXPECT_EQ(divergence.first, event);
+    EXPECT_EQ(divergence.last, event);
   }
 }
 
-TEST(Capsule, IsGoneOnlyWhenTheRunWasTheSameUpToTheFirstFault) {
+TEST(Capsule, AFailureIsGoneOnlyIfRunsMatchThroughTheFirstFault) {
   Capsule whole = capsule_of(spec_of(kFailing));
   whole.mutable_scenario()->mutable_params()->set_event_count_max(1'000'000);
   const RunResult result = run_of(whole);
@@ -177,7 +178,7 @@ TEST(Capsule, IsGoneOnlyWhenTheRunWasTheSameUpToTheFirstFault) {
   EXPECT_EQ(replay(old, result), ReplayOutcome::kGone);
 }
 
-TEST(Capsule, HasDivergedWhenTheRunFailsOtherwise) {
+TEST(Capsule, AReplayThatFailsDifferentlyHasDiverged) {
   Capsule capsule = capsule_of(spec_of(kFailing));
   capsule.set_clause("another promise");
   EXPECT_EQ(replay(capsule, run_of(capsule)), ReplayOutcome::kDiverged);
@@ -190,35 +191,37 @@ DigestTrail trail(uint64_t interval, std::vector<uint64_t> checkpoints, uint64_t
   return {interval, std::move(checkpoints), events, end, {}};
 }
 
-TEST(Parting, IsFoundBetweenTwoCheckpoints) {
+TEST(Divergence, IsFoundBetweenTwoCheckpoints) {
   const DigestTrail a = trail(64, {1, 2, 3, 4, 5}, 330, 9);
   for (size_t different = 0; different < 5; ++different) {
     DigestTrail b = a;
     for (size_t i = different; i < 5; ++i) b.checkpoints[i] += 100;
-    b.end = 10;
-    const Parting parting = find_parting(a, b);
-    EXPECT_FALSE(parting.same);
-    EXPECT_EQ(parting.first, different * 64 + 1);
-    EXPECT_EQ(parting.last, (different + 1) * 64);
+    b.final_digest = 10;
+    const Divergence divergence = find_divergence(a, b);
+    EXPECT_FALSE(divergence.same);
+    EXPECT_EQ(divergence.first, different * 64 + 1);
+    EXPECT_EQ(divergence.last, (different + 1) * 64);
   }
 }
 
-TEST(Parting, IsAfterTheLastCheckpointWhenOnlyTheEndsDiffer) {
-  const Parting parting = find_parting(trail(64, {1, 2}, 150, 9), trail(64, {1, 2}, 170, 8));
-  EXPECT_EQ(parting.first, 129u);
-  EXPECT_EQ(parting.last, 151u);
+TEST(Divergence, IsAfterTheLastCheckpointWhenOnlyTheEndsDiffer) {
+  const Divergence divergence =
+      find_divergence(trail(64, {1, 2}, 150, 9), trail(64, {1, 2}, 170, 8));
+  EXPECT_EQ(divergence.first, 129u);
+  EXPECT_EQ(divergence.last, 151u);
 }
 
-TEST(Parting, OfEqualRunsIsNone) {
-  EXPECT_TRUE(find_parting(trail(64, {1, 2}, 150, 9), trail(64, {1, 2}, 150, 9)).same);
-  EXPECT_TRUE(find_parting(trail(128, {2}, 150, 9), trail(64, {1, 2}, 150, 9)).same);
-  EXPECT_TRUE(find_parting(trail(0, {}, 15, 9), trail(0, {}, 15, 9)).same);
+TEST(Divergence, EqualRunsDoNotDiverge) {
+  EXPECT_TRUE(find_divergence(trail(64, {1, 2}, 150, 9), trail(64, {1, 2}, 150, 9)).same);
+  EXPECT_TRUE(find_divergence(trail(128, {2}, 150, 9), trail(64, {1, 2}, 150, 9)).same);
+  EXPECT_TRUE(find_divergence(trail(0, {}, 15, 9), trail(0, {}, 15, 9)).same);
 }
 
-TEST(Parting, ComparesCheckpointsOfDifferentIntervals) {
-  const Parting parting = find_parting(trail(128, {2, 5}, 300, 9), trail(64, {1, 2, 3, 4}, 300, 9));
-  EXPECT_EQ(parting.first, 129u);
-  EXPECT_EQ(parting.last, 256u);
+TEST(Divergence, ComparesCheckpointsOfDifferentIntervals) {
+  const Divergence divergence =
+      find_divergence(trail(128, {2, 5}, 300, 9), trail(64, {1, 2, 3, 4}, 300, 9));
+  EXPECT_EQ(divergence.first, 129u);
+  EXPECT_EQ(divergence.last, 256u);
 }
 
 // ---- error messages for invalid capsules
@@ -232,7 +235,7 @@ bool starts_with(const std::string& text, const std::string& start) {
   return text.rfind(start, 0) == 0;
 }
 
-TEST(CapsuleText, OfAFutureVersionIsRefusedInPlace) {
+TEST(CapsuleText, ANewerFormatVersionIsRejectedWithLineAndColumn) {
   const std::string error = error_of("# a comment\nformat_version: 3\nscenario { }\n");
   EXPECT_TRUE(starts_with(error, "file.capsule:2:1: format_version is 3")) << error;
   // A newer format may have a syntax that this program does not know. Even then, the error message
@@ -262,7 +265,7 @@ TEST(CapsuleText, ErrorsNameTheLineAndTheColumn) {
   EXPECT_NE(error_of("format_version: 1 verdict: 'ok'").find("scenario"), std::string::npos);
 }
 
-TEST(CapsuleText, IsToldFromAScenario) {
+TEST(CapsuleText, CanBeDistinguishedFromAScenario) {
   EXPECT_TRUE(looks_like_capsule("# comment\n\n  format_version: 1\n"));
   EXPECT_TRUE(looks_like_capsule("commit: 'abc'\n")) << "and its version is missing";
   EXPECT_TRUE(looks_like_capsule("scenario {\n"));

@@ -36,7 +36,7 @@ TEST(ChildRunner, RecordsARunAndRepeatsItFromTheRecord) {
   EXPECT_EQ(runner.run(spec).digest(), sim::run(spec).digest);
 }
 
-TEST(ChildRunner, GoesOnAfterARunHasEndedItsProcess) {
+TEST(ChildRunner, KeepsWorkingAfterARunKillsTheChildProcess) {
   ChildRunner runner(60 * kSecondNs);
   sim::RunSpec broken = random_run(1);
   broken.params.mutable_raft()->set_heartbeat_ms(0);

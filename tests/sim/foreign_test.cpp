@@ -125,10 +125,10 @@ TEST_F(ForeignSystem, NodesThatAgreePass) {
   EXPECT_EQ(
       verdict([](Puppet& node) { node.act_count < 5 ? node.follow(1, 2) : node.follow(2, 3); }),
       "ok");
-  EXPECT_EQ(result_.safety_leader, NodeId(2));
+  EXPECT_EQ(result_.leader_at_safety_end, NodeId(2));
 }
 
-TEST_F(ForeignSystem, NodesNeedNotTellTheirStatus) {
+TEST_F(ForeignSystem, NodesNeedNotReportTheirStatus) {
   EXPECT_EQ(verdict([](Puppet&) {}), "ok");
 }
 
@@ -157,7 +157,7 @@ TEST_F(ForeignSystem, ANodeMustBeAbleToStart) {
   EXPECT_EQ(verdict([](Puppet& node) { node.env.stop(); }), "recovery refuses its own directory");
 }
 
-TEST_F(ForeignSystem, DifferentCountersAfterTheSameEntry) {
+TEST_F(ForeignSystem, DifferentCountersAfterTheSameEntryAreReported) {
   Counters empty;
   Counters other;
   std::string reply;
@@ -268,13 +268,14 @@ TEST_F(ForeignSystem, TheSimulatorChoosesASuccessorIfTheScenarioNamesNone) {
   EXPECT_EQ(successor, NodeId(1));
 }
 
-TEST_F(ForeignSystem, AScenarioCanAimAtMessagesByTheirNames) {
+TEST_F(ForeignSystem, AFaultCanSelectMessagesByName) {
   std::set<std::string> received;
   const auto act = [&](Puppet& node) {
     if (node.id() == 2) received = node.received;
     if (node.id() != 1 || node.act_count != 5) return;
-    for (const char* name : {"Prepare", "Accept", "HEARTBEAT"})
+    for (const char* name : {"Prepare", "Accept", "HEARTBEAT"}) {
       node.env.send(NodeId(2), {name, name});
+    }
   };
   const std::string lose = "fault { kind: MESSAGES trigger { at_ms: 0 } effect: LOSE ";
   EXPECT_EQ(verdict(act, lose + "message_name: 'Prepare' }"), "ok");
@@ -305,7 +306,7 @@ TEST_F(ForeignSystem, AFaultCanWaitForAnElectionAndTheReportShowsIt) {
   EXPECT_THAT(page, HasSubstr("words of the node"));
 }
 
-TEST_F(ForeignSystem, RunsContainOnlyWhatTheSystemPromisesToSurvive) {
+TEST_F(ForeignSystem, RunsContainOnlyFaultsThatTheSystemSupports) {
   EXPECT_THAT(prepare(nullptr, "fault { kind: WIPE trigger { at_ms: 0 } target { node: 1 } }"),
               HasSubstr("WIPE, which this system does not promise to survive"));
   for (uint64_t seed = 1; seed <= 100; ++seed) {
@@ -315,7 +316,7 @@ TEST_F(ForeignSystem, RunsContainOnlyWhatTheSystemPromisesToSurvive) {
       EXPECT_TRUE(Puppets(nullptr).survives(fault.kind())) << fault_text(fault);
       if (!fault.trigger().when().has_note()) continue;
       EXPECT_THAT(kGeneralNotes,
-                  testing::Contains(note_named(fault.trigger().when().note().name())));
+                  testing::Contains(parse_note_kind(fault.trigger().when().note().name())));
     }
   }
   ASSERT_EQ(make_run_spec(swarm_scenario(), 1, {"network.loss_ppm=9"}, spec_), "");

@@ -7,7 +7,7 @@
 namespace tally::sim {
 namespace {
 
-TEST(SimulatedGroups, SurviveRandomFaultsAndRepeatThemselves) {
+TEST(SimulatedGroups, SurviveRandomFaultsAndAreDeterministic) {
   uint64_t answered = 0;
   for (uint64_t seed = 1; seed <= 15; ++seed) {
     RunSpec spec;
@@ -22,7 +22,7 @@ TEST(SimulatedGroups, SurviveRandomFaultsAndRepeatThemselves) {
   EXPECT_GT(answered, 1000u);
 }
 
-TEST(SimulatedGroups, NeedCounters) {
+TEST(SimulatedGroups, CannotBeCombinedWithTheRecordsWorkload) {
   RunSpec spec;
   EXPECT_NE(make_run_spec(swarm_scenario(), 1, {"groups=2", "workload.records=true"}, spec), "");
 }

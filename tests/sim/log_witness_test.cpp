@@ -39,9 +39,9 @@ class LogWitnessTest : public ::testing::Test {
                                   .key_count_max = 100,
                                   .command = bytes})});
   }
-  void saw(const OperationId& id, const std::string& request, const Ending& ending) {
+  void saw(const OperationId& id, const std::string& request, const OperationResult& result) {
     const bool get = request.find(' ') == std::string::npos;
-    workload_.record(id, operation(request, get), ending);
+    workload_.record(id, operation(request, get), result);
   }
   // Runs the checker on everything that the test has recorded. Returns "" if all is well, or a
   // message such as "a command was executed twice".
@@ -82,7 +82,7 @@ TEST_F(LogWitnessTest, NoticesAWrongReply) {
   EXPECT_EQ(broken(), "an answer differs from that of the model");
 }
 
-TEST_F(LogWitnessTest, NoticesAnOldRead) {
+TEST_F(LogWitnessTest, NoticesAStaleRead) {
   commit(first_, "put k a", 1);
   saw(first_, "put k a", {Status::kOk, 10, 30, LogIndex(1), "-"});
   saw(second_, "k", {Status::kOk, 31, 40, LogIndex(0), "-"});
@@ -113,7 +113,7 @@ TEST_F(LogWitnessTest, NoticesAnAnswerThatTheLogDoesNotContain) {
   EXPECT_EQ(broken(), "an answered command is not in the log");
 }
 
-TEST_F(LogWitnessTest, NoticesAReadOfWhatIsNotCommitted) {
+TEST_F(LogWitnessTest, NoticesAReadOfAnUncommittedEntry) {
   saw(first_, "k", {Status::kOk, 10, 30, LogIndex(1), "-"});
   EXPECT_EQ(broken(), "an answer comes from behind the end of the log");
 }

@@ -100,7 +100,7 @@ class Actor {
   Actor& campaigns(uint64_t voter) {
     times_out();
     receive(voter, VoteReply{.term = raft().term() + 1, .pre_vote = true, .granted = true});
-    while (host().node().durable_number() < host().node().last_output().persist_number) {
+    while (host().node().durable_persist_number() < host().node().last_output().persist_number) {
       next_event();
     }
     return *this;
@@ -214,7 +214,7 @@ class OraclesTest : public ::testing::Test {
     std::string bytes;
     append_hard_state_record(hard_state, bytes);
     for (const Entry& one : entries) append_entry_record(one, bytes);
-    judge_.on_media(node - 1, bytes);
+    judge_.on_disk_synced(node - 1, bytes);
   }
   void quorum_media(uint64_t term, const std::vector<Entry>& entries) {
     media(1, {Term(term), kNoNode}, entries);
@@ -280,7 +280,7 @@ AppendReply acknowledgement(uint64_t term, uint64_t match) {
 
 // ---- reads: an old leader must not answer reads after a newer leader has committed an entry
 
-TEST_F(OraclesTest, ALeaseThatIsUsedAfterANewerLeaderHasCommitted) {
+TEST_F(OraclesTest, ALeaseReadAfterANewerLeaderCommitsIsReported) {
   Actor leader(1, /*lease_ms=*/200);
   step(leader.leads(3));
   const Entry first = leader.raft().log().at(LogIndex(1));
@@ -297,7 +297,7 @@ TEST_F(OraclesTest, ALeaseThatIsUsedAfterANewerLeaderHasCommitted) {
 
 // ---- election safety: at most one leader per term, and one vote per node and term
 
-TEST_F(OraclesTest, TwoLeadersInOneTerm) {
+TEST_F(OraclesTest, TwoLeadersInOneTermAreReported) {
   step(Actor(1).leads(3));
   expect_silent();
   step(Actor(2).leads(3));
@@ -310,7 +310,7 @@ TEST_F(OraclesTest, LeadersOfDifferentTermsAreFine) {
   expect_silent();
 }
 
-TEST_F(OraclesTest, TwoVotesOfOneNodeInOneTerm) {
+TEST_F(OraclesTest, VotingForTwoCandidatesInOneTermIsReported) {
   const Actor voter(1);
   media(1, {Term(1), NodeId(2)});
   send(voter, 2, vote(1));
@@ -320,7 +320,7 @@ TEST_F(OraclesTest, TwoVotesOfOneNodeInOneTerm) {
   expect_fires("election safety", "two votes of one node in one term");
 }
 
-TEST_F(OraclesTest, ACandidacyThatNobodyNoticedEndsWithTheDisk) {
+TEST_F(OraclesTest, AWipedCandidateMayVoteAgainIfNoPeerSawItsTerm) {
   media(1, {Term(3), NodeId(1)});
   media(3, {Term(2), kNoNode});
   campaign(1, 3);
@@ -330,7 +330,7 @@ TEST_F(OraclesTest, ACandidacyThatNobodyNoticedEndsWithTheDisk) {
   expect_silent();
 }
 
-TEST_F(OraclesTest, ACandidacyThatAnotherNodeNoticedStillCountsWithoutTheDisk) {
+TEST_F(OraclesTest, AWipedCandidateMayNotVoteAgainIfAPeerSawItsTerm) {
   media(1, {Term(3), NodeId(1)});
   media(3, {Term(3), kNoNode});
   campaign(1, 3);
@@ -340,7 +340,7 @@ TEST_F(OraclesTest, ACandidacyThatAnotherNodeNoticedStillCountsWithoutTheDisk) {
   expect_fires("election safety", "two votes of one node in one term");
 }
 
-TEST_F(OraclesTest, AVoteForAnotherNodeStillCountsWithoutTheDisk) {
+TEST_F(OraclesTest, AVoteForAnotherNodeStillCountsAfterADiskWipe) {
   media(1, {Term(3), NodeId(3)});
   send(Actor(1), 3, vote(3));
   start(Actor(1).is_wiped());
@@ -349,7 +349,7 @@ TEST_F(OraclesTest, AVoteForAnotherNodeStillCountsWithoutTheDisk) {
   expect_fires("election safety", "two votes of one node in one term");
 }
 
-TEST_F(OraclesTest, AVoteForItselfCounts) {
+TEST_F(OraclesTest, ACandidateMayNotAlsoVoteForAnotherNode) {
   const Actor voter(1);
   media(1, {Term(1), NodeId(1)});
   grants_pre_vote(3, 1, 1);
@@ -363,7 +363,7 @@ TEST_F(OraclesTest, AVoteForItselfCounts) {
   expect_fires("election safety", "two votes of one node in one term");
 }
 
-TEST_F(OraclesTest, VotesAreRememberedOverARestart) {
+TEST_F(OraclesTest, ASecondVoteInATermIsReportedEvenAfterARestart) {
   const Actor voter(1);
   media(1, {Term(1), NodeId(2)});
   send(voter, 2, vote(1));
@@ -382,7 +382,7 @@ TEST_F(OraclesTest, VotesInDifferentTermsAreFine) {
   expect_silent();
 }
 
-TEST_F(OraclesTest, AVoteOfANewNodeDoesNotCountForTheOldOne) {
+TEST_F(OraclesTest, AReplacementNodesVoteDoesNotCountForTheOldNode) {
   media(1, {Term(1), NodeId(1)});
   media(3, {Term(1), NodeId(1)});
   judge_.on_new_disk(Actor(3).host());
@@ -402,7 +402,7 @@ TEST_F(OraclesTest, AVoteFromBeforeTheDiskWasLostStillCountsForTheOldNode) {
 
 // Only members of the group may begin an election. In this test, node 3 begins one before it has
 // joined. The simulator must report this.
-TEST_F(OraclesTest, ANodeWithoutAVoteBeginsAnElection) {
+TEST_F(OraclesTest, AnElectionStartedByANonVoterIsReported) {
   Params params = calm_params();
   params.set_spares(1);
   judge_ = TallyOracles(params);
@@ -412,7 +412,7 @@ TEST_F(OraclesTest, ANodeWithoutAVoteBeginsAnElection) {
 
 // A replacement node that was properly added as a voter may start an election. The simulator must
 // not report this as a bug.
-TEST_F(OraclesTest, ANodeThatHasReplacedALostOneUsesItsOwnVote) {
+TEST_F(OraclesTest, AReplacementNodeMayCampaignOnceItIsAVoter) {
   Actor replaced(3);
   step(replaced.is_replaced());
   step(replaced.times_out());
@@ -421,7 +421,7 @@ TEST_F(OraclesTest, ANodeThatHasReplacedALostOneUsesItsOwnVote) {
 
 // Checks that the simulator catches this bug: a replacement node starts an election, although it is
 // not a voter yet.
-TEST_F(OraclesTest, ANodeUsesTheVoteOfTheLostNodeThatItHasReplaced) {
+TEST_F(OraclesTest, AReplacementNodeMayNotCampaignBeforeItIsAVoter) {
   // Replace node 3, and let the new node start an election before it has become a voter.
   step(Actor(3).is_replaced().times_out());
   expect_fires("members", "a node without a vote begins an election");
@@ -429,21 +429,21 @@ TEST_F(OraclesTest, ANodeUsesTheVoteOfTheLostNodeThatItHasReplaced) {
 
 // ---- log matching: if two logs have the same entry, all entries before it are equal, too
 
-TEST_F(OraclesTest, SameIndexAndTermWithAnotherContent) {
+TEST_F(OraclesTest, DifferentEntriesWithTheSameIndexAndTermAreReported) {
   step(Actor(1).takes(3, 1, {entry(1, 1, 10)}));
   expect_silent();
   step(Actor(2).takes(3, 1, {entry(1, 1, 20)}));
   expect_fires("log matching", "same index and term, different past");
 }
 
-TEST_F(OraclesTest, SameIndexAndTermWithAnotherPast) {
+TEST_F(OraclesTest, LogsThatDifferBeforeAMatchingEntryAreReported) {
   step(Actor(1).takes(3, 3, {entry(1, 1), entry(2, 3)}));
   expect_silent();
   step(Actor(2).takes(3, 3, {entry(1, 2), entry(2, 3)}));
   expect_fires("log matching", "same index and term, different past");
 }
 
-TEST_F(OraclesTest, EqualLogsAndDifferentTermsAreFine) {
+TEST_F(OraclesTest, LogsMayDifferAtAnIndexIfTheTermsDiffer) {
   step(Actor(1).takes(3, 2, {entry(1, 1), entry(2, 1)}));
   step(Actor(2).takes(3, 2, {entry(1, 1), entry(2, 2)}));
   step(Actor(3).takes(1, 2, {entry(1, 1), entry(2, 1)}));
@@ -452,7 +452,7 @@ TEST_F(OraclesTest, EqualLogsAndDifferentTermsAreFine) {
 
 // ---- leader completeness: a new leader has every committed entry
 
-TEST_F(OraclesTest, ALeaderWithoutACommittedEntry) {
+TEST_F(OraclesTest, ALeaderThatLacksACommittedEntryIsReported) {
   quorum_media(1, {entry(1, 1)});
   step(Actor(1).takes(2, 1, {entry(1, 1)}, 1));
   expect_silent();
@@ -471,7 +471,7 @@ TEST_F(OraclesTest, ALeaderWithAllCommittedEntriesIsFine) {
 
 // ---- leader append-only: a leader never replaces entries in its own log
 
-TEST_F(OraclesTest, ALeaderReplacesAnEntry) {
+TEST_F(OraclesTest, ALeaderThatOverwritesItsOwnLogIsReported) {
   Actor first(1);
   step(first.leads(3));
   step(first.appends_one());
@@ -493,7 +493,7 @@ TEST_F(OraclesTest, AFollowerMayReplaceEntries) {
 
 // ---- state machine safety: all nodes commit and apply the same entries
 
-TEST_F(OraclesTest, TwoEntriesCommittedAtOneIndex) {
+TEST_F(OraclesTest, TwoEntriesCommittedAtOneIndexAreReported) {
   quorum_media(1, {entry(1, 1)});
   step(Actor(1).takes(2, 1, {entry(1, 1)}, 1));
   expect_silent();
@@ -508,7 +508,7 @@ TEST_F(OraclesTest, TheSameEntryCommittedByAllIsFine) {
   EXPECT_EQ(judge_.committed_index(), LogIndex(1));
 }
 
-TEST_F(OraclesTest, CommittedBeyondTheLog) {
+TEST_F(OraclesTest, ACommitIndexPastTheEndOfTheLogIsReported) {
   // The simulator must report a node that commits past the end of its log. To fake this, we never
   // tell the simulator that the node has received entry 1.
   quorum_media(1, {entry(1, 1)});
@@ -518,7 +518,7 @@ TEST_F(OraclesTest, CommittedBeyondTheLog) {
 
 // ---- The check named "monotone": terms, commit indexes and applied indexes never decrease
 
-TEST_F(OraclesTest, ATermGoesBack) {
+TEST_F(OraclesTest, ADecreasingTermIsReported) {
   step(Actor(1).hears(2, 5, 0, 0, 0));
   step(Actor(1).hears(2, 6, 0, 0, 0));
   expect_silent();
@@ -526,7 +526,7 @@ TEST_F(OraclesTest, ATermGoesBack) {
   expect_fires("monotone", "a term went back");
 }
 
-TEST_F(OraclesTest, AVoteChangesWithinItsTerm) {
+TEST_F(OraclesTest, AVoteThatChangesWithinATermIsReported) {
   step(Actor(1).votes_for(2, 1));
   step(Actor(1).votes_for(2, 1));
   expect_silent();
@@ -534,7 +534,7 @@ TEST_F(OraclesTest, AVoteChangesWithinItsTerm) {
   expect_fires("monotone", "a vote changed within its term");
 }
 
-TEST_F(OraclesTest, ACommitIndexGoesBack) {
+TEST_F(OraclesTest, ADecreasingCommitIndexIsReported) {
   const std::vector<Entry> entries = {entry(1, 1), entry(2, 1)};
   quorum_media(1, entries);
   step(Actor(1).takes(2, 1, entries, 1));
@@ -546,20 +546,20 @@ TEST_F(OraclesTest, ACommitIndexGoesBack) {
 
 // ---- durability: a node stores data durably before it tells other nodes about it
 
-TEST_F(OraclesTest, ACommitWithoutAQuorumOfMedia) {
+TEST_F(OraclesTest, ACommittedEntryMustBeDurableOnAQuorum) {
   media(1, {Term(1), kNoNode}, {entry(1, 1)});
   step(Actor(1).takes(2, 1, {entry(1, 1)}, 1));
   expect_fires("durability", "a committed entry is not on the media of a quorum");
 }
 
-TEST_F(OraclesTest, MediaWithAnotherTermDoNotCount) {
+TEST_F(OraclesTest, AStoredEntryOfAnotherTermDoesNotCountForACommit) {
   media(1, {Term(2), kNoNode}, {entry(1, 2)});
   media(2, {Term(1), kNoNode}, {entry(1, 1)});
   step(Actor(1).takes(2, 2, {entry(1, 2)}, 1));
   expect_fires("durability", "a committed entry is not on the media of a quorum");
 }
 
-TEST_F(OraclesTest, AnAcknowledgementOfWhatIsNotOnTheMedia) {
+TEST_F(OraclesTest, AcknowledgingAnEntryThatIsNotDurableIsReported) {
   Actor follower(1);
   media(1, {Term(1), kNoNode}, {entry(1, 1)});
   step(follower.takes(2, 1, {entry(1, 1), entry(2, 1)}));
@@ -570,7 +570,7 @@ TEST_F(OraclesTest, AnAcknowledgementOfWhatIsNotOnTheMedia) {
   expect_fires("durability", "an acknowledged entry is not durable");
 }
 
-TEST_F(OraclesTest, AnAcknowledgementOfWhatTheMediaHaveOfAnotherTerm) {
+TEST_F(OraclesTest, AnAckIsReportedIfTheStoredEntryHasAnotherTerm) {
   Actor follower(1);
   media(1, {Term(2), kNoNode}, {entry(1, 1)});
   step(follower.takes(2, 2, {entry(1, 2)}));
@@ -581,7 +581,7 @@ TEST_F(OraclesTest, AnAcknowledgementOfWhatTheMediaHaveOfAnotherTerm) {
 // A follower prepares the reply "I have entry 2" for the leader of term 1. Before the reply goes
 // out, a new leader overwrites entry 2. The reply is now out of date, but the follower did nothing
 // wrong, so the simulator must not report a bug.
-TEST_F(OraclesTest, AnAcknowledgementOfAnEarlierTermIsJudgedByTheLogBeforeTheStep) {
+TEST_F(OraclesTest, AnOldTermAckMayCoverAnEntryThatWasJustOverwritten) {
   Actor follower(1);
   media(1, {Term(1), kNoNode}, {entry(1, 1), entry(2, 1)});
   step(follower.takes(2, 1, {entry(1, 1), entry(2, 1)}));
@@ -597,7 +597,7 @@ TEST_F(OraclesTest, AnAcknowledgementOfAnEarlierTermIsJudgedByTheLogBeforeTheSte
   expect_fires("durability", "an acknowledged entry is not durable");
 }
 
-TEST_F(OraclesTest, AnAcknowledgementOfAnEarlierTermMustHaveBeenTrueBeforeTheStep) {
+TEST_F(OraclesTest, AnOldTermAckOfANeverDurableEntryIsReported) {
   Actor follower(1);
   media(1, {Term(1), kNoNode}, {entry(1, 1)});
   step(follower.takes(2, 1, {entry(1, 1), entry(2, 1)}));
@@ -608,21 +608,21 @@ TEST_F(OraclesTest, AnAcknowledgementOfAnEarlierTermMustHaveBeenTrueBeforeTheSte
   expect_fires("durability", "an acknowledged entry is not durable");
 }
 
-TEST_F(OraclesTest, AVoteBeforeItIsDurable) {
+TEST_F(OraclesTest, AVoteSentBeforeItIsDurableIsReported) {
   const Actor voter(1);
   media(1, {Term(1), kNoNode});
   send(voter, 2, vote(1));
   expect_fires("durability", "a vote leaves before it is durable");
 }
 
-TEST_F(OraclesTest, ACandidacyBeforeItIsDurable) {
+TEST_F(OraclesTest, ACandidateMustPersistItsVoteBeforeRequestingVotes) {
   VoteRequest request;
   request.term = Term(1);
   send(Actor(1), 2, request);
   expect_fires("durability", "a vote leaves before it is durable");
 }
 
-TEST_F(OraclesTest, ATermBeforeItIsDurable) {
+TEST_F(OraclesTest, ATermSentBeforeItIsDurableIsReported) {
   AppendRequest append;
   append.term = Term(3);
   const Message shows_term[] = {append, acknowledgement(3, 0),
@@ -640,7 +640,7 @@ TEST_F(OraclesTest, ATermBeforeItIsDurable) {
   }
 }
 
-TEST_F(OraclesTest, APreVoteShowsNoTermOfItsOwn) {
+TEST_F(OraclesTest, TheProposedTermOfAPreVoteNeedNotBeDurable) {
   VoteRequest request;
   request.term = Term(9);
   request.pre_vote = true;
@@ -649,13 +649,13 @@ TEST_F(OraclesTest, APreVoteShowsNoTermOfItsOwn) {
   expect_silent();
 }
 
-TEST_F(OraclesTest, ARestartForgetsItsTerm) {
+TEST_F(OraclesTest, ATermLostInARestartIsReported) {
   media(1, {Term(5), kNoNode});
   start(Actor(1));
   expect_fires("durability", "a restart forgot the term or the vote");
 }
 
-TEST_F(OraclesTest, ARestartForgetsItsVote) {
+TEST_F(OraclesTest, AVoteLostInARestartIsReported) {
   media(1, {Term(1), NodeId(2)});
   start(Actor(1).votes_for(2, 1));
   expect_silent();
@@ -663,7 +663,7 @@ TEST_F(OraclesTest, ARestartForgetsItsVote) {
   expect_fires("durability", "a restart forgot the term or the vote");
 }
 
-TEST_F(OraclesTest, ARestartLosesACommittedEntry) {
+TEST_F(OraclesTest, ACommittedEntryLostInARestartIsReported) {
   quorum_media(0, {entry(1, 1)});
   step(Actor(3).takes(2, 1, {entry(1, 1)}, 1));
   start(Actor(2).takes(1, 1, {entry(1, 1)}));
@@ -678,7 +678,7 @@ TEST_F(OraclesTest, ARestartMayLoseWhatWasNotCommitted) {
   expect_silent();
 }
 
-TEST_F(OraclesTest, ARefusedStart) {
+TEST_F(OraclesTest, ANodeThatRefusesToStartIsReported) {
   judge_.on_start_refused(Actor(1).host());
   expect_fires("durability", "recovery refuses its own directory");
 }
@@ -689,7 +689,7 @@ TEST_F(OraclesTest, AWipedNodeMayForgetItsVote) {
   expect_silent();
 }
 
-TEST_F(OraclesTest, AnIntactCopyOfTheDiskBringsTheVoteBack) {
+TEST_F(OraclesTest, AWipedNodeMayRegainItsVoteFromAnIntactDiskCopy) {
   media(1, {Term(1), NodeId(2)});
   start(Actor(1).votes_for(2, 1).is_wiped());
   media(1, {Term(1), kForgottenVote});
@@ -699,7 +699,7 @@ TEST_F(OraclesTest, AnIntactCopyOfTheDiskBringsTheVoteBack) {
 
 // A node may forget its vote when its disk is wiped. The simulator must not report this as a bug,
 // even after the node restarts.
-TEST_F(OraclesTest, ARepairMayEndWithAForgottenVoteJustBeforeACrash) {
+TEST_F(OraclesTest, ANodeMayRestartWithAForgottenVoteRightAfterARepair) {
   media(1, {Term(1), NodeId(2)});
   Actor actor(1);
   // The node loses its disk, and with it the record of its vote.
@@ -719,7 +719,7 @@ TEST_F(OraclesTest, ANodeThatWasNeverDamagedMayNotMarkItsVoteAsForgotten) {
   expect_fires("durability", "a restart forgot the term or the vote");
 }
 
-TEST_F(OraclesTest, ACopyOfTheDiskFromBeforeAVoteForgetsIt) {
+TEST_F(OraclesTest, AVoteLostByRestoringAnOldDiskCopyIsReported) {
   media(1, {Term(1), NodeId(2)});
   start(Actor(1).votes_for(2, 1).is_wiped());
   start(Actor(1).hears(2, 1, 0, 0, 0));
@@ -728,7 +728,7 @@ TEST_F(OraclesTest, ACopyOfTheDiskFromBeforeAVoteForgetsIt) {
 
 // ---- repair: a node with a damaged disk must not vote or acknowledge entries until repaired
 
-TEST_F(OraclesTest, ADamagedNodeVotes) {
+TEST_F(OraclesTest, ADamagedNodeThatGrantsAPreVoteIsReported) {
   Actor actor(1);
   start(actor.takes(2, 1, {entry(1, 1)}).rots());
   send(actor, 2, VoteReply{.term = Term(1), .pre_vote = true, .granted = false});
@@ -737,7 +737,7 @@ TEST_F(OraclesTest, ADamagedNodeVotes) {
   expect_fires("durability", "a damaged node votes");
 }
 
-TEST_F(OraclesTest, ADamagedNodeAcknowledges) {
+TEST_F(OraclesTest, ADamagedNodeThatSendsAnOrdinaryAckIsReported) {
   Actor actor(1);
   media(1, {Term(1), kNoNode});
   start(actor.takes(2, 1, {entry(1, 1)}).rots());
@@ -749,7 +749,7 @@ TEST_F(OraclesTest, ADamagedNodeAcknowledges) {
   expect_fires("durability", "a damaged node acknowledges");
 }
 
-TEST_F(OraclesTest, ARepairThatEndsTooEarly) {
+TEST_F(OraclesTest, ARepairMayNotEndWhileACommittedEntryIsMissing) {
   quorum_media(0, {entry(1, 1)});
   step(Actor(3).takes(2, 1, {entry(1, 1)}, 1));
   Actor damaged(1);
@@ -759,7 +759,7 @@ TEST_F(OraclesTest, ARepairThatEndsTooEarly) {
   expect_fires("durability", "a node ends its repair without a committed entry");
 }
 
-TEST_F(OraclesTest, ARepairThatEndsTooEarlyByARestart) {
+TEST_F(OraclesTest, ARestartThatEndsARepairTooEarlyIsReported) {
   quorum_media(0, {entry(1, 1)});
   step(Actor(3).takes(2, 1, {entry(1, 1)}, 1));
   start(Actor(1).takes(2, 1, {entry(1, 1)}).rots());
@@ -778,7 +778,7 @@ TEST_F(OraclesTest, AnUndamagedCopyOfTheDiskEndsARepair) {
   expect_silent();
 }
 
-TEST_F(OraclesTest, ARepairThatEndsWithAllThatWasCommittedIsFine) {
+TEST_F(OraclesTest, ARepairMayEndOnceAllCommittedEntriesAreRestored) {
   quorum_media(0, {entry(1, 1)});
   step(Actor(3).takes(2, 1, {entry(1, 1)}, 1));
   Actor damaged(1);
@@ -789,7 +789,7 @@ TEST_F(OraclesTest, ARepairThatEndsWithAllThatWasCommittedIsFine) {
 
 // ---- leadership: a healthy leader is not replaced, and a leader without a quorum steps down
 
-TEST_F(OraclesTest, AVoteAgainstALeaderThatWasHeardLately) {
+TEST_F(OraclesTest, AVoteSoonAfterAHeartbeatIsReported) {
   Actor follower(1);
   hears(follower, 2, 1);
   expect_silent();
@@ -799,7 +799,7 @@ TEST_F(OraclesTest, AVoteAgainstALeaderThatWasHeardLately) {
   expect_fires("leadership", "a vote against a leader that was heard lately");
 }
 
-TEST_F(OraclesTest, APreVoteAgainstALeaderThatWasHeardLately) {
+TEST_F(OraclesTest, APreVoteSoonAfterAHeartbeatIsReported) {
   Actor follower(1);
   hears(follower.waits(150), 2, 1);
   expect_silent();
@@ -816,7 +816,7 @@ TEST_F(OraclesTest, APreVoteAgainstALeaderThatWasHeardLately) {
 // A follower that has just heard from its leader must ignore vote requests, even for a newer term,
 // so that a working leader is not disrupted. The simulator must report a follower that votes
 // anyway.
-TEST_F(OraclesTest, AVoteRequestDoesNotExcuseTheVote) {
+TEST_F(OraclesTest, AVoteSoonAfterAHeartbeatIsReportedEvenIfRequested) {
   Actor follower(1);
   hears(follower, 2, 1);
   VoteRequest request;
@@ -865,7 +865,7 @@ TEST_F(OraclesTest, AVoteAfterALongSilenceIsFine) {
 
 // A follower that learns that its leader has crashed may vote for another node without waiting for
 // the election timeout.
-TEST_F(OraclesTest, AVoteAfterAHintIsFineUntilTheLeaderIsHeardAgain) {
+TEST_F(OraclesTest, ALeaderCrashHintAllowsVotingUntilTheNextHeartbeat) {
   Actor follower(1);
   hears(follower, 2, 1);
   // Tell the simulator that the follower got "connection refused" from its leader, node 2. The
@@ -883,7 +883,7 @@ TEST_F(OraclesTest, AVoteAfterAHintIsFineUntilTheLeaderIsHeardAgain) {
   expect_fires("leadership", "a vote against a leader that was heard lately");
 }
 
-TEST_F(OraclesTest, AHintAboutAnotherNodeExcusesNoVote) {
+TEST_F(OraclesTest, ACrashHintAboutANonLeaderDoesNotAllowAnEarlyVote) {
   Actor follower(1);
   hears(follower, 2, 1);
   judge_.on_gone(follower.host(), NodeId(3));
@@ -891,7 +891,7 @@ TEST_F(OraclesTest, AHintAboutAnotherNodeExcusesNoVote) {
   expect_fires("leadership", "a vote against a leader that was heard lately");
 }
 
-TEST_F(OraclesTest, AnElectionWithoutPreVotes) {
+TEST_F(OraclesTest, AnElectionWithoutAQuorumOfPreVotesIsReported) {
   const Actor candidate(1);
   media(1, {Term(1), NodeId(1)});
   VoteRequest request;
@@ -902,7 +902,7 @@ TEST_F(OraclesTest, AnElectionWithoutPreVotes) {
   expect_fires("leadership", "an election without the pre-votes of a quorum");
 }
 
-TEST_F(OraclesTest, AnElectionForATransferThatNobodyAskedFor) {
+TEST_F(OraclesTest, ATransferElectionWithoutTimeoutNowIsReported) {
   const Actor candidate(1);
   media(1, {Term(2), NodeId(1)});
   VoteRequest request;
@@ -917,7 +917,7 @@ TEST_F(OraclesTest, AnElectionForATransferThatNobodyAskedFor) {
   expect_fires("leadership", "an election that no leader asked for");
 }
 
-TEST_F(OraclesTest, ALeaderThatStepsDownForNoReason) {
+TEST_F(OraclesTest, ALeaderThatStepsDownForNoReasonIsReported) {
   step(Actor(1).leads(3));
   expect_silent();
   // Simulate a bug: node 1 gives up its leadership for no reason and starts a new election.
@@ -934,7 +934,7 @@ TEST_F(OraclesTest, ALeaderThatNobodyAnswersMayStepDown) {
 }
 
 // A leader must step down if nobody answers it.
-TEST_F(OraclesTest, ALeaderThatNobodyAnswersLeadsOn) {
+TEST_F(OraclesTest, ALeaderThatNobodyAnswersMustStepDown) {
   step(Actor(1).leads(3));
   expect_silent();
   // Fake a leader that stays in office although no follower has answered it for 1000 ms. The
@@ -943,7 +943,7 @@ TEST_F(OraclesTest, ALeaderThatNobodyAnswersLeadsOn) {
   expect_fires("leadership", "a leader leads on although no quorum answers it");
 }
 
-TEST_F(OraclesTest, ALeaderWhoseDiskHangsLeadsOn) {
+TEST_F(OraclesTest, ALeaderWhoseDiskHangsMustStepDown) {
   step(Actor(1).leads(3).appends_one());
   Actor later(1);
   later.waits(1000).leads(3).idles();
@@ -954,7 +954,7 @@ TEST_F(OraclesTest, ALeaderWhoseDiskHangsLeadsOn) {
   expect_fires("leadership", "a leader leads on although its disk hangs");
 }
 
-TEST_F(OraclesTest, ATransferToANodeThatLacksEntries) {
+TEST_F(OraclesTest, ATransferToANodeThatLacksEntriesIsReported) {
   Actor leader(1);
   leader.leads(3);
   media(1, {Term(1), NodeId(1)}, {entry(1, 1)});
@@ -965,7 +965,7 @@ TEST_F(OraclesTest, ATransferToANodeThatLacksEntries) {
   expect_fires("leadership", "a leader hands over to a node that lacks entries");
 }
 
-TEST_F(OraclesTest, ALeaderTakesAWriteAlthoughTheDisksOfAQuorumAreFull) {
+TEST_F(OraclesTest, ALeaderMustRefuseWritesIfAQuorumOfDisksIsFull) {
   Actor leader(1);
   step(leader.leads(3));
   AppendReply full = acknowledgement(1, 0);
@@ -983,7 +983,7 @@ TEST_F(OraclesTest, ALeaderTakesAWriteAlthoughTheDisksOfAQuorumAreFull) {
 
 // ---- log time: the timestamps in log entries must advance as fast as the leader's clock
 
-TEST_F(OraclesTest, LogTimeRunsAhead) {
+TEST_F(OraclesTest, LogTimeThatRunsAheadOfTheClocksIsReported) {
   step(Actor(1).takes(2, 1, {entry(1, 1, 0)}));
   judge_.begin_event(2, VirtualTime(ms(1000)));
   step(Actor(2).takes(3, 1, {entry(1, 1, 0), entry(2, 1, 1'000'000'000)}));
@@ -992,7 +992,7 @@ TEST_F(OraclesTest, LogTimeRunsAhead) {
   expect_fires("log time", "log time runs ahead of the clocks");
 }
 
-TEST_F(OraclesTest, LogTimeFallsBehind) {
+TEST_F(OraclesTest, LogTimeThatFallsBehindTheClocksIsReported) {
   Actor leader(1);
   step(leader.leads(3));
   judge_.begin_event(2, VirtualTime(ms(1000)));

@@ -145,6 +145,9 @@ rc::Gen<Fault> fault_of(const Params& params) {
     if (fault.kind() == FLAP || fault.kind() == CHANGE_MEMBERS || fault.kind() == NEW_DISK) {
       fault.set_period_ms(within<int64_t>(1, 300));
     }
+    if (fault.kind() == BRIDGE && params.nodes() > 2) {
+      fault.add_peer()->set_node(fault.target(0).node() % params.nodes() + 1);
+    }
     if (fault.kind() == MESSAGES) set_messages(fault);
     if (fault.kind() == SLOW_DISK) fault.set_factor(within<int64_t>(1, 100));
     if (fault.kind() == CLOCK_JUMP || fault.kind() == SLOW_LINK) {
@@ -297,7 +300,7 @@ TEST(RandomPlan, IsShownAsTheTextOfAScenario) {
 
 // Checks that the random scenarios use every field that can describe a fault or a run's parameters.
 // A field that is never used would go untested.
-TEST(RandomPlan, SaysAllThatAPlanCanSay) {
+TEST(RandomPlan, TheGeneratorCoversTheFaultAndParameterFields) {
   std::set<std::string> said;
   const auto add = [&said](const google::protobuf::Message& message) {
     std::vector<const google::protobuf::FieldDescriptor*> fields;

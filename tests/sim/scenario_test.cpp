@@ -67,7 +67,7 @@ bool expects_violation(const Scenario& scenario) {
 
 class ScenarioFile : public ::testing::TestWithParam<std::string> {};
 
-TEST_P(ScenarioFile, IsNamedAsItsFileAndTellsAStory) {
+TEST_P(ScenarioFile, HasAMatchingNameAStoryASeedAndExpectations) {
   const Scenario scenario = load(GetParam());
   EXPECT_EQ(scenario.name(), GetParam());
   EXPECT_FALSE(scenario.story().empty());
@@ -75,11 +75,11 @@ TEST_P(ScenarioFile, IsNamedAsItsFileAndTellsAStory) {
   EXPECT_GT(scenario.expect_size(), 0) << "nothing would show that the story did not happen";
 }
 
-TEST_P(ScenarioFile, RunsOkTwiceWithOneDigest) {
+TEST_P(ScenarioFile, PassesAndGivesTheSameDigestTwice) {
   const Scenario scenario = load(GetParam());
   const auto seed = static_cast<uint64_t>(scenario.seed());
   const RunResult first = run_as_told(scenario, seed);
-  EXPECT_EQ(first.faults_idle, 0u)
+  EXPECT_EQ(first.faults_without_effect, 0u)
       << "a fault of the scenario does nothing (--trace text says which)";
   EXPECT_EQ(first.verdict, RunVerdict::kOk) << why(first);
   if (kSanitized) return;  // the comparison of two runs is left to the other builds
@@ -90,8 +90,8 @@ TEST_P(ScenarioFile, RunsOkTwiceWithOneDigest) {
 
 // A scenario's expectations apply only to its own seed. With another seed, the run only has to
 // pass the simulator's general checks.
-TEST_P(ScenarioFile, BreaksNothingOnAnotherSeed) {
-  if (kSanitized) GTEST_SKIP() << "RunsOkTwiceWithOneDigest executes the same code";
+TEST_P(ScenarioFile, CausesNoViolationWithAnotherSeed) {
+  if (kSanitized) GTEST_SKIP() << "PassesAndGivesTheSameDigestTwice executes the same code";
   const Scenario scenario = load(GetParam());
   if (expects_violation(scenario)) GTEST_SKIP() << "it breaks a rule on purpose, with any seed";
   RunSpec spec;
@@ -112,7 +112,7 @@ INSTANTIATE_TEST_SUITE_P(Files, ScenarioFile, ValuesIn(scenario_names()), test_n
 // - Catch a bug that we insert on purpose (`./dev bugs --stories` checks this).
 // - Cause a kind of event that no other scenario causes.
 // - Show what goes wrong when one of Tally's assumptions is false.
-TEST(Scenarios, EachEarnsItsPlace) {
+TEST(Scenarios, EachCatchesABugOrShowsAUniqueNoteOrAViolation) {
   if (kSanitized) GTEST_SKIP() << "runs what ScenarioFile runs; release sees what it is about";
   std::vector<std::vector<uint64_t>> notes;
   // lit[i] is the number of scenarios in which some node reports an event of kind i.
@@ -140,7 +140,7 @@ TEST(Scenarios, EachEarnsItsPlace) {
 
 // The nodes must refuse two increments in this scenario: one would break the client's bounds, and
 // the other would overflow 64 bits.
-TEST(Scenarios, IncrementsAreRefusedByBoundsAndBy64Bits) {
+TEST(Scenarios, OutOfBoundsAndOverflowingIncrementsAreRejected) {
   const Scenario scenario = load("refused-by-bounds-and-64-bits");
   const RunResult result = run_as_told(scenario, static_cast<uint64_t>(scenario.seed()));
   for (const auto reason : {Operation::RejectReason::kBounds, Operation::RejectReason::kOverflow}) {
@@ -175,7 +175,7 @@ TEST(Scenarios, WithoutLeasesWrongClocksDoNoHarm) {
   EXPECT_EQ(result.verdict, RunVerdict::kOk) << why(result);
 }
 
-TEST(Scenarios, CoverTheUsualDisasters) {
+TEST(Scenarios, FilesExistForTheCommonFailures) {
   const std::vector<std::string> names = scenario_names();
   for (const char* name :
        {"leader-isolated-with-uncommitted-tail", "minority-rejoins-with-higher-term", "bridge-node",
@@ -206,7 +206,7 @@ TEST(ScenarioText, ErrorsSayWhatIsUnknown) {
   EXPECT_NE(parse_error("fault { kind: MELTDOWN }").find("MELTDOWN"), std::string::npos);
 }
 
-TEST(ScenarioText, EmptyTextIsACalmRun) { EXPECT_EQ(parse_error(""), ""); }
+TEST(ScenarioText, EmptyTextParsesWithoutError) { EXPECT_EQ(parse_error(""), ""); }
 
 // ---- Tests for scenarios that have valid syntax, but whose settings do not fit together
 
@@ -323,6 +323,8 @@ const Misfit kMisfits[] = {
     {"healed: 2", "a quorum of 3 is 2"},
     {"seed: -1", "seed is -1"},
     {"seed: 9007199254740992", "seed is 9007199254740992"},
+    {"fault { kind: BRIDGE trigger { at_ms: 5 } duration_ms: 5 target { node: 1 } }",
+     "needs a peer"},
     {"expect { }", "nothing that must hold"},
     {"expect { seen: \"moon_landing\" }", "'moon_landing'"},
     {"expect { never_seen: \"moon_landing\" }", "'moon_landing'"},
@@ -370,7 +372,7 @@ const Misfit kMisfits[] = {
     {"params { disk { sync_us_min: 9000 } }", "disk.sync_us_min"},
 };
 
-TEST(ScenarioText, WhatDoesNotFitIsRefusedByName) {
+TEST(ScenarioText, InvalidSettingsGiveAnErrorThatNamesTheProblem) {
   for (const Misfit& misfit : kMisfits) {
     const std::string error = spec_error(misfit.text);
     EXPECT_NE(error.find(misfit.named), std::string::npos)
@@ -378,7 +380,7 @@ TEST(ScenarioText, WhatDoesNotFitIsRefusedByName) {
   }
 }
 
-TEST(ScenarioText, ValuesAtTheEdgeOfTheirRangeFit) {
+TEST(ScenarioText, BoundaryValuesAreAccepted) {
   EXPECT_EQ(spec_error("seed: 9007199254740991"), "");
   EXPECT_EQ(spec_error("params { raft { heartbeat_ms: 100 election_timeout_ms: 200 } }"), "");
   EXPECT_EQ(spec_error("params { nodes: 9 network { loss_ppm: 900000 } }"), "");
@@ -398,7 +400,7 @@ TEST(ScenarioText, ValuesAtTheEdgeOfTheirRangeFit) {
 // Every time value in a plan of faults has an upper limit, so that it cannot overflow when it is
 // converted to nanoseconds. For each field, the limit itself must be accepted, and the next larger
 // value must be rejected.
-TEST(ScenarioText, EachTimeOfAPlanHasABound) {
+TEST(ScenarioText, TimeFieldsRejectValuesOutOfRange) {
   struct Timed {
     const char* before;
     const char* field;
@@ -437,7 +439,7 @@ TEST(ScenarioText, EachTimeOfAPlanHasABound) {
             std::string::npos);
 }
 
-TEST(ScenarioText, ClockJumpsTogetherHaveABound) {
+TEST(ScenarioText, TheSumOfAllClockJumpsIsLimited) {
   const std::string jumps =
       "fault { kind: CLOCK_JUMP target { node: 1 } by_ms: 1000000000 times: 1000 every_ms: 1 "
       "trigger { at_ms: 5 } }";
@@ -448,7 +450,7 @@ TEST(ScenarioText, ClockJumpsTogetherHaveABound) {
             std::string::npos);
 }
 
-TEST(ScenarioText, TheLongestTimesRun) {
+TEST(ScenarioText, MaximumTimeValuesRunWithoutAViolation) {
   Scenario scenario;
   ASSERT_EQ(parse_scenario("params { duration_ms: 2000 } "
                            "fault { kind: CRASH target { node: 1 } trigger { at_ms: 500 } "
@@ -467,35 +469,35 @@ TEST(ScenarioText, TheLongestTimesRun) {
   EXPECT_FALSE(result.violation) << result.violation->message;
 }
 
-TEST(ScenarioText, WhatDoesNotFitIsToldInPlace) {
+TEST(ScenarioText, InvalidSettingsAreReportedWithLineAndColumn) {
   const std::string text =
       "name: 'x'\n"
       "fault { kind: RING trigger { at_ms: 5 } }\n"
       "  fault {\n    kind: CRASH trigger { at_ms: 5 } target { node: 8 } }\n"
       "expect { seen: 'moon_landing' }\n";
   Scenario scenario;
-  TextPlaces places;
-  ASSERT_EQ(parse_scenario(text, "f", scenario, &places), "");
+  FieldLocations locations;
+  ASSERT_EQ(parse_scenario(text, "f", scenario, &locations), "");
   RunSpec spec;
   ScenarioPart part;
   EXPECT_NE(make_run_spec(scenario, 1, {}, spec, &part), "");
-  EXPECT_EQ(place_of(part, places), "f:4:47: ");
+  EXPECT_EQ(location_prefix(part, locations), "f:4:47: ");
   EXPECT_NE(make_run_spec(scenario, 1, {"nodes=9"}, spec, &part), "");
-  EXPECT_EQ(place_of(part, places), "f:5:1: ");
+  EXPECT_EQ(location_prefix(part, locations), "f:5:1: ");
   part = ScenarioPart();  // an error in --set has no position in the text
   EXPECT_NE(make_run_spec(scenario, 1, {"nodes=x"}, spec, &part), "");
-  EXPECT_EQ(place_of(part, places), "");
+  EXPECT_EQ(location_prefix(part, locations), "");
 }
 
-TEST(ScenarioText, AFaultsMistakeIsToldAtItsField) {
+TEST(ScenarioText, AnErrorInAFaultPointsToTheOffendingField) {
   const auto place = [](const std::string& text) {
     Scenario scenario;
-    TextPlaces places;
-    EXPECT_EQ(parse_scenario(text, "f", scenario, &places), "");
+    FieldLocations locations;
+    EXPECT_EQ(parse_scenario(text, "f", scenario, &locations), "");
     RunSpec spec;
     ScenarioPart part;
     EXPECT_NE(make_run_spec(scenario, 1, {}, spec, &part), "");
-    return place_of(part, places);
+    return location_prefix(part, locations);
   };
   const std::string start = "fault { kind: RING trigger { at_ms: 5 } }\nfault { kind: CRASH\n";
   EXPECT_EQ(place(start + "target { node: 1 }\n target { node: 1 } trigger { at_ms: 5 } }"),
@@ -519,7 +521,7 @@ std::string source_of(const std::filesystem::path& path) {
 
 // A scenario can say which rule it expects to be violated, so the parser must know the names of all
 // rules.
-TEST(ScenarioText, KnowsEveryClauseOfEveryOracle) {
+TEST(ScenarioText, AnExpectationCanNameAnyRuleOfAnyOracle) {
   const std::regex literal("\"([^\"]*)\"");
   int clauses = 0;
   for (const auto& entry : std::filesystem::recursive_directory_iterator(TALLY_SOURCE_DIR "/sim")) {
@@ -583,7 +585,7 @@ TEST(SetParam, NamesWhatDoesNotFit) {
   }
 }
 
-TEST(SetParam, ComesAfterTheScenario) {
+TEST(SetParam, OverridesTheScenariosParameters) {
   Scenario scenario;
   scenario.mutable_params()->set_nodes(5);
   RunSpec spec;
@@ -609,7 +611,7 @@ void expect_unmet(const std::string& text, const std::string& named) {
   EXPECT_NE(result.violation->message.find(named), std::string::npos) << result.violation->message;
 }
 
-TEST(Expectations, ThatHoldAreOk) {
+TEST(Expectations, ARunPassesIfItMeetsAllExpectations) {
   const RunResult result = outcome(
       "expect { seen: 'became_leader' never_seen: 'log_truncated' "
       "leader_within_ms: 900 "
@@ -617,7 +619,7 @@ TEST(Expectations, ThatHoldAreOk) {
   EXPECT_EQ(result.verdict, RunVerdict::kOk) << why(result);
 }
 
-TEST(Expectations, ThatDoNotHoldAreViolations) {
+TEST(Expectations, AnUnmetExpectationIsAViolation) {
   expect_unmet("expect { seen: 'log_truncated' }", "log_truncated");
   expect_unmet("expect { never_seen: 'became_leader' }", "became_leader was seen 1 times");
   expect_unmet("expect { leader_within_ms: 10 }", "not within 10 ms");
@@ -626,7 +628,7 @@ TEST(Expectations, ThatDoNotHoldAreViolations) {
                "log_truncated");
 }
 
-TEST(Expectations, OfACountersValue) {
+TEST(Expectations, TheFinalValueOfACounterIsChecked) {
   const std::string operations =
       "operation { client: 0 counter: 'a' add: 3 } operation { client: 1 counter: 'a' add: 4 } ";
   const RunResult result = outcome(operations +
@@ -637,8 +639,8 @@ TEST(Expectations, OfACountersValue) {
                "counter a is 7 at the end, not 8");
 }
 
-TEST(Expectations, OfALeaderNameWhoLedInstead) {
-  const uint64_t leader = outcome("").safety_leader.value();
+TEST(Expectations, AnUnmetLeaderExpectationNamesTheActualLeader) {
+  const uint64_t leader = outcome("").leader_at_safety_end.value();
   const uint64_t other = leader % 3 + 1;
   expect_unmet("expect { leader_among: " + std::to_string(other) + " }",
                "n" + std::to_string(leader) + " led");
@@ -652,11 +654,11 @@ TEST(Expectations, AnExpectedViolationIsOk) {
   EXPECT_FALSE(result.violation.has_value());
 }
 
-TEST(Expectations, AnExpectedViolationThatDoesNotComeIsOne) {
+TEST(Expectations, ARunFailsIfTheExpectedViolationDoesNotOccur) {
   expect_unmet("expect { violation: 'durability' }", "durability did not fire");
 }
 
-TEST(Expectations, AnotherViolationThanTheExpectedStands) {
+TEST(Expectations, AViolationOtherThanTheExpectedOneIsStillReported) {
   const RunResult result = outcome(std::string(kHangs) + "expect { violation: 'durability' }");
   ASSERT_EQ(result.verdict, RunVerdict::kViolation);
   EXPECT_EQ(result.violation->oracle, "hang");
@@ -664,12 +666,12 @@ TEST(Expectations, AnotherViolationThanTheExpectedStands) {
 
 // ---- tests for saving a random run as a scenario file
 
-TEST(SpelledOut, RepeatsTheRunWithoutDrawingIt) {
+TEST(SpelledOut, ARandomRunSavedAsAScenarioReplaysIdentically) {
   for (uint64_t seed = 1; seed <= effort(5); ++seed) {
     RunSpec drawn;
     ASSERT_EQ(make_run_spec(swarm_scenario(), seed, {}, drawn), "");
     Scenario read;
-    ASSERT_EQ(parse_scenario(scenario_text(spelled_out(drawn)), "spelled", read), "");
+    ASSERT_EQ(parse_scenario(scenario_text(explicit_scenario(drawn)), "spelled", read), "");
     RunSpec spelled;
     ASSERT_EQ(make_run_spec(read, seed, {}, spelled), "");
     EXPECT_EQ(spelled.plan.size(), drawn.plan.size());
@@ -698,7 +700,7 @@ RunSpec recorded(const RunSpec& drawn) {
   return spec;
 }
 
-TEST(Recorded, NoiseAsAListGivesTheSameRun) {
+TEST(Recorded, ReplayingRecordedNoiseGivesTheSameRun) {
   size_t compared = 0;
   for (uint64_t seed = 1; seed <= effort(12); ++seed) {
     RunSpec drawn;
@@ -711,7 +713,7 @@ TEST(Recorded, NoiseAsAListGivesTheSameRun) {
   EXPECT_GT(compared, effort(1000));
 }
 
-TEST(Recorded, OperationsAsAListGiveTheSameRunUntilTheLastHasBegun) {
+TEST(Recorded, ReplayingOperationsGivesTheSameRunExceptNearTheEnd) {
   for (uint64_t seed = 1; seed <= effort(6); ++seed) {
     RunSpec drawn;
     ASSERT_EQ(make_run_spec(swarm_scenario(), seed, {}, drawn), "");
@@ -746,7 +748,7 @@ size_t same_ends(const RunResult& a, const RunResult& b) {
   return same;
 }
 
-TEST(Recorded, WithSteadyDelaysAnOperationLeftOutChangesLittleElse) {
+TEST(Recorded, SteadyDelaysLimitTheEffectOfRemovingAnOperation) {
   const auto same_without_the_first = [](const std::string& steady_ms) {
     RunSpec drawn;
     EXPECT_EQ(

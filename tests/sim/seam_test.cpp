@@ -203,7 +203,7 @@ TYPED_TEST(DiskConformance, AHoleReadsAsZeros) {
   EXPECT_EQ(this->content("a"), std::string(1000, '\0') + "x");
 }
 
-TYPED_TEST(DiskConformance, ReadsEndAtTheEnd) {
+TYPED_TEST(DiskConformance, ReadsStopAtTheEndOfTheFile) {
   this->create("a");
   this->write("a", 0, "hello");
   std::string bytes = "old";
@@ -217,7 +217,7 @@ TYPED_TEST(DiskConformance, ReadsEndAtTheEnd) {
   EXPECT_EQ(bytes, "ell");
 }
 
-TYPED_TEST(DiskConformance, NamesThatAreTakenOrMissingAreSaid) {
+TYPED_TEST(DiskConformance, MissingFilesAndDuplicateNamesGiveErrors) {
   std::string bytes;
   EXPECT_EQ(this->disk().read("a", 0, 1, bytes), DiskStatus::kNotFound);
   EXPECT_EQ(this->disk().size("a"), std::nullopt);
@@ -292,12 +292,14 @@ TYPED_TEST(DiskConformance, CallsOnOneFileTakeEffectAndCompleteInOrder) {
   EXPECT_EQ(this->content("a").substr(0, 11), writes[29] + writes[27][0]);
 }
 
-TYPED_TEST(DiskConformance, TheLockIsKept) {
+TYPED_TEST(DiskConformance, LockingTheSameDiskTwiceSucceeds) {
   EXPECT_TRUE(this->disk().lock());
   EXPECT_TRUE(this->disk().lock());
 }
 
-TYPED_TEST(DiskConformance, ThereIsRoom) { EXPECT_GT(this->disk().free_bytes(), 1'000'000u); }
+TYPED_TEST(DiskConformance, ANewDiskReportsFreeSpace) {
+  EXPECT_GT(this->disk().free_bytes(), 1'000'000u);
+}
 
 // Records the results that the write-ahead log (class Wal) reports through its callbacks, so that
 // the test below can check them.
@@ -318,7 +320,7 @@ class Recorder final : public StorageClient {
   std::string piece;
 };
 
-TYPED_TEST(DiskConformance, TheLogLives) {
+TYPED_TEST(DiskConformance, TheWriteAheadLogRecoversItsEntriesAfterReopening) {
   const Identity identity{1, 2, NodeId(3), 4};
   std::vector<Entry> entries;
   Recorder client;
@@ -348,7 +350,7 @@ TYPED_TEST(DiskConformance, TheLogLives) {
 
 // After a large write, PosixDisk asks the kernel to start sending the data to the device. If the
 // kernel reports an error, the write must fail.
-TEST(PosixDisk, AWriteThatCannotBeSentOnItsWayHasFailed) {
+TEST(PosixDisk, AWriteFailsIfWritebackReportsAnError) {
   struct Client final : DiskClient {
     void on_disk_done(DiskToken, DiskStatus status) override { last = status; }
     DiskStatus last = DiskStatus::kOk;
@@ -392,7 +394,7 @@ TEST(PosixDisk, AWriteThatCannotBeSentOnItsWayHasFailed) {
 
 // A sync on the event loop's thread blocks the loop. So PosixDisk must allow it only for small
 // writes, when the disk is otherwise idle.
-TEST(PosixDisk, HoldsTheSyncOfWhatIsSmallAndAlone) {
+TEST(PosixDisk, OnlySmallSyncsOnAnIdleDiskAreHeldForTheEventLoop) {
   const TemporaryDirectory directory;
   Loop loop;
   std::string error;
@@ -451,21 +453,21 @@ struct EventCounter final : Watcher {
   int count = 0;
 };
 
-TEST(Loop, HasReadyDoesNotSwallowAnEdgeTriggeredEvent) {
+TEST(Loop, HasPendingEventsDoesNotConsumeAnEdgeTriggeredEvent) {
   Loop loop;
   int ends[2];
   ASSERT_EQ(pipe(ends), 0);
   EventCounter counter;
   loop.watch(ends[0], EPOLLIN | EPOLLET, counter);
   ASSERT_EQ(write(ends[1], "x", 1), 1);
-  EXPECT_TRUE(loop.has_ready());
+  EXPECT_TRUE(loop.has_pending_events());
   EXPECT_TRUE(loop.turn(Time::min()));
   EXPECT_EQ(counter.count, 1);
   close(ends[0]);
   close(ends[1]);
 }
 
-TEST(Loop, TurnsTheOneNestedInItToo) {
+TEST(Loop, AnOuterLoopAlsoHandlesEventsOfItsNestedLoop) {
   Loop outer;
   Loop inner;
   outer.nest(inner);
@@ -474,11 +476,11 @@ TEST(Loop, TurnsTheOneNestedInItToo) {
   for (auto& pair : ends) ASSERT_EQ(pipe(pair), 0);
   outer.watch(ends[0][0], EPOLLIN, counters[0]);
   inner.watch(ends[1][0], EPOLLIN, counters[1]);
-  EXPECT_FALSE(outer.has_ready());
+  EXPECT_FALSE(outer.has_pending_events());
   EXPECT_FALSE(outer.turn(Time::min()));
   ASSERT_EQ(write(ends[0][1], "x", 1), 1);
-  EXPECT_TRUE(outer.has_ready());
-  EXPECT_FALSE(inner.has_ready());
+  EXPECT_TRUE(outer.has_pending_events());
+  EXPECT_FALSE(inner.has_pending_events());
   EXPECT_FALSE(inner.turn(Time::min()));
   ASSERT_EQ(write(ends[1][1], "x", 1), 1);
   EXPECT_TRUE(inner.turn(Time::min()));
@@ -493,7 +495,7 @@ TEST(Loop, TurnsTheOneNestedInItToo) {
   }
 }
 
-TEST(RealClock, NeverGoesBackAndWakesInTime) {
+TEST(RealClock, TheLoopSleepsUntilItsDeadline) {
   Loop loop;
   const Time begin = monotonic_now();
   EXPECT_FALSE(loop.turn(begin + std::chrono::milliseconds(20)));
@@ -601,7 +603,7 @@ TEST_F(RealNetwork, MessagesArriveInOrderOnALink) {
   }
 }
 
-TEST_F(RealNetwork, WhatCannotBeSentIsDropped) {
+TEST_F(RealNetwork, AMessageToADisconnectedPeerIsDropped) {
   RealNode a(loop_, 1, members_, 11);
   a.transport->send(heartbeat(1, 2, 1));
   net::Status status;
@@ -620,7 +622,7 @@ TEST_F(RealNetwork, APeerThatRestartsIsFoundAgain) {
   }
 }
 
-TEST_F(RealNetwork, AnotherDataDirectoryIsRefused) {
+TEST_F(RealNetwork, APeerThatReturnsWithANewDataDirectoryIsRefused) {
   RealNode a(loop_, 1, members_, 11);
   {
     RealNode b(loop_, 2, members_, 12);
@@ -661,7 +663,7 @@ class Caller final : public ConnectionOwner {
 
 // A node must not reveal its cluster's name or its data directory's id to strangers, because they
 // could use the id to impersonate the node.
-TEST_F(RealNetwork, StrangersLearnNoNameAndNoId) {
+TEST_F(RealNetwork, StrangersLearnNeitherClusterNameNorDirectoryId) {
   RealNode a(loop_, 1, members_, 11);
   {
     RealNode b(loop_, 2, members_, 12);
@@ -695,7 +697,7 @@ TEST_F(RealNetwork, StrangersLearnNoNameAndNoId) {
 
 // ---- frames, in which the network layer sends messages
 
-TEST(NetFrame, ComesBackAndNoChangedByteGetsThrough) {
+TEST(NetFrame, RoundTripsAndDetectsEverySingleBitFlip) {
   net::NetMessage message;
   message.mutable_hello()->set_cluster("a cluster");
   message.mutable_hello()->set_node_id(7);

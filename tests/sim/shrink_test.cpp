@@ -57,7 +57,7 @@ TEST(ReduceList, LeavesAllWhenAllIsNeeded) {
   EXPECT_EQ(items, numbers(9));
 }
 
-TEST(ReduceList, OfNothingTriesNothing) {
+TEST(ReduceList, AnEmptyListNeverCallsThePredicate) {
   std::vector<int> items;
   EXPECT_FALSE(reduce_list(items, [](const std::vector<int>&) {
     ADD_FAILURE();
@@ -65,7 +65,7 @@ TEST(ReduceList, OfNothingTriesNothing) {
   }));
 }
 
-RC_GTEST_PROP(ReduceList, EndsOneMinimal, (std::vector<uint8_t> wanted)) {
+RC_GTEST_PROP(ReduceList, NoSingleItemCanBeRemovedFromTheResult, (std::vector<uint8_t> wanted)) {
   // Returns true if `items` still reproduce our imaginary bug. reduce_list() calls this to find out
   // which items it can remove.
   const auto serves = [&](const std::vector<int>& items) {
@@ -90,7 +90,7 @@ RC_GTEST_PROP(ReduceList, EndsOneMinimal, (std::vector<uint8_t> wanted)) {
 
 // ---- making times shorter and rounder
 
-TEST(RounderValues, TheRoundestFirst) {
+TEST(RounderValues, TheRoundestValueComesFirst) {
   const std::vector<int64_t> values = rounder_values(1234, 1);
   ASSERT_FALSE(values.empty());
   EXPECT_EQ(values.front(), 1000);
@@ -98,7 +98,7 @@ TEST(RounderValues, TheRoundestFirst) {
   EXPECT_EQ(std::find(values.begin(), values.end(), 1234), values.end());
 }
 
-TEST(RounderValues, OfRoundOnesAreNone) {
+TEST(RounderValues, AValueThatIsAlreadyRoundHasNoCandidates) {
   EXPECT_TRUE(rounder_values(3000, 1).empty());
   EXPECT_TRUE(rounder_values(3'000'000, 1000).empty());
 }
@@ -122,7 +122,7 @@ constexpr const char* kTimes =
     "fault { kind: CRASH trigger { at_ms: 3000 } target { node: 2 } duration_ms: 100 } "
     "operation { client: 0 at_us: 2500000 counter: 'a' add: 1 } ";
 
-TEST(Times, MoveEarlierTogether) {
+TEST(Times, MoveEarlierShiftsAllTimesFromAGivenPointOn) {
   RunSpec spec = spec_of(kTimes);
   EXPECT_EQ(time_points(spec), (std::vector<int64_t>{1000, 1500, 2500, 3000, 3100}));
   move_earlier(spec, 2500, 900);
@@ -134,7 +134,7 @@ TEST(Times, MoveEarlierTogether) {
   EXPECT_EQ(time_points(spec), (std::vector<int64_t>{1000, 1200, 1300, 1800, 1900}));
 }
 
-TEST(Times, NoiseMovesAlong) {
+TEST(Times, NoiseEventsAreMovedAndScaledToo) {
   RunSpec spec = spec_of(
       "operation { client: 0 at_us: 1000000 counter: 'a' add: 1 } "
       "noise { from: 1 to: 2 at_us: 1500250 message: APPEND ordinal: 1 effect: LOSE }");
@@ -145,7 +145,7 @@ TEST(Times, NoiseMovesAlong) {
   EXPECT_EQ(spec.noise[0].at_us(), 120025);
 }
 
-TEST(Times, ScaleTogether) {
+TEST(Times, ScalingAppliesToAllTimesAndTheRunDuration) {
   RunSpec spec = spec_of(kTimes);
   scale_times(spec, 1, 10);
   EXPECT_EQ(time_points(spec), (std::vector<int64_t>{100, 150, 250, 300, 310}));
@@ -194,8 +194,9 @@ SeedReport pretend(const RunSpec& spec) {
       one.set_counter("a");
       one.set_add(i);
     }
-    for (size_t i = 0; i < spec.plan.size(); ++i)
+    for (size_t i = 0; i < spec.plan.size(); ++i) {
       made.mutable_record()->add_begun_ns(1'500'000'000);
+    }
   }
   return made;
 }
@@ -206,7 +207,7 @@ constexpr const char* kPretended =
     "fault { kind: CRASH trigger { when { committed: 7 } } target { node: 1 } duration_ms: 333 } "
     "fault { kind: PAUSE trigger { at_ms: 2000 } target { node: 5 } } ";
 
-TEST(Shrink, EndsWithWhatTheFailureNeeds) {
+TEST(Shrink, KeepsOnlyWhatIsNeededToReproduceTheFailure) {
   ShrinkHooks hooks;
   hooks.run = pretend;
   const ShrinkResult result = shrink(spec_of(kPretended), "", hooks);
@@ -239,7 +240,7 @@ TEST(Shrink, WritesAScenarioThatReadsBackAsTheSameRun) {
   scenario.clear_expect();
   RunSpec read;
   ASSERT_EQ(make_run_spec(scenario, static_cast<uint64_t>(scenario.seed()), {}, read), "");
-  EXPECT_EQ(scenario_text(spelled_out(read)), scenario_text(spelled_out(result.spec)));
+  EXPECT_EQ(scenario_text(explicit_scenario(read)), scenario_text(explicit_scenario(result.spec)));
   EXPECT_EQ(scenario.name(), "things-fall-up");
   EXPECT_NE(text.find("#   without fault 1: crash n1 for "), std::string::npos) << text;
   EXPECT_NE(text.find(": passes\n"), std::string::npos);
@@ -261,7 +262,7 @@ SeedReport pretend_without_operations(const RunSpec& spec) {
   return pretend(any);
 }
 
-TEST(Shrink, LeavesNoClientsThatDrawOperationsWhereNoneIsNeeded) {
+TEST(Shrink, RemovesAllClientsIfTheFailureNeedsNoOperations) {
   ShrinkHooks hooks;
   hooks.run = pretend_without_operations;
   const ShrinkResult result = shrink(spec_of(kPretended), "", hooks);
@@ -274,7 +275,7 @@ TEST(Shrink, LeavesNoClientsThatDrawOperationsWhereNoneIsNeeded) {
   EXPECT_EQ(text.find("drawn"), std::string::npos) << text;
 }
 
-TEST(Shrink, SaysWhereOperationsStayDrawn) {
+TEST(Shrink, TheScenarioSaysSoIfOperationsRemainRandom) {
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     return spec.operations.empty() ? pretend(spec) : report("ok", "");
@@ -287,7 +288,7 @@ TEST(Shrink, SaysWhereOperationsStayDrawn) {
   EXPECT_EQ(text.find("no fault, operation or"), std::string::npos) << text;
 }
 
-TEST(Shrink, LeavesOutNoOperationThatTheViolationNames) {
+TEST(Shrink, TheSummaryListsOperationsNamedInTheViolation) {
   ShrinkResult result;
   result.spec = spec_of("seed: 1");
   result.after = report("violation", "things fall up");
@@ -318,7 +319,7 @@ TEST(Shrink, LeavesOutNoOperationThatTheViolationNames) {
   EXPECT_EQ(told().find("more operation"), std::string::npos) << told();
 }
 
-TEST(FaultText, IsInWords) {
+TEST(FaultText, DescribesEveryFaultKindInPlainWords) {
   for (int kind = FaultKind_MIN; kind <= FaultKind_MAX; ++kind) {
     Fault fault;
     fault.set_id(1);
@@ -390,7 +391,7 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   EXPECT_EQ(result.spec.operations[1].request(), "delete hosts h2@1");
 }
 
-TEST(Shrink, RepeatsARareCoincidenceInAShortRun) {
+TEST(Shrink, TriesManySeedsToShrinkARareFailure) {
   std::string text =
       "seed: 1 params { duration_ms: 5000 } "
       "fault { kind: CRASH trigger { at_ms: 4500 } target { node: 1 } } ";
@@ -436,7 +437,7 @@ TEST(Shrink, AShortRunCanUseOneClientAndRandomNoise) {
 
 // A replay of recorded client operations does not always reproduce a bug. This test checks that
 // shrink() tries several seeds before it gives up.
-TEST(Shrink, TriesAgainToListRandomOperations) {
+TEST(Shrink, TriesSeveralSeedsWhenReplayingRecordedOperations) {
   // Even with a fixed list of operations, the seed still decides the timing of a run. We pretend
   // that only seed 3 gives the timing that triggers the bug. So shrink() has to try several seeds.
   ShrinkHooks hooks;
@@ -451,7 +452,7 @@ TEST(Shrink, TriesAgainToListRandomOperations) {
 // A crash can be scheduled for the moment when a certain log entry is committed. If shrink()
 // removes operations before that entry, the entry gets a lower index, so shrink() must adjust the
 // crash to match.
-TEST(Shrink, LowersTheEntryThatAFaultWaitsFor) {
+TEST(Shrink, LowersTheLogIndexThatAFaultWaitsFor) {
   // This fake simulator fails a run only if its last operation is "add 40", and a node crashes just
   // when that operation is committed.
   ShrinkHooks hooks;
@@ -491,7 +492,7 @@ TEST(Shrink, GivesTheFullEventBudgetOnlyToTheFirstAndTheLastRunOfAHang) {
   EXPECT_EQ(result.warning, "");
 }
 
-TEST(Shrink, WarnsIfAHangHasShrunkToARunThatIsOnlyLong) {
+TEST(Shrink, WarnsIfTheShrunkenRunIsLongButDoesNotHang) {
   // shrink() stops its trial runs after 200,000 events, so it can mistake a long run for a hang.
   // Check that it warns the user when this happens.
   ShrinkHooks hooks;
@@ -509,7 +510,7 @@ TEST(Shrink, WarnsIfAHangHasShrunkToARunThatIsOnlyLong) {
             std::string::npos);
 }
 
-TEST(Shrink, RefusesWhatDoesNotFailOrFailsOtherwise) {
+TEST(Shrink, RejectsARunThatPassesOrFailsDifferently) {
   ShrinkHooks hooks;
   hooks.run = pretend;
   EXPECT_NE(shrink(spec_of("seed: 1"), "", hooks).error.find("ends ok"), std::string::npos);
@@ -517,7 +518,7 @@ TEST(Shrink, RefusesWhatDoesNotFailOrFailsOtherwise) {
             std::string::npos);
 }
 
-TEST(Shrink, TakesNothingThatFailsOtherwise) {
+TEST(Shrink, KeepsAFaultIfRemovingItChangesTheFailure) {
   // shrink() may remove a fault only if the run still fails in the same way. Here, the run fails
   // differently without the PAUSE fault, so this fault must stay.
   ShrinkHooks hooks;
@@ -534,7 +535,7 @@ TEST(Shrink, TakesNothingThatFailsOtherwise) {
   EXPECT_EQ(result.without[1].outcome, "ends otherwise: gravity: things fall sideways");
 }
 
-TEST(Shrink, OutOfTimeGivesWhatThereIsAndSaysSo) {
+TEST(Shrink, ATimeoutReturnsAPartialResultMarkedNotMinimal) {
   ShrinkHooks hooks;
   int left = 5;
   hooks.run = pretend;
@@ -545,7 +546,7 @@ TEST(Shrink, OutOfTimeGivesWhatThereIsAndSaysSo) {
   EXPECT_NE(shrunken_scenario_text(result, "x", "y").find("Not minimal"), std::string::npos);
 }
 
-TEST(Shrink, OfARealRunKeepsItsFingerprint) {
+TEST(Shrink, ARealRunStillFailsTheSameOracleAfterShrinking) {
   // To get a real failure from a short run, the test allows only 1000 events. The run exceeds this
   // limit, which the simulator reports as a hang.
   Scenario scenario = swarm_scenario();

@@ -53,7 +53,7 @@ class SimDiskTest : public testing::Test {
 
 using Names = std::vector<std::string>;
 
-TEST_F(SimDiskTest, SyncedContentUnderADurableNameSurvives) {
+TEST_F(SimDiskTest, ASyncedFileInASyncedDirectorySurvivesACrash) {
   create_durable("a");
   write_synced("a", 0, "hello");
   disk.crash();
@@ -65,10 +65,10 @@ TEST_F(SimDiskTest, LockingDoesNotSyncAFileThatIsStillBeingCreated) {
   disk.create("a", 1);
   disk.lock();
   world.run();
-  EXPECT_TRUE(disk.media_list().empty());
+  EXPECT_TRUE(disk.durable_file_names().empty());
 }
 
-TEST_F(SimDiskTest, ReadsSeeWhatIsNotDurable) {
+TEST_F(SimDiskTest, ReadsSeeUnsyncedWrites) {
   create_durable("a");
   write_synced("a", 0, "hello world");
   write("a", 6, "there, you");
@@ -98,7 +98,7 @@ TEST_F(SimDiskTest, CallbacksComeLaterAndInOrderPerFile) {
   for (size_t i = 0; i < 20; ++i) EXPECT_EQ(heard.done[i].first, 10 + i);
 }
 
-TEST_F(SimDiskTest, ErrorsAreAnswers) {
+TEST_F(SimDiskTest, ErrorsAreReportedThroughTheCallback) {
   disk.create("a", 1);
   disk.create("a", 2);
   write("b", 0, "x", 3);
@@ -138,16 +138,16 @@ TEST_F(SimDiskTest, SyncDirectoryDoesNotCoverChangesInFlightOrLater) {
   disk.sync_directory(2);
   disk.create("c", 1);
   world.run();
-  EXPECT_EQ(disk.media_list(), (Names{"a"}));
+  EXPECT_EQ(disk.durable_file_names(), (Names{"a"}));
   disk.sync_directory(3);
   world.run();
-  EXPECT_EQ(disk.media_list(), (Names{"a", "b", "c"}));
+  EXPECT_EQ(disk.durable_file_names(), (Names{"a", "b", "c"}));
 }
 
 // Two writes overwrite the same four sectors and are not synced. After a crash, each sector
 // contains either the old data, the first write or the second write, independently of the other
 // sectors. All 81 combinations must occur.
-TEST_F(SimDiskTest, CrashDrawsAPrefixOfTheWritesForEachSectorAlone) {
+TEST_F(SimDiskTest, ACrashLosesUnsyncedWritesIndependentlyPerSector) {
   std::set<std::string> seen;
   for (uint64_t seed = 0; seed < 600; ++seed) {
     DiskWorld each(seed);
@@ -180,14 +180,14 @@ TEST_F(SimDiskTest, CrashDrawsAPrefixOfTheWritesForEachSectorAlone) {
   EXPECT_EQ(seen.size(), 81u);
 }
 
-TEST_F(SimDiskTest, CountsTheNamesThatACrashTook) {
+TEST_F(SimDiskTest, CountsTheDirectoryEntriesLostInACrash) {
   std::set<uint64_t> lost;
   for (uint64_t seed = 0; seed < 50; ++seed) {
     DiskWorld each(seed);
     each.disk.create("a", 1);
     each.disk.create("b", 2);
     each.disk.crash();
-    EXPECT_EQ(each.disk.losses().names_lost, 2 - each.disk.media_list().size());
+    EXPECT_EQ(each.disk.losses().names_lost, 2 - each.disk.durable_file_names().size());
     lost.insert(each.disk.losses().names_lost);
   }
   EXPECT_EQ(lost.size(), 3u);
@@ -195,7 +195,7 @@ TEST_F(SimDiskTest, CountsTheNamesThatACrashTook) {
 
 // Several writes make a file grow, but none is synced. After a crash, the file may have any of the
 // sizes that it had on the way. Where a write was lost, the file contains zeros.
-TEST_F(SimDiskTest, CrashDrawsTheSize) {
+TEST_F(SimDiskTest, ACrashMayLeaveAGrowingFileAtAnyUnsyncedSize) {
   std::set<uint64_t> sizes;
   bool hole = false;
   for (uint64_t seed = 0; seed < 300; ++seed) {
@@ -218,7 +218,7 @@ TEST_F(SimDiskTest, CrashDrawsTheSize) {
   EXPECT_TRUE(hole);
 }
 
-TEST_F(SimDiskTest, NamesSurviveAsAPrefixOfTheirChanges) {
+TEST_F(SimDiskTest, ACrashKeepsAPrefixOfTheUnsyncedDirectoryChanges) {
   std::set<Names> seen;
   for (uint64_t seed = 0; seed < 100; ++seed) {
     DiskWorld each(seed);
@@ -229,13 +229,13 @@ TEST_F(SimDiskTest, NamesSurviveAsAPrefixOfTheirChanges) {
     each.disk.remove("old", 4);
     EXPECT_EQ(each.disk.list(), (Names{"more"}));
     each.disk.crash();
-    EXPECT_EQ(each.disk.list(), each.disk.media_list());
+    EXPECT_EQ(each.disk.list(), each.disk.durable_file_names());
     seen.insert(each.disk.list());
   }
   EXPECT_EQ(seen, (std::set<Names>{{"old"}, {"new", "old"}, {"more", "old"}, {"more"}}));
 }
 
-TEST_F(SimDiskTest, ARenameNotSyncedMayLeaveTheOldFileOrTheNew) {
+TEST_F(SimDiskTest, ACrashMayUndoAnUnsyncedRename) {
   std::set<std::string> seen;
   for (uint64_t seed = 0; seed < 50; ++seed) {
     DiskWorld each(seed);
@@ -249,7 +249,7 @@ TEST_F(SimDiskTest, ARenameNotSyncedMayLeaveTheOldFileOrTheNew) {
   EXPECT_EQ(seen, (std::set<std::string>{"before", "after"}));
 }
 
-TEST_F(SimDiskTest, NothingHappensAfterACrash) {
+TEST_F(SimDiskTest, ACrashCancelsPendingCallbacks) {
   create_durable("a");
   heard.done.clear();
   write("a", 0, "x");
@@ -263,7 +263,7 @@ TEST_F(SimDiskTest, NothingHappensAfterACrash) {
 
 // The simulated disk must stop exactly at the chosen crash point: just before or just after a write
 // or a sync.
-TEST_F(SimDiskTest, FreezesExactlyAtThePoint) {
+TEST_F(SimDiskTest, StopsExactlyAtTheChosenCrashPoint) {
   const auto freeze_at = [](uint64_t point) {
     DiskWorld each(3);
     Heard each_heard;
@@ -289,7 +289,7 @@ TEST_F(SimDiskTest, FreezesExactlyAtThePoint) {
   EXPECT_EQ(freeze_at(4), std::pair(size_t{1}, true));   // synced, but not reported
 }
 
-TEST_F(SimDiskTest, AKilledProcessLeavesItsPageCache) {
+TEST_F(SimDiskTest, UnsyncedWritesSurviveAProcessKill) {
   create_durable("a");
   write("a", 0, "cached");
   disk.create("b", 1);
@@ -309,7 +309,7 @@ TEST_F(SimDiskTest, AFailedSyncMayHaveDroppedThePages) {
     Heard each_heard;
     each.poke_new("a", "-");
     each.disk.set_client(&each_heard);
-    each.disk.set_faults(true);
+    each.disk.set_faults_enabled(true);
     each.fault_call = DiskCall::kSync;
     each.fault_after = 1;
     each.disk.write("a", 0, std::as_bytes(std::span("x", 1)), 1);
@@ -363,7 +363,7 @@ TEST_F(SimDiskTest, AFullDiskWritesWhatFits) {
   EXPECT_EQ(disk.media("a"), "01234567abcdefghijkl");
 }
 
-TEST_F(SimDiskTest, AStallHoldsEverythingBackAndLosesNothing) {
+TEST_F(SimDiskTest, AStallDelaysAllCallsButLosesNone) {
   create_durable("a");
   heard.done.clear();
   disk.set_stalled(true);
@@ -379,7 +379,7 @@ TEST_F(SimDiskTest, AStallHoldsEverythingBackAndLosesNothing) {
   EXPECT_EQ(disk.media("a"), "y");
 }
 
-TEST_F(SimDiskTest, AStallEndsWithTheNode) {
+TEST_F(SimDiskTest, ACrashDiscardsStalledCalls) {
   create_durable("a");
   heard.done.clear();
   disk.set_stalled(true);
@@ -391,7 +391,7 @@ TEST_F(SimDiskTest, AStallEndsWithTheNode) {
   EXPECT_TRUE(heard.done.empty());
 }
 
-TEST_F(SimDiskTest, OneSyncFailsAndTheNextMeansNothing) {
+TEST_F(SimDiskTest, FailNextSyncFailsOnlyOneSyncAndCanBeCancelled) {
   create_durable("a");
   heard.done.clear();
   disk.fail_next_sync(true);
@@ -410,12 +410,12 @@ TEST_F(SimDiskTest, OneSyncFailsAndTheNextMeansNothing) {
 
 // ---- damage to stored data, such as flipped bits
 
-TEST_F(SimDiskTest, RotFlipsOneBitBeforeTheNewestWrite) {
+TEST_F(SimDiskTest, BitRotChangesOneByteAndSparesTheNewestWrite) {
   for (uint64_t place = 0; place < 2000; place += 7) {
     DiskWorld each(1);
     each.poke_new("a", std::string(600, 'a'));
     each.poke("a", 600, std::string(100, 'b'));
-    const std::string said = each.disk.rot(place << 20 | place, "");
+    const std::string said = each.disk.flip_bit(place << 20 | place, "");
     const std::string media(*each.disk.media("a"));
     int changed = 0;
     for (size_t i = 0; i < 600; ++i) changed += media[i] != 'a';
@@ -425,22 +425,22 @@ TEST_F(SimDiskTest, RotFlipsOneBitBeforeTheNewestWrite) {
   }
 }
 
-TEST_F(SimDiskTest, DamageStrikesOnlyWhereItMay) {
+TEST_F(SimDiskTest, DamageSparesTheNewestWriteAndNeedsAMatchingFile) {
   create_durable("a");
   write_synced("a", 0, std::string(2000, 'a'));
-  EXPECT_EQ(disk.rot(5, ""), "") << "nothing newer is there";
+  EXPECT_EQ(disk.flip_bit(5, ""), "") << "nothing newer is there";
   write_synced("a", 2000, "b");
-  EXPECT_EQ(disk.rot(5, "b"), "") << "no file of that name";
-  EXPECT_NE(disk.rot(5, "a"), "");
-  EXPECT_EQ(disk.spoil(1999, ""), "") << "the newest write is in this sector";
+  EXPECT_EQ(disk.flip_bit(5, "b"), "") << "no file of that name";
+  EXPECT_NE(disk.flip_bit(5, "a"), "");
+  EXPECT_EQ(disk.make_unreadable(1999, ""), "") << "the newest write is in this sector";
 }
 
-TEST_F(SimDiskTest, AMisdirectedWriteIsMissingInOnePlaceAndTooMuchInAnother) {
+TEST_F(SimDiskTest, AMisdirectedWriteLeavesAHoleAndOverwritesASector) {
   create_durable("a");
   for (int i = 0; i < 5; ++i) {
     write_synced("a", static_cast<uint64_t>(i) * 512, std::string(512, static_cast<char>('a' + i)));
   }
-  EXPECT_EQ(disk.misdirect(uint64_t{1536} << 20 | 600, ""),
+  EXPECT_EQ(disk.misdirect_write(uint64_t{1536} << 20 | 600, ""),
             "a sector at 512 was written to a at 1536");
   const std::string media(*disk.media("a"));
   EXPECT_EQ(media.substr(0, 512), std::string(512, 'a'));
@@ -449,11 +449,11 @@ TEST_F(SimDiskTest, AMisdirectedWriteIsMissingInOnePlaceAndTooMuchInAnother) {
   EXPECT_EQ(media.substr(1536), std::string(512, 'b') + std::string(512, 'e'));
 }
 
-TEST_F(SimDiskTest, ASpoiledSectorCannotBeReadUntilItIsWritten) {
+TEST_F(SimDiskTest, ABadSectorIsUnreadableUntilItIsRewritten) {
   create_durable("a");
   write_synced("a", 0, std::string(2000, 'a'));
   write_synced("a", 2000, "b");
-  EXPECT_NE(disk.spoil(700, ""), "");
+  EXPECT_NE(disk.make_unreadable(700, ""), "");
   std::string out;
   EXPECT_EQ(disk.read("a", 0, 512, out), DiskStatus::kOk);
   EXPECT_EQ(disk.read("a", 500, 100, out), DiskStatus::kIoError);
@@ -467,7 +467,7 @@ TEST_F(SimDiskTest, ASpoiledSectorCannotBeReadUntilItIsWritten) {
   EXPECT_EQ(disk.read("a", 0, 2001, out), DiskStatus::kOk);
 }
 
-TEST_F(SimDiskTest, NothingIsDrawnWithoutNeed) {
+TEST_F(SimDiskTest, ACrashWithNoUnsyncedDataUsesNoRandomNumbers) {
   create_durable("a");
   write_synced("a", 0, "x");
   disk.crash();

@@ -120,7 +120,7 @@ TEST(SimNetworkTest, DeliversEachMessageOnceWithinItsLatency) {
   }
 }
 
-TEST(SimNetworkTest, ReordersUnlessLinksKeepOrder) {
+TEST(SimNetworkTest, ReordersMessagesUnlessFifoIsSet) {
   Net free;
   free.send_many(1, 2, 200);
   Net fifo([](Params::Network& params) { params.set_fifo(true); });
@@ -132,7 +132,7 @@ TEST(SimNetworkTest, ReordersUnlessLinksKeepOrder) {
   EXPECT_EQ(ordered.size(), 200u);
 }
 
-TEST(SimNetworkTest, ToClientsItNeverLosesRepeatsOrReorders) {
+TEST(SimNetworkTest, AnswersToClientsAreNeverLostDuplicatedOrReordered) {
   Net net([](Params::Network& params) {
     params.set_loss_ppm(kAlways);
     params.set_duplicate_ppm(kAlways);
@@ -146,7 +146,7 @@ TEST(SimNetworkTest, ToClientsItNeverLosesRepeatsOrReorders) {
 
 // ---- random faults of single messages
 
-TEST(SimNetworkTest, LosesItsShare) {
+TEST(SimNetworkTest, LosesMessagesAtTheConfiguredRate) {
   Net net([](Params::Network& params) { params.set_loss_ppm(500'000); });
   net.send_many(1, 2, 1000);
   const size_t count = net.arrivals().size();
@@ -155,7 +155,7 @@ TEST(SimNetworkTest, LosesItsShare) {
   EXPECT_EQ(net.network.noise().size(), 1000 - count);
 }
 
-TEST(SimNetworkTest, DuplicatesItsShare) {
+TEST(SimNetworkTest, DuplicatesMessagesAtTheConfiguredRate) {
   Net net([](Params::Network& params) { params.set_duplicate_ppm(500'000); });
   net.send_many(1, 2, 1000);
   const size_t count = net.arrivals().size();
@@ -184,7 +184,7 @@ TEST(SimNetworkTest, AHeavyTailTakesUpToTwentyTimesAsLong) {
   EXPECT_LE(arrivals.back().at, VirtualTime(milliseconds(20)));
 }
 
-TEST(SimNetworkTest, GivenNoiseStrikesTheMessageThatItNames) {
+TEST(SimNetworkTest, ScriptedNoiseAffectsOnlyTheSpecifiedMessage) {
   NoiseEvent noise;
   noise.set_from(1);
   noise.set_to(2);
@@ -193,7 +193,7 @@ TEST(SimNetworkTest, GivenNoiseStrikesTheMessageThatItNames) {
   noise.set_message(APPEND);
   noise.set_ordinal(2);
   Net net;
-  net.network.force({noise});
+  net.network.force_noise({noise});
   net.send(1, 2, 1, 1);  // sent too early to be affected
   net.pass(milliseconds(5));
   net.send(1, 3, 2, 1);  // on another link
@@ -209,7 +209,7 @@ TEST(SimNetworkTest, GivenNoiseStrikesTheMessageThatItNames) {
             noise.SerializeAsString());
 }
 
-TEST(SimNetworkTest, NoiseOfAClientNamesIt) {
+TEST(SimNetworkTest, NoiseOnAClientLinkIsRecordedWithTheClientsNumber) {
   Net net([](Params::Network& params) { params.set_heavy_tail_ppm(kAlways); });
   for (uint64_t id = 1; id <= 20; ++id) net.answer_client(2, id);
   ASSERT_FALSE(net.network.noise().empty());
@@ -220,7 +220,7 @@ TEST(SimNetworkTest, NoiseOfAClientNamesIt) {
   EXPECT_EQ(named.client(), 0);
 }
 
-TEST(SimNetworkTest, SteadyDelaysOutlastWhatIsLeftOut) {
+TEST(SimNetworkTest, SteadyDelaysDoNotDependOnEarlierMessages) {
   const auto last_arrival = [](int64_t steady_ms, uint64_t sent_before) {
     Net net([](Params::Network& params) { params.set_latency_us_max(100'000); }, 1, steady_ms);
     net.send_many(1, 2, sent_before);
@@ -250,7 +250,7 @@ TEST(SimNetworkTest, EntriesTakeBandwidthToo) {
   EXPECT_GE(net.arrivals().back().at, VirtualTime(milliseconds(41)));
 }
 
-TEST(SimNetworkTest, WhatWaitsBehindTooMuchIsDropped) {
+TEST(SimNetworkTest, AFullSendQueueDropsMessages) {
   Net net([](Params::Network& params) {
     params.set_bandwidth_bytes_per_ms(100);
     params.set_queue_bytes(1000);
@@ -261,7 +261,7 @@ TEST(SimNetworkTest, WhatWaitsBehindTooMuchIsDropped) {
 
 // ---- planned faults
 
-TEST(SimNetworkTest, ACutLinkLosesWhatIsSentAndWhatIsUnderWay) {
+TEST(SimNetworkTest, ACutLinkDropsNewAndInFlightMessages) {
   Net net;
   net.send(1, 2, 1);
   net.network.cut(0, 1, +1);
@@ -287,18 +287,18 @@ TEST(SimNetworkTest, ACutCanLetSentMessagesArrive) {
   EXPECT_EQ(net.terms(1, 2), (std::vector<uint64_t>{1, 3}));
 }
 
-TEST(SimNetworkTest, HeldClientsReachNobody) {
+TEST(SimNetworkTest, ClientsGetNoAnswersWhileTheyAreCutOff) {
   Net net;
   net.network.heal();
-  net.network.hold_clients(true);
+  net.network.set_clients_cut_off(true);
   net.answer_client(1, 1);
   EXPECT_TRUE(net.client_answers().empty());
-  net.network.hold_clients(false);
+  net.network.set_clients_cut_off(false);
   net.answer_client(1, 2);
   EXPECT_EQ(net.client_answers(), std::vector<uint64_t>{2});
 }
 
-TEST(SimNetworkTest, OverlappingCutsEndOneByOne) {
+TEST(SimNetworkTest, ALinkStaysCutUntilTheLastOverlappingCutEnds) {
   Net net;
   net.network.cut(0, 1, +1);
   net.network.cut(0, 1, +1);
@@ -308,7 +308,7 @@ TEST(SimNetworkTest, OverlappingCutsEndOneByOne) {
   EXPECT_FALSE(net.network.is_cut(0, 1));
 }
 
-TEST(SimNetworkTest, ANodeCutFromClientsHearsNodes) {
+TEST(SimNetworkTest, ANodeCutOffFromClientsStillReachesItsPeers) {
   Net net;
   net.network.cut_clients(0, +1);
   net.answer_client(1, 1);
@@ -318,7 +318,7 @@ TEST(SimNetworkTest, ANodeCutFromClientsHearsNodes) {
   EXPECT_EQ(net.terms(), std::vector<uint64_t>{1});
 }
 
-TEST(SimNetworkTest, AResetLosesWhatIsUnderWayOnly) {
+TEST(SimNetworkTest, AResetDropsOnlyMessagesInFlight) {
   Net net;
   net.send(1, 2, 1);
   net.network.reset(0, 1);
@@ -328,14 +328,14 @@ TEST(SimNetworkTest, AResetLosesWhatIsUnderWayOnly) {
 
 TEST(SimNetworkTest, ASlowLinkIsSlowInOneDirection) {
   Net net;
-  net.network.slow(0, 1, milliseconds(30));
+  net.network.add_latency(0, 1, milliseconds(30));
   net.send(1, 2, 1);
   net.send(2, 1, 2);
   EXPECT_GE(net.arrivals(1, 2).at(0).at, VirtualTime(milliseconds(30)));
   EXPECT_LE(net.arrivals(2, 1).at(0).at, VirtualTime(milliseconds(1)));
 }
 
-TEST(SimNetworkTest, HealingEndsEverythingForGood) {
+TEST(SimNetworkTest, HealingPermanentlyDisablesFaultsAndNoise) {
   Net net([](Params::Network& params) {
     params.set_loss_ppm(kAlways);
     params.set_duplicate_ppm(kAlways);
@@ -343,7 +343,7 @@ TEST(SimNetworkTest, HealingEndsEverythingForGood) {
   });
   net.send_many(1, 2, 50);
   net.network.cut(0, 1, +1);
-  net.network.slow(0, 1, milliseconds(500));
+  net.network.add_latency(0, 1, milliseconds(500));
   net.network.heal();
   net.network.cut(0, 1, +1);  // after heal(), faults no longer have any effect
   net.send_many(1, 2, 100);
@@ -393,7 +393,7 @@ void noisy(Params::Network& params) {
   params.set_heavy_tail_ppm(200'000);
 }
 
-TEST(SimNetworkTest, AnotherLinksMessagesChangeNothing) {
+TEST(SimNetworkTest, TrafficOnOtherLinksDoesNotAffectALink) {
   Net plain(noisy);
   Net busy(noisy);
   for (uint64_t term = 1; term <= 100; ++term) {
@@ -405,7 +405,7 @@ TEST(SimNetworkTest, AnotherLinksMessagesChangeNothing) {
   EXPECT_EQ(plain.arrivals(1, 2), busy.arrivals(1, 2));
 }
 
-TEST(SimNetworkTest, LinksDrawForThemselves) {
+TEST(SimNetworkTest, EachLinkMakesItsOwnRandomChoices) {
   Net net(noisy);
   for (uint64_t term = 1; term <= 100; ++term) {
     net.send(1, 2, term);
@@ -418,7 +418,7 @@ TEST(SimNetworkTest, LinksDrawForThemselves) {
 
 // The simulated network numbers the messages on each link, and derives their random delays from
 // these numbers. Dropped messages must be numbered too, or all later delays would change.
-TEST(SimNetworkTest, ADroppedMessageCountsInTheOrdinals) {
+TEST(SimNetworkTest, MessagesDroppedByACutDoNotChangeLaterDelays) {
   Net whole(noisy);
   Net cut(noisy);
   // Lose ten messages by sending them while the link is cut. +1 starts the cut, and -1 ends it.
@@ -436,7 +436,7 @@ TEST(SimNetworkTest, ADroppedMessageCountsInTheOrdinals) {
   EXPECT_EQ(whole.arrivals(), cut.arrivals());
 }
 
-TEST(SimNetworkTest, LossOnTopLeavesTheOthersTheirLatency) {
+TEST(SimNetworkTest, RandomLossDoesNotChangeTheDelaysOfOtherMessages) {
   Net plain;
   Net lossy([](Params::Network& params) { params.set_loss_ppm(500'000); });
   plain.send_many(1, 2, 100);
@@ -447,7 +447,7 @@ TEST(SimNetworkTest, LossOnTopLeavesTheOthersTheirLatency) {
   }
 }
 
-TEST(SimNetworkTest, ANoiseOfProbabilityZeroIsNoNoise) {
+TEST(SimNetworkTest, NoNoiseOccursIfAllProbabilitiesAreZero) {
   Net net;
   net.send_many(1, 2, 100);
   EXPECT_EQ(net.arrivals().size(), 100u);

@@ -31,7 +31,7 @@ std::vector<std::string> texts(const std::vector<Story::Line>& lines) {
 
 using Texts = std::vector<std::string>;
 
-TEST(Story, ThePastHoldsCausesOnly) {
+TEST(Story, LinesLeadingToAnEventIncludeOnlyItsCauses) {
   Story story(3, 1);
   // Event 1: a timer of n1.
   story.begin_event(event(EventKind::kTimer, 0, 1), 0);
@@ -45,25 +45,25 @@ TEST(Story, ThePastHoldsCausesOnly) {
   // Event 4: a later timer of n3.
   story.begin_event(event(EventKind::kTimer, 2, 4), 0);
   story.add_line(VirtualTime(), "n3", "n3 goes on", false);
-  EXPECT_EQ(texts(story.past_of({4})), (Texts{"n1 sends", "n3 receives", "n3 goes on"}));
-  EXPECT_EQ(texts(story.past_of({3})), (Texts{"n1 sends", "n3 receives"}));
-  EXPECT_EQ(texts(story.past_of({2})), (Texts{"n2 alone"}));
-  EXPECT_EQ(texts(story.past_of({})), Texts{});
-  EXPECT_EQ(texts(story.past_of({99})), Texts{});
+  EXPECT_EQ(texts(story.lines_leading_to({4})), (Texts{"n1 sends", "n3 receives", "n3 goes on"}));
+  EXPECT_EQ(texts(story.lines_leading_to({3})), (Texts{"n1 sends", "n3 receives"}));
+  EXPECT_EQ(texts(story.lines_leading_to({2})), (Texts{"n2 alone"}));
+  EXPECT_EQ(texts(story.lines_leading_to({})), Texts{});
+  EXPECT_EQ(texts(story.lines_leading_to({99})), Texts{});
 }
 
-TEST(Story, AFaultIsAnEventOfItsTargets) {
+TEST(Story, AFaultIsACauseOnlyForTheNodesItTargets) {
   Story story(2, 0);
   story.begin_event(event(EventKind::kFault, 0, 1), 0);
-  story.touch(1);
+  story.mark_host_affected(1);
   story.add_line(VirtualTime(), "fault", "crash n2", true);
   story.begin_event(event(EventKind::kTimer, 0, 2), 0);
   story.begin_event(event(EventKind::kTimer, 1, 3), 0);
-  EXPECT_EQ(texts(story.past_of({2})), Texts{});
-  EXPECT_EQ(texts(story.past_of({3})), (Texts{"crash n2"}));
+  EXPECT_EQ(texts(story.lines_leading_to({2})), Texts{});
+  EXPECT_EQ(texts(story.lines_leading_to({3})), (Texts{"crash n2"}));
 }
 
-TEST(Explain, TellsThePastAndTheOracleAndChangesNothing) {
+TEST(Explain, ShowsEventsAndViolationWithoutChangingTheRun) {
   Scenario scenario;
   ASSERT_EQ(parse_scenario("params { event_count_max: 1500 } fault { kind: CRASH trigger { at_ms: "
                            "400 } target { role: LEADER } duration_ms: 200 }",
@@ -86,7 +86,7 @@ TEST(Explain, TellsThePastAndTheOracleAndChangesNothing) {
   EXPECT_EQ(explain_text(spec, result, world.story(), 0).find("in between"), std::string::npos);
 }
 
-TEST(Story, OfManyFaultsTellsTheLast) {
+TEST(Story, AShortenedExplanationKeepsTheLatestFaults) {
   RunSpec spec;
   Scenario scenario;
   ASSERT_EQ(parse_scenario("params { duration_ms: 60000 event_count_max: 4000 workload { clients: "
@@ -152,7 +152,7 @@ std::map<MessageFate, int> fates_in(const Story& story) {
   return counts;
 }
 
-TEST(Story, KnowsWhichMessagesNoiseHasStruck) {
+TEST(Story, RecordsLostCorruptedAndDuplicatedMessages) {
   RunSpec spec = explained(
       "seed: 1 params { duration_ms: 1000 workload { clients: 1 } network { loss_ppm: 50000 "
       "duplicate_ppm: 100000 codec_ppm: 1000000 corrupt_ppm: 50000 } }");
@@ -198,7 +198,7 @@ TEST(Story, KnowsTheStatesOfAllNodes) {
     EXPECT_LT(before.event, state.event);
     EXPECT_LE(before.term, state.term);
     EXPECT_LE(state.applied_index, state.commit_index);
-    if (state.role == Raft::Role::kLeader) {
+    if (state.role == NodeRole::kLeader) {
       ++leader_count;
       EXPECT_EQ(state.leader, NodeId(state.host + 1));
     }
@@ -231,7 +231,7 @@ TEST(Story, KnowsTheLogsOfAllNodes) {
   EXPECT_EQ(logs[0][2].substr(0, 10), "increment ");
 }
 
-TEST(Story, KnowsTheRequestsToAnyStateMachine) {
+TEST(Story, RecordsRequestsToAStateMachineOtherThanCounters) {
   const RunSpec spec =
       explained("seed: 1 params { duration_ms: 1000 workload { clients: 1 map: true } }");
   World world(spec);
@@ -254,7 +254,7 @@ TEST(Story, KnowsTheRequestsToAnyStateMachine) {
   EXPECT_NE(page.find("client \\u0001's command"), std::string::npos);
 }
 
-TEST(Report, NamesCannotEndTheDataOfThePage) {
+TEST(Report, HtmlTagsInTheTitleAndCommandAreEscaped) {
   const RunSpec spec = explained("seed: 1 params { duration_ms: 300 workload { clients: 0 } }");
   World world(spec);
   const RunResult result = world.run();
@@ -265,7 +265,7 @@ TEST(Report, NamesCannotEndTheDataOfThePage) {
   EXPECT_NE(page.find("\\u003c/script>\\u003cscript>b"), std::string::npos);
 }
 
-TEST(Report, OnlyThePageOfTheDebuggerMayAskAServer) {
+TEST(Report, OnlyTheDebuggerPageMayConnectToAServer) {
   const RunSpec spec = explained("seed: 1 params { duration_ms: 300 workload { clients: 0 } }");
   World world(spec);
   const RunResult result = world.run();
@@ -297,7 +297,7 @@ TEST(Explain, EndsWithTheStepInWhichACheckFailed) {
       testing::ExitedWithCode(1), "n1 +starts -> CHECK.* failed");
 }
 
-TEST(Explain, KnowsWhenAViolationCanBeSeen) {
+TEST(Explain, FindsTheTimeAtWhichAViolationBecomesVisible) {
   const RunSpec spec = explained("seed: 1 params { duration_ms: 1000 workload { clients: 1 } }");
   World world(spec);
   RunResult result = world.run();
@@ -321,7 +321,7 @@ TEST(Explain, KnowsWhenAViolationCanBeSeen) {
             commit->at.time_since_epoch().count());
 }
 
-TEST(Explain, TellsWhyNobodyServesWithoutRepeatingIt) {
+TEST(Explain, ALivenessFailureIsShownWithRepeatedLinesCollapsed) {
   RunSpec spec = explained("seed: 1 params { duration_ms: 300 workload { clients: 0 } }");
   // Messages take three seconds, so each candidate starts a new election before it gets an answer.
   // No node can become leader.
@@ -365,7 +365,7 @@ TEST(Explain, FollowsARequestThroughLossAndRetry) {
   EXPECT_EQ(text.find("increment liveness"), std::string::npos) << text;
 }
 
-TEST(Explain, TellsWhatAReadIsAnsweredAndHowOldThatStateIs) {
+TEST(Explain, ShowsAReadsAnswerAndTheLogIndexItWasReadAt) {
   const RunSpec spec = explained(
       "seed: 1 params { duration_ms: 1000 workload { clients: 1 } } "
       "operation { client: 0 at_us: 500000 counter: 'c0' add: 1 } "
@@ -377,7 +377,7 @@ TEST(Explain, TellsWhatAReadIsAnsweredAndHowOldThatStateIs) {
                     "from its state after entry 3", "answer: 1 to get c0"});
 }
 
-TEST(Explain, NamesOperationsAsClientsKnowThem) {
+TEST(Explain, DescribesOperationsInWordsNotBySequenceNumber) {
   History history(2);
   history[0].client = 1;
   history[0].sequence = 1;
@@ -394,7 +394,7 @@ TEST(Explain, NamesOperationsAsClientsKnowThem) {
   history[1].return_ns = 505'923'557;
   const CheckResult checked = check_history(history, CheckOptions{});
   ASSERT_EQ(checked.verdict, CheckResult::Verdict::kViolation);
-  const std::string text = in_words(checked.reason, history, checked.culprits);
+  const std::string text = spell_out_operations(checked.reason, history, checked.culprits);
   expect_all(text, {"client 0's get of c0 (answered 0, 885.000 to 902.033 ms)",
                     "client 1's increment of c0 by 1, not above 50 (answered 1, 502.528 to "});
   EXPECT_EQ(text.find("seq"), std::string::npos) << text;

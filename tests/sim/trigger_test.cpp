@@ -77,7 +77,7 @@ TEST(Trigger, WaitsForANote) {
   EXPECT_NE(fault.find("(" + who + ")"), std::string::npos) << elected << "\n" << fault;
 }
 
-TEST(Trigger, CountsNotesAndOnlyThoseOfItsNode) {
+TEST(Trigger, CountsOnlyTheNotesOfTheGivenNode) {
   const Told all =
       told(kJumpOfN1 + kill("node: 1", "when { note { name: 'committed' node: 3 count: 5 } }"));
   const std::string fault = all.line_with({"fault 2: kill n1"});
@@ -90,7 +90,7 @@ TEST(Trigger, CountsNotesAndOnlyThoseOfItsNode) {
   EXPECT_EQ(before, 5u);
 }
 
-TEST(Trigger, CountsNotesOnlyFromItsTime) {
+TEST(Trigger, IgnoresNotesBeforeFromMs) {
   const Told all = told(kJumpOfN1 + kill("node: 2", "when { committed: 5 } from_ms: 800") +
                         kill("node: 3",
                              "when { note { name: 'committed' node: 1 count: 2 } } "
@@ -122,7 +122,7 @@ TEST(Trigger, WaitsForAnEntryThatIsAppendedAndNotCommitted) {
   EXPECT_NE(before.find("ms  n2 "), std::string::npos) << before;
 }
 
-TEST(Trigger, ComesLaterByAsMuchAsItSays) {
+TEST(Trigger, AfterMsDelaysTheFault) {
   const Told all = told(kill("node: 2", "when { committed: 20 } after_ms: 30") +
                         kill("node: 2", "when { committed: 20 }"));
   EXPECT_NEAR(ms_of(all.line_with({"fault 1: kill"})) - ms_of(all.line_with({"fault 2: kill"})), 30,
@@ -136,17 +136,17 @@ TEST(Trigger, FiresOnce) {
   EXPECT_EQ(all.result.faults_fired[KILL], 1u);
 }
 
-TEST(Trigger, ThatNeverFiresIsCountedAndTold) {
+TEST(Trigger, AFaultThatNeverFiresIsCountedAsIdleAndTraced) {
   const Told all =
       told(kill("node: 1", "at_ms: 900") + kill("node: 1", "when { committed: 5 } deadline_ms: 1") +
            kill("node: 1", "when { note { name: 'snapshot_installed' } }"));
-  EXPECT_EQ(all.result.faults_idle, 2u);
+  EXPECT_EQ(all.result.faults_without_effect, 2u);
   EXPECT_EQ(all.result.faults_fired[KILL], 1u);
   EXPECT_FALSE(all.line_with({"fault 2: kill n1", "never comes", "entry 5", "deadline"}).empty());
   EXPECT_FALSE(all.line_with({"fault 3: kill n1", "never comes", "snapshot installed"}).empty());
 }
 
-TEST(Trigger, ComesAsOftenAsItSays) {
+TEST(Trigger, AFaultRepeatsWithTheGivenCountAndInterval) {
   const Told all = told(
       "fault { kind: KILL target { node: 2 } trigger { at_ms: 500 } duration_ms: 10 times: 3 "
       "every_ms: 100 } "
@@ -165,7 +165,7 @@ std::string cut(const std::string& target) {
          " } trigger { at_ms: 900 } duration_ms: 100 }";
 }
 
-TEST(Role, SidesOfTheLeader) {
+TEST(Role, MajorityMinorityAndFollowerSelectTheRightNodes) {
   EXPECT_FALSE(told(cut("role: LEADER_MAJORITY")).line_with({"quorum", "(n1, n2, n3)"}).empty());
   EXPECT_FALSE(told(cut("role: LEADER_MINORITY")).line_with({"less", "(n1, n2)"}).empty());
   EXPECT_FALSE(told(cut("role: FOLLOWER")).line_with({"a follower", "(n2)"}).empty());
@@ -177,7 +177,7 @@ TEST(Role, RandomFollowersAreDrawnBeforeTheRun) {
     const RunSpec spec = spec_of(cut("role: RANDOM_FOLLOWER"), seed);
     ASSERT_TRUE(spec.plan[1].target(0).has_pick());
     picks.insert(spec.plan[1].target(0).pick());
-    EXPECT_EQ(spec_of(scenario_text(spelled_out(spec)), 77).plan[1].target(0).pick(),
+    EXPECT_EQ(spec_of(scenario_text(explicit_scenario(spec)), 77).plan[1].target(0).pick(),
               spec.plan[1].target(0).pick());
   }
   EXPECT_EQ(picks, (std::set<int64_t>{0, 1, 2, 3}));
@@ -191,7 +191,7 @@ std::string strike(const std::string& fields) {
   return kJumpOfN1 + "fault { kind: MESSAGES trigger { at_ms: 0 } " + fields + " } ";
 }
 
-TEST(Messages, TheNextOfATypeOnALinkAreLost) {
+TEST(Messages, AFaultDropsTheNextMessagesOfOneTypeOnOneLink) {
   const Told all =
       told(strike("message: APPEND effect: LOSE count: 2 target { node: 1 } peer { node: 3 }"));
   EXPECT_EQ(all.count_of("fault 2 strikes APPEND from n1 to n3"), 2u);
@@ -207,7 +207,7 @@ TEST(Messages, WithoutVoteRepliesNobodyLeadsUntilTheFaultEnds) {
   EXPECT_GT(ms_of(all.line_with({"elected leader"})), 1500);
 }
 
-TEST(Messages, ComeLateByAsMuchAsItSays) {
+TEST(Messages, ADelayFaultDelaysAMessageByTheGivenTime) {
   const Told all =
       told("params { network { latency_us_min: 1000 latency_us_max: 1000 } } " +
            strike("message: PRE_VOTE_REQUEST effect: DELAY by_ms: 30 count: 1 peer { node: 2 }"));
@@ -215,7 +215,7 @@ TEST(Messages, ComeLateByAsMuchAsItSays) {
   EXPECT_NEAR(ms_of(all.line_with({"ms  n2", "pre-vote for n1"})), sent + 31, 0.01);
 }
 
-TEST(Messages, ComeAgain) {
+TEST(Messages, ADuplicateFaultDeliversAMessageAgain) {
   const Told all =
       told("params { network { latency_us_min: 1000 latency_us_max: 1000 } } " +
            strike("message: VOTE_REQUEST effect: DUPLICATE by_ms: 1 count: 1 peer { node: 2 }"));
@@ -223,15 +223,15 @@ TEST(Messages, ComeAgain) {
   EXPECT_NEAR(ms_of(all.line_with({"ms  n2", "vote for n1", "repeated"})), first + 1, 0.01);
 }
 
-TEST(Messages, ThatNeverComeLeaveTheFaultIdle) {
+TEST(Messages, AFaultThatMatchesNoMessageIsCountedAsIdle) {
   const Told all = told(strike("message: SNAPSHOT_PIECE effect: LOSE"));
   EXPECT_EQ(all.result.faults_fired[MESSAGES], 0u);
-  EXPECT_EQ(all.result.faults_idle, 1u);
+  EXPECT_EQ(all.result.faults_without_effect, 1u);
 }
 
 // ---- faults that act at the same time
 
-TEST(Faults, ThatActAtTheSameTimeAreRecorded) {
+TEST(Faults, PairsOfOverlappingFaultsAreRecorded) {
   const Told all = told(
       "fault { kind: CRASH target { node: 1 } trigger { at_ms: 300 } duration_ms: 200 } "
       "fault { kind: PAUSE target { node: 2 } trigger { at_ms: 400 } duration_ms: 200 } "
@@ -246,7 +246,7 @@ TEST(Faults, ThatActAtTheSameTimeAreRecorded) {
 
 // ---- messages that a node handles together
 
-TEST(Trace, TellsAllThatAStepTookTogether) {
+TEST(Trace, MessagesHandledInOneStepShareOneLine) {
   const Told all = told("params { raft { grouping_us: 20000 } workload { clients: 8 } }");
   EXPECT_FALSE(all.line_with({" + ", "->"}).empty());
   EXPECT_EQ(all.count_of("takes what has arrived"), 0u);

@@ -53,9 +53,9 @@ std::vector<uint64_t> seeds_with_faults(size_t count) {
   return seeds;
 }
 
-TEST(Swarm, ARunThatBeginsLikeAScenarioKnowsItsName) {
+TEST(Swarm, OnlyVariationsRecordTheNameOfABaseScenario) {
   for (uint64_t seed = 1; seed <= 40; ++seed) {
-    EXPECT_EQ(swarm(seed).begins_like.empty(), !is_variation(seed)) << "seed " << seed;
+    EXPECT_EQ(swarm(seed).variation_of.empty(), !is_variation(seed)) << "seed " << seed;
   }
 }
 
@@ -67,7 +67,7 @@ TEST(Swarm, AVariedScenarioGetsRandomFaultsBeforeItEnds) {
         "name: 'own' varied: true params { raft { inflight_appends: 3 } } "
         "fault { kind: CRASH trigger { at_ms: 600 } target { node: 1 } duration_ms: 77 }",
         seed);
-    EXPECT_EQ(spec.begins_like, "own");
+    EXPECT_EQ(spec.variation_of, "own");
     EXPECT_EQ(spec.params.raft().inflight_appends(), 3);
     ASSERT_GE(spec.plan.size(), 2u);
     crash_times.insert(spec.plan.back().trigger().at_ms());
@@ -77,14 +77,14 @@ TEST(Swarm, AVariedScenarioGetsRandomFaultsBeforeItEnds) {
   EXPECT_GT(early_count, 10);
 }
 
-TEST(Swarm, LikeAllVariesManyScenariosAndTheHabitsOfTheirClients) {
+TEST(Swarm, AllVariationsCoverManyScenariosAndResumedSessions) {
   std::set<std::string> names;
   int resuming_count = 0;
   for (uint64_t seed = 1; seed <= 200; ++seed) {
     RunSpec spec;
     ASSERT_EQ(make_run_spec(all_variations(), seed, {}, spec), "");
-    EXPECT_NE(spec.begins_like, "") << "seed " << seed;
-    names.insert(spec.begins_like);
+    EXPECT_NE(spec.variation_of, "") << "seed " << seed;
+    names.insert(spec.variation_of);
     if (spec.params.workload().resumed_percent() > 0) ++resuming_count;
   }
   EXPECT_GT(names.size(), 50u);
@@ -138,7 +138,7 @@ size_t common_checkpoints(const RunResult& a, const RunResult& b) {
 
 // ---- determinism: a run depends only on its RunSpec, which includes the random seed
 
-TEST(Determinism, OtherLuckChangesOnlyWhatComesLater) {
+TEST(Determinism, ReseedingMidRunChangesOnlyLaterEvents) {
   RunSpec spec = swarm(3);
   const RunResult plain = run(spec);
   spec.redraw = {VirtualTime(), spec.seed};
@@ -157,7 +157,7 @@ TEST(Determinism, OtherLuckChangesOnlyWhatComesLater) {
 
 // RunSpec::redraw switches to a new seed in the middle of a run. Nodes that are already running
 // must then take their election timeouts from the new seed, too.
-TEST(Determinism, OtherLuckChangesElectionTimeouts) {
+TEST(Determinism, ReseedingMidRunChangesElectionTimeouts) {
   RunSpec spec = small(
       "params { workload { clients: 0 } } "
       "fault { kind: CRASH duration_ms: 800 target { role: LEADER } "
@@ -206,7 +206,7 @@ TEST(Determinism, TheTraceChangesNothing) {
   }
 }
 
-TEST(Determinism, NoiseThatNeverHappensAndUnusedParametersChangeNothing) {
+TEST(Determinism, UnusedParametersDoNotChangeTheRun) {
   const uint64_t plain = run(small("")).digest;
   EXPECT_EQ(run(small("params { network { replay_ms_max: 77 queue_bytes: 5 } }")).digest, plain);
   EXPECT_EQ(run(small("params { network { corrupt_ppm: 0 loss_ppm: 0 } }")).digest, plain);
@@ -214,12 +214,12 @@ TEST(Determinism, NoiseThatNeverHappensAndUnusedParametersChangeNothing) {
   EXPECT_EQ(run(small("params { event_count_max: 999999 }")).digest, plain);
 }
 
-TEST(Determinism, AFaultThatFindsNothingToDoChangesNoMessage) {
+TEST(Determinism, AFaultWithNoEffectDoesNotChangeTheResults) {
   const RunResult plain = run(small(""));
   // A RING fault lets each node talk only to its two neighbours. With three nodes, this cuts no
   // link.
   const RunResult idle = run(small("fault { kind: RING trigger { at_ms: 700 } duration_ms: 9 }"));
-  EXPECT_EQ(idle.faults_idle, 1u);
+  EXPECT_EQ(idle.faults_without_effect, 1u);
   // `plain` ran without a fault, and `idle` ran with a fault that has no effect. So the clients and
   // the nodes must have seen the same things in both runs. We cannot compare the runs' digests,
   // because a digest includes the fault itself.
@@ -253,7 +253,7 @@ TEST(Plan, LeavingOneFaultOutChangesNothingBeforeIt) {
 }
 
 // Making a run longer must add faults at its end, without changing the earlier ones.
-TEST(Plan, AFaultIsDrawnByItsOwnNumber) {
+TEST(Plan, ALongerRunBeginsWithTheSameFaults) {
   // We want a 20-second run to begin with the same faults as a 10-second run. But some faults wait
   // for an event, with a timeout that depends on the run's length. They would differ between the
   // two runs, so the settings below turn them off (aimed_percent=0).
@@ -272,22 +272,24 @@ TEST(Plan, AFaultIsDrawnByItsOwnNumber) {
   }
 }
 
-TEST(Plan, TheSwarmsHaveAFaultThatIsCertainToStrike) {
+TEST(Plan, EveryRandomRunHasAFaultThatIsSureToFire) {
   for (uint64_t seed = 1; seed <= effort(5000); ++seed) {
     const RunSpec spec = swarm(seed);
     const bool certain = std::any_of(spec.plan.begin(), spec.plan.end(), [&](const Fault& fault) {
-      return is_certain(fault, spec.params);
+      return is_sure_to_take_effect(fault, spec.params);
     });
     EXPECT_TRUE(certain) << "seed " << seed;
   }
 }
 
-TEST(Plan, WhatIsCertainStrikesAlone) {
+TEST(Plan, AFaultThatIsSureToFireDoesFireOnItsOwn) {
   std::map<FaultKind, size_t> tried;
   for (uint64_t seed = 1; seed <= effort(4000); ++seed) {
     RunSpec spec = swarm(seed, {"workload.clients=0", "network.replay_ppm=0"});
     for (const Fault& fault : spec.plan) {
-      if (!is_certain(fault, spec.params) || tried[fault.kind()] >= effort(20)) continue;
+      if (!is_sure_to_take_effect(fault, spec.params) || tried[fault.kind()] >= effort(20)) {
+        continue;
+      }
       ++tried[fault.kind()];
       RunSpec alone = spec;
       alone.plan = {fault};
@@ -301,7 +303,7 @@ TEST(Plan, WhatIsCertainStrikesAlone) {
   }
 }
 
-TEST(Plan, OfTransfersThatComeToNothingEndsInACrash) {
+TEST(Plan, APlanOfOnlyTransfersHasItsLastOneReplacedByACrash) {
   // This seed draws only two faults, both leadership transfers, which may have no effect. A random
   // run needs at least one fault that surely has an effect, so the simulator must replace the last
   // transfer with a crash.
@@ -328,24 +330,24 @@ TEST(Plan, OfTransfersThatComeToNothingEndsInACrash) {
   EXPECT_GE(vacuous_count, 1);
 }
 
-TEST(Plan, WithACertainFaultStaysAsItWasDrawn) {
+TEST(Plan, APlanIsChangedOnlyIfNoFaultIsSureToFire) {
   for (uint64_t seed = 1; seed <= effort(1000); ++seed) {
     const Params params = draw_params(seed);
     const std::vector<Fault> drawn = draw_plan(seed, params);
     std::vector<Fault> plan = drawn;
-    make_certain(seed, params, plan);
+    ensure_effective_fault(seed, params, plan);
     ASSERT_EQ(plan.size(), drawn.size());
     size_t changed = 0;
     bool certain = false;
     for (size_t i = 0; i < plan.size(); ++i) {
       changed += plan[i].SerializeAsString() != drawn[i].SerializeAsString();
-      certain |= is_certain(drawn[i], params);
+      certain |= is_sure_to_take_effect(drawn[i], params);
     }
     EXPECT_EQ(changed, certain ? 0u : 1u) << "seed " << seed;
   }
 }
 
-TEST(Plan, AParameterIsDrawnByItsOwnName) {
+TEST(Plan, OverridingParametersLeavesUnrelatedOnesUnchanged) {
   const RunSpec plain = swarm(9);
   const RunSpec changed = swarm(9, {"nodes=3", "network.loss_ppm=77"});
   EXPECT_EQ(plain.params.disk().SerializeAsString(), changed.params.disk().SerializeAsString());
@@ -354,19 +356,19 @@ TEST(Plan, AParameterIsDrawnByItsOwnName) {
 
 // ---- runs that prove nothing or do not end
 
-TEST(Vacuity, WithoutClients) {
+TEST(Vacuity, ARunWithoutClientsIsVacuous) {
   const RunResult result = run(small("params { workload { clients: 0 } }"));
   EXPECT_EQ(result.verdict, RunVerdict::kVacuous);
   EXPECT_EQ(result.reason, "no operation of a client was compared");
 }
 
-TEST(Vacuity, WithoutACommittedEntry) {
+TEST(Vacuity, ARunThatCommitsNothingIsVacuous) {
   const RunResult result = run(small("params { duration_ms: 100 }"));
   EXPECT_EQ(result.verdict, RunVerdict::kVacuous);
   EXPECT_EQ(result.reason, "nothing was committed in the safety phase");
 }
 
-TEST(Vacuity, ACalmTimeThatIsTooShortIsExtendedOnce) {
+TEST(Vacuity, ARunThatCommitsNothingIsExtendedButNotForever) {
   const std::string calm = "params { duration_ms: 100 faults { calm_end_ms: 50 } }";
   expect_ok(run(small(calm)));
   // The simulator extends a run in which nothing was committed. Here, all nodes are down from the
@@ -375,16 +377,16 @@ TEST(Vacuity, ACalmTimeThatIsTooShortIsExtendedOnce) {
   EXPECT_EQ(result.reason, "nothing was committed in the safety phase");
 }
 
-TEST(Vacuity, WithoutAFaultThatFired) {
+TEST(Vacuity, ARunInWhichNoPlannedFaultFiresIsVacuous) {
   const RunResult result =
       run(small("fault { kind: CRASH target { node: 1 } trigger { when { "
                 "committed: 99999 } } }"));
   EXPECT_EQ(result.verdict, RunVerdict::kVacuous);
   EXPECT_EQ(result.reason, "no fault of the plan fired");
-  EXPECT_EQ(result.faults_idle, 1u);
+  EXPECT_EQ(result.faults_without_effect, 1u);
 }
 
-TEST(Vacuity, AnEmptyPlanNeedsNoFault) { expect_ok(run(small(""))); }
+TEST(Vacuity, ARunWithNoPlannedFaultsIsNotVacuous) { expect_ok(run(small(""))); }
 
 TEST(Hang, IsAViolation) {
   const RunResult result = run(small("params { event_count_max: 1000 }"));
@@ -436,7 +438,7 @@ std::string fault(const std::string& fields,
   return "fault { " + fields + " trigger { " + trigger + " } } ";
 }
 
-TEST(Faults, CrashAtEveryPointOfLeaderAndFollower) {
+TEST(Faults, LeaderAndFollowerRecoverFromEveryCrashPoint) {
   for (const std::string point : {"BEFORE_WRITE", "AFTER_WRITE", "BEFORE_SYNC", "AFTER_SYNC"}) {
     for (const std::string role : {"LEADER", "FOLLOWER"}) {
       const RunResult result = run(small(fault("kind: CRASH_POINT target { role: " + role +
@@ -459,7 +461,7 @@ TEST(Faults, ACrashedNodeStaysDownUntilTheFaultEnds) {
   EXPECT_TRUE(tells(trace.substr(end), "ms  n2        starts"));
 }
 
-TEST(Faults, ANodeThatIsDownFromTheStartIsStartedByTheEnd) {
+TEST(Faults, ANodeCrashedAtTimeZeroStartsWhenTheFaultEnds) {
   for (const std::string kind :
        {"CRASH target { node: 3 }", "KILL target { node: 3 }", "CRASH_ALL"}) {
     const std::string trace =
@@ -481,7 +483,7 @@ std::string start_of_n2(const std::string& faults) {
   return again == std::string::npos ? "never" : trace.substr(again - 8, 8);
 }
 
-TEST(Faults, ANodeThatSeveralFaultsHoldDownStartsWithTheEndOfTheLast) {
+TEST(Faults, ANodeRestartsWhenTheLastOverlappingCrashEnds) {
   const std::string second = fault("kind: CRASH_ALL duration_ms: 100", "at_ms: 400");
   EXPECT_EQ(
       start_of_n2(fault("kind: CRASH target { node: 2 } duration_ms: 500", "at_ms: 300") + second),
@@ -496,7 +498,7 @@ TEST(Faults, ANodeThatSeveralFaultsHoldDownStartsWithTheEndOfTheLast) {
             "900.000 ");
 }
 
-TEST(Faults, ACrashPointWaitsThroughAnotherCrashAndHitsOnce) {
+TEST(Faults, ACrashPointStaysArmedAcrossAnotherCrashAndFiresOnce) {
   const RunResult result =
       run(small(fault("kind: CRASH_POINT point: BEFORE_SYNC target { node: 2 } duration_ms: 600",
                       "at_ms: 310") +
@@ -513,7 +515,7 @@ TEST(Faults, ACrashPointWaitsThroughAnotherCrashAndHitsOnce) {
   EXPECT_EQ(longer.faults_fired[CRASH_POINT], 2u);
 }
 
-TEST(Faults, OverlappingPausesEndWithTheLast) {
+TEST(Faults, ANodeResumesWhenTheLastOverlappingPauseEnds) {
   const std::string trace =
       traced(small(fault("kind: PAUSE target { node: 2 } duration_ms: 200", "at_ms: 300") +
                    fault("kind: PAUSE target { node: 2 } duration_ms: 500", "at_ms: 400")));
@@ -525,7 +527,7 @@ TEST(Faults, OverlappingPausesEndWithTheLast) {
   EXPECT_TRUE(tells(trace.substr(second_end), "ms  n2 "));
 }
 
-TEST(Faults, APausedNodeGoesOnWithWhatCameMeanwhile) {
+TEST(Faults, AResumedNodeHandlesMessagesSentDuringThePause) {
   RunResult result;
   const std::string trace = traced(
       small("params { nodes: 3 } " + fault("kind: PAUSE target { role: LEADER } duration_ms: 600")),
@@ -540,7 +542,7 @@ TEST(Faults, APausedNodeGoesOnWithWhatCameMeanwhile) {
   EXPECT_EQ(seen(result, NoteKind::became_leader), 2u);
 }
 
-TEST(Faults, AJumpOfTheLeadersClockEndsItsTerm) {
+TEST(Faults, ALeaderStepsDownIfItsClockJumpsFarAhead) {
   const RunResult result =
       run(small(fault("kind: CLOCK_JUMP target { role: LEADER } by_ms: 5000")));
   expect_ok(result);
@@ -549,7 +551,7 @@ TEST(Faults, AJumpOfTheLeadersClockEndsItsTerm) {
 
 // For a node, a hanging disk looks like a very slow disk: calls do not fail, but they do not
 // complete.
-TEST(Faults, AStalledDiskDoesNothingUntilTheFaultEnds) {
+TEST(Faults, ALeaderNoticesThatItsDiskHasStalled) {
   const std::string trace =
       traced(small(fault("kind: DISK_STALL target { role: LEADER } duration_ms: 700")));
   const size_t begin = trace.find("fault 1: hang the disk");
@@ -559,7 +561,7 @@ TEST(Faults, AStalledDiskDoesNothingUntilTheFaultEnds) {
   EXPECT_TRUE(tells(during, "its disk has not synced in time")) << during;
 }
 
-TEST(Faults, AFailedSyncStopsTheNodeAtOnceAndOnce) {
+TEST(Faults, AFailedSyncStopsTheNodeExactlyOnce) {
   for (const std::string role : {"LEADER", "FOLLOWER"}) {
     const RunSpec spec =
         small(fault("kind: SYNC_FAILS target { role: " + role + " } duration_ms: 400"));
@@ -587,7 +589,7 @@ TEST(Faults, ANodeThatStopsAfterItsFaultHasEndedStartsAgain) {
   EXPECT_NE(trace.find("ms  n2        starts", stop), std::string::npos);
 }
 
-TEST(Faults, AFullDiskTakesNoEntriesAndGoesOnWhenThereIsRoom) {
+TEST(Faults, ALeaderWithAFullDiskStepsDownAndLaterRecovers) {
   const RunResult result =
       run(small("params { disk { segment_bytes: 2048 } }" +
                 fault("kind: DISK_FULL target { role: LEADER } duration_ms: 1500")));
@@ -601,7 +603,7 @@ TEST(Faults, AFullDiskTakesNoEntriesAndGoesOnWhenThereIsRoom) {
 
 // The disks of both followers are full, but the leader's is not. Writes must be refused as "not
 // applied", and reads must work.
-TEST(Faults, AQuorumOfFullDisksUnderALeaderWithRoomRefusesWritesAndServesReads) {
+TEST(Faults, AQuorumOfFullDisksBlocksWritesButNotReads) {
   for (int at_ms = 400; at_ms <= 600; at_ms += 50) {
     const RunResult result = run(small(
         "params { duration_ms: 5000 disk { segment_bytes: 2048 } workload { clients: 6 "
@@ -643,11 +645,11 @@ std::string rot(int node, int at_ms, const std::string& more = "") {
                "at_ms: " + std::to_string(at_ms));
 }
 
-TEST(Damage, TheAtlasSparesAQuorum) {
+TEST(Damage, AMajorityOfNodesIsDamagedOnlyIfExplicitlyAllowed) {
   const RunResult spared = run(small(rot(1, 800) + rot(2, 900) + rot(1, 1000)));
   expect_ok(spared);
   EXPECT_EQ(spared.faults_fired[BIT_ROT], 2u) << "both of n1";
-  EXPECT_EQ(spared.faults_idle, 1u);
+  EXPECT_EQ(spared.faults_without_effect, 1u);
   const RunResult all =
       run(small("params { faults { damage_majority: 1 } } " + rot(1, 800) + rot(2, 900)));
   EXPECT_EQ(all.faults_fired[BIT_ROT], 2u);
@@ -655,7 +657,7 @@ TEST(Damage, TheAtlasSparesAQuorum) {
 
 // The logs of all three nodes are damaged, one after the other. So later repairs must copy entries
 // from nodes that were themselves repaired.
-TEST(Damage, WandersFromNodeToNode) {
+TEST(Damage, AllNodesAreRepairedWhenDamagedOneAfterAnother) {
   const std::string restart = "restart: true duration_ms: 100";
   const RunResult result = run(small("params { duration_ms: 5000 } " + rot(1, 800, restart) +
                                      rot(2, 2000, restart) + rot(3, 3500, restart)));
@@ -665,7 +667,7 @@ TEST(Damage, WandersFromNodeToNode) {
   EXPECT_EQ(seen(result, NoteKind::repair_complete), 3u);
 }
 
-TEST(Damage, ShowsOnlyWhenItIsRead) {
+TEST(Damage, BitRotStartsNoRepairUntilTheDataIsRead) {
   const RunResult result = run(small(rot(1, 800)));
   expect_ok(result);
   EXPECT_EQ(seen(result, NoteKind::repair_begun), 0u);
@@ -702,7 +704,7 @@ TEST(Damage, ACandidateThatLosesItsDiskBeforeAnybodyHearsOfItMayVoteAgain) {
   EXPECT_TRUE(tells(trace, "vote for n2 granted in term 2"));
 }
 
-TEST(Damage, AnOldCopyIsRepaired) {
+TEST(Damage, ANodeRestoredFromAnOldDiskCopyIsRepaired) {
   const RunResult result =
       run(small(fault("kind: OLD_COPY target { node: 2 } duration_ms: 600", "at_ms: 800")));
   expect_ok(result);
@@ -741,7 +743,7 @@ TEST(Administration, ATransferMovesLeadership) {
   EXPECT_EQ(seen(result, NoteKind::request_lost_leadership), 0u) << "nothing was left waiting";
 }
 
-TEST(Administration, LeadershipIsHandedToAndFro) {
+TEST(Administration, RepeatedTransfersMoveLeadershipBackAndForth) {
   const RunResult result = run(small(
       fault("kind: TRANSFER target { node: 1 } target { node: 2 } period_ms: 50 duration_ms: 600",
             "at_ms: 700")));
@@ -793,7 +795,7 @@ TEST(Administration, ATransferToTheLeaderItselfDoesNothing) {
                       "when { note { name: 'became_leader' } } after_ms: 50") +
                 fault("kind: CRASH target { node: 1 } duration_ms: 100", "at_ms: 900")));
   expect_ok(result);
-  EXPECT_EQ(result.faults_idle, 1u);
+  EXPECT_EQ(result.faults_without_effect, 1u);
 }
 
 TEST(Administration, ASnapshotIsTakenWhenAskedFor) {
@@ -809,12 +811,12 @@ TEST(Administration, ASnapshotIsTakenWhenAskedFor) {
   EXPECT_EQ(seen(asked, NoteKind::snapshot_saved), 2u);
 }
 
-TEST(Administration, OfANodeThatIsDownNobodyGetsASnapshot) {
+TEST(Administration, ASnapshotRequestToACrashedNodeDoesNothing) {
   const RunResult result =
       run(small(fault("kind: CRASH target { node: 1 } duration_ms: 300", "at_ms: 700") +
                 fault("kind: TAKE_SNAPSHOT target { node: 1 }", "at_ms: 800")));
   expect_ok(result);
-  EXPECT_EQ(result.faults_idle, 1u);
+  EXPECT_EQ(result.faults_without_effect, 1u);
   EXPECT_EQ(seen(result, NoteKind::snapshot_saved), 0u);
 }
 
@@ -824,7 +826,7 @@ TEST(Faults, TriggersWithADeadlineGiveUp) {
                 fault("kind: CRASH target { node: 1 } duration_ms: 100", "at_ms: 700")));
   expect_ok(result);
   EXPECT_EQ(result.faults_fired[CRASH], 1u);
-  EXPECT_EQ(result.faults_idle, 1u);
+  EXPECT_EQ(result.faults_without_effect, 1u);
 }
 
 // ---- which links are cut by a fault
@@ -858,14 +860,14 @@ std::string cut_trace(const std::string& fields, int nodes) {
                       fault("kind: CLOCK_JUMP target { node: 1 } by_ms: 1000", "at_ms: 20")));
 }
 
-TEST(Cuts, OneWayIsOnlyOneWay) {
+TEST(Cuts, AOneWayCutBlocksOnlyOneDirection) {
   const std::string trace = cut_trace("ONE_WAY target { node: 2 } peer { node: 1 }", 3);
   EXPECT_TRUE(hears_during_fault(trace, 2, 1));
   EXPECT_FALSE(hears_during_fault(trace, 1, 2));
   EXPECT_TRUE(hears_during_fault(trace, 1, 3));
 }
 
-TEST(Cuts, PartitionIsBothWays) {
+TEST(Cuts, APartitionBlocksBothDirections) {
   const std::string trace = cut_trace("PARTITION target { node: 3 }", 3);
   EXPECT_FALSE(hears_during_fault(trace, 3, 1));
   EXPECT_FALSE(hears_during_fault(trace, 1, 3));
@@ -896,7 +898,7 @@ TEST(Cuts, InARingOnlyNeighboursHearEachOther) {
   EXPECT_FALSE(hears_during_fault(trace, 5, 3));
 }
 
-TEST(Cuts, AFlappingLinkComesAndGoes) {
+TEST(Cuts, ShortFlapsLoseMessagesButCauseNoElectionTimeout) {
   RunResult result;
   const RunSpec spec =
       small(fault("kind: CLOCK_JUMP target { node: 1 } by_ms: 1000", "at_ms: 20") +
@@ -913,7 +915,7 @@ TEST(Cuts, AFlappingLinkComesAndGoes) {
   EXPECT_GT(seen(run(spec), NoteKind::probing), 0u);
 }
 
-TEST(Cuts, OverlappingOnesEndOneByOne) {
+TEST(Cuts, ANodeStaysCutOffUntilTheLastPartitionEnds) {
   // Two overlapping faults cut off the same node. When the first fault ends, the node must stay cut
   // off until the second fault ends.
   const std::string trace = traced(
@@ -956,7 +958,7 @@ TEST(LocalReads, TheirLatencyDoesNotDependOnTheHeartbeat) {
     expect_ok(result);
     const uint64_t leader_lane =
         static_cast<uint64_t>(calm_params().workload().clients() + 1) * kLanesPerClient +
-        result.safety_leader.value();
+        result.leader_at_safety_end.value();
     std::vector<int64_t> latencies;
     for (const Operation& operation : result.history) {
       const bool local = client_of_lane(operation.client) > calm_params().workload().clients();
@@ -988,7 +990,7 @@ TEST(Transfer, MayFollowRightAfterASnapshot) {
   EXPECT_GT(seen(result, NoteKind::transfer_sent), 0u);
 }
 
-TEST(Sessions, ClientsContinueInThemAfterARestart) {
+TEST(Sessions, ClientsResumeTheirSessionsAfterARestart) {
   const RunResult result = run(small("params { workload { resumed_percent: 100 } }"));
   expect_ok(result);
   // Check that the test has reached the interesting case: restarted clients have repeated
@@ -997,7 +999,7 @@ TEST(Sessions, ClientsContinueInThemAfterARestart) {
   EXPECT_EQ(result.ops.unknown, 0u);
 }
 
-TEST(Sessions, ClientsThatLeaveOpenNewOnes) {
+TEST(Sessions, ClientsThatLeaveCloseTheirSessionsAndOpenNewOnes) {
   RunResult result;
   const std::string trace =
       traced(small("params { workload { clients: 1 leave_percent: 50 } }"), &result);
@@ -1007,13 +1009,13 @@ TEST(Sessions, ClientsThatLeaveOpenNewOnes) {
   EXPECT_EQ(seen(result, NoteKind::session_unknown), 0u);
 }
 
-TEST(Transfer, ToTheRoleLeaderLetsTheLeaderChoose) {
+TEST(Transfer, TargetingTheLeaderLetsItChooseItsSuccessor) {
   const RunResult result = run(small(fault("kind: TRANSFER target { role: LEADER }")));
   expect_ok(result);
   EXPECT_EQ(seen(result, NoteKind::transfer_sent), 1u);
 }
 
-TEST(Cuts, FromClientsToo) {
+TEST(Cuts, AnIsolatedLeaderCanAlsoBeCutOffFromClients) {
   const std::string fields = "kind: ISOLATE_LEADER target { role: LEADER } duration_ms: 600";
   const RunResult reached = run(small(fault(fields)));
   const RunResult cut = run(small(fault(fields + " clients: true")));
@@ -1023,7 +1025,7 @@ TEST(Cuts, FromClientsToo) {
   EXPECT_NE(reached.digest, cut.digest);
 }
 
-TEST(Plan, AimedFaultsBeginAtEventsInsideNodes) {
+TEST(Plan, EventTriggeredFaultsFireWithinTheirTimeWindow) {
   size_t aimed = 0;
   size_t struck = 0;
   for (uint64_t seed = 1; seed <= effort(200); ++seed) {
@@ -1078,7 +1080,7 @@ TEST(Liveness, HealsAllNodesInSomeRunsAndAQuorumInOthers) {
   EXPECT_EQ(runs[2] + runs[3], 100u);
 }
 
-TEST(Liveness, SilentNodesMustBecomeEqualBeforeClientsReachThem) {
+TEST(Liveness, SilentEndKeepsClientsAwayUntilTheNodesConverge) {
   RunResult result;
   const std::string trace =
       traced(small("healed: 1 healed: 2 healed: 3 params { workload { silent_end: true } }" +

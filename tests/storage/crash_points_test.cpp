@@ -43,7 +43,7 @@ uint64_t seen(const RunResult& result, NoteKind kind) {
   return result.notes[static_cast<size_t>(kind)];
 }
 
-TEST(CrashPoints, TheLifeHasAllThatWritesToADisk) {
+TEST(CrashPoints, TheScenarioCoversRepairAndSnapshots) {
   const RunResult result = life("");
   EXPECT_EQ(result.verdict, RunResult::Verdict::kOk);
   EXPECT_EQ(seen(result, NoteKind::repair_complete), 1u);
@@ -56,7 +56,7 @@ TEST(CrashPoints, TheLifeHasAllThatWritesToADisk) {
 // call, to save time.
 class EveryDiskCall : public ::testing::TestWithParam<const char*> {};
 
-TEST_P(EveryDiskCall, CanBeTheLast) {
+TEST_P(EveryDiskCall, ANodeRecoversFromACrashAtThisPoint) {
   constexpr uint64_t kStep = kSanitized ? 40 : 1;
   uint64_t count = 0;
   for (uint64_t ordinal = 1;; ordinal += kStep) {

@@ -94,8 +94,8 @@ class DiskWorld final : public SimDiskHost {
   std::vector<std::pair<DiskPoint, std::string>> points;
   std::vector<Synced> synced;
   uint64_t draw_count = 0;
-  // To make a disk call fail, set these fields and call disk.set_faults(true). For example, with
-  // fault_call = kWrite and fault_after = 3, the third write fails and returns the error in
+  // To make a disk call fail, set these fields and call disk.set_faults_enabled(true). For example,
+  // with fault_call = kWrite and fault_after = 3, the third write fails and returns the error in
   // `fault`.
   DiskCall fault_call = DiskCall::kWrite;
   uint64_t fault_after = 0;

@@ -44,7 +44,7 @@ std::string segment(const std::vector<LogCommand>& commands = {kCommand}) {
   header.file_bytes = 1024;
   append_segment_record(header, bytes);
   BatchHeader batch;
-  batch.own = {1, kSegmentRecordBytes};
+  batch.position = {1, kSegmentRecordBytes};
   batch.directory_id = kIdentity.directory_id;
   batch.body_bytes = kHardStateRecordBytes + record_bytes(data.size());
   batch.hard_state = {Term(5), NodeId(3)};
@@ -83,7 +83,7 @@ std::string snapshot() {
   return bytes;
 }
 
-TEST(Dump, ASegment) {
+TEST(Dump, PrintsEveryRecordOfASegment) {
   size_t wrong = 0;
   EXPECT_EQ(
       dump("wal-0000000000000001", segment(), &wrong),
@@ -120,7 +120,7 @@ TEST(Dump, CommandsAreDescribedWithoutSecrets) {
   EXPECT_EQ(describe({kCommand, once, closes}), "session 7 request 2: 2 bytes \"hi\"; and 2 more");
 }
 
-TEST(Dump, ASnapshot) {
+TEST(Dump, PrintsEveryRecordOfASnapshot) {
   size_t wrong = 0;
   EXPECT_EQ(
       dump("snapshot-0000000000000001", snapshot(), &wrong),
@@ -141,7 +141,7 @@ TEST(Dump, MarksEveryFlippedByteOfARecord) {
   }
 }
 
-TEST(Dump, MarksWhatStandsInTheWrongPlace) {
+TEST(Dump, MarksContentThatDoesNotMatchTheFileName) {
   size_t wrong = 0;
   EXPECT_NE(dump("wal-0000000000000002", segment(), &wrong).find("!!      0  segment 1"),
             std::string::npos);
@@ -153,7 +153,7 @@ TEST(Dump, MarksWhatStandsInTheWrongPlace) {
             "!!     16  the file ends here, without the snapshot's end\n");
 }
 
-TEST(Dump, NamesAFormatThatItDoesNotKnow) {
+TEST(Dump, ReportsAnUnknownFormatVersion) {
   // This log file has a newer format with a longer header, as a future release might write it.
   // dump_file() must still recognise the header.
   std::string payload(200, '\0');
@@ -187,7 +187,7 @@ TEST(Dump, NamesAFormatThatItDoesNotKnow) {
       << told;
 }
 
-TEST(Dump, MarksAFileThatWasCut) {
+TEST(Dump, MarksATruncatedFile) {
   const auto marks = [](std::string_view name, const std::string& bytes, std::string_view what) {
     size_t wrong = 0;
     const std::string text = dump(name, bytes, &wrong);
@@ -206,7 +206,7 @@ TEST(Dump, MarksAFileThatWasCut) {
   marks("snapshot-0000000000000001", "", "!!      0  the file ends here");
 }
 
-TEST(Dump, MarksWhatIsOfAnotherOwner) {
+TEST(Dump, MarksFilesOfAnotherClusterOrDataDirectory) {
   Identity owner;
   size_t wrong = 0;
   dump_file("wal-0000000000000001", segment(), owner, wrong);
@@ -230,7 +230,7 @@ TEST(Dump, MarksWhatIsOfAnotherOwner) {
   EXPECT_NE(batches.find("of the data directory 0x123456789abcdef"), std::string::npos) << batches;
 }
 
-TEST(Dump, AnyBytes) {
+TEST(Dump, DoesNotCrashOnRandomlyCorruptedFiles) {
   for (uint64_t seed = 0; seed < 200; ++seed) {
     std::string bytes = draw(seed, 1) % 2 == 0 ? segment() : std::string(700, '\0');
     for (uint64_t i = 0; i < draw(seed, 2) % 40; ++i) {

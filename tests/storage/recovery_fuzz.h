@@ -163,7 +163,7 @@ class RecoveryFuzz final : private StorageClient {
         break;
       }
       case 6: world_.poke_new(any_name(input.byte()), input.take(input.word() % 2048)); break;
-      case 7: world_.disk.spoil(at, name); break;
+      case 7: world_.disk.make_unreadable(at, name); break;
       default: go_on(); break;
     }
     world_.run();
@@ -180,7 +180,7 @@ class RecoveryFuzz final : private StorageClient {
     term_ = recovered.hard_state.term + 1;
     StorageWrite next{std::nullopt,
                       {Entry{last + 1, term_, LogTime(9), EntryType::kNoop, Bytes()}}};
-    next.whole = recovered.outcome == Recovered::Outcome::kDamaged;
+    next.completes_repair = recovered.outcome == Recovered::Outcome::kDamaged;
     CHECK(write(next));
   }
 
@@ -194,7 +194,7 @@ class RecoveryFuzz final : private StorageClient {
     for (const std::string& piece : recovered.pieces) {
       CHECK(piece == "first piece" || piece == "second piece", "a piece that was never written");
     }
-    const bool sound = recovered.outcome == Recovered::Outcome::kWhole ||
+    const bool sound = recovered.outcome == Recovered::Outcome::kIntact ||
                        recovered.outcome == Recovered::Outcome::kEmpty;
     CHECK(sound || !recovered.message.empty(), "a refusal without a reason");
     CHECK(!sound || recovered.hard_state.voted_for != kForgottenVote);

@@ -157,8 +157,9 @@ StorageWrite random_write(uint64_t seed, uint64_t key, const State& state, size_
     if (kind == 0) return write;
   }
   uint64_t next = state.entries.size() + 1;
-  if (kind == 2)
+  if (kind == 2) {
     next -= scale(draw(seed, 12, key), std::min<uint64_t>(state.entries.size(), 5) + 1);
+  }
   const uint64_t count = 1 + draw(seed, 13, key) % (kind == 3 ? 20 : 3);
   for (uint64_t i = 0; i < count; ++i) {
     write.entries.push_back(
@@ -183,12 +184,12 @@ TEST(Wal, TheFirstWriteMakesTheIdentityDurable) {
   ASSERT_TRUE(node.write(HardState{Term(1), NodeId(3)}));
   node.world.disk.crash();
   const Recovered recovered = node.start();
-  EXPECT_EQ(recovered.outcome, Outcome::kWhole);
+  EXPECT_EQ(recovered.outcome, Outcome::kIntact);
   EXPECT_EQ(recovered.identity, kIdentity);
   EXPECT_EQ(recovered.hard_state, (HardState{Term(1), NodeId(3)}));
 }
 
-TEST(Wal, HardStateAndEntriesComeBack) {
+TEST(Wal, HardStateAndEntriesSurviveARestart) {
   Node node(1);
   node.start();
   State state;
@@ -197,12 +198,12 @@ TEST(Wal, HardStateAndEntriesComeBack) {
   ASSERT_TRUE(node.write(write));
   state.apply(write, 3);
   const Recovered recovered = node.restart();
-  EXPECT_EQ(recovered.outcome, Outcome::kWhole);
+  EXPECT_EQ(recovered.outcome, Outcome::kIntact);
   EXPECT_EQ(recovered.torn_bytes, 0u);
   EXPECT_EQ(state_of(recovered), state);
 }
 
-TEST(Wal, AnOverwriteReplacesEverythingFromThereOn) {
+TEST(Wal, OverwritingAnEntryDiscardsAllLaterEntries) {
   Node node(1);
   node.start();
   ASSERT_TRUE(node.write({entry(1, 1, "a"), entry(2, 1, "b"), entry(3, 1, "c")}));
@@ -213,7 +214,7 @@ TEST(Wal, AnOverwriteReplacesEverythingFromThereOn) {
             (std::vector{entry(1, 1, "a"), entry(2, 2, "B"), entry(3, 2, "C")}));
 }
 
-TEST(Wal, RotatesAndComesBackOverManyStarts) {
+TEST(Wal, TheLogSurvivesManyRotationsAndRestarts) {
   Node node(1);
   node.start();
   State state;
@@ -223,13 +224,13 @@ TEST(Wal, RotatesAndComesBackOverManyStarts) {
     state.apply(write, 1);
     if (i % 7 != 0) continue;
     const Recovered recovered = node.restart();
-    ASSERT_EQ(recovered.outcome, Outcome::kWhole) << recovered.message;
+    ASSERT_EQ(recovered.outcome, Outcome::kIntact) << recovered.message;
     ASSERT_EQ(state_of(recovered), state);
   }
   EXPECT_GT(node.world.disk.list().size(), 10u);
 }
 
-TEST(Wal, AWriteLargerThanABatchOrASegmentIsAcknowledgedWhenAllOfItIsDurable) {
+TEST(Wal, AHugeWriteIsAcknowledgedOnlyWhenFullyDurable) {
   Node node(1, {1024, 512});
   node.start();
   StorageWrite write;
@@ -274,7 +275,7 @@ TEST(Wal, TheSegmentSizeMayChangeBetweenStarts) {
   EXPECT_EQ(node.restart().entries.size(), index - 1);
 }
 
-TEST(Wal, ALeftOverTemporaryFileIsOfNoInterest) {
+TEST(Wal, ALeftoverTemporaryFileIsIgnored) {
   Node node(1);
   node.world.poke_new(segment_temporary_name(1), std::string(3000, 'x'));
   EXPECT_EQ(node.start().message, "");
@@ -285,7 +286,7 @@ TEST(Wal, ALeftOverTemporaryFileIsOfNoInterest) {
   EXPECT_EQ(node.media(1).size(), 1024u);
 }
 
-RC_GTEST_PROP(WalProperty, AnyWritesComeBack, ()) {
+RC_GTEST_PROP(WalProperty, RandomWritesSurviveARestart, ()) {
   const uint64_t seed = *rc::gen::arbitrary<uint64_t>();
   const auto write_count = *rc::gen::inRange<uint64_t>(0, 40);
   const auto data_bytes_max = *rc::gen::element<size_t>(0, 10, 200, 3000);
@@ -300,7 +301,7 @@ RC_GTEST_PROP(WalProperty, AnyWritesComeBack, ()) {
     state.apply(write, write.entries.size());
   }
   const Recovered recovered = node.restart();
-  RC_ASSERT(recovered.outcome == (write_count > 0 ? Outcome::kWhole : Outcome::kEmpty));
+  RC_ASSERT(recovered.outcome == (write_count > 0 ? Outcome::kIntact : Outcome::kEmpty));
   RC_ASSERT(recovered.message == "");
   RC_ASSERT(state_of(recovered) == state);
 }
@@ -363,7 +364,7 @@ class CrashRun {
     if (power_loss) node.world.disk.crash();
     const Recovered recovered = node.start();
     const bool empty = acknowledged == State{} && recovered.outcome == Outcome::kEmpty;
-    ASSERT_TRUE(empty || recovered.outcome == Outcome::kWhole) << recovered.message;
+    ASSERT_TRUE(empty || recovered.outcome == Outcome::kIntact) << recovered.message;
     ASSERT_EQ(recovered.torn_bytes > 0, !recovered.message.empty());
     torn += recovered.torn_bytes > 0;
     ASSERT_TRUE(allowed(state_of(recovered))) << recovered.message;
@@ -413,7 +414,7 @@ WalConfig random_config(uint64_t seed) {
 
 // The log must survive a crash at any moment. So run the same writes again and again, and crash one
 // step later each time. After each recovery, keep writing and crash three more times at random.
-TEST(WalCrash, EveryDiskPoint) {
+TEST(WalCrash, AcknowledgedWritesSurviveACrashAtAnyDiskCall) {
   uint64_t torn = 0;
   uint64_t kept = 0;
   uint64_t runs = 0;
@@ -480,7 +481,7 @@ TEST(Wal, TheNextSegmentIsPreparedAsTheLogGrows) {
 
 // Crashes and restarts the same node many times. The crashes leave behind half-finished writes and
 // unused segment files. Recovery must still put the segments in the right order each time.
-TEST(WalCrash, LongLife) {
+TEST(WalCrash, AcknowledgedWritesSurviveManyCrashesInARow) {
   for (uint64_t seed = 1000; seed < 1000 + effort(40); ++seed) {
     CrashRun run(seed, random_config(seed), 150);
     for (uint64_t life = 0; life < 60; ++life) {
@@ -527,7 +528,7 @@ struct WalDamage : testing::Test {
   std::vector<LogPosition> ends;
 };
 
-TEST_F(WalDamage, AnyFlippedByteOfAProvenRegionIsSaid) {
+TEST_F(WalDamage, AnyFlippedByteBeforeTheLastBatchIsReported) {
   for (uint64_t segment = 1; segment <= 3; ++segment) {
     const std::vector<uint64_t> batch_ends = ends_in(segment);
     const uint64_t proven = segment < 3 ? batch_ends.back() : batch_ends[batch_ends.size() - 2];
@@ -544,7 +545,7 @@ TEST_F(WalDamage, AnyFlippedByteOfAProvenRegionIsSaid) {
       node.world.flip(name, offset, mask);
     }
   }
-  EXPECT_EQ(node.start().outcome, Outcome::kWhole);
+  EXPECT_EQ(node.start().outcome, Outcome::kIntact);
 }
 
 TEST_F(WalDamage, TheMessageNamesFileOffsetAndIndex) {
@@ -562,7 +563,7 @@ TEST_F(WalDamage, TheMessageNamesFileOffsetAndIndex) {
 
 // The error message for a damaged log must say at which log index the damage begins, even if there
 // is no readable entry before the damage.
-TEST_F(WalDamage, TheMessageNamesTheIndexThatTheLogHasLedTo) {
+TEST_F(WalDamage, TheMessageNamesTheIndexEvenIfAHeaderIsDamaged) {
   const auto message_with = [&](uint64_t segment, uint64_t gone) {
     if (gone != 0) node.world.disk.rename(segment_name(gone), "elsewhere", 0);
     node.world.flip(segment_name(segment), 8, 1);
@@ -592,7 +593,7 @@ TEST_F(WalDamage, TheMessageNamesTheIndexThatTheLogHasLedTo) {
 
 // Recovery must not ignore a garbage file that is named like a log segment. It could be a destroyed
 // part of the log that held the latest vote.
-TEST_F(WalDamage, AStrayFileIsNamed) {
+TEST_F(WalDamage, AGarbageFileNamedLikeASegmentIsReportedAsDamage) {
   const std::string stray = "wal-00000000000000ff";
   node.world.poke_new(stray, std::string(1024, 'x'));
   Recovered recovered = node.start();
@@ -607,16 +608,16 @@ TEST_F(WalDamage, AStrayFileIsNamed) {
   ASSERT_TRUE(node.write(HardState{Term(99), kForgottenVote}));
   recovered = node.restart();
   EXPECT_TRUE(has_lost_votes(recovered)) << "until it is whole";
-  StorageWrite whole;
-  whole.whole = true;
-  ASSERT_TRUE(node.write(whole));
+  StorageWrite completes_repair;
+  completes_repair.completes_repair = true;
+  ASSERT_TRUE(node.write(completes_repair));
   EXPECT_FALSE(has_lost_votes(node.restart()));
   EXPECT_EQ(node.world.disk.size(stray), std::nullopt) << "removed with the damaged log";
 }
 
-TEST_F(WalDamage, AFileWithANumberThatNoLogReachesIsIgnored) {
+TEST_F(WalDamage, AFileWithAnImpossibleSegmentNumberIsIgnored) {
   node.world.poke_new("wal-ffffffffffffffff", std::string(1024, 'x'));
-  EXPECT_EQ(node.start().outcome, Outcome::kWhole);
+  EXPECT_EQ(node.start().outcome, Outcome::kIntact);
 }
 
 // ---- An undamaged, but outdated data directory
@@ -627,10 +628,10 @@ TEST_F(WalDamage, ALogThatEndsBeforeAKnownBatchIsDamaged) {
   const uint64_t known = node.wal->durable_batch();
   EXPECT_EQ(known, kEntryCount);
   node.config.known_batch = known;
-  EXPECT_EQ(node.start().outcome, Outcome::kWhole);
+  EXPECT_EQ(node.start().outcome, Outcome::kIntact);
   for (const uint64_t segment : {3u, 4u}) node.world.disk.remove(segment_name(segment), 0);
   node.config.known_batch = 0;
-  EXPECT_EQ(node.start().outcome, Outcome::kWhole) << "nobody knows";
+  EXPECT_EQ(node.start().outcome, Outcome::kIntact) << "nobody knows";
   node.config.known_batch = known;
   const Recovered recovered = node.start();
   EXPECT_EQ(recovered.outcome, Outcome::kDamaged);
@@ -664,7 +665,7 @@ TEST(WalRepair, AForgottenVoteStaysForgottenIfTheNewLogIsDamaged) {
   EXPECT_TRUE(has_lost_votes(recovered)) << recovered.message;
 }
 
-TEST(WalRepair, ALogThatIsGoneIsDamaged) {
+TEST(WalRepair, AMissingLogIsReportedAsDamage) {
   Node node(1);
   node.config.known_batch = 1;
   const Recovered recovered = node.start();
@@ -678,7 +679,7 @@ TEST(WalRepair, ALogThatIsGoneIsDamaged) {
 // If the last write in the log is unreadable, recovery assumes that a crash interrupted it. But if
 // another write follows, even an empty one, a crash cannot be the cause. Recovery must then report
 // damage.
-TEST_F(WalDamage, AnEmptyWriteProvesTheOneBeforeIt) {
+TEST_F(WalDamage, CorruptionBeforeAnEmptyWriteIsDamageNotATornWrite) {
   const std::vector<uint64_t> batch_ends = ends_in(3);
   // Append a write with no entries. It still puts a header on disk, which tells recovery that the
   // previous write was complete.
@@ -695,7 +696,7 @@ TEST_F(WalDamage, AnEmptyWriteProvesTheOneBeforeIt) {
 // A node whose log is damaged near its beginning starts an empty log, and gets the entries from the
 // leader again. When it has them all, it writes a "repair complete" mark to the log. Until then,
 // recovery must report the log as damaged at every restart.
-TEST_F(WalDamage, ADamagedLogBeginsAnewAndIsWholeWhenItIsToldSo) {
+TEST_F(WalDamage, ALogCountsAsDamagedUntilItsRepairIsMarkedComplete) {
   node.world.flip(segment_name(1), ends_in(1)[1] + 20, 1);
   ASSERT_EQ(node.start().outcome, Outcome::kDamaged);
   const HardState last{Term(kEntryCount), kNoNode};
@@ -714,13 +715,13 @@ TEST_F(WalDamage, ADamagedLogBeginsAnewAndIsWholeWhenItIsToldSo) {
   EXPECT_NE(node.media(1), "") << "what is left of the old log stays until then";
 
   // Mark the repair as complete, as a node does once the leader has resent all lost entries.
-  StorageWrite whole;
-  whole.whole = true;
-  ASSERT_TRUE(node.write(whole));
+  StorageWrite completes_repair;
+  completes_repair.completes_repair = true;
+  ASSERT_TRUE(node.write(completes_repair));
   EXPECT_EQ(node.media(1), "");
   EXPECT_EQ(node.media(4), "");
   recovered = node.restart();
-  EXPECT_EQ(recovered.outcome, Outcome::kWhole) << recovered.message;
+  EXPECT_EQ(recovered.outcome, Outcome::kIntact) << recovered.message;
   EXPECT_EQ(recovered.entries.size(), 20u);
   EXPECT_EQ(recovered.hard_state, last);
   ASSERT_TRUE(node.write({entry(21, 20, "next")}));
@@ -729,7 +730,7 @@ TEST_F(WalDamage, ADamagedLogBeginsAnewAndIsWholeWhenItIsToldSo) {
 
 // The files of a damaged log may still exist after a new log has replaced it. Recovery must ignore
 // them.
-TEST_F(WalDamage, WhatIsLeftOfALogThatWasReplacedSaysNothing) {
+TEST_F(WalDamage, RecoveryIgnoresFilesOfAReplacedLog) {
   // Damage two log files: overwrite the header of file 1 with that of file 2, and truncate file 2.
   // The node must notice this and start a new log. The damaged files stay on disk for a while, but
   // later restarts must not complain about them again.
@@ -749,14 +750,14 @@ TEST_F(WalDamage, WhatIsLeftOfALogThatWasReplacedSaysNothing) {
       << recovered.message;
   EXPECT_EQ(recovered.entries.size(), 1u);
 
-  StorageWrite whole;
-  whole.whole = true;
-  ASSERT_TRUE(node.write(whole));
+  StorageWrite completes_repair;
+  completes_repair.completes_repair = true;
+  ASSERT_TRUE(node.write(completes_repair));
   EXPECT_EQ(node.media(1), "");
-  EXPECT_EQ(node.restart().outcome, Outcome::kWhole);
+  EXPECT_EQ(node.restart().outcome, Outcome::kIntact);
 }
 
-TEST_F(WalDamage, DamageDuringARepairBeginsAnother) {
+TEST_F(WalDamage, DamageDuringARepairRestartsTheRepair) {
   node.world.flip(segment_name(1), ends_in(1)[1] + 20, 1);
   ASSERT_EQ(node.start().outcome, Outcome::kDamaged);
   ASSERT_TRUE(node.write(HardState{Term(20), NodeId(2)}));
@@ -786,7 +787,7 @@ TEST_F(WalDamage, TermAndVoteAreLostWithTheEndOfTheLog) {
 // entries or a vote. It must not simply cut the log off there, as it does after an interrupted
 // write.
 TEST_F(WalDamage, AnUnreadableSectorIsDamage) {
-  ASSERT_NE(node.world.disk.spoil(600, "wal-0000000000000001"), "");
+  ASSERT_NE(node.world.disk.make_unreadable(600, "wal-0000000000000001"), "");
   const Recovered recovered = node.start();
   EXPECT_EQ(recovered.outcome, Outcome::kDamaged);
   EXPECT_FALSE(has_lost_votes(recovered));
@@ -818,7 +819,7 @@ void crash_at_every_point_of_a_repair(const std::function<void(Node& node)>& dam
         entries = i;
       }
       StorageWrite mark;
-      mark.whole = true;
+      mark.completes_repair = true;
       if (!node.write(mark)) return;
       whole = true;
       if (node.write({entry(9, 11, "new")})) entries = 9;
@@ -829,14 +830,14 @@ void crash_at_every_point_of_a_repair(const std::function<void(Node& node)>& dam
     node.world.freeze_at = 0;
     const Recovered recovered = node.restart();
     const bool damaged = recovered.outcome == Outcome::kDamaged;
-    // After a crash during a repair, recovery must report the log as either fully repaired (kWhole)
-    // or still damaged.
-    ASSERT_TRUE(recovered.outcome == Outcome::kWhole || damaged)
+    // After a crash during a repair, recovery must report the log as either fully repaired
+    // (kIntact) or still damaged.
+    ASSERT_TRUE(recovered.outcome == Outcome::kIntact || damaged)
         << freeze_at << ": " << recovered.message;
     // The node must know its term and vote.
     ASSERT_FALSE(has_lost_votes(recovered)) << freeze_at << ": " << recovered.message;
     // All acknowledged writes must still be there.
-    ASSERT_TRUE(!whole || recovered.outcome == Outcome::kWhole) << freeze_at;
+    ASSERT_TRUE(!whole || recovered.outcome == Outcome::kIntact) << freeze_at;
     ASSERT_GE(recovered.hard_state.term, hard_state.term) << freeze_at;
     ASSERT_GE(recovered.entries.size(), entries) << freeze_at;
     ASSERT_TRUE(!damaged || node.write(HardState{Term(12), NodeId(2)}));
@@ -865,13 +866,13 @@ TEST(WalRepair, CrashAtEveryDiskPointWithAShortFile) {
   });
 }
 
-TEST_F(WalDamage, AFlippedByteOfTheLastBatchIsCutAndSaid) {
+TEST_F(WalDamage, ACorruptLastBatchIsDiscardedAndReportedAsTorn) {
   const std::vector<uint64_t> batch_ends = ends_in(3);
   const std::string name = segment_name(3);
   for (uint64_t offset = batch_ends[batch_ends.size() - 2]; offset < batch_ends.back(); ++offset) {
     node.world.flip(name, offset, 4);
     const Recovered recovered = node.start();
-    ASSERT_EQ(recovered.outcome, Outcome::kWhole) << recovered.message;
+    ASSERT_EQ(recovered.outcome, Outcome::kIntact) << recovered.message;
     ASSERT_EQ(recovered.entries.size(), kEntryCount - 1);
     ASSERT_GT(recovered.torn_bytes, 0u);
     ASSERT_NE(recovered.message.find(name), std::string::npos);
@@ -879,13 +880,13 @@ TEST_F(WalDamage, AFlippedByteOfTheLastBatchIsCutAndSaid) {
   }
 }
 
-TEST_F(WalDamage, StrayBytesBehindTheEndLoseNothing) {
+TEST_F(WalDamage, StrayBytesAfterASegmentsLastBatchLoseNoEntries) {
   const std::vector<uint64_t> all[] = {ends_in(1), ends_in(2), ends_in(3), {0}};
   for (uint64_t segment = 1; segment <= 4; ++segment) {
     for (uint64_t offset = all[segment - 1].back(); offset < 1024; offset += 3) {
       node.world.flip(segment_name(segment), offset, 8);
       const Recovered recovered = node.start();
-      ASSERT_EQ(recovered.outcome, Outcome::kWhole) << recovered.message;
+      ASSERT_EQ(recovered.outcome, Outcome::kIntact) << recovered.message;
       ASSERT_EQ(recovered.entries.size(), kEntryCount);
       ASSERT_EQ(recovered.torn_bytes > 0, segment >= 3);
       node.world.flip(segment_name(segment), offset, 8);
@@ -895,22 +896,22 @@ TEST_F(WalDamage, StrayBytesBehindTheEndLoseNothing) {
 
 // The file of segment 3 contains damaged bytes after its last valid batch of entries. The log must
 // not write new batches after these bytes, but must continue in a new segment.
-TEST_F(WalDamage, ATornTailIsNeverWrittenBehind) {
+TEST_F(WalDamage, WritesContinueInANewSegmentAfterATornTail) {
   const std::string before = node.media(3);
   node.world.flip(segment_name(3), 1000, 8);
   node.world.flip(segment_name(4), 700, 8);
-  ASSERT_EQ(node.start().outcome, Outcome::kWhole);
+  ASSERT_EQ(node.start().outcome, Outcome::kIntact);
   const std::string torn = node.media(3);
   ASSERT_TRUE(node.write({entry(kEntryCount + 1, 99, "next")}));
   EXPECT_EQ(node.media(3), torn);
   EXPECT_EQ(node.wal->end().segment, 5u);
   const Recovered recovered = node.restart();
-  EXPECT_EQ(recovered.outcome, Outcome::kWhole);
+  EXPECT_EQ(recovered.outcome, Outcome::kIntact);
   EXPECT_EQ(recovered.message, "") << "the cut was said once; now it is part of the log";
   EXPECT_EQ(recovered.entries.size(), kEntryCount + 1);
 }
 
-TEST_F(WalDamage, AMissingSegmentIsSaid) {
+TEST_F(WalDamage, AMissingSegmentIsReportedAsDamage) {
   for (uint64_t segment = 1; segment <= 3; ++segment) {
     node.world.disk.rename(segment_name(segment), "elsewhere", 0);
     const Recovered recovered = node.start();
@@ -920,7 +921,7 @@ TEST_F(WalDamage, AMissingSegmentIsSaid) {
   }
 }
 
-TEST_F(WalDamage, AShortenedFileIsSaid) {
+TEST_F(WalDamage, ATruncatedSegmentIsReportedAsDamage) {
   for (const uint64_t bytes : {0u, 300u, 1023u}) {
     for (uint64_t segment = 1; segment <= 3; ++segment) {
       const std::string whole = node.media(segment);
@@ -931,7 +932,7 @@ TEST_F(WalDamage, AShortenedFileIsSaid) {
   }
 }
 
-TEST(WalDamageOfLargeSegments, AFileThatLostItsEndIsSaid) {
+TEST(WalDamageOfLargeSegments, ATruncatedLargeSegmentIsReportedAsDamage) {
   Node node(1, {8192, 8192});
   node.start();
   for (uint64_t i = 1; i <= 20; ++i) ASSERT_TRUE(node.write({entry(i, 1, "a command")}));
@@ -942,7 +943,7 @@ TEST(WalDamageOfLargeSegments, AFileThatLostItsEndIsSaid) {
   EXPECT_NE(recovered.message.find("shorter now"), std::string::npos) << recovered.message;
 }
 
-TEST_F(WalDamage, AHeaderThatContradictsTheLogIsSaid) {
+TEST_F(WalDamage, AHeaderThatContradictsTheLogIsReportedAsDamage) {
   const auto poke_header = [&](auto change) {
     SegmentHeader header;
     for_each_record(node.media(2), [&](size_t, const RecordView& record) {
@@ -972,7 +973,7 @@ TEST_F(WalDamage, AHeaderThatContradictsTheLogIsSaid) {
   EXPECT_FALSE(damages([](SegmentHeader&) {}));
 }
 
-TEST_F(WalDamage, ABatchOrSegmentInTheWrongPlaceIsSaid) {
+TEST_F(WalDamage, AMisplacedBatchOrSegmentIsReportedAsDamage) {
   const std::string first = node.media(1);
   const uint64_t end = ends_in(3).back();
   const std::string batch = first.substr(ends_in(1)[0], ends_in(1)[1] - ends_in(1)[0]);
@@ -989,7 +990,7 @@ TEST_F(WalDamage, ABatchOrSegmentInTheWrongPlaceIsSaid) {
       << recovered.message;
 }
 
-TEST_F(WalDamage, ASegmentOfAnotherDirectoryIsSaid) {
+TEST_F(WalDamage, ASegmentFromAnotherDataDirectoryIsRefused) {
   Node other(2);
   Identity identity = kIdentity;
   identity.directory_id = 7;
@@ -1010,7 +1011,7 @@ TEST_F(WalDamage, ASegmentOfAnotherDirectoryIsSaid) {
 
 // Each write to the log begins with a header. A client can send a command that contains bytes that
 // look like such a header. Recovery must not be fooled by them.
-TEST(WalCrash, CommandsCannotPassForABatch) {
+TEST(WalCrash, RecoveryIgnoresBatchHeadersForgedInACommand) {
   Node node(1, {8192, 8192});
   node.start();
   ASSERT_TRUE(node.write({entry(1, 1, "first")}));
@@ -1018,8 +1019,8 @@ TEST(WalCrash, CommandsCannotPassForABatch) {
   std::string forged;
   while (forged.size() < 3000) {
     BatchHeader header;
-    header.own = {1, batch + kBatchRecordBytes + kRecordHeaderBytes + forged.size()};
-    header.proven = header.own;
+    header.position = {1, batch + kBatchRecordBytes + kRecordHeaderBytes + forged.size()};
+    header.synced_up_to = header.position;
     // A malicious client hides this fake header in a command, hoping that recovery takes it for a
     // real write when it scans the log. The client can guess every field except the data
     // directory's id.
@@ -1033,7 +1034,7 @@ TEST(WalCrash, CommandsCannotPassForABatch) {
   const Recovered recovered = node.start();
   // Recovery must not report a damaged log. It would do so if it mistook the forged headers in the
   // client's data for real, later writes.
-  EXPECT_EQ(recovered.outcome, Outcome::kWhole) << recovered.message;
+  EXPECT_EQ(recovered.outcome, Outcome::kIntact) << recovered.message;
   EXPECT_EQ(recovered.entries.size(), 1u);
 }
 
@@ -1052,12 +1053,12 @@ TEST(WalRefusal, AnotherNodesDirectory) {
   EXPECT_TRUE(refused({11, 99, NodeId(3), kIdentity.directory_id}));
   EXPECT_TRUE(refused({11, 12, NodeId(99), kIdentity.directory_id}));
   EXPECT_TRUE(refused({11, 12, NodeId(3), kIdentity.directory_id + 1}));
-  EXPECT_EQ(node.start(kIdentity).outcome, Outcome::kWhole);
+  EXPECT_EQ(node.start(kIdentity).outcome, Outcome::kIntact);
 }
 
 class WalFormat : public ::testing::TestWithParam<uint64_t> {};
 
-TEST_P(WalFormat, AnotherOneIsRefused) {
+TEST_P(WalFormat, AnUnsupportedLogFormatIsRefused) {
   Node node(1);
   std::string payload(200, '\0');
   payload[0] = static_cast<char>(GetParam());
@@ -1141,13 +1142,13 @@ size_t segment_count(Node& node) {
   return count;
 }
 
-TEST(WalSnapshot, ComesBackWithItsPieces) {
+TEST(WalSnapshot, ASnapshotAndItsPiecesSurviveARestart) {
   Node node(1);
   node.start();
   node.write(run_of(1, 5));
   ASSERT_TRUE(node.write_snapshot(mark(3), {"one", "two", std::string(3000, 'x')}));
   const Recovered recovered = node.restart();
-  ASSERT_EQ(recovered.outcome, Outcome::kWhole);
+  ASSERT_EQ(recovered.outcome, Outcome::kIntact);
   ASSERT_TRUE(recovered.snapshot);
   EXPECT_EQ(recovered.snapshot->last, mark(3));
   EXPECT_EQ(recovered.pieces, (std::vector<std::string>{"one", "two", std::string(3000, 'x')}));
@@ -1191,14 +1192,14 @@ TEST(WalSnapshot, CompactionRemovesWholeSegmentsAndKeepsTheRest) {
   node.world.run();
   EXPECT_LT(segment_count(node) + 3, before);
   const Recovered recovered = node.restart();
-  ASSERT_EQ(recovered.outcome, Outcome::kWhole) << recovered.message;
+  ASSERT_EQ(recovered.outcome, Outcome::kIntact) << recovered.message;
   EXPECT_GT(recovered.base.index, LogIndex(20));
   EXPECT_LE(recovered.base.index, LogIndex(40));
   EXPECT_EQ(recovered.base, mark(recovered.base.index.value()));
   EXPECT_EQ(recovered.entries, run_of(recovered.base.index.value() + 1, 60));
 }
 
-TEST(WalSnapshot, ALogBehindItsSnapshotBeginsAnew) {
+TEST(WalSnapshot, ALogThatEndsBeforeTheSnapshotIsReset) {
   Node node(1);
   node.start();
   node.write({HardState{Term(2), NodeId(1)}, run_of(1, 5)});
@@ -1206,30 +1207,30 @@ TEST(WalSnapshot, ALogBehindItsSnapshotBeginsAnew) {
   // leader.
   ASSERT_TRUE(node.write_snapshot(mark(9, 2), {"state"}));
   Recovered recovered = node.restart();
-  ASSERT_EQ(recovered.outcome, Outcome::kWhole);
+  ASSERT_EQ(recovered.outcome, Outcome::kIntact);
   EXPECT_EQ(recovered.base, mark(9, 2));
   EXPECT_TRUE(recovered.entries.empty());
   EXPECT_EQ(recovered.hard_state, (HardState{Term(2), NodeId(1)}));
   ASSERT_TRUE(node.write(run_of(10, 12, 3)));
   recovered = node.restart();
-  ASSERT_EQ(recovered.outcome, Outcome::kWhole) << recovered.message;
+  ASSERT_EQ(recovered.outcome, Outcome::kIntact) << recovered.message;
   EXPECT_EQ(recovered.base, mark(9, 2));
   EXPECT_EQ(recovered.entries, run_of(10, 12, 3));
 }
 
-TEST(WalSnapshot, AConflictingLogGoes) {
+TEST(WalSnapshot, ALogThatConflictsWithTheSnapshotIsDiscarded) {
   Node node(1);
   node.start();
   node.write(run_of(1, 9, 1));
   ASSERT_TRUE(node.write_snapshot(mark(5, 2), {"state"}));
   ASSERT_TRUE(node.write({std::nullopt, run_of(6, 7, 2), mark(5, 2)}));
   const Recovered recovered = node.restart();
-  ASSERT_EQ(recovered.outcome, Outcome::kWhole);
+  ASSERT_EQ(recovered.outcome, Outcome::kIntact);
   EXPECT_EQ(recovered.base, mark(5, 2));
   EXPECT_EQ(recovered.entries, run_of(6, 7, 2));
 }
 
-TEST(WalSnapshot, AnUnreadableOneIsNamedAndTheLogServes) {
+TEST(WalSnapshot, ACorruptSnapshotIsReportedAndTheLogIsUsedInstead) {
   Node node(1);
   node.start();
   node.write(run_of(1, 5));
@@ -1241,14 +1242,14 @@ TEST(WalSnapshot, AnUnreadableOneIsNamedAndTheLogServes) {
     rotten[at] = static_cast<char>(rotten[at] ^ 0x10);
     node.world.poke(name, 0, rotten);
     const Recovered recovered = node.start();
-    ASSERT_EQ(recovered.outcome, Outcome::kWhole);
+    ASSERT_EQ(recovered.outcome, Outcome::kIntact);
     EXPECT_FALSE(recovered.snapshot) << at;
     EXPECT_NE(recovered.message.find(name), std::string::npos);
     EXPECT_EQ(recovered.entries, run_of(1, 5));
   }
 }
 
-TEST(WalSnapshot, AnUnreadableOneBehindACompactedLogIsDamage) {
+TEST(WalSnapshot, ACorruptSnapshotIsDamageIfTheLogWasCompacted) {
   Node node(1);
   node.start();
   for (uint64_t i = 1; i <= 60; ++i) node.write(run_of(i, i));
@@ -1299,7 +1300,7 @@ TEST(WalSnapshot, AnOldPieceInANewSnapshotIsNoticed) {
   EXPECT_NE(node.error.find("not as it was written"), std::string::npos) << node.error;
 }
 
-TEST(WalSnapshot, ADroppedOneLeavesNothingBehind) {
+TEST(WalSnapshot, AnAbandonedSnapshotDoesNotAffectTheNextSnapshot) {
   Node node(1);
   node.start();
   node.write(run_of(1, 5));
@@ -1320,7 +1321,7 @@ TEST(WalSnapshot, ADroppedOneLeavesNothingBehind) {
 // The node abandons several snapshots while the disk is still working on them. The disk calls
 // complete later, in any order. So each call's buffer must stay valid even after its snapshot is
 // abandoned.
-TEST(WalSnapshot, CallsOfDroppedOnesCompleteInAnyOrder) {
+TEST(WalSnapshot, DiskCallsOfAbandonedSnapshotsMayFinishOutOfOrder) {
   Node node(1);
   node.start();
   node.write(run_of(1, 9));
@@ -1382,7 +1383,7 @@ TEST(WalSnapshot, CrashAtEveryDiskPoint) {
       if (point % 5 != 0) node.world.disk.crash();
       const Recovered recovered = node.start();
       const bool empty = acknowledged == 0 && recovered.outcome == Outcome::kEmpty;
-      ASSERT_TRUE(empty || recovered.outcome == Outcome::kWhole) << recovered.message;
+      ASSERT_TRUE(empty || recovered.outcome == Outcome::kIntact) << recovered.message;
       const uint64_t covered = recovered.snapshot ? recovered.snapshot->last.index.value() : 0;
       ASSERT_GE(covered, saved);
       if (covered > 0) {
@@ -1418,7 +1419,7 @@ TEST(WalFailure, AnyFailedCallStopsTheLog) {
     for (uint64_t after = 1; after <= 16; ++after) {
       Node node(after);
       node.start();
-      node.world.disk.set_faults(true);
+      node.world.disk.set_faults_enabled(true);
       node.world.fault_call = call;
       node.world.fault_after = after;
       State state;
@@ -1476,7 +1477,7 @@ TEST(WalFailure, AFailedRemovalNamesTheFile) {
   node.start();
   for (uint64_t i = 1; i <= 60; ++i) node.write(run_of(i, i));
   ASSERT_TRUE(node.write_snapshot(mark(50), {"state"}));
-  node.world.disk.set_faults(true);
+  node.world.disk.set_faults_enabled(true);
   node.world.fault_call = DiskCall::kRemove;
   node.world.fault_after = 1;
   node.wal->compact(LogIndex(40));
@@ -1489,7 +1490,7 @@ TEST(WalFailure, AFailedRemovalNamesTheFile) {
 // When the disk is full, new entries have to wait, but votes can still be written, because the log
 // reserves space for them. When there is free space again, the log must continue without a restart
 // and without losing data.
-TEST(WalFullDisk, EntriesWaitVotesDoNotAndAllGoesOnByItself) {
+TEST(WalFullDisk, EntriesWaitForFreeSpaceButVotesAreStillWritten) {
   Node node(3);
   node.start();
   State state;
@@ -1518,38 +1519,38 @@ TEST(WalFullDisk, EntriesWaitVotesDoNotAndAllGoesOnByItself) {
   StorageWrite waiting = next();
   waiting.entries[0].data = Bytes(std::string(500, 'x'));
   ASSERT_FALSE(node.write(waiting)) << "there is no room";
-  node.wal->try_again();
+  node.wal->retry_if_room();
   node.world.run();
   EXPECT_EQ(node.error, before) << "waits; fails not";
   EXPECT_TRUE(node.wal->is_full());
 
   node.world.disk.set_capacity(UINT64_MAX);
   node.durable = false;
-  node.wal->try_again();
+  node.wal->retry_if_room();
   node.world.run();
   EXPECT_TRUE(node.durable);
   EXPECT_FALSE(node.wal->is_full());
   const Recovered recovered = node.restart();
-  EXPECT_EQ(recovered.outcome, Outcome::kWhole) << recovered.message;
+  EXPECT_EQ(recovered.outcome, Outcome::kIntact) << recovered.message;
   EXPECT_EQ(recovered.entries.size(), index);
   EXPECT_EQ(recovered.hard_state, (HardState{Term(3), NodeId(1)}));
 }
 
-TEST(WalFullDisk, AFirstStartWithoutRoomWaits) {
+TEST(WalFullDisk, TheFirstWriteWaitsForFreeSpace) {
   Node node(1);
   node.world.disk.set_capacity(500);
   node.start();
   ASSERT_FALSE(node.write(HardState{Term(1), NodeId(1)}));
   EXPECT_TRUE(node.wal->is_full());
   node.world.disk.set_capacity(10'000);
-  node.wal->try_again();
+  node.wal->retry_if_room();
   node.world.run();
   EXPECT_TRUE(node.durable);
   EXPECT_FALSE(node.wal->is_full());
   EXPECT_EQ(node.restart().hard_state, (HardState{Term(1), NodeId(1)}));
 }
 
-TEST(WalFullDisk, ASnapshotWithoutRoomIsGivenUpAndGivesItsPartBack) {
+TEST(WalFullDisk, ASnapshotThatDoesNotFitFailsAndFreesItsSpace) {
   Node node(1);
   node.start();
   ASSERT_TRUE(node.write({entry(1, 1, "a")}));
@@ -1565,7 +1566,7 @@ TEST(WalFullDisk, ASnapshotWithoutRoomIsGivenUpAndGivesItsPartBack) {
 }
 
 // A write that waits for disk space must complete once compaction has freed some.
-TEST(WalFullDisk, WhatASnapshotCoversMakesRoomForTheSpare) {
+TEST(WalFullDisk, CompactionFreesSpaceForAWaitingWrite) {
   Node node(1);
   node.start();
   uint64_t index = 0;
@@ -1586,7 +1587,7 @@ TEST(WalFullDisk, WhatASnapshotCoversMakesRoomForTheSpare) {
   while (node.write(next())) {
   }
   ASSERT_TRUE(node.write_snapshot(mark(held), {std::string(500, 's')}));
-  node.wal->try_again();
+  node.wal->retry_if_room();
   node.world.run();
   EXPECT_TRUE(node.wal->is_full()) << "the log has what it had";
 
@@ -1594,19 +1595,19 @@ TEST(WalFullDisk, WhatASnapshotCoversMakesRoomForTheSpare) {
   // The snapshot has made the old segments unnecessary. Deleting them frees space.
   node.wal->compact(LogIndex(held));
   node.world.run();
-  node.wal->try_again();
+  node.wal->retry_if_room();
   node.world.run();
   EXPECT_TRUE(node.durable) << "the write that waited";
   EXPECT_FALSE(node.wal->is_full());
   EXPECT_EQ(node.wal->room_needed_bytes(), 0u);
   const Recovered recovered = node.restart();
-  EXPECT_EQ(recovered.outcome, Outcome::kWhole) << recovered.message;
+  EXPECT_EQ(recovered.outcome, Outcome::kIntact) << recovered.message;
   EXPECT_EQ(recovered.base.index + recovered.entries.size(), LogIndex(index));
 }
 
 // Compaction must not delete the old log file while the first write to the next file is still in
 // progress.
-TEST(WalFullDisk, NothingIsRemovedBehindAWriteUnderWay) {
+TEST(WalFullDisk, CompactionKeepsASegmentUntilTheNextOneIsDurable) {
   for (uint64_t seed = 1; seed <= 20; ++seed) {
     Node node(seed);
     node.start();
@@ -1627,7 +1628,7 @@ TEST(WalFullDisk, NothingIsRemovedBehindAWriteUnderWay) {
     }
     node.world.run();
     EXPECT_EQ(node.media(1), "") << "now it goes";
-    EXPECT_EQ(node.restart().outcome, Outcome::kWhole);
+    EXPECT_EQ(node.restart().outcome, Outcome::kIntact);
   }
 }
 
@@ -1635,7 +1636,7 @@ TEST(WalFullDisk, NothingIsRemovedBehindAWriteUnderWay) {
 
 // For any content of the files, recovery must finish, and must not return an entry that was never
 // written.
-RC_GTEST_PROP(WalProperty, AnyBytesAreReadSafely, ()) {
+RC_GTEST_PROP(WalProperty, RecoveryFromRandomDamageNeverInventsEntries, ()) {
   const uint64_t seed = *rc::gen::arbitrary<uint64_t>();
   Node node(seed, random_config(seed));
   node.start();
@@ -1668,16 +1669,17 @@ RC_GTEST_PROP(WalProperty, AnyBytesAreReadSafely, ()) {
   for (const Entry& each : recovered.entries) {
     RC_ASSERT(std::find(written.begin(), written.end(), each) != written.end());
   }
-  const bool sound = recovered.outcome == Outcome::kWhole || recovered.outcome == Outcome::kEmpty;
+  const bool sound = recovered.outcome == Outcome::kIntact || recovered.outcome == Outcome::kEmpty;
   RC_ASSERT(sound || !recovered.message.empty());
   if (recovered.outcome == Outcome::kRefused) return;
   RC_ASSERT(node.write(HardState{Term(100), kNoNode}));
   const Recovered again = node.restart();
-  RC_ASSERT(again.outcome == (sound ? Outcome::kWhole : Outcome::kDamaged));
+  RC_ASSERT(again.outcome == (sound ? Outcome::kIntact : Outcome::kDamaged));
   RC_ASSERT(again.hard_state.term == Term(100));
 }
 
-RC_GTEST_PROP(WalProperty, NoiseIsReadSafely, (const std::vector<std::string>& contents)) {
+RC_GTEST_PROP(WalProperty, RecoveryFindsNoEntriesInFilesOfRandomBytes,
+              (const std::vector<std::string>& contents)) {
   Node node(1);
   for (size_t i = 0; i < contents.size(); ++i) {
     std::string bytes;
@@ -1687,7 +1689,7 @@ RC_GTEST_PROP(WalProperty, NoiseIsReadSafely, (const std::vector<std::string>& c
   RC_ASSERT(node.start().entries.empty());
 }
 
-TEST(WalRefusal, OddNamesAreNotSegments) {
+TEST(WalRefusal, MalformedFileNamesAreNotSegments) {
   EXPECT_EQ(segment_number(segment_name(255)), 255u);
   for (const char* name :
        {"", "wal-", "wal-0000000000000000", "wal-00000000000000AB", "wal-ffffffffffffffff",
@@ -1717,7 +1719,7 @@ std::string readme_example(const std::string& block) {
   return bytes;
 }
 
-TEST(WalFormat, TheReadmesExampleIsTrue) {
+TEST(WalFormat, ASegmentMatchesTheHexDumpInTheReadme) {
   Node node(1);
   node.start({0x1111, 0x22, NodeId(3), 0x0123456789abcdef});
   ASSERT_TRUE(node.write({HardState{Term(5), NodeId(3)}, {entry(1, 5, "hi")}}));
@@ -1727,7 +1729,7 @@ TEST(WalFormat, TheReadmesExampleIsTrue) {
   EXPECT_EQ(media.find_first_not_of('\0', wanted.size()), std::string::npos);
 }
 
-TEST(WalFormat, TheReadmesSnapshotIsTrue) {
+TEST(WalFormat, ASnapshotMatchesTheHexDumpInTheReadme) {
   Node node(1);
   node.start({0x1111, 0x22, NodeId(3), 0x0123456789abcdef});
   ASSERT_TRUE(node.write({HardState{Term(5), NodeId(3)}, {entry(1, 5, "hi")}}));
@@ -1735,7 +1737,7 @@ TEST(WalFormat, TheReadmesSnapshotIsTrue) {
   EXPECT_EQ(node.world.disk.media(snapshot_name(LogIndex(1))), readme_example("hex snapshot"));
 }
 
-TEST(WalFormat, TheParserFollowsWhatASyncedWritePutOnTheMedia) {
+TEST(WalFormat, SyncedBytesParseBackIntoTheWrittenRecords) {
   Node node(1);
   node.start();
   std::vector<Entry> found;

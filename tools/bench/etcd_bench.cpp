@@ -120,8 +120,8 @@ int EtcdBench::run() {
   // new puts, but still waits for the answers to those in flight.
   std::string error;
   void* tag = nullptr;
-  bool is_whole = false;
-  for (size_t open = slots.size(); open > 0 && queue_.Next(&tag, &is_whole);) {
+  bool event_ok = false;
+  for (size_t open = slots.size(); open > 0 && queue_.Next(&tag, &event_ok);) {
     Slot& slot = *static_cast<Slot*>(tag);
     now = monotonic_now();
     if (slot.status.ok()) {

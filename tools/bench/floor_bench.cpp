@@ -31,13 +31,13 @@ namespace {
 constexpr size_t kFileBytes = size_t{16} << 20;
 constexpr size_t kBlockBytes = 4096;
 
-struct Figures {
+struct LatencyStats {
   double per_second = 0;
   double p50_us = 0;
   double p99_us = 0;
 };
 
-Figures figures_of(std::vector<double> all_us, Duration time) {
+LatencyStats latency_stats_of(std::vector<double> all_us, Duration time) {
   std::sort(all_us.begin(), all_us.end());
   const auto at = [&](double quantile) {
     return all_us[static_cast<size_t>(quantile * static_cast<double>(all_us.size() - 1))];
@@ -71,7 +71,7 @@ std::vector<double> sync_blocks(const std::string& path, Duration time) {
 
 // Measures the latency of a write and sync when `writer_count` threads do this at the same time,
 // each with its own file.
-Figures syncs(const std::string& directory, size_t writer_count, Duration time) {
+LatencyStats syncs(const std::string& directory, size_t writer_count, Duration time) {
   std::vector<std::vector<double>> each(writer_count);
   std::vector<std::thread> writers;
   for (size_t i = 0; i < writer_count; ++i) {
@@ -83,11 +83,11 @@ Figures syncs(const std::string& directory, size_t writer_count, Duration time) 
     writers[i].join();
     all_us.insert(all_us.end(), each[i].begin(), each[i].end());
   }
-  return figures_of(std::move(all_us), time);
+  return latency_stats_of(std::move(all_us), time);
 }
 
 // Measures the time between sending 64 bytes to a server on this computer and receiving the answer.
-Figures round_trips(Duration time) {
+LatencyStats round_trips(Duration time) {
   const int listener = socket(AF_INET, SOCK_STREAM, 0);
   sockaddr_in address{};
   address.sin_family = AF_INET;
@@ -104,11 +104,11 @@ Figures round_trips(Duration time) {
     epoll_event event{};
     event.events = EPOLLIN;
     CHECK(epoll_ctl(epoll, EPOLL_CTL_ADD, fd, &event) == 0, "{}", errno_text("epoll"));
-    char room[256];
+    char buffer[256];
     for (;;) {
       if (epoll_wait(epoll, &event, 1, -1) < 1) continue;
-      const ssize_t got = read(fd, room, sizeof(room));
-      if (got <= 0 || write(fd, room, static_cast<size_t>(got)) != got) break;
+      const ssize_t got = read(fd, buffer, sizeof(buffer));
+      if (got <= 0 || write(fd, buffer, static_cast<size_t>(got)) != got) break;
     }
     close(epoll);
     close(fd);
@@ -117,22 +117,23 @@ Figures round_trips(Duration time) {
   CHECK(connect(fd, generic, bytes) == 0, "{}", errno_text("connect"));
   setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
   std::vector<double> all_us;
-  char room[64]{};
+  char buffer[64]{};
   const Time until = monotonic_now() + time;
   while (monotonic_now() < until) {
     const Time begin = monotonic_now();
-    CHECK(write(fd, room, sizeof(room)) == sizeof(room) && read(fd, room, sizeof(room)) > 0);
+    CHECK(write(fd, buffer, sizeof(buffer)) == sizeof(buffer) &&
+          read(fd, buffer, sizeof(buffer)) > 0);
     all_us.push_back(std::chrono::duration<double, std::micro>(monotonic_now() - begin).count());
   }
   close(fd);
   echo.join();
   close(listener);
-  return figures_of(std::move(all_us), time);
+  return latency_stats_of(std::move(all_us), time);
 }
 
-std::string json(const Figures& figures) {
+std::string json(const LatencyStats& stats) {
   return fmt::format("{{\"per_second\":{:.0f},\"p50_us\":{:.1f},\"p99_us\":{:.1f}}}",
-                     figures.per_second, figures.p50_us, figures.p99_us);
+                     stats.per_second, stats.p50_us, stats.p99_us);
 }
 
 int run(int argc, char** argv) {

@@ -49,7 +49,7 @@ constexpr int kStepApplies = 16;
 constexpr int64_t kTurnNsMin = 1'000'000'000;
 // The maximum number of snapshot bytes that are copied in one step. It is the same as in a real
 // node (core/node/snapshots.cpp).
-constexpr size_t kFillBytes = 2 << 10;
+constexpr size_t kEncodeStepBytes = 2 << 10;
 constexpr uint64_t kSyncBytes = uint64_t{1} << 20;
 
 int64_t clock_ns(clockid_t clock) {
@@ -83,7 +83,7 @@ class SnapshotFile {
 
   // Returns true if no sync is in progress, so that the next piece of the snapshot can be written.
   bool idle() const { return !syncing_.load(std::memory_order_acquire); }
-  double resident_mib_most() const { return resident_mib_most_; }
+  double resident_mib_max() const { return resident_mib_max_; }
 
   // Appends a piece of the snapshot to the file. Piece 0 starts a new snapshot at the beginning of
   // the file.
@@ -113,7 +113,7 @@ class SnapshotFile {
  private:
   void run() {
     while (!stop_) {
-      resident_mib_most_ = std::max(resident_mib_most_.load(), resident_mib());
+      resident_mib_max_ = std::max(resident_mib_max_.load(), resident_mib());
       if (syncing_.load(std::memory_order_acquire)) {
         if (::fdatasync(file_) != 0) std::perror("snapshot_bench");
         syncing_.store(false, std::memory_order_release);
@@ -129,7 +129,7 @@ class SnapshotFile {
   uint64_t unsynced_bytes_ = 0;
   std::atomic<bool> syncing_{false};
   std::atomic<bool> stop_{false};
-  std::atomic<double> resident_mib_most_{0};
+  std::atomic<double> resident_mib_max_{0};
   std::thread worker_;
 };
 
@@ -205,8 +205,9 @@ class Bench {
     ++sequence_;
     const std::string name = fmt::format("counter-{:08}", number);
     const Bytes command =
-        has_records_ ? Bytes::passing(fmt::format("put t {} env=prod rack={}", name, index_ % 100))
-                     : increment_command({.name = name, .delta = 1});
+        has_records_
+            ? Bytes::short_lived(fmt::format("put t {} env=prod rack={}", name, index_ % 100))
+            : increment_command({.name = name, .delta = 1});
     LogCommand execute{.kind = LogCommand::Kind::kExecute};
     execute.session = session_;
     execute.sequence = sequence_;
@@ -234,16 +235,16 @@ class Snapshots {
   // `keep_going` is true, and otherwise returns true to say that all work is done.
   bool step(bool keep_going) {
     if (!file_.idle()) return false;
-    if (!reader_) {
+    if (!encoder_) {
       if (!keep_going) return true;
-      reader_.emplace(state_, piece_bytes_);
+      encoder_.emplace(state_, piece_bytes_);
       pieces_ = 0;
       bytes_ = 0;
     }
-    if (!reader_->fill(kFillBytes)) return false;
-    if (reader_->take_piece(piece_)) {
+    if (!encoder_->encode_some(kEncodeStepBytes)) return false;
+    if (encoder_->take_piece(piece_)) {
       ++count_;
-      reader_.reset();
+      encoder_.reset();
     }
     bytes_ += piece_.size();
     file_.write_piece(pieces_++, piece_);
@@ -255,7 +256,7 @@ class Snapshots {
 
  private:
   ReplicatedState& state_;
-  std::optional<SnapshotReader> reader_;  // reads the current snapshot
+  std::optional<SnapshotEncoder> encoder_;  // reads the current snapshot
   SnapshotFile& file_;
   const uint64_t piece_bytes_;
   std::string piece_;
@@ -310,7 +311,7 @@ int main(int argc, char** argv) {
       "{} snapshots of {:.1f} MiB in pieces of {} KiB; resident {:.0f} MiB before them, {:.0f} "
       "MiB at most\n",
       snapshots.count(), static_cast<double>(snapshots.bytes()) / (1 << 20), piece_bytes >> 10,
-      resident, file.resident_mib_most());
+      resident, file.resident_mib_max());
   std::remove(path);
   return 0;
 }

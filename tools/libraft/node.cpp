@@ -51,7 +51,7 @@ class Node final : public sim::SystemNode {
 
  private:
   // A client's request that libraft has not completed yet.
-  struct Waiting {
+  struct PendingRequest {
     Node* node = nullptr;
     sim::SystemRequest request;
     // Used for an increment.
@@ -70,9 +70,9 @@ class Node final : public sim::SystemNode {
   Store::Done as_input(std::function<void()> input) {
     return [this, input = std::move(input)] { inputs_.push_back(input); };
   }
-  void submit(Waiting& waiting);
-  static void on_applied(void* waiting, int status);
-  void answer(const Waiting& waiting, Result result);
+  void submit(PendingRequest& pending);
+  static void on_applied(void* pending, int status);
+  void answer(const PendingRequest& pending, Result result);
   void change_one_voter(const std::vector<NodeId>& wanted);
   std::span<const raft_server> members() const {
     return {raft_.configuration.servers, raft_.configuration.n};
@@ -97,7 +97,7 @@ class Node final : public sim::SystemNode {
   std::deque<std::function<void()>> inputs_;
   // Messages and answers that must wait until the term and the vote are durable.
   std::vector<std::function<void()>> outputs_;
-  std::map<uint64_t, Waiting> waiting_;
+  std::map<uint64_t, PendingRequest> pending_requests_;
   std::unique_ptr<Counters> counters_ = std::make_unique<Counters>();
   // The result of the last increment or read: whether it succeeded, and the reply for the client.
   bool is_accepted_ = false;
@@ -281,49 +281,49 @@ void Node::wake() {
 }
 
 void Node::request(sim::SystemRequest request) {
-  Waiting& waiting = waiting_[request.number];
-  waiting = {this, std::move(request)};
-  inputs_.push_back([this, &waiting] { submit(waiting); });
+  PendingRequest& pending = pending_requests_[request.number];
+  pending = {this, std::move(request)};
+  inputs_.push_back([this, &pending] { submit(pending); });
 }
 
-void Node::submit(Waiting& waiting) {
-  waiting.apply.data = waiting.barrier.data = &waiting;
+void Node::submit(PendingRequest& pending) {
+  pending.apply.data = pending.barrier.data = &pending;
   int error = 0;
-  if (waiting.request.is_read) {
-    error = raft_barrier(&raft_, &waiting.barrier, [](struct raft_barrier* done, int status) {
+  if (pending.request.is_read) {
+    error = raft_barrier(&raft_, &pending.barrier, [](struct raft_barrier* done, int status) {
       on_applied(done->data, status);
     });
   } else {
-    const raft_buffer command = make_buffer(waiting.request.bytes);
+    const raft_buffer command = make_buffer(pending.request.bytes);
     error = raft_apply(
-        &raft_, &waiting.apply, &command, 1,
+        &raft_, &pending.apply, &command, 1,
         [](struct raft_apply* done, int status, void*) { on_applied(done->data, status); });
     if (error != 0) raft_free(command.base);
   }
-  if (error != 0) answer(waiting, Result::kNotApplied);
+  if (error != 0) answer(pending, Result::kNotApplied);
 }
 
 // libraft calls this function when a client's request has ended. If `status` is 0, the request's
 // log entry was applied. Otherwise, the node has lost its leadership. The outcome is then unknown,
 // because the next leader may still commit the entry.
 void Node::on_applied(void* data, int status) {
-  const Waiting& waiting = *static_cast<Waiting*>(data);
-  Node& node = *waiting.node;
-  if (status != 0) return node.answer(waiting, Result::kUnknown);
-  if (waiting.request.is_read) {
+  const PendingRequest& pending = *static_cast<PendingRequest*>(data);
+  Node& node = *pending.node;
+  if (status != 0) return node.answer(pending, Result::kUnknown);
+  if (pending.request.is_read) {
     node.reply_.clear();
-    node.is_accepted_ = node.counters_->read(waiting.request.bytes, node.reply_);
+    node.is_accepted_ = node.counters_->read(pending.request.bytes, node.reply_);
   }
-  node.answer(waiting, node.is_accepted_ ? Result::kDone : Result::kRefused);
+  node.answer(pending, node.is_accepted_ ? Result::kDone : Result::kRefused);
 }
 
-void Node::answer(const Waiting& waiting, Result result) {
-  outputs_.push_back([this, number = waiting.request.number, result, reply = reply_] {
+void Node::answer(const PendingRequest& pending, Result result) {
+  outputs_.push_back([this, number = pending.request.number, result, reply = reply_] {
     // Redirect the client to the leader only if this node is a voter. A non-voter's information may
     // be outdated, and could cause an endless loop of redirects.
     const bool is_voter = std::ranges::count(*voters(), env_.node_id()) > 0;
     env_.answer({number, result, reply, is_voter ? status()->leader : kNoNode});
-    waiting_.erase(number);
+    pending_requests_.erase(number);
   });
 }
 
@@ -334,7 +334,7 @@ void Node::transfer_leadership(NodeId to) {
 // Makes one change that brings the voters closer to `wanted`. libraft can change only one member at
 // a time, and refuses while the previous change is incomplete.
 void Node::change_one_voter(const std::vector<NodeId>& wanted) {
-  const auto tell = [&](int error, std::string_view what, raft_id id) {
+  const auto trace_if_ok = [&](int error, std::string_view what, raft_id id) {
     if (error == 0) env_.trace(fmt::format("{} n{}", what, id));
   };
   for (const NodeId voter : wanted) {
@@ -343,15 +343,16 @@ void Node::change_one_voter(const std::vector<NodeId>& wanted) {
                                      [&](const raft_server& server) { return server.id == id; });
     // A new node takes two changes: it is first added without a vote, and later made a voter.
     if (member == members().end()) {
-      return tell(raft_add(&raft_, &change_, id, address_of(id).c_str(), nullptr), "adds", id);
+      return trace_if_ok(raft_add(&raft_, &change_, id, address_of(id).c_str(), nullptr), "adds",
+                         id);
     }
     if (member->role != RAFT_VOTER) {
-      return tell(raft_assign(&raft_, &change_, id, RAFT_VOTER, nullptr), "promotes", id);
+      return trace_if_ok(raft_assign(&raft_, &change_, id, RAFT_VOTER, nullptr), "promotes", id);
     }
   }
   for (const raft_server member : members()) {
     if (std::count(wanted.begin(), wanted.end(), NodeId(member.id)) > 0) continue;
-    return tell(raft_remove(&raft_, &change_, member.id, nullptr), "removes", member.id);
+    return trace_if_ok(raft_remove(&raft_, &change_, member.id, nullptr), "removes", member.id);
   }
 }
 

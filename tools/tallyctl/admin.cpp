@@ -82,7 +82,7 @@ std::string node_json(const NodeAnswer& answer) {
 
 // If a node does not belong to the group, returns a line that says so, and what the user can do.
 // Otherwise, returns an empty string.
-std::string membership_trouble(const NodeAnswer& answer, const net::Status* leader) {
+std::string membership_warning(const NodeAnswer& answer, const net::Status* leader) {
   // Only the leader's list of members counts, so report nothing if there is no leader.
   if (leader == nullptr || leader->members().empty()) return {};
   const bool is_member =
@@ -125,7 +125,7 @@ void print_table(const std::vector<NodeAnswer>& answers) {
   std::string errors;
   const net::Status* leader = find_leader(answers);
   for (const NodeAnswer& answer : answers) {
-    const std::string outsider = membership_trouble(answer, leader);
+    const std::string outsider = membership_warning(answer, leader);
     Row& row = rows.emplace_back(rows.front().size(), "-");
     row[0] = std::to_string(answer.id.value());
     row[1] = answer.address;
@@ -147,12 +147,12 @@ void print_table(const std::vector<NodeAnswer>& answers) {
     row[10] = std::to_string(status.waiting());
     row[11] = bytes_text(status.disk_free_bytes());
     row[12] = std::to_string(status.wire_version());
-    errors += troubles(status) + outsider;
+    errors += warnings_text(status) + outsider;
   }
   for (const std::string& line : table_lines(rows, /*left=*/{1, 2}, std::string::npos)) {
     fmt::print("{}\n", line);
   }
-  fmt::print("{}{}", errors, refused_nodes(answers));
+  fmt::print("{}{}", errors, refused_nodes_text(answers));
 }
 
 // Returns the priority that node `id` has for becoming the leader, as a text such as ", priority
@@ -177,54 +177,54 @@ struct SnapshotResult {
   uint64_t snapshot_index = 0;
 };
 
-void print_shot(const ClusterFlags& flags, const SnapshotResult& shot) {
+void print_snapshot_result(const ClusterFlags& flags, const SnapshotResult& result) {
   if (!flags.json) {
-    fmt::print("node {}: {}\n", shot.node.value(), shot.text);
+    fmt::print("node {}: {}\n", result.node.value(), result.text);
     return;
   }
-  const bool ok = shot.outcome == "ok";
+  const bool ok = result.outcome == "ok";
   fmt::print("{{\"outcome\":{},\"value\":{},\"reason\":{},\"node\":{}}}\n",
-             json_string(shot.outcome), ok ? std::to_string(shot.snapshot_index) : "null",
-             json_string(shot.text), shot.node.value());
+             json_string(result.outcome), ok ? std::to_string(result.snapshot_index) : "null",
+             json_string(result.text), result.node.value());
 }
 
 // Decides which nodes must be asked to take a snapshot. Returns one result (a SnapshotResult) per
 // node. If a node need not be asked, its `outcome` is already filled in. Otherwise, `outcome` is
 // left empty.
-std::vector<SnapshotResult> find_what_is_new(const std::vector<NodeAnswer>& answers) {
-  std::vector<SnapshotResult> shots;
+std::vector<SnapshotResult> initial_snapshot_results(const std::vector<NodeAnswer>& answers) {
+  std::vector<SnapshotResult> results;
   for (const NodeAnswer& answer : answers) {
-    SnapshotResult& shot = shots.emplace_back();
+    SnapshotResult& result = results.emplace_back();
     const net::Status& status = answer.message.status();
-    shot.node = answer.id;
-    shot.address = answer.address;
-    shot.snapshot_index = status.snapshot_index();
+    result.node = answer.id;
+    result.address = answer.address;
+    result.snapshot_index = status.snapshot_index();
     if (!answer.error.empty()) {
-      shot.outcome = "not_applied";
-      shot.text = answer.error;
+      result.outcome = "not_applied";
+      result.text = answer.error;
     } else if (status.applied_index() <= status.snapshot_index()) {
-      shot.outcome = "ok";
-      shot.text = fmt::format("nothing has changed since the last snapshot, up to entry {}",
-                              shot.snapshot_index);
+      result.outcome = "ok";
+      result.text = fmt::format("nothing has changed since the last snapshot, up to entry {}",
+                                result.snapshot_index);
     }
   }
-  return shots;
+  return results;
 }
 
 // Returns the nodes that we are still waiting for: their snapshot has neither succeeded nor failed
 // yet.
-Cluster undecided(const Cluster& cluster, const std::vector<SnapshotResult>& shots) {
+Cluster pending_nodes(const Cluster& cluster, const std::vector<SnapshotResult>& results) {
   Cluster rest = cluster;
   rest.nodes.clear();
-  for (const SnapshotResult& shot : shots) {
-    if (shot.outcome.empty()) rest.nodes.push_back({shot.node, shot.address});
+  for (const SnapshotResult& result : results) {
+    if (result.outcome.empty()) rest.nodes.push_back({result.node, result.address});
   }
   return rest;
 }
 
-SnapshotResult& shot_of(std::vector<SnapshotResult>& shots, NodeId node) {
-  return *std::find_if(shots.begin(), shots.end(),
-                       [&](const SnapshotResult& shot) { return shot.node == node; });
+SnapshotResult& snapshot_result_of(std::vector<SnapshotResult>& results, NodeId node) {
+  return *std::find_if(results.begin(), results.end(),
+                       [&](const SnapshotResult& result) { return result.node == node; });
 }
 
 }  // namespace
@@ -262,7 +262,7 @@ std::string replication_of(NodeId node, const net::Status* leader) {
   return "-";
 }
 
-std::string troubles(const net::Status& status) {
+std::string warnings_text(const net::Status& status) {
   std::string text;
   if (status.disk_full()) {
     text += fmt::format(
@@ -340,7 +340,7 @@ std::string troubles(const net::Status& status) {
                             status.id(), until, status.damage());
 }
 
-std::string refused_nodes(const std::vector<NodeAnswer>& answers) {
+std::string refused_nodes_text(const std::vector<NodeAnswer>& answers) {
   const net::Status* leader = find_leader(answers);
   // Returns true if the node is the leader or follows it.
   const auto takes_part = [&](uint64_t id) {
@@ -413,7 +413,7 @@ int status_command(const ClusterFlags& flags, const Cluster& cluster) {
 int members_command(const ClusterFlags& flags, const Cluster& cluster) {
   const auto answers = ask_status(cluster, std::min(timeout_of(flags), kStatusTimeout));
   const net::Status* leader = find_leader(answers);
-  const net::Status* status = find_who_knows_members(answers);
+  const net::Status* status = find_best_informed_node(answers);
   // Returns true if the member seems to be down, because the leader has not heard from it lately.
   // If there is no leader, a member is considered down if it has not answered tallyctl's status
   // request.
@@ -457,40 +457,40 @@ int snapshot_command(const ClusterFlags& flags, const Cluster& cluster) {
     fmt::print(stderr, "tallyctl: {}\n", kPeersMissing);
     return kExitUsage;
   }
-  std::vector<SnapshotResult> shots = find_what_is_new(before);
+  std::vector<SnapshotResult> results = initial_snapshot_results(before);
   net::NetMessage question;
   question.mutable_snapshot();
-  Cluster rest = undecided(cluster, shots);
-  int exit = refusals(before).empty() ? kExitDone : kExitUsage;
+  Cluster rest = pending_nodes(cluster, results);
+  int exit = refusal_error(before).empty() ? kExitDone : kExitUsage;
   for (const NodeAnswer& answer : ask_nodes(rest, question, left_until(until))) {
     const net::CommandReply& reply = answer.message.command_reply();
-    SnapshotResult& shot = shot_of(shots, answer.id);
-    shot.text = answer.error.empty() ? reply.error() : answer.error;
-    if (!shot.text.empty()) shot.outcome = "not_applied";
+    SnapshotResult& result = snapshot_result_of(results, answer.id);
+    result.text = answer.error.empty() ? reply.error() : answer.error;
+    if (!result.text.empty()) result.outcome = "not_applied";
     if (reply.forbidden()) exit = kExitUsage;
   }
-  for (rest = undecided(cluster, shots); !rest.nodes.empty() && monotonic_now() < until;
-       rest = undecided(cluster, shots)) {
+  for (rest = pending_nodes(cluster, results); !rest.nodes.empty() && monotonic_now() < until;
+       rest = pending_nodes(cluster, results)) {
     for (const NodeAnswer& answer : ask_status(rest, std::min(left_until(until), kPollTimeout))) {
-      SnapshotResult& shot = shot_of(shots, answer.id);
-      if (answer.message.status().snapshot_index() <= shot.snapshot_index) continue;
-      shot.snapshot_index = answer.message.status().snapshot_index();
-      shot.outcome = "ok";
-      shot.text = fmt::format("snapshot up to entry {}", shot.snapshot_index);
+      SnapshotResult& result = snapshot_result_of(results, answer.id);
+      if (answer.message.status().snapshot_index() <= result.snapshot_index) continue;
+      result.snapshot_index = answer.message.status().snapshot_index();
+      result.outcome = "ok";
+      result.text = fmt::format("snapshot up to entry {}", result.snapshot_index);
     }
     sleep_for(std::min(left_until(until), kPollInterval));
   }
-  for (SnapshotResult& shot : shots) {
-    if (shot.outcome.empty()) {
-      shot.outcome = "unknown";
-      shot.text =
+  for (SnapshotResult& result : results) {
+    if (result.outcome.empty()) {
+      result.outcome = "unknown";
+      result.text =
           fmt::format("the new snapshot was not complete in time. The last one is up to entry {}",
-                      shot.snapshot_index);
+                      result.snapshot_index);
     }
-    print_shot(flags, shot);
+    print_snapshot_result(flags, result);
     if (exit == kExitUsage) continue;
-    if (shot.outcome == "not_applied") exit = std::max(exit, kExitNotApplied);
-    if (shot.outcome == "unknown") exit = std::max(exit, kExitUnknown);
+    if (result.outcome == "not_applied") exit = std::max(exit, kExitNotApplied);
+    if (result.outcome == "unknown") exit = std::max(exit, kExitUnknown);
   }
   return exit;
 }

@@ -53,9 +53,9 @@ std::string bytes_text(uint64_t bytes);
 std::string replication_of(NodeId node, const net::Status* leader);
 // Returns the problems that a node reports about itself, with one line for each. Returns an empty
 // string if there are none.
-std::string troubles(const net::Status& status);
+std::string warnings_text(const net::Status& status);
 // Returns a report on nodes that refuse each other's connections. Each line gives the reason, and
 // says what the user can do. Returns an empty string if no connection is refused.
-std::string refused_nodes(const std::vector<NodeAnswer>& answers);
+std::string refused_nodes_text(const std::vector<NodeAnswer>& answers);
 
 }  // namespace tally::tools

@@ -102,22 +102,22 @@ class Bench {
     Time due;
   };
   // One client of the benchmark, with its operations in flight.
-  struct Load {
+  struct BenchClient {
     std::unique_ptr<CtlClient> client;
     std::vector<Slot> slots;
     // The indexes of the slots that are waiting for their next operation. Used only when the
     // benchmark runs at full speed (no --rate).
-    std::vector<size_t> held;
+    std::vector<size_t> free_slots;
   };
 
   NodeId find_leader() const;
-  void add_load(uint64_t number, NodeId leader);
+  void add_client(uint64_t number, NodeId leader);
   uint64_t due_count(Time until) const;
   Time due_at(uint64_t number) const;
   void begin_due(Time now);
-  void fill_free_slots(Load& load, Time now);
-  void begin(Load& load, size_t slot, Time due, Time now);
-  void on_done(Load& load, const Client::Done& done, Time now);
+  void fill_free_slots(BenchClient& bench_client, Time now);
+  void begin(BenchClient& bench_client, size_t slot, Time due, Time now);
+  void on_done(BenchClient& bench_client, const Client::Done& done, Time now);
   void record(const Slot& slot, const Client::Done& done, Time now);
   void flush_history(Time now);
   void show_progress(Time now);
@@ -125,7 +125,9 @@ class Bench {
   int report(Time now);
   // Returns an error message if no node can be reached because --peers is missing or wrong (see
   // CtlClient::peers_error()).
-  std::string peers_error() const { return loads_.front().client->peers_error(flags_.has_peers); }
+  std::string peers_error() const {
+    return bench_clients_.front().client->peers_error(flags_.has_peers);
+  }
   bool may_begin(Time now) const {
     return interrupted == 0 && now < ends_at_ &&
            (options_.operations == 0 || begun_ < options_.operations);
@@ -143,11 +145,11 @@ class Bench {
   // the same string for each operation.
   const Bytes only_counter_;
   Loop loop_;
-  std::deque<Load> loads_;
+  std::deque<BenchClient> bench_clients_;
   // Each benchmark client (a Load) has a fixed number of slots, and each slot holds one running
   // operation. This queue lists the free slots of all clients, as pairs (client, slot index). Used
   // only with --rate.
-  std::deque<std::pair<Load*, size_t>> idle_;
+  std::deque<std::pair<BenchClient*, size_t>> free_slot_queue_;
   Time began_at_;
   Time ends_at_;
   Time progress_at_;
@@ -183,24 +185,25 @@ NodeId Bench::find_leader() const {
   return kNoNode;
 }
 
-void Bench::add_load(uint64_t number, NodeId leader) {
+void Bench::add_client(uint64_t number, NodeId leader) {
   ClientConfig config = client_config(flags_, cluster_, draw(seed_, 1, number));
-  config.first = leader;
+  config.first_node = leader;
   config.retry = options_.retry;
   config.operations_max = options_.pipeline;
-  Load& load = loads_.emplace_back();
-  load.slots.resize(options_.pipeline);
-  for (Slot& slot : load.slots) slot.lane = next_lane_++;
-  load.client = std::make_unique<CtlClient>(
-      loop_, cluster_, config,
-      [this, &load](const Client::Done& done, Time now) { on_done(load, done, now); });
+  BenchClient& bench_client = bench_clients_.emplace_back();
+  bench_client.slots.resize(options_.pipeline);
+  for (Slot& slot : bench_client.slots) slot.lane = next_lane_++;
+  bench_client.client = std::make_unique<CtlClient>(
+      loop_, cluster_, config, [this, &bench_client](const Client::Done& done, Time now) {
+        on_done(bench_client, done, now);
+      });
 }
 
 // Starts a new operation in load.slots[index]. Its latency is measured from `due`, the planned
 // start time.
 // REQUIRES: the slot is free.
-void Bench::begin(Load& load, size_t index, Time due, Time now) {
-  Slot& slot = load.slots[index];
+void Bench::begin(BenchClient& bench_client, size_t index, Time due, Time now) {
+  Slot& slot = bench_client.slots[index];
   const uint64_t number = begun_++;
   slot.busy = true;
   slot.due = due;
@@ -208,14 +211,14 @@ void Bench::begin(Load& load, size_t index, Time due, Time now) {
   slot.is_get = scale(draw(seed_, 2, number), 100) < options_.get_percent;
   slot.counter = options_.names == 1
                      ? only_counter_
-                     : Bytes::passing(fmt::format("{}-{}", prefix_,
-                                                  scale(draw(seed_, 3, number), options_.names)));
+                     : Bytes::short_lived(fmt::format(
+                           "{}-{}", prefix_, scale(draw(seed_, 3, number), options_.names)));
   const bool negative = options_.mixed_signs && (draw(seed_, 4, number) & 1) != 0;
   slot.delta = negative ? -options_.delta : options_.delta;
   if (slot.is_get) {
-    load.client->start(now, index, Client::Query{get_query(slot.counter.view())});
+    bench_client.client->start(now, index, Client::Query{value_query(slot.counter.view())});
   } else {
-    load.client->start(
+    bench_client.client->start(
         now, index,
         Client::Execute{increment_command({.name = slot.counter.view(), .delta = slot.delta})});
   }
@@ -240,14 +243,14 @@ Time Bench::due_at(uint64_t number) const {
 void Bench::begin_due(Time now) {
   if (options_.rate == 0 || load_ended_) return;
   const uint64_t due = due_count(std::min(now, ends_at_));
-  for (size_t left = idle_.size(); left > 0 && begun_ < due; --left) {
-    const auto [load, slot] = idle_.front();
-    idle_.pop_front();
-    if (load->client->has_room()) {
+  for (size_t left = free_slot_queue_.size(); left > 0 && begun_ < due; --left) {
+    const auto [bench_client, slot] = free_slot_queue_.front();
+    free_slot_queue_.pop_front();
+    if (bench_client->client->has_room()) {
       // Pass the time at which the operation was due, so that a late start counts as latency.
-      begin(*load, slot, due_at(begun_), now);
+      begin(*bench_client, slot, due_at(begun_), now);
     } else {
-      idle_.emplace_back(load, slot);
+      free_slot_queue_.emplace_back(bench_client, slot);
     }
   }
   load_ended_ = !may_begin(now);
@@ -256,8 +259,8 @@ void Bench::begin_due(Time now) {
   if (load_ended_) not_begun_ = due - begun_;
 }
 
-void Bench::on_done(Load& load, const Client::Done& done, Time now) {
-  Slot& slot = load.slots[done.operation_id];
+void Bench::on_done(BenchClient& bench_client, const Client::Done& done, Time now) {
+  Slot& slot = bench_client.slots[done.operation_id];
   ++outcomes_[static_cast<size_t>(done.outcome)];
   if (done.outcome == Outcome::kOk) {
     latencies_.add(now - slot.due);
@@ -272,23 +275,23 @@ void Bench::on_done(Load& load, const Client::Done& done, Time now) {
   }
   slot.busy = false;
   if (options_.rate != 0) {
-    idle_.emplace_back(&load, done.operation_id);
+    free_slot_queue_.emplace_back(&bench_client, done.operation_id);
   } else {
-    load.held.push_back(done.operation_id);
-    fill_free_slots(load, now);
+    bench_client.free_slots.push_back(done.operation_id);
+    fill_free_slots(bench_client, now);
   }
 }
 
-// Keeps one client (`load`) fully busy by starting as many operations as it can take. Not used when
-// the benchmark has a fixed rate.
-void Bench::fill_free_slots(Load& load, Time now) {
+// Keeps one client (`bench_client`) fully busy by starting as many operations as it can take. Not
+// used when the benchmark has a fixed rate.
+void Bench::fill_free_slots(BenchClient& bench_client, Time now) {
   // has_room() can be false even if few requests are in flight. For example, while request 1 is
   // unanswered, the client may send requests up to number 64 (kSessionWindow). Request 65 must wait
   // for that answer.
-  while (!load.held.empty() && load.client->has_room() && may_begin(now)) {
-    const size_t slot = load.held.back();
-    load.held.pop_back();
-    begin(load, slot, now, now);
+  while (!bench_client.free_slots.empty() && bench_client.client->has_room() && may_begin(now)) {
+    const size_t slot = bench_client.free_slots.back();
+    bench_client.free_slots.pop_back();
+    begin(bench_client, slot, now, now);
   }
 }
 
@@ -360,15 +363,15 @@ int Bench::run() {
       return kExitUsage;
     }
   }
-  for (uint64_t i = 0; i < options_.clients; ++i) add_load(i, leader);
+  for (uint64_t i = 0; i < options_.clients; ++i) add_client(i, leader);
   began_at_ = monotonic_now();
   ends_at_ = began_at_ + seconds(static_cast<int64_t>(options_.seconds));
-  for (Load& load : loads_) {
-    for (size_t slot = 0; slot < load.slots.size(); ++slot) {
+  for (BenchClient& bench_client : bench_clients_) {
+    for (size_t slot = 0; slot < bench_client.slots.size(); ++slot) {
       if (options_.rate != 0) {
-        idle_.emplace_back(&load, slot);
+        free_slot_queue_.emplace_back(&bench_client, slot);
       } else if (may_begin(began_at_)) {
-        begin(load, slot, began_at_, began_at_);
+        begin(bench_client, slot, began_at_, began_at_);
       }
     }
   }
@@ -377,23 +380,23 @@ int Bench::run() {
     begin_due(now);
     bool open = false;
     Time deadline = now + (options_.rate != 0 ? milliseconds(1) : milliseconds(100));
-    for (Load& load : loads_) {
-      load.client->settle();
-      open = open || load.client->open_count() > 0;
-      deadline = std::min(deadline, load.client->due());
+    for (BenchClient& bench_client : bench_clients_) {
+      bench_client.client->process_pending();
+      open = open || bench_client.client->open_count() > 0;
+      deadline = std::min(deadline, bench_client.client->next_wake_at());
     }
     show_progress(now);
     flush_history(now);
     // If all nodes have refused the handshake, for example because they belong to another cluster,
     // no operation will ever be answered. So end the benchmark.
-    const bool refused = loads_.front().client->is_refused_by_all();
+    const bool refused = bench_clients_.front().client->is_refused_by_all();
     const bool useless = refused || !peers_error().empty() || !history_error_.empty();
     if (useless || (!open && !may_begin(now))) break;
     loop_.turn(deadline);
   }
   if (isatty(STDERR_FILENO) != 0) fmt::print(stderr, "\n");
   const int exit = end(monotonic_now());
-  for (Load& load : loads_) load.client->leave();
+  for (BenchClient& bench_client : bench_clients_) bench_client.client->close_session();
   return exit;
 }
 
@@ -450,11 +453,11 @@ int Bench::report(Time now) {
     }
   }
   if (count(Outcome::kOk) > 0) return kExitDone;
-  const std::string troubles = loads_.front().client->troubles();
+  const std::string node_errors = bench_clients_.front().client->node_errors();
   fmt::print(stderr, "tallyctl: no operation has succeeded; {}\n",
-             troubles.empty() ? "no node was asked" : troubles);
+             node_errors.empty() ? "no node was asked" : node_errors);
   if (count(Outcome::kUnknown) > 0) return kExitUnknown;
-  return loads_.front().client->is_refused_by_most() ? kExitUsage : kExitNotApplied;
+  return bench_clients_.front().client->is_refused_by_most() ? kExitUsage : kExitNotApplied;
 }
 
 }  // namespace

@@ -17,8 +17,8 @@ std::string parse_cluster(const ClusterFlags& flags, Cluster& cluster) {
   cluster.group = flags.group;
   const std::string error = parse_members(flags.peers, cluster.nodes);
   if (!error.empty()) return "--peers: " + error;
-  std::string wrong = label_error("--cluster", flags.cluster);
-  if (wrong.empty()) wrong = label_error("--group", flags.group);
+  std::string wrong = cluster_or_group_name_error("--cluster", flags.cluster);
+  if (wrong.empty()) wrong = cluster_or_group_name_error("--group", flags.group);
   if (!wrong.empty() || flags.tls.empty()) return wrong;
   const auto credentials = std::make_shared<TlsCredentials>(flags.tls, flags.cluster, kNoNode);
   wrong = credentials->load();
@@ -99,7 +99,7 @@ CtlClient::CtlClient(Loop& loop, const Cluster& cluster, const ClientConfig& con
                static_cast<ClientNetworkOwner&>(*this)),
       on_done_(std::move(on_done)) {
   for (const PeerAddress& node : cluster.nodes) {
-    troubles_.push_back({.node = node.id, .address = node.address, .text = {}});
+    node_states_.push_back({.node = node.id, .address = node.address, .text = {}});
   }
 }
 
@@ -111,10 +111,10 @@ void CtlClient::learn_nodes(const std::vector<PeerAddress>& nodes) {
   for (const PeerAddress& node : nodes) {
     client_.add_node(node.id);
     network_.set_node(node);
-    const auto known = std::find_if(troubles_.begin(), troubles_.end(),
-                                    [&](const Trouble& each) { return each.node == node.id; });
-    if (known == troubles_.end()) {
-      troubles_.push_back({.node = node.id, .address = node.address, .text = {}});
+    const auto known = std::find_if(node_states_.begin(), node_states_.end(),
+                                    [&](const NodeState& each) { return each.node == node.id; });
+    if (known == node_states_.end()) {
+      node_states_.push_back({.node = node.id, .address = node.address, .text = {}});
     } else {
       known->unreached = known->unreached && known->address == node.address;
       known->address = node.address;
@@ -122,16 +122,16 @@ void CtlClient::learn_nodes(const std::vector<PeerAddress>& nodes) {
   }
 }
 
-void CtlClient::leave() {
+void CtlClient::close_session() {
   if (client_.open_count() > 0) return;
-  client_.leave_session();
+  client_.close_session();
   collect();
   network_.flush();
 }
 
-void CtlClient::settle() {
+void CtlClient::process_pending() {
   const Time now = monotonic_now();
-  if (now >= client_.due()) {
+  if (now >= client_.next_wake_at()) {
     // On a timeout, close connections that are still in their handshake. Their requests were never
     // sent, so we can report them as definitely not executed.
     if (now >= client_.deadline()) network_.give_up_handshakes();
@@ -139,98 +139,97 @@ void CtlClient::settle() {
   }
   collect();
   network_.flush();
-  heard_at_.reset();
+  cached_now_.reset();
 }
 
 // Sends the queued requests, and calls on_done_ for each finished operation. That callback may
 // start new operations, so repeat until nothing is left.
 void CtlClient::collect() {
   const Time now = monotonic_now();
-  while (!client_.dones().empty() || !client_.sends().empty()) {
+  while (!client_.results().empty() || !client_.sends().empty()) {
     sends_.swap(client_.sends());
     for (Client::Send& send : sends_) {
-      trouble_of(send.to).waiting = true;
+      state_of(send.to).waiting = true;
       network_.send(send.to, std::move(send.request));
     }
     sends_.clear();
-    dones_.swap(client_.dones());
-    for (const Client::Done& done : dones_) on_done_(done, now);
-    dones_.clear();
+    results_.swap(client_.results());
+    for (const Client::Done& done : results_) on_done_(done, now);
+    results_.clear();
   }
 }
 
 // Many messages can arrive in one iteration of the event loop. Reading the clock for each would be
 // slow. So this function reads it once, and returns that time for all of them.
-Time CtlClient::heard_at() {
-  if (!heard_at_) heard_at_ = monotonic_now();
-  return *heard_at_;
+Time CtlClient::cached_now() {
+  if (!cached_now_) cached_now_ = monotonic_now();
+  return *cached_now_;
 }
 
 void CtlClient::on_response(NodeId from, const ClientResponse& response) {
-  Trouble& trouble = trouble_of(from);
-  trouble.waiting = false;
-  trouble.unreached = false;
-  trouble.leaderless = response.reason == Reason::kNoMajority;
-  trouble.text.clear();
+  NodeState& state = state_of(from);
+  state.waiting = false;
+  state.unreached = false;
+  state.leaderless = response.reason == Reason::kNoMajority;
+  state.text.clear();
   last_node_ = from;
   if (response.outcome != Outcome::kOk) {
     last_reason_ = response.reason;
-    trouble.text = to_string(response.reason);
-    if (!response.error_msg.empty() && response.error_msg != trouble.text) {
-      trouble.text += " (" + printable(response.error_msg) + ")";
+    state.text = to_string(response.reason);
+    if (!response.error_msg.empty() && response.error_msg != state.text) {
+      state.text += " (" + printable(response.error_msg) + ")";
     }
   }
-  client_.on_response(heard_at(), from, response);
+  client_.on_response(cached_now(), from, response);
 }
 
 void CtlClient::on_node_broken(NodeId node, const std::string& why, bool maybe_arrived) {
-  Trouble& trouble = trouble_of(node);
-  trouble.waiting = false;
-  trouble.unreached = !maybe_arrived;
-  if (!why.empty()) trouble.text = printable(why);
+  NodeState& state = state_of(node);
+  state.waiting = false;
+  state.unreached = !maybe_arrived;
+  if (!why.empty()) state.text = printable(why);
   if (maybe_arrived) {
-    client_.on_broken(heard_at(), node);
+    client_.on_connection_lost(cached_now(), node);
   } else {
-    client_.on_unreached(heard_at(), node);
+    client_.on_connect_failed(cached_now(), node);
   }
 }
 
-CtlClient::Trouble& CtlClient::trouble_of(NodeId node) {
-  return *std::find_if(troubles_.begin(), troubles_.end(),
-                       [&](const Trouble& trouble) { return trouble.node == node; });
+CtlClient::NodeState& CtlClient::state_of(NodeId node) {
+  return *std::find_if(node_states_.begin(), node_states_.end(),
+                       [&](const NodeState& state) { return state.node == node; });
 }
 
 bool CtlClient::has_reached_nobody() const {
   return last_node_ == kNoNode &&
-         std::all_of(troubles_.begin(), troubles_.end(),
-                     [](const Trouble& trouble) { return trouble.unreached; });
+         std::all_of(node_states_.begin(), node_states_.end(),
+                     [](const NodeState& state) { return state.unreached; });
 }
 
 std::string CtlClient::peers_error(bool has_peers) const {
   if (!has_reached_nobody()) return {};
   if (!has_peers) return std::string(kPeersMissing);
-  return network_.knows_no_host() ? "--peers: " + troubles() : std::string();
+  return network_.are_all_hosts_unknown() ? "--peers: " + node_errors() : std::string();
 }
 
 bool CtlClient::finds_no_majority() const {
   // Return true if at least one node has answered "no majority", and all other nodes have said the
   // same or are unreachable.
   return last_reason_ == Reason::kNoMajority &&
-         std::all_of(troubles_.begin(), troubles_.end(), [](const Trouble& trouble) {
-           return trouble.unreached || trouble.leaderless;
-         });
+         std::all_of(node_states_.begin(), node_states_.end(),
+                     [](const NodeState& state) { return state.unreached || state.leaderless; });
 }
 
-std::string CtlClient::troubles() const {
+std::string CtlClient::node_errors() const {
   std::vector<NodeError> errors;
-  for (const Trouble& trouble : troubles_) {
-    std::string text = trouble.text;
-    if (trouble.waiting) {
-      const std::string connection = network_.describe(trouble.node);
+  for (const NodeState& state : node_states_) {
+    std::string text = state.text;
+    if (state.waiting) {
+      const std::string connection = network_.connection_error(state.node);
       text += text.empty() ? "" : ", then ";
       text += connection.empty() ? "no answer" : connection;
     }
-    if (!text.empty()) errors.push_back({name_of(trouble.node, trouble.address), text});
+    if (!text.empty()) errors.push_back({name_of(state.node, state.address), text});
   }
   return join_errors(std::move(errors));
 }
@@ -272,19 +271,20 @@ std::string describe_failure(const CtlClient& client, Reason reason) {
       client.has_reached_nobody()
           ? "no node can be reached. Check --peers, and whether the nodes are running"
           : explanation(reason);
-  const std::string troubles = client.troubles();
+  const std::string node_errors = client.node_errors();
   return fmt::format("({}){}{}{}{}", to_string(reason), why.empty() ? "" : ": ", why,
-                     troubles.empty() ? "" : "; ", troubles);
+                     node_errors.empty() ? "" : "; ", node_errors);
 }
 
 namespace {
 
 // Sends a question to all nodes, and collects their answers for ask_nodes().
-class Asker final : public ClientNetworkOwner {
+class AnswerCollector final : public ClientNetworkOwner {
  public:
-  explicit Asker(const Cluster& cluster) {
-    for (const PeerAddress& node : cluster.nodes)
+  explicit AnswerCollector(const Cluster& cluster) {
+    for (const PeerAddress& node : cluster.nodes) {
       answers.push_back({.id = node.id, .address = node.address, .message = {}, .error = {}});
+    }
   }
 
   void on_response(NodeId from, const ClientResponse& response) override {
@@ -329,28 +329,28 @@ std::vector<NodeAnswer> ask_nodes(const Cluster& cluster, const net::NetMessage&
                                   Duration timeout,
                                   const std::function<bool(const NodeAnswer&)>& enough) {
   Loop loop;
-  Asker asker(cluster);
+  AnswerCollector collector(cluster);
   ClientNetwork network(loop, cluster.name, cluster.group, cluster.nodes, cluster.credentials.get(),
-                        asker);
+                        collector);
   const Time until = monotonic_now() + timeout;
   for (const PeerAddress& node : cluster.nodes) network.send(node.id, question);
   network.flush();
   const auto is_enough = [&] {
-    return enough && std::any_of(asker.answers.begin(), asker.answers.end(), enough);
+    return enough && std::any_of(collector.answers.begin(), collector.answers.end(), enough);
   };
-  while (!asker.all_done() && !is_enough() && monotonic_now() < until) {
+  while (!collector.all_done() && !is_enough() && monotonic_now() < until) {
     loop.turn(until);
     network.flush();
   }
-  for (NodeAnswer& answer : asker.answers) {
+  for (NodeAnswer& answer : collector.answers) {
     answer.refused = network.is_refused_by(answer.id);
     const bool silent = answer.message.message_case() == net::NetMessage::MESSAGE_NOT_SET;
     if (!silent || !answer.error.empty()) continue;
     answer.timed_out = true;
-    answer.error = network.describe(answer.id);
+    answer.error = network.connection_error(answer.id);
     if (answer.error.empty()) answer.error = "no answer in time";
   }
-  return std::move(asker.answers);
+  return std::move(collector.answers);
 }
 
 bool is_peers_missing(const ClusterFlags& flags, const std::vector<NodeAnswer>& answers) {
@@ -359,7 +359,7 @@ bool is_peers_missing(const ClusterFlags& flags, const std::vector<NodeAnswer>& 
                      [](const NodeAnswer& answer) { return !answer.error.empty(); });
 }
 
-std::string refusals(const std::vector<NodeAnswer>& answers) {
+std::string refusal_error(const std::vector<NodeAnswer>& answers) {
   std::vector<NodeError> errors;
   for (const NodeAnswer& answer : answers) {
     if (answer.refused) errors.push_back({name_of(answer.id, answer.address), answer.error});
@@ -407,7 +407,7 @@ const net::Status* find_leader(const std::vector<NodeAnswer>& answers) {
   return leader;
 }
 
-const net::Status* find_who_knows_members(const std::vector<NodeAnswer>& answers) {
+const net::Status* find_best_informed_node(const std::vector<NodeAnswer>& answers) {
   if (const net::Status* leader = find_leader(answers)) return leader;
   const net::Status* best = nullptr;
   for (const NodeAnswer& answer : answers) {
@@ -428,7 +428,7 @@ std::string explain_missing_leader(const std::vector<NodeAnswer>& answers) {
   constexpr std::string_view kElecting =
       "no node leads at the moment. The nodes usually elect a leader within a few seconds, so try "
       "again. If there is still no leader then, the logs of the nodes say why";
-  const net::Status* status = find_who_knows_members(answers);
+  const net::Status* status = find_best_informed_node(answers);
   if (status == nullptr) return std::string(kElecting);
   size_t voters = 0;
   std::vector<uint64_t> silent;
@@ -457,7 +457,7 @@ std::string explain_missing_leader(const std::vector<NodeAnswer>& answers) {
 
 NoLeader why_no_leader(const ClusterFlags& flags, const std::vector<NodeAnswer>& answers) {
   if (is_peers_missing(flags, answers)) return {std::string(kPeersMissing), kExitUsage};
-  const std::string refused = refusals(answers);
+  const std::string refused = refusal_error(answers);
   if (!refused.empty()) return {refused, kExitUsage};
   const bool answered = std::any_of(answers.begin(), answers.end(),
                                     [](const NodeAnswer& answer) { return answer.error.empty(); });
@@ -475,7 +475,7 @@ bool has_moved_from(const PeerAddress& stored, const Cluster& cluster) {
   const auto answers = [&](const PeerAddress& node) {
     Cluster only = cluster;
     only.nodes = {node};
-    return ask_status(only, kLookUpPatience).front().error.empty();
+    return ask_status(only, kMemberLookupTimeout).front().error.empty();
   };
   return std::any_of(cluster.nodes.begin(), cluster.nodes.end(), [&](const PeerAddress& given) {
     return given.id == stored.id && given.address != stored.address && answers(given) &&
@@ -485,13 +485,14 @@ bool has_moved_from(const PeerAddress& stored, const Cluster& cluster) {
 
 }  // namespace
 
-Cluster with_new_members(Cluster cluster) {
+Cluster with_current_members(Cluster cluster) {
   net::NetMessage question;
   question.mutable_status_request();
   const auto knows_members = [](const NodeAnswer& answer) {
     return answer.message.status().leader() != 0;
   };
-  for (const NodeAnswer& answer : ask_nodes(cluster, question, kLookUpPatience, knows_members)) {
+  for (const NodeAnswer& answer :
+       ask_nodes(cluster, question, kMemberLookupTimeout, knows_members)) {
     const auto& members = answer.message.status().members();
     // Ignore an answer that lists more members than a group can have. No correct node sends one.
     if (members.size() > static_cast<int>(kMembersMax)) continue;
@@ -517,8 +518,9 @@ Cluster with_new_members(Cluster cluster) {
           std::any_of(cluster.nodes.begin(), cluster.nodes.end(), [&](const PeerAddress& node) {
             return node.id == found.id || node.address == found.address;
           });
-      if (!is_known && peer.connected() && members_error({found}).empty())
+      if (!is_known && peer.connected() && members_error({found}).empty()) {
         cluster.nodes.push_back(found);
+      }
     }
   }
   std::sort(cluster.nodes.begin(), cluster.nodes.end(),

@@ -66,7 +66,7 @@ inline constexpr std::string_view kPeersMissing =
     "TALLY_PEERS";
 
 // A client that talks to the cluster over the real network. After each iteration of your event
-// loop, call settle() to send the queued requests and receive results.
+// loop, call process_pending() to send the queued requests and receive results.
 class CtlClient final : private ClientNetworkOwner {
  public:
   // Called when an operation has ended. `now` is the time at which the answer was received, or
@@ -84,18 +84,18 @@ class CtlClient final : private ClientNetworkOwner {
   void learn_nodes(const std::vector<PeerAddress>& nodes);
   // Closes the session of this client in the cluster, without waiting for an answer. Should be
   // called at the end. Does nothing if any operation is still in progress.
-  void leave();
+  void close_session();
   // Handles timeouts, reports the operations that have ended, and sends the queued requests. Must
   // be called after every iteration of the event loop.
-  void settle();
-  // Returns the time of the next timeout or retry. The caller must call settle() by then, even if
-  // no message arrives.
-  Time due() const { return client_.due(); }
+  void process_pending();
+  // Returns the time of the next timeout or retry. The caller must call process_pending() by then,
+  // even if no message arrives.
+  Time next_wake_at() const { return client_.next_wake_at(); }
   size_t open_count() const { return client_.open_count(); }
   bool has_room() const { return client_.has_room(); }
   // Returns an error message with the last problem of each node, such as "node 2 at HOST:PORT:
   // disk_full; node 3 at ...". Returns an empty string if there was no problem.
-  std::string troubles() const;
+  std::string node_errors() const;
   // Returns why an operation has failed. This is normally done.reason. But kTimedOut tells the user
   // little, so it is replaced by the last error that a node has reported, if there is one.
   Reason reason_of(const Client::Done& done) const {
@@ -113,7 +113,7 @@ class CtlClient final : private ClientNetworkOwner {
   NodeId last_node() const { return last_node_; }
   // Returns true if all nodes have refused the handshake, for example because they belong to
   // another cluster. It is then useless to try again.
-  bool is_refused_by_all() const { return network_.refusal_count() == troubles_.size(); }
+  bool is_refused_by_all() const { return network_.refusal_count() == node_states_.size(); }
   // Returns true if this client has tried to connect to every node, and all attempts have failed.
   bool has_reached_nobody() const;
   // Returns an error message if no node can be reached because --peers is missing or none of its
@@ -121,16 +121,16 @@ class CtlClient final : private ClientNetworkOwner {
   std::string peers_error(bool has_peers) const;
   // Returns true if more than half of the nodes have refused the handshake, and none has accepted
   // it. The remaining nodes are then too few to execute an operation.
-  bool is_refused_by_most() const { return network_.refusal_count() > troubles_.size() / 2; }
+  bool is_refused_by_most() const { return network_.refusal_count() > node_states_.size() / 2; }
 
  private:
   void on_response(NodeId from, const ClientResponse& response) override;
   void on_node_broken(NodeId node, const std::string& why, bool maybe_arrived) override;
-  Time heard_at();
+  Time cached_now();
   void collect();
 
   // The last problem with one node.
-  struct Trouble {
+  struct NodeState {
     NodeId node;
     std::string address;
     bool waiting = false;     // the node has not answered the last request
@@ -138,17 +138,17 @@ class CtlClient final : private ClientNetworkOwner {
     bool unreached = false;   // the last attempt to connect has failed
     bool leaderless = false;  // the last answer of the node was Reason::kNoMajority
   };
-  Trouble& trouble_of(NodeId node);
+  NodeState& state_of(NodeId node);
 
   Client client_;
   ClientNetwork network_;
   OnDone on_done_;
   // The arrival time of the first message in this iteration of the event loop, or empty if none has
   // arrived yet. Later messages reuse this time, which saves reading the clock.
-  std::optional<Time> heard_at_;
-  std::vector<Client::Send> sends_;  // used by collect(); kept here to reuse its memory
-  std::vector<Client::Done> dones_;  // used by collect(); kept here to reuse its memory
-  std::vector<Trouble> troubles_;    // one element for each node of the cluster
+  std::optional<Time> cached_now_;
+  std::vector<Client::Send> sends_;     // used by collect(); kept here to reuse its memory
+  std::vector<Client::Done> results_;   // used by collect(); kept here to reuse its memory
+  std::vector<NodeState> node_states_;  // one element for each node of the cluster
   // The reason for the most recent failure that a node has reported. It is kTimedOut if no node has
   // reported one.
   Reason last_reason_ = Reason::kTimedOut;
@@ -190,11 +190,11 @@ bool is_peers_missing(const ClusterFlags& flags, const std::vector<NodeAnswer>& 
 // Returns an error message if a majority of the nodes refused this client and none accepted it.
 // Otherwise, returns an empty string. Report the message as a usage error, because the user
 // probably gave a wrong cluster name or certificate.
-std::string refusals(const std::vector<NodeAnswer>& answers);
+std::string refusal_error(const std::vector<NodeAnswer>& answers);
 
 // How long tallyctl waits for a node when it looks up the current members of the group. Nodes
 // usually answer at once, so the time is short: a silent node should not delay the user.
-inline constexpr Duration kLookUpPatience = std::chrono::milliseconds(100);
+inline constexpr Duration kMemberLookupTimeout = std::chrono::milliseconds(100);
 
 // Asks the nodes in `cluster` for the members of the group, and returns `cluster` with these
 // members and their current addresses. So --peers does not have to contain nodes that were added
@@ -203,7 +203,7 @@ inline constexpr Duration kLookUpPatience = std::chrono::milliseconds(100);
 // An attacker who answers at an address in `cluster` can name any addresses. With TLS, this does
 // not help him: each node must prove with its certificate that it belongs to the cluster, no matter
 // who has named its address. Without TLS, he could already answer all requests himself.
-Cluster with_new_members(Cluster cluster);
+Cluster with_current_members(Cluster cluster);
 // Asks all nodes for their status. A node that the leader no longer lists as a member gets the role
 // "removed" in the result, even if that node reports another role.
 std::vector<NodeAnswer> ask_status(const Cluster& cluster, Duration timeout);
@@ -217,7 +217,7 @@ const net::Status* find_leader(const std::vector<NodeAnswer>& answers);
 
 // Returns the status of the node that knows best who the members are. This is the leader or, if
 // there is none, the member with the longest log. Returns null if no answer lists any members.
-const net::Status* find_who_knows_members(const std::vector<NodeAnswer>& answers);
+const net::Status* find_best_informed_node(const std::vector<NodeAnswer>& answers);
 
 // The error message and the exit code of a command that needs the leader, if no leader was found.
 struct NoLeader {

@@ -79,7 +79,7 @@ class CounterWalk {
  private:
   // The list of counters is fetched one page at a time. This operation id is reserved for those
   // fetches.
-  static constexpr uint64_t kPage = 0;
+  static constexpr uint64_t kPageOperationId = 0;
 
   static ClientConfig config_of(const ClusterFlags& flags, const Cluster& cluster);
   void start_next();
@@ -87,8 +87,8 @@ class CounterWalk {
   void on_done(const Client::Done& done);
   void on_page(const std::string& reply);
   void on_removed(const Client::Done& done);
-  int tell_failure();
-  void tell_removed(bool failed) const;
+  int print_failure();
+  void print_removed_count(bool failed) const;
 
   const ClusterFlags& flags_;
   const CountersFlags& counters_;
@@ -101,7 +101,7 @@ class CounterWalk {
   std::vector<Counter> to_remove_;
   // The removals that are in progress: operation id -> counter name.
   std::map<uint64_t, std::string> removing_;
-  uint64_t last_id_ = kPage;
+  uint64_t last_id_ = kPageOperationId;
   uint64_t found_count_ = 0;
   uint64_t removed_count_ = 0;
   // The first operation that has failed. No more operations are started afterwards.
@@ -134,18 +134,18 @@ std::string CounterWalk::read_file() {
 
 int CounterWalk::run() {
   start_next();
-  for (client_.settle(); client_.open_count() > 0; client_.settle()) {
+  for (client_.process_pending(); client_.open_count() > 0; client_.process_pending()) {
     if (client_.is_refused_by_all()) break;
     if (const std::string error = client_.peers_error(flags_.has_peers); !error.empty()) {
       fmt::print(stderr, "tallyctl: {}\n", error);
       return kExitUsage;
     }
-    loop_.turn(client_.due());
+    loop_.turn(client_.next_wake_at());
   }
   const bool failed = failure_ || client_.open_count() > 0;
-  client_.leave();
-  if (counters_.remove) tell_removed(failed);
-  if (failed) return tell_failure();
+  client_.close_session();
+  if (counters_.remove) print_removed_count(failed);
+  if (failed) return print_failure();
   const bool left_some = counters_.confirmed && removed_count_ < found_count_;
   return left_some ? kExitNotApplied : kExitDone;
 }
@@ -162,7 +162,8 @@ void CounterWalk::start_next() {
   // Fetch more counters only after all requests for the previous ones have finished, and only if
   // there are more to fetch.
   if (client_.open_count() > 0 || is_complete_) return;
-  client_.start(monotonic_now(), kPage, Client::Query{list_query(counters_.prefix, after_)});
+  client_.start(monotonic_now(), kPageOperationId,
+                Client::Query{list_query(counters_.prefix, after_)});
 }
 
 // Removes a counter by subtracting its value, because a counter with the value 0 is not stored.
@@ -181,7 +182,7 @@ void CounterWalk::remove(Counter&& counter) {
 }
 
 void CounterWalk::on_done(const Client::Done& done) {
-  if (done.operation_id != kPage) {
+  if (done.operation_id != kPageOperationId) {
     on_removed(done);
   } else if (done.outcome == Outcome::kOk) {
     on_page(done.reply);
@@ -231,13 +232,13 @@ void CounterWalk::on_removed(const Client::Done& done) {
 }
 
 // Prints why the command could not be completed, and returns the exit code.
-int CounterWalk::tell_failure() {
+int CounterWalk::print_failure() {
   const Reason reason = failure_ ? client_.reason_of(*failure_) : Reason::kNone;
   std::string error;
   if (client_.is_refused_by_most()) {
-    error = "no node accepts this client: " + client_.troubles();
+    error = "no node accepts this client: " + client_.node_errors();
   } else if (reason == Reason::kBadRequest) {
-    error = client_.troubles();  // for example, this client has no permission to count
+    error = client_.node_errors();  // for example, this client has no permission to count
   }
   if (!error.empty()) {
     fmt::print(stderr, "tallyctl: {}\n", error);
@@ -249,8 +250,8 @@ int CounterWalk::tell_failure() {
 }
 
 // Prints how many counters were found and removed. `failed` is true if the command could not be
-// completed. The reason for the failure is printed separately, by tell_failure().
-void CounterWalk::tell_removed(bool failed) const {
+// completed. The reason for the failure is printed separately, by print_failure().
+void CounterWalk::print_removed_count(bool failed) const {
   if (flags_.json) {
     fmt::print("{{\"found\":{},\"removed\":{}}}\n", found_count_, removed_count_);
     return;
@@ -261,11 +262,11 @@ void CounterWalk::tell_removed(bool failed) const {
                                      : fmt::format("begin with '{}'", printable(counters_.prefix));
   if (!counters_.confirmed) {
     fmt::print("{} counters {}. Nothing was changed. To remove them, add --yes\n",
-               grouped(found_count_), which);
+               with_commas(found_count_), which);
     return;
   }
-  fmt::print("removed {} of {} counters that {}\n", grouped(removed_count_), grouped(found_count_),
-             which);
+  fmt::print("removed {} of {} counters that {}\n", with_commas(removed_count_),
+             with_commas(found_count_), which);
   if (failed || removed_count_ == found_count_) return;
   fmt::print(
       "The others have changed {}, so somebody may still use them. To remove them, too, {}\n",

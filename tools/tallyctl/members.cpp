@@ -21,14 +21,14 @@ using std::chrono::milliseconds;
 
 constexpr Duration kStatusTimeout = milliseconds(500);
 // If there is no leader, the nodes may be electing one. So wait this long before giving up.
-constexpr Duration kElectionPatience = milliseconds(5000);
+constexpr Duration kLeaderWaitTimeout = milliseconds(5000);
 constexpr Duration kPollInterval = milliseconds(100);
 // If the leader refuses a change, the command keeps trying for this long before it gives up. Some
 // refusals last only a moment, for example when the leader was just elected.
-constexpr Duration kRefusalPatience = milliseconds(1500);
+constexpr Duration kRefusalRetryTimeout = milliseconds(1500);
 // How long to wait for a new node to answer. The user may have started it only a moment ago, so it
 // may not be ready yet.
-constexpr Duration kStartPatience = std::chrono::seconds(3);
+constexpr Duration kNodeStartTimeout = std::chrono::seconds(3);
 // A new node first gets the log as a learner, which does not vote. It may become a voter when it
 // lacks at most this many log entries.
 constexpr uint64_t kLagMax = 200;
@@ -103,14 +103,14 @@ MemberMap step_towards(const MemberMap& now, const MemberMap& target) {
 }
 
 // Returns `count` as text, but "none" instead of "0".
-std::string none_or(size_t count) { return count == 0 ? "none" : std::to_string(count); }
+std::string count_or_none(size_t count) { return count == 0 ? "none" : std::to_string(count); }
 
 // Describes the voters, for example "voters 1, 2, 3: a majority is 2, so 1 of them may fail".
 std::string describe(const MemberMap& members) {
   const std::vector<uint64_t> voters = voters_in(members);
   std::string text = fmt::format("voter{} {}: a majority is {}, so {} of them may fail",
                                  voters.size() == 1 ? "" : "s", fmt::join(voters, ", "),
-                                 voters.size() / 2 + 1, none_or((voters.size() - 1) / 2));
+                                 voters.size() / 2 + 1, count_or_none((voters.size() - 1) / 2));
   for (const auto& [id, member] : members) {
     if (!member.votes()) text += fmt::format("; node {} is a learner", id);
   }
@@ -140,9 +140,9 @@ struct Delay {
   uint64_t received = 0;
 };
 
-class Changer {
+class MembersChanger {
  public:
-  Changer(const ClusterFlags& flags, Cluster cluster)
+  MembersChanger(const ClusterFlags& flags, Cluster cluster)
       : flags_(flags), cluster_(std::move(cluster)) {}
 
   int run(const MembersChange& change);
@@ -155,25 +155,25 @@ class Changer {
   }
 
  private:
-  bool ask_leader();
+  bool refresh_leader_status();
   Problem find_targets(const MembersChange& change);
   Problem ask_node(const std::string& text, std::string_view advice, net::Member& member,
                    net::Status& status) const;
-  Problem meet_new_node(const std::string& text, net::Member& member) const;
-  Problem meet_moved_node(const std::string& text) const;
-  Problem disk_conflict(const net::Member& member) const;
+  Problem check_new_node(const std::string& text, net::Member& member) const;
+  Problem check_moved_node(const std::string& text) const;
+  Problem check_id_conflict(const net::Member& member) const;
   Problem add_nodes(const std::string& list, bool votes, MemberMap& members) const;
-  Problem mistaken_node(uint64_t replaced) const;
+  Problem check_node_to_replace(uint64_t replaced) const;
   MemberMap silent_members() const;
   MemberMap unavailable_members() const;
   std::vector<MemberMap> steps() const;
   std::map<uint64_t, uint64_t> lags() const;
   void print_plan() const;
   void print_plan_json() const;
-  std::string go_to(const MemberMap& target);
+  std::string change_members_to(const MemberMap& target);
   MemberMap next_step(const MemberMap& now, const MemberMap& target, Delay& delay) const;
   std::string send(const MemberMap& from, const MemberMap& to);
-  void tell(const std::string& text);
+  void print_progress(const std::string& text);
   int finish(const std::string& error, int exit);
 
   const ClusterFlags& flags_;
@@ -183,19 +183,19 @@ class Changer {
   // The member lists that the group must reach, in order. Usually there is only one. Replacing a
   // node under the same id needs two: first without the old node, then with the new one.
   std::vector<MemberMap> targets_;
-  std::string told_;
+  std::string last_progress_line_;
   // True if the leader has refused a change because this client has no permission for it.
   bool is_forbidden_ = false;
 };
 
 // Asks all nodes for their status. Returns false if there is no leader.
-bool Changer::ask_leader() {
+bool MembersChanger::refresh_leader_status() {
   answers_ = ask_status(cluster_, std::min(timeout_of(flags_), kStatusTimeout));
   const net::Status* leader = find_leader(answers_);
   if (leader == nullptr) {
     // The leader may be a new member that we do not know yet. Update our list of nodes for the next
     // attempt.
-    cluster_ = with_new_members(cluster_);
+    cluster_ = with_current_members(cluster_);
     return false;
   }
   leader_ = *leader;
@@ -205,8 +205,8 @@ bool Changer::ask_leader() {
 // The user names a node in `text`, as ID=HOST:PORT. This function stores the id and address in
 // `member`, and asks the node for its `status`. If there is no answer, the error message ends with
 // `advice`.
-Problem Changer::ask_node(const std::string& text, std::string_view advice, net::Member& member,
-                          net::Status& status) const {
+Problem MembersChanger::ask_node(const std::string& text, std::string_view advice,
+                                 net::Member& member, net::Status& status) const {
   Cluster only = cluster_;
   std::string error = parse_members(text, only.nodes);
   if (error.empty() && only.nodes.size() != 1) error = "give exactly one node, as ID=HOST:PORT";
@@ -215,7 +215,7 @@ Problem Changer::ask_node(const std::string& text, std::string_view advice, net:
   member.set_id(node.id.value());
   member.set_address(node.address);
   // Keep trying for a while, because the node may still be starting.
-  const Time until = monotonic_now() + std::min(timeout_of(flags_), kStartPatience);
+  const Time until = monotonic_now() + std::min(timeout_of(flags_), kNodeStartTimeout);
   NodeAnswer answer = ask_status(only, kStatusTimeout).front();
   while ((!answer.error.empty() || answer.message.status().role() == "starting") &&
          !answer.refused && monotonic_now() < until) {
@@ -238,7 +238,7 @@ Problem Changer::ask_node(const std::string& text, std::string_view advice, net:
 // Checks that a new node is running, and that it is waiting to be added to the group. `text` names
 // the node as the user typed it: ID=HOST:PORT. On success, stores the description of the node in
 // `member`.
-Problem Changer::meet_new_node(const std::string& text, net::Member& member) const {
+Problem MembersChanger::check_new_node(const std::string& text, net::Member& member) const {
   net::Status status;
   Problem problem = ask_node(text, "Start it with --join first", member, status);
   if (!problem.text.empty()) return problem;
@@ -269,7 +269,7 @@ Problem Changer::meet_new_node(const std::string& text, net::Member& member) con
 }
 
 // Checks that a member is really running at its new address. `text` has the form ID=HOST:PORT.
-Problem Changer::meet_moved_node(const std::string& text) const {
+Problem MembersChanger::check_moved_node(const std::string& text) const {
   net::Member member;
   net::Status status;
   Problem problem = ask_node(text, "Start it at its new address first, with its old data directory",
@@ -286,7 +286,7 @@ Problem Changer::meet_moved_node(const std::string& text) const {
 
 // Returns an error if the id of the new node `member` is already taken by another node, that is,
 // one with a different data directory.
-Problem Changer::disk_conflict(const net::Member& member) const {
+Problem MembersChanger::check_id_conflict(const net::Member& member) const {
   const MemberMap now = members_of(leader_);
   const auto old = now.find(member.id());
   if (member.directory_id() == 0 || old == now.end()) return {};
@@ -304,7 +304,7 @@ Problem Changer::disk_conflict(const net::Member& member) const {
 
 // Returns an error message if the user wants to replace a healthy node while another voter is down.
 // The user has probably typed the wrong number, and means the voter that is down.
-Problem Changer::mistaken_node(uint64_t replaced) const {
+Problem MembersChanger::check_node_to_replace(uint64_t replaced) const {
   const MemberMap silent = silent_members();
   const std::vector<uint64_t> down = voters_in(silent);
   if (down.empty() || silent.contains(replaced)) return {};
@@ -317,7 +317,7 @@ Problem Changer::mistaken_node(uint64_t replaced) const {
 
 // Adds the nodes in `list` to `members`. The list comes from the command line. For example,
 // "1,2,4=HOST:PORT" names the current members 1 and 2, and the new node 4 with its address.
-Problem Changer::add_nodes(const std::string& list, bool votes, MemberMap& members) const {
+Problem MembersChanger::add_nodes(const std::string& list, bool votes, MemberMap& members) const {
   const MemberMap now = members_of(leader_);
   // Check for a trailing comma here, because std::getline() would silently ignore it.
   if (list.ends_with(',')) return {fmt::format("'{}' ends with a comma: is a node missing?", list)};
@@ -325,8 +325,8 @@ Problem Changer::add_nodes(const std::string& list, bool votes, MemberMap& membe
   for (std::string item; std::getline(items, item, ',');) {
     net::Member member;
     if (item.find('=') != std::string::npos) {
-      Problem problem = meet_new_node(item, member);
-      if (problem.text.empty()) problem = disk_conflict(member);
+      Problem problem = check_new_node(item, member);
+      if (problem.text.empty()) problem = check_id_conflict(member);
       if (!problem.text.empty()) return problem;
     } else {
       const auto known = std::find_if(now.begin(), now.end(), [&](const auto& each) {
@@ -348,15 +348,16 @@ Problem Changer::add_nodes(const std::string& list, bool votes, MemberMap& membe
 
 // Computes which members the group should have after this command, and stores the result in
 // targets_.
-Problem Changer::find_targets(const MembersChange& change) {
+Problem MembersChanger::find_targets(const MembersChange& change) {
   MemberMap members = members_of(leader_);
   if (change.verb == "set") {
     if (!change.voters && !change.learners) return {"give --voters or --learners"};
     if (change.voters == "") return {"--voters is empty, but a group needs at least one voter"};
     MemberMap listed;
     Problem problem = add_nodes(change.voters.value_or(""), /*votes=*/true, listed);
-    if (problem.text.empty())
+    if (problem.text.empty()) {
       problem = add_nodes(change.learners.value_or(""), /*votes=*/false, listed);
+    }
     // Without --voters, keep the current voters. Without --learners, keep the current learners.
     for (const auto& [id, member] : members) {
       if (!(member.votes() ? change.voters : change.learners)) listed.emplace(id, member);
@@ -369,14 +370,14 @@ Problem Changer::find_targets(const MembersChange& change) {
       fmt::format("node {} is not a member. 'tallyctl members' lists all members", change.node)};
   net::Member added;
   if (!change.added.empty()) {
-    const Problem problem = meet_new_node(change.added, added);
+    const Problem problem = check_new_node(change.added, added);
     if (!problem.text.empty()) return problem;
     added.set_votes(!change.learner);
   }
   if (change.verb == "add") {
     // Fail if a different node already uses this id. Without this check, the new node would look
     // like an existing member, and we would report success without adding it.
-    const Problem problem = disk_conflict(added);
+    const Problem problem = check_id_conflict(added);
     if (!problem.text.empty()) return problem;
     members[added.id()] = added;
   } else if (change.verb == "remove") {
@@ -395,7 +396,7 @@ Problem Changer::find_targets(const MembersChange& change) {
     // First check that the node really answers at the new address. A typo would make the node
     // unreachable for the others. That could cost the group its majority, and without a majority
     // the typo could not be corrected.
-    const Problem problem = meet_moved_node(fmt::format("{}={}", change.node, change.address));
+    const Problem problem = check_moved_node(fmt::format("{}={}", change.node, change.address));
     if (!problem.text.empty()) return problem;
     members[change.node].set_address(change.address);
   } else {
@@ -406,7 +407,7 @@ Problem Changer::find_targets(const MembersChange& change) {
     // and the new node is already a voter.
     const bool is_done = members.contains(added.id()) && members[added.id()].votes();
     if (!is_member() && !is_done && change.node != added.id()) return unknown;
-    const Problem problem = is_member() ? mistaken_node(change.node) : Problem();
+    const Problem problem = is_member() ? check_node_to_replace(change.node) : Problem();
     if (!problem.text.empty()) return problem;
     if (change.node == added.id() && is_new) {
       // The old node and the new one have the same id, so the old one must be removed first.
@@ -424,7 +425,8 @@ Problem Changer::find_targets(const MembersChange& change) {
 // Given the current members (`now`) and the final ones (`target`), returns the members after the
 // next step. If a learner is still too far behind to become a voter, returns `now` and writes the
 // reason into `delay`.
-MemberMap Changer::next_step(const MemberMap& now, const MemberMap& target, Delay& delay) const {
+MemberMap MembersChanger::next_step(const MemberMap& now, const MemberMap& target,
+                                    Delay& delay) const {
   const net::Status::Peer unknown;
   const MemberMap next = step_towards(now, target);
   for (const auto& [id, member] : next) {
@@ -448,7 +450,7 @@ MemberMap Changer::next_step(const MemberMap& now, const MemberMap& target, Dela
 }
 
 // Returns the members that have not answered the leader lately.
-MemberMap Changer::silent_members() const {
+MemberMap MembersChanger::silent_members() const {
   MemberMap silent = members_of(leader_);
   std::erase_if(silent, [&](const auto& member) {
     return std::none_of(leader_.peers().begin(), leader_.peers().end(), [&](const auto& peer) {
@@ -460,7 +462,7 @@ MemberMap Changer::silent_members() const {
 
 // Returns the members that cannot help to form a majority now, because they do not answer or have a
 // damaged log.
-MemberMap Changer::unavailable_members() const {
+MemberMap MembersChanger::unavailable_members() const {
   MemberMap unavailable = silent_members();
   const MemberMap members = members_of(leader_);
   for (const auto& peer : leader_.peers()) {
@@ -472,7 +474,7 @@ MemberMap Changer::unavailable_members() const {
 
 // Returns the lists of members that the group goes through: first the current list, and then the
 // list after each step of the change.
-std::vector<MemberMap> Changer::steps() const {
+std::vector<MemberMap> MembersChanger::steps() const {
   std::vector<MemberMap> steps{members_of(leader_)};
   for (const MemberMap& target : targets_) {
     while (!is_same(steps.back(), target)) steps.push_back(step_towards(steps.back(), target));
@@ -482,7 +484,7 @@ std::vector<MemberMap> Changer::steps() const {
 
 // Returns how many entries of the leader's log each member lacks. Leaves out members that have
 // almost caught up.
-std::map<uint64_t, uint64_t> Changer::lags() const {
+std::map<uint64_t, uint64_t> MembersChanger::lags() const {
   std::map<uint64_t, uint64_t> lags;
   for (const net::Status::Peer& peer : leader_.peers()) {
     const uint64_t lag = leader_.last_index() - std::min(leader_.last_index(), peer.match_index());
@@ -492,7 +494,7 @@ std::map<uint64_t, uint64_t> Changer::lags() const {
 }
 
 // Prints each step of the change, and how many nodes may fail before, during and after it.
-void Changer::print_plan() const {
+void MembersChanger::print_plan() const {
   const MemberMap silent = silent_members();
   const MemberMap unavailable = unavailable_members();
   const auto may_fail = [](int64_t tolerated) {
@@ -533,7 +535,7 @@ void Changer::print_plan() const {
 
 // Prints the steps of the planned membership change as one JSON object, for other programs to read.
 // docs/interfaces.md describes its fields.
-void Changer::print_plan_json() const {
+void MembersChanger::print_plan_json() const {
   const MemberMap unavailable = unavailable_members();
   std::vector<uint64_t> silent_ids;
   for (const auto& [id, member] : silent_members()) silent_ids.push_back(id);
@@ -570,7 +572,7 @@ void Changer::print_plan_json() const {
       members_json(all.front()), steps_json, fmt::join(silent_ids, ","), behind_json);
 }
 
-std::string Changer::send(const MemberMap& from, const MemberMap& to) {
+std::string MembersChanger::send(const MemberMap& from, const MemberMap& to) {
   net::NetMessage question;
   for (const auto& [id, member] : from) *question.mutable_members()->add_from() = member;
   for (const auto& [id, member] : to) *question.mutable_members()->add_to() = member;
@@ -582,16 +584,16 @@ std::string Changer::send(const MemberMap& from, const MemberMap& to) {
   return answer.error.empty() ? answer.message.command_reply().error() : answer.error;
 }
 
-void Changer::tell(const std::string& text) {
-  if (isatty(STDERR_FILENO) == 0 || text == told_) return;
+void MembersChanger::print_progress(const std::string& text) {
+  if (isatty(STDERR_FILENO) == 0 || text == last_progress_line_) return;
   fmt::print(stderr, "{}\n", text);
-  told_ = text;
+  last_progress_line_ = text;
 }
 
 // Changes the members of the group step by step until the group has the members in `target`. Gives
 // up if there was no progress for the time --timeout-ms. Returns an empty string on success, and
 // otherwise an error message.
-std::string Changer::go_to(const MemberMap& target) {
+std::string MembersChanger::change_members_to(const MemberMap& target) {
   Time until = monotonic_now() + timeout_of(flags_);
   Time refused_since = kNever;
   uint64_t received = 0;  // how much the new node had received when this was last checked
@@ -601,7 +603,7 @@ std::string Changer::go_to(const MemberMap& target) {
   MemberMap sent = known;                 // the members after it
   while (monotonic_now() < until) {
     bool waits = false;  // a node must catch up before the next step
-    if (!ask_leader()) {
+    if (!refresh_leader_status()) {
       why = "there is no leader at the moment";
       sleep_for(kPollInterval);
       continue;
@@ -621,13 +623,13 @@ std::string Changer::go_to(const MemberMap& target) {
       sent = next;
       waits = !delay.reason.empty();
       why = waits ? delay.reason : send(now, next);
-      if (waits || why.empty()) tell(waits ? why : "changing to " + describe(next));
+      if (waits || why.empty()) print_progress(waits ? why : "changing to " + describe(next));
       if (delay.received != received) until = monotonic_now() + timeout_of(flags_);
       received = delay.received;
       const bool refused = !waits && !why.empty();
       refused_since = refused ? std::min(refused_since, monotonic_now()) : kNever;
       const bool is_final =
-          is_forbidden_ || (refused && monotonic_now() - refused_since > kRefusalPatience);
+          is_forbidden_ || (refused && monotonic_now() - refused_since > kRefusalRetryTimeout);
       if (is_final) return why;
     }
     // If the status message (`why`) has changed, we have made progress. The exception is the wait
@@ -641,7 +643,7 @@ std::string Changer::go_to(const MemberMap& target) {
   return why + ". Repeat the command to continue";
 }
 
-int Changer::finish(const std::string& error, int exit) {
+int MembersChanger::finish(const std::string& error, int exit) {
   if (flags_.json) {
     fmt::print("{{\"outcome\":\"{}\",\"reason\":{},\"voters\":[{}]}}\n",
                error.empty() ? "ok" : "not_applied",
@@ -654,9 +656,9 @@ int Changer::finish(const std::string& error, int exit) {
   return exit;
 }
 
-int Changer::run(const MembersChange& change) {
-  const Time until = monotonic_now() + std::min(timeout_of(flags_), kElectionPatience);
-  while (!ask_leader()) {
+int MembersChanger::run(const MembersChange& change) {
+  const Time until = monotonic_now() + std::min(timeout_of(flags_), kLeaderWaitTimeout);
+  while (!refresh_leader_status()) {
     const NoLeader why = why_no_leader(flags_, answers_);
     if (why.exit == kExitUsage || monotonic_now() >= until) return finish(why.text, why.exit);
     sleep_for(kPollInterval);
@@ -668,7 +670,7 @@ int Changer::run(const MembersChange& change) {
     return kExitDone;
   }
   for (const MemberMap& target : targets_) {
-    const std::string error = go_to(target);
+    const std::string error = change_members_to(target);
     if (!error.empty()) return finish(error, is_forbidden_ ? kExitUsage : kExitNotApplied);
   }
   return finish({}, kExitDone);
@@ -731,7 +733,7 @@ int change_members(const ClusterFlags& flags, const Cluster& cluster, const Memb
     std::fflush(stdout);
   };
   announce(flags.group);
-  Changer first(flags, cluster);
+  MembersChanger first(flags, cluster);
   int exit = first.run(change);
   const std::vector<std::string> others = first.other_groups();
   if (exit != kExitDone || others.empty()) return exit;
@@ -747,7 +749,7 @@ int change_members(const ClusterFlags& flags, const Cluster& cluster, const Memb
   for (size_t i = 0; i < others.size() && exit == kExitDone; ++i) {
     other.group = other_flags.group = others[i];
     announce(other.group);
-    exit = Changer(other_flags, with_new_members(other)).run(change);
+    exit = MembersChanger(other_flags, with_current_members(other)).run(change);
   }
   return exit;
 }

@@ -44,10 +44,10 @@ class Survey {
     return answers;
   }
 
-  Group look_at(Cluster cluster, const std::string& name) {
+  Group inspect_group(Cluster cluster, const std::string& name) {
     cluster.group = name;
     Group group;
-    group.cluster = with_new_members(std::move(cluster));
+    group.cluster = with_current_members(std::move(cluster));
     const std::vector<NodeAnswer> answers = ask(group.cluster);
     const net::Status* leader = find_leader(answers);
     if (leader == nullptr) return group;
@@ -133,11 +133,11 @@ int rebalance_command(const ClusterFlags& flags, const Cluster& cluster) {
   std::set<std::string> names = {cluster.group};
   for (const NodeAnswer& answer : answers) {
     for (const std::string& name : answer.message.status().groups()) {
-      if (label_error("group", name).empty()) names.insert(name);
+      if (cluster_or_group_name_error("group", name).empty()) names.insert(name);
     }
   }
   std::vector<Group> groups;
-  for (const std::string& name : names) groups.push_back(survey.look_at(cluster, name));
+  for (const std::string& name : names) groups.push_back(survey.inspect_group(cluster, name));
   plan(groups);
 
   int exit = kExitDone;

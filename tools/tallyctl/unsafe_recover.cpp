@@ -97,7 +97,7 @@ std::string Survivor::open(const std::string& directory) {
   wal_ = std::make_unique<Wal>(*disk_, WalConfig{.known_batch = node_file_.batch()});
   const Recovered recovered = wal_->recover(identity_, this);
   switch (recovered.outcome) {
-    case Recovered::Outcome::kWhole: break;
+    case Recovered::Outcome::kIntact: break;
     case Recovered::Outcome::kEmpty: return "the log is empty, so there is nothing to recover";
     case Recovered::Outcome::kRefused: return recovered.message;
     case Recovered::Outcome::kDamaged:
@@ -134,7 +134,7 @@ std::string load_members(const std::vector<std::string>& pieces, const StateMach
 std::string Survivor::read_members(const Recovered& recovered) {
   RaftConfig first;
   first.voters = node_file_.voters();
-  members_ = first_members(first);
+  members_ = initial_members(first);
   if (recovered.snapshot) {
     // The snapshot does not say which state machine has written it, so try both built-in ones.
     const std::string error = load_members(recovered.pieces, Counters(), members_);
@@ -172,7 +172,7 @@ std::string Survivor::remove_others() {
                     .address = members_.find(identity_.node_id)->address};
   // We must remove the other members from both the node file and the log. Once the log has changed,
   // this command refuses to run again. So change the log last, in case we are interrupted.
-  std::string error = node_file_.leave_others(self, members_.all());
+  std::string error = node_file_.become_sole_member(self, members_.all());
   if (!error.empty()) return error;
 
   // Make this node the only member, by writing an ordinary membership change to its log. No other
@@ -193,7 +193,7 @@ std::string Survivor::remove_others() {
 // A forced recovery can lose data, so it is only for groups that have lost their majority. Returns
 // an error message if a majority of the voters, counting `survivor`, is still available. Otherwise,
 // returns an empty string.
-std::string find_majority(const Survivor& survivor, ClusterFlags flags) {
+std::string check_majority_lost(const Survivor& survivor, ClusterFlags flags) {
   flags.cluster = survivor.node_file().cluster();
   flags.group = survivor.node_file().group();
   // Collect the addresses of the other voters, from the command line and from this node's log.
@@ -271,7 +271,7 @@ void print_done(const std::string& group, uint64_t self, const std::vector<uint6
   fmt::print(
       "Delete the data directories of the nodes {} {}. If one of these nodes starts with its old "
       "data and reaches node {}, it is refused and stops.\n",
-      fmt::join(left, ", "), only_this_group_text(group), self);
+      fmt::join(left, ", "), group_subdirectory_hint(group), self);
 }
 
 }  // namespace
@@ -282,7 +282,7 @@ int unsafe_recover(const ClusterFlags& cluster, const UnsafeRecoverFlags& flags)
   // Choose the exit code for errors. Every data directory contains a file named NODE. If it is
   // missing, the user has given the wrong directory, which is a usage error.
   const int exit = survivor.node_file().exists() ? kExitNotApplied : kExitUsage;
-  if (error.empty()) error = find_majority(survivor, cluster);
+  if (error.empty()) error = check_majority_lost(survivor, cluster);
   const EntryMark last = survivor.last();
   const std::vector<uint64_t> left = others(survivor);
   if (error.empty() && flags.accepts_loss) error = survivor.remove_others();

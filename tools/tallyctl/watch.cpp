@@ -40,13 +40,13 @@ constexpr size_t kEventIndent = 10;  // an event begins with a time such as "14:
 constexpr std::string_view kEnter = "\033[?1049h\033[?25l\033[2J";
 constexpr std::string_view kLeave = "\033[?25h\033[?1049l";
 
-volatile std::sig_atomic_t has_entered = 0;
+volatile std::sig_atomic_t on_alternate_screen = 0;
 
 // Restores the terminal, and then lets the signal do what it does by default.
 void on_end(int signal) {
-  if (has_entered != 0) {
+  if (on_alternate_screen != 0) {
     static_cast<void>(!write(STDOUT_FILENO, kLeave.data(), kLeave.size()));
-    has_entered = 0;
+    on_alternate_screen = 0;
   }
   std::signal(signal, SIG_DFL);
   std::raise(signal);
@@ -59,10 +59,10 @@ void on_resize(int /*signal*/) {}
 // Switches the terminal to its alternate screen, unless it is already there. Must be called before
 // every redraw, because suspending the program with Ctrl-Z switches back to the normal screen.
 void enter_screen() {
-  if (has_entered != 0) return;
+  if (on_alternate_screen != 0) return;
   for (const int signal : {SIGINT, SIGTERM, SIGHUP, SIGTSTP}) std::signal(signal, on_end);
   std::signal(SIGWINCH, on_resize);
-  has_entered = 1;
+  on_alternate_screen = 1;
   fmt::print("{}", kEnter);
 }
 
@@ -92,7 +92,7 @@ size_t width_of(std::string_view text) {
 }
 
 // Returns the beginning of `text` that fits into `width` columns.
-std::string_view fitting(std::string_view text, size_t width) {
+std::string_view truncate_to_width(std::string_view text, size_t width) {
   size_t end = 0;
   for (; end < text.size(); ++end) {
     if (begins_character(text[end]) && width-- == 0) break;
@@ -132,7 +132,7 @@ std::vector<std::string> chart(const std::deque<uint64_t>& values, size_t width,
   const uint64_t most = count == 0 ? 0 : *std::max_element(first, values.end());
   std::vector<std::string> rows(height);
   for (size_t row = 0; row < height; ++row) {
-    const std::string label = row == 0 ? grouped(most) : row + 1 == height ? "0" : "";
+    const std::string label = row == 0 ? with_commas(most) : row + 1 == height ? "0" : "";
     rows[row] = fmt::format("{:>{}} {}", label, kLabelWidth - 1, std::string(width - count, ' '));
     const size_t below = 8 * (height - 1 - row);  // the eighths that lower rows show
     for (auto value = first; value != values.end(); ++value) {
@@ -161,14 +161,15 @@ class Watch {
   std::string summary() const;
   // Returns a message for each change in the cluster since the previous poll, such as "no node
   // leads".
-  const std::vector<std::string>& news() const { return news_; }
+  const std::vector<std::string>& new_events() const { return new_events_; }
 
  private:
   const NodeAnswer* previous_of(NodeId node) const;
-  void happened(const std::string& text, std::string_view colour = {});
+  void add_event(const std::string& text, std::string_view colour = {});
   void compare(const NodeAnswer& answer, const NodeAnswer& before);
   void compare_leaders(const net::Status* leader, const net::Status* before);
-  void count(const net::Status& status, const net::Status& before, Buckets& increments) const;
+  void add_new_latencies(const net::Status& status, const net::Status& before,
+                         Buckets& increments) const;
   // Returns the rate per second for `count` events that have happened between the last two polls of
   // the nodes.
   uint64_t per_second(uint64_t count) const {
@@ -176,7 +177,7 @@ class Watch {
   }
   // Returns a percentile of the latencies of the most recent increments. For example, if `percent`
   // is 99, then 99 % of them took at most the returned time.
-  std::string latency_below(uint64_t percent) const;
+  std::string latency_percentile_text(uint64_t percent) const;
   std::string speed() const;
   std::string headline() const;
   void add_table(size_t width, std::vector<Line>& lines) const;
@@ -185,17 +186,17 @@ class Watch {
   std::vector<NodeAnswer> previous_;  // the answers before `answers_`; empty: there were none
   Time asked_at_;                     // when the nodes were asked for `answers_`
   Duration elapsed_{0};               // the time between `previous_` and `answers_`
-  Buckets increments_{};              // the latencies of the increments in this time
+  Buckets latency_buckets_{};         // the latencies of the increments in this time
   uint64_t increment_count_ = 0;      // how many increments there were in this time
   std::deque<uint64_t> rates_;        // increments per second, oldest first
   std::deque<Line> events_;           // newest first
-  std::vector<std::string> news_;
+  std::vector<std::string> new_events_;
   uint64_t leader_term_ = 0;  // the term of the last leader that was seen
 };
 
 bool has_answered(const NodeAnswer& answer) { return answer.error.empty(); }
 
-std::string voters_text(const net::Status& status) {
+std::string members_text(const net::Status& status) {
   std::string text;
   for (const net::Member& member : status.members()) {
     text += fmt::format("{}{}{}", text.empty() ? "" : ", ", member.id(),
@@ -210,15 +211,15 @@ const NodeAnswer* Watch::previous_of(NodeId node) const {
   return found == previous_.end() ? nullptr : &*found;
 }
 
-void Watch::happened(const std::string& text, std::string_view colour) {
-  news_.push_back(fmt::format("{}  {}", clock_text(), text));
-  events_.push_front({news_.back(), colour});
+void Watch::add_event(const std::string& text, std::string_view colour) {
+  new_events_.push_back(fmt::format("{}  {}", clock_text(), text));
+  events_.push_front({new_events_.back(), colour});
   if (events_.size() > kEventsMax) events_.pop_back();
 }
 
 void Watch::compare_leaders(const net::Status* leader, const net::Status* before) {
   if (leader == nullptr) {
-    if (before != nullptr || previous_.empty()) happened("no node leads", kBad);
+    if (before != nullptr || previous_.empty()) add_event("no node leads", kBad);
     return;
   }
   if (before != nullptr && before->term() == leader->term()) return;
@@ -226,33 +227,36 @@ void Watch::compare_leaders(const net::Status* leader, const net::Status* before
   // unreachable for a while.
   const bool is_new = !previous_.empty() && leader->term() > leader_term_;
   leader_term_ = leader->term();
-  happened(fmt::format("node {} {} in term {}", leader->id(),
-                       is_new ? "was elected as the leader" : "leads", leader->term()),
-           kGood);
+  add_event(fmt::format("node {} {} in term {}", leader->id(),
+                        is_new ? "was elected as the leader" : "leads", leader->term()),
+            kGood);
 }
 
 void Watch::compare(const NodeAnswer& answer, const NodeAnswer& before) {
-  const auto tell = [&](const std::string& text, std::string_view colour = {}) {
-    happened(fmt::format("node {} {}", answer.id.value(), text), colour);
+  const auto add_node_event = [&](const std::string& text, std::string_view colour = {}) {
+    add_event(fmt::format("node {} {}", answer.id.value(), text), colour);
   };
   if (!has_answered(answer)) {
-    if (has_answered(before)) tell("does not answer: " + answer.error, kBad);
+    if (has_answered(before)) add_node_event("does not answer: " + answer.error, kBad);
     return;
   }
-  if (!has_answered(before)) tell("answers again", kGood);
+  if (!has_answered(before)) add_node_event("answers again", kGood);
   const net::Status& now = answer.message.status();
   const net::Status& then = before.message.status();
-  if (now.uptime_ms() < then.uptime_ms()) tell("has been restarted", kWarning);
-  if (now.disk_full() && !then.disk_full()) tell("has a full disk", kBad);
-  if (!now.disk_full() && then.disk_full()) tell("has free disk space again", kGood);
-  if (now.repairing() && !then.repairing()) tell("is damaged, and is being repaired", kBad);
-  if (!now.repairing() && then.repairing()) tell("is repaired", kGood);
+  if (now.uptime_ms() < then.uptime_ms()) add_node_event("has been restarted", kWarning);
+  if (now.disk_full() && !then.disk_full()) add_node_event("has a full disk", kBad);
+  if (!now.disk_full() && then.disk_full()) add_node_event("has free disk space again", kGood);
+  if (now.repairing() && !then.repairing()) {
+    add_node_event("is damaged, and is being repaired", kBad);
+  }
+  if (!now.repairing() && then.repairing()) add_node_event("is repaired", kGood);
   if (now.snapshot_index() > then.snapshot_index() && has_answered(before)) {
-    tell(fmt::format("has a new snapshot, up to entry {}", now.snapshot_index()));
+    add_node_event(fmt::format("has a new snapshot, up to entry {}", now.snapshot_index()));
   }
 }
 
-void Watch::count(const net::Status& status, const net::Status& before, Buckets& increments) const {
+void Watch::add_new_latencies(const net::Status& status, const net::Status& before,
+                              Buckets& increments) const {
   // A node's latency histogram counts all commands since the node started. To get only the new
   // ones, subtract the previous histogram. After a restart, subtract nothing, because the counts
   // began at 0 again.
@@ -266,7 +270,7 @@ void Watch::count(const net::Status& status, const net::Status& before, Buckets&
 }
 
 bool Watch::add(std::vector<NodeAnswer> answers, Time asked_at) {
-  news_.clear();
+  new_events_.clear();
   previous_ = std::exchange(answers_, std::move(answers));
   // Compute the time since the previous poll, which we need for rates such as increments per
   // second. Use the times at which we asked the nodes, so that a slow answer does not distort the
@@ -274,37 +278,38 @@ bool Watch::add(std::vector<NodeAnswer> answers, Time asked_at) {
   elapsed_ = asked_at - std::exchange(asked_at_, asked_at);
   const net::Status* leader = find_leader(answers_);
   const net::Status* leader_before = find_leader(previous_);
-  increments_ = {};
+  latency_buckets_ = {};
   for (const NodeAnswer& answer : answers_) {
     const NodeAnswer* before = previous_of(answer.id);
     if (before == nullptr) {
       if (!has_answered(answer)) {
-        happened(fmt::format("node {} does not answer: {}", answer.id.value(), answer.error), kBad);
+        add_event(fmt::format("node {} does not answer: {}", answer.id.value(), answer.error),
+                  kBad);
       }
       continue;
     }
     compare(answer, *before);
     if (has_answered(answer) && has_answered(*before)) {
-      count(answer.message.status(), before->message.status(), increments_);
+      add_new_latencies(answer.message.status(), before->message.status(), latency_buckets_);
     }
   }
   compare_leaders(leader, leader_before);
   increment_count_ = 0;
-  for (const uint64_t count : increments_) increment_count_ += count;
+  for (const uint64_t count : latency_buckets_) increment_count_ += count;
   if (!previous_.empty()) {
     rates_.push_back(per_second(increment_count_));
     if (rates_.size() > kRatesMax) rates_.pop_front();
   }
   if (leader == nullptr || leader_before == nullptr) return false;
-  if (voters_text(*leader) == voters_text(*leader_before)) return false;
-  happened("the members are now " + voters_text(*leader), kWarning);
+  if (members_text(*leader) == members_text(*leader_before)) return false;
+  add_event("the members are now " + members_text(*leader), kWarning);
   return true;
 }
 
-std::string Watch::latency_below(uint64_t percent) const {
+std::string Watch::latency_percentile_text(uint64_t percent) const {
   uint64_t count = 0;
-  for (size_t i = 0; i < increments_.size(); ++i) {
-    count += increments_[i];
+  for (size_t i = 0; i < latency_buckets_.size(); ++i) {
+    count += latency_buckets_[i];
     if (100 * count >= percent * increment_count_) {
       return latency_text(LatencyHistogram::bound_us(i));
     }
@@ -323,10 +328,10 @@ std::string Watch::headline() const {
 
 std::string Watch::speed() const {
   if (rates_.empty()) return "measuring the speed";
-  std::string text = fmt::format("{} increments a second", grouped(rates_.back()));
+  std::string text = fmt::format("{} increments a second", with_commas(rates_.back()));
   if (increment_count_ == 0) return text;
-  return text + fmt::format(", half of them within {}, 99 % within {}", latency_below(50),
-                            latency_below(99));
+  return text + fmt::format(", half of them within {}, 99 % within {}", latency_percentile_text(50),
+                            latency_percentile_text(99));
 }
 
 std::string Watch::summary() const {
@@ -394,9 +399,9 @@ std::vector<Line> Watch::screen(const TerminalSize& size) const {
   add_table(size.columns, lines);
   std::string problems;
   for (const NodeAnswer& answer : answers_) {
-    if (has_answered(answer)) problems += troubles(answer.message.status());
+    if (has_answered(answer)) problems += warnings_text(answer.message.status());
   }
-  problems += refused_nodes(answers_);
+  problems += refused_nodes_text(answers_);
   if (!problems.empty()) lines.push_back({});
   for (size_t begin = 0; begin < problems.size();) {
     const size_t end = problems.find('\n', begin);
@@ -422,7 +427,7 @@ void draw(const Watch& watch) {
   // screen first would make it flicker.
   std::string text = "\033[H";
   for (size_t i = 0; i < lines.size(); ++i) {
-    const std::string_view fits = fitting(lines[i].text, size.columns);
+    const std::string_view fits = truncate_to_width(lines[i].text, size.columns);
     text += i == 0 ? "\033[K" : "\n\033[K";
     text += coloured && !lines[i].colour.empty()
                 ? fmt::format("\033[{}m{}\033[0m", lines[i].colour, fits)
@@ -435,7 +440,7 @@ void draw(const Watch& watch) {
 }  // namespace
 
 int watch_command(const ClusterFlags& flags, Cluster cluster) {
-  const bool on_screen = !flags.json && is_screen(STDOUT_FILENO);
+  const bool on_screen = !flags.json && is_ansi_terminal(STDOUT_FILENO);
   Watch watch;
   for (bool is_first = true;; is_first = false) {
     const Time asked_at = monotonic_now();
@@ -450,11 +455,11 @@ int watch_command(const ClusterFlags& flags, Cluster cluster) {
         return kExitUsage;
       }
       const bool has_new_members = watch.add(std::move(answers), asked_at);
-      if (has_new_members) cluster = with_new_members(std::move(cluster));
+      if (has_new_members) cluster = with_current_members(std::move(cluster));
       if (!on_screen) {
         // We cannot redraw the screen when the output is a file or a pipe. Instead, print a line
         // for each new event, such as an election. Then print a one-line summary.
-        for (const std::string& event : watch.news()) fmt::print("{}\n", event);
+        for (const std::string& event : watch.new_events()) fmt::print("{}\n", event);
         fmt::print("{}\n", watch.summary());
       }
     }

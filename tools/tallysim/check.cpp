@@ -31,7 +31,7 @@ namespace {
 using sim::CheckResult;
 using Verdict = CheckResult::Verdict;
 
-std::string counted(uint64_t operation_count) {
+std::string operation_count_text(uint64_t operation_count) {
   return fmt::format("{} operation{}", operation_count, operation_count == 1 ? "" : "s");
 }
 
@@ -46,7 +46,7 @@ class Progress {
 
   // Sets the size of the input in bytes, which is used to estimate the remaining time. Pass 0 if
   // the size is not known.
-  void expect(uint64_t input_bytes) { input_bytes_ = input_bytes; }
+  void set_input_bytes(uint64_t input_bytes) { input_bytes_ = input_bytes; }
 
   void update(uint64_t line_count, uint64_t read_bytes) {
     if (!on_terminal_) return;
@@ -55,24 +55,24 @@ class Progress {
     next_ = now + std::chrono::milliseconds(200);
     const double seconds = std::chrono::duration<double>(now - began_).count();
     std::string text =
-        fmt::format("reading: {} lines, {} a second", grouped(line_count),
-                    grouped(static_cast<uint64_t>(static_cast<double>(line_count) / seconds)));
+        fmt::format("reading: {} lines, {} a second", with_commas(line_count),
+                    with_commas(static_cast<uint64_t>(static_cast<double>(line_count) / seconds)));
     if (input_bytes_ > read_bytes && read_bytes > 0) {
       text += time_left(seconds, read_bytes, input_bytes_);
     }
     show(text);
   }
 
-  void judging(uint64_t operation_count) {
+  void start_judging(uint64_t operation_count) {
     operation_count_ = operation_count;
     judging_since_ = Clock::now();
     next_ = judging_since_ + std::chrono::milliseconds(200);
-    if (on_terminal_) show(fmt::format("judging {} operations", grouped(operation_count)));
+    if (on_terminal_) show(fmt::format("judging {} operations", with_commas(operation_count)));
   }
 
   // Records that the checker has processed `operation_count` more operations, and has visited
   // `state_count` more states in its search. This function is thread-safe.
-  void judged(uint64_t operation_count, uint64_t state_count) {
+  void add_judged(uint64_t operation_count, uint64_t state_count) {
     if (!on_terminal_) return;
     const std::lock_guard<std::mutex> guard(mutex_);
     judged_count_ = std::min(operation_count_, judged_count_ + operation_count);
@@ -82,13 +82,14 @@ class Progress {
     next_ = now + std::chrono::milliseconds(200);
     const double seconds = std::chrono::duration<double>(now - judging_since_).count();
     const auto rate_of = [&](uint64_t count) {
-      return grouped(static_cast<uint64_t>(static_cast<double>(count) / seconds));
+      return with_commas(static_cast<uint64_t>(static_cast<double>(count) / seconds));
     };
     std::string text =
-        fmt::format("judging: {} of {} operations, {} a second", grouped(judged_count_),
-                    grouped(operation_count_), rate_of(judged_count_));
+        fmt::format("judging: {} of {} operations, {} a second", with_commas(judged_count_),
+                    with_commas(operation_count_), rate_of(judged_count_));
     if (state_count_ > 0) {
-      text += fmt::format(", {} states, {} a second", grouped(state_count_), rate_of(state_count_));
+      text +=
+          fmt::format(", {} states, {} a second", with_commas(state_count_), rate_of(state_count_));
     }
     if (judged_count_ > 0) text += time_left(seconds, judged_count_, operation_count_);
     show(text);
@@ -143,12 +144,12 @@ class HistoryInput {
       if (got < 0) return false;
       const size_t parse_bytes = text_.size() - parsed_bytes_;
       if ((got == 0 || parse_bytes >= kBlockBytes) && !parse_block(got == 0, history)) {
-        return blame(history, error);
+        return describe_error(history, error);
       }
       progress.update(history.size(), text_.size());
       if (got == 0) break;
     }
-    return sim::validate_history(history).empty() || blame(history, error);
+    return sim::validate_history(history).empty() || describe_error(history, error);
   }
 
  private:
@@ -192,7 +193,7 @@ class HistoryInput {
 
   // Called when the input has turned out to be invalid. Parses the whole text again to find the
   // line with the mistake, and describes the mistake in `error`. Always returns false.
-  bool blame(History& history, std::string& error) const {
+  bool describe_error(History& history, std::string& error) const {
     if (sim::parse_history(text_, name_, history, error)) {
       error = fmt::format("{}: {}", name_, sim::validate_history(history));
     }
@@ -223,7 +224,7 @@ bool read_history(const std::string& file, Progress& progress, History& history,
   struct stat status = {};
   const bool sized = ::fstat(descriptor, &status) == 0 && S_ISREG(status.st_mode);
   const uint64_t input_bytes = sized ? static_cast<uint64_t>(status.st_size) : 0;
-  progress.expect(input_bytes);
+  progress.set_input_bytes(input_bytes);
   const bool good = HistoryInput(descriptor, name, input_bytes).read(progress, history, error);
   if (!standard_input) ::close(descriptor);
   return good;
@@ -252,16 +253,17 @@ std::string result_json(const CheckResult& result) {
       R"({{"verdict":"{}","ops":{},"unknown_used":{},"unknown_unspent":{},"reason":{}}})"
       "\n",
       to_string(result.verdict), result.op_count, result.unknown_used_count,
-      result.unknown_unspent_count, result.reason.empty() ? "null" : json_string(result.reason));
+      result.unknown_unused_count, result.reason.empty() ? "null" : json_string(result.reason));
 }
 
 std::string result_text(const CheckResult& result) {
-  std::string text = fmt::format("{}: {}", to_string(result.verdict), counted(result.op_count));
+  std::string text =
+      fmt::format("{}: {}", to_string(result.verdict), operation_count_text(result.op_count));
   if (result.verdict == Verdict::kOk) {
     text += fmt::format("; of unknown outcome {} were needed, {} were not\n",
-                        result.unknown_used_count, result.unknown_unspent_count);
+                        result.unknown_used_count, result.unknown_unused_count);
   } else {
-    text += fmt::format(", {} of unknown outcome\n", result.unknown_unspent_count);
+    text += fmt::format(", {} of unknown outcome\n", result.unknown_unused_count);
   }
   if (!result.reason.empty()) text += result.reason + "\n";
   return text;
@@ -269,7 +271,7 @@ std::string result_text(const CheckResult& result) {
 
 // Describes an operation in words, for example: client 3 seq 7 added +5 to "hits" and got 17,
 // between 1200 and 1890
-std::string sentence(const Operation& op) {
+std::string describe_operation(const Operation& op) {
   const std::string counter = sim::checker::quoted(op.counter);
   const std::string bounds =
       op.lower || op.upper ? " within " + sim::checker::describe_bounds(op) : "";
@@ -300,10 +302,10 @@ std::string sentence(const Operation& op) {
 }
 
 template <class Indexes>
-std::string sentences(const History& history, const Indexes& indexes, size_t shown_max) {
+std::string describe_operations(const History& history, const Indexes& indexes, size_t shown_max) {
   std::string text;
   const size_t shown_count = std::min(indexes.size(), shown_max);
-  for (size_t i = 0; i < shown_count; ++i) text += sentence(history[indexes[i]]);
+  for (size_t i = 0; i < shown_count; ++i) text += describe_operation(history[indexes[i]]);
   if (indexes.size() > shown_count) {
     text += fmt::format("  ... and {} more\n", indexes.size() - shown_count);
   }
@@ -317,14 +319,14 @@ std::string explanation_of_ok(const History& history, const CheckResult& result)
     text += "no operation has to be ordered\n";
   } else {
     text += "one order in which all of it happens, counter by counter:\n";
-    text += sentences(history, result.linearization, kShownMax);
+    text += describe_operations(history, result.linearization, kShownMax);
   }
-  if (result.unknown_unspent_count > 0) {
+  if (result.unknown_unused_count > 0) {
     text += fmt::format(
         "{} of unknown outcome stayed unspent: nothing shows whether they took effect. Each could "
         "have hidden a fault of its size, such as an increment applied twice; the fewer "
         "there are, the more this ok says.\n",
-        counted(result.unknown_unspent_count));
+        operation_count_text(result.unknown_unused_count));
   } else {
     text += "no operation of unknown outcome stayed unspent: this ok hides nothing.\n";
   }
@@ -347,7 +349,7 @@ std::string explanation(const History& history, const CheckResult& result,
             ? "the operations that cannot all be true, whatever the others did, by the time they "
               "began:\n"
             : "the operations where it shows, by the time they began:\n";
-    text += sentences(history, culprits, kShownMax);
+    text += describe_operations(history, culprits, kShownMax);
   }
   if (options.max_clock_error_ns > 0) {
     text += fmt::format(
@@ -365,7 +367,7 @@ std::string explanation(const History& history, const CheckResult& result,
   return text;
 }
 
-bool write_picture(const CheckFlags& flags, const History& history, const CheckResult& result) {
+bool write_html(const CheckFlags& flags, const History& history, const CheckResult& result) {
   const std::string title = flags.file == "-" ? "standard input" : flags.file;
   std::ofstream file(flags.html, std::ios::binary);
   file << sim::check_html(history, result, flags.options, title);
@@ -449,9 +451,9 @@ int read_and_judge(const CheckFlags& flags) {
   }
   sim::CheckOptions options = flags.options;
   options.memory_bytes = flags.memory_mb << 20;
-  progress.judging(history.size());
+  progress.start_judging(history.size());
   options.on_progress = [&](uint64_t op_count, uint64_t state_count) {
-    progress.judged(op_count, state_count);
+    progress.add_judged(op_count, state_count);
   };
   CheckResult result =
       sim::check_history(history, options, [&](size_t count, const sim::Task& task) {
@@ -469,7 +471,7 @@ int read_and_judge(const CheckFlags& flags) {
     // With --json, other programs read stdout, so the explanation for people goes to stderr.
     fmt::print(flags.json ? stderr : stdout, "{}", explanation(history, result, options));
   }
-  if (!flags.html.empty() && !write_picture(flags, history, result)) return kExitEnvironment;
+  if (!flags.html.empty() && !write_html(flags, history, result)) return kExitEnvironment;
   return check_exit_code(result.verdict);
 }
 

@@ -173,12 +173,12 @@ sim::RunSpec spec_for(const sim::RunRequest& request) {
 // parent closes the socket.
 [[noreturn]] void serve_runs(int socket) {
   keep_freed_memory();
-  report_failed_checks(socket);
+  install_check_handler(socket);
   std::string received;
   while (read_some(socket, WallClock::time_point::max(), received) != Read::kClosed) {
     sim::RunRequest request;
     if (!take_message(received, request)) continue;
-    write_report(socket, run_reported(sim::Scenario(), spec_for(request)));
+    write_report(socket, run_and_make_report(sim::Scenario(), spec_for(request)));
   }
   _exit(kExitOk);
 }
@@ -200,12 +200,12 @@ void keep_freed_memory() {
   mallopt(M_MMAP_THRESHOLD, 16 << 20);
 }
 
-void report_failed_checks(int pipe_fd) {
+void install_check_handler(int pipe_fd) {
   report_pipe = pipe_fd;
   set_check_handler(report_failed_check);
 }
 
-SeedReport run_reported(const sim::Scenario& scenario, const sim::RunSpec& spec) {
+SeedReport run_and_make_report(const sim::Scenario& scenario, const sim::RunSpec& spec) {
   const uint64_t began = cpu_ns(RUSAGE_SELF);
   current_seed = spec.seed;
   current_scenario = &scenario;
@@ -246,7 +246,7 @@ SeedReport report_of_dead_child(uint64_t seed, int status) {
                                    : fmt::format("exited with code {}", WEXITSTATUS(status)));
 }
 
-ChildOutput output_of_child(const std::function<void(int pipe_fd)>& work, uint64_t wall_ns_max) {
+ChildOutput run_in_child(const std::function<void(int pipe_fd)>& work, uint64_t wall_ns_max) {
   int ends[2];
   CHECK(pipe(ends) == 0, "no pipe: {}", std::strerror(errno));
   std::fflush(nullptr);

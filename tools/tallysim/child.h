@@ -25,10 +25,10 @@ uint64_t cpu_ns(int who);
 void keep_freed_memory();
 // Installs a handler for failed CHECKs in this process. The handler writes a report of the failure
 // to the pipe and ends the process with kExitViolation.
-void report_failed_checks(int pipe_fd);
+void install_check_handler(int pipe_fd);
 // Simulates the run `spec` in this process, and then checks whether the result is what `scenario`
 // expects.
-sim::SeedReport run_reported(const sim::Scenario& scenario, const sim::RunSpec& spec);
+sim::SeedReport run_and_make_report(const sim::Scenario& scenario, const sim::RunSpec& spec);
 // Sends bytes to the parent process. Ends this process if the parent has stopped reading.
 void write_to_parent(int pipe_fd, std::string_view bytes);
 // Sends a report to the parent process.
@@ -52,7 +52,7 @@ struct ChildOutput {
 // Calls `work` in a child process, and waits until the child has ended. `work` sends its result
 // with write_to_parent(). The child is killed if it runs for more than `wall_ns_max` nanoseconds of
 // real time.
-ChildOutput output_of_child(const std::function<void(int pipe_fd)>& work, uint64_t wall_ns_max);
+ChildOutput run_in_child(const std::function<void(int pipe_fd)>& work, uint64_t wall_ns_max);
 
 // Simulations run in a child process, because they may crash. Starting a process takes longer than
 // a short simulation. So this class reuses the same process until a simulation fails.

@@ -58,8 +58,9 @@ std::string output_of(const std::vector<std::string>& arguments, std::string& ou
     close(ends[0]);
     close(ends[1]);
     std::vector<char*> words;
-    for (const std::string& argument : arguments)
+    for (const std::string& argument : arguments) {
       words.push_back(const_cast<char*>(argument.c_str()));
+    }
     words.push_back(nullptr);
     execv(words[0], words.data());
     _exit(127);
@@ -175,7 +176,7 @@ int compare_programs(const DivergeOptions& options) {
 
 // Compares the scenarios of two saved runs. Returns an empty string if they are equal, and
 // otherwise an error message that shows the first line in which they differ.
-std::string first_other_input(const sim::Capsule& a, const sim::Capsule& b) {
+std::string scenario_difference_text(const sim::Capsule& a, const sim::Capsule& b) {
   const auto lines_of = [](const sim::Capsule& capsule) {
     sim::Scenario scenario = capsule.scenario();
     scenario.clear_story();
@@ -199,18 +200,19 @@ std::string first_other_input(const sim::Capsule& a, const sim::Capsule& b) {
 }
 
 int compare_capsules(const sim::Capsule& a, const sim::Capsule& b) {
-  fmt::print("{}", first_other_input(a, b));
+  fmt::print("{}", scenario_difference_text(a, b));
   fmt::print("A: {} (commit {}, {} events)\nB: {} (commit {}, {} events)\n", fingerprint(a),
              a.commit(), a.events(), fingerprint(b), b.commit(), b.events());
-  const sim::Parting parting = find_parting(trail_of(a), trail_of(b));
-  if (parting.same) {
+  const sim::Divergence divergence = find_divergence(trail_of(a), trail_of(b));
+  if (divergence.same) {
     fmt::print("no difference\n");
     return kExitOk;
   }
-  if (parting.first == parting.last) {
-    fmt::print("the first event that differs is {}\n", parting.first);
+  if (divergence.first == divergence.last) {
+    fmt::print("the first event that differs is {}\n", divergence.first);
   } else {
-    fmt::print("the first event that differs is one of {}..{}\n", parting.first, parting.last);
+    fmt::print("the first event that differs is one of {}..{}\n", divergence.first,
+               divergence.last);
   }
   return kExitViolation;
 }
@@ -218,7 +220,7 @@ int compare_capsules(const sim::Capsule& a, const sim::Capsule& b) {
 }  // namespace
 
 int diverge_command(const DivergeOptions& options) {
-  Loaded loaded[2];
+  LoadedRun loaded[2];
   const std::string* names[2] = {&options.a, &options.b};
   int capsules = 0;
   for (int side = 0; side < 2; ++side) {

@@ -28,7 +28,7 @@ constexpr size_t kLineCountMax = 60;
 
 // Turns the command-line options into a `spec` that the simulator can run. Returns an empty string
 // on success, and otherwise an error message.
-std::string prepare(const RunOptions& options, Loaded& loaded, sim::RunSpec& spec) {
+std::string prepare(const RunOptions& options, LoadedRun& loaded, sim::RunSpec& spec) {
   const std::string error = load(options.scenario, loaded);
   if (!error.empty()) return error;
   spec.explain = true;
@@ -58,12 +58,13 @@ void add_capsule(const fs::path& directory, const fs::path& page, sim::FailedRun
 }  // namespace
 
 int explain_command(const RunOptions& options, bool all) {
-  Loaded loaded;
+  LoadedRun loaded;
   sim::RunSpec spec;
   const std::string error = prepare(options, loaded, spec);
   if (!error.empty()) return usage_error(error);
-  fmt::print("seed {}: {}\n", spec.seed, name_of(options, loaded.scenario));
-  return run_here(spec, [&](const sim::World& world, const sim::RunResult& result, uint64_t) {
+  fmt::print("seed {}: {}\n", spec.seed, run_title(options, loaded.scenario));
+  return run_in_this_process(spec, [&](const sim::World& world, const sim::RunResult& result,
+                                       uint64_t) {
     if (!result.violation) {
       fmt::print(stderr, "{}: the verdict is '{}': there is nothing to explain\n", program_name(),
                  sim::to_string(result.verdict));
@@ -85,26 +86,27 @@ int explain_command(const RunOptions& options, bool all) {
 }
 
 int report_command(const RunOptions& options, const std::string& format, const std::string& out) {
-  Loaded loaded;
+  LoadedRun loaded;
   sim::RunSpec spec;
   const std::string error = prepare(options, loaded, spec);
   if (!error.empty()) return usage_error(error);
   if (!may_write_file(out)) return kExitEnvironment;
-  return run_here(spec, [&](const sim::World& world, const sim::RunResult& result, uint64_t) {
-    const sim::Story& story = world.story();
-    const std::string text =
-        format == "jsonl"    ? json_lines(spec, result, story)
-        : format == "chrome" ? chrome_trace(spec, result, story)
-        : format == "shiviz" ? shiviz_log(story)
-        : format == "mermaid"
-            ? mermaid_diagram(spec, result, story)
-            : report_html(spec, result, story, name_of(options, loaded.scenario),
-                          run_command_line(spec.seed, options.scenario, options.assignments));
-    if (!write_text_file(out, text)) return kExitEnvironment;
-    fmt::print("{}: {} events, verdict {}, {} kB\n", out, result.event_count,
-               sim::to_string(result.verdict), (text.size() + 999) / 1000);
-    return kExitOk;
-  });
+  return run_in_this_process(
+      spec, [&](const sim::World& world, const sim::RunResult& result, uint64_t) {
+        const sim::Story& story = world.story();
+        const std::string text =
+            format == "jsonl"    ? json_lines(spec, result, story)
+            : format == "chrome" ? chrome_trace(spec, result, story)
+            : format == "shiviz" ? shiviz_log(story)
+            : format == "mermaid"
+                ? mermaid_diagram(spec, result, story)
+                : report_html(spec, result, story, run_title(options, loaded.scenario),
+                              run_command_line(spec.seed, options.scenario, options.assignments));
+        if (!write_text_file(out, text)) return kExitEnvironment;
+        fmt::print("{}: {} events, verdict {}, {} kB\n", out, result.event_count,
+                   sim::to_string(result.verdict), (text.size() + 999) / 1000);
+        return kExitOk;
+      });
 }
 
 int sweep_report_command(const std::string& source, const std::string& out) {

@@ -62,8 +62,8 @@ std::set<std::string> scenario_names() {
   return names;
 }
 
-std::string load(const std::string& name_or_file, Loaded& loaded) {
-  loaded = Loaded();
+std::string load(const std::string& name_or_file, LoadedRun& loaded) {
+  loaded = LoadedRun();
   if (name_or_file.empty()) {
     loaded.scenario = sim::swarm_scenario();
     return {};
@@ -107,21 +107,21 @@ std::string load(const std::string& name_or_file, Loaded& loaded) {
                        path.string());
   }
   if (!sim::looks_like_capsule(text)) {
-    return sim::parse_scenario(text, path.string(), loaded.scenario, &loaded.places);
+    return sim::parse_scenario(text, path.string(), loaded.scenario, &loaded.locations);
   }
   sim::Capsule capsule;
-  const std::string wrong = sim::parse_capsule(text, path.string(), capsule, &loaded.places);
+  const std::string wrong = sim::parse_capsule(text, path.string(), capsule, &loaded.locations);
   if (!wrong.empty()) return wrong;
   loaded.scenario = capsule.scenario();
   loaded.capsule = std::move(capsule);
   return {};
 }
 
-std::string spec_of(const Loaded& loaded, uint64_t seed,
+std::string spec_of(const LoadedRun& loaded, uint64_t seed,
                     const std::vector<std::string>& assignments, sim::RunSpec& spec) {
   sim::ScenarioPart culprit;
   const std::string error = sim::make_run_spec(loaded.scenario, seed, assignments, spec, &culprit);
-  return error.empty() ? error : sim::place_of(culprit, loaded.places) + error;
+  return error.empty() ? error : sim::location_prefix(culprit, loaded.locations) + error;
 }
 
 bool may_write_file(const std::string& path) {

@@ -25,9 +25,9 @@ bool parse_seed(std::string_view text, uint64_t& seed);
 
 // A run that was loaded from a file. The file contains either a scenario, or a failed run that the
 // simulator has saved (a sim::Capsule).
-struct Loaded {
+struct LoadedRun {
   sim::Scenario scenario;
-  sim::TextPlaces places;               // the position in the file of each part of the scenario
+  sim::FieldLocations locations;        // the position in the file of each part of the scenario
   std::optional<sim::Capsule> capsule;  // set only if the file is a capsule
 };
 
@@ -37,11 +37,11 @@ struct Loaded {
 // - empty, for the default scenario, in which all parameters and faults are random.
 //
 // Returns an empty string on success, and otherwise an error message.
-std::string load(const std::string& name_or_file, Loaded& loaded);
+std::string load(const std::string& name_or_file, LoadedRun& loaded);
 
 // Fills in `spec` from the scenario, the seed and the --set options (`assignments`). Returns an
 // error message, or an empty string on success.
-std::string spec_of(const Loaded& loaded, uint64_t seed,
+std::string spec_of(const LoadedRun& loaded, uint64_t seed,
                     const std::vector<std::string>& assignments, sim::RunSpec& spec);
 
 // Returns the names of all scenarios in the directory scenarios/. If the working directory has no

@@ -42,18 +42,18 @@ std::string fingerprint(const Violation& violation) {
   return violation.oracle + ": " + violation.clause;
 }
 
-std::string identity_text(const RunSpec& spec) {
+std::string run_header_text(const RunSpec& spec) {
   std::string params = sim::params_text(spec.params);
   for (size_t end = params.find(" } "); end != std::string::npos; end = params.find(" } ", end)) {
     params.replace(end, 3, " }\n  ");  // put each group of parameters on its own line
   }
   const std::string origin =
-      spec.begins_like.empty() ? "" : "; begins like the scenario " + spec.begins_like;
+      spec.variation_of.empty() ? "" : "; begins like the scenario " + spec.variation_of;
   return fmt::format("seed {}, commit {}, {} faults planned{}\n  {}\n", spec.seed, commit_id(),
                      spec.plan.size(), origin, params);
 }
 
-std::string identity_json(const RunSpec& spec) {
+std::string run_header_json(const RunSpec& spec) {
   return fmt::format(R"({{"seed":{},"commit":{},"faults_planned":{},"parameters":{}}})"
                      "\n",
                      spec.seed, json_string(commit_id()), spec.plan.size(),
@@ -67,8 +67,9 @@ std::string result_text(const RunResult& result, const std::string& replay, uint
       "{} events in {} ms of virtual time ({} ms real), {} faults{}, {} entries committed\n"
       "operations: {} ok, {} unknown, {} rejected, {} failed\n",
       result.event_count, result.sim_time.count() / 1'000'000, wall_ns / 1'000'000, fired,
-      result.faults_idle == 0 ? std::string()
-                              : fmt::format(" ({} more did nothing)", result.faults_idle),
+      result.faults_without_effect == 0
+          ? std::string()
+          : fmt::format(" ({} more did nothing)", result.faults_without_effect),
       result.committed_count, result.ops.ok, result.ops.unknown, result.ops.rejected,
       result.ops.failed);
   if (result.violation) {
@@ -77,8 +78,9 @@ std::string result_text(const RunResult& result, const std::string& replay, uint
                         violation.event, violation.clause, violation.message);
   }
   if (!result.reason.empty()) text += fmt::format("{}\n", result.reason);
-  if (result.liveness_excused)
+  if (result.liveness_excused) {
     text += "liveness excused: the healed nodes could not elect anybody\n";
+  }
   text += fmt::format("verdict {}, digest {:016x}\nreplay: {}\n", sim::to_string(result.verdict),
                       result.digest, replay);
   return text;
@@ -102,7 +104,7 @@ std::string result_json(const RunResult& result, const std::string& replay, uint
       sim::to_string(result.verdict), result.seed, result.digest, result.event_count,
       result.sim_time.count(), wall_ns, result.ops.ok, result.ops.unknown, result.ops.rejected,
       result.ops.failed, violation, result.reason.empty() ? "null" : json_string(result.reason),
-      fired, result.faults_idle, json_string(replay));
+      fired, result.faults_without_effect, json_string(replay));
 }
 
 std::string run_flags(const std::string& scenario, const std::vector<std::string>& assignments) {

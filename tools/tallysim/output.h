@@ -33,8 +33,8 @@ std::string fingerprint(const sim::Violation& violation);
 
 // Returns the first lines of a run's output: its seed, the git commit from which this program was
 // built, and the run's parameters.
-std::string identity_text(const sim::RunSpec& spec);
-std::string identity_json(const sim::RunSpec& spec);
+std::string run_header_text(const sim::RunSpec& spec);
+std::string run_header_json(const sim::RunSpec& spec);
 
 // Returns the last lines of a run's output: its verdict and statistics. `replay` is a command that
 // repeats the run, and `wall_ns` is how much real time the run took, in nanoseconds.

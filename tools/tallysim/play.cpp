@@ -70,7 +70,7 @@ class Debugger {
     runs_.push_back({std::move(first), std::move(title), std::nullopt});
   }
 
-  WebAnswer answer(const WebRequest& request) {
+  WebResponse answer(const WebRequest& request) {
     if (request.path == "/") return {.code = 302, .location = "/run/0"};
     if (request.is_post && request.path == "/run") return add(std::nullopt, request.body);
     size_t number = 0;
@@ -86,7 +86,7 @@ class Debugger {
     if (request.is_post) return not_found(request);
     if (rest.empty()) return page(number);
     if (rest == ".txtpb") {
-      sim::Scenario scenario = sim::spelled_out(runs_[number].spec);
+      sim::Scenario scenario = sim::explicit_scenario(runs_[number].spec);
       scenario.set_name(fmt::format("run-{}", number));
       scenario.set_story(runs_[number].title);
       return file(number, rest, scenario_text(scenario));
@@ -104,34 +104,35 @@ class Debugger {
     std::optional<size_t> before;
   };
 
-  static WebAnswer text(int code, std::string message) {
+  static WebResponse text(int code, std::string message) {
     return {.code = code, .type = "text/plain; charset=utf-8", .body = std::move(message)};
   }
-  static WebAnswer json(int code, std::string body) {
+  static WebResponse json(int code, std::string body) {
     return {.code = code, .type = "application/json", .body = std::move(body)};
   }
-  static WebAnswer refused(const std::string& why) {
+  static WebResponse refused(const std::string& why) {
     return json(400, fmt::format(R"({{"error":{}}})", json_string(why)));
   }
-  static WebAnswer not_found(const WebRequest& request) {
+  static WebResponse not_found(const WebRequest& request) {
     return text(404, fmt::format("There is no {}. The debugger forgets all changed runs when it "
                                  "ends. The first run is at /run/0.",
                                  request.path));
   }
-  static WebAnswer file(size_t number, std::string_view ending, std::string body) {
-    WebAnswer answer = text(200, std::move(body));
+  static WebResponse file(size_t number, std::string_view ending, std::string body) {
+    WebResponse answer = text(200, std::move(body));
     answer.file_name = fmt::format("run-{}{}", number, ending);
     return answer;
   }
 
-  WebAnswer page(size_t number) const {
+  WebResponse page(size_t number) const {
     const sim::RunSpec& spec = runs_[number].spec;
     const std::string replay =
         number == 0 ? replay_
                     : fmt::format("{} run --scenario run-{}.txtpb", program_name(), number);
-    const ChildOutput output = output_of_child(
+    const ChildOutput output = run_in_child(
         [&](int pipe_fd) {
-          run_here(spec, [&](const sim::World& world, const sim::RunResult& result, uint64_t) {
+          run_in_this_process(spec, [&](const sim::World& world, const sim::RunResult& result,
+                                        uint64_t) {
             write_to_parent(pipe_fd, report_html(spec, result, world.story(), runs_[number].title,
                                                  replay, controls_json(number)));
             return kExitOk;
@@ -167,7 +168,7 @@ class Debugger {
       rows += fmt::format("{}[{},{},{}]", rows.empty() ? "" : ",", is_on, json_string(words),
                           json_of(*fault));
     }
-    sim::Scenario scenario = sim::spelled_out(runs_[number].spec);
+    sim::Scenario scenario = sim::explicit_scenario(runs_[number].spec);
     scenario.clear_fault();
     scenario.set_story(runs_[number].title);
     const std::optional<size_t> before = runs_[number].before;
@@ -178,7 +179,7 @@ class Debugger {
 
   // Adds a new run, which `body` describes in JSON. If the user has created it by editing an
   // earlier run, `before` is the number of that run.
-  WebAnswer add(std::optional<size_t> before, const std::string& body) {
+  WebResponse add(std::optional<size_t> before, const std::string& body) {
     if (runs_.size() == kRunCountMax) {
       return refused(
           fmt::format("The debugger keeps at most {} runs. Save this one, and start the "
@@ -201,7 +202,7 @@ class Debugger {
 
   // Handles the browser's request "how often does this run fail in the same way with other seeds?".
   // Tries as many seeds as the time limit allows, and answers, for example, "3 of 50".
-  WebAnswer odds(size_t number, const std::string& body) const {
+  WebResponse odds(size_t number, const std::string& body) const {
     simdjson::dom::parser parser;
     simdjson::dom::element wanted;
     // Repeat the original run exactly up to this simulated time (in microseconds), and use a
@@ -232,7 +233,7 @@ class Debugger {
     return json(200, fmt::format(R"({{"runs":{},"failed":{}}})", count, failed_count));
   }
 
-  WebAnswer capsule(size_t number) const {
+  WebResponse capsule(size_t number) const {
     sim::RunSpec spec = runs_[number].spec;
     spec.explain = false;
     const sim::SeedReport report = ChildRunner(kRunWallNsMax).run(spec);
@@ -252,7 +253,7 @@ class Debugger {
 }  // namespace
 
 int play_command(const RunOptions& options, uint16_t port) {
-  Loaded loaded;
+  LoadedRun loaded;
   sim::RunSpec spec;
   std::string error = load(options.scenario, loaded);
   if (error.empty()) {
@@ -263,7 +264,7 @@ int play_command(const RunOptions& options, uint16_t port) {
   // must also simulate Tally's counters, because the tutorial describes them.
   const bool has_tour = options.scenario.empty() && !options.seed_given && !sim::has_own_system() &&
                         sim::has_counters(spec.params);
-  Debugger debugger(spec, name_of(options, loaded.scenario),
+  Debugger debugger(spec, run_title(options, loaded.scenario),
                     run_command_line(spec.seed, options.scenario, options.assignments), has_tour);
   error = serve(
       port,

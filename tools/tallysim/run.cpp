@@ -27,7 +27,7 @@ using WallClock = std::chrono::steady_clock;
 // The current run, and the function that prints its result. They are global so that the handler of
 // a failed CHECK can still print the result before the program exits.
 sim::World* current_world = nullptr;
-const Finish* current_finish = nullptr;
+const ResultHandler* current_result_handler = nullptr;
 
 void report_failed_check(const std::string& message) {
   if (current_world == nullptr) {
@@ -35,22 +35,23 @@ void report_failed_check(const std::string& message) {
     std::abort();
   }
   RunResult result = current_world->result_of_failed_check(message);
-  const int code = (*current_finish)(*current_world, result, 0);
+  const int code = (*current_result_handler)(*current_world, result, 0);
   std::fflush(stdout);
   _exit(code);
 }
 
 }  // namespace
 
-int run_here(const RunSpec& spec, const Finish& finish) {
+int run_in_this_process(const RunSpec& spec, const ResultHandler& on_result) {
   const auto began = WallClock::now();
   sim::World world(spec);
   current_world = &world;
-  current_finish = &finish;
+  current_result_handler = &on_result;
   set_check_handler(report_failed_check);
   RunResult result = world.run();
   current_world = nullptr;
-  const int code = finish(world, result, static_cast<uint64_t>((WallClock::now() - began).count()));
+  const int code =
+      on_result(world, result, static_cast<uint64_t>((WallClock::now() - began).count()));
   std::fflush(stdout);
   return code;
 }
@@ -60,7 +61,7 @@ uint64_t seed_of(const RunOptions& options, const sim::Scenario& scenario) {
   return scenario.has_seed() ? static_cast<uint64_t>(scenario.seed()) : 1;
 }
 
-std::string name_of(const RunOptions& options, const sim::Scenario& scenario) {
+std::string run_title(const RunOptions& options, const sim::Scenario& scenario) {
   return scenario.has_story() ? scenario.story()
          : scenario.swarm()   ? "a random run"
                               : "a run of " + options.scenario;
@@ -77,7 +78,7 @@ bool write_history(const std::string& path, const History& history) {
 // Writes a scenario file that contains all random choices of the run explicitly. The user can then
 // repeat the run, change it, or keep it as a test.
 bool write_plan(const std::string& path, const RunSpec& spec, const sim::Scenario& from) {
-  sim::Scenario scenario = sim::spelled_out(spec);
+  sim::Scenario scenario = sim::explicit_scenario(spec);
   scenario.set_name(from.has_name() ? from.name() : fmt::format("seed-{}", spec.seed));
   scenario.set_story(from.has_story() ? from.story()
                                       : fmt::format("All that seed {} draws.", spec.seed));
@@ -88,7 +89,7 @@ bool write_plan(const std::string& path, const RunSpec& spec, const sim::Scenari
 // Prepares a run. Reads the scenario named in `options`, stores it in `loaded`, and fills in `spec`
 // from it. Prints the seed and the parameters of the run. Returns kExitOk on success, and otherwise
 // the exit code for the error.
-int prepare(const RunOptions& options, Loaded& loaded, RunSpec& spec) {
+int prepare(const RunOptions& options, LoadedRun& loaded, RunSpec& spec) {
   std::string error = load(options.scenario, loaded);
   if (!error.empty()) return usage_error(error);
   const uint64_t seed = seed_of(options, loaded.scenario);
@@ -113,7 +114,7 @@ int prepare(const RunOptions& options, Loaded& loaded, RunSpec& spec) {
   if (!options.emit_plan.empty() && !write_plan(options.emit_plan, spec, loaded.scenario)) {
     return kExitEnvironment;
   }
-  fmt::print("{}", options.json ? identity_json(spec) : identity_text(spec));
+  fmt::print("{}", options.json ? run_header_json(spec) : run_header_text(spec));
   std::fflush(stdout);
   return kExitOk;
 }
@@ -154,9 +155,10 @@ class EventTexts {
   std::FILE* file_;
 };
 
-std::string event_range(const sim::Parting& parting) {
-  return parting.first == parting.last ? fmt::format("event {}", parting.first)
-                                       : fmt::format("events {}..{}", parting.first, parting.last);
+std::string event_range(const sim::Divergence& divergence) {
+  return divergence.first == divergence.last
+             ? fmt::format("event {}", divergence.first)
+             : fmt::format("events {}..{}", divergence.first, divergence.last);
 }
 
 std::string outcome_name(ReplayOutcome outcome) {
@@ -169,12 +171,12 @@ std::string outcome_name(ReplayOutcome outcome) {
 }
 
 // Explains the outcome of a replay in one or two sentences.
-std::string outcome_text(ReplayOutcome outcome, const sim::Parting& parting,
+std::string outcome_text(ReplayOutcome outcome, const sim::Divergence& divergence,
                          const sim::Capsule& capsule, const RunResult& result) {
   const std::string differs =
-      parting.same ? std::string()
-                   : fmt::format("today's run differs from the recorded one from {} on",
-                                 event_range(parting));
+      divergence.same ? std::string()
+                      : fmt::format("today's run differs from the recorded one from {} on",
+                                    event_range(divergence));
   switch (outcome) {
     case ReplayOutcome::kReproduced:
       return fmt::format("reproduced: {}{}", fingerprint(capsule),
@@ -193,10 +195,10 @@ std::string outcome_text(ReplayOutcome outcome, const sim::Parting& parting,
   return fmt::format(
       "diverged at {}, {} (event {}): today's code makes another run of\n"
       "  this and ends it ok, which says nothing about {}",
-      event_range(parting),
-      parting.last < first_fault      ? "before the first fault"
-      : parting.first == parting.last ? "in the first fault's own event"
-                                      : "maybe before the first fault",
+      event_range(divergence),
+      divergence.last < first_fault         ? "before the first fault"
+      : divergence.first == divergence.last ? "in the first fault's own event"
+                                            : "maybe before the first fault",
       first_fault, fingerprint(capsule));
 }
 
@@ -211,14 +213,14 @@ int replay_exit_code(ReplayOutcome outcome) {
 
 // Returns a text that tells the user what the replay did at the point where it began to differ from
 // the original run. We cannot show what the original did there, because only its hashes were saved.
-std::string parting_text(const sim::Parting& parting, const sim::Capsule& capsule,
-                         const RunResult& result, EventTexts& events, const std::string& path) {
+std::string divergence_text(const sim::Divergence& divergence, const sim::Capsule& capsule,
+                            const RunResult& result, EventTexts& events, const std::string& path) {
   const std::string run = "--scenario " + shell_word(path);
-  if (parting.first != parting.last) {
+  if (divergence.first != divergence.last) {
     return fmt::format("  today's events there: {} run {} --trail {}..{}\n", program_name(), run,
-                       parting.first, parting.last);
+                       divergence.first, divergence.last);
   }
-  const uint64_t event = parting.first;
+  const uint64_t event = divergence.first;
   const auto recorded = static_cast<uint64_t>(capsule.events());
   std::string text;
   if (event > 1) text = fmt::format("  event {}, in both: {}\n", event - 1, events.of(event - 1));
@@ -234,23 +236,24 @@ std::string parting_text(const sim::Parting& parting, const sim::Capsule& capsul
 }
 
 void print_replay(const RunOptions& options, const sim::Capsule& capsule, const RunResult& result,
-                  ReplayOutcome outcome, const sim::Parting& parting, EventTexts& events) {
+                  ReplayOutcome outcome, const sim::Divergence& divergence, EventTexts& events) {
   if (!options.json) {
     if (result.violation) fmt::print("  {}\n", result.violation->message);
     fmt::print("{} events, digest {:016x}; recorded by commit {}, this is {}\n", result.event_count,
                result.digest, capsule.commit(), commit_id());
-    fmt::print("{}\n", outcome_text(outcome, parting, capsule, result));
-    if (capsule.format_version() == 1 && !parting.same) {
+    fmt::print("{}\n", outcome_text(outcome, divergence, capsule, result));
+    if (capsule.format_version() == 1 && !divergence.same) {
       fmt::print("  the file has format_version 1, whose digests never match those of today\n");
-    } else if (!parting.same) {
-      fmt::print("{}", parting_text(parting, capsule, result, events, options.scenario));
+    } else if (!divergence.same) {
+      fmt::print("{}", divergence_text(divergence, capsule, result, events, options.scenario));
     }
     return;
   }
   const std::string range =
-      parting.same ? "null" : fmt::format("[{},{}]", parting.first, parting.last);
-  const std::string event =
-      parting.same || parting.first != parting.last ? std::string() : events.of(parting.first);
+      divergence.same ? "null" : fmt::format("[{},{}]", divergence.first, divergence.last);
+  const std::string event = divergence.same || divergence.first != divergence.last
+                                ? std::string()
+                                : events.of(divergence.first);
   fmt::print(R"({{"outcome":"{}","seed":{},"fingerprint":{},"recorded":{},"differs_at":{},)"
              R"("differing_event":{},"events":{},"digest":"{:016x}","commit":{},"replay":{}}})"
              "\n",
@@ -263,12 +266,12 @@ void print_replay(const RunOptions& options, const sim::Capsule& capsule, const 
 }  // namespace
 
 int run_command(const RunOptions& options) {
-  Loaded loaded;
+  LoadedRun loaded;
   RunSpec spec;
   const int prepared = prepare(options, loaded, spec);
   if (prepared != kExitOk) return prepared;
   const std::string replay = run_command_line(spec.seed, options.scenario, options.assignments);
-  return run_here(spec, [&](const sim::World&, RunResult& result, uint64_t wall_ns) {
+  return run_in_this_process(spec, [&](const sim::World&, RunResult& result, uint64_t wall_ns) {
     sim::apply_expectations(loaded.scenario, result);
     const bool written = options.history.empty() || write_history(options.history, result.history);
     fmt::print("{}", options.json ? result_json(result, replay, wall_ns)
@@ -288,7 +291,7 @@ int replay_command(const std::string& what, RunOptions options) {
     return run_command(options);
   }
   options.scenario = what;
-  Loaded loaded;
+  LoadedRun loaded;
   const std::string error = load(what, loaded);
   if (!error.empty()) return usage_error(error);
   if (!loaded.capsule) return run_command(options);
@@ -300,13 +303,13 @@ int replay_command(const std::string& what, RunOptions options) {
   const int prepared = prepare(options, loaded, spec);
   if (prepared != kExitOk) return prepared;
   EventTexts events(spec);
-  return run_here(spec, [&](const sim::World&, RunResult& result, uint64_t) {
-    sim::Parting parting;
-    const ReplayOutcome outcome = judge_replay(*loaded.capsule, result, parting);
+  return run_in_this_process(spec, [&](const sim::World&, RunResult& result, uint64_t) {
+    sim::Divergence divergence;
+    const ReplayOutcome outcome = judge_replay(*loaded.capsule, result, divergence);
     if (!options.history.empty() && !write_history(options.history, result.history)) {
       return kExitEnvironment;
     }
-    print_replay(options, *loaded.capsule, result, outcome, parting, events);
+    print_replay(options, *loaded.capsule, result, outcome, divergence, events);
     return replay_exit_code(outcome);
   });
 }

@@ -36,15 +36,15 @@ struct RunOptions {
 uint64_t seed_of(const RunOptions& options, const sim::Scenario& scenario);
 // Returns a title for the run: the scenario's own description if it has one, and otherwise a text
 // such as "a random run".
-std::string name_of(const RunOptions& options, const sim::Scenario& scenario);
+std::string run_title(const RunOptions& options, const sim::Scenario& scenario);
 
 // A callback that shows the result of a run to the user, and returns the exit code. It is called
 // even if a failed CHECK has ended the run. `wall_ns` is how long the run took in real time.
-using Finish =
+using ResultHandler =
     std::function<int(const sim::World& world, sim::RunResult& result, uint64_t wall_ns)>;
-// Executes a run in this process, and passes the result to `finish`. Returns the exit code that
-// `finish` returns.
-int run_here(const sim::RunSpec& spec, const Finish& finish);
+// Executes a run in this process, and passes the result to `on_result`. Returns the exit code that
+// `on_result` returns.
+int run_in_this_process(const sim::RunSpec& spec, const ResultHandler& on_result);
 
 int run_command(const RunOptions& options);
 

@@ -67,8 +67,8 @@ std::string from_environment(const char* name, uint64_t& value, bool& is_set) {
 // The environment variables with which Slurm describes an array job and the current task within it.
 struct SlurmTask {
   uint64_t id = 0;
-  uint64_t least = 1;
-  uint64_t most = 0;  // the highest task ID, or 0 if Slurm does not set this variable
+  uint64_t id_min = 1;
+  uint64_t id_max = 0;  // the highest task ID, or 0 if Slurm does not set this variable
   uint64_t step = 1;
   uint64_t count = 0;  // the number of tasks, or 0 if Slurm does not set this variable
 };
@@ -76,8 +76,8 @@ struct SlurmTask {
 std::string read_slurm(SlurmTask& task, bool& is_set) {
   std::string error = from_environment("SLURM_ARRAY_TASK_ID", task.id, is_set);
   if (!error.empty() || !is_set) return error;
-  const std::pair<const char*, uint64_t*> others[] = {{"SLURM_ARRAY_TASK_MIN", &task.least},
-                                                      {"SLURM_ARRAY_TASK_MAX", &task.most},
+  const std::pair<const char*, uint64_t*> others[] = {{"SLURM_ARRAY_TASK_MIN", &task.id_min},
+                                                      {"SLURM_ARRAY_TASK_MAX", &task.id_max},
                                                       {"SLURM_ARRAY_TASK_STEP", &task.step},
                                                       {"SLURM_ARRAY_TASK_COUNT", &task.count}};
   for (const auto& [name, value] : others) {
@@ -102,17 +102,18 @@ std::string shard_of_slurm(const SlurmTask& task, uint64_t& index, uint64_t& cou
         task.id, task.step, count);
   }
   if (task.count == 0) return "SLURM_ARRAY_TASK_COUNT is not set: give auto/N";
-  const bool whole = task.least <= 1 && task.step > 0 && task.id >= task.least &&
-                     (task.id - task.least) % task.step == 0 &&
-                     (task.most == 0 || task.most == task.least + (task.count - 1) * task.step);
+  const bool whole =
+      task.id_min <= 1 && task.step > 0 && task.id >= task.id_min &&
+      (task.id - task.id_min) % task.step == 0 &&
+      (task.id_max == 0 || task.id_max == task.id_min + (task.count - 1) * task.step);
   if (!whole) {
     return fmt::format(
         "an array of {} from {} in steps of {}, {} of it, looks like a part of one submitted "
         "again: "
         "give auto/N, and submit with --array=1-N",
-        task.count, task.least, task.step, task.id);
+        task.count, task.id_min, task.step, task.id);
   }
-  index = (task.id - task.least) / task.step + 1;
+  index = (task.id - task.id_min) / task.step + 1;
   // The caller passed 0 for `count`, which means "use the number of tasks that Slurm reports".
   count = task.count;
   return {};

@@ -85,7 +85,7 @@ void print_text(const ShrinkResult& result, const Size& before, const Size& afte
   row("operations", before.operations, after.operations);
   row("noise", before.noise, after.noise);
   row("events", before.events, after.events);
-  for (const sim::Without& without : result.without) {
+  for (const sim::RemovalTrial& without : result.without) {
     fmt::print("  without {}: {}\n", without.what, without.outcome);
   }
   fmt::print("{} after {} runs, {}.{:01} s of CPU\n",
@@ -120,7 +120,7 @@ int shrink_command(const ShrinkOptions& options) {
   if (!options.source.empty() && !options.scenario.empty()) {
     return usage_error("--scenario goes with --seed; a file says all by itself");
   }
-  Loaded loaded;
+  LoadedRun loaded;
   std::string error = load(options.source.empty() ? options.scenario : options.source, loaded);
   if (!error.empty()) return usage_error(error);
   const uint64_t seed =

@@ -57,7 +57,7 @@ void on_interrupt(int) { interrupted = 1; }
 // process when no seeds are left.
 [[noreturn]] void work(const SweepOptions& options, Shared& shared, unsigned worker, int pipe_fd) {
   std::signal(SIGINT, SIG_IGN);  // ignore Ctrl-C; the parent process stops the workers
-  report_failed_checks(pipe_fd);
+  install_check_handler(pipe_fd);
   keep_freed_memory();
   for (;;) {
     const uint64_t seed = shared.next_seed.fetch_add(1);
@@ -83,7 +83,7 @@ void on_interrupt(int) { interrupted = 1; }
     // parent process then reports the seed.
     const itimerval limit{{}, {cpu_seconds_max, 0}};
     setitimer(ITIMER_VIRTUAL, &limit, nullptr);
-    write_report(pipe_fd, run_reported(options.scenario, spec));
+    write_report(pipe_fd, run_and_make_report(options.scenario, spec));
     shared.running[worker].store(kNoSeed);
   }
 }
@@ -203,7 +203,7 @@ class Sweep {
     SeedReport report;
     while (take_report(worker.received, report)) {
       worker.reported_seed = static_cast<uint64_t>(report.seed());
-      take(report);
+      add_report(report);
     }
   }
 
@@ -218,17 +218,20 @@ class Sweep {
     // called exit(0). So also check that no seed was still running.
     const uint64_t seed = shared_->running[number].load();
     if (seed == kNoSeed && WIFEXITED(status) && WEXITSTATUS(status) == kExitOk) return;
-    if (seed != kNoSeed && seed != worker.reported_seed) take(report_of_dead_child(seed, status));
+    if (seed != kNoSeed && seed != worker.reported_seed) {
+      add_report(report_of_dead_child(seed, status));
+    }
     if (!should_stop()) start_worker(number);
   }
 
-  void take(const SeedReport& report) {
+  void add_report(const SeedReport& report) {
     ++seed_count_;
     event_count_ += static_cast<uint64_t>(report.events());
     events_.push_back(static_cast<uint64_t>(report.events()));
     cpu_ns_ += static_cast<uint64_t>(report.cpu_ns());
-    for (int i = 0; i < report.notes_size(); ++i)
+    for (int i = 0; i < report.notes_size(); ++i) {
       notes_[i] += static_cast<uint64_t>(report.notes(i));
+    }
     for (int i = 0; i < report.faults_fired_size(); ++i) {
       faults_[i] += static_cast<uint64_t>(report.faults_fired(i));
     }
@@ -253,7 +256,7 @@ class Sweep {
     } else {
       ++undecided_count_;
     }
-    std::vector<uint64_t>& alike = kinds_[fingerprint(report)];
+    std::vector<uint64_t>& alike = failed_seeds_by_kind_[fingerprint(report)];
     alike.push_back(static_cast<uint64_t>(report.seed()));
     print_failure(report);
     write_failure(report);
@@ -267,7 +270,7 @@ class Sweep {
   // there is an output directory.
   void output_json_line(const std::string& line) {
     if (options_.json) fmt::print("{}", line);
-    if (!options_.out_directory.empty()) record_ += line;
+    if (!options_.out_directory.empty()) json_lines_ += line;
   }
 
   void print_failure(const SeedReport& report) {
@@ -334,7 +337,7 @@ class Sweep {
   // Returns how often each kind of event has occurred in all runs together. A count of 0 shows the
   // user what was never tested. The events include injected faults, membership changes, and steps
   // that nodes report, such as becoming a candidate.
-  std::map<std::string, uint64_t> seen() const {
+  std::map<std::string, uint64_t> coverage_counts() const {
     std::map<std::string, uint64_t> all;
     for (size_t i = 0; i < kNoteCount; ++i) {
       // Leave out events that should never happen. Otherwise, the summary would list them as
@@ -346,9 +349,9 @@ class Sweep {
     for (int kind = sim::FaultKind_MIN; kind <= sim::FaultKind_MAX; ++kind) {
       const auto found = faults_.find(kind);
       const uint64_t count = found == faults_.end() ? 0 : found->second;
-      // The kinds of faults with a higher number than kLastDrawnKind are never chosen at random.
-      // They occur only if a scenario asks for them, so do not list them as untested.
-      if (count == 0 && kind > sim::kLastDrawnKind) continue;
+      // The kinds of faults with a higher number than kLastRandomFaultKind are never chosen at
+      // random. They occur only if a scenario asks for them, so do not list them as untested.
+      if (count == 0 && kind > sim::kLastRandomFaultKind) continue;
       all["fault_" + sim::fault_name(static_cast<sim::FaultKind>(kind))] = count;
     }
     all["fault_corrupt_frame"] = frames_corrupted_;
@@ -358,13 +361,13 @@ class Sweep {
     all["change_committed"] = changes_.committed;
     all["change_rolled_back"] = changes_.rolled_back;
     all["change_abandoned"] = changes_.abandoned;
-    forget_impossible(all);
+    drop_inapplicable_events(all);
     return all;
   }
 
   // When a system other than Tally is simulated, removes Tally-specific events from `counts`, so
   // that they are not reported as untested.
-  void forget_impossible(std::map<std::string, uint64_t>& counts) const {
+  void drop_inapplicable_events(std::map<std::string, uint64_t>& counts) const {
     sim::RunSpec spec;
     sim::make_run_spec(options_.scenario, options_.first_seed, options_.assignments, spec);
     const std::unique_ptr<sim::System> system = sim::make_system(spec.params);
@@ -380,7 +383,7 @@ class Sweep {
         counts.emplace(kNoteNames[static_cast<size_t>(note)], 0);
       }
     }
-    for (int number = sim::FaultKind_MIN; number <= sim::kLastDrawnKind; ++number) {
+    for (int number = sim::FaultKind_MIN; number <= sim::kLastRandomFaultKind; ++number) {
       const auto kind = static_cast<sim::FaultKind>(number);
       if (sim::is_allowed(*system, kind)) counts.emplace("fault_" + sim::fault_name(kind), 0);
     }
@@ -390,7 +393,7 @@ class Sweep {
     std::string seen_json;
     std::string never_json;
     std::string never_text;
-    for (const auto& [name, count] : seen()) {
+    for (const auto& [name, count] : coverage_counts()) {
       if (count == 0) {
         never_json += (never_json.empty() ? "" : ",") + json_string(name);
         never_text += (never_text.empty() ? "" : ", ") + name;
@@ -426,7 +429,7 @@ class Sweep {
       // each job uses a file name of its own, such as sweep-3-8.json for part 3 of 8.
       std::string part = options_.shard.empty() ? "" : "-" + options_.shard;
       std::replace(part.begin(), part.end(), '/', '-');
-      write_text_file(fmt::format("{}/sweep{}.json", options_.out_directory, part), record_);
+      write_text_file(fmt::format("{}/sweep{}.json", options_.out_directory, part), json_lines_);
     }
     if (options_.json) return;
     const uint64_t cpu_ms = std::max<uint64_t>(1, cpu_ns_ / 1'000'000);
@@ -435,7 +438,7 @@ class Sweep {
         "{} events (median {} a seed), {} per second and core, {} ms of CPU in {} ms\n",
         seed_count_, ok_count_, violation_count_, vacuous_count_, undecided_count_, event_count_,
         median, event_count_ * 1000 / cpu_ms, cpu_ms, elapsed_ns() / 1'000'000);
-    for (const auto& [kind, seeds] : kinds_) {
+    for (const auto& [kind, seeds] : failed_seeds_by_kind_) {
       fmt::print("{} times, first by seed {}: {}\n", seeds.size(),
                  *std::min_element(seeds.begin(), seeds.end()), kind);
     }
@@ -461,13 +464,13 @@ class Sweep {
   std::vector<uint64_t> events_;
   // The failed seeds, grouped by the kind of failure. The kind is the result of fingerprint(),
   // which names the check that has failed.
-  std::map<std::string, std::vector<uint64_t>> kinds_;
+  std::map<std::string, std::vector<uint64_t>> failed_seeds_by_kind_;
   std::map<int, uint64_t> notes_;
   std::map<int, uint64_t> faults_;
   // For each pair of fault kinds, such as "crash+partition", the number of runs in which faults of
   // both kinds were active at the same time.
   std::map<std::string, uint64_t> coincided_;
-  std::string record_;  // see output_json_line()
+  std::string json_lines_;  // see output_json_line()
 };
 
 }  // namespace

@@ -23,7 +23,7 @@ constexpr int kTimeoutSeconds = 30;
 
 struct Server {
   uint16_t port = 0;
-  const std::function<WebAnswer(const WebRequest&)>& answer;
+  const std::function<WebResponse(const WebRequest&)>& answer;
 };
 
 std::string header(evhttp_request* request, const char* name) {
@@ -55,7 +55,7 @@ std::string refusal(const Server& server, evhttp_request* request) {
 
 void on_request(evhttp_request* request, void* context) {
   const Server& server = *static_cast<const Server*>(context);
-  WebAnswer answer{.code = 403, .type = "text/plain; charset=utf-8"};
+  WebResponse answer{.code = 403, .type = "text/plain; charset=utf-8"};
   answer.body = refusal(server, request);
   if (answer.body.empty()) {
     evbuffer* input = evhttp_request_get_input_buffer(request);
@@ -82,7 +82,7 @@ void on_request(evhttp_request* request, void* context) {
 }  // namespace
 
 std::string serve(uint16_t port, const std::function<void(uint16_t port)>& on_start,
-                  const std::function<WebAnswer(const WebRequest&)>& answer) {
+                  const std::function<WebResponse(const WebRequest&)>& answer) {
   // Ignore SIGPIPE, which would end the process if a browser closed its connection too early.
   std::signal(SIGPIPE, SIG_IGN);
   const std::unique_ptr<event_base, decltype(&event_base_free)> base(event_base_new(),

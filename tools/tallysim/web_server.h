@@ -20,7 +20,7 @@ struct WebRequest {
   std::string body = {};
 };
 
-struct WebAnswer {
+struct WebResponse {
   int code = 200;  // the HTTP status code
   std::string type = "text/html; charset=utf-8";
   std::string body = {};
@@ -32,6 +32,6 @@ struct WebAnswer {
 // Calls `on_start` with the port as soon as browsers can connect. Returns an error message if the
 // server cannot listen on the port.
 std::string serve(uint16_t port, const std::function<void(uint16_t port)>& on_start,
-                  const std::function<WebAnswer(const WebRequest&)>& answer);
+                  const std::function<WebResponse(const WebRequest&)>& answer);
 
 }  // namespace tally::tools
