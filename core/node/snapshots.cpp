@@ -151,6 +151,9 @@ void Snapshots::maybe_begin(Time now) {
   const bool due = to_free_space || requested_ || unreadable_ || now >= due_at_ ||
                    applied_bytes_ >= node_.config.snapshot_log_bytes;
   if (!due || phase_ != Phase::kNone) return;
+  // Wait until the log is on disk. If a crash left a snapshot without a log, the node would believe
+  // that its log was lost.
+  if (node_.raft->durable_index() == LogIndex(0)) return;
   // Do not replace the current snapshot while a follower is downloading it, unless the snapshot is
   // unreadable and so of no use to the follower.
   const bool replace_unreadable = std::exchange(unreadable_, false);
