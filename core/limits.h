@@ -63,9 +63,9 @@ struct NodeLimits {
 // Returns how many of `count_max` sessions ordinary clients may open: 90 %. The other 10 % are
 // reserved for the nodes themselves, which need sessions to execute the commands of Redis clients.
 constexpr uint64_t usable_sessions(uint64_t count_max) { return count_max - count_max / 10; }
-// New commands may fill only 95 % of the table of idempotency keys. Asking "was my command
-// executed?" can also take a slot in that table: the answer "no" stores the key, so that the
-// command is rejected if it arrives late. The last 5 % are reserved for such questions.
+// Returns how many of `count_max` idempotency keys new commands may use: 95 %. The rest is reserved
+// for clients that ask "was my command executed?". Answering "no" also stores the command's key, in
+// order to reject the command if it arrives late.
 constexpr uint64_t usable_keys(uint64_t count_max) { return count_max - count_max / 20; }
 
 // The upper limit of NodeLimits::entry_command_count_max.

@@ -201,11 +201,12 @@ Recovered LogRecovery::run(LogTail& tail) {
 
 // ---- Handling a damaged log ----
 
-// Every header in the log contains the node's term and vote. Call this for each valid header that
-// could be the newest, so that recovery ends up with the latest values.
+// Every header in the log contains the node's term and vote. This function keeps the values from
+// the header that was written last. Call it, in any order, for each valid header that could be the
+// newest.
 void LogRecovery::track_newest_header(LogPosition at, const HardState& hard_state, uint64_t batch) {
-  // Each write to the log (a batch) has a number. Remember the highest one. The header at the start
-  // of a file has no such number, so its `batch` is 0.
+  // Also remember the highest batch number. The header at the start of a file has no such number,
+  // so its `batch` is 0.
   newest_batch_ = std::max(newest_batch_, batch);
   if (at < newest_header_position_) return;
   newest_header_position_ = at;

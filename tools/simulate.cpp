@@ -446,7 +446,9 @@ int run_program(int argc, char** argv, bool simulates_counters) {
 }
 
 // Runs the program, flushes stdout, and returns the exit code. If the output could not be written,
-// the exit code reports a failure. `counts` is true if the program simulates Tally's counters.
+// the exit code reports a failure.
+//
+// `counts` is true if the simulated state machine is Tally's counter service.
 int run_and_flush(int argc, char** argv, bool counts) {
   int code = kExitEnvironment;
   bool written = true;

@@ -227,11 +227,9 @@ int print_outcome(const ClusterFlags& flags, const CtlClient& client, const Clie
   const bool applied = done.outcome == Outcome::kOk;
   // True if the cluster does not know the key.
   const bool absent = done.reason == Reason::kNeverApplied;
-  // If the cluster does not know the key, there are two cases:
-  // - tallyctl generated the key. The caller has checked that it is too recent to have expired, so
-  //   the increment was never applied.
-  // - The user chose the key. The increment may have been applied, and the key may have expired
-  //   since.
+  // An unknown idempotency key proves that the increment was never applied only if tallyctl
+  // generated the key. The caller has then checked that it is too recent to have been forgotten. A
+  // key that the user chose may be of any age.
   const bool never = absent && key.starts_with(kGeneratedKeyPrefix);
   const bool refused = done.reason == Reason::kRefused;
   const bool expired = done.reason == Reason::kExpired;

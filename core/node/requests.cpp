@@ -65,9 +65,9 @@ void Requests::admit(Envelope&& envelope, bool quorum_disk_full) {
   // into that table, refuse the request without asking the leader.
   if (std::holds_alternative<ExecuteOnceRequest>(request.operation) && !node_.raft->is_leader() &&
       !node_.state.has_room_for_key(log_command_of(request, node_.config))) {
-    // We can promise "not applied" only because we have not forwarded the request. The network may
-    // duplicate a forwarded request, and the leader could refuse one copy but apply the other once
-    // it has room.
+    // This request has never left this node, so we can promise that it was not applied. After
+    // forwarding it, we could not: the network might duplicate it, and the leader might refuse one
+    // copy but apply the other.
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kKeysFull);
     // Nodes delete expired idempotency keys only when they apply a log entry. In an idle cluster,
     // that would never happen. So send the leader a dummy request that creates an entry. It closes
@@ -176,9 +176,9 @@ void Requests::ask_for_read_index() {
     node_.inputs.emplace_back(ReadRequest{context});
     return;
   }
-  // The leader wants our promise that we have not voted for a newer leader. We give it only once
-  // our current term is on disk. We cannot give it while our log is damaged, because we may have
-  // voted for a newer leader and lost the record of that vote.
+  // This request can carry a promise about our votes (see below), which may save the leader a round
+  // of heartbeats. We make the promise only if our term is on disk, and our log is undamaged: a
+  // damaged log may have lost a vote in a later term.
   const bool can_vouch_for_term = raft.is_term_durable() && !raft.is_repairing();
   ClientRequest index_request;
   index_request.request_id = context;
@@ -449,9 +449,9 @@ void Requests::fail_reads(std::deque<WaitingRead>::iterator first,
 bool Requests::has_applied(const Token& token) const {
   const Term term = term_of(token.index);
   return token.index <= node_.state.applied_index() &&
-         // The entry's term in our log must match the term in the token. Skip this check if either
-         // term is 0, which means unknown. Ours is 0 if the entry is no longer in our log. The
-         // token's is 0 if the client sent only an index.
+         // The client's token names a log entry by index and term, so our entry at that index must
+         // have the same term. A term of 0 is unknown, and matches anything: we may have deleted
+         // the entry, or the client may have sent only an index.
          (term == token.term || term == Term(0) || token.term == Term(0));
 }
 

@@ -168,9 +168,8 @@ void Snapshots::maybe_begin(Time now) {
   if (applied < old_index) return;
   if (replace_unreadable) node_.note(NoteKind::snapshot_unreadable, kNoNode, old_index.value());
   if (!replace_unreadable && applied == old_index) return;
-  // If nothing was applied since the last attempt, try again only to replace an unreadable
-  // snapshot, or to free space. On a full disk, the snapshot may fit now, even if it did not
-  // before.
+  // Do not try twice to take a snapshot of the same state, with two exceptions. The first snapshot
+  // may have become unreadable. Or it did not fit on a full disk, and may fit now.
   if (!replace_unreadable && !to_free_space && applied <= last_attempt_index_) return;
   last_attempt_index_ = applied;
   node_.note(NoteKind::snapshot_begun, kNoNode, applied.value());

@@ -169,10 +169,9 @@ void Raft::on_timeout_now(NodeId from, const TimeoutNow& timeout_now) {
     return;
   }
   note(NoteKind::transfer_received, from);
-  // A lease lets a leader answer reads on its own for a while. A new leader normally waits for old
-  // leases to end before it commits, or those reads could miss its writes.
-  // Here we need not wait. Before handing over to us, the current leader gave up its own lease and
-  // waited for all earlier ones to expire.
+  // A new leader normally waits before it commits, because an old leader may still be answering
+  // reads under a lease. After a handover, there is no need: the old leader has made sure that no
+  // lease is left, including its own.
   leases_end_at_ = Time::min();
   // The leader has asked this node to take over, so start the election without a pre-vote. A
   // pre-vote would fail, because the other nodes refuse it while they still hear from a leader.

@@ -70,10 +70,10 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
 // the old leader steps down.
 void Raft::refuse_stale_term(NodeId from, Term stale) {
   note(NoteKind::append_refused_stale_term, from, stale.value(), term().value());
-  // Reject the request, because its sender is no longer the leader. Do not copy the request's
-  // `round` and `sent_at` into the reply, because a leader takes them as proof that we follow it.
-  // If the sender were re-elected before the reply arrives, this false proof could let it serve
-  // reads without a real quorum.
+  // Reject the request, because its sender is no longer the leader. Unlike other replies, this one
+  // does not repeat the request's heartbeat number (`round`) and send time. If the sender were
+  // re-elected meanwhile, it would take them as proof that we follow it, and could answer reads
+  // without a real quorum.
   send_when_state_durable(from, AppendReply{.term = term(),
                                             .success = false,
                                             .match_index = LogIndex(0),
@@ -256,9 +256,9 @@ void Raft::refuse_append(NodeId from, const AppendRequest& request) {
 // being written to disk. Nor is it safe while we are still deleting our old log after installing a
 // snapshot.
 bool Raft::may_acknowledge() const {
-  // Installing a snapshot replaces our old log, but deleting that log from disk (a "reset") takes
-  // time. Suppose we restart before then, and the snapshot file is damaged. We would load the old
-  // log, and never notice that entries are missing. So acknowledge nothing until the reset is done.
+  // After installing a snapshot, acknowledge nothing until our old log is deleted from disk (a
+  // "reset"). Until then, a restart with a damaged snapshot file would silently bring back the old
+  // log, which lacks the entries that we had acknowledged.
   const auto is_reset = [](const PendingWrite& write) { return write.reset; };
   return durable_hard_state_.term == term() && !next_persist_.reset &&
          std::none_of(pending_writes_.begin(), pending_writes_.end(), is_reset);
@@ -304,8 +304,8 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
 // 100". This function remembers that index. It does nothing if no repair is under way.
 void Raft::update_repair_index(NodeId from, const AppendRequest& request) {
   if (!is_repairing()) return;
-  // Ignore a delayed request from an earlier repair of our log. It could make us stop repairing
-  // before we have all committed entries.
+  // Our log may have been damaged more than once. Ignore a delayed message about an earlier repair,
+  // because its index may be too low: we would stop before we have all committed entries back.
   const bool is_for_this_repair = request.repair == repair_id_;
   if (!is_for_this_repair || request.repair_index == LogIndex(0)) return;
   if (repair_index_ != request.repair_index) {

@@ -258,9 +258,8 @@ void Raft::update_followers(Time loss_known_at) {
     // A new follower has had no chance to answer yet. Pretend that it has just answered, so that
     // the leader does not think at once that it is down.
     progress.contact_at = now_;
-    // Suppose node 3 was removed, and this follower is a new node 3 with an empty log. A late
-    // acknowledgement from the old node must not count for the new one. So the leader ignores
-    // answers to messages that it sent before `loss_known_at`.
+    // Ignore answers to messages that were sent before this follower joined. They may come from a
+    // lost node with the same id, whose log the new node does not have.
     progress.loss_known_at = loss_known_at;
     leadership_->followers.push_back(std::move(progress));
   }
@@ -468,13 +467,14 @@ void Raft::on_repair_changed(Progress& progress, const AppendReply& reply) {
 void Raft::confirm_repairs() {
   for (Progress& progress : leadership_->followers) {
     if (progress.repair == 0 || progress.repair_index != LogIndex(0)) continue;
-    // A follower that has forgotten its vote could vote twice in an unfinished election. So wait
-    // until all other voters follow us: then none is still a candidate. For any other follower, a
-    // quorum is enough to confirm that this node is still the leader.
+    // Before the follower's repair can end, other nodes must confirm that we still lead. Normally,
+    // a quorum is enough. But if the follower has forgotten its vote, all other voters must confirm
+    // it, because any of them could still be a candidate that holds this vote.
     const uint64_t confirmed =
         progress.votes_lost ? round_confirmed_by_all_except(progress) : round_confirmed();
-    // Wait until the other nodes confirm that we still lead. If we had been replaced, our commit
-    // index could be outdated, and the follower would repair too little of its log.
+    // The follower must get back all entries up to our commit index. If we had been replaced as the
+    // leader, this index could be too low. So wait until the other nodes confirm that we still
+    // lead.
     if (progress.repair_round > confirmed) continue;
     progress.repair_index = progress.unconfirmed_repair_index;
     note(NoteKind::follower_repair_index, progress.id, progress.repair_index.value());
@@ -675,8 +675,8 @@ bool Raft::should_defer_entries(Progress& progress, bool heartbeat_due) {
     return false;
   }
   if (progress.entries_due_at == kNever) progress.entries_due_at = now_ + config_.deferral;
-  // Stop delaying the entries when a heartbeat is due. The heartbeat may be for a client's read,
-  // and the follower may need these entries to answer that read.
+  // Stop holding new entries back from this follower when a heartbeat is due. A client may be
+  // waiting to read from the follower, which may need these entries to answer.
   return now_ < progress.entries_due_at && !heartbeat_due && transfer_to() == kNoNode;
 }
 

@@ -90,13 +90,13 @@ struct Leadership {
     // through disk damage. Replies to messages sent before then are ignored, because they may
     // acknowledge lost entries.
     Time loss_known_at = Time::min();
-    // Only the current leader knows which entries a damaged follower must get back. So before we
-    // tell it, we confirm our leadership with a round of heartbeats. This number identifies that
-    // round.
+    // The number of the round of heartbeats that must succeed before we tell a damaged follower how
+    // much of the log it needs. This round proves that we are still the leader, and so know all
+    // committed entries.
     uint64_t repair_round = 0;
-    // The follower must restore its damaged log up to this index, so that it has all committed
-    // entries again. We tell it the index only after a quorum confirms that we are still the
-    // leader. If we had been replaced, we might not know about the latest commits.
+    // At least our commit index when we learned that the follower's log is damaged. The follower
+    // must get back all entries up to here. We tell it so only after a quorum has confirmed that we
+    // are still the leader, because a newer leader might have committed more.
     LogIndex unconfirmed_repair_index;
     // To repair its damaged log, the follower must fetch and save all entries up to this index. 0
     // means that the index is not known yet.

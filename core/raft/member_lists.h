@@ -46,10 +46,8 @@ class MemberLists {
   const MemberList& own() const { return own_; }
   void set_own(MemberList list);
   // Stores the member list that node `from` has sent us, replacing its previous list. Lists from
-  // non-members are ignored.
-  //
-  // This node also keeps a copy of its own list on disk, in case its log is lost. To add that copy,
-  // pass kNoNode as `from`.
+  // non-members are ignored. Pass kNoNode as `from` for the backup list that this node keeps on
+  // disk in case it loses its log.
   void add_report(NodeId from, MemberList list);
 
   // This node may have missed a change of the members. So this function looks for `id` not only in

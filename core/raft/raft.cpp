@@ -148,9 +148,9 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
   for (Input& input : inputs) {
     if (const auto* change = std::get_if<ChangeMembers>(&input)) on_change_members(*change);
   }
-  // Suppose the leader's clock suddenly jumps an hour ahead. New entries would be stamped with that
-  // time, and client sessions would expire an hour early. The call to handle_timeouts() above makes
-  // such a leader step down, so handle proposals only after that call.
+  // Handle proposals only after handle_timeouts(). If the leader's clock has jumped an hour ahead,
+  // that call finds that no follower has answered for an hour, and steps down. Otherwise, new
+  // entries would get the wrong time, and client sessions would expire an hour early.
   for (Input& input : inputs) {
     if (auto* propose = std::get_if<Propose>(&input)) on_propose(*propose);
   }

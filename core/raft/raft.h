@@ -652,8 +652,8 @@ class Raft {
 
   // This node's log is known to match the current leader's log up to this index. 0: not known.
   LogIndex verified_index_;
-  // Set while this follower has received entries that are not on disk yet. Once they are, it
-  // acknowledges them, and repeats this stamp in its reply.
+  // Set while this follower owes the leader an acknowledgement for entries that are not on disk
+  // yet. Holds the heartbeat number and the send time that the acknowledgement must repeat.
   std::optional<RequestStamp> pending_ack_;
   // The last leader that sent us data contradicting our committed entries. We ignore its messages
   // until distrusted_until_.

@@ -66,9 +66,9 @@ class Keys {
     // When this idempotency key expires, measured by the timestamps in the log. A command that
     // arrives later with the same key is treated as a new command, and is executed.
     LogTime expires_at;
-    // The time at which this key is deleted. It is kept for a while after it expires, so that late
-    // queries get "expired" instead of a misleading "never applied". After this time, they get
-    // "never applied" even if the command was applied.
+    // When this key is deleted, which is some time after it expires. Until then, a client that asks
+    // too late about its command is told "expired". Afterwards, it is told "never applied", which
+    // may be wrong.
     LogTime delete_at;
     // The IP address of the client that first used this idempotency key.
     Origin origin;
@@ -100,7 +100,7 @@ class Keys {
 
   LogTime now_;
   Capture::Map keys_;
-  // How many idempotency keys each client address holds (see Share), so that we can stop one client
+  // How many idempotency keys each client address holds (see Quota), so that we can stop one client
   // from filling the table. Entries that reach 0 are erased.
   std::map<Quota, uint64_t> quota_usage_;
   // A min-heap that says when to remove each key from the table (Key::delete_at).

@@ -33,11 +33,12 @@ LogCommand log_command_of(const ClientRequest& request, const NodeLimits& limits
     command.key_count_max = limits.key_count_max;
     command.origin = once->origin;
     command.origin_key_count_max = limits.origin_key_count_max;
-    // An empty command asks "was my command executed?". If the answer is no, the nodes store its
-    // key, so that the command cannot run later.
+    // A request without a command is a lookup: it asks whether an earlier command with the same
+    // idempotency key was executed. If not, the nodes store the key, so that the earlier command
+    // cannot run later.
     if (once->command.empty()) {
-      // Give each client address a much smaller key quota for result lookups, because a lookup
-      // rarely needs to store an idempotency key.
+      // A lookup stores an idempotency key only if the nodes do not have that key already. That is
+      // rare, so each client address gets a much smaller quota for such keys.
       command.origin_key_count_max = limits.origin_key_count_max / 20 + 1;
     } else {
       command.key_count_max = usable_keys(limits.key_count_max);

@@ -28,8 +28,8 @@ void StoredAnswer::answer_retry(std::string_view command, Answer& out) const {
   const bool gets_stored_answer =
       // A client sends an empty command when it only wants the result of its earlier request.
       command.empty() ||
-      // If we have told the client that its request will never run, we must keep that promise,
-      // whatever command arrives later.
+      // If we have told the client that this request will never run, repeat that answer, whichever
+      // command the request contains.
       answer.reason == Reason::kNeverApplied ||
       // If the hashes are equal, the client has sent the same command as before.
       command_hash == XXH3_64bits(command.data(), command.size());

@@ -190,8 +190,8 @@ uint64_t Sessions::hash() const {
   return hash_sum_;
 }
 
-// Marks the session's hash as out of date. Recomputing it later saves work, because most stored
-// answers are deleted by then.
+// Marks the session's hash as out of date. The hash covers the session's stored answers, most of
+// which are soon deleted again. So it is cheaper to recompute it later than after every change.
 void Sessions::mark_changed(Session& session) {
   if (session.has_changed) return;
   if (changed_.size() == kChangedSessionsMax) update_hashes();

@@ -58,7 +58,7 @@ class Sessions {
   // - No open session has this id -> kRejected, kExpired.
   // - The sequence number is below F -> kRejected, kStaleSequence.
   // - The sequence number is at least F + kSessionWindow -> kRejected, kWindow.
-  // - Otherwise -> see Remembered.
+  // - Otherwise -> see StoredAnswer.
   //
   // Every request that finds its session open renews the session's timeout and may raise F, even if
   // the request is then rejected.

@@ -51,10 +51,10 @@ struct AppendRequest {
   // When the leader sent this message, by the leader's clock. The follower copies this time into
   // its answer, so that the leader knows how recently it had contact with the follower.
   Time sent_at;
-  // If the receiver becomes the leader, it must not commit until this long after the message
-  // arrived. Until then, the sender or an earlier leader may still hold a lease, which lets it
-  // answer reads without asking other nodes. Those reads would miss the new writes.
-  // The value is 0 if no leader has a lease (see RaftConfig::lease).
+  // For how much longer this or an earlier leader may answer reads on its own, under a lease. If
+  // the receiver becomes the leader, it must commit nothing during this time, or those reads would
+  // be stale. The time counts from the arrival of this message. 0 if there is no lease (see
+  // RaftConfig::lease).
   Duration lease{};
   // The id of the repair that this message belongs to, or 0 if there is none. A follower with a
   // damaged log picks a new id for each repair, and the leader repeats it here. So the follower can
@@ -146,8 +146,8 @@ enum class Outcome : uint8_t {
 // Says why a request failed. Whether the request was executed is reported separately, as an
 // Outcome. The comment on each value names its usual Outcome.
 enum class Reason : uint8_t {
-  // A write that a follower forwards may get Outcome::kUnknown instead of the outcome listed here.
-  // The network may have duplicated the write, and the leader may have executed one copy.
+  // The outcomes below have exceptions. If a follower has forwarded a write, the client may get
+  // Outcome::kUnknown, because the leader may have executed a duplicate of the message.
 
   kNone = 0,
   // The node is not the leader. ClientResponse::leader_hint names the leader, if it is known. The

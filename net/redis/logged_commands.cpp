@@ -23,8 +23,8 @@ constexpr std::string_view kUnknownOutcomeError =
 // bytes. Larger entries would hardly be faster, and would delay other clients.
 constexpr size_t kBundleBytesMax = size_t{16} << 10;
 // If at least this many clients have sent increments at the same time, the server combines them
-// into one request, which saves processor time. With fewer clients, it must not: the leader then
-// counts their requests to decide when to write to disk (net/server/batching.h).
+// into one request, to save processor time. Fewer clients must keep separate requests, because the
+// leader waits for one request from each of them before it writes to disk (net/server/batching.h).
 constexpr size_t kCombinedClientsMin = 25;
 // A transaction may have at most this many commands, and may read or increment at most this many
 // counters. All its results come back in a single reply, which must not get too long.
@@ -132,8 +132,8 @@ bool RedisServer::may_join_bundle(const Connection& connection, const RedisComma
   const RedisBundle& bundle = connection.bundle;
   const size_t names = parsed_.arguments.size() - 1;
   if (command.kind != RedisCommandKind::kRead) return false;
-  // A log entry must list the name of every counter that it accesses. So it cannot hold a command
-  // without names, such as DBSIZE.
+  // A log entry must name every counter that it reads. So it cannot hold a command such as DBSIZE,
+  // which names no counter.
   if (names == 0) return false;
   return !bundle.empty() && !connection.bundle_sent && !connection.bundle_closed &&
          parsed_.consumed <= kBundleBytesMax &&
@@ -183,11 +183,12 @@ void RedisServer::send_bundle(Connection& connection) {
 // Reorders `outgoing_` so that it begins with the clients that may share a request. Returns their
 // number.
 size_t RedisServer::pick_combinable() {
-  // Only the leader combines requests. A follower's counters may be out of date, so it could not
-  // tell which increments would create a new counter.
+  // Increments that create a counter must not be combined with others (see below). Only the leader
+  // knows for certain which counters exist, so followers combine nothing.
   if (outgoing_.size() < kCombinedClientsMin || !owner_.redis_is_leader()) return 0;
-  // The leader may refuse a request that creates a counter, because their number is limited. Such
-  // commands go into a request of their own, so that no other client is refused with them.
+  // The number of counters is limited, so the leader may refuse an increment that creates a new
+  // one. Do not combine such an increment with those of other clients, or they would be refused
+  // too.
   const auto end = std::partition(outgoing_.begin(), outgoing_.end(), [&](uint32_t index) {
     return counters().added_record_count(connections_[index]->bundle.command(), 0) == 0;
   });
@@ -238,8 +239,8 @@ bool RedisServer::start_request(std::span<const uint32_t> senders, std::string_v
   return true;
 }
 
-// Passes the result of a request on to all clients whose commands it contained. `first` is the
-// first of these clients.
+// One request can carry the commands of several clients. This function gives each of them its part
+// of the result. The clients form a linked list that begins with `first`.
 void RedisServer::on_bundles_done(Connection& first, const Client::Done& done) {
   std::string_view answers = done.reply;
   for (Connection* next = &first; next != nullptr;) {

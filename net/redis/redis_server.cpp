@@ -274,8 +274,8 @@ void RedisServer::execute_all(Connection& connection, std::string_view bytes,
 // commands that are waiting.
 void RedisServer::wait_for_read_index(Connection& connection, size_t bytes) {
   connection.awaits_read_index = true;
-  // Mark the current end of the client's input. Once this node has caught up with the leader, it
-  // answers only the GETs before this mark. Later GETs may need newer data.
+  // Remember how much input the client has sent so far. The leader's answer will prove that we are
+  // up to date for these reads, but not for reads that arrive later.
   connection.covered_bytes = bytes;
   connection.read_deadline = now_ + config_.limits.request_timeout;
   check_readers_at_ = std::min(check_readers_at_, connection.read_deadline);

@@ -165,8 +165,8 @@ class RedisServer final : public FrontEnd {
 
  private:
   // A client can have several TALLY.* commands in progress, and they may finish in any order. But
-  // Redis replies must be sent in order. So each command has a Slot, which holds its result until
-  // its turn comes.
+  // Redis replies must be sent in order. So each command has a TallySlot, which holds its result
+  // until its turn comes.
   struct TallySlot {
     RedisVerb verb;
     Bits128 secret = {};  // only for TALLY.OPEN: the secret part of the new session's id
@@ -224,9 +224,9 @@ class RedisServer final : public FrontEnd {
     uint32_t first_tally_slot_number = 0;
     size_t bytes_needed =
         0;  // `in` is incomplete until it has this many bytes; don't parse it before
-    // Before answering reads, this node asks the leader whether it is up to date. The answer covers
-    // only this many bytes of input, which had arrived beforehand. Later reads need a new check, or
-    // they could be stale.
+    // Before this node answers reads, it asks the leader for the commit index. This is how many
+    // bytes of the client's input were waiting when the client joined the queue for that question.
+    // Reads after these bytes need a new question, or they could be stale.
     size_t covered_bytes = 0;
     Time read_deadline;     // reads that have no read index by this time get an error
     Time last_active_at;    // while `blocked` is true: when the client last read or sent data

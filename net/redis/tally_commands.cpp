@@ -149,11 +149,12 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     execute.identity = keyed;
     return {};
   }
-  // With the option "FIRST 7", a client says "I have received answers 1 to 6", so the cluster can
-  // stop storing them for retries. Only increments require this option. The default, 1, deletes
-  // nothing.
+  // With the option "FIRST 7", a client says "I have received answers 1 to 6, so you can delete
+  // them". Commands other than increments may leave the option out. They then get the value 1,
+  // which deletes no answers.
   if (!increments && !first) first = 1;
-  // Reject an increment without the option FIRST, or the cluster's stored answers would pile up.
+  // An increment in a session must have the option FIRST, which says which stored answers the
+  // cluster may delete. Otherwise, these answers would pile up.
   if (!session || !sequence || !first || lifetime) return std::string(kTallySyntaxError);
   if (*first < 1 || *sequence < *first) {
     return "ERR FIRST is 1 or more, and SEQ is FIRST or more: FIRST is the lowest SEQ that you "
@@ -330,8 +331,8 @@ void RedisServer::reply_outcome(Connection& connection, const TallySlot& slot) {
   const Client::Done& done = *slot.done;
   const bool applied = done.outcome == Outcome::kOk;
   const bool refused = done.reason == Reason::kRefused;
-  // True if the client identified the increment by its idempotency key. The server leaves
-  // `name_hash` at 0 for such lookups.
+  // A client names the increment that it asks about either by an idempotency key, or by a session
+  // and a sequence number. `name_hash` is set only in the second case.
   const bool by_key = slot.name_hash == 0;
   if (done.reason == Reason::kExpired) {
     return fail(connection, by_key ? kKeyExpired : kSessionExpired);

@@ -40,8 +40,8 @@ void Batching::on_turn(const Turn& turn) {
   }
   clients_paused_until_ = Time::min();
   const Time batch_began = std::exchange(batch_began_, kNever);
-  // After a commit, the answered clients will soon send new requests. At other times, there is no
-  // reason to delay the next disk write.
+  // Wait for more requests only right after a commit. That is when clients get their answers, and
+  // are about to send their next requests.
   const bool just_committed = batch_began != kNever;
   if (!just_committed) return;
   // A batch with only one command suggests that there is only one client. Waiting for more requests

@@ -26,8 +26,9 @@ constexpr Duration kProgressReportInterval = std::chrono::seconds(1);
 // A log can lose entries, for example when an old backup is restored. To detect this, each node
 // keeps track of how far every node's log has grown. It saves these numbers at least this often.
 constexpr Duration kStoreBatchCountsInterval = std::chrono::minutes(10);
-// Soon after a peer connects or disconnects, this node saves how far each peer's log has grown. It
-// waits this long before saving, so that a new peer has time to report.
+// When a peer connects or disconnects, this node saves the latest count of log writes that each
+// peer has reported. It first waits this long, so that a peer that has just connected can report
+// its count.
 constexpr Duration kStoreBatchCountsDelay = 2 * kProgressReportInterval;
 // How long a starting node waits for another process to release the lock on the data directory.
 constexpr Duration kLockWaitMax = std::chrono::seconds(1);
@@ -412,8 +413,8 @@ std::string HostedGroup::step(Time at) {
   size_t saved_count = 0;
   for (FrontEnd* front_end : front_ends_) saved_count += front_end->submit(at);
   metrics_.on_combined(saved_count);
-  // The leader waits for a certain number of requests, to write them to disk together. If ten
-  // requests were merged into one, count all ten, or it would wait needlessly.
+  // A front end may have combined the requests of ten clients into one. Count all ten, because the
+  // leader waits for a certain number of requests before it writes to disk.
   const size_t held_count = held_requests_.size() + saved_count;
   if (batching_.is_holding() && batching_.should_release(at, held_count)) {
     batching_.release(held_count);
@@ -481,9 +482,9 @@ std::string HostedGroup::after_step() {
     progress_due_at_ = next_multiple(at, kProgressReportInterval);
     transport_->broadcast_log_progress(batch);
   }
-  // Suppose that a peer stops after 100 log writes, and returns with only 90 because an old backup
-  // was restored. To detect this even if we restart too, we need the 100 on our disk. Peers are
-  // often stopped for backups, so save these numbers soon after any peer stops or starts.
+  // Each peer reports how many log writes it has made. If it later returns with fewer, it has lost
+  // data, for example because an old backup was restored. Peers are often stopped for backups. So
+  // save the reported counts soon after any peer stops or starts, in case we restart too.
   if (transport_->take_peer_change()) {
     store_batch_counts_at_ = std::min(store_batch_counts_at_, at + kStoreBatchCountsDelay);
   }

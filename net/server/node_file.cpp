@@ -318,18 +318,18 @@ std::string NodeFile::sign_batch_count(uint64_t batch) const {
 }
 
 bool NodeFile::is_valid_proof(uint64_t batch, std::string_view proof) const {
-  // This node signs the count of log writes that it reports to peers, and checks the signature when
-  // a peer sends the count back. Older releases did not sign. So in the first run after an upgrade,
-  // accept any plausible count without a signature.
+  // Older releases did not sign the count of log writes that they reported to their peers. So in
+  // the first run after an upgrade, when the signing key is new, accept an unsigned count unless it
+  // is implausibly high.
   if (!new_key_.empty()) return batch <= content_.batch() + kUnprovenBatchesMax;
   return proof.size() == kProofBytes &&
          CRYPTO_memcmp(sign_batch_count(batch).data(), proof.data(), kProofBytes) == 0;
 }
 
 std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added) {
-  // Each peer tells us a random id that identifies its disk. For the nodes that the cluster was
-  // created with, this function saves only the first id that we hear. For nodes added later,
-  // store_members() takes the id from the Raft log instead.
+  // Remember the id of the peer's data directory only when we first meet this peer, and only if it
+  // is a founding member. For a peer that was added later, store_members() takes the id from the
+  // Raft log.
   if (peer_was_added || peer_directory_id(peer) != 0) return {};
   net::NodeFile content = content_;
   set_directory(content, peer, directory_id);

@@ -97,9 +97,9 @@ class NodeFile {
   // Returns how many log writes (batches) this node is known to have made. If this returns 100 but
   // the log has only 90 batches, entries were lost.
   uint64_t batch() const { return content_.batch(); }
-  // Notes that this node has written `batch` batches to its log. Only the first nonzero count is
-  // saved to disk immediately, as evidence that a log exists. Returns an error message, or an empty
-  // string.
+  // Remembers that this node has made `batch` writes to its log. It saves the first nonzero count
+  // to disk at once, as evidence that a log exists. Later counts wait for
+  // store_batch_counts(). Returns an error message, or an empty string.
   std::string record_batch_count(uint64_t batch);
   // Nodes help each other to detect lost log entries. For example, a peer tells us "I have made 100
   // log writes", and we store that here. When it reconnects, we remind it of the 100. If its log
@@ -114,22 +114,22 @@ class NodeFile {
   // Peers regularly report the number of the last batch that they wrote to their log. This function
   // remembers such a report for the peer with this `directory_id`. It ignores unknown peers.
   void record_peer_batch_count(uint64_t directory_id, const PeerBatchCount& batch);
-  // Saves how far our log and each peer's log have grown, so that we notice a shrunken log even
-  // after a restart. Returns an error message, or an empty string on success.
+  // Saves how many log writes this node and each of its peers have made. After a restart, these
+  // counts reveal if a log has lost data. Returns an error message, or an empty string on success.
   std::string store_batch_counts();
   // A non-blocking version of store_batch_counts(). Does nothing if the previous write is still
   // running. If a write fails, the next call returns the error.
   std::string store_batch_counts_async();
 
-  // Returns a signature for the statement "I have written `batch` batches to my log". Peers store
-  // the statement and repeat it to us later. Without the signature, a malicious peer could raise
-  // the number, and we would think that we had lost entries.
+  // Signs the statement "I have made `batch` writes to my log". After a restart, our peers show us
+  // our last statement, so that we notice if our log has lost writes. The signature keeps a
+  // malicious peer from making us believe in such a loss.
   // REQUIRES: exists()
   std::string sign_batch_count(uint64_t batch) const;
-  // Returns true if `proof` is our own signature for `batch`, a count of our log writes. This stops
-  // peers from making up counts.
+  // Returns true if `proof` is what sign_batch_count(batch) returns. Use this when a peer claims
+  // that we had once made `batch` log writes.
   //
-  // Just after an upgrade from a release without signatures, any realistic count is accepted.
+  // Older releases did not sign. So in the first run after an upgrade, any plausible count passes.
   // REQUIRES: exists()
   bool is_valid_proof(uint64_t batch, std::string_view proof) const;
 

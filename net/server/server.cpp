@@ -373,8 +373,8 @@ bool Server::sync() {
     disk->release_sync();
     return true;
   }
-  // This sync might hang, and a standby thread would then run the event loop. Send further syncs to
-  // worker threads for now, so that the standby thread does not hang too.
+  // If the sync below hangs, a standby thread takes over the event loop. That thread must not hang
+  // in a sync as well. So, before we begin, arrange for later syncs to run on worker threads.
   offload_syncs_until_ = begun + kSlowSyncFactor * 2 * kStuckSyncCheckInterval;
   if (!disk->sync_here(loop_threads_)) return false;
   // If this sync was quick, the event loop's thread may execute the next one, too. Otherwise, leave

@@ -412,9 +412,9 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
     // command. So keep the connection open until its next message shows whether it is such a
     // command.
     inbound.without_slot = true;
-    // Refuse the client right now if it has said that it wants to read or write data, because the
-    // node is full. Waiting for its next message would be pointless: it sends nothing until we
-    // answer its handshake.
+    // If this client has announced that it wants to read or write data, refuse it right now.
+    // Waiting for its next message would be pointless: it sends nothing until we answer its
+    // handshake.
     if (hello.has_requests()) refuse_without_slot(inbound, group_id);
     return;
   }

@@ -623,11 +623,11 @@ size_t Transport::refusing_count() const {
 }
 
 bool Transport::may_be_known_to_peers() const {
-  // This flag is true if a peer may have stored our id during an earlier handshake. Either that
-  // handshake succeeded, or its connection failed before we got an answer.
+  // This flag is set once a peer may have stored the id of our data directory. That is the case if
+  // a handshake succeeded, or if its connection broke before we got an answer.
   if (may_be_known_to_peers_) return true;
-  // A peer that has not answered our handshake may still have received it and stored our id. Its
-  // answer may have been lost.
+  // Handshakes that are still waiting for an answer count too, because the peer may already have
+  // stored the id of our data directory.
   const auto is_unanswered = [](const Link& link) { return link.hello_sent; };
   return std::any_of(peers_.begin(), peers_.end(), [&](const Peer& peer) {
     return std::any_of(std::begin(peer.lanes), std::end(peer.lanes), is_unanswered);
@@ -808,8 +808,9 @@ bool Transport::on_net_message(const Sender& sender, const net::NetMessage& mess
 }
 
 void Transport::on_frame(const Sender& sender, Envelope& envelope) {
-  // A lost node's replacement reuses its id, but lacks its log. So the replacement must not count
-  // towards a quorum while our member list still has the old node (core/raft/replaced.h).
+  // A node that replaces a lost node may have the same id, but does not have its log. So ignore its
+  // votes and acknowledgements as long as our member list still names the lost node
+  // (core/raft/replaced.h).
   const bool must_ignore =
       counts_for_quorum(envelope.message) &&
       !member_lists_.is_listed(sender.peer, sender.directory_id, sender.was_added);

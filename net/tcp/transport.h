@@ -163,8 +163,8 @@ class Transport final : public Network, private PortUser {
   // Returns how many peers refuse to talk to this node, for example because of a wrong cluster
   // name. Peers that are merely busy do not count.
   size_t refusing_count() const;
-  // Returns true if a peer may already know this node's data directory. If so, do not delete and
-  // recreate the directory: the peer would think that our disk was wiped, and refuse us.
+  // Returns true if a peer may already have stored the random id of this node's data directory. If
+  // so, do not delete and recreate the directory: the peer would see a new id, and refuse us.
   bool may_be_known_to_peers() const;
   // Returns the newest protocol version that all members of the group understand. The leader must
   // not write log entries that need a newer version. A member that this node has not reached yet is

@@ -75,8 +75,8 @@ struct CheckResult {
   // an impossible value. Each operation is given by its index in the history (the list of all
   // recorded operations).
   std::vector<size_t> culprits;
-  // True if the operations in `culprits` are enough to prove the violation, even if all others had
-  // timed out. False if they only show where the checker noticed it.
+  // True if the answers in `culprits` alone prove the violation, whatever values the other
+  // operations have returned. False if they only show where the checker noticed it.
   bool culprits_contradict = false;
   // The proof of a kOk verdict: replaying these operations in this order reproduces every answer.
   // Empty for other verdicts.

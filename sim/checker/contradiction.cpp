@@ -120,8 +120,8 @@ class ContradictionFinder {
       reduced_history_.rejected.push_back(op);
       ret_max = std::max(ret_max, op.ret);
     }
-    // Even if we ignore an increment's result, a read may have seen its effect. So keep the
-    // increment in the history, with an unknown outcome.
+    // The reduced history ignores the answers to all other successful increments, but these
+    // increments may still have changed the counter. So add them as if they had got no answer.
     for (const Completed& op : ops_.completed) {
       // The operations that we are checking had all finished by the time `ret_max`. An increment
       // that started later cannot have affected them, so skip it.

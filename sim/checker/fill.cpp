@@ -58,9 +58,8 @@ constexpr uint32_t kNoNode = ~uint32_t{0};
 // memory limit.
 constexpr uint64_t kHeightBytes = 128;
 
-// The checker groups the unanswered increments by how much they add. For example, one Level holds
-// every "add 1", and another holds every "add 10". The checker uses a Level's increments oldest
-// first, so it only has to count how many it has used.
+// All unanswered increments that add the same amount, such as every "add 10". The checker uses them
+// oldest first, so it only has to count how many it has used.
 struct DeltaGroup {
   uint64_t delta = 0;
   uint32_t released_count = 0;    // how many were invoked by the current stage's time limit
@@ -159,14 +158,13 @@ class ChainFiller {
   // Returns true if we can skip requirement number `s`, because meeting the next requirement
   // guarantees that this one is met too.
   bool is_implied_by_next(uint32_t s) const {
-    // Skipping a requirement saves one search step, but the last requirement must always be
-    // checked.
+    // The last stage has no next one, so it can never be skipped.
     if (s + 1 == stages_.size()) return false;
-    // "The counter must reach 8" covers "it must reach 5", but only if no successful operation ran
-    // between these two points. In that case, the next requirement never asks for a lower value.
+    // "The counter must reach 8" implies "it must reach 5" only if no successful operation lies
+    // between the two stages.
     if (stages_[s + 1].completed_op != stages_[s].completed_op) return false;
-    // Return true if no increment was invoked between the deadlines of this stage and the next.
-    // Both stages then choose from the same increments.
+    // The next stage must not have more increments to choose from than this one. So no increment
+    // may have been sent between their two deadlines.
     return released_ == unanswered_.size() ||
            unanswered_[released_].invoke > stages_[s + 1].deadline;
   }
@@ -245,8 +243,9 @@ class ChainFiller {
   // REQUIRES: all these solutions reach the same counter value.
   bool add_unless_dominated(uint32_t candidate, std::vector<uint32_t>& others,
                             uint64_t* comparison_count) {
-    // The loop below can return early, but only before it has removed anything. That is because no
-    // element of `others` makes another one redundant.
+    // This loop removes elements while it runs, so its early return looks unsafe. But if one
+    // element is as good as `candidate`, then `candidate` beats no other element, because that
+    // first element would already have beaten it. So nothing was removed yet.
     size_t kept = 0;
     for (uint32_t other : others) {
       ++*comparison_count;
@@ -315,8 +314,8 @@ class ChainFiller {
   // The leaves of the search tree that are still worth exploring, as indexes into nodes_. The next
   // step of the search continues from each of them.
   std::vector<uint32_t> frontier_;
-  // The newest nodes of the search tree, grouped by the counter value that they reach. The key is
-  // that value, converted to unsigned (a "height", see fill.h).
+  // The partial solutions that the current step has produced, grouped by the counter value at which
+  // they end. The key is that value, converted to unsigned (a "height", see fill.h).
   std::map<uint64_t, std::vector<uint32_t>> by_height_;
 };
 

@@ -31,9 +31,10 @@
 
 namespace tally::sim::checker {
 
-// If a client reads 5 and later reads 8, with no successful increment in between, unanswered
-// increments must have raised the counter. A Stage records one such rise: from which value, to
-// which value, and by when. The values are stored as heights (see above).
+// A rise of the counter that unanswered increments must explain. For example, a client reads 5 and
+// later reads 8, with no successful increment in between. A Stage holds the old value, the new
+// value, and the time by which the rise must have happened. The values are converted to unsigned
+// ("heights", see above).
 struct Stage {
   // The last known value of the counter: the result of the previous successful operation, or the
   // initial value if there was none.
@@ -75,9 +76,9 @@ struct Filling {
 
 // Says where fill_chain() or fill_any() failed.
 struct FillFailure {
-  // The search looks for increments that add up to each jump in the counter's value. This is the
-  // index in `stages` of the jump where it failed. With kViolation, no choice of increments can
-  // explain both this jump and all earlier ones.
+  // The first rise of the counter that the checker could not explain with unanswered increments, as
+  // an index into `stages`. With kViolation, no choice of increments explains both this rise and
+  // all earlier ones.
   uint32_t stage = 0;
 };
 

@@ -84,9 +84,8 @@ constexpr std::array<Pass, 4> kPasses = {{{2, 8, 64, 100},
                                           {4, 64, 256, 10'000},
                                           {kNoLimit, kNoLimit, kNoLimit, kNoLimit}}};
 
-// The search writes an amount as a sum of increments, such as 12 = 1 * 10 + 2 * 1. A Part is one of
-// these products: `count` times the increment size number `group_index` (an index into
-// delta_groups_). The same size may appear in several Parts.
+// One term of a sum such as 12 = 1 * 10 + 2 * 1: `count` increments of the same size. The size is
+// given as an index into delta_groups_. The same size may appear in several Parts.
 struct Part {
   uint32_t group_index;
   uint32_t count;
@@ -115,12 +114,11 @@ struct AvailableDelta {
   uint32_t group_index;
   uint64_t left;  // the number of unused increments in this class
   uint64_t delta;
-  // The greatest common divisor of this delta and all smaller available ones. These deltas can only
-  // add up to multiples of it: 6 and 4 can never make 7.
+  // The greatest common divisor of `delta` and of all smaller increments that are still unused. Any
+  // sum of these increments is a multiple of it: for example, 6 and 4 can never add up to 7.
   uint64_t divisor;
-  // The most that the available increments of this size and all smaller sizes can add to the
-  // counter. For example, two increments by 5 and one by 3 give a total of 13. If the search needs
-  // 14, it knows at once that these increments are not enough.
+  // The sum of all unused increments that are at most as large as `delta`. If the search needs more
+  // than this sum, it knows at once that these increments are not enough.
   unsigned __int128 total;
 };
 
@@ -443,8 +441,9 @@ class AnyFiller {
     return end;
   }
 
-  // Fills candidates_ with the increment sizes that may help add up to `amount`, largest first.
-  // Returns the most increments that such a sum can contain, or 0 if there are no candidates.
+  // The search needs increments that add up to `amount`. This function fills candidates_ with the
+  // sizes that are worth trying, largest first. It returns an upper limit on the number of
+  // increments in the sum, or 0 if there are no candidates.
   uint64_t list_candidates(const Pass& pass, uint64_t amount) {
     candidates_.clear();
     // Trying all increments would take too long if there are many, so consider only the latest
@@ -470,8 +469,8 @@ class AnyFiller {
     }
     candidates_.resize(kept);
     if (kept == 0) return 0;
-    // Add 1, because the search may complete a sum with one increment that is not in the list of
-    // candidates.
+    // Add 1, because the last increment of a sum may have a size that is not in candidates_ (see
+    // extend()).
     return candidate_count + 1;
   }
 
@@ -486,9 +485,8 @@ class AnyFiller {
   bool extend(const Pass& pass, size_t size, uint64_t amount, size_t begin) {
     if (!budget_.spend()) return false;
     if (size == 1) {
-      // We need one more unused increment, and it must add exactly `amount`. That takes only one
-      // cheap lookup. So we search all increments here, whereas the loop below saves time by trying
-      // only recent ones.
+      // The last increment of the sum must be exactly `amount`, so one cheap lookup finds it. That
+      // is why it may be any unused increment, while the loop below tries only recent ones.
       const size_t c = first_group_at_or_above(amount);
       if (c < delta_groups_.size() && c <= choice_.back().group_index &&
           delta_groups_[c].delta == amount && delta_groups_[c].left() > count_in_choice(c)) {
@@ -532,8 +530,8 @@ class AnyFiller {
         choice_.begin(), choice_.end(), [&](const Part& part) { return part.group_index == c; }));
   }
 
-  // Returns false only if no combination of unanswered increments adds up to the given jump in the
-  // counter's value, which proves a violation. True only means "maybe".
+  // A quick test of whether unanswered increments could add up to the rise of the counter at
+  // `stage`. True means "maybe". False means "certainly not", which proves a violation.
   bool may_subset_fill_gap(size_t stage) const {
     const uint64_t amount = gap_size(stage);
     // counts[c] will be the number of increments that add delta_groups_[c].delta.
@@ -542,8 +540,8 @@ class AnyFiller {
       // An increment that was sent after the counter had already risen cannot have caused that
       // rise.
       if (op.invoke > stages_[stage].deadline) break;
-      // Count this increment even if another part of the history may need it. That is safe: an
-      // extra increment can only turn the result from "impossible" into "maybe".
+      // Count this increment even if it may be needed to explain another rise. Counting too many
+      // increments can hide a violation from this quick test, but can never cause a false alarm.
       if (op.delta <= amount) ++counts[first_group_at_or_above(op.delta)];
     }
     std::vector<uint64_t> summands;

@@ -400,7 +400,7 @@ std::string overlap_reason(const Operation& a, const Operation& b) {
 }
 
 // Looks for two operations of the same client that overlap in time. If there are several such
-// pairs, it prefers one that is early in the file, but does not compare all of them.
+// pairs, it returns one that is early in the file, though not always the earliest.
 Conflict find_overlap(const History& history) {
   const auto positions = sorted_positions(history, [](const Operation& op) {
     return std::tuple(op.client, op.invoke_ns,

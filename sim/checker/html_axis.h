@@ -15,8 +15,9 @@ inline constexpr int64_t kMargin = 16;  // in pixels, like all sizes on the page
 // shortened.
 class Axis {
  public:
-  // The position of one moment on the time axis. `begin` and `end` are normally equal. They differ
-  // if an operation starts and ends at this moment, because its label needs room.
+  // Where one point in time is drawn on the axis. This is normally a single position. But an
+  // operation that takes no time still needs room for its label, so `end` can lie to the right of
+  // `begin`.
   struct Place {
     int64_t time;
     // Where to draw the start of an operation that is invoked at `time`, in pixels from the left

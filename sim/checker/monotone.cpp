@@ -135,9 +135,9 @@ bool MonotoneSolver::find_gaps() {
 void MonotoneSolver::add_refusal_stages(const Gap& gap, int64_t deadline, size_t* next_late) {
   // True if `gap` comes after the last successful operation.
   const bool at_end = gap.completed_op == completed_count_;
-  // Some refused increments prove that the counter had reached `gap.to`. Skip them, because
-  // `deadline` already takes their times into account. For the gap at the end, it does not, so keep
-  // them.
+  // Skip the refusals that only prove that the counter had reached `gap.to`, because the caller has
+  // already used their times to compute `deadline`. It has not done so for the rise after the last
+  // successful operation.
   while (!at_end && *next_late > 0 &&
          refusals_[late_refusals_[*next_late - 1]].high + 1 >= gap.to) {
     --*next_late;
@@ -168,8 +168,8 @@ void MonotoneSolver::add_refusal_stages(const Gap& gap, int64_t deadline, size_t
 Answer MonotoneSolver::plan_stages() {
   size_t next_late = late_refusals_.size();
   const uint64_t top = height_after(completed_count_);
-  // If an increment was refused because the counter was too high, but no successful operation took
-  // it that high, unanswered increments must have done so.
+  // Suppose that "add 1, but do not exceed 10" was refused, although no successful operation raised
+  // the counter above 7. Then unanswered increments must have raised it to at least 10.
   if (!late_refusals_.empty() && refusals_[late_refusals_.back()].high >= top) {
     const uint64_t goal = refusals_[late_refusals_.back()].high + 1;
     uint64_t ceiling = goal;
@@ -215,8 +215,8 @@ Answer MonotoneSolver::check_bounds() const {
   // This solver does not support lower bounds such as "add 1 only if the result is at least 5".
   // Give up if one could matter for an increment whose outcome is unknown.
   if (!can_ignore_lower_bounds_) return Answer::kNotApplicable;
-  // An increment may carry a maximum, as in "add 1, but do not exceed 10". The maximums do not
-  // matter if no jump in the counter's value goes above the lowest one.
+  // An increment may have an upper bound, as in "add 1, but do not exceed 10". We can ignore these
+  // bounds if the unanswered increments never have to raise the counter above the lowest bound.
   if (gaps_.empty() || gaps_.back().to <= upper_bound_min_) return Answer::kOk;
   // This algorithm can handle a limit such as "do not exceed 10" only if all increments with an
   // unknown outcome have the same limit.

@@ -79,8 +79,8 @@ bool MonotoneSolver::explain_baseless_refusal(const Refusal& refusal) {
 bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   why_.blame(refusal.index);
   why_.blame(completed_op(p).index);
-  // Claim a direct contradiction only if the counter was never below the increment's minimum
-  // (refusal.low). Below that minimum, the server would have been right to refuse the increment.
+  // An increment can also be refused because the counter is too low (below refusal.low). So these
+  // two operations alone prove the violation only if the counter was never that low.
   why_.contradictory = initial_ >= refusal.low;
   why_.text = fmt::format(
       "Counter {}: {} was refused, so the value had passed {} by then; but {}, which is on the way "
@@ -96,9 +96,9 @@ bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
 void MonotoneSolver::explain_refusal_above_min(const Refusal& refusal, uint32_t too_low_op_count) {
   why_.blame(refusal.index);
   std::string proof;
-  // For the error message, find an earlier operation whose result shows that the server should have
-  // accepted the increment. The operations before position `too_low_op_count` left the counter too
-  // low.
+  // The server refused an increment as if the counter were too low. For the error message, find an
+  // operation that had already seen a high enough value. The first `too_low_op_count` operations
+  // had not.
   for (uint32_t p = too_low_op_count; p < completed_count_ && proof.empty(); ++p) {
     if (completed_op(p).ret >= refusal.invoke) continue;
     why_.blame(completed_op(p).index);

@@ -81,8 +81,8 @@ class MonotoneSolver {
   const Completed& completed_op(uint32_t p) const { return ops_.completed[keys_[p].slot]; }
   uint64_t pre(uint32_t p) const { return keys_[p].pre; }
   uint64_t post(uint32_t p) const { return height(completed_op(p).post); }
-  // Returns height(v), where v is the counter's value after the first `count` successful
-  // operations, or its initial value if `count` is 0.
+  // Returns the counter's value after the first `count` successful operations, converted to
+  // unsigned by height(). For 0 operations, this is the initial value.
   uint64_t height_after(uint32_t count) const { return count == 0 ? initial_ : post(count - 1); }
   std::string describe_op(uint32_t index) const { return describe((*ops_.history)[index]); }
   const char* direction() const { return is_falling_ ? "falls" : "grows"; }
@@ -133,21 +133,20 @@ class MonotoneSolver {
   // An increment can have an upper bound, as in "add 1, but do not exceed 10". These fields hold
   // the lowest and highest such bound among the increments in unanswered_.
   uint64_t upper_bound_min_ = kHeightMax;
-  // Both bounds are converted by height(), which makes a falling counter look like a rising one, so
-  // that the same code handles both.
+  // Like upper_bound_min_, this value is converted by height(), which makes a falling counter look
+  // like a rising one.
   uint64_t upper_bound_max_ = 0;
-  // True if the solver can ignore the lower bounds of the increments in unanswered_, because all of
-  // them always hold. For example, "the result must be at least 5" always holds if the counter
-  // starts at 5 and only grows.
+  // True if no unanswered increment can ever fail because of its lower bound. For example, "add 1
+  // if the result is at least 5" cannot fail if the counter starts at 5 and only grows.
   bool can_ignore_lower_bounds_ = true;
   std::vector<Gap> gaps_;
   std::vector<Refusal> refusals_;
   // The increments that were refused because the counter was already too high, as indexes into
   // refusals_. Sorted by Refusal::high.
   std::vector<uint32_t> late_refusals_;
-  // deadlines_[p] is the time by which the first p successful operations must have taken effect.
-  // The solver needs these times only to check refused increments, so the vector is empty if there
-  // are none.
+  // deadlines_[p] is the time by which the first p successful operations (see completed_op()) must
+  // have taken effect. It is used to check whether an increment was rightly refused, so it is empty
+  // if none was refused.
   std::vector<int64_t> deadlines_;
   std::vector<Stage> stages_;
   Filling filling_;

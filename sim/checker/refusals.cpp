@@ -10,7 +10,7 @@ namespace tally::sim::checker {
 
 // Returns the index of the first successful operation that left the counter at `h` or higher, or
 // completed_count_ if none did.
-// REQUIRES: `h` is a counter value that was converted to unsigned by calling height().
+// REQUIRES: `h` has been converted by height(), like the values that post() returns.
 uint32_t MonotoneSolver::first_at_or_above(uint64_t h) const {
   uint32_t low = 0;
   uint32_t high = completed_count_;
@@ -81,8 +81,9 @@ bool MonotoneSolver::compute_deadlines() {
   int64_t late_deadline = kTimeMax;
   uint32_t late_refusal = 0;
   size_t next = late_refusals_.size();
-  // Finds the first time that a client got a refusal because the counter was above `h`, and caps
-  // `deadline` at that time.
+  // An increment that was refused as "too high" proves that the counter had passed a certain value
+  // by then. This function finds the earliest such proof for the value `h`, and lowers `deadline`
+  // to its time.
   auto apply_refusals_above = [&](uint64_t h) {
     while (next > 0 && refusals_[late_refusals_[next - 1]].high >= h) {
       const Refusal& refusal = refusals_[late_refusals_[--next]];
@@ -102,8 +103,8 @@ bool MonotoneSolver::compute_deadlines() {
     // Suppose that operation `p` read 8 and returned at time 100. The counter only grows, so all
     // operations that saw less than 8 must have taken effect by time 100, too.
     deadline = std::min(deadline, completed_op(p).ret);
-    // A refused increment can also reveal the counter's value. Suppose that it shows the value 7 at
-    // time 100. The counter only grows, so all operations that saw less than 7 must have taken
+    // A refusal can set a deadline, too. If "add 1, but do not exceed 7" was refused at time 100,
+    // the counter had reached 7 by then. So all operations that saw less than 7 must have taken
     // effect by time 100.
     apply_refusals_above(height_after(p));
     deadlines_[p] = deadline;
@@ -127,8 +128,8 @@ Answer MonotoneSolver::resolve_refusal_timings() {
       if (!unanswered_.empty()) return Answer::kNotApplicable;
       const bool has_upper_limit = refusal.high != kHeightMax;
       if (!has_upper_limit) {
-        // The counter was high enough for this increment, and the increment has no upper limit. So
-        // the server had no reason to refuse it.
+        // The server may refuse an increment only if the result would be too low or too high. Here,
+        // it was not too low, and the client has set no upper limit. So the refusal was wrong.
         explain_refusal_above_min(refusal, too_low_op_count);
         return Answer::kViolation;
       }

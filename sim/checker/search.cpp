@@ -44,8 +44,8 @@
 namespace tally::sim::checker {
 namespace {
 
-// The search tries several orderings of the operations side by side. If every increment got an
-// answer, few orderings are possible. The search then starts with only this many, to save time.
+// How many orders of the operations the search follows side by side at first, if every increment
+// got an answer. Few orders are possible in that case, so a small number saves time.
 constexpr size_t kWidthMinAllAnswered = 2;
 // To stay fast, the checker first follows only the most promising orders of the operations, at most
 // this many. If they all fail, it tries every order.
@@ -136,9 +136,9 @@ class Search {
   // example, the search may try +2 and +3 together to explain why the counter rose by 5.
   uint64_t combination_cost(const State& state) const {
     constexpr uint64_t kPairsPerState = 256;
-    // The search checks each operation that may come next against each kind of unanswered
-    // increment. The product below is the number of these checks. We measure cost in visited
-    // states, and one state costs about as much as kPairsPerState checks. So divide by that.
+    // Each operation that may come next is checked against each kind of unanswered increment. The
+    // work limit counts visited states, so convert these checks to states: kPairsPerState checks
+    // take about as long as one state.
     return state.pending_count * space_.class_count() / kPairsPerState;
   }
 
@@ -263,7 +263,8 @@ class Search {
     while (!snapshots_.empty() && snapshots_.back().depth + distance > *depth) {
       drop_last_snapshot();
     }
-    // If no snapshots are left, go back to final_, the last state that is known to be correct.
+    // If the search has no saved position left to go back to, it returns to final_, the last
+    // position that is known to be correct.
     const bool to_final = snapshots_.empty();
     space_.copy(to_final ? final_ : snapshots_.back().layer, layer_);
     *depth = to_final ? final_depth_ : snapshots_.back().depth;
@@ -272,8 +273,8 @@ class Search {
 
   // Advances the search by one step. Returns false if the work limit is reached.
   // - `width`: how many of the resulting states the caller will keep.
-  // - `always_combine`: trying combinations of timed-out increments is slow, so it is only a last
-  //   resort unless this is true.
+  // - `always_combine`: whether to try applying several unanswered increments at once. That is
+  //   slow, so if this is false, the search does it only as a last resort.
   bool expand_beam(size_t width, bool always_combine) {
     next_layer_.clear();
     for (size_t s = 0; s < layer_.states.size(); ++s) {
@@ -305,9 +306,9 @@ class Search {
     return true;
   }
 
-  // Returns the cutoff score for being among the best `width` states. A state's score is the number
-  // of unanswered increments that it has used (lower is better). For example, with scores 0, 3, 5
-  // and a `width` of 2, the cutoff is 3. Returns UINT32_MAX if there are too few states.
+  // The search keeps only the `width` states that have used the fewest unanswered increments.
+  // Returns the highest count among these states: for the counts 0, 3, 5 and a `width` of 2, it
+  // returns 3. Returns UINT32_MAX if there are fewer than `width` states.
   uint32_t used_count_cutoff(const Layer& layer, size_t width) {
     if (layer.states.size() < width) return ~uint32_t{0};
     used_ambiguous_counts_.clear();

@@ -144,11 +144,11 @@ void StateSpace::enable_ready_ops() {
   }
 }
 
-// Marks these operations as done, and returns true if there were any:
-// - reads that returned the counter's current value
-// - rejected increments that would be out of bounds at the current value
-// Also updates scratch_candidates_. Call this function until it returns false before using that
-// list.
+// Marks as done every read that returned the counter's current value, and every rejected increment
+// that would be out of bounds at this value. Returns true if there was any.
+//
+// Call this function until it returns false. Then scratch_candidates_ lists the increments that may
+// come next.
 bool StateSpace::apply_read_only_ops() {
   if (scratch_candidates_.size() < scratch_pending_.size()) {
     scratch_candidates_.resize(2 * scratch_pending_.size());
@@ -190,8 +190,9 @@ void StateSpace::apply_increment(uint32_t p) {
   push_trail_op(ops_[p].index);
 }
 
-// Returns true if `state` and scratch_ have made the same progress: they have the same counter
-// value, and the same operations left to process. Unanswered increments are not compared.
+// Returns true if `state` has got exactly as far as the state under construction (scratch_): both
+// have the same counter value, and the same answered operations left to do. They may have used
+// different unanswered increments.
 bool StateSpace::has_same_progress(const Layer& layer, const State& state) const {
   // Compare the lists of pending operations last, because that is slow. Any difference in the cheap
   // fields already proves that the states differ.
@@ -201,12 +202,13 @@ bool StateSpace::has_same_progress(const Layer& layer, const State& state) const
                     layer.pending.begin() + static_cast<ptrdiff_t>(state.pending_begin));
 }
 
-// Returns true if no count in `used` is greater than the corresponding count in scratch_used_. Both
-// arrays count the timed-out increments that a search state has applied.
+// Returns true if the state under construction has used up all the unanswered increments that an
+// older state has used, and perhaps more. `used` has the older state's counts, one for each kind of
+// increment.
 bool StateSpace::uses_subset_of_scratch(const uint32_t* used) const {
   for (size_t c = 0; c < classes_.size(); ++c) {
-    // The new state (scratch_used_) is not redundant if it has more of these increments left to use
-    // than the old state (`used`).
+    // If the older state has used more increments of kind `c`, the new state still has one that the
+    // older state lacks. So the older state cannot replace the new one.
     if (used[c] > scratch_used_[c]) return false;
   }
   return true;
@@ -338,8 +340,8 @@ void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
   trail_begin_ = static_cast<uint32_t>(trail_ops_.size());
 }
 
-// Returns true if the search may try an unanswered increment of kind `c` next, when it is in state
-// `s` and the counter equals `value`.
+// Returns true if, in state `s`, an unanswered increment from classes_[c] can take effect next.
+// `value` is the counter's value just before this increment.
 bool StateSpace::can_apply_ambiguous(const Layer& layer, size_t s, size_t c, int64_t value) const {
   const AmbiguousClass& cls = classes_[c];
   const uint32_t used = layer.used[s * classes_.size() + c];
@@ -384,9 +386,9 @@ void StateSpace::expand_completed(const Layer& layer, size_t s, Layer& next) {
   const State& state = layer.states[s];
   const uint32_t* pending = layer.pending.data() + state.pending_begin;
   const uint32_t* candidates = layer.candidates.data() + state.candidate_begin;
-  // If two increments could come next and both returned the same value, the search tries only the
-  // one that was answered first. That is enough: in any valid order that begins with the other one,
-  // the two could be swapped.
+  // Suppose that two increments could come next, and both returned 8. It is enough to try the one
+  // whose answer arrived earlier. Any valid order that begins with the other one stays valid if the
+  // two are swapped.
   best_.clear();
   for (uint32_t c = 0; c < state.candidate_count; ++c) {
     const uint32_t i = candidates[c];
@@ -507,10 +509,9 @@ void StateSpace::add_combinations(Layer& layer, size_t s, size_t i, Layer& next)
   }
 }
 
-// Suppose that the counter is 3, but a read or a successful increment saw 5. The caller has found
-// timed-out increments that add the missing 2, and passes them in `batch`. This function applies
-// them, then applies the operation that saw 5, and saves the new state. That operation is number
-// `i` among those that may come next.
+// Suppose that the counter is 3 in state `s`, but its pending operation number `i` saw 5. `batch`
+// holds unanswered increments that add the missing 2. This function applies them, then applies the
+// operation, and saves the result as a new state.
 void StateSpace::apply_batch_and_op(Layer& layer, size_t s, size_t i, const Batch& batch,
                                     Layer& next) {
   const uint32_t parent = layer.states[s].trail;
@@ -542,8 +543,8 @@ void StateSpace::keep_best_states(Layer& layer, size_t width) {
                    [&](uint32_t a, uint32_t b) {
                      const State& x = layer.states[a];
                      const State& y = layer.states[b];
-                     // Prefer the state that has used up fewer timed-out increments, because it has
-                     // more left to explain later results.
+                     // Prefer the state that has applied fewer unanswered increments. The remaining
+                     // ones may be needed to explain later changes of the counter.
                      if (x.used_ambiguous_count != y.used_ambiguous_count) {
                        return x.used_ambiguous_count < y.used_ambiguous_count;
                      }

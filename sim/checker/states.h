@@ -94,10 +94,10 @@ struct State {
   // The earliest return time among the operations that still have to be executed. An operation that
   // started after this time cannot come next.
   int64_t earliest_return = 0;
-  // The sum of the finish times (scaled down) of the successful increments that this state has
-  // applied. The search prefers states with a low sum, because they have applied the oldest
-  // increments first. Putting off an old increment is bad, because many later operations have to
-  // wait for it.
+  // The sum of the return times of the successful increments that were applied so far, scaled down
+  // so that it cannot overflow. The search prefers a low sum, which means that the oldest
+  // increments were applied first. An old increment should not be put off, because many later
+  // operations have to wait for it.
   uint64_t return_time_sum = 0;
   // The search looks at the operations in order of start time. This is the index of the first one
   // that it has not considered yet.
@@ -123,12 +123,11 @@ struct Layer {
   // StateSpace::ops(). This vector stores all these lists back to back, to avoid one allocation per
   // state.
   std::vector<uint32_t> pending;
-  // The increments that each search state can try next. An increment is stored as a position in the
-  // state's list of pending operations. All states share this one vector, one list after another,
-  // because allocating a vector per state would be slow.
+  // For each state, the increments that it can apply next, as positions in its part of `pending`.
+  // Here too, the lists of all states are stored back to back.
   std::vector<uint32_t> candidates;
-  // How many unanswered increments of each kind have taken effect in each state. This is a table
-  // with one row per state, stored row by row.
+  // For each element of `states`, how many unanswered increments it has applied. Each state has one
+  // row of counts, with one count for each kind of increment, such as "add 10".
   std::vector<uint32_t> used;
   // A hash table for finding duplicates among `states`, once there are too many to compare one by
   // one. Each slot holds a position in `states` plus 1, or 0 if it is free.
@@ -175,8 +174,8 @@ class StateSpace {
     return state.next == ops_.size() && state.pending_count == 0;
   }
 
-  // Concurrent increments can take effect in any order. So for each successful increment that could
-  // come next, this function applies it to a copy of layer.states[s], and adds the copy to `next`.
+  // Tries each successful increment that could take effect next in the state layer.states[s]. For
+  // each of them, it adds the resulting state to `next`.
   void expand_completed(const Layer& layer, size_t s, Layer& next);
   // Adds to `layer` every state that can be reached from layer.states[s] by applying one timed-out
   // increment. Such an increment may have taken effect, although its client got no answer.
@@ -231,8 +230,8 @@ class StateSpace {
     // The batch begins with `first_count` identical increments from classes_[first_class].
     size_t first_class;
     uint32_t first_count;
-    // If the batch consists of two different increments, such as +1 and +5, this is the index of
-    // the second one in classes_. Otherwise, it is kNone.
+    // If the batch has two different increments, such as +1 and +5, this is the kind of the second
+    // one (an index into classes_). Otherwise, it is kNone.
     size_t second_class;
   };
 
@@ -260,8 +259,8 @@ class StateSpace {
   void add_combinations(Layer& layer, size_t s, size_t i, Layer& next);
   void apply_batch_and_op(Layer& layer, size_t s, size_t i, const Batch& batch, Layer& next);
 
-  // The search records the steps that it tries. It deletes no abandoned steps until the record has
-  // this many entries, because that would free little memory.
+  // The search keeps a record of its steps, and sometimes removes the dead ends from it. It does
+  // not bother while the record has fewer entries than this, because that would free little memory.
   static constexpr size_t kTrailThresholdMin = size_t{1} << 16;
 
   const int64_t initial_;

@@ -211,8 +211,8 @@ class Replay {
   std::vector<bool> seen_;
   std::vector<const std::string*> counters_;
   int64_t value_ = 0;
-  // The latest start time among this counter's operations that were checked so far. The maximum
-  // clock error is subtracted, because the clients' clocks may disagree.
+  // The latest time at which one of the operations checked so far may have started at the earliest:
+  // its recorded start, minus the maximum clock error. Only the current counter's operations count.
   Wide invoke_max_ = 0;
 };
 

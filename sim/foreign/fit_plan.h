@@ -16,10 +16,10 @@ void fit_params(const System& system, Params& params);
 // Returns the default parameters for a calm (fault-free) run. They depend on which system we are
 // testing, so pass the current run's parameters as `run`.
 Params calm_params_for(const Params& run);
-// Makes `plan` usable for testing `system`, such as a Raft implementation other than ours:
+// Makes `plan` usable for `system`, such as another Raft library or Tally with several groups:
 // - Removes the faults that `system` does not allow.
-// - If a fault starts on an event that only our implementation has, makes it start on a common
-//   event, such as an election.
+// - Some faults wait for an event that only Tally reports. They now wait for an event that every
+//   Raft has, such as an election.
 void fit_plan(const System& system, std::vector<Fault>& plan);
 
 }  // namespace tally::sim

@@ -153,9 +153,8 @@ bool has_empty_other_side(const Fault& fault, const std::set<int64_t>& nodes,
                           const Params& params) {
   const FaultKind kind = fault.kind();
   const FaultScope scope = traits_of(kind).scope;
-  // A network fault, such as a partition, has two sides: the nodes in `target` and the nodes in
-  // `peer`. For most kinds of network faults, an empty `peer` means "all other nodes". Check
-  // whether this fault is of such a kind.
+  // True if an empty `peer` list means "all nodes except the targets" for this kind of fault. This
+  // is so for most network faults, such as partitions.
   const bool peer_defaults_to_rest = (scope == FaultScope::kCut || scope == FaultScope::kLink) &&
                                      has_field(kind, "peer") && kind != BRIDGE;
   return peer_defaults_to_rest && fault.peer_size() == 0 && !fault.clients() &&

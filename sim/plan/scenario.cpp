@@ -340,9 +340,9 @@ std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
                              ScenarioPart* culprit) {
   Scenario plain = scenario;
   plain.clear_varied();
-  // Before we randomize the scenario, make sure that it has no errors, both without and with the
-  // user's --set options. An option could hide an invalid value in the file, and vary() would then
-  // compute with that value.
+  // Check the scenario for errors twice: as it is in the file, and with the user's --set options.
+  // vary() computes with the values in the file, so these must be valid even if an option overrides
+  // them.
   std::string error = make_run_spec(plain, seed, {}, spec, culprit);
   if (error.empty()) error = make_run_spec(plain, seed, assignments, spec, culprit);
   if (!error.empty()) return error;
@@ -377,8 +377,8 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   // - The user named no scenario. Then one seed in four gives a variation.
   if (varies_all || (bytes == swarm_scenario().SerializeAsString() && is_variation(seed))) {
     const Scenario variation = draw_variation(seed);
-    // Use this scenario only if it works with the user's options and we are testing a single Tally
-    // group. Otherwise, generate a fully random run below.
+    // Variations are made for a single group of Tally's own nodes, and must fit the user's options.
+    // In any other case, generate a fully random run below.
     if (make_run_spec(variation, seed, assignments, spec).empty() &&
         make_system(spec.params) == nullptr) {
       spec.variation_of = variation.name();

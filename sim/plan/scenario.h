@@ -21,8 +21,7 @@ struct ScenarioPart {
   // If the error is in a list, this is the index of the wrong element, counted from 0. For example,
   // `field` "fault" with `index` 2 means the third fault. -1 if the error is not in a list.
   int index = -1;
-  // The nested field that contains the error. For example, if a fault's start time is wrong,
-  // `field` is "fault" and `path` is "trigger.at_ms".
+  // Where the error is within `field`, such as "trigger.at_ms" for a fault with a wrong start time.
   std::string path;
 };
 

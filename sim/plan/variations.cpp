@@ -157,9 +157,9 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
   // How long the random faults go on.
   const int64_t faults_duration_ms = election_ms * drawer.between(Aspect::kFaultsDuration, 5, 40);
   const int64_t interval_ms = election_ms * drawer.between(Aspect::kInterval, 1, 6);
-  // Limit the average time between faults, so that even a short run gets several faults and the
-  // first one comes early. A gap is at most twice the average, so the first fault comes in the
-  // first half of `faults_duration_ms`.
+  // Limit the average time between faults to a quarter of the time in which faults happen. So even
+  // a short run gets several faults. A gap is at most twice the average, so the first fault comes
+  // in the first half of that time.
   faults.set_interval_ms(std::min(interval_ms, faults_duration_ms / 4));
   faults.set_length_ms_max(election_ms * drawer.between(Aspect::kLength, 1, 6));
   faults.set_calm_start_ms(faults_start_ms);

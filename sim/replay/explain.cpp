@@ -87,8 +87,7 @@ const Story::NodeState* commit_of_entry(const RunResult& result, const Story& st
   // These two checks detect wrong answers to clients, such as a read that missed a committed log
   // entry.
   const bool is_wrong_answer = oracle == "witness" || oracle == "reads";
-  // Knowing when a log entry was committed helps to explain a wrong answer to a client. Other
-  // violations do not need it.
+  // The time of an entry's commit matters only if a client has got a wrong answer.
   if (!is_wrong_answer) return nullptr;
   const std::vector<Story::NodeState>& states = story.node_states();
   const auto commit =

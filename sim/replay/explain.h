@@ -33,8 +33,8 @@ struct Outline {
   // To explain a violation, we collect all trace lines that led to it, and then shorten the list.
   // This is the number of lines before shortening, or 0 if there was no violation.
   size_t causal_line_count = 0;
-  // The number of trace lines that led to the failure, counted from the first injected fault. A few
-  // important earlier lines, such as the last election, count too. 0 if the run did not fail.
+  // How many of the lines that led to the failure are worth showing: all lines from the first fault
+  // on, and a few important earlier ones, such as the last election. 0 if the run did not fail.
   size_t relevant_count = 0;
 };
 

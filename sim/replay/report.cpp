@@ -10,7 +10,7 @@
 //   first, last        the events that the page contains: see kEventCountMax
 //   nodes, clients     how many there are
 //   patterns           the patterns of all texts. Below, TEXT stands for a text in the short form
-//                      that the class Texts writes.
+//                      that the class TextCompressor writes.
 //   messages           [event, at, how long it took, from, to, type, fate, TEXT]: see
 //                      Story::Message
 //   states             [event, at, host, power, role, term, voted for, leader, last index,

@@ -60,10 +60,9 @@ constexpr size_t kManyOperations = 8;
 // lower_indexes(), one of the steps that simplify a failing run, needs many simulations. It is too
 // slow for runs with more operations than this.
 constexpr size_t kLowerIndexesOperationsMax = 64;
-// While we simplify a failing run, a link picks a new random delay at this interval rather than for
-// each message. Removing one message then does not change the delays of the others.
-//
-// Keep this far below any timeout, or the retry of a slow message could be just as slow.
+// While we simplify a failing run, all messages on a link get the same delay for this many
+// milliseconds. If each message drew its own delay, removing one message would change the delays of
+// all later ones. Keep this far below any timeout, so that a retry gets a new delay.
 constexpr int64_t kSteadyMs = 1;
 constexpr int kSteadyTriesMax = 3;
 // A run has a schedule of times, such as "crash at 100 ms, restart at 300 ms". Tidying up this
@@ -628,9 +627,9 @@ class Shrinker {
     }
   }
 
-  // Removes unneeded operations before `position`, and returns true if it removed any. The request
-  // at `position` refers to a log entry by its number, `index`. Removing earlier operations moves
-  // that entry to a lower number, so the function updates the request to match.
+  // Removes unneeded operations before the one at `position`, and returns true if it removed any.
+  // That operation mentions a log index, `index`. Fewer earlier commands mean fewer log entries, so
+  // the function lowers this index to match.
   bool reduce_operations_before(size_t position, const NumberInText& index) {
     const auto middle = best_.operations.begin() + static_cast<ptrdiff_t>(position);
     std::vector<ClientOperation> earlier(best_.operations.begin(), middle);
@@ -655,8 +654,8 @@ class Shrinker {
     return best_.operations.size() > kShortOperationsMax || best_.plan.size() > kShortFaultsMax;
   }
 
-  // Tries to reproduce the bug in a short run, by replaying only the last part of the failing run
-  // with random changes. Gives up after about `event_count` simulated events.
+  // Tries to reproduce the bug with short runs that resemble the end of the failing run. Gives up
+  // after about `event_count` simulated events.
   void try_ending_variants(int64_t event_count) {
     // This function tries many runs. Skip it if the failure is a hang, because each run that hangs
     // takes a long time to simulate.
@@ -900,9 +899,8 @@ class Shrinker {
   // Tries to shorten the run and its description.
   void shorten_run() {
     step_ = "healed nodes";
-    // `healed` lists the nodes that are restarted and reconnected at the end of the run. By
-    // default, they are chosen from the seed. If the bug still appears with the default list, the
-    // scenario file can leave the list out.
+    // The simulator restarts and reconnects some nodes at the end of the run. Try its default
+    // choice of these nodes, so that the scenario file need not list them.
     accept_change([](RunSpec& spec) { spec.healed = draw_healed(spec.seed, spec.params); });
     step_ = "duration";
     // Make the run end earlier.

@@ -105,8 +105,8 @@ std::vector<int64_t> rounder_values(int64_t value, int64_t unit) {
     const bool nearer_above = value - below > grain / 2;
     for (const int64_t rounded :
          {nearer_above ? below + grain : below, nearer_above ? below : below + grain}) {
-      // Accept `rounded` only if it is close to `value`. For example, turning 3 ms into 1000 ms
-      // would change the run too much.
+      // Do not round so far that the run changes too much, as it would from 3 ms to 1000 ms. The
+      // value may at most double, or move by 20 units if it is small.
       const int64_t distance_max = std::max(value, unit * 20);
       if (rounded > 0 && std::max(rounded, value) - std::min(rounded, value) <= distance_max) {
         values.push_back(rounded);

@@ -86,9 +86,9 @@ std::vector<uint32_t> Directories::stranded_hosts(
   // The nodes that know all current voters. An outdated node can get the new member list from one
   // of them.
   std::vector<const TallyHost*> informed;
-  // A voter that missed a membership change does not know the new members, and refuses their
-  // connections. So it may never catch up. `behind` collects such voters. Non-voters are left out,
-  // because a node that is still joining accepts even unknown members.
+  // The voters that have missed a membership change. They refuse connections from the new members,
+  // so they may never catch up. (Non-voters are left out, because a node that is still joining
+  // accepts unknown members.)
   std::vector<const TallyHost*> behind;
   for (const TallyHost* host : running) {
     const bool knows_all = std::ranges::all_of(running, [&](const TallyHost* peer) {

@@ -3,7 +3,7 @@
 // network between the client and the node. Each client has at most one unfinished read. If a read
 // gets no answer, the client forgets it when the next read begins.
 //
-// The clients choose at random how they read (see Manner). The workload judges the answers to all
+// The clients choose at random how they read (see ReadKind). The workload judges the answers to all
 // linearizable reads. In addition, this class checks the log index of every answer:
 //
 // - Answers are up to date: An answer includes everything that any node had committed when the read

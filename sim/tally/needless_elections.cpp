@@ -267,8 +267,9 @@ void NeedlessElections::track_disk_writes(const TallyHost& host, ObservedNode& n
 // had a good reason, such as a full disk. `node` is its state from just before.
 void NeedlessElections::check_step_down(const TallyHost& host, const ObservedNode& node,
                                         Oracles& oracles) const {
-  // Followers do not count towards a quorum while they repair a damaged log. We cannot see when a
-  // repair ends, so assume that it lasts the whole term.
+  // A follower with a damaged log does not count towards the leader's quorum. This oracle cannot
+  // tell when the leader learns that the repair is over, so it ignores that follower for the rest
+  // of the term.
   const bool has_quorum = has_quorum_contact(host, node, /*ignored=*/node.damaged_mask);
   // Losing contact with a quorum is a valid reason for a leader to step down.
   if (!has_quorum) return;

@@ -92,8 +92,8 @@ class NeedlessElections {
     // highest term is kept.
     NodeId pending_leader;
     Term pending_leader_term;
-    // True if the node has just received both a message from a leader and, after it, the news that
-    // this leader has died.
+    // True if the node was told that `pending_leader` has died, after that leader's message had
+    // arrived.
     bool is_pending_leader_gone = false;
     // The highest term in the messages that this node has just received, except for messages that
     // Raft requires it to ignore.

@@ -76,8 +76,9 @@ void TallyOracles::on_start(const TallyHost& host) {
   // stopped. It may have recovered more, because a write that was never synced can also survive a
   // crash.
   const DurableState before = std::move(observed.on_disk);
-  // The term and vote that the restarted node should have: normally the last ones it saved. If disk
-  // damage erased them, expect the values from before the damage, which a backup may have restored.
+  // The term and vote that the restarted node must still know: normally the last ones that it
+  // saved. If it has lost them before, use the values from before that loss, because the simulator
+  // may since have restored an old copy of the disk.
   const HardState& expected =
       observed.votes_lost ? observed.before_damage.hard_state : before.hard_state;
   // The restarted node must still know for whom it has voted, so that it does not vote twice in one
@@ -256,10 +257,7 @@ void TallyOracles::on_new_disk(const TallyHost& host) {
 const TallyOracles::ObservedNode& TallyOracles::observed_node_of(const Member& member) const {
   const ObservedNode& newest = nodes_[member.id.value() - 1];
   for (const ObservedNode& earlier : newest.earlier) {
-    // Find the node that `member`, an entry in the group's member list, refers to. A node that
-    // loses its disk is replaced by a new node with the same node id. So compare `directory_id`,
-    // the random id of a node's data directory. The group's original members may be listed with a
-    // `directory_id` of 0. Such an entry refers to the oldest node, which this loop visits first.
+    // A `directory_id` of 0 stands for the founding member, which is the first node in this loop.
     if (member.directory_id == 0 || member.directory_id == earlier.directory_id) return earlier;
   }
   return newest;
@@ -460,9 +458,9 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const ObservedNode&
   const Raft& raft = host.node().raft();
   Term claimed;
   if (reply.term < raft.term()) {
-    // Look up the acknowledged entry's term in `observed.terms`, which we copied from the node's
-    // log the last time it ran. Don't use the log itself, because a newer leader may have
-    // overwritten the entry since then.
+    // This acknowledgement is from an earlier term, so a newer leader may have overwritten the
+    // entry in the node's log by now. Take the entry's term from our copy of the log, made after
+    // the node's previous step.
     if (match <= observed.terms.size()) claimed = observed.terms[match - 1];
   } else if (reply.match_index <= raft.log().last_index()) {
     claimed = raft.log().term_at(reply.match_index);

@@ -18,9 +18,9 @@
 namespace tally::sim {
 namespace {
 
-// A huge increment for testing overflow: INT64_MAX rounded down to a multiple of 100. The
-// linearizability checker is slow, and may give up, unless each increment (1, 10, 100 and this one)
-// is a multiple of the one before.
+// A huge increment for testing overflow: INT64_MAX rounded down to a multiple of 100. The checker
+// of the clients' answers is fast only if each increment is a multiple of the next smaller one: 1,
+// 10, 100, and this one. Otherwise, the checker may give up.
 constexpr int64_t kHugeDelta = 9'223'372'036'854'775'800;
 
 // Each kind of random choice has its own constant. It is mixed into the random seed, so that the
@@ -34,9 +34,9 @@ enum Aspect : uint64_t {
   kBounded = 10,
   kNearsOverflow = 11,
 };
-// A dummy thread id. Our random number function takes the id of a simulated client thread, so that
-// each thread gets different numbers. We pass this id when we choose a counter's settings, such as
-// its bounds, which belong to no thread. It is higher than all real ids.
+// Every random choice of this workload needs the id of the client lane that it is for. A counter's
+// settings, such as its bounds, belong to no client, so they use this dummy id. It is higher than
+// all real ids.
 constexpr uint64_t kCounterSettingsLane = 1'000'000;
 
 Increment increment_of(const ClientOperation& operation) {

@@ -89,8 +89,8 @@ void LivenessPhase::heal_until_quorum() {
   // Nodes may disagree about who the members are. Check whether the undamaged nodes form a quorum
   // according to every node's member list.
   const bool quorum_in_all_lists = env_.oracles.is_quorum(undamaged);
-  // A candidate needs a quorum only of its own member list. So an election may succeed even if some
-  // other node's list has no quorum.
+  // A candidate needs a majority only of the members that it knows itself. So even if the test
+  // above fails, some node may be able to win an election.
   if (quorum_in_all_lists || can_elect_leader()) {
     // Some disk damage (a lost term and vote) can be repaired only if all other nodes are healthy.
     // `are_others_healthy` is true if they are.
@@ -319,9 +319,8 @@ bool LivenessPhase::exclude_stranded_hosts() {
         fmt::format("n{} cannot rejoin: it knows none of the running members", number + 1));
     std::erase(healed_, number);
   }
-  // A node that has lost its term and vote cannot be repaired unless all other voters help. But the
-  // loop above has found a node that will never be back. So we can no longer expect the repair:
-  // drop the damaged node from `healed_`, the nodes that must recover.
+  // A node that has lost its term and vote needs the help of all other voters to recover. One of
+  // them will never be back, so do not expect such a node to recover either.
   std::erase_if(healed_, [&](uint32_t number) {
     return env_.hosts[number]->has_node() && env_.hosts[number]->status().votes_lost;
   });

@@ -386,8 +386,9 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   // The last client in the list is the prober: it sends a test command at the end of a run, to find
   // out whether the nodes can still commit entries.
   const bool prober = number + 1 == clients_.size();
-  // The nodes reject the prober's request only after they have committed it. So even a rejection,
-  // such as "all sessions are in use", proves that they can commit. The prober tests nothing else.
+  // The final test command has one purpose: to prove that the nodes can commit. A rejection such as
+  // "all sessions are in use" proves this too, because the nodes decide it only when they apply the
+  // committed request.
   if (prober && response.outcome == Outcome::kRejected) probe_done_ = true;
   // Copy the session id first, because on_response() clears it if the session has expired.
   const SessionId session = client.client->session();
@@ -506,9 +507,9 @@ void SimClients::flush(uint32_t number) {
       if (number + 1 < clients_.size()) {
         schedule_next(number, done.operation_id);
       } else if (has_sessions_ || done.outcome == Outcome::kOk) {
-        // The test command was committed, so the cluster works. With a session, even an error
-        // proves this, because the client retries until its command is committed. Just opening a
-        // session would not prove it, because a broken leader might still drop all commands.
+        // The test command was committed, so the cluster works. (A client with a session retries
+        // until its command is committed, so any result counts.) Merely opening a session would
+        // prove too little, because a broken leader might still drop all commands.
         probe_done_ = true;
       } else if (!probe_done_) {
         // The test command did not get through, so try again with a new command. Do not resend the

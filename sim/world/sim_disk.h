@@ -131,12 +131,12 @@ class SimDiskHost {
   virtual ~SimDiskHost() = default;
   // Asks the host to call SimDisk::complete(op_id) after `delay` of virtual time.
   virtual void disk_schedule(uint64_t op_id, Duration delay) = 0;
-  // Returns 64 random bits. For a given host and seed, the same arguments always give the same
-  // bits.
+  // Returns 64 random bits for a decision of the simulated disk, such as how long a write takes.
+  // The same host, seed and arguments always give the same bits.
   // - `file_key`: a hash of the file's name, or 0 for the directory.
-  // - `ordinal`: the serial number of the disk call or directory change.
-  // - `aspect`: what is being chosen (a DiskAspect).
-  // - `key`: the number of the sector if the choice is about one, and otherwise 0.
+  // - `ordinal`: the serial number of the disk call, or of the change to the directory.
+  // - `aspect`: which property is being decided (a DiskAspect).
+  // - `key`: the sector that the decision is about, or 0.
   virtual uint64_t disk_draw(uint64_t file_key, uint64_t ordinal, uint64_t aspect,
                              uint64_t key) = 0;
   // Called just before and after each write or sync. The host can simulate a crash here by calling

@@ -42,8 +42,8 @@ void SimDisk::make_durable(File& file, uint64_t covered) {
 }
 
 // Decides at random which parts of the unsynced writes to `file` survive a crash or a failed sync.
-// A real disk, too, may store some parts and lose others. Writes are numbered in the order in which
-// they were made, and only those with a number below `covered` are affected.
+// A real disk, too, may store some parts and lose others. The function handles only the writes
+// whose serial number is below `covered`, and leaves later ones pending.
 void SimDisk::persist_random_sectors(File& file, uint64_t covered) {
   touched_sectors_.clear();
   size_t count = 0;
@@ -52,8 +52,8 @@ void SimDisk::persist_random_sectors(File& file, uint64_t covered) {
   for (; count < file.dirty.size() && file.dirty[count].ordinal < covered; ++count) {
     const Dirty& dirty = file.dirty[count];
     resized = resized || dirty.size_after != file.media.size();
-    // Protect this write from simulated corruption. It may end up as the file's last write, where a
-    // node cannot tell corruption from a crash.
+    // The simulator never corrupts data from newest_write_offset on, because a node cannot tell a
+    // corrupt last write from a crash. This write may turn out to be the last, so include it.
     file.newest_write_offset = std::min(file.newest_write_offset, dirty.offset);
     size_max = std::max(size_max, dirty.size_after);
     if (dirty.bytes == 0) continue;
@@ -311,8 +311,9 @@ void SimDisk::lose_range(std::string_view name, uint64_t offset, uint64_t bytes)
   const uint32_t slot = find(name);
   CHECK(slot != kNone && offset + bytes <= files_[slot].media.size());
   std::fill_n(files_[slot].media.data() + offset, bytes, '\0');
-  // The simulator must never corrupt a file's newest write, but after erasing data we no longer
-  // know which write that is. The value 0 protects the whole file until it is written again.
+  // The simulator corrupts only data before a file's newest write. After erasing data, we no longer
+  // know where that write begins. So assume that it begins at 0, which protects the whole file
+  // until it is written again.
   files_[slot].newest_write_offset = 0;
 }
 

@@ -106,8 +106,8 @@ void SimNetwork::record(NetworkAspect effect) {
 }
 
 bool SimNetwork::is_forced(NetworkAspect aspect) const {
-  // If a test demands that a message is corrupted, the message must be serialized (kCodec).
-  // Otherwise, there would be no bytes to corrupt.
+  // Only a serialized message has bytes that can be corrupted. So serializing (kCodec) is forced
+  // whenever corruption (kCorrupt) is.
   if (aspect == NetworkAspect::kCodec) aspect = NetworkAspect::kCorrupt;
   return (forced_mask_ >> static_cast<int>(aspect) & 1) != 0;
 }

@@ -155,9 +155,8 @@ class Verdicts(unittest.TestCase):
         for counter_number in range(20 if os.environ.get("TALLY_SANITIZE") else 60):
             for exit_code, history in histories.items():
                 operations = both_signs if counter_number % 2 else AMBIGUOUS
-                # Exit code 1 means that the checker found an error. Put errors into many
-                # arbitrarily chosen counters, to test that the report does not depend on which
-                # thread finds one first.
+                # The history for exit code 1 must contain an error. Put errors into many counters,
+                # to test that the report does not depend on which thread finds one first.
                 if exit_code == 1 and counter_number >= 17:
                     operations = STALE if counter_number % 3 else both_signs[:3]
                 if exit_code == 4 and counter_number % 5 == 3:

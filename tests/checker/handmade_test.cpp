@@ -239,8 +239,8 @@ TEST(CheckerHandMade, ManyRejectedIncrementsNeedOnlyOneShortSearch) {
   for (size_t i = 0; i < history.size(); ++i) history[i].client = i;
   const CheckResult result = check_history(history, {});
   EXPECT_EQ(result.verdict, Verdict::kOk) << result.reason;
-  // A single high counter value explains why all 200 increments were rejected for exceeding their
-  // limit. So the checker should need one short search, not 200.
+  // All 200 rejections are correct if the counter was so high that each increment would have
+  // exceeded the limit. The checker should find this with one short search, not with 200.
   EXPECT_LT(result.states_visited, 1000u);
 }
 
@@ -260,9 +260,9 @@ TEST(CheckerHandMade, AViolationBlamesTheContradictingOperations) {
   const History forced = parse_history("+3->3 [0,1]; rej+1<=5>=3 [5,6]; +2->5 [8,9]");
   const CheckResult late = check_history(forced, {});
   EXPECT_EQ(late.verdict, Verdict::kViolation);
-  // The checker blames only one operation (the culprit): the rejected "add 1, up to at most 5".
-  // Someone who sees only that operation cannot tell that it is wrong, because the counter might
-  // have been 5 already. So the report must not claim that the culprit alone proves the bug.
+  // The checker blames only the rejected increment. That operation alone proves nothing: it would
+  // be correct if the counter had already been at its limit of 5. So the report must not call it a
+  // contradiction.
   EXPECT_FALSE(late.culprits_contradict) << late.reason;
   // The four increments before the get leave the counter at 11, but the get returns 4. So the
   // checker must blame the get.

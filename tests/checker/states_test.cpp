@@ -126,8 +126,8 @@ size_t several_lead_up(int64_t last_invoke) {
 
 TEST(CheckerDirectedSteps, EqualUnansweredIncrementsAreAppliedInOneStep) {
   EXPECT_EQ(several_lead_up(0), 1u);
-  // A client saw the effect of an increment by time 10. That is possible (1) if the increment
-  // started at time 10, but impossible (0) if it started at time 11.
+  // An increment can explain a value that a client saw at time 10 only if it was sent by then. So
+  // the search finds one new state if it was sent at time 10, and none if it was sent at time 11.
   EXPECT_EQ(several_lead_up(10), 1u);
   EXPECT_EQ(several_lead_up(11), 0u);
 }

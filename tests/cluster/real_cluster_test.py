@@ -1110,8 +1110,8 @@ def test_a_damaged_or_foreign_node_file_prevents_startup():
         # show both.
         ids = [re.search(r"directory_id: (\d+)", file.read_text())[1]
                for file in (whole / "NODE", data / "NODE")]
-        # Stop the peers, so that the node fails with the error that we want to test ("files of two
-        # directories were mixed"), and not because a peer rejects it.
+        # Stop the other nodes. They would refuse this node because of its wrong directory id,
+        # before it could report the error that we want to test.
         others = [each for each in cluster.ids if each != node]
         for each in others:
             cluster.kill(each)
@@ -1227,8 +1227,8 @@ def test_an_outdated_directory_is_noticed_and_repaired():
 
 
 def test_an_outdated_directory_is_noticed_after_a_peer_crash():
-    # Each node remembers how long its peers' logs are, so that it can warn a peer that was restored
-    # from an old backup. This test checks that the node still remembers after a crash.
+    # A node that was restored from an old backup learns this from its peers, which remember how
+    # long its log used to be. This test checks that a peer still remembers it after a crash.
     with Cluster(BIN, flags=FAST) as cluster:
         cluster.wait_leader()
         cluster.wait_equal()
@@ -1248,8 +1248,8 @@ def test_an_outdated_directory_is_noticed_after_a_peer_crash():
         # entries.
         shutil.rmtree(cluster.data(3))
         shutil.copytree(cluster.home / "copy", cluster.data(3))
-        # Restart node 2, which has saved how long node 3's log was. Node 1 stays down, so only node
-        # 2 can tell node 3 that entries are missing.
+        # Only node 2 can tell node 3 that its log used to be longer, because node 1 stays down.
+        # Node 2 must have saved this knowledge before its crash.
         cluster.start(2)
         wait_for(lambda: cluster.status()[1]["role"] in ("follower", "candidate"), "node 2 runs")
         cluster.start(3)

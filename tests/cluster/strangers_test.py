@@ -233,9 +233,8 @@ def test_attackers_cannot_take_sessions_reserved_for_nodes():
 
         said = [count(node) for node in cluster.ids]
         expect(said == [b":1\r\n", b":2\r\n", b":3\r\n"], f"{said}")
-        # A node needs a session of its own to serve Redis clients. Restart the leader, so that it
-        # has to open a new one. This must work even though attackers have used up the ordinary
-        # sessions.
+        # Attackers have used up all sessions that clients may open, but some are reserved for the
+        # nodes. Restart the leader, so that it needs a new session to serve Redis clients.
         cluster.kill(leader)
         cluster.start(leader)
         cluster.wait_leader()

@@ -145,11 +145,12 @@ TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
 TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
-  // A follower reports "unknown" if the leader had no room for the key. The network may have
-  // duplicated the forwarded request, and the leader may execute the copy.
+  // The leader has refused the forwarded request, because it cannot store more idempotency keys.
+  // The follower reports the outcome as "unknown", because the network may have duplicated the
+  // request, and the leader might execute the copy.
   answer(take_send(), Outcome::kUnknown, Reason::kKeysFull, 7);
-  // The answer has a log index (7), so it comes from the leader, and is not the guess of an
-  // outdated follower. So the client must stop retrying, and return the error to its caller.
+  // Only the leader puts a log index (here 7) into such an answer, so it is not the guess of an
+  // outdated follower. The client must stop retrying, and return the error to its caller.
   expect_done(1, Outcome::kUnknown, Reason::kKeysFull);
 }
 

@@ -471,8 +471,8 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   // voters again.
   ASSERT_EQ(next.change_members(3, members_of({3, 4, 5})), "");
   next.run(500ms);
-  // Node 5 would refuse invalid membership changes. So this check also proves that the log entries
-  // from form_new_group() are valid.
+  // Node 5 checks each membership change that it gets from the leader. If it ends up with the right
+  // members, it must have accepted the entries that form_new_group() wrote.
   EXPECT_EQ(next.raft(5).members(), Members(members_of({3, 4, 5})));
   // Check that replication works again: the leader, node 3, must have copied its whole log to the
   // new node 5.

@@ -190,8 +190,8 @@ class NodeTest : public ::testing::Test {
     receive(leader, heartbeat);
     sync_all();
     node_->wake();
-    // A follower always sends a new leader a ReadIndexRequest, to learn how far the log is
-    // committed. Refuse this request, so that it is not still pending when the test begins.
+    // The follower may now send a ReadIndexRequest, to make sure that it is up to date. Play the
+    // leader and refuse this request, so that it is not still pending when the test begins.
     const auto* question = last_to<ClientRequest>(leader);
     if (question != nullptr && std::holds_alternative<ReadIndexRequest>(question->operation)) {
       receive(leader, ClientResponse{.request_id = question->request_id,
@@ -655,7 +655,7 @@ TEST_F(NodeTest, AnIdleLogIsSealedWithOneEmptyWrite) {
     pass(config_.raft.heartbeat_interval);
     keep_leading();
     if (storage_.in_flight_) sync();
-    // After ten heartbeat intervals without new entries, the node must make exactly one more write.
+    // An idle node must write one empty batch, after ten heartbeat intervals without new entries.
     EXPECT_EQ(count(), i < 9 ? 1u : 2u) << i;
   }
   // The extra write has no content. It only proves to crash recovery that the previous write was

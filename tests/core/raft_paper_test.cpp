@@ -1035,8 +1035,9 @@ TEST_F(RaftPaper, ALeaseDoesNotReturnAfterAFailedTransfer) {
   // Drop the message that tells node 2 to take over, so that the leadership transfer fails.
   cluster.drop(1, 2);
   cluster.run(1100ms);
-  // Node 1 still leads, but must not trust its read lease. Its "take over" message might only be
-  // delayed, so node 2 could become leader and commit writes at any time.
+  // Node 1 has told node 2 to take over, and cannot know that this message was lost. So node 1
+  // still leads, but must assume that node 2 may commit writes at any time, and must not trust its
+  // lease.
   ASSERT_EQ(cluster.leader(), 1u);
   ASSERT_TRUE(cluster.propose(1, "a"));
   cluster.deliver_all();

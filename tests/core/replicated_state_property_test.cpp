@@ -25,7 +25,8 @@ struct Step {
   uint64_t key = 0;        // only for kAddOnce
   uint64_t origin = 0;     // only for kAddOnce
   // The arguments of a command that increments a counter (kAdd, kAddOnce) or closes a session
-  // (kClose). In a generated command, `request.session` is not an id: 0 means the newest session.
+  // (kClose). In a generated command, `request.session` counts backwards from the newest session,
+  // which is 0. The test replaces it with a real session id before it applies the command.
   SessionIncrement request;
 };
 
@@ -143,8 +144,9 @@ class Model {
       const bool was_question = each.second.done.result.reason == Reason::kNeverApplied;
       return each.second.origin == step.origin && was_question == step.request.asks;
     }));
-    // One client address must not fill the whole table. So it may take only about half of the
-    // available slots, and at most kOriginKeyCountMax. The special address 0 is exempt.
+    // A client address may store another idempotency key only while it holds fewer keys than there
+    // are free slots. So it gets about half of the room, and never more than kOriginKeyCountMax.
+    // The special address 0 is exempt.
     return step.origin == 0 ||
            held < std::min<uint64_t>(step.count_max - keys_.size(), kOriginKeyCountMax);
   }

@@ -339,8 +339,9 @@ TEST_F(ReplicatedStateTest, AnExpiredKeyCanBeUsedAgainInAFullTable) {
   // The table holds two idempotency keys. Lower its limit to one, so that it stays full even if the
   // expired key is deleted.
   const uint64_t key_count_max = 1;
-  // Reusing an expired idempotency key must succeed even when the key table is full. The node must
-  // not delete its only record of the key and then store nothing.
+  // Reusing an expired idempotency key must succeed even when the table of keys is full, because
+  // the new use takes the place of the old one. The node must not delete the old record and then
+  // refuse to store the new one.
   EXPECT_EQ(add_once({0, 1}, {.delta = 1}, 10, key_count_max), ok(3)) << "the limit is lower now";
 }
 

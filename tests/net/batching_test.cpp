@@ -53,8 +53,8 @@ TEST_F(BatchingTest, ReadingFromClientsPausesUntilTheBatchIsCommitted) {
   // While the leader commits a batch, it pauses reading from its clients, so that their requests
   // pile up into a larger batch. clients_paused_until() is the end of this pause.
   EXPECT_EQ(batching_.clients_paused_until(), kStart + microseconds(2000));
-  // The pause ends at 2000 microseconds. At 300 microseconds, the leader appends more entries
-  // without having heard from any client. This must not move the end of the pause.
+  // More entries are appended during the pause, without any input from clients. This must not make
+  // the pause longer.
   turn(microseconds(300), 115, 105, /*polled_clients=*/false);
   EXPECT_EQ(batching_.clients_paused_until(), kStart + microseconds(2000));
   EXPECT_FALSE(batching_.is_holding());
@@ -165,7 +165,7 @@ TEST_F(BatchingTest, HeldRequestsAreReleasedWhenLeadershipIsLost) {
 }
 
 TEST_F(BatchingTest, WaitingBecomesRareUntilItPaysOffAgain) {
-  // Simulate eight batches. After each, the leader waits for 10 new requests, but only 9 arrive.
+  // Waiting for more requests fails eight times in a row: the leader expects 10, but only 9 arrive.
   for (int i = 0; i < 8; ++i) {
     batch(10, 9);
     EXPECT_TRUE(waited_) << i;
@@ -177,8 +177,8 @@ TEST_F(BatchingTest, WaitingBecomesRareUntilItPaysOffAgain) {
     waited += waited_ ? 1 : 0;
   }
   EXPECT_EQ(waited, 10);
-  // The leader now waits for more requests only once in 64 batches. Simulate 64 batches in which
-  // waiting would pay off. The leader must notice, and wait every time again.
+  // From now on, all expected requests arrive. The leader tries waiting once in 64 batches, finds
+  // that it works again, and must then wait after every batch.
   for (int i = 0; i < 64; ++i) batch(10, 10);
   EXPECT_TRUE(waited_);
   batch(10, 10);

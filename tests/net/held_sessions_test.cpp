@@ -56,11 +56,11 @@ TEST_F(HeldSessionsTest, EndedSessionsAreForgottenEvenBelowTheLimit) {
     EXPECT_TRUE(open(origin));
     open_.clear();
   }
-  // Pretend that the very first session is open again. HeldSessions should have forgotten that
-  // session, so this must have no effect.
+  // HeldSessions should have forgotten the very first session by now. To find out, pretend that
+  // this session is open again.
   open_.insert(1);
-  // Address 1 must get all three sessions that its limit allows. If its old session were still
-  // remembered, it would get only two.
+  // The forgotten session must not count towards the limit of its address. So this address can
+  // still open three sessions, and not only two.
   for (int i = 0; i < 3; ++i) EXPECT_TRUE(open(1));
 }
 

@@ -451,7 +451,8 @@ TEST_F(RedisTest, AllClientsOfASharedRequestLearnThatItsOutcomeIsUnknown) {
   step();
   for (const int fd : crowd) EXPECT_EQ(heard(fd).substr(0, 9), "-UNKNOWN ");
   EXPECT_EQ(server_->counts().unknown, 30u);
-  // The clients must no longer be tied together: an answer to one must not reach the others.
+  // The clients have shared one request, which has timed out. Now each sends a request of its own,
+  // and must get only its own answer.
   requests_.clear();
   for (const int fd : crowd) {
     say(fd, "INCR a\r\n");

@@ -166,15 +166,17 @@ TEST(Capsule, AFailureIsGoneOnlyIfRunsMatchThroughTheFirstFault) {
   // Convert the saved run to the old file format, which has one hash per 64 events instead of one
   // per event.
   old.clear_marks();
-  // The old file format has too few hashes to prove that the replay injected the same fault. So the
-  // simulator must not report the bug as fixed.
+  // A replay is compared with the saved run by hashes of its events. The old format has too few of
+  // them to prove that the replay got as far as the fault. So the simulator must not report the bug
+  // as fixed.
   EXPECT_EQ(replay(old, result), ReplayOutcome::kDiverged);
-  // Find the first event after the fault that has a hash in the old file format.
+  // The old format stores a hash after every 64th event. Let the two runs agree up to the first
+  // hash after the fault.
   const uint64_t hash_after_fault = (first_fault / 64 + 1) * 64;
   old = parted_at(whole, hash_after_fault + 1);
   old.clear_marks();
-  // That hash still matches, which proves that the replay met the same fault as the saved run. The
-  // replay no longer fails, so the simulator must report the bug as fixed.
+  // Now the hashes prove that the replay went through the same fault as the saved run. It has
+  // passed nevertheless, so the simulator must report the bug as fixed.
   EXPECT_EQ(replay(old, result), ReplayOutcome::kGone);
 }
 

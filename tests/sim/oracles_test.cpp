@@ -509,8 +509,8 @@ TEST_F(OraclesTest, TheSameEntryCommittedByAllIsFine) {
 }
 
 TEST_F(OraclesTest, ACommitIndexPastTheEndOfTheLogIsReported) {
-  // The simulator must report a node that commits past the end of its log. To fake this, we never
-  // tell the simulator that the node has received entry 1.
+  // The oracle must report a node that commits past the end of its log. A real node cannot do that.
+  // So let it commit entry 1, but hide from the oracle that it has appended this entry.
   quorum_media(1, {entry(1, 1)});
   step(Actor(1).takes(2, 1, {entry(1, 1)}).hears(2, 1, 1, 1, 1));
   expect_fires("state machine safety", "committed beyond the log");
@@ -704,8 +704,8 @@ TEST_F(OraclesTest, ANodeMayRestartWithAForgottenVoteRightAfterARepair) {
   Actor actor(1);
   // The node loses its disk, and with it the record of its vote.
   start(actor.votes_for(2, 1).is_wiped());
-  // The node gets its lost log back from the leader, and restarts immediately. So the simulator
-  // sees only the restart, and not the repair before it. It must still raise no alarm.
+  // The node is repaired and restarts at once, before the oracle has seen the end of the repair.
+  // The oracle must not report this as a bug.
   start(actor.is_repaired_and_restarts());
   expect_silent();
   // The node may have voted in term 1 before it lost its disk. To be safe, it must refuse to vote

@@ -173,9 +173,8 @@ Params any_params() {
   const auto takes = [] { return *rc::gen::arbitrary<bool>(); };
   if (takes()) {
     *params.mutable_raft() = drawn.raft();
-    // The network, disk and workload settings in `drawn` were chosen to fit its election timeout.
-    // They might not work with the default timeout. So we copy them only if we have also copied the
-    // Raft settings.
+    // Use random network, disk and workload settings only together with the random Raft settings.
+    // They were chosen to fit that election timeout, and might not work with the default.
     if (takes()) *params.mutable_network() = drawn.network();
     if (takes()) *params.mutable_disk() = drawn.disk();
     if (takes()) *params.mutable_workload() = drawn.workload();

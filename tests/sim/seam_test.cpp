@@ -113,8 +113,8 @@ class HeldWorld final : public World {
     std::string error;
     disk_ = PosixDisk::open(loop_, directory_.path() + "/data", error);
     CHECK(disk_ != nullptr, "{}", error);
-    // Stop the disk from handing short syncs to a worker thread, because we want to test them on
-    // the event loop's thread.
+    // We want to test short syncs on the event loop's thread. hold_syncs() keeps them from going to
+    // a worker thread.
     disk_->hold_syncs();
   }
   Disk& disk() override { return *disk_; }

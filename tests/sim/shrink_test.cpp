@@ -353,8 +353,8 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   ASSERT_FALSE(durations_ms.empty());
   EXPECT_EQ(durations_ms.front(), spec.params.duration_ms());
   durations_ms.erase(durations_ms.begin());
-  // The short trial runs of shrink() last 15 election timeouts. Compute that length for the default
-  // timeout, because shrink() may switch to the default.
+  // shrink() tries short runs of 15 election timeouts. It may also reset the election timeout to
+  // its default, so compute the length of such a run, too.
   const int64_t default_short_ms = 15 * calm_params().raft().election_timeout_ms();
   // Long runs are slow, so shrink() must avoid them when a short run is enough to reproduce the
   // bug.
@@ -372,8 +372,8 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   add("put hosts h2 size=7");
   // "h2@21" means "the record h2, but only if it has version 21". Request 21 wrote that version.
   add("delete hosts h2@21");
-  // Use a fake simulator with an invented bug: a run fails if request number N writes "h2", and the
-  // last request is "delete hosts h2@M" with M <= N.
+  // Use a fake simulator with an invented bug. A run fails if it creates the record h2, and ends by
+  // deleting h2 with a version that is at most the number of the request that created it.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     bool fails = false;

@@ -99,8 +99,8 @@ TEST(Story, AShortenedExplanationKeepsTheLatestFaults) {
   World world(spec);
   RunResult result = world.run();
   ASSERT_TRUE(result.violation.has_value());
-  // Relabel the run's failure from "hang" to "durability". We want explain_text() to list causes,
-  // but for a hang it describes only the end of the run.
+  // Pretend that the run has failed for another reason than a hang. explain_text() lists the causes
+  // of a failure, but for a hang it would describe only the end of the run.
   result.violation->oracle = "durability";
   const std::string text = explain_text(spec, result, world.story(), 10);
   EXPECT_LE(std::count(text.begin(), text.end(), '\n'), 40) << text;
@@ -109,8 +109,8 @@ TEST(Story, AShortenedExplanationKeepsTheLatestFaults) {
   const std::string all = explain_text(spec, result, world.story(), 0);
   EXPECT_NE(all.find("fault 1: "), std::string::npos);
   const size_t line_count = outline_of(result, world.story(), 0).lines.size();
-  // Set the limit one line below the length of the explanation. The text must still be complete,
-  // because the one line over the limit is important, so explain_text() keeps it.
+  // Allow one line fewer than the explanation has. explain_text() would drop the oldest line, but
+  // it keeps a few important old lines, and this is one. So the text must still be complete.
   const std::string nearly_all = explain_text(spec, result, world.story(), line_count - 1);
   // The note "... N lines in between" stands for omitted lines, so it must not appear in a complete
   // text.

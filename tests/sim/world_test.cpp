@@ -241,8 +241,8 @@ TEST(Plan, LeavingOneFaultOutChangesNothingBeforeIt) {
     // until that fault begins. Each run records a hash every 64 events, so check that the early
     // hashes match.
     const int64_t end_ms = whole.sim_time.count() / 1'000'000;
-    // Estimate how many hashes were recorded before the fault. Then halve the estimate to be safe,
-    // because events are not evenly spread over time.
+    // Estimate how many of the run's hashes come before the fault, and so must match. Require only
+    // half as many, because events are not evenly spread over time.
     const auto expected =
         static_cast<size_t>(static_cast<int64_t>(whole.checkpoints.size()) * last_ms / end_ms / 2);
     EXPECT_GE(common_checkpoints(whole, less), expected) << "seed " << seed;
@@ -254,9 +254,9 @@ TEST(Plan, LeavingOneFaultOutChangesNothingBeforeIt) {
 
 // Making a run longer must add faults at its end, without changing the earlier ones.
 TEST(Plan, ALongerRunBeginsWithTheSameFaults) {
-  // We want a 20-second run to begin with the same faults as a 10-second run. But some faults wait
-  // for an event, with a timeout that depends on the run's length. They would differ between the
-  // two runs, so the settings below turn them off (aimed_percent=0).
+  // A 20-second run should begin with the same faults as a 10-second run. Faults that wait for an
+  // event are an exception, because their deadline depends on the length of the run. So turn them
+  // off (aimed_percent=0).
   const std::vector<std::string> open_end = {"faults.interval_ms=300", "faults.calm_end_ms=0",
                                              "faults.length_ms_max=10", "faults.aimed_percent=0"};
   std::vector<std::string> longer = open_end;
@@ -317,7 +317,8 @@ TEST(Plan, APlanOfOnlyTransfersHasItsLastOneReplacedByACrash) {
   EXPECT_EQ(spec.plan[0].kind(), TRANSFER);
   EXPECT_EQ(spec.plan[1].kind(), CRASH);
   expect_ok(run(spec));
-  // Remove the crash, to show why it is needed: a leadership transfer alone may have no effect.
+  // The crash was added because the run might otherwise test nothing. To show this, remove it, and
+  // keep only the leadership transfer.
   spec.plan.pop_back();
   int vacuous_count = 0;
   // A transfer to the current leader does nothing. We don't know which node leads, so try a

@@ -1169,8 +1169,8 @@ TEST(WalSnapshot, APieceOfAnotherSnapshotIsUnreadable) {
   ASSERT_TRUE(node.write_snapshot(mark(4), {"new"}));
   node.wal->read_piece(*node.wal->snapshot(), 0);
   node.world.run();
-  // The snapshot store is told about each finished disk write. Tag our write with a token that no
-  // snapshot uses, so that the store ignores it.
+  // This test writes to the disk itself, and the snapshot store gets the completion callback. The
+  // store ignores callbacks with this token, which it never uses for its own disk calls.
   constexpr DiskToken kUnusedToken = SnapshotStore::kFirstToken;
   // Simulate a faulty disk: overwrite the new snapshot's file with the old snapshot. The next read
   // must detect this.

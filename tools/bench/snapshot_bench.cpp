@@ -160,10 +160,11 @@ class Bench {
     for (uint64_t i = 0; i < kNames; ++i) increment(i);
   }
 
-  // Increments counters for at least `turn_ns` nanoseconds while `step` does background work.
-  // Returns the longest pause between two increments.
-  // `step` is called regularly, for example to write a snapshot. Its argument is false once
-  // `turn_ns` has passed. It returns true when its work is finished.
+  // Increments counters for at least `turn_ns` nanoseconds, and returns the longest pause between
+  // two increments.
+  //
+  // In between, it calls `step` to do background work, such as writing a snapshot. `step` gets
+  // false once the time is up, and must return true when it has finished.
   template <class Step>
   Gaps turn(int64_t turn_ns, Step step) {
     Gaps gaps;

@@ -359,8 +359,8 @@ std::string refused_nodes_text(const std::vector<NodeAnswer>& answers) {
     const uint64_t id = answer.id.value();
     for (const net::Status::Peer& peer : answer.message.status().peers()) {
       if (peer.refused_because().empty()) continue;
-      // Node `id` refuses connections from `peer`, so decide which of the two to blame. If `peer`
-      // is a working part of the group and node `id` is not, node `id` is probably misconfigured.
+      // Node `id` refuses connections from `peer`, so one of them is probably misconfigured. If
+      // `peer` works with the rest of the group and node `id` does not, blame node `id`.
       if (takes_part(peer.id()) && !takes_part(id)) {
         refused_by_outsider[id].push_back(peer.id());
       } else {

@@ -146,9 +146,9 @@ class Bench {
   const Bytes only_counter_;
   Loop loop_;
   std::deque<BenchClient> bench_clients_;
-  // Each benchmark client (a Load) has a fixed number of slots, and each slot holds one running
-  // operation. This queue lists the free slots of all clients, as pairs (client, slot index). Used
-  // only with --rate.
+  // Used only with --rate: the places in which a new operation can start. Each benchmark client has
+  // a fixed number of slots for running operations, so a place is a client and the index of a free
+  // slot.
   std::deque<std::pair<BenchClient*, size_t>> free_slot_queue_;
   Time began_at_;
   Time ends_at_;

@@ -224,9 +224,9 @@ void CounterWalk::on_removed(const Client::Done& done) {
     }
     return;
   }
-  // If another client has changed or deleted the counter since we read it, we get one of these two
-  // errors. That is no failure: just skip the counter. We can get kRecordsFull because subtracting
-  // from a deleted counter needs room for a new one.
+  // We remove a counter by subtracting the value that we have read. If another client has changed
+  // the counter since, this is refused, and we just skip it. If the counter was deleted,
+  // subtracting would create it anew, which can fail with kRecordsFull.
   const bool has_changed = done.reason == Reason::kRefused || done.reason == Reason::kRecordsFull;
   if (!has_changed && !failure_) failure_ = done;
 }

@@ -57,14 +57,14 @@ int64_t tolerated_failures(const MemberMap& members, const MemberMap& silent) {
   // Returns true if voter `id` will be up once the membership change is complete.
   const auto is_running = [&](uint64_t id) {
     if (!silent.contains(id)) return true;
-    // Only a newly joining node has a nonzero directory_id. The leader reports 0 for existing
-    // members.
+    // In `members`, only a node that is about to join has a nonzero directory_id, because the
+    // leader reports 0 for existing members. So a silent voter with such an id is being replaced.
     const bool is_replaced = members.at(id).directory_id() != 0;
     // The voter is down, but a new node will take over its id. tallyctl has already checked that
     // the new node is running.
     if (is_replaced) return true;
-    // A voter that moves to a new address counts as running, because tallyctl has already checked
-    // that it answers there.
+    // The voter does not answer at its old address. If the change gives it a new address, it counts
+    // as running, because tallyctl has already checked that it answers there.
     return members.at(id).address() != silent.at(id).address();
   };
   return std::count_if(voters.begin(), voters.end(), is_running) -
@@ -632,8 +632,9 @@ std::string MembersChanger::change_members_to(const MemberMap& target) {
           is_forbidden_ || (refused && monotonic_now() - refused_since > kRefusalRetryTimeout);
       if (is_final) return why;
     }
-    // If the status message (`why`) has changed, we have made progress. The exception is the wait
-    // for a node to catch up: its message can show the leader's log length, which may grow anyway.
+    // A new status message (`why`) normally means progress. While we wait for a node to catch up,
+    // it does not: the message can show the length of the leader's log, which may grow even if the
+    // node is stuck.
     const bool made_progress = !waits && why != progress;
     // Restart the timeout, because the command should give up only when it stops making progress.
     if (made_progress) until = monotonic_now() + timeout_of(flags_);

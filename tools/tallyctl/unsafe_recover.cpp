@@ -170,8 +170,9 @@ std::string Survivor::remove_others() {
   const Member self{.id = identity_.node_id,
                     .directory_id = identity_.directory_id,
                     .address = members_.find(identity_.node_id)->address};
-  // We must remove the other members from both the node file and the log. Once the log has changed,
-  // this command refuses to run again. So change the log last, in case we are interrupted.
+  // Remove the other members from the file NODE first, and from the log last. If we are interrupted
+  // in between, the operator can simply repeat the command. It refuses to run once the log has
+  // changed.
   std::string error = node_file_.become_sole_member(self, members_.all());
   if (!error.empty()) return error;
 

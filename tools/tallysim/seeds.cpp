@@ -48,8 +48,8 @@ std::string seeds_of_commit(std::string_view text, size_t plus, SeedRange& range
     return fmt::format(
         "--seeds {}: give ID+COUNT with a commit's 7 to 40 hexadecimal digits, or `commit`", text);
   }
-  // Hash the commit ID, so that each commit tests different seeds. The shifts shrink the hash to
-  // stay well below the largest allowed seed (kSeedMax). That leaves room for the seeds after it.
+  // Hash the commit ID, so that each commit tests different seeds. Use only 52 bits for the first
+  // seed, so that the whole range stays below the largest allowed seed (kSeedMax).
   range.first = (XXH3_64bits(id.data(), kIdDigits) >> 24) << 12;
   range.last = range.first + count - 1;
   return {};

@@ -373,8 +373,8 @@ class Sweep {
     const std::unique_ptr<sim::System> system = sim::make_system(spec.params);
     if (system == nullptr) return;
     std::erase_if(counts, [](const auto& count) { return count.second == 0; });
-    // Some simulated systems report no Raft events at all. A system that does report them will have
-    // at least one "committed" event.
+    // Find out whether the simulated system reports Raft events. If it does, we expect it to have
+    // reported at least one commit.
     const bool reports_events = counts.contains("committed");
     if (reports_events) {
       // Give each Raft event that never happened a count of 0, so that the summary lists it as
