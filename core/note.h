@@ -153,9 +153,9 @@ inline constexpr std::string_view kNoteNames[] = {
 };
 inline constexpr size_t kNoteCount = sizeof(kNoteNames) / sizeof(kNoteNames[0]);
 
-// Returns true if `kind` reports a message that points to an attack or a bug. A false alarm is
-// possible: a term far ahead of ours (impossible_term) can also mean that we missed thousands of
-// elections.
+// Returns true for the events that mean "I got a message that no honest node can have sent". They
+// point to an attack or a bug. A false alarm is possible: for example, impossible_term can also
+// mean that we have missed thousands of elections.
 constexpr bool is_impossible(NoteKind kind) { return kind >= NoteKind::impossible_term; }
 
 // An event that a node reports. The meaning of `peer`, `a` and `b` depends on the kind of the event

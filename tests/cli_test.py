@@ -720,8 +720,8 @@ class CliTest(unittest.TestCase):
         fine = self.write("fine.json",
                           Ran("sweep", "--seeds", "10..20", "--shard", "2/11", "--json").out)
         self.assertEqual(merge(fine).returncode, UNDECIDED)
-        # These result files share one seed, but ran it with different flags. So the merge must not
-        # reject the seed as a duplicate.
+        # One seed appears in two of these result files, but the sweeps had different flags. So the
+        # merge must not refuse the files. It must report the bug that one sweep has found.
         mixed = merge(*paths, fine)
         self.assertEqual(mixed.returncode, VIOLATION)
         twice = merge(*paths, paths[0])

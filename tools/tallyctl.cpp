@@ -227,9 +227,8 @@ int print_outcome(const ClusterFlags& flags, const CtlClient& client, const Clie
   const bool applied = done.outcome == Outcome::kOk;
   // True if the cluster does not know the key.
   const bool absent = done.reason == Reason::kNeverApplied;
-  // An unknown idempotency key proves that the increment was never applied only if tallyctl
-  // generated the key. The caller has then checked that it is too recent to have been forgotten. A
-  // key that the user chose may be of any age.
+  // The cluster may also have forgotten an old idempotency key. We can rule that out only for a key
+  // that tallyctl has generated, because the caller has checked the age of such a key.
   const bool never = absent && key.starts_with(kGeneratedKeyPrefix);
   const bool refused = done.reason == Reason::kRefused;
   const bool expired = done.reason == Reason::kExpired;

@@ -659,8 +659,8 @@ class Raft {
   // until distrusted_until_.
   NodeId distrusted_;
   Time distrusted_until_ = Time::min();
-  // The stamp of the leader's newest SnapshotRequest. This node repeats it in its reply after it
-  // has installed the snapshot.
+  // The heartbeat number and the send time of the leader's newest SnapshotRequest. The reply must
+  // repeat them, so we keep them until the snapshot is installed.
   RequestStamp snapshot_stamp_;
 
   // For candidates and pre-candidates: the nodes that have granted their vote. A candidate adds

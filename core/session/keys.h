@@ -79,8 +79,8 @@ class Keys {
   // client can still ask after sending too many commands.
   struct Quota {
     Origin origin;
-    // True for requests that only ask "was my command executed?". If the answer is no, the nodes
-    // store the key, so that they can refuse the command if it arrives late.
+    // True for the quota of questions such as "was my command executed?". A question can store an
+    // idempotency key too, so that the nodes refuse the command if it arrives late.
     bool is_outcome_lookup = false;
     auto operator<=>(const Quota&) const = default;
   };

@@ -35,8 +35,8 @@ struct StoredAnswer {
   // Copies the stored answer to `out` and marks it as a duplicate, so that a retried request does
   // not run again.
   //
-  // If the retry has a different `command`, `out` gets the error kOtherCommand instead. The
-  // commands are compared only if both requests contain one.
+  // If the retry has a different `command`, `out` gets the error kOtherCommand instead. This
+  // does not apply if either request was only a question about the outcome, which has no command.
   void answer_retry(std::string_view command, Answer& out) const;
 
   uint64_t hash() const;

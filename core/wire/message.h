@@ -145,10 +145,11 @@ enum class Outcome : uint8_t {
 
 // Says why a request failed. Whether the request was executed is reported separately, as an
 // Outcome. The comment on each value names its usual Outcome.
+//
+// A client can also get Outcome::kUnknown if a follower has forwarded its write. The network may
+// have duplicated the message, and the leader may have refused one copy but executed the other.
 enum class Reason : uint8_t {
-  // The outcomes below have exceptions. If a follower has forwarded a write, the client may get
-  // Outcome::kUnknown, because the leader may have executed a duplicate of the message.
-
+  // The request has not failed.
   kNone = 0,
   // The node is not the leader. ClientResponse::leader_hint names the leader, if it is known. The
   // client gets Outcome::kNotApplied.

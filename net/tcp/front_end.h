@@ -28,7 +28,7 @@ class FrontEnd {
   virtual Time deadline() const = 0;
   // Passes the waiting client requests to the node, and checks for timeouts. `now` is the current
   // time. A front end may combine the requests of several clients into one. Returns how many
-  // requests it has saved in this way.
+  // requests this has made unnecessary: 2 if it has turned three into one.
   virtual size_t submit(Time now) = 0;
   // Sends the node's new answers to the clients. Returns the number of connections that had
   // something to send.

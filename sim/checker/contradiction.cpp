@@ -113,8 +113,8 @@ class ContradictionFinder {
       ret_max = std::max(ret_max, op.ret);
       note_sign(op.is_increment(), op.post > op.pre);
     }
-    // Rejected increments, like reads, do not change the counter. So the reduced history needs
-    // only those that the caller wants to keep.
+    // A rejected increment does not change the counter, so leaving it out cannot affect any other
+    // answer. Copy only those that the caller wants to keep.
     for (const Rejected& op : ops_.rejected) {
       if (!is_kept(op.index)) continue;
       reduced_history_.rejected.push_back(op);

@@ -160,8 +160,8 @@ class ChainFiller {
   bool is_implied_by_next(uint32_t s) const {
     // The last stage has no next one, so it can never be skipped.
     if (s + 1 == stages_.size()) return false;
-    // "The counter must reach 8" implies "it must reach 5" only if no successful operation lies
-    // between the two stages.
+    // If a successful operation ran between the two stages, they are about different rises of the
+    // counter, and each needs its own check.
     if (stages_[s + 1].completed_op != stages_[s].completed_op) return false;
     // The next stage must not have more increments to choose from than this one. So no increment
     // may have been sent between their two deadlines.
@@ -243,9 +243,9 @@ class ChainFiller {
   // REQUIRES: all these solutions reach the same counter value.
   bool add_unless_dominated(uint32_t candidate, std::vector<uint32_t>& others,
                             uint64_t* comparison_count) {
-    // This loop removes elements while it runs, so its early return looks unsafe. But if one
-    // element is as good as `candidate`, then `candidate` beats no other element, because that
-    // first element would already have beaten it. So nothing was removed yet.
+    // The loop below may return while it is rearranging `others`. This is safe, because no solution
+    // in `others` is better than another. So if one of them is as good as `candidate`, then
+    // `candidate` cannot have displaced any.
     size_t kept = 0;
     for (uint32_t other : others) {
       ++*comparison_count;

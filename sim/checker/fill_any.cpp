@@ -485,8 +485,8 @@ class AnyFiller {
   bool extend(const Pass& pass, size_t size, uint64_t amount, size_t begin) {
     if (!budget_.spend()) return false;
     if (size == 1) {
-      // The last increment of the sum must be exactly `amount`, so one cheap lookup finds it. That
-      // is why it may be any unused increment, while the loop below tries only recent ones.
+      // Only one increment is missing, so it must add exactly `amount`. Looking it up is cheap, so
+      // consider all unused increments here. The slower loop below considers only recent ones.
       const size_t c = first_group_at_or_above(amount);
       if (c < delta_groups_.size() && c <= choice_.back().group_index &&
           delta_groups_[c].delta == amount && delta_groups_[c].left() > count_in_choice(c)) {

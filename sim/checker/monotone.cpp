@@ -135,9 +135,8 @@ bool MonotoneSolver::find_gaps() {
 void MonotoneSolver::add_refusal_stages(const Gap& gap, int64_t deadline, size_t* next_late) {
   // True if `gap` comes after the last successful operation.
   const bool at_end = gap.completed_op == completed_count_;
-  // Skip the refusals that only prove that the counter had reached `gap.to`, because the caller has
-  // already used their times to compute `deadline`. It has not done so for the rise after the last
-  // successful operation.
+  // The caller has already lowered `deadline` for each refusal that shows the counter at `gap.to`
+  // or higher, so skip these refusals. This does not apply after the last successful operation.
   while (!at_end && *next_late > 0 &&
          refusals_[late_refusals_[*next_late - 1]].high + 1 >= gap.to) {
     --*next_late;

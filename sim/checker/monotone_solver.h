@@ -17,10 +17,11 @@ inline constexpr uint64_t kHeightMax = ~uint64_t{0};
 
 // An increment that the server refused, because the new value would have been out of bounds.
 struct Refusal {
-  // The checker's guess at when the refused increment ran:
-  // - kAnyTime: at any time, because it would always have been refused.
-  // - kEarly: too early, while the counter was still too low for it.
-  // - kLate: too late, when the counter was already too high for it.
+  // An increment with bounds is refused if the counter is too low or too high. This says which of
+  // the two the checker assumes, for a counter that only grows:
+  // - kAnyTime: the increment would have been refused no matter when it ran.
+  // - kEarly: the increment ran while the counter was still too low.
+  // - kLate: it ran when the counter was already too high.
   enum class Timing : uint8_t { kAnyTime, kEarly, kLate };
   // The server accepts this increment only if the counter is currently between `low` and `high`,
   // inclusive. At any other value, the server refuses. Both limits are stored as unsigned numbers

@@ -116,7 +116,7 @@ class Search {
   // A saved position of the search. If the search gets stuck, it can go back to this position.
   struct Snapshot {
     Layer layer;
-    // How many of the successful increments the search had processed at this position.
+    // How many steps the search had taken by then. Each step applies one successful increment.
     size_t depth;
     // True if the search has taken no shortcuts so far. Only then does a failed search prove that
     // the history is wrong.

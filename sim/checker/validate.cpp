@@ -211,8 +211,8 @@ class Replay {
   std::vector<bool> seen_;
   std::vector<const std::string*> counters_;
   int64_t value_ = 0;
-  // The latest time at which one of the operations checked so far may have started at the earliest:
-  // its recorded start, minus the maximum clock error. Only the current counter's operations count.
+  // The latest start time among the operations on this counter that were checked so far. Clocks may
+  // be inexact, so each start time is first moved back by the maximum clock error.
   Wide invoke_max_ = 0;
 };
 

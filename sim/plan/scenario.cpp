@@ -377,8 +377,9 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   // - The user named no scenario. Then one seed in four gives a variation.
   if (varies_all || (bytes == swarm_scenario().SerializeAsString() && is_variation(seed))) {
     const Scenario variation = draw_variation(seed);
-    // Variations are made for a single group of Tally's own nodes, and must fit the user's options.
-    // In any other case, generate a fully random run below.
+    // A varied scenario can run only on a single Raft group of Tally's own nodes. If the user is
+    // testing something else, or the user's options do not fit the scenario, use a fully random run
+    // instead.
     if (make_run_spec(variation, seed, assignments, spec).empty() &&
         make_system(spec.params) == nullptr) {
       spec.variation_of = variation.name();

@@ -94,9 +94,9 @@ class GroupNode final : public SystemNode, private Clock, private Network {
     if (request.is_read) {
       message.operation = QueryRequest{.query = std::move(request.bytes)};
     } else {
-      // ExecuteOnceRequest requires a key for detecting duplicates. This request is never forwarded
-      // and arrives only once. So use a random key, and let it expire quickly to keep snapshots
-      // small.
+      // This kind of request needs a key, with which the node would recognise a retry. This request
+      // is never forwarded and arrives only once, so any unused key will do. The key expires
+      // quickly, so that stored keys do not make the snapshots large.
       message.operation = ExecuteOnceRequest{.key = {env_.random_bits(), request.number},
                                              .lifetime = ms(1),
                                              .command = Bytes::short_lived(request.bytes)};

@@ -327,8 +327,9 @@ void SimClients::send_and_restart(uint32_t number, uint64_t lane_number) {
   const Duration restart_max = ms(params_.workload().attempt_timeout_ms());
   const Duration drawn(static_cast<int64_t>(scale(bits(lane.id.lane, lane.id.sequence, kRestart),
                                                   static_cast<uint64_t>(2 * restart_max.count()))));
-  // Restart the client either immediately or after a random delay. An immediate restart tests a
-  // retry while the original request is still in flight.
+  // The simulated client crashes while it waits for an answer. In half of the cases, it is back at
+  // once, and retries while its original request is still in flight. Otherwise, it is back after a
+  // random delay.
   queue_.push(queue_.now() + std::max(Duration(0), drawn - restart_max),
               EventKind::kClientOperation, number, lane_number);
 }

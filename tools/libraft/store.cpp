@@ -16,9 +16,9 @@ Store::Store(sim::NodeEnv& env)
       vote_file_(env.node_disk(), "vote", kVoteFile),
       log_file_(env.node_disk(), "log", kLogFile) {
   env.node_disk().set_client(this);
-  // The group's first voters need the initial member list. In production, this list is written to
-  // disk before any node starts. In the simulator, a crash could interrupt the writing of the list.
-  // So we don't write it at all: bootstrap() recreates it in memory at every start.
+  // The founding members of the group need its first member list. Real users of libraft write this
+  // list to disk before any node starts. This adapter recreates it in memory at every start
+  // instead, so that a simulated crash cannot leave it half-written.
   if (env.node_id() <= env.first_voters().back()) bootstrap();
   for (const std::string& record : vote_file_.recover()) {
     PackedReader reader(record);

@@ -57,11 +57,10 @@ int64_t tolerated_failures(const MemberMap& members, const MemberMap& silent) {
   // Returns true if voter `id` will be up once the membership change is complete.
   const auto is_running = [&](uint64_t id) {
     if (!silent.contains(id)) return true;
-    // In `members`, only a node that is about to join has a nonzero directory_id, because the
-    // leader reports 0 for existing members. So a silent voter with such an id is being replaced.
+    // This voter does not answer. If the change lists it with a directory id, then a new node is
+    // taking its place, because existing members are listed with the directory id 0.
     const bool is_replaced = members.at(id).directory_id() != 0;
-    // The voter is down, but a new node will take over its id. tallyctl has already checked that
-    // the new node is running.
+    // tallyctl has already checked that the new node is running.
     if (is_replaced) return true;
     // The voter does not answer at its old address. If the change gives it a new address, it counts
     // as running, because tallyctl has already checked that it answers there.
