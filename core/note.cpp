@@ -15,8 +15,8 @@ constexpr std::string_view kNoteTexts[] = {
 
 std::string note_text(const Note& note) {
   return fmt::format(fmt::runtime(kNoteTexts[static_cast<size_t>(note.kind)]),
-                     fmt::arg("p", note.peer.value()), fmt::arg("a", note.a),
-                     fmt::arg("b", note.b));
+                     fmt::arg("p", note.peer.value()), fmt::arg("a", note.a), fmt::arg("b", note.b),
+                     fmt::arg("s", note.a == 1 ? "" : "s"));
 }
 
 }  // namespace tally

@@ -98,6 +98,10 @@ std::string with_commas(uint64_t number) { return insert_commas(fmt::format("{}"
 
 std::string with_commas(int64_t number) { return insert_commas(fmt::format("{}", number)); }
 
+std::string counted(uint64_t count, std::string_view noun) {
+  return fmt::format("{} {}{}", with_commas(count), noun, count == 1 ? "" : "s");
+}
+
 std::optional<std::chrono::seconds> parse_time_span(std::string_view text) {
   constexpr int64_t kDay = 24 * 3600;
   int64_t value = 0;

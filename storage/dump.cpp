@@ -158,7 +158,7 @@ void Dump::dump_gap(size_t from, size_t to) {
     out_ += fmt::format("!!{:>7}  {} zeros where a record should be\n", from, bytes.size());
     return;
   }
-  out_ += fmt::format("!!{:>7}  {} bytes that are no record (damage, or an unfinished write)\n",
+  out_ += fmt::format("!!{:>7}  {} bytes that are not a record (damage, or an unfinished write)\n",
                       from, used);
   if (used < bytes.size()) {
     out_ += fmt::format("{:>9}  {} zeros\n", from + used, bytes.size() - used);
@@ -168,8 +168,9 @@ void Dump::dump_gap(size_t from, size_t to) {
 // If the end of the file is missing, adds a line to the output that reports this problem.
 void Dump::check_file_end() {
   std::string_view what;
-  if (segment_number_ != 0 && bytes_.size() < kSegmentBytesMin) what = "shorter than any segment";
-  if (snapshot_index_ && !ended_) what = "without the snapshot's end";
+  if (segment_number_ != 0 && bytes_.size() < kSegmentBytesMin)
+    what = "and is too short for a segment";
+  if (snapshot_index_ && !ended_) what = "before the snapshot's end record";
   if (what.empty()) return;
   ++problem_count_;
   out_ += fmt::format("!!{:>7}  the file ends here, {}\n", bytes_.size(), what);
@@ -183,7 +184,7 @@ void Dump::check_owner(const Identity& found) {
   if (found.node_id != owner_.node_id) what = "node";
   if (found.group_id != owner_.group_id) what = "group";
   if (found.cluster_id != owner_.cluster_id) what = "cluster";
-  flag_problem(fmt::format("of another {} than the files before", what));
+  flag_problem(fmt::format("belongs to a different {} than the previous files", what));
 }
 
 void Dump::record(size_t at, const RecordView& record) {
@@ -205,19 +206,19 @@ std::string Dump::describe(size_t at, const RecordView& record) {
   EntryMark base;
   const uint64_t version = segment_format_version(record);
   if (version != 0 && version != kLogFormatVersion) {
-    flag_problem(
-        fmt::format("log format {}, this program reads {}: dump it by the release that wrote it",
-                    version, kLogFormatVersion));
+    flag_problem(fmt::format(
+        "has log format {}, but this program reads format {}; use the release that wrote it",
+        version, kLogFormatVersion));
     return fmt::format("segment {:x}", record.index);
   }
   if (to_segment_header(record, segment)) return describe_segment(at, segment);
   if (to_batch_header(record, batch)) return describe_batch(at, batch);
   if (to_hard_state(record, hard_state)) return "hard state: " + hard_state_text(hard_state);
   if (to_reset(record, base)) {
-    return fmt::format("reset: the log goes on behind {} of term {}", base.index.value(),
+    return fmt::format("reset: the log continues after entry {} of term {}", base.index.value(),
                        base.term.value());
   }
-  if (is_repair_complete_record(record)) return "whole: the repair is complete";
+  if (is_repair_complete_record(record)) return "repair complete";
   if (Entry entry; to_entry(record, entry)) {
     std::string content = "no-op";
     if (entry.type == EntryType::kMembers) {
@@ -235,16 +236,15 @@ std::string Dump::describe_segment(size_t at, const SegmentHeader& header) {
   const Identity& identity = header.identity;
   check_owner(identity);
   if (at == 0 && header.file_bytes > bytes_.size()) {
-    flag_problem(fmt::format("the file was cut: it had {} bytes and has {}", header.file_bytes,
-                             bytes_.size()));
+    flag_problem(fmt::format("the file was truncated: it had {} bytes and now has {}",
+                             header.file_bytes, bytes_.size()));
   }
   if (segment_number_ != 0 && (at != 0 || header.number != segment_number_)) {
     flag_problem("in the wrong place");
   }
   return fmt::format(
-      "segment {:x}: cluster {:#x}, group {:#x}, node {}, directory {:#x}; goes on from segment "
-      "{:x} "
-      "offset {}; {}; last entry {} of term {}; {} bytes{}",
+      "segment {:x}: cluster {:#x}, group {:#x}, node {}, directory {:#x}; continues from segment "
+      "{:x} offset {}; {}; last entry {} of term {}; {} bytes{}",
       header.number, identity.cluster_id, identity.group_id, identity.node_id.value(),
       identity.directory_id, header.previous_end.segment, header.previous_end.offset,
       hard_state_text(header.hard_state), header.last.index.value(), header.last.term.value(),
@@ -256,10 +256,10 @@ std::string Dump::describe_batch(size_t at, const BatchHeader& header) {
                     (segment_number_ == 0 || header.position.segment == segment_number_);
   if (!here) flag_problem("in the wrong place");
   if (directory_id_ != 0 && header.directory_id != directory_id_) {
-    flag_problem(fmt::format("of the data directory {:#x}", header.directory_id));
+    flag_problem(fmt::format("belongs to the data directory {:#x}", header.directory_id));
   }
   if (here) batch_end_ = at + kBatchRecordBytes + header.body_bytes;
-  if (here && batch_end_ > bytes_.size()) flag_problem("the file ends before it does");
+  if (here && batch_end_ > bytes_.size()) flag_problem("the file ends in the middle of this batch");
   return fmt::format(
       "batch {} at segment {:x} offset {}: {} bytes follow; synced before: segment {:x} offset {}; "
       "{}",
@@ -273,7 +273,7 @@ std::string Dump::describe_snapshot(size_t at, const RecordView& record) {
     case RecordType::kPiece:
       hash_ = snapshot_hash(hash_, record.payload);
       if (record.index != piece_count_ || record.term != hash_) {
-        flag_problem("not the piece that follows");
+        flag_problem("a different piece was expected here");
       }
       ++piece_count_;
       // Print only the size, not the content, because a snapshot can contain the clients' session
@@ -281,12 +281,12 @@ std::string Dump::describe_snapshot(size_t at, const RecordView& record) {
       return fmt::format("piece {}: {} bytes", record.index, record.payload.size());
     case RecordType::kSnapshotEnd:
       if (record.index != piece_count_ || record.term != hash_) {
-        flag_problem("not the end that follows");
+        flag_problem("does not match the pieces before it");
       }
       ended_ = true;
       return fmt::format("end of {} pieces with hash {:016x}", record.index, record.term);
     default:
-      flag_problem("of no known type or shape");
+      flag_problem("unknown type or format");
       return fmt::format("a record of type {} and index {}", static_cast<unsigned>(record.type),
                          record.index);
   }

@@ -13,7 +13,7 @@
 namespace tally {
 
 // Returns the content of a file as text, with one line and the offset for each record. Zeros
-// between records get one line, and so do other bytes that are no record. A line that reports a
+// between records get one line, and so do other bytes that are not a record. A line that reports a
 // problem begins with "!!".
 //
 // `name` is the file's name without directories. It shows which kind of file this should be.

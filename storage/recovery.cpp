@@ -34,10 +34,10 @@ uint64_t used_bytes(std::string_view bytes) {
 // message that explains this to the operator.
 std::string_view repair_advice(const HardState& hard_state) {
   return hard_state.voted_for == kForgottenVote
-             ? "term and vote are lost, too, so the node is repaired as soon as all other voters "
-               "answer. Leave its files as they are"
-             : "the node is repaired as soon as a quorum of the other nodes answers. Leave its "
-               "files as they are";
+             ? "the term and the vote are also lost, so the node will be repaired as soon as all "
+               "other voters answer. Leave its files as they are"
+             : "the node will be repaired as soon as a quorum of the other nodes answers. Leave "
+               "its files as they are";
 }
 
 std::string describe(const EntryMark& mark) {
@@ -190,9 +190,9 @@ Recovered LogRecovery::run(LogTail& tail) {
     result_.outcome = chain_.empty() ? Recovered::Outcome::kEmpty : Recovered::Outcome::kIntact;
   } else {
     result_.outcome = Recovered::Outcome::kDamaged;
-    result_.message = fmt::format("damaged earlier, not yet repaired{}{}; {}",
-                                  result_.message.empty() ? "" : "; ", result_.message,
-                                  repair_advice(result_.hard_state));
+    result_.message = fmt::format(
+        "the log was damaged earlier, and its repair is not complete yet{}{}; {}",
+        result_.message.empty() ? "" : "; ", result_.message, repair_advice(result_.hard_state));
   }
   tail.last_batch = std::max({last_batch_, newest_batch_, known_batch_});
   for (size_t i = 0; i < first_log_file_; ++i) tail.obsolete.push_back(files_[i].number);
@@ -231,7 +231,7 @@ bool LogRecovery::check_reaches_known_batch() {
       segment_name(std::max<uint64_t>(end_.segment, 1)), end_.offset,
       last_batch_ == 0
           ? "the log is gone"
-          : fmt::format("the log ends here with batch {}, but batch {} was written once: "
+          : fmt::format("the log ends here with batch {}, but batch {} had been written: "
                         "either the end of the log is damaged or missing, or this is an "
                         "older copy of the data directory",
                         last_batch_, known_batch_));
@@ -309,7 +309,7 @@ std::string LogRecovery::damage_index_text(uint64_t segment) {
   if (!chain_.empty() || segment == 1) {
     return fmt::format("at index {}", last_entry_.index.value() + 1);
   }
-  if (next == nullptr) return "at an index that is not known";
+  if (next == nullptr) return "at an unknown index";
   return fmt::format("at or before index {}", next->header.last.index.value());
 }
 
@@ -352,7 +352,7 @@ void LogRecovery::read_header(SegmentFile& file) {
   read_file_start(file, std::min<uint64_t>(kHeaderReadBytes, file.size));
   if (file.size < kSegmentBytesMin) {
     file.is_truncated = true;
-    file.damage = "the file is shorter than any segment";
+    file.damage = "the file is too short to be a segment";
     return;
   }
   RecordView record;
@@ -361,16 +361,18 @@ void LogRecovery::read_header(SegmentFile& file) {
   if (record.type != RecordType::kSegment) return;
   const uint64_t version = segment_format_version(record);
   if (version != 0 && version != kLogFormatVersion) {
-    mark_refused(
-        fmt::format("{} has log format {}, this program reads {}: start the release that wrote it",
-                    file.name, version, kLogFormatVersion));
+    mark_refused(fmt::format(
+        "{} has log format {}, but this program reads format {}: start the release that wrote it",
+        file.name, version, kLogFormatVersion));
   } else if (!to_segment_header(record, file.header)) {
-    file.damage = "a segment header of an unknown shape";
+    file.damage = "the segment header is malformed";
   } else if (file.header.number != file.number) {
-    file.damage = fmt::format("the header of segment {}", segment_name(file.header.number));
+    file.damage = fmt::format("the file has the header of another segment, {}",
+                              segment_name(file.header.number));
   } else if (file.size < file.header.file_bytes) {
     file.is_truncated = true;
-    file.damage = fmt::format("the file had {} bytes and is shorter now", file.header.file_bytes);
+    file.damage =
+        fmt::format("the file was truncated: it should have {} bytes", file.header.file_bytes);
   } else {
     file.has_valid_header = true;
     check_identity(file);
@@ -380,8 +382,9 @@ void LogRecovery::read_header(SegmentFile& file) {
 void LogRecovery::check_identity(const SegmentFile& file) {
   const Identity& found = file.header.identity;
   const auto refuse_mismatch = [&](std::string_view what, uint64_t here, uint64_t wanted) {
-    mark_refused(fmt::format("{} belongs to {} {:#x}, this is {:#x}: wrong data directory?",
-                             file.name, what, here, wanted));
+    mark_refused(
+        fmt::format("{} belongs to {} {:#x}, but this is {:#x}: is this the wrong data directory?",
+                    file.name, what, here, wanted));
   };
   if (found.cluster_id != expected_.cluster_id) {
     return refuse_mismatch("cluster", found.cluster_id, expected_.cluster_id);
@@ -393,10 +396,10 @@ void LogRecovery::check_identity(const SegmentFile& file) {
     return refuse_mismatch("node", found.node_id.value(), expected_.node_id.value());
   }
   if (found.directory_id != expected_.directory_id) {
-    mark_refused(
-        fmt::format("{} is of the data directory with id {:016x}, and this one has id {:016x}: "
-                    "files of two directories were mixed. Bring back all files of one of them",
-                    file.name, found.directory_id, expected_.directory_id));
+    mark_refused(fmt::format(
+        "{} belongs to the data directory with id {:016x}, but this directory has id {:016x}: "
+        "files from two directories were mixed. Restore all files from one of them",
+        file.name, found.directory_id, expected_.directory_id));
   }
   result_.identity = found;
 }
@@ -428,10 +431,12 @@ bool LogRecovery::check_chain() {
       if (claimed > previous && claimed < file.number) {
         return mark_damaged(
             segment_name(claimed), 0,
-            fmt::format("the header is invalid, but {} goes on from it", file.name));
+            fmt::format("the header is invalid, but {} continues this segment", file.name));
       }
-      return mark_damaged(file.name, 0,
-                          fmt::format("goes on from segment {}, not from {}", claimed, previous));
+      return mark_damaged(
+          file.name, 0,
+          fmt::format("the header says that the previous segment is {}, but it should be {}",
+                      claimed, previous));
     }
     chain_.push_back(i);
     previous = file.number;
@@ -440,8 +445,8 @@ bool LogRecovery::check_chain() {
 }
 
 std::string LogRecovery::missing_segment_text(const SegmentFile& file) {
-  return fmt::format("the segment is missing, and {} is there{}", file.name,
-                     file.has_valid_header ? "" : ", which holds no segment");
+  return fmt::format("the segment is missing, although the later file {} exists{}", file.name,
+                     file.has_valid_header ? "" : " (without a valid segment header)");
 }
 
 // When a log is damaged, the node starts a new log in a new file. The old files may still be on
@@ -484,7 +489,8 @@ bool LogRecovery::replay_segment(size_t position) {
     repairing_ = header.begins_repair;
   } else if (header.hard_state != result_.hard_state || header.last != last_entry_) {
     return mark_damaged(file.name, 0,
-                        fmt::format("the header says {} last {}, the log before it {} last {}",
+                        fmt::format("the file's header has {} and last entry {}, but the files "
+                                    "before it end with {} and last entry {}",
                                     hard_state_text(header.hard_state), describe(header.last),
                                     hard_state_text(result_.hard_state), describe(last_entry_)));
   }
@@ -499,8 +505,10 @@ bool LogRecovery::replay_segment(size_t position) {
     next_name = next.name;
     limit = next.header.previous_end.offset;
     if (limit < kSegmentRecordBytes || limit > content_.size()) {
-      return mark_damaged(file.name, content_.size(),
-                          fmt::format("{} says that this segment ends at {}", next_name, limit));
+      return mark_damaged(
+          file.name, content_.size(),
+          fmt::format("{} says that this segment ends at offset {}, which is impossible", next_name,
+                      limit));
     }
   }
   while (end_.offset < limit) {
@@ -527,22 +535,23 @@ LogRecovery::BatchStatus LogRecovery::parse_batch(LogPosition at, uint64_t limit
   if (read_record(rest, record, consumed) != RecordStatus::kOk) return BatchStatus::kTornOrDamaged;
   BatchHeader header;
   if (!to_batch_header(record, header)) {
-    batch_error_ =
-        fmt::format("a record of type {} where a batch begins", static_cast<unsigned>(record.type));
+    batch_error_ = fmt::format("expected a batch header, but found a record of type {}",
+                               static_cast<unsigned>(record.type));
     return BatchStatus::kInconsistent;
   }
   if (header.position != at || header.directory_id != expected_.directory_id) {
     batch_error_ =
-        fmt::format("a batch that belongs to segment {:x} offset {} of directory {:x}",
+        fmt::format("this batch belongs at segment {:x} offset {} of directory {:x}",
                     header.position.segment, header.position.offset, header.directory_id);
     return BatchStatus::kInconsistent;
   }
   if (header.synced_up_to > at) {
-    batch_error_ = "a batch that claims a later one to be synced";
+    batch_error_ = "this batch claims that a later batch was already synced";
     return BatchStatus::kInconsistent;
   }
   if (header.number <= last_batch_) {
-    batch_error_ = fmt::format("batch {} behind batch {}", header.number, last_batch_);
+    batch_error_ =
+        fmt::format("batch {} is out of order: it follows batch {}", header.number, last_batch_);
     return BatchStatus::kInconsistent;
   }
   batch_number_ = header.number;
@@ -553,7 +562,7 @@ LogRecovery::BatchStatus LogRecovery::parse_batch(LogPosition at, uint64_t limit
   const BatchStatus body = parse_body(rest.substr(consumed, header.body_bytes));
   if (body == BatchStatus::kValid && batch_hard_state_ != header.hard_state) {
     batch_error_ =
-        fmt::format("a batch whose header says {}, and whose records say {}",
+        fmt::format("the header of this batch says {}, but its records say {}",
                     hard_state_text(header.hard_state), hard_state_text(batch_hard_state_));
     return BatchStatus::kInconsistent;
   }
@@ -585,8 +594,9 @@ LogRecovery::BatchStatus LogRecovery::parse_body(std::string_view body) {
                              ? entry.index >= LogIndex(1) && entry.index <= next
                              : entry.index == next;
     if (!is_entry || !follows) {
-      batch_error_ = fmt::format("a record of type {} and index {} where index {} is next",
-                                 static_cast<unsigned>(record.type), record.index, next.value());
+      batch_error_ = fmt::format(
+          "found a record of type {} with index {}, but expected the entry with index {}",
+          static_cast<unsigned>(record.type), record.index, next.value());
       status = BatchStatus::kInconsistent;
       return false;
     }
@@ -595,7 +605,8 @@ LogRecovery::BatchStatus LogRecovery::parse_body(std::string_view body) {
     return true;
   });
   if (status == BatchStatus::kValid && parsed != body.size()) {
-    batch_error_ = fmt::format("a batch with an invalid record {} bytes behind its header", parsed);
+    batch_error_ =
+        fmt::format("this batch has an invalid record {} bytes after its header", parsed);
     return BatchStatus::kTornOrDamaged;
   }
   return status;
@@ -663,8 +674,8 @@ void LogRecovery::report_torn_write(const SegmentFile& file, uint64_t offset, ui
   result_.torn_bytes += bytes;
   if (!result_.message.empty()) result_.message += "; ";
   result_.message +=
-      fmt::format("cut {} bytes of an unfinished write at {} offset {}, after index {}", bytes,
-                  file.name, offset, last_entry_.index.value());
+      fmt::format("discarded {} bytes of an unfinished write at {} offset {}, after index {}",
+                  bytes, file.name, offset, last_entry_.index.value());
 }
 
 // Checks the bytes after the last complete write to the log. Returns false if they show that the
@@ -701,9 +712,10 @@ bool LogRecovery::check_tail(LogTail& tail) {
   // only up to byte 500, it is damaged.
   if (sync_claim_.synced_up_to <= end_) return true;
   const bool in_last = sync_claim_.synced_up_to.segment == end_.segment;
-  return mark_damaged(segment_name(sync_claim_.synced_up_to.segment), in_last ? end_.offset : 0,
-                      fmt::format("invalid, but {} offset {} proves that it was synced",
-                                  sync_claim_.file, sync_claim_.offset));
+  return mark_damaged(
+      segment_name(sync_claim_.synced_up_to.segment), in_last ? end_.offset : 0,
+      fmt::format("this data is invalid, but {} offset {} proves that it was synced",
+                  sync_claim_.file, sync_claim_.offset));
 }
 
 }  // namespace
@@ -744,7 +756,7 @@ void reconcile_with_snapshot(const Identity& expected, const std::string& damage
     // snapshot ends at entry 100 and the log starts at entry 151, so entries 101 to 150 are lost.
     result.outcome = Recovered::Outcome::kDamaged;
     result.message = fmt::format(
-        "{}: the log begins behind index {}, and no snapshot covers what came before{}{}; {}",
+        "{}: the log begins after index {}, and no snapshot covers the earlier entries{}{}; {}",
         tail.first_segment > 1 ? segment_name(tail.first_segment - 1) + " is missing"
                                : snapshot_name(result.base.index) + " is missing",
         result.base.index.value(), damage.empty() ? "" : ": ", damage,
@@ -757,14 +769,16 @@ void reconcile_with_snapshot(const Identity& expected, const std::string& damage
   }
   if (!damage.empty()) {
     if (!result.message.empty()) result.message += "; ";
-    result.message += fmt::format("using the snapshot up to {}, and the log: {}",
-                                  snapshot_last.index.value(), damage);
+    result.message += fmt::format(
+        "recovering from the snapshot up to entry {} and the log, because another snapshot is "
+        "unusable: {}",
+        snapshot_last.index.value(), damage);
   }
   if (!result.snapshot) return;
   if (result.outcome == Recovered::Outcome::kEmpty) {
     result.outcome = Recovered::Outcome::kDamaged;
     result.hard_state = {snapshot_last.term, kForgottenVote};
-    result.message = fmt::format("a snapshot up to {}, and no log beside it; {}",
+    result.message = fmt::format("there is a snapshot up to entry {}, but the log is missing; {}",
                                  snapshot_last.index.value(), repair_advice(result.hard_state));
     result.identity = expected;
     result.base = snapshot_last;

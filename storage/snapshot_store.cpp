@@ -87,7 +87,7 @@ std::string parse_snapshot(std::string_view bytes, SnapshotContent& content) {
     } else if (record.type == RecordType::kPiece) {
       content.id.hash = snapshot_hash(content.id.hash, record.payload);
       if (record.index != content.id.piece_count || record.term != content.id.hash) {
-        return error_at("not the piece that follows");
+        return error_at("this piece has the wrong number or hash");
       }
       ++content.id.piece_count;
       content.offsets.push_back(offset);
@@ -98,7 +98,7 @@ std::string parse_snapshot(std::string_view bytes, SnapshotContent& content) {
       const bool is_end_record = record.type == RecordType::kSnapshotEnd &&
                                  record.index == content.id.piece_count &&
                                  record.term == content.id.hash;
-      return is_end_record ? std::string() : error_at("not the end that follows");
+      return is_end_record ? std::string() : error_at("no valid end record for this snapshot");
     }
     offset += consumed;
   }
@@ -121,7 +121,7 @@ std::string SnapshotStore::recover(const Identity& expected, Recovered& result) 
     }
     std::string bytes;
     SnapshotContent content;
-    std::string error = "the disk cannot read it";
+    std::string error = "cannot be read from the disk";
     if (disk_.read(*name, 0, disk_.size(*name).value_or(0), bytes) == DiskStatus::kOk) {
       error = parse_snapshot(bytes, content);
     }
@@ -133,17 +133,17 @@ std::string SnapshotStore::recover(const Identity& expected, Recovered& result) 
     if (error.empty() && (content.identity.cluster_id != expected.cluster_id ||
                           content.identity.group_id != expected.group_id ||
                           content.identity.node_id != expected.node_id)) {
-      error = fmt::format("it belongs to node {} of cluster {:#x}, group {:#x}",
+      error = fmt::format("belongs to node {} of cluster {:#x}, group {:#x}",
                           content.identity.node_id.value(), content.identity.cluster_id,
                           content.identity.group_id);
     }
     if (error.empty() && content.identity.directory_id != expected.directory_id) {
-      error =
-          fmt::format("it is of the data directory with id {:016x}, and this one has id {:016x}",
-                      content.identity.directory_id, expected.directory_id);
+      error = fmt::format(
+          "belongs to the data directory with id {:016x}, but this directory has id {:016x}",
+          content.identity.directory_id, expected.directory_id);
     }
     if (error.empty() && snapshot_index(*name) != content.id.last.index) {
-      error = "it has another snapshot's name";
+      error = "contains a different snapshot than its name says";
     }
     if (!error.empty()) {
       damage += fmt::format("{}{} {}", damage.empty() ? "" : "; ", *name, error);
@@ -263,8 +263,8 @@ void SnapshotStore::on_step(Step step, DiskStatus status) {
   // back successfully, so it does not matter if an older file stays behind or is already gone.
   const bool removing = step == Step::kRemove || step == Step::kRemoveSync;
   if (status != DiskStatus::kOk && !removing) {
-    report_write_result(false, fmt::format("snapshot up to {}: {}", writing_id_.last.index.value(),
-                                           to_string(status)));
+    report_write_result(false, fmt::format("cannot write the snapshot up to entry {}: {}",
+                                           writing_id_.last.index.value(), to_string(status)));
     if (status == DiskStatus::kNoSpace) free_disk_space();
     return;
   }
@@ -292,9 +292,10 @@ void SnapshotStore::on_step(Step step, DiskStatus status) {
       return;
     case Step::kReadBack:
       if (!verify_read_back()) {
-        report_write_result(false, fmt::format("{} offset {}: not as it was written",
-                                               snapshot_name(writing_id_.last.index),
-                                               writing_offsets_[read_back_count_]));
+        report_write_result(
+            false,
+            fmt::format("{} offset {}: the data that was read back differs from what was written",
+                        snapshot_name(writing_id_.last.index), writing_offsets_[read_back_count_]));
         return;
       }
       if (++read_back_count_ < writing_offsets_.size()) return read_back();

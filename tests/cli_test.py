@@ -141,11 +141,11 @@ class CliTest(unittest.TestCase):
         ran = Ran("dump", noise)
         self.assertEqual(ran.code, VIOLATION)
         self.assertIn("2 places marked !!", ran.out)
-        self.assertIn("!!     48  the file ends here, shorter than any segment", ran.out)
+        self.assertIn("!!     48  the file ends here, and is too short for a segment", ran.out)
         self.write("wal-0000000000000004", "x" * 48)
         ran = Ran("dump", str(self.directory))
         self.assertIn("!! missing: wal-0000000000000002 to wal-0000000000000003\n", ran.out)
-        self.assertIn("48 bytes that are no record", ran.out)
+        self.assertIn("48 bytes that are not a record", ran.out)
         empty = Ran("dump", self.write("empty", ""))
         self.assertEqual((empty.code, empty.err), (OK, ""))
         self.expect_usage(Ran("dump", str(self.directory / "missing")), "missing cannot be read")
@@ -210,7 +210,7 @@ class CliTest(unittest.TestCase):
         # not set. The program must then report an error, and must not fall back to a default
         # scenario.
         for command in (["run", "--scenario"], ["sweep", "--seeds", "1..2", "--scenario"]):
-            self.expect_usage(Ran(*command, ""), "names nothing")
+            self.expect_usage(Ran(*command, ""), "the name is empty")
         broken = self.write("broken.txtpb", 'name: "x"\nfault { kind: MELTDOWN }\n')
         for command in (["run", "--scenario"], ["sweep", "--seeds", "1..2", "--scenario"]):
             self.expect_usage(Ran(*command, broken), "broken.txtpb:2:", "MELTDOWN")
@@ -456,7 +456,7 @@ class CliTest(unittest.TestCase):
         self.assertEqual((ran.code, ran.err), (OK, ""))
         lines = ran.out.splitlines()
         self.assertEqual(lines[0], "6 seeds: 6 ok, 0 violations, 0 vacuous, 0 undecided")
-        self.assertRegex(lines[1], r"^\d+ events \(median \d+ a seed\)")
+        self.assertRegex(lines[1], r"^\d+ events \(median \d+ per seed\)")
         for line in lines[2:]:
             self.assertTrue(line.startswith("never seen: "), line)
 
@@ -555,8 +555,8 @@ class CliTest(unittest.TestCase):
         # tests/sim/one-byte.patch). The output must name this event as the first one that differs
         # from the recording.
         self.assertIn("from event 1500 on", told)
-        before, today = re.search(r"  event 1499, in both: at (\d+) ns: .*\n"
-                                  r"  event 1500, today:   at (\d+) ns: ", told).groups()
+        before, today = re.search(r"  event 1499, in both runs: at (\d+) ns: .*\n"
+                                  r"  event 1500, in this run:  at (\d+) ns: ", told).groups()
         self.assertLessEqual(int(before), int(today))
         line = json.loads(replay("a.capsule", text, "--json").splitlines()[-1])
         self.assertEqual(line["differs_at"], [1500, 1500])
@@ -622,7 +622,7 @@ class CliTest(unittest.TestCase):
         # The two recordings have identical events, so the comparison succeeds. But it must warn
         # that their heartbeat settings differ.
         self.assertEqual(ran.code, OK)
-        self.assertIn("not the same run:", ran.out)
+        self.assertIn("the capsules describe different runs", ran.out)
         self.assertIn("heartbeat_ms: 6", ran.out)
         self.expect_usage(Ran("diverge", a, TALLYSIM), "one of each")
         self.expect_usage(Ran("diverge", a, "no-such-file"), "no-such-file")
@@ -726,7 +726,7 @@ class CliTest(unittest.TestCase):
         self.assertEqual(mixed.returncode, VIOLATION)
         twice = merge(*paths, paths[0])
         self.assertEqual((twice.returncode, twice.stdout), (USAGE, ""))
-        self.assertIn(f"seed 10 is in {paths[0]}, too", twice.stderr)
+        self.assertIn(f"seed 10 is also in {paths[0]},", twice.stderr)
         bad = self.write("bad.json", '{"verdict":"ok"}\nnonsense\n')
         merged = subprocess.run([sys.executable, "-B", "tools/dev/merge_sweeps.py", bad],
                                 text=True, capture_output=True)
@@ -763,13 +763,13 @@ class CliTest(unittest.TestCase):
         text = self.capsule().replace("event_count_max: 1000", "event_count_max: 2000000")
         ran = Ran("replay", self.write("a.capsule", text))
         self.assertEqual(ran.code, 0)
-        self.assertIn("gone: no hang", ran.out)
+        self.assertIn("gone: the run no longer fails with 'hang", ran.out)
 
     def test_replay_says_diverged_if_the_failure_is_different(self):
         text = self.capsule().replace('clause: "the event', 'clause: "another')
         ran = Ran("replay", self.write("a.capsule", text))
         self.assertEqual(ran.code, 4)
-        self.assertIn("diverged: ends as hang", ran.out)
+        self.assertIn("diverged: this run ends with 'hang", ran.out)
 
     def test_replay_ignores_unknown_fields_in_a_capsule(self):
         text = self.capsule() + "weather: \"fair\"\nnew_note { times: 3 }\n"
@@ -833,8 +833,8 @@ class CliTest(unittest.TestCase):
                     Ran("explain", self.write("a.capsule", self.capsule()))):
             self.assertEqual((ran.code, ran.err), (VIOLATION, ""))
             self.assertIn("promised   a run ends within its event budget", ran.out)
-            self.assertIn("happened   1000 events and no end", ran.out)
-            self.assertIn("A far shorter story: tallysim shrink ", ran.out)
+            self.assertIn("happened   the run has not ended after 1000 events", ran.out)
+            self.assertIn("For a much shorter story, run: tallysim shrink ", ran.out)
             self.assertLess(len(ran.out.splitlines()), 100)
         ran = Ran("explain", "--seed", "1", *SMALL)
         self.assertEqual(ran.code, OK)
@@ -852,11 +852,11 @@ class CliTest(unittest.TestCase):
         self.assertIn("/proc/none/such", unwritable.err)
         ran = Ran("shrink", "--seed", "1", *SMALL, "--out", scenario)
         self.assertEqual((ran.code, ran.out), (UNDECIDED, ""))
-        self.assertIn("ends ok", ran.err)
+        self.assertIn("the verdict of the run is ok", ran.err)
         text = self.capsule().replace('clause: "the event', 'clause: "another')
         ran = Ran("shrink", self.write("d.capsule", text), "--out", scenario)
         self.assertEqual(ran.code, UNDECIDED)
-        self.assertIn("not by hang: another", ran.err)
+        self.assertIn("not with the expected 'hang: another", ran.err)
 
     def interrupt(self, sweep):
         """Sends Ctrl-C to a sweep, and returns the summary that the sweep then prints."""
@@ -1018,7 +1018,8 @@ class MistakesTest(unittest.TestCase):
         self.expect(f"{node} --listen 8081", "--listen: '8081' has no port")
         self.expect(f"{node} --redis-advertise a:1", "--redis-advertise: ", "--redis-listen")
         self.expect(f"{node} --config /no/such/file", "--config: ", "/no/such/file")
-        self.expect(f"{node} --join --bootstrap", "--join", "--bootstrap", "exclude each other")
+        self.expect(f"{node} --join --bootstrap", "--join", "--bootstrap",
+                    "cannot be used together")
         self.expect("tallyctl --peers 1=x get hits", "--peers: node 1: 'x' has no port")
         self.expect("tallyctl inc hits 1 --min 5 --max 4", "--min 5 is above --max 4")
         self.expect("tallyctl inc hits 1x", "delta: '1x' is not a whole number")
@@ -1026,7 +1027,7 @@ class MistakesTest(unittest.TestCase):
         # script that passes an unset variable as the prefix would remove them all.
         self.expect("tallyctl counters '' --remove --yes", "--remove: say which counters")
         self.expect("tallyctl counters a --yes", "--yes requires --remove")
-        self.expect(f"tallyctl counters {256 * 'a'}", "the prefix has 256 bytes")
+        self.expect(f"tallyctl counters {256 * 'a'}", "the prefix is 256 bytes")
 
     def test_mistakes_in_the_configuration_file(self):
         with tempfile.NamedTemporaryFile("w", suffix=".txtpb") as file:

@@ -144,7 +144,7 @@ class Page(DebuggerTest):
         # Add a crash of n2: choose the crash button, and drag the mouse along n2's timeline from
         # 400 to 600 ms of simulated time.
         self.browser.click("#all")
-        self.browser.click("button[title^='The node loses its power']")
+        self.browser.click("button[title^='The node loses power']")
         y = self.browser.evaluate("endpointRows[1].top") + 5
         self.browser.at(self.browser.evaluate("xOf(400000)"), y, "pointerDown")
         self.browser.at(self.browser.evaluate("xOf(600000)"), y, "pointerUp")
@@ -171,7 +171,7 @@ class Page(DebuggerTest):
             self.browser.click(".change form button")
             self.wait_for(f"document.querySelector('.news').textContent.includes('{told}')")
         # Try to add a crash of n2 near the end of the run, where faults are no longer allowed.
-        self.browser.click("button[title^='The node loses its power']")
+        self.browser.click("button[title^='The node loses power']")
         x, y = self.browser.evaluate("[xOf((faultsEnd + run.end) / 2), endpointRows[1].top + 5]")
         self.browser.at(x, y, "pointerDown", "pointerUp")
         self.wait_for("document.querySelector('.news').textContent.includes('duration_ms')")

@@ -248,7 +248,8 @@ class Formats(unittest.TestCase):
             self.assertEqual(clock[host], counts[host], "the clock of a process counts its events")
             for other, count in clock.items():
                 self.assertLessEqual(count, counts[other], "nobody knows the future")
-            voter = re.match(r"vote granted: term \d+ of (n\d) -> elected leader", event["event"])
+            voter = re.match(r"vote granted: term \d+ from (n\d) -> elected leader",
+                             event["event"])
             if voter:
                 learned = True
                 self.assertGreater(clock[voter[1]], 1, "a leader knows who has voted for it")
@@ -260,7 +261,7 @@ class Formats(unittest.TestCase):
         self.assertIn("isolate the leader", short)
         self.assertNotIn("too long for a diagram", short)
         long = self.written("mermaid")
-        self.assertIn("violation: 4000 events", long)
+        self.assertIn("violation: the run has not ended after 4000 events", long)
         self.assertIn("too long for a diagram", long)
         self.assertLess(len(long), 20_000)
         for diagram in (short, long):
@@ -498,7 +499,7 @@ class Page(unittest.TestCase):
     def test_shows_the_logs(self):
         # Find the first log entry in the trace that contains a single increment and nothing else.
         command, index = re.search(
-            r"n\d +(increment c\d by \d+) \([^+\n]*-> proposes entry (\d+)$", self.trace,
+            r"n\d +'(increment c\d by \d+) \([^+\n]*-> proposes entry (\d+)$", self.trace,
             re.M).groups()
         self.browser.open(self.page)
         self.browser.click("#show-logs")

@@ -75,7 +75,10 @@ std::string dump_paths(const std::vector<std::string>& paths, size_t& problem_co
       const size_t before = files.size();
       if (!add_files_of(path, files)) return fmt::format("{} cannot be read", path);
       if (files.size() == before) {
-        return fmt::format("{} has neither log nor snapshot: it is no data directory", path);
+        return fmt::format(
+            "{} contains no log files or snapshots. Give the data directory of a node (the --data "
+            "of tallyd), or files in it",
+            path);
       }
     }
   }
@@ -91,8 +94,8 @@ std::string dump_paths(const std::vector<std::string>& paths, size_t& problem_co
     }
     size_t marked = 0;
     const std::string text = dump_file(path.filename().string(), bytes, owner, marked);
-    fmt::print("{}: {} bytes{}\n{}", path.string(), bytes.size(),
-               marked == 0 ? "" : fmt::format(", {} places marked !!", marked), text);
+    const std::string marks = fmt::format(", {} place{} marked !!", marked, marked == 1 ? "" : "s");
+    fmt::print("{}: {} bytes{}\n{}", path.string(), bytes.size(), marked == 0 ? "" : marks, text);
     problem_count += marked;
   }
   return {};

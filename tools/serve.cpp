@@ -46,10 +46,9 @@ struct Flags {
 
 void add_flags(CLI::App& app, Flags& flags) {
   const ServerOptions defaults;
-  app.add_option(
-         "--config", flags.config,
-         "Read options from this file. There they have underscores, such as \"heartbeat_ms: "
-         "100\". Flags win over the file")
+  app.add_option("--config", flags.config,
+                 "Read options from this file. In the file, option names have underscores, as in "
+                 "\"heartbeat_ms: 100\". Command-line flags override the file")
       ->type_name("FILE");
   for (const ServerOption& option : server_options()) {
     const std::string flag = flag_of(option.name);

@@ -48,7 +48,9 @@ std::string parse_duration(const std::string& text, uint64_t& ns) {
 // the intended scenario.
 const CLI::Validator non_empty_name(
     [](std::string& text) -> std::string {
-      return text.empty() ? "'' names nothing; leave it out for a run of the swarm" : "";
+      return text.empty()
+                 ? "the name is empty; give a name, or leave the argument out for a random run"
+                 : "";
     },
     "");
 
@@ -70,8 +72,8 @@ CLI::Option* add_seed(CLI::App& command, uint64_t& seed, const std::string& help
 // Adds the option --scenario, which several subcommands have.
 CLI::Option* add_scenario(CLI::App& command, std::string& scenario, const std::string& help) {
   const std::string like =
-      ". With like:NAME, each seed varies it and adds random faults. With like:all, each seed "
-      "varies one of Tally's scenarios";
+      ". With like:NAME, each seed runs a variation of the scenario NAME with extra random faults. "
+      "With like:all, each seed runs a variation of one of Tally's scenarios";
   return command.add_option("--scenario", scenario, help + like)
       ->type_name("NAME|FILE")
       ->check(non_empty_name);
@@ -160,7 +162,7 @@ void add_run_flags(CLI::App& command, RunOptions& options) {
       ->capture_default_str();
   command
       .add_option("--from", options.trace_filter.from_ms,
-                  "Print what happens from this simulated time on, in milliseconds")
+                  "Print what happens from this simulated time onwards, in milliseconds")
       ->type_name("MS")
       ->check(CLI::NonNegativeNumber);
   command
@@ -185,18 +187,19 @@ void add_run_flags(CLI::App& command, RunOptions& options) {
           ""))
       ->allow_extra_args(false);
   command
-      .add_option("--grep", options.trace_filter.pattern,
-                  "Print what matches this regular expression, as for 'grep -E'")
+      .add_option(
+          "--grep", options.trace_filter.pattern,
+          "Print the trace lines that match this regular expression (same syntax as 'grep -E')")
       ->type_name("PATTERN");
   command
       .add_option("--history", options.history,
-                  "Write the requests of the clients and their answers into this file")
+                  "Write the clients' requests and the answers they got to this file")
       ->type_name("FILE");
   command
       .add_option("--emit-plan", options.emit_plan,
-                  "Write the complete plan of the run into this file, as a scenario")
+                  "Write the complete plan of the run to this file, as a scenario")
       ->type_name("FILE");
-  command.add_flag("--json", options.json, "Print JSON, one object on each line");
+  command.add_flag("--json", options.json, "Print JSON, one object per line");
 }
 
 // Returns the command-line flags that reproduce this simulation, such as {"--seed=4"}.
@@ -220,15 +223,16 @@ int run_program(int argc, char** argv, bool simulates_counters) {
 
   RunOptions run;
   CLI::App& run_app =
-      *app.add_subcommand("run", "Run one simulated cluster, and judge what has happened");
-  auto* seed =
-      add_seed(run_app, run.seed,
-               "The number that decides everything in the run [the one in the scenario, or 1]");
+      *app.add_subcommand("run", "Simulate a cluster once, and check that it behaved correctly");
+  auto* seed = add_seed(
+      run_app, run.seed,
+      "The number that determines everything in the run [default: the scenario's seed, or 1]");
   add_scenario(run_app, run.scenario, "A scenario: a file, or a name that 'list' prints");
   std::string trail;
   run_app
       .add_option("--trail", trail,
-                  "Print the digest now and then, and after each event from A to B")
+                  "Print the digest (a hash of the run so far) at regular intervals, and after "
+                  "each event from number A to B")
       ->type_name("A..B");
   add_run_flags(run_app, run);
 
@@ -238,37 +242,39 @@ int run_program(int argc, char** argv, bool simulates_counters) {
   CLI::App& sweep_app = *app.add_subcommand("sweep", "Run many seeds, and print a summary");
   sweep_app
       .add_option("--seeds", sweep_flags.seeds,
-                  "The first and the last seed. Or ID+COUNT: as many seeds, computed from the id "
-                  "of a commit; the word 'commit' stands for the commit that this program was "
-                  "built from")
+                  "The first and the last seed. Or write ID+COUNT for COUNT seeds that are derived "
+                  "from a git commit ID. If ID is the word 'commit', it means the commit that this "
+                  "program was built from")
       ->type_name("A..B")
       ->required();
   sweep_app
-      .add_option(
-          "--shard", sweep_flags.shard,
-          "Run only part I of N of the seeds. 'auto' takes both numbers from the environment of "
-          "a Slurm array job, and 'auto/N' also takes I from that of an indexed Kubernetes job")
+      .add_option("--shard", sweep_flags.shard,
+                  "Divide the seeds into N parts, and run only part I. 'auto' reads I and N from "
+                  "the environment of a Slurm array job. 'auto/N' reads only I, and also works in "
+                  "an indexed Kubernetes job")
       ->type_name("I/N");
   add_scenario(sweep_app, sweep_flags.scenario,
                "Use this scenario for all runs, instead of random ones");
-  add_set(sweep_app, sweep_options.assignments, "Set a parameter of all runs");
-  sweep_app.add_option("--jobs", sweep_options.jobs, "How many runs to make at the same time")
+  add_set(sweep_app, sweep_options.assignments, "Set a parameter for all runs");
+  sweep_app.add_option("--jobs", sweep_options.jobs, "How many runs to simulate in parallel")
       ->check(CLI::Range(1u, 256u))
       ->capture_default_str();
   sweep_app
       .add_option("--for", sweep_flags.duration, "Stop after this time, for example 60s or 10m")
       ->type_name("TIME");
   sweep_app
-      .add_option("--out", sweep_options.out_directory,
-                  "Write a file for each failure into this directory. 'replay' repeats it")
+      .add_option(
+          "--out", sweep_options.out_directory,
+          "Save each failing run in this directory as a file (a capsule) that 'replay' can repeat")
       ->type_name("DIR");
   sweep_app.add_flag("--stop-at-first", sweep_options.stop_at_first, "Stop at the first violation");
-  sweep_app.add_flag("--json", sweep_options.json, "Print JSON, one object on each line");
+  sweep_app.add_flag("--json", sweep_options.json, "Print JSON, one object per line");
 
   std::string replayed;
-  CLI::App& replay_app = *app.add_subcommand("replay",
-                                             "Repeat a failure. Exit code 1: it has happened "
-                                             "again, 0: it is gone, 4: the run was different");
+  CLI::App& replay_app =
+      *app.add_subcommand("replay",
+                          "Repeat a failing run. The exit code is 1 if the failure happens again, "
+                          "0 if it is gone, and 4 if the run went differently");
   replay_app.add_option("capsule", replayed, "A file that a sweep has written, or a seed")
       ->required()
       ->type_name("CAPSULE|SEED");
@@ -283,7 +289,7 @@ int run_program(int argc, char** argv, bool simulates_counters) {
                   "A file that a sweep has written, or a failing scenario")
       ->type_name("CAPSULE");
   auto* shrink_seed = add_seed(shrink_app, shrink.seed, "Use this seed, instead of a file");
-  add_scenario(shrink_app, shrink.scenario, "Use --seed with this scenario");
+  add_scenario(shrink_app, shrink.scenario, "The scenario to run with --seed");
   add_set(shrink_app, shrink.assignments, "Set a parameter before shrinking begins");
   shrink_app.add_option("--out", shrink.out, "The scenario file to write")
       ->type_name("FILE")
@@ -293,12 +299,12 @@ int run_program(int argc, char** argv, bool simulates_counters) {
                   "Stop after this time, and keep the smallest run that was found")
       ->type_name("TIME")
       ->capture_default_str();
-  shrink_app.add_flag("--json", shrink.json, "Print JSON, one object on each line");
+  shrink_app.add_flag("--json", shrink.json, "Print JSON, one object per line");
 
   RunOptions explain;
   bool explain_all = false;
   CLI::App& explain_app =
-      *app.add_subcommand("explain", "Print the events that have led to a violation");
+      *app.add_subcommand("explain", "Print the events that led to a violation");
   explain_app
       .add_option("capsule", explain.scenario, "A file that a sweep has written, or a scenario")
       ->type_name("CAPSULE");
@@ -311,7 +317,7 @@ int run_program(int argc, char** argv, bool simulates_counters) {
   std::string report_format = "html";
   std::string reported_sweep;
   CLI::App& report_app = *app.add_subcommand(
-      "report", "Draw a run or a sweep as a web page, or write a run for other programs");
+      "report", "Show a run or a sweep as a web page, or export a run for other programs");
   auto* report_capsule =
       report_app
           .add_option("capsule", report.scenario, "A file that 'sweep' or 'shrink' has written")
@@ -331,9 +337,10 @@ int run_program(int argc, char** argv, bool simulates_counters) {
           ->check(CLI::IsMember({"html", "jsonl", "chrome", "shiviz", "mermaid"}))
           ->capture_default_str();
   report_app
-      .add_option("--sweep", reported_sweep,
-                  "Draw a whole sweep: the directory that 'sweep --out' has written, or a "
-                  "file with the output of 'sweep --json'")
+      .add_option(
+          "--sweep", reported_sweep,
+          "Report on a whole sweep. Give the directory that 'sweep --out' has written, or a "
+          "file with the output of 'sweep --json'")
       ->type_name("DIR|FILE")
       ->check(non_empty_name)
       ->excludes(report_capsule)
@@ -347,17 +354,17 @@ int run_program(int argc, char** argv, bool simulates_counters) {
   std::string played;
   uint16_t play_port = 0;
   CLI::App& play_app = *app.add_subcommand(
-      "play", "Look at a run in the browser, change it, and see at once what happens instead");
+      "play", "Open a run in the browser, change it, and see the effect immediately");
   auto* play_run = play_app
                        .add_option("run", played,
                                    "A seed, or a file that 'sweep' or 'shrink' has "
-                                   "written [a guided tour]")
+                                   "written [default: a guided tour]")
                        ->type_name("SEED|CAPSULE")
                        ->check(non_empty_name);
   add_scenario(play_app, play.scenario, "A scenario: a file, or a name that 'list' prints")
       ->excludes(play_run);
   add_set(play_app, play.assignments, "Set a parameter");
-  play_app.add_option("--port", play_port, "The port on this computer [any free one]")
+  play_app.add_option("--port", play_port, "The local port to listen on [default: any free port]")
       ->type_name("PORT");
 
   DivergeOptions diverge;
@@ -373,13 +380,13 @@ int run_program(int argc, char** argv, bool simulates_counters) {
       ->required()
       ->type_name("B");
   RunOptions diverge_run;
-  auto* diverge_seed = add_seed(diverge_app, diverge_run.seed, "Let both programs run this seed");
-  add_scenario(diverge_app, diverge_run.scenario, "Let both programs run this scenario");
+  auto* diverge_seed = add_seed(diverge_app, diverge_run.seed, "The seed that both programs run");
+  add_scenario(diverge_app, diverge_run.scenario, "The scenario that both programs run");
   add_set(diverge_app, diverge_run.assignments, "Set a parameter");
 
   bool list_json = false;
   CLI::App& list_app = *app.add_subcommand("list", "List the scenarios");
-  list_app.add_flag("--json", list_json, "Print JSON, one object on each line");
+  list_app.add_flag("--json", list_json, "Print JSON, one object per line");
 
   std::vector<std::string> dumped;
   CLI::App& dump_app = *app.add_subcommand(
@@ -401,7 +408,7 @@ int run_program(int argc, char** argv, bool simulates_counters) {
   if (explain_app.parsed()) {
     explain.seed_given = explain_seed->count() > 0;
     if (explain.scenario.empty() == !explain.seed_given) {
-      return usage_error("explain takes one of a file (CAPSULE) and --seed N");
+      return usage_error("explain needs exactly one of these: a file (CAPSULE) or --seed N");
     }
     return explain_command(explain, explain_all);
   }
@@ -409,7 +416,7 @@ int run_program(int argc, char** argv, bool simulates_counters) {
     report.seed_given = report_seed->count() > 0;
     if (!reported_sweep.empty()) return sweep_report_command(reported_sweep, report_out);
     if (report.scenario.empty() && !report.seed_given) {
-      return usage_error("report takes a file (CAPSULE), --scenario NAME, --seed N or --sweep DIR");
+      return usage_error("report needs a file (CAPSULE), --scenario NAME, --seed N or --sweep DIR");
     }
     return report_command(report, report_format, report_out);
   }
@@ -462,7 +469,8 @@ int run_and_flush(int argc, char** argv, bool counts) {
   // Exit with an error if writing to stdout has failed, because the user then has not seen the
   // result of the simulation.
   if (written && std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return code;
-  std::fputs((program_name() + ": stdout cannot be written: the result is lost\n").c_str(), stderr);
+  std::fputs((program_name() + ": cannot write to stdout, so the result is lost\n").c_str(),
+             stderr);
   return kExitEnvironment;
 }
 
@@ -473,7 +481,8 @@ int tally::simulate(int argc, char** argv, const StateMachine& machine,
                     const sim::SimpleWorkload& workload) {
   tools::program_name() = tools::file_name_of_program(argc, argv);
   if (!workload.command || !workload.query) {
-    return tools::usage_error("the workload of simulate() needs the functions command and query");
+    return tools::usage_error(
+        "the workload passed to simulate() must set both of the functions 'command' and 'query'");
   }
   sim::set_state_machine(machine, workload);
   return tools::run_and_flush(argc, argv, /*counts=*/false);

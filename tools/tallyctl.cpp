@@ -53,8 +53,8 @@ constexpr Duration kGeneratedKeyLifetime = std::chrono::minutes(10);
 constexpr std::string_view kGeneratedKeyPrefix = "tallyctl-";
 
 constexpr std::string_view kExpiredKeyMessage =
-    "tallyctl: the key has expired, so nobody knows whether the increment was applied. Look at the "
-    "counter\n";
+    "tallyctl: the key has expired, so the cluster can no longer tell whether the increment was "
+    "applied. Check the counter's value\n";
 
 // If tallyctl has found no leader after this time, it asks the nodes for the current members of the
 // group. The leader may be a new node that is not listed in --peers.
@@ -140,7 +140,7 @@ void warn_of_age(const Client::Done& done, NodeId node) {
                "tallyctl: the value may be out of date, and node {} cannot say by how much\n",
                node.value());
   } else {
-    fmt::print(stderr, "tallyctl: the value may be out of date by {:.3f} seconds\n",
+    fmt::print(stderr, "tallyctl: the value may be out of date by up to {:.3f} seconds\n",
                std::chrono::duration<double>(done.age).count());
   }
 }
@@ -196,8 +196,8 @@ int print_counter_result(const ClusterFlags& flags, const CtlClient& client,
       return kExitNotApplied;
     case Outcome::kUnknown:
       fmt::print(stderr,
-                 "tallyctl: unknown {}. The increment may have been applied, or may still be "
-                 "applied. This command finds out:\n  {}\n",
+                 "tallyctl: outcome unknown {}. The increment may have been applied, or may be "
+                 "applied later. To find out, run:\n  {}\n",
                  failure, outcome_command(flags, *inc));
       return kExitUnknown;
     case Outcome::kRejected: break;
@@ -212,10 +212,10 @@ int print_counter_result(const ClusterFlags& flags, const CtlClient& client,
   // every retry with the same key. So if the user chose the key, tell them to use a new one.
   if (reason == Reason::kRefused && inc != nullptr && !inc->key.starts_with(kGeneratedKeyPrefix)) {
     why +=
-        ". This is the answer to the first increment with this key. It stays the same, even if the "
-        "counter changes. To try again, use a new key";
+        ". This is the answer to the first increment with this key. Every retry with this key gets "
+        "the same answer, even if the counter changes. To try again, use a new key";
   }
-  fmt::print(stderr, "tallyctl: rejected ({}){}{}. Nothing was changed now\n", reason_text,
+  fmt::print(stderr, "tallyctl: rejected ({}){}{}. This command changed nothing\n", reason_text,
              why.empty() ? "" : ": ", why);
   return kExitRejected;
 }
@@ -253,7 +253,7 @@ int print_outcome(const ClusterFlags& flags, const CtlClient& client, const Clie
     return kExitUnknown;
   }
   if (!applied && !absent && !refused) {
-    fmt::print(stderr, "tallyctl: no node could answer this {}\n",
+    fmt::print(stderr, "tallyctl: no node could report the outcome {}\n",
                describe_failure(client, client.reason_of(done)));
     return kExitUnknown;
   }
@@ -272,11 +272,11 @@ int print_outcome(const ClusterFlags& flags, const CtlClient& client, const Clie
   } else {
     fmt::print(
         "unknown: the cluster does not know this key. The increment may have been applied so long "
-        "ago that the cluster has forgotten its key. This happens after 2 days, or after twice the "
-        "time that was given with --for. If you sent the increment more recently, it was not "
-        "applied, and never will be. Otherwise, look at the counter. From now on, the cluster "
-        "rejects all increments with this key for 24 hours. To send the increment again, use a new "
-        "key\n");
+        "ago that the cluster has forgotten its key. Keys are forgotten after 2 days, or after "
+        "twice the time that was given with --for. If you sent the increment more recently, it was "
+        "not applied, and never will be. Otherwise, check the counter's value. For the next 24 "
+        "hours, the cluster rejects all increments with this key. To send the increment again, use "
+        "a new key\n");
   }
   return exit;
 }
@@ -310,7 +310,7 @@ int print_reply(const ClusterFlags& flags, const CtlClient& client, const Client
                  describe_failure(client, reason));
       return kExitNotApplied;
     case Outcome::kUnknown:
-      fmt::print(stderr, "tallyctl: unknown {}. The command may have been executed\n",
+      fmt::print(stderr, "tallyctl: outcome unknown {}. The command may have been executed\n",
                  describe_failure(client, reason));
       return kExitUnknown;
     case Outcome::kRejected: break;
@@ -439,7 +439,7 @@ std::string restrict_to_node(uint64_t node, Cluster& cluster) {
   };
   if (cluster.nodes.empty()) return error("there is no such node");
   if (role == "removed") return error("this node was removed from the group");
-  if (role == "waiting") return error("this node still waits to be added to the group");
+  if (role == "waiting") return error("this node is still waiting to be added to the group");
   return {};
 }
 
@@ -465,7 +465,7 @@ std::string parse_token(const std::string& text, Token& token) {
 // key (--for). Returns an empty string on success, and otherwise an error message.
 std::string parse_key(const IncFlags& flags, Client::Execute::Keyed& keyed) {
   if (flags.key.empty()) {
-    return "--once is empty: give a key that belongs to this increment alone";
+    return "--once is empty: give a key that is unique to this increment";
   }
   keyed = {idempotency_key_for(flags.name, flags.key), kDefaultKeyLifetime};
   if (flags.lifetime.empty()) return {};
@@ -482,7 +482,7 @@ std::string parse_key(const IncFlags& flags, Client::Execute::Keyed& keyed) {
 void add_cluster_flags(CLI::App& app, ClusterFlags& flags) {
   app.add_option(
          "--peers", flags.peers,
-         "The addresses of the nodes. They can also be in the environment variable TALLY_PEERS")
+         "The addresses of the nodes. You can also set the environment variable TALLY_PEERS")
       ->envname("TALLY_PEERS")
       ->type_name("ID=HOST:PORT,...")
       ->capture_default_str();
@@ -492,55 +492,55 @@ void add_cluster_flags(CLI::App& app, ClusterFlags& flags) {
   app.add_option("--group", flags.group, "The name of the group")
       ->type_name("NAME")
       ->capture_default_str();
-  app.add_option(
-         "--tls", flags.tls,
-         "Use TLS, with tls.crt, tls.key and ca.crt in this directory. It can also be in the "
-         "environment variable TALLY_TLS")
+  app.add_option("--tls", flags.tls,
+                 "Use TLS, with tls.crt, tls.key and ca.crt from this directory. You can also set "
+                 "the environment variable TALLY_TLS")
       ->envname("TALLY_TLS")
       ->type_name("DIR");
-  add_count(app, "--timeout-ms", flags.timeout_ms, "Give up an operation after this time", 1,
-            3'600'000)
+  add_count(app, "--timeout-ms", flags.timeout_ms,
+            "Give up on an operation after this many milliseconds", 1, 3'600'000)
       ->type_name("MS");
   app.add_flag("!--no-forward", flags.forward,
                "Connect to the leader, instead of letting other nodes forward requests to it");
-  app.add_flag("--json", flags.json, "Print JSON, one object on each line");
+  app.add_flag("--json", flags.json, "Print JSON, one object per line");
 }
 
 void add_bench_flags(CLI::App& app, BenchOptions& options) {
   constexpr int64_t kMany = 100'000'000;
   constexpr auto kWindow = static_cast<int64_t>(kSessionWindow);
   add_count(app, "--clients", options.clients,
-            "How many clients there are, each with its own connection and session", 1, 10'000);
-  add_count(app, "--pipeline", options.pipeline,
-            "How many operations each client has under way at once", 1, kWindow);
+            "The number of clients, each with its own connection and session", 1, 10'000);
+  add_count(app, "--pipeline", options.pipeline, "How many operations each client keeps in flight",
+            1, kWindow);
   add_count(app, "--rate", options.rate,
             "Start this many operations per second, however long the answers take. 0: each client "
-            "starts the next operation when an earlier one has ended",
+            "starts the next operation as soon as an earlier one finishes",
             0, kMany);
-  add_count(app, "--seconds", options.seconds, "How long the test takes", 1, 1'000'000);
-  add_count(app, "--operations", options.operations, "End after this many operations. 0: no limit",
+  add_count(app, "--seconds", options.seconds, "How many seconds the benchmark runs", 1, 1'000'000);
+  add_count(app, "--operations", options.operations, "Stop after this many operations. 0: no limit",
             0, std::numeric_limits<int64_t>::max());
   add_count(app, "--get-percent", options.get_percent,
-            "How many percent of the operations are reads", 0, 100);
-  add_count(app, "--names", options.names, "How many counters are used", 1, kMany);
+            "The percentage of operations that are reads", 0, 100);
+  add_count(app, "--names", options.names, "The number of counters to use", 1, kMany);
   // --delta must not be -2^63, because --mixed-signs negates it, and +2^63 does not fit into 64
   // bits.
   add_number(app, "--delta", options.delta, "How much each increment adds",
              -std::numeric_limits<int64_t>::max());
-  app.add_flag("--mixed-signs", options.mixed_signs, "Let half of the increments subtract");
+  app.add_flag("--mixed-signs", options.mixed_signs,
+               "Subtract instead of adding in about half of the increments");
   app.add_option("--prefix", options.prefix,
-                 "The names of the counters begin with this [bench- and a random number]");
+                 "The prefix of the counter names [bench- followed by a random number]");
   app.add_option("--history", options.history,
-                 "Write all requests and answers into this file, for 'tallysim check'")
+                 "Write all requests and answers to this file, for 'tallysim check'")
       ->type_name("FILE");
   app.add_flag("!--no-retry", options.retry,
                "Do not send a request again after a node has refused it");
   app.add_flag("--spread", options.spread,
-               "Let each client begin at a random node, and not at the leader");
+               "Connect each client to a random node first, instead of to the leader");
 }
 
 int run(int argc, char** argv) {
-  CLI::App app{"tallyctl: talks to a Tally cluster", "tallyctl"};
+  CLI::App app{"tallyctl: the command-line client for a Tally cluster", "tallyctl"};
   app.set_version_flag("--version", version_text("tallyctl"));
   app.require_subcommand(1);
   app.fallthrough();
@@ -553,29 +553,30 @@ int run(int argc, char** argv) {
   add_number(*inc, "--min", inc_flags.lower, "Change nothing if the new value would be below this");
   add_number(*inc, "--max", inc_flags.upper, "Change nothing if the new value would be above this");
   inc->add_option("--once", inc_flags.key,
-                  "Count only once for each key, such as the number of an order")
+                  "An idempotency key, such as an order number. If you repeat the increment with "
+                  "the same key, it is applied only once")
       ->type_name("KEY");
   inc->add_option("--for", inc_flags.lifetime,
-                  "How long the key is remembered, such as 90s, 24h or 7d [24h]")
+                  "How long the cluster remembers the key, such as 90s, 24h or 7d [24h]")
       ->type_name("TIME")
       ->needs("--once");
   IncFlags asked;
   CLI::App* outcome = app.add_subcommand(
       "outcome",
-      "Find out what became of an increment. If it was not applied yet, it never will be: the "
-      "cluster then rejects its key for 24 hours");
+      "Find out whether an increment was applied. If it has not been applied yet, it never will "
+      "be, because the cluster then rejects its key for 24 hours");
   outcome->add_option("name", asked.name, "The counter")->required();
-  outcome->add_option("--once", asked.key, "The key of the increment")
+  outcome->add_option("--once", asked.key, "The idempotency key of the increment")
       ->type_name("KEY")
       ->required();
   GetFlags get_flags;
-  CLI::App* get = app.add_subcommand(
-      "get", "Print the value of a counter. It is 0 if there is no such counter");
+  CLI::App* get =
+      app.add_subcommand("get", "Print the value of a counter, or 0 if the counter does not exist");
   get->add_option("name", get_flags.name, "The counter")->required();
   get->add_option(
          "--at-least", get_flags.at_least,
-         "Accept an older value, if it is at least as new as the increment or the read that has "
-         "returned this token. Every node can answer this quickly")
+         "Accept a value that may be out of date, as long as it is at least as new as the "
+         "increment or read that returned this token. Any node can answer such a read quickly")
       ->type_name("TOKEN");
   get->add_flag("--stale", get_flags.stale,
                 "Print the value even if the nodes cannot confirm that it is up to date");
@@ -585,10 +586,10 @@ int run(int argc, char** argv) {
       ->default_str("");
   std::vector<std::string> words;
   CLI::App* execute = app.add_subcommand(
-      "execute", "Send a command to a state machine that does not consist of counters");
+      "execute", "Send a command to a state machine other than the counters, such as your own");
   execute->add_option("command", words, "The command. Its words are joined by spaces")->required();
   CLI::App* ask = app.add_subcommand(
-      "query", "Send a query to a state machine that does not consist of counters");
+      "query", "Send a query to a state machine other than the counters, such as your own");
   ask->add_option("query", words, "The query. Its words are joined by spaces")->required();
   std::vector<std::string> record_words;
   const auto add_record_verb = [&](const std::string& verb, const std::string& arguments,
@@ -600,66 +601,69 @@ int run(int argc, char** argv) {
   const std::vector<const CLI::App*> record_verbs = {
       add_record_verb("put", "TABLE ID KEY=VALUE...",
                       "Store a labelled record, or replace its labels"),
-      add_record_verb("merge", "TABLE ID KEY=VALUE... KEY-...",
+      add_record_verb("merge", "TABLE ID KEY=VALUE... KEY-... (KEY- removes the label KEY)",
                       "Change or remove some labels of a record"),
       add_record_verb("delete", "TABLE ID, or TABLE '{SELECTOR}'", "Delete labelled records"),
       add_record_verb("select", "TABLE [SELECTOR], such as hosts 'env in (prod)'",
-                      "List the labelled records that a selector selects"),
+                      "List the labelled records that match a selector"),
   };
   CountersFlags counters_flags;
   CLI::App* counters =
       app.add_subcommand("counters", "List the counters with their values, or remove them");
   counters->add_option("prefix", counters_flags.prefix,
-                       "Only counters whose names begin with this [all counters]");
+                       "Only counters whose names begin with this prefix [all counters]");
   CLI::Option* file =
       counters
           ->add_option(
               "--file", counters_flags.file,
-              "Only the counters in this file, which contains lines of the output of "
-              "'tallyctl counters'. Those that have another value now are left as they are")
+              "Remove only the counters listed in this file, which must contain lines printed by "
+              "'tallyctl counters'. Counters whose value has changed since then are skipped")
           ->type_name("FILE");
-  CLI::Option* remove = counters->add_flag(
-      "--remove", counters_flags.remove,
-      "Set these counters to 0, so that they do not exist any more. Counters that change at the "
-      "same time are left as they are");
+  CLI::Option* remove =
+      counters->add_flag("--remove", counters_flags.remove,
+                         "Remove the selected counters by setting them to 0. Counters that change "
+                         "while the command is running are skipped");
   counters
-      ->add_flag("--yes", counters_flags.confirmed,
-                 "Really remove them. Without this flag, --remove only says how many there are")
+      ->add_flag(
+          "--yes", counters_flags.confirmed,
+          "Really remove the counters. Without this flag, --remove only reports how many match")
       ->needs(remove);
   file->needs(remove);
   CLI::App* status = app.add_subcommand("status", "Show the state of all nodes");
   CLI::App* watch = app.add_subcommand(
-      "watch", "Show all nodes and the latest events on a full screen, until Ctrl-C");
+      "watch",
+      "Show a live, full-screen view of all nodes and recent events. Press Ctrl-C to quit");
   CLI::App* members =
-      app.add_subcommand("members", "Show which nodes belong to the group, or change them");
+      app.add_subcommand("members", "Show or change which nodes belong to the group");
   MembersChange change;
   add_members_verbs(*members, change);
-  CLI::App* snapshot =
-      app.add_subcommand("snapshot", "Let every node take a snapshot, and wait until this is done");
+  CLI::App* snapshot = app.add_subcommand(
+      "snapshot", "Ask every node to take a snapshot, and wait until all have finished");
   uint64_t transfer_to = 0;
   CLI::App* transfer = app.add_subcommand("transfer", "Hand leadership over to another node");
-  add_count(*transfer, "node", transfer_to, "The next leader [the best suited node]", 1,
+  add_count(*transfer, "node", transfer_to,
+            "The id of the new leader [chosen by the current leader]", 1,
             std::numeric_limits<int64_t>::max())
       ->default_str("");
   CLI::App* rebalance =
       app.add_subcommand("rebalance", "Spread the leaders of all groups evenly over the nodes");
   std::vector<std::string> dumped;
-  CLI::App* log =
-      app.add_subcommand("log", "Look into the data directory of a node that is on this computer")
-          ->require_subcommand(1);
+  CLI::App* log = app.add_subcommand("log", "Inspect the data directory of a node on this computer")
+                      ->require_subcommand(1);
   log->add_subcommand("dump", "Print the log and the snapshots as text. Errors are marked with !!")
       ->add_option("path", dumped, "Data directories, or files in them")
       ->required();
   UnsafeRecoverFlags recover_flags;
   CLI::App* recover = app.add_subcommand(
       "unsafe-recover",
-      "Turn a stopped node into a new group. Use this only if a majority of the nodes is lost for "
-      "good, because acknowledged increments can be lost");
+      "Form a new group whose only member is one stopped node. Use this only if a majority of the "
+      "nodes is lost for good, because acknowledged increments can be lost");
   recover->add_option("directory", recover_flags.directory, "The data directory of the node")
       ->required()
       ->type_name("DIR");
-  recover->add_flag("--accept-data-loss", recover_flags.accepts_loss,
-                    "Really do it. Without this flag, the command only says what would be lost");
+  recover->add_flag(
+      "--accept-data-loss", recover_flags.accepts_loss,
+      "Really form the new group. Without this flag, the command only says what would be lost");
   BenchOptions bench_options;
   CLI::App* bench_verb =
       app.add_subcommand("bench", "Send many operations, and measure throughput and latency");
@@ -688,7 +692,7 @@ int run(int argc, char** argv) {
   if (*execute || *ask) {
     const std::string text = fmt::format("{}", fmt::join(words, " "));
     if (text.size() > kCommandBytesMax) {
-      return usage_error(fmt::format("the request has {} bytes, and at most {} are allowed",
+      return usage_error(fmt::format("the request is {} bytes long, but the limit is {} bytes",
                                      text.size(), kCommandBytesMax));
     }
     const auto operation = *execute ? Client::Operation(Client::Execute{Bytes::short_lived(text)})
@@ -700,13 +704,14 @@ int run(int argc, char** argv) {
   }
   if (*counters) {
     if (counters_flags.prefix.size() > kCounterNameBytesMax) {
-      return usage_error(fmt::format("the prefix has {} bytes, and a counter name at most {}",
-                                     counters_flags.prefix.size(), kCounterNameBytesMax));
+      return usage_error(
+          fmt::format("the prefix is {} bytes long, but a counter name can have at most {} bytes",
+                      counters_flags.prefix.size(), kCounterNameBytesMax));
     }
     if (counters_flags.remove && counters_flags.prefix.empty() == counters_flags.file.empty()) {
       return usage_error(
-          "--remove: say which counters to remove: either the beginning of their names, as in "
-          "'tallyctl counters junk- --remove', or a list of them with --file");
+          "--remove: say which counters to remove. Give either a prefix of their names, as in "
+          "'tallyctl counters junk- --remove', or a list with --file, but not both");
     }
     return counters_command(flags, cluster, counters_flags);
   }

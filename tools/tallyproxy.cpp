@@ -349,7 +349,7 @@ class Proxy {
       return "ok";
     }
     if (words.size() < 2) {
-      return fmt::format("'{}' is not complete. Give a command and a link", line);
+      return fmt::format("'{}' is incomplete. Give a command and the name of a link", line);
     }
     const auto found = links_.find(words[1]);
     if (found == links_.end()) return fmt::format("there is no link '{}'", words[1]);
@@ -370,7 +370,8 @@ class Proxy {
       }
       link.delay = milliseconds(static_cast<int64_t>(ms));
     } else {
-      return fmt::format("'{}' is not a command. There are cut, hole, delay, heal and bytes", line);
+      return fmt::format(
+          "'{}' is not a valid command. The commands are cut, hole, delay, heal and bytes", line);
     }
     return "ok";
   }
@@ -390,13 +391,14 @@ class Proxy {
 };
 
 int run(int argc, char** argv) {
-  CLI::App app{"tallyproxy: links that can be cut, stalled and slowed", "tallyproxy"};
+  CLI::App app{"tallyproxy: a TCP proxy that can cut, stall or delay connections", "tallyproxy"};
   std::string control;
   std::vector<std::string> links;
   app.add_option("--control", control, "Accept commands at this address")
       ->type_name("HOST:PORT")
       ->required();
-  app.add_option("links", links, "NAME=LISTEN=TARGET: pass connections at LISTEN on to TARGET")
+  app.add_option("links", links,
+                 "NAME=LISTEN=TARGET: accept connections at LISTEN and forward them to TARGET")
       ->required();
   if (const auto exit = parse_command_line(app, argc, argv, 2)) return *exit;
   Proxy proxy;

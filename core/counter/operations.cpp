@@ -179,7 +179,7 @@ std::string command_text(std::string_view command) {
     Increment increment;
     const bool valid =
         take_operation(command, increment) && counter_name_error(increment.name).empty();
-    if (!valid) return "a command that is not valid";
+    if (!valid) return "an invalid command";
     if (!text.empty()) text += ", ";
     text += fmt::format("increment {} by {}", increment.name, increment.delta);
   }
@@ -195,7 +195,7 @@ std::string query_text(std::string_view query) {
   std::string text = "get";
   PackedReader reader(query);
   while (!reader.rest().empty()) text += fmt::format(" {}", reader.text());
-  return reader.ok() ? text : "a query that is not valid";
+  return reader.ok() ? text : "an invalid query";
 }
 
 }  // namespace tally

@@ -38,12 +38,13 @@ Recovered::Outcome Node::start() {
   if (recovered.outcome == Recovered::Outcome::kRefused) return recovered.outcome;
   if (recovered.hard_state.term > kTermMax) {
     parts_.message = fmt::format(
-        "the term {} leaves no room for elections. No elections can have led to it, so somebody "
-        "has sent forged messages. If all other nodes are running without this error, move the "
-        "files wal-* and snapshot-* of this node to another directory, but keep the file NODE in "
-        "its place, and start the node again: the others then repair it. If several nodes say "
-        "this, change nothing on their disks, because nobody could repair them. 'tallyctl log "
-        "dump' still shows what they have stored",
+        "the term {} is so high that it leaves no room for elections. Real elections cannot reach "
+        "such a term, so somebody has sent forged messages. If all other nodes are running without "
+        "this error, move the files wal-* and snapshot-* of this node to another directory, but "
+        "leave the file NODE where it is, and restart the node: the other nodes will then repair "
+        "it. If several nodes report this error, do not change anything on their disks, because "
+        "they could not be repaired afterwards. 'tallyctl log dump' still shows what they have "
+        "stored",
         recovered.hard_state.term.value());
     return Recovered::Outcome::kRefused;
   }
@@ -59,8 +60,8 @@ Recovered::Outcome Node::start() {
         entry.index > parts_.state.applied_index() ? parts_.state.entry_error(entry) : "";
     if (apply_error.empty()) continue;
     parts_.message = fmt::format(
-        "this release cannot apply entry {} of the log: {}. A newer release has written the entry. "
-        "Start that release again",
+        "this release cannot apply entry {} of the log: {}. The entry was written by a newer "
+        "release. Start that release again",
         entry.index.value(), apply_error);
     return Recovered::Outcome::kRefused;
   }
@@ -71,8 +72,8 @@ Recovered::Outcome Node::start() {
       recovered.snapshot, now, damaged ? parts_.config.incarnation | 1 : 0, parts_.state.members());
   if (damaged && raft.members().all().size() == 1) {
     parts_.message +=
-        ". But this group has no other nodes. Only a copy of the whole data directory can bring it "
-        "back, without the increments that came after the copy was made";
+        ". But this group has no other nodes. The only way to recover is to restore a backup of "
+        "the whole data directory, which loses all increments since that backup";
   }
   wake();
   parts_.note(NoteKind::recovered, kNoNode, raft.term().value(), raft.log().last_index().value());
@@ -89,12 +90,14 @@ void Node::set_limits(const NodeLimits& limits) {
 }
 
 std::string Node::change_members(const std::vector<Member>& from, std::vector<Member> to) {
-  if (!raft().is_leader()) return "this node does not lead";
+  if (!raft().is_leader()) return "this node is not the leader";
   const auto are_current = [&](const std::vector<Member>& members) {
     return !raft().members().is_changing() && Members(members) == raft().members();
   };
   if (are_current(to)) return {};
-  if (!are_current(from)) return "the members have changed in the meantime: look at them again";
+  if (!are_current(from)) {
+    return "the members have changed in the meantime: check the current members and try again";
+  }
   std::string error = raft().members_change_error(to);
   if (error.empty()) members_requested_ = std::move(to);
   return error;

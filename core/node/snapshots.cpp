@@ -26,9 +26,10 @@ std::string Snapshots::load(const Recovered& recovered) {
     std::string error = loader.add(piece);
     if (!error.empty()) return error;
   }
-  if (!loader.is_complete()) return "it ends early";
+  if (!loader.is_complete()) return "it is incomplete";
   if (loader.applied_index() != recovered.snapshot->last.index) {
-    return fmt::format("it has the state after entry {}", loader.applied_index().value());
+    return fmt::format("it contains the state after entry {} instead",
+                       loader.applied_index().value());
   }
   node_.state = loader.take_state();
   last_attempt_index_ = node_.state.applied_index();
@@ -255,7 +256,7 @@ void Snapshots::receive_piece(SnapshotRequest&& request) {
   }
   const std::string error = incoming_->loader.add(request.data.view());
   if (!error.empty()) {
-    node_.message = fmt::format("a snapshot up to {} from the leader: {}",
+    node_.message = fmt::format("the leader's snapshot up to entry {} cannot be loaded: {}",
                                 request.id.last.index.value(), error);
     drop();
     return;

@@ -166,8 +166,8 @@ std::string Raft::members_change_error(const std::vector<Member>& next) const {
     if (existing != nullptr && existing->directory_id != 0 &&
         existing->directory_id != member.directory_id) {
       return fmt::format(
-          "node {} is a member with another data directory: remove that member first, and then add "
-          "the node again",
+          "node {} is already a member, but with a different data directory: remove that member "
+          "first, and then add the node again",
           member.id.value());
     }
     if (!member.votes) continue;
@@ -176,8 +176,8 @@ std::string Raft::members_change_error(const std::vector<Member>& next) const {
     const Progress* progress = leadership_->find(member.id);
     if (progress == nullptr) {
       return fmt::format(
-          "node {} has none of the log yet: add it as a learner first, and let it vote when it has "
-          "caught up",
+          "node {} has no log entries yet: add it as a learner first, and make it a voter when it "
+          "has caught up",
           member.id.value());
     }
     if (is_silent(*progress) || progress->repair != 0) {
@@ -191,8 +191,9 @@ std::string Raft::members_change_error(const std::vector<Member>& next) const {
     const bool has_caught_up = progress->match_index > LogIndex(0) &&
                                is_nearly_caught_up(*progress) && progress->repair == 0;
     if (!existing->votes && !has_caught_up) {
-      return fmt::format("node {} lacks {} of {} log entries: let it vote when it has caught up",
-                         member.id.value(), lag, log_.last_index().value());
+      return fmt::format(
+          "node {} lacks {} of {} log entries: make it a voter when it has caught up",
+          member.id.value(), lag, log_.last_index().value());
     }
   }
   const size_t tolerated_failure_count = (voter_count - 1) / 2;
@@ -201,9 +202,9 @@ std::string Raft::members_change_error(const std::vector<Member>& next) const {
     return "the leader is new, and has not heard from enough voters yet: try again in a moment";
   }
   return fmt::format(
-      "the group could not go on after this change, because it would have {} voters, and {} of "
-      "them do not answer or are damaged: node {}",
-      voter_count, silent.size(), fmt::join(silent, ", node "));
+      "the group would have no quorum after this change, because too many of its voters ({} of {}) "
+      "do not answer or are damaged: node {}",
+      silent.size(), voter_count, fmt::join(silent, ", node "));
 }
 
 void Raft::on_change_members(const ChangeMembers& change) {

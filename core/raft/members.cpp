@@ -52,12 +52,12 @@ std::string members_error(const std::vector<Member>& members) {
   size_t voter_count = 0;
   for (const Member& member : members) {
     if (member.id == kNoNode || is_client(endpoint_of(member.id))) {
-      return fmt::format("{} cannot be the id of a node: ids are from 1 to {}", member.id.value(),
+      return fmt::format("{} is not a valid node id: ids range from 1 to {}", member.id.value(),
                          kFirstClient.value() - 1);
     }
     const auto same_id = [&](const Member& other) { return other.id == member.id; };
     if (std::count_if(members.begin(), members.end(), same_id) > 1) {
-      return fmt::format("node {} is named twice", member.id.value());
+      return fmt::format("node {} is listed twice", member.id.value());
     }
     if (member.address.size() > kAddressBytesMax) {
       return fmt::format("the address of node {} is too long", member.id.value());
@@ -66,10 +66,12 @@ std::string members_error(const std::vector<Member>& members) {
   }
   if (voter_count == 0) return "no voter is left: a group needs at least one";
   if (voter_count > kVotersMax) {
-    return fmt::format("{} voters, at most {} are supported", voter_count, kVotersMax);
+    return fmt::format("the group would have {} voters, but at most {} are supported", voter_count,
+                       kVotersMax);
   }
   if (members.size() > kMembersMax) {
-    return fmt::format("{} members, at most {} are supported", members.size(), kMembersMax);
+    return fmt::format("the group would have {} members, but at most {} are supported",
+                       members.size(), kMembersMax);
   }
   return {};
 }

@@ -31,7 +31,7 @@ Members initial_members(const RaftConfig& config) {
 }
 
 std::string config_error(const RaftConfig& config) {
-  if (config.id == kNoNode) return "node id 0 is reserved: ids count from 1";
+  if (config.id == kNoNode) return "node id 0 is reserved: ids start at 1";
   if (!config.voters.empty()) {
     if (std::find(config.voters.begin(), config.voters.end(), config.id) == config.voters.end()) {
       return fmt::format("node {} is not among the voters", config.id.value());
@@ -43,21 +43,27 @@ std::string config_error(const RaftConfig& config) {
   if (config.heartbeat_interval <= Duration(0)) return "the heartbeat interval must be above 0";
   if (config.election_timeout_min < 2 * config.heartbeat_interval) {
     return fmt::format(
-        "the minimal election timeout ({} us) must be at least twice the heartbeat interval ({} "
+        "the minimum election timeout ({} us) must be at least twice the heartbeat interval ({} "
         "us)",
         config.election_timeout_min.count() / 1000, config.heartbeat_interval.count() / 1000);
   }
   if (config.deferral < Duration(0) || config.deferral > config.heartbeat_interval) {
     return fmt::format(
-        "the deferral of followers ({} us) must be from 0 to the heartbeat interval ({} us)",
+        "the delay for deferred followers ({} us) must be between 0 and the heartbeat interval ({} "
+        "us)",
         config.deferral.count() / 1000, config.heartbeat_interval.count() / 1000);
   }
   if (config.lease < Duration(0) || config.lease > config.election_timeout_min) {
-    return fmt::format("the lease ({} us) must be from 0 to the minimal election timeout ({} us)",
-                       config.lease.count() / 1000, config.election_timeout_min.count() / 1000);
+    return fmt::format(
+        "the lease ({} us) must be between 0 and the minimum election timeout ({} us)",
+        config.lease.count() / 1000, config.election_timeout_min.count() / 1000);
   }
-  if (config.append_entry_count_max == 0) return "an append must be allowed at least one entry";
-  if (config.inflight_append_count_max == 0) return "at least one append must be allowed in flight";
+  if (config.append_entry_count_max == 0) {
+    return "the limit for entries per append message must be at least 1";
+  }
+  if (config.inflight_append_count_max == 0) {
+    return "the limit for append messages in flight must be at least 1";
+  }
   return {};
 }
 

@@ -44,7 +44,7 @@ std::string parse_target(std::string_view word, RecordRequest& request) {
   request.id = word;
   if (is_record_name(word, kRecordIdBytesMax)) return {};
   return fmt::format(
-      "'{}' is not the ID of a record. An ID has 1 to {} letters, digits, '-', '_' and '.', and "
+      "'{}' is not a valid record ID. An ID has 1 to {} letters, digits, '-', '_' and '.', and "
       "begins and ends with a letter or a digit. Write a selector in braces, such as {{env=prod}}",
       word, kRecordIdBytesMax);
 }
@@ -67,7 +67,7 @@ std::string parse_labels(std::string_view text, RecordRequest& request) {
     if (error.empty() && value) error = label_value_error(*value);
     if (!error.empty()) return error;
     if (!request.labels.emplace(key, value).second) {
-      return fmt::format("the label '{}' is there twice", key);
+      return fmt::format("the label '{}' is given twice", key);
     }
     bytes += word.size() + 1;
   }
@@ -108,20 +108,20 @@ std::string parse_record_request(std::string_view text, RecordRequest& request) 
   } else if (verb == "delete") {
     request.verb = Verb::kDelete;
   } else {
-    return fmt::format("'{}' is none of put, merge, delete and select", verb);
+    return fmt::format("'{}' is not a known operation. Use put, merge, delete or select", verb);
   }
   request.table = take_word(text);
   if (!is_record_name(request.table, kTableNameBytesMax)) {
     return fmt::format(
-        "'{}' is not the name of a table. A name has 1 to {} letters, digits, '-', '_' and '.', "
-        "and begins and ends with a letter or a digit",
+        "'{}' is not a valid table name. A name has 1 to {} letters, digits, '-', '_' and '.', and "
+        "begins and ends with a letter or a digit",
         request.table, kTableNameBytesMax);
   }
   const std::string error = parse_target(take_word(text), request);
   if (!error.empty()) return error;
   if (request.verb == Verb::kSelect) return parse_page(text, request);
   if (request.verb != Verb::kDelete) return parse_labels(text, request);
-  return take_word(text).empty() ? "" : "nothing may follow the records that 'delete' deletes";
+  return take_word(text).empty() ? "" : "'delete' takes nothing after the ID or the selector";
 }
 
 std::string_view next_page_cursor(std::string_view reply) {

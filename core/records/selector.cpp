@@ -76,7 +76,7 @@ std::string_view take_word(std::string_view& text) {
 std::string parse_values(std::string_view& text, std::vector<std::string>& values) {
   if (!take("(", text)) return "write the values after 'in' and 'notin' in parentheses";
   const size_t end = text.find(')');
-  if (end == std::string_view::npos) return "there is no ')' after '('";
+  if (end == std::string_view::npos) return "the closing ')' is missing";
   std::string_view list = text.substr(0, end);
   text.remove_prefix(end + 1);
   size_t trailing_comma_count = 0;
@@ -96,7 +96,7 @@ std::string parse_values(std::string_view& text, std::vector<std::string>& value
   // Copy an oddity of Kubernetes, which refuses a list that ends with an even number of commas. It
   // accepts "(a,)" and "(a,,,)", but not "(a,,)".
   if (trailing_comma_count > 0 && trailing_comma_count % 2 == 0) {
-    return "there are too many ',' before ')'";
+    return "there are too many commas before ')'";
   }
   std::sort(values.begin(), values.end());
   values.erase(std::unique(values.begin(), values.end()), values.end());
@@ -115,7 +115,7 @@ std::string parse_requirement(std::string_view& text, Selector::Requirement& req
     requirement.op = negated ? Operator::kNotExists : Operator::kExists;
     return {};
   }
-  if (negated) return fmt::format("after '!{}', there must be a ',' or nothing", key);
+  if (negated) return fmt::format("expected ',' or the end of the selector after '!{}'", key);
   const std::string_view word = take_word(text);
   if (word == "in" || word == "notin") {
     requirement.op = word == "in" ? Operator::kIn : Operator::kNotIn;
@@ -130,11 +130,11 @@ std::string parse_requirement(std::string_view& text, Selector::Requirement& req
   } else if (word.empty() && take("<", text)) {
     requirement.op = Operator::kLess;
   } else {
-    return fmt::format("after '{}', there must be one of = == != in notin > < or ','", key);
+    return fmt::format("expected ',' or one of the operators = == != in notin > < after '{}'", key);
   }
   const std::string_view value = take_word(text);
   if (value.empty() && !text.empty() && text.front() != ',') {
-    return fmt::format("'{}' is not a value for '{}'", text.front(), key);
+    return fmt::format("'{}' is not a valid value for '{}'", text.front(), key);
   }
   error = label_value_error(value);
   if (!error.empty()) return error;
@@ -143,7 +143,7 @@ std::string parse_requirement(std::string_view& text, Selector::Requirement& req
     return {};
   }
   if (parse_number(value, requirement.number)) return {};
-  return fmt::format("'{}' is not a whole number, which '>' and '<' need", value);
+  return fmt::format("'>' and '<' need a whole number, not '{}'", value);
 }
 
 }  // namespace
@@ -163,15 +163,16 @@ std::string label_key_error(std::string_view key) {
     return {};
   }
   return fmt::format(
-      "'{}' is not the key of a label. A key has up to {} letters, digits, '-', '_' and '.', and "
-      "begins and ends with a letter or a digit. A DNS name and a '/' may stand before it",
+      "'{}' is not a valid label key. A key has up to {} letters, digits, '-', '_' and '.', and "
+      "begins and ends with a letter or a digit. It may have a prefix that consists of a DNS name "
+      "and a '/'",
       key, kNameBytesMax);
 }
 
 std::string label_value_error(std::string_view value) {
   if (value.empty() || is_record_name(value, kNameBytesMax)) return {};
   return fmt::format(
-      "'{}' is not the value of a label. A value is empty, or has up to {} letters, digits, '-', "
+      "'{}' is not a valid label value. A value is empty, or has up to {} letters, digits, '-', "
       "'_' and '.', and begins and ends with a letter or a digit",
       value, kNameBytesMax);
 }
@@ -188,9 +189,9 @@ std::string Selector::parse(std::string_view text, Selector& selector) {
     if (!error.empty()) return error;
     skip_spaces(text);
     if (text.empty()) return {};
-    if (!take(",", text)) return fmt::format("there must be a ',' before '{}'", text);
+    if (!take(",", text)) return fmt::format("expected ',' before '{}'", text);
     skip_spaces(text);
-    if (text.empty()) return "nothing follows the last ','";
+    if (text.empty()) return "the selector must not end with ','";
   }
   return {};
 }

@@ -16,14 +16,14 @@ namespace {
 std::string type_error(const Entry& entry) {
   const auto type = static_cast<unsigned>(entry.type);
   if (entry.type == EntryType::kMembers) {
-    return Members::decode(entry.data.view()) ? "" : "its members do not decode";
+    return Members::decode(entry.data.view()) ? "" : "its list of members cannot be decoded";
   }
   if (entry.type != EntryType::kNoop && entry.type != EntryType::kCommand) {
     return fmt::format("it has the unknown type {}", type);
   }
   const size_t size = entry.data.view().size();
   if ((size == 0) == (entry.type == EntryType::kNoop)) return {};
-  return fmt::format("type {} with {} bytes of data", type, size);
+  return fmt::format("an entry of type {} cannot have {} bytes of data", type, size);
 }
 
 // Returns the commands in `entry`, one after the other.
@@ -38,7 +38,7 @@ std::string ReplicatedState::entry_error(const Entry& entry) const {
   std::string_view data = commands_in(entry);
   LogCommand command;
   while (!data.empty()) {
-    if (!read_log_command(data, command)) return "a command does not decode";
+    if (!read_log_command(data, command)) return "a command cannot be decoded";
     if (command.command.empty()) continue;  // it is not for the state machine
     if (std::string error = machine_->command_error(command.command); !error.empty()) return error;
   }

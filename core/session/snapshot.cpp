@@ -136,7 +136,7 @@ std::string SnapshotLoader::add_item(std::string_view item) {
     const uint64_t hash = reader.number();
     if (!reader.is_complete()) return "the last item is not valid";
     if (hash != state_.snapshot_hash()) {
-      return fmt::format("the state has the hash {:016x} after loading, and had {:016x} before",
+      return fmt::format("the loaded state has the hash {:016x}, but the saved state had {:016x}",
                          state_.snapshot_hash(), hash);
     }
     is_complete_ = true;

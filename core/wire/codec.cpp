@@ -126,8 +126,8 @@ FrameStatus read_header(std::string_view bytes, uint16_t newest, Header& header,
 
   if (header.body_bytes > kFrameBodyBytesMax || header.entries_bytes > kFrameEntriesBytesMax) {
     error = fmt::format(
-        "a frame with a body of {} bytes and {} bytes of entries; the limits are "
-        "{} and {}",
+        "a frame is too large: it has a body of {} bytes and {} bytes of entries, but the limits "
+        "are {} and {}",
         header.body_bytes, header.entries_bytes, kFrameBodyBytesMax, kFrameEntriesBytesMax);
     return FrameStatus::kTooLarge;
   }
@@ -135,7 +135,7 @@ FrameStatus read_header(std::string_view bytes, uint16_t newest, Header& header,
     return corrupt(error, "reserved header bytes are not zero");
   }
   if (header.entry_count > header.entries_bytes / kRecordHeaderBytes) {
-    return corrupt(error, "more entries than its bytes can hold");
+    return corrupt(error, "its header announces more entries than fit into the frame");
   }
   return FrameStatus::kOk;
 }
@@ -222,8 +222,8 @@ FrameStatus decode_frame(std::string_view bytes, GroupId expected, Envelope& out
   // this, so do not wait for the rest of the frame to arrive.
   if (header.group != expected) {
     error = fmt::format(
-        "a frame of cluster {:016x} group {:016x}, this is cluster {:016x} group "
-        "{:016x}; check the addresses and names of --peers and --cluster",
+        "received a frame for cluster {:016x} group {:016x}, but this is cluster {:016x} group "
+        "{:016x}; check the addresses in --peers and the name in --cluster",
         header.group.cluster_id, header.group.group_id, expected.cluster_id, expected.group_id);
     return FrameStatus::kWrongGroup;
   }
@@ -231,7 +231,7 @@ FrameStatus decode_frame(std::string_view bytes, GroupId expected, Envelope& out
   if (bytes.size() - kFrameHeaderBytes < rest_bytes) return FrameStatus::kNeedMore;
   const std::string_view rest = bytes.substr(kFrameHeaderBytes, rest_bytes);
   if (XXH3_64bits(rest.data(), rest.size()) != header.rest_checksum) {
-    return corrupt(error, "checksum mismatch behind the header");
+    return corrupt(error, "checksum mismatch in the data after the header");
   }
 
   out.from = header.from;
@@ -242,13 +242,16 @@ FrameStatus decode_frame(std::string_view bytes, GroupId expected, Envelope& out
   if (auto* append = std::get_if<AppendRequest>(&out.message)) {
     if (!read_entries(rest.substr(header.body_bytes), header.entry_count, append->prev_log_index,
                       append->entries)) {
-      return corrupt(error, "its entries are not the announced, contiguous ones");
+      return corrupt(error,
+                     "its entries are invalid, are not consecutive, or do not match its header");
     }
   } else if (auto* snapshot = std::get_if<SnapshotRequest>(&out.message)) {
-    if (header.entry_count != 0) return corrupt(error, "entries behind a piece of a snapshot");
+    if (header.entry_count != 0) {
+      return corrupt(error, "it contains both a snapshot piece and log entries");
+    }
     snapshot->data = Bytes(rest.substr(header.body_bytes));
   } else if (header.entries_bytes != 0) {
-    return corrupt(error, "entries behind a message that has none");
+    return corrupt(error, "it contains log entries, but this type of message cannot have any");
   }
   consumed = kFrameHeaderBytes + rest_bytes;
   return FrameStatus::kOk;

@@ -227,7 +227,7 @@ size_t append_versioned_body(const Struct& from, std::string& out, uint16_t vers
 
 // ---- From protobuf to structs. Each function returns an error message, or "" on success.
 
-constexpr std::string_view kUndecodable = "its body does not decode";
+constexpr std::string_view kUndecodable = "its body cannot be decoded";
 constexpr std::string_view kUnknownField = "its body has a field that this version does not know";
 
 // If `variant` already holds a Struct, returns it without clearing it, so that its memory is
@@ -301,7 +301,8 @@ std::string_view read(const wire::SnapshotRequest& from, SnapshotRequest& to) {
   to.lease = Duration(static_cast<int64_t>(from.lease_ns()));
   const std::string_view error = read_id(from.id(), to.id);
   if (!error.empty()) return error;
-  return to.piece < to.id.piece_count ? std::string_view() : "its piece is beyond the last";
+  return to.piece < to.id.piece_count ? std::string_view()
+                                      : "its piece number is beyond the end of the snapshot";
 }
 
 std::string_view read(const wire::SnapshotReply& from, SnapshotReply& to) {
@@ -335,7 +336,7 @@ std::string_view read_execute_once(const wire::ExecuteOnceRequest& from, Execute
   if (from.command().size() > kKeyedCommandBytesMax) return "its command is too long";
   if (from.lifetime_ns() == 0 ||
       from.lifetime_ns() > static_cast<uint64_t>(kKeyLifetimeMax.count())) {
-    return "its key is to be remembered for too long, or not at all";
+    return "the lifetime of its key is zero or too long";
   }
   to.key = {from.key_high(), from.key_low()};
   to.lifetime = Duration(from.lifetime_ns());
@@ -359,7 +360,7 @@ std::string_view read(const wire::ClientRequest& from, ClientRequest& to) {
   const int operation_count = int{from.has_open_session()} + int{from.has_execute()} +
                               int{from.has_execute_once()} + int{from.has_query()} +
                               int{from.has_read_index()} + int{from.has_close_session()};
-  if (operation_count != 1) return "its request has not exactly one operation";
+  if (operation_count != 1) return "its request does not have exactly one operation";
   if (from.has_execute()) {
     return read_execute(from.execute(), get_or_emplace<ExecuteRequest>(to.operation));
   }

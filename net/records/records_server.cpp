@@ -79,7 +79,8 @@ int to_record_request(const HttpRequest& http, std::string& text) {
                         take_part(path, '/') == "tables";
   const std::string table = url_decode(take_part(path, '/'));
   if (!is_known || take_part(path, '/') != "records") {
-    text = "there are only /v1/tables/TABLE/records and /v1/tables/TABLE/records/ID";
+    text =
+        "unknown path. The only paths are /v1/tables/TABLE/records and /v1/tables/TABLE/records/ID";
     return 404;
   }
   const std::string id = url_decode(path);
@@ -97,7 +98,7 @@ int to_record_request(const HttpRequest& http, std::string& text) {
     const std::string name = url_decode(take_part(value, '='));
     const bool is_page = reads && id.empty() && (name == "limit" || name == "next");
     if (name != "version" && (name != "selector" || !id.empty()) && !is_page) {
-      text = fmt::format("the parameter '{}' is not known, or does not fit this request", name);
+      text = fmt::format("the parameter '{}' is unknown, or not allowed in this request", name);
       return 400;
     }
     // Refuse an empty "version=". It probably comes from a bug in the client. If it were treated as
@@ -149,12 +150,12 @@ int to_record_request(const HttpRequest& http, std::string& text) {
 }
 
 RecordsServer::RecordsServer(Loop& loop, const HttpConfig& http, const SessionPoolConfig& sessions,
-                             SendToNode ask)
+                             SendToNode send_to_node)
     : http_(loop, http,
             [this](uint64_t client, const HttpRequest& request) { on_request(client, request); }),
       sessions_(sessions),
       node_(sessions.node),
-      send_to_node_(std::move(ask)) {}
+      send_to_node_(std::move(send_to_node)) {}
 
 void RecordsServer::on_request(uint64_t client, const HttpRequest& http) {
   const Permission needed = http.method == "GET" ? Permission::kRead : Permission::kCount;
@@ -202,8 +203,9 @@ size_t RecordsServer::submit(Time now) {
 
 // Only stores the node's answer, because the node is still in the middle of its own work when it
 // calls this function. reply() processes the answer later.
-void RecordsServer::on_response(Endpoint to, ClientResponse&& response) {
+bool RecordsServer::on_response(Endpoint to, ClientResponse&& response) {
   responses_.emplace_back(to, std::move(response));
+  return true;
 }
 
 size_t RecordsServer::reply(Time now) {
@@ -255,7 +257,7 @@ void RecordsServer::answer_command(const Client::Done& done) {
       return refuse(client, 409,
                     done.reason == Reason::kRefused ? done.reply
                     : done.reason == Reason::kRecordsFull
-                        ? "there are as many records as --counters-max allows"
+                        ? "the number of records has reached the limit set by --counters-max"
                         : to_string(done.reason));
     case Outcome::kNotApplied:
       return refuse(
@@ -263,8 +265,8 @@ void RecordsServer::answer_command(const Client::Done& done) {
           fmt::format("nothing was changed ({}). It is safe to try again", to_string(done.reason)));
     case Outcome::kUnknown:
       return refuse(client, 504,
-                    fmt::format("nobody knows whether the records were changed ({}). Read them, or "
-                                "repeat the request with a version",
+                    fmt::format("the records may or may not have been changed ({}). Read them to "
+                                "find out, or repeat the request with a version",
                                 to_string(done.reason)));
   }
 }

@@ -27,8 +27,7 @@ int to_record_request(const HttpRequest& http, std::string& text);
 class RecordsServer final : public FrontEnd {
  public:
   // This server talks to the Raft node like a client, so it needs client addresses (endpoints). All
-  // addresses from this number up are reserved for it. Responses to these addresses must be passed
-  // to on_response().
+  // addresses from this number up are reserved for it.
   static constexpr Endpoint kFirstEndpoint{uint64_t{3} << 62};
 
   // The callback with which this server passes a request to the Raft node in the same process.
@@ -36,7 +35,7 @@ class RecordsServer final : public FrontEnd {
 
   // `loop` must outlive the server.
   RecordsServer(Loop& loop, const HttpConfig& http, const SessionPoolConfig& sessions,
-                SendToNode ask);
+                SendToNode send_to_node);
 
   // Starts listening on `address`, which has the form HOST:PORT. Returns an empty string on
   // success, and otherwise an error message.
@@ -44,9 +43,8 @@ class RecordsServer final : public FrontEnd {
 
   Time deadline() const override;
   size_t submit(Time now) override;
-  // Call this with each response from the Raft node. The response is only queued here, and reply()
-  // handles it later.
-  void on_response(Endpoint to, ClientResponse&& response);
+  bool owns(Endpoint endpoint) const override { return endpoint >= kFirstEndpoint; }
+  bool on_response(Endpoint to, ClientResponse&& response) override;
   size_t reply(Time now) override;
 
   // Changes the limits. The new timeout applies to commands that start after this call.

@@ -15,20 +15,20 @@ constexpr std::array kCommands{
     RedisCommand{Verb::kIncrBy, Kind::kIncrement, Needs::kCount, "incrby", 3, 1,
                  "Adds to a counter"},
     RedisCommand{Verb::kDecr, Kind::kIncrement, Needs::kCount, "decr", 2, 1,
-                 "Takes 1 from a counter"},
+                 "Subtracts 1 from a counter"},
     RedisCommand{Verb::kDecrBy, Kind::kIncrement, Needs::kCount, "decrby", 3, 1,
-                 "Takes from a counter"},
+                 "Subtracts from a counter"},
     RedisCommand{Verb::kGet, Kind::kRead, Needs::kRead, "get", 2, 1,
                  "Returns the value of a counter"},
     RedisCommand{Verb::kMget, Kind::kRead, Needs::kRead, "mget", -2, -1,
                  "Returns the values of several counters"},
     RedisCommand{Verb::kExists, Kind::kRead, Needs::kRead, "exists", -2, -1,
-                 "Counts those of the given counters that are not 0"},
+                 "Returns how many of the given counters are not 0"},
     RedisCommand{Verb::kDbSize, Kind::kRead, Needs::kRead, "dbsize", 1, 0,
                  "Returns the number of counters"},
     RedisCommand{Verb::kPing, Kind::kOther, Needs::kNone, "ping", -1, 0,
-                 "Answers PONG, or the given text"},
-    RedisCommand{Verb::kEcho, Kind::kOther, Needs::kNone, "echo", 2, 0, "Answers the given text"},
+                 "Returns PONG, or the given text"},
+    RedisCommand{Verb::kEcho, Kind::kOther, Needs::kNone, "echo", 2, 0, "Returns the given text"},
     RedisCommand{Verb::kHello, Kind::kOther, Needs::kNone, "hello", -1, 0,
                  "Chooses the version of the protocol, RESP2 or RESP3"},
     RedisCommand{Verb::kAuth, Kind::kOther, Needs::kNone, "auth", -2, 0, "Logs in with a password"},
@@ -48,16 +48,16 @@ constexpr std::array kCommands{
     RedisCommand{Verb::kMulti, Kind::kOther, Needs::kNone, "multi", 1, 0, "Begins a transaction"},
     RedisCommand{Verb::kExec, Kind::kOther, Needs::kNone, "exec", 1, 0, "Executes a transaction"},
     RedisCommand{Verb::kDiscard, Kind::kOther, Needs::kNone, "discard", 1, 0,
-                 "Drops a transaction"},
+                 "Discards a transaction"},
     RedisCommand{Verb::kUnwatch, Kind::kOther, Needs::kNone, "unwatch", 1, 0,
-                 "Allows transactions again after a WATCH, which was refused"},
+                 "Allows transactions again after a refused WATCH"},
     RedisCommand{Verb::kTallyOpen, Kind::kTally, Needs::kCount, "tally.open", 1, 0,
-                 "Opens a session for increments that can be repeated, and returns its id"},
+                 "Opens a session for increments that are safe to retry, and returns its id"},
     RedisCommand{Verb::kTallyIncrBy, Kind::kTally, Needs::kCount, "tally.incrby", -5, 1,
-                 "name delta ONCE key [FOR time] [MIN n] [MAX n]: adds once, however often it is "
-                 "sent"},
+                 "name delta ONCE key [FOR time] [MIN n] [MAX n]: adds only once, even if the "
+                 "command is repeated"},
     RedisCommand{Verb::kTallyOutcome, Kind::kTally, Needs::kCount, "tally.outcome", -4, 1,
-                 "name ONCE key: what became of an increment with this key"},
+                 "name ONCE key: returns the outcome of the increment with this key"},
 };
 
 // A Redis command that Tally does not support, and what the user can do instead.
@@ -75,7 +75,7 @@ constexpr std::string_view kNoDelete =
 // Tally cannot support SCAN, because SCAN's cursor is a number. Tally keeps its counters sorted by
 // name, so it can continue a listing only from a name, not from a number.
 constexpr std::string_view kNoScan =
-    "use 'tallyctl counters PREFIX' to list counters. DBSIZE returns their number";
+    "use 'tallyctl counters PREFIX' to list counters. DBSIZE returns the number of counters";
 constexpr std::string_view kNoExpiry = "counters do not expire";
 constexpr std::array kUnsupportedCommands{
     UnsupportedCommand{"set", kNoSet},

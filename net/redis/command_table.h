@@ -22,8 +22,8 @@ inline constexpr std::string_view kSyntaxError = "ERR syntax error";
 inline constexpr std::string_view kNotAnInteger = "ERR value is not an integer or out of range";
 
 inline constexpr std::string_view kNoLeader =
-    "CLUSTERDOWN NOT_APPLIED no leader could be asked in time: an election is on, or no majority "
-    "can be reached; it is safe to try again";
+    "CLUSTERDOWN NOT_APPLIED no leader could be reached in time: an election is in progress, or a "
+    "majority of the nodes is unreachable; it is safe to try again";
 
 // The kinds of commands. The metrics show the number of commands of each kind. kTally stands for
 // the commands that only Tally has, such as TALLY.INCRBY. kCount is not a kind, but the number of

@@ -125,7 +125,7 @@ std::string RedisServer::permission_error(const Connection& connection,
                                           const RedisCommand& command) {
   if (connection.user != nullptr) {
     return fmt::format(
-        "NOPERM User {} has no permissions to run the '{}' command: it needs the permission to {}",
+        "NOPERM User {} has no permissions to run the '{}' command: it needs the '{}' permission",
         connection.user->name, command.name, to_string(command.needs));
   }
   return command.is_allowed_before_login() ? "" : "NOAUTH Authentication required.";
@@ -136,7 +136,7 @@ void RedisServer::reply_unknown_command(Connection& connection, const Arguments&
   // Close the connection if this is an HTTP request. A malicious web page can make a browser send
   // one to this port, with Redis commands in its body.
   if (equals_ignoring_case(arguments[0], "post") || equals_ignoring_case(arguments[0], "host:")) {
-    owner_.on_redis_event("redis client cut off: it speaks HTTP");
+    owner_.on_redis_event("redis client cut off: it sent an HTTP request");
     connection.closing = true;
     mark_dirty(connection);
     return;

@@ -148,8 +148,8 @@ void RedisServer::client(Connection& connection, const Arguments& arguments) {
     return fail(connection,
                 fmt::format("ERR wrong number of arguments for 'client|{}' command", known));
   }
-  fail(connection, fmt::format("ERR unknown subcommand '{}'. There are ID, GETNAME, SETNAME and "
-                               "SETINFO.",
+  fail(connection, fmt::format("ERR unknown subcommand '{}'. The supported subcommands are ID, "
+                               "GETNAME, SETNAME and SETINFO.",
                                truncated(what)));
 }
 

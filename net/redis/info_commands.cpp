@@ -116,8 +116,10 @@ void RedisServer::command(Connection& connection, const Arguments& arguments) {
     }
     return;
   }
-  fail(connection, fmt::format("ERR unknown subcommand '{}'. There are COUNT, DOCS, INFO and LIST.",
-                               truncated(arguments[1])));
+  fail(connection,
+       fmt::format(
+           "ERR unknown subcommand '{}'. The supported subcommands are COUNT, DOCS, INFO and LIST.",
+           truncated(arguments[1])));
 }
 
 // Executes INFO. Replies with the sections that the client has named, or with all sections if the

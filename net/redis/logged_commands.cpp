@@ -326,8 +326,8 @@ RedisServer::Step RedisServer::queue_in_transaction(Connection& connection,
   if (bundle.command().size() > kTransactionBytesMax || bundle.size() > kTransactionSizeMax ||
       bundle.increment_count() + bundle.read_count() > kTransactionSizeMax) {
     error = fmt::format(
-        "ERR the transaction is too long: it may have {} commands, use {} counters, and have {} "
-        "KiB. Divide it into several transactions",
+        "ERR the transaction is too long: the limits are {} commands, {} counters and {} KiB. "
+        "Split it into several transactions",
         kTransactionSizeMax, kTransactionSizeMax, kTransactionBytesMax >> 10);
     bundle.clear();
   }
@@ -343,11 +343,11 @@ RedisServer::Step RedisServer::queue_in_transaction(Connection& connection,
 void RedisServer::execute_transaction(Connection& connection) {
   const auto transaction = std::exchange(connection.transaction, nullptr);
   if (std::exchange(connection.relies_on_watch, false)) {
-    return fail(connection,
-                "EXECABORT NOT_APPLIED this connection has sent WATCH before, which is not "
-                "supported. So the transaction was not executed, because it could have changed "
-                "counters that WATCH should protect. To change a counter only within limits, use "
-                "TALLY.INCRBY with MIN and MAX");
+    return fail(
+        connection,
+        "EXECABORT NOT_APPLIED this connection sent WATCH earlier, but WATCH is not supported. The "
+        "transaction was not executed, because it could have changed counters that WATCH was meant "
+        "to protect. To change a counter only within limits, use TALLY.INCRBY with MIN and MAX");
   }
   // If one command could not be queued, discard the whole transaction, so that it does not run only
   // in part. The client cannot be relied on to cancel it: many client libraries send the final EXEC

@@ -116,7 +116,8 @@ void RedisServer::adopt(int fd) {
   }
   if (room.displaced) {
     owner_.on_redis_event(
-        "redis client closed: its address has most connections, and others need one");
+        "redis client closed: the connection limit is reached, and this client's address has the "
+        "most connections");
     close(*connections_[*room.displaced]);
   }
   ++counts_.accepted;
@@ -354,8 +355,9 @@ void RedisServer::ask_for_read_index() {
 
 // The node calls this function in the middle of a step. So only store the answer here. reply()
 // processes it after the step.
-void RedisServer::on_response(Endpoint to, ClientResponse&& response) {
+bool RedisServer::on_response(Endpoint to, ClientResponse&& response) {
   responses_.emplace_back(to, std::move(response));
+  return to != kReadIndexEndpoint;
 }
 
 size_t RedisServer::reply(Time now) {

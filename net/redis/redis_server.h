@@ -129,8 +129,8 @@ class RedisServer final : public FrontEnd {
  public:
   // The Redis server talks to the Raft node like a client, so it needs client addresses
   // (endpoints). Its addresses start at this number, and end below RecordsServer::kFirstEndpoint.
-  // Responses to these addresses must be passed to on_response().
   static constexpr Endpoint kFirstEndpoint{uint64_t{1} << 63};
+  static constexpr uint64_t kEndpointCount = uint64_t{1} << 62;
 
   // `loop` and `owner` must outlive the server.
   RedisServer(Loop& loop, const RedisConfig& config, RedisOwner& owner);
@@ -149,9 +149,10 @@ class RedisServer final : public FrontEnd {
 
   Time deadline() const override;
   size_t submit(Time now) override;
-  // The node calls this function to answer a request from this server. The function only stores the
-  // answer. reply() later passes it on to the Redis client.
-  void on_response(Endpoint to, ClientResponse&& response);
+  bool owns(Endpoint endpoint) const override {
+    return endpoint >= kFirstEndpoint && endpoint < kFirstEndpoint + kEndpointCount;
+  }
+  bool on_response(Endpoint to, ClientResponse&& response) override;
   // Converts the results that the Raft node has delivered into Redis replies, and sends these to
   // the clients. Also executes commands that had to wait, for example until earlier commands had
   // finished.

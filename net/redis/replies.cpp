@@ -138,10 +138,10 @@ void RedisServer::update_memory_usage(Connection& connection) {
   while (held_bytes_ > config_.held_bytes_max) {
     Connection& largest = largest_connection();
     ++counts_.cut_off;
-    owner_.on_redis_event(fmt::format(
-        "redis client cut off: the buffers of all clients have {} bytes, and this one has most of "
-        "them queued_bytes={}",
-        held_bytes_, largest.held_bytes));
+    owner_.on_redis_event(
+        fmt::format("redis client cut off: the buffers of all clients together hold {} bytes, "
+                    "which is over the limit, and this client uses the most queued_bytes={}",
+                    held_bytes_, largest.held_bytes));
     close(largest);
   }
 }

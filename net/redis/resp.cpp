@@ -158,7 +158,7 @@ RespStatus parse_command(std::string_view bytes, const RespLimits& limits, RespC
     const size_t end = at + static_cast<size_t>(length);
     if (end + 2 > limits.command_bytes_max) {
       return fail(command,
-                  fmt::format("a command of more than {} bytes", limits.command_bytes_max));
+                  fmt::format("the command is longer than {} bytes", limits.command_bytes_max));
     }
     if (bytes.size() < end + 2) return need_more(command, end + 2);
     if (bytes[end] != '\r' || bytes[end + 1] != '\n') {

@@ -17,11 +17,11 @@ namespace tally {
 namespace {
 
 constexpr std::string_view kUnknownIncrement =
-    "UNKNOWN the increment may have been applied, or may still be applied. Repeat it exactly as it "
-    "was: it is executed only once. Or ask TALLY.OUTCOME";
+    "UNKNOWN the increment may have been applied, or may still be applied. Repeat exactly the same "
+    "command: it will be executed only once. Or check with TALLY.OUTCOME";
 constexpr std::string_view kUnknownStale =
-    "UNKNOWN SEQ is below the FIRST of an earlier command, so this attempt was not executed. An "
-    "earlier attempt may have been";
+    "UNKNOWN SEQ is below the FIRST of an earlier command, so this attempt was not executed. "
+    "However, an earlier attempt may have been executed";
 constexpr std::string_view kUnknownExpired =
     "UNKNOWN this attempt was not executed, because SESSION is wrong or the session has ended. "
     "Compare SESSION with the id that TALLY.OPEN has returned. If it is right, an earlier attempt "
@@ -32,36 +32,37 @@ constexpr std::string_view kUnknownWindow =
 constexpr std::string_view kUnknownKeysFull =
     "UNKNOWN the increment was refused, because there is no room for a new key (--keys-max and "
     "--keys-per-address-max of tallyd). But a copy of it may still arrive and be applied. To rule "
-    "this out, ask TALLY.OUTCOME. Then send it with another key when some keys have expired";
+    "this out, call TALLY.OUTCOME. Then send the increment with another key once some keys have "
+    "expired";
 constexpr std::string_view kUnknownOpen =
-    "UNKNOWN no answer came in time. Send TALLY.OPEN again: a session that nobody uses does no "
-    "harm";
+    "UNKNOWN no answer came in time. Send TALLY.OPEN again: an unused session does no harm";
 constexpr std::string_view kUnknownLookupFailed =
-    "UNKNOWN nobody could answer this question now. Ask again";
+    "UNKNOWN the outcome could not be looked up right now. Ask again";
 constexpr std::string_view kNoRoomForOutcome =
     "UNKNOWN the cluster does not know this key. To promise that the increment will never be "
     "applied, it must store the key, but there is no room (--keys-max and --keys-per-address-max "
     "of "
     "tallyd). Ask again when some keys have expired";
 constexpr std::string_view kKeyExpired =
-    "EXPIRED the key has expired, so nobody knows whether the increment was applied. Look at the "
-    "counter";
+    "EXPIRED the key has expired, so the cluster cannot tell whether the increment was applied. "
+    "Look at the counter";
 constexpr std::string_view kSessionExpired =
-    "EXPIRED nobody knows whether the increment was applied, because SESSION is wrong or the "
-    "session has ended. Compare SESSION with the id that TALLY.OPEN has returned. If it is right, "
-    "look at the counter";
+    "EXPIRED the cluster cannot tell whether the increment was applied, because SESSION is wrong "
+    "or the session has ended. Compare SESSION with the id that TALLY.OPEN has returned. If it is "
+    "right, look at the counter";
 constexpr std::string_view kAnswerDeleted =
     "EXPIRED the cluster has deleted the answer to this increment, because SEQ is below the FIRST "
-    "of a later command. With FIRST, the client says that it has received the answer";
+    "of a later command. By sending that FIRST, the client confirmed that it had received the "
+    "answer";
 constexpr std::string_view kNotYetExecuted =
-    "WINDOW no increment with this SEQ was applied so far, because SEQ is too far above FIRST. "
+    "WINDOW no increment with this SEQ has been applied yet, because SEQ is too far above FIRST. "
     "Check SEQ. If it is right, send the increment again when you have the answers to earlier ones";
 constexpr std::string_view kOtherCounter =
     "REUSED this SEQ belongs to an increment of another counter. Check the name, SESSION and SEQ, "
     "and ask again";
 constexpr std::string_view kTallySyntaxError =
-    "ERR syntax error: after the name (and for TALLY.INCRBY the delta) comes ONCE key [FOR time], "
-    "or SESSION id SEQ n FIRST n; and for TALLY.INCRBY perhaps MIN n and MAX n";
+    "ERR syntax error: after the name (and the delta, for TALLY.INCRBY), give either ONCE key or "
+    "SESSION id SEQ n FIRST n. TALLY.INCRBY also accepts MIN n, MAX n and, with ONCE, FOR time";
 
 // Returns the id of a session as text, such as "2f-00112233445566778899aabbccddeeff": the session's
 // number and its secret, both in hexadecimal. Redis clients get a text because the id is too long
@@ -136,13 +137,15 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     if (session || sequence || first || (lifetime && !increments)) {
       return std::string(kTallySyntaxError);
     }
-    if (key->empty()) return "ERR ONCE is empty: give a key that belongs to this increment alone";
+    if (key->empty()) {
+      return "ERR the key after ONCE is empty: give a key that is unique to this increment";
+    }
     Client::Execute::Keyed keyed{idempotency_key_for(increment.name, *key), kDefaultKeyLifetime};
     if (lifetime) {
       const auto time = parse_time_span(*lifetime);
       if (!time || *time > kKeyLifetimeMax) {
-        return "ERR FOR is how long the key is remembered. Give a number with a unit, such as 90s, "
-               "10m, 24h or 7d; at most 30d";
+        return "ERR FOR is not valid. It says how long the key is remembered: give a number with a "
+               "unit, such as 90s, 10m, 24h or 7d; at most 30d";
       }
       keyed.lifetime = *time;
     }
@@ -157,11 +160,11 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
   // cluster may delete. Otherwise, these answers would pile up.
   if (!session || !sequence || !first || lifetime) return std::string(kTallySyntaxError);
   if (*first < 1 || *sequence < *first) {
-    return "ERR FIRST is 1 or more, and SEQ is FIRST or more: FIRST is the lowest SEQ that you "
-           "have no answer for";
+    return "ERR FIRST must be at least 1, and SEQ must be at least FIRST. FIRST is the lowest SEQ "
+           "for which you have no answer yet";
   }
   const auto id = parse_session(*session);
-  if (!id) return "ERR SESSION is the id that TALLY.OPEN has returned";
+  if (!id) return "ERR SESSION must be an id that TALLY.OPEN returned";
   execute.identity = Client::Execute::Numbered{*id, static_cast<uint64_t>(*sequence),
                                                static_cast<uint64_t>(*first)};
   return {};
@@ -176,16 +179,16 @@ std::string_view not_executed_text(Reason reason) {
              "executed now. To repeat that command, send it exactly as it was. Give a different "
              "increment its own SEQ or key";
     case Reason::kNeverApplied:
-      return "ABANDONED REJECTED TALLY.OUTCOME was asked about this increment before it was "
-             "executed, so it never will be. Send it with another SEQ or key";
+      return "ABANDONED REJECTED TALLY.OUTCOME was called for this increment before the increment "
+             "was executed, so it will never be executed. Send it with another SEQ or key";
     case Reason::kKeysFull:
       return "TRYAGAIN NOT_APPLIED there is no room for a new key, because the cluster or the "
-             "clients of your address have too many (--keys-max and --keys-per-address-max of "
+             "clients at your address have too many keys (--keys-max and --keys-per-address-max of "
              "tallyd). Try again when some have expired, or use TALLY.OPEN";
     case Reason::kRecordsFull:
-      return "ERR NOT_APPLIED this needs a new counter, and there are as many as the option "
-             "--counters-max of tallyd allows. Existing counters can still change. 'tallyctl "
-             "counters' lists all counters, and can remove those that nobody needs";
+      return "ERR NOT_APPLIED this command would create a counter, but the number of counters has "
+             "reached the limit (--counters-max of tallyd). Existing counters can still change. "
+             "'tallyctl counters' lists all counters, and can remove those that you no longer need";
     case Reason::kExpired:
       return "EXPIRED REJECTED nothing was executed now, because SESSION is wrong or the session "
              "has ended. Compare SESSION with the id that TALLY.OPEN has returned. If it is right, "
@@ -314,13 +317,12 @@ void RedisServer::reply_to_tally_command(Connection& connection, const TallySlot
     return put_integer(connection.out, first_answer(done.reply).value);
   }
   if (done.reason == Reason::kRefused) {
-    return fail(
-        connection,
-        first_answer(done.reply).error == CounterAnswer::Error::kOverflow
-            ? "ERR increment or decrement would overflow"
-            : "BOUNDS REJECTED when this increment was first sent, the new value would "
-              "have been outside of MIN and MAX. Nothing was changed. If you repeat it, you "
-              "get the same answer. To try again, send it with another key or SEQ");
+    return fail(connection,
+                first_answer(done.reply).error == CounterAnswer::Error::kOverflow
+                    ? "ERR increment or decrement would overflow"
+                    : "BOUNDS REJECTED when this increment was first sent, the new value would "
+                      "have been below MIN or above MAX. Nothing was changed. If you repeat it, "
+                      "you get the same answer. To try again, send it with another key or SEQ");
   }
   fail(connection, not_executed_text(done.reason));
 }

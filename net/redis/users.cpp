@@ -73,14 +73,14 @@ std::string apply_acl_rule(std::string_view word, RedisUser& user) {
   }
   if (word.front() == '#') {
     const auto hash = parse_hash(word.substr(1));
-    if (!hash) return "after # comes a SHA-256, which has 64 digits from 0 to 9 and a to f";
+    if (!hash) return "# must be followed by a SHA-256 hash of 64 hexadecimal digits (0-9, a-f)";
     user.needs_password = true;
     user.passwords.push_back(*hash);
     return {};
   }
   if (word.front() == '>') {
-    return "a password is not written here as it is, but as # and its SHA-256, which "
-           "\"printf %s PASSWORD | sha256sum\" prints";
+    return "plain-text passwords are not allowed. Write # followed by the password's SHA-256 hash, "
+           "which \"printf %s PASSWORD | sha256sum\" prints";
   }
   // Accept the access rules listed below, because Redis writes them into its own ACL files. They
   // have no effect in Tally: every user may use all counters, and there are no publish/subscribe
@@ -93,8 +93,8 @@ std::string apply_acl_rule(std::string_view word, RedisUser& user) {
   // Any other word may be a password, which must not appear in the node's text log.
   const bool is_rule = std::string_view("~&+-%").find(word.front()) != std::string_view::npos;
   return fmt::format(
-      "{} is not supported. A user has: on or off, nopass or # and the SHA-256 of a password, "
-      "and +@read, +@write or +@all",
+      "{} is not supported. The supported rules are: on or off; nopass, or # followed by the "
+      "SHA-256 hash of a password; and +@read, +@write or +@all",
       is_rule ? fmt::format("'{}'", word) : "one of the words");
 }
 
@@ -129,11 +129,11 @@ std::string RedisUsers::parse(std::string_view text, const std::string& path) {
     RedisUser user;
     user.name = next_word(line);
     if (first != "user" || user.name.empty()) {
-      return make_error("a line begins with: user NAME");
+      return make_error("each line must begin with: user NAME");
     }
     const auto same_name = [&](const RedisUser& other) { return other.name == user.name; };
     if (std::any_of(users.begin(), users.end(), same_name)) {
-      return make_error(fmt::format("user {} is described twice", user.name));
+      return make_error(fmt::format("user {} is defined twice", user.name));
     }
     for (std::string_view word = next_word(line); !word.empty(); word = next_word(line)) {
       const std::string error = apply_acl_rule(word, user);
@@ -141,7 +141,7 @@ std::string RedisUsers::parse(std::string_view text, const std::string& path) {
     }
     users.push_back(std::move(user));
   }
-  if (users.empty()) return fmt::format("{}: there is no user in this file", path);
+  if (users.empty()) return fmt::format("{}: this file defines no users", path);
   users_ = std::move(users);
   return {};
 }

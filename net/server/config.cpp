@@ -50,7 +50,7 @@ std::vector<ServerOption> make_table() {
   return {
       {.name = "id",
        .value = "N",
-       .help = "The number of this node, from 1 up",
+       .help = "The id of this node: a number, 1 or higher",
        .member = &Options::id,
        .value_min = 1,
        .value_max = kFirstClient.value() - 1},
@@ -60,7 +60,7 @@ std::vector<ServerOption> make_table() {
        .member = &Options::data_directory},
       {.name = "peers",
        .value = "ID=HOST:PORT,...",
-       .help = "All nodes of the group, this one included",
+       .help = "All nodes of the group, including this one",
        .member = &Options::members},
       {.name = "cluster",
        .value = "NAME",
@@ -72,8 +72,8 @@ std::vector<ServerOption> make_table() {
        .member = &Options::group},
       {.name = "groups",
        .value = "NAME=KIND,...",
-       .help = "Host these groups instead of --group. KIND says what a group stores: counters or "
-               "records",
+       .help = "Run these groups instead of the single group in --group. KIND says what a group "
+               "stores: counters or records",
        .member = &Options::groups},
       {.name = "bootstrap",
        .value = "",
@@ -89,7 +89,8 @@ std::vector<ServerOption> make_table() {
        .is_flag_only = true},
       {.name = "listen",
        .value = "HOST:PORT",
-       .help = "Where nodes and clients connect, if not at this node's address in --peers",
+       .help = "Listen for nodes and clients at this address. The default is this node's address "
+               "in --peers",
        .member = &Options::listen},
       {.name = "metrics_listen",
        .value = "HOST:PORT",
@@ -109,11 +110,12 @@ std::vector<ServerOption> make_table() {
        .member = &Options::redis_group},
       {.name = "redis_listen",
        .value = "[HOST:]PORT",
-       .help = "Serve Redis clients at this address. Without a host, it is on 127.0.0.1",
+       .help = "Serve Redis clients at this address. The default host is 127.0.0.1",
        .member = &Options::redis_listen},
       {.name = "redis_advertise",
        .value = "HOST:PORT",
-       .help = "Where Redis clients reach this node, if not at --redis-listen",
+       .help = "The address at which Redis clients can reach this node, if it differs from "
+               "--redis-listen",
        .member = &Options::redis_advertise},
       {.name = "redis_forward",
        .value = "",
@@ -121,7 +123,8 @@ std::vector<ServerOption> make_table() {
        .member = &Options::redis_forward},
       {.name = "redis_users",
        .value = "FILE",
-       .help = "The users of the Redis port and their passwords, as in an ACL file of Redis",
+       .help = "Read the users of the Redis port and their passwords from this file, which is "
+               "written like a Redis ACL file",
        .member = &Options::redis_users},
       {.name = "tls",
        .value = "DIR",
@@ -133,20 +136,21 @@ std::vector<ServerOption> make_table() {
        .member = &Options::insecure},
       {.name = "election_timeout_ms",
        .value = "MS",
-       .help = "A node that hears no leader for one to two times this long starts an election",
+       .help = "A node starts an election if it has not heard from a leader for one to two times "
+               "this timeout",
        .member = &Options::election_timeout_min,
        .value_min = 1,
        .value_max = kHourMs},
       {.name = "heartbeat_ms",
        .value = "MS",
-       .help = "How often the leader tells the others that it is there",
+       .help = "The time between the leader's heartbeats",
        .member = &Options::heartbeat_interval,
        .value_min = 1,
        .value_max = kHourMs},
       {.name = "priority",
        .value = "N",
-       .help = "The running node with the highest priority leads. Nodes with the same priority do "
-               "not replace each other",
+       .help = "The running node with the highest priority becomes the leader. A node does not "
+               "take over from a leader with the same priority",
        .member = &Options::priority,
        .value_min = 0,
        .value_max = kPriorityMax,
@@ -154,8 +158,8 @@ std::vector<ServerOption> make_table() {
       {.name = "lease_ms",
        .value = "MS",
        .help = "Let the leader answer reads without asking the other nodes, for half of this time "
-               "after each increment. Clients can read old values if the clocks of the nodes are "
-               "wrong. 0: always ask",
+               "after each increment. Clients may read stale values if the nodes' clocks are "
+               "wrong. 0 turns leases off",
        .member = &Options::lease,
        .value_min = 0,
        .value_max = kHourMs},
@@ -174,13 +178,15 @@ std::vector<ServerOption> make_table() {
        .value_max = kCountMax},
       {.name = "connections_per_address_max",
        .value = "COUNT",
-       .help = "How many of them may come from one address. 0: all that nobody else needs",
+       .help = "How many clients may be connected to each port from one IP address. 0 means no "
+               "fixed limit, but when a port is full, the address with the most connections may "
+               "lose one to make room for a client from another address",
        .member = &Options::address_connection_count_max,
        .value_min = 0,
        .value_max = kCountMax},
       {.name = "waiting_requests_max",
        .value = "COUNT",
-       .help = "Refuse further requests while this many wait for an answer",
+       .help = "Refuse new requests while this many are waiting for an answer",
        .member = &Options::waiting_count_max,
        .value_min = 1,
        .value_max = kCountMax,
@@ -194,62 +200,65 @@ std::vector<ServerOption> make_table() {
        .is_reloadable = true},
       {.name = "sessions_per_address_max",
        .value = "COUNT",
-       .help = "How many of them the clients of one address may open at this node",
+       .help = "How many sessions the clients from one IP address may have open at this node",
        .member = &Options::address_session_count_max,
        .value_min = 1,
        .value_max = kCountMax,
        .is_reloadable = true},
       {.name = "counters_max",
        .value = "COUNT",
-       .help = "Create no new counters when there are this many",
+       .help = "Refuse to create new counters once this many exist",
        .member = &Options::record_count_max,
        .value_min = 1,
        .value_max = kCountersMax,
        .is_reloadable = true},
       {.name = "session_timeout_ms",
        .value = "MS",
-       .help = "A client session ends when it was not used for this long",
+       .help = "A client session expires if it is not used for this long",
        .member = &Options::session_timeout,
        .value_min = 1,
        .value_max = kYearMs,
        .is_reloadable = true},
       {.name = "keys_max",
        .value = "COUNT",
-       .help = "How many keys of increments (tallyctl inc --once) the cluster remembers",
+       .help = "How many idempotency keys (tallyctl inc --once) the cluster remembers",
        .member = &Options::key_count_max,
        .value_min = 1,
        .value_max = kCountMax,
        .is_reloadable = true},
       {.name = "keys_per_address_max",
        .value = "COUNT",
-       .help = "How many keys of increments the cluster remembers for the clients of one address",
+       .help =
+           "How many idempotency keys the cluster remembers for the clients from one IP address",
        .member = &Options::origin_key_count_max,
        .value_min = 1,
        .value_max = kCountMax,
        .is_reloadable = true},
       {.name = "segment_bytes",
        .value = "BYTES",
-       .help = "The size of one file of the log. Several groups divide this size among them",
+       .help = "The size of each log file. With several groups, this size is divided among them",
        .member = &Options::segment_bytes,
        .value_min = kSegmentBytesMin,
        .value_max = kSegmentBytesMax},
       {.name = "snapshot_log_bytes",
        .value = "BYTES",
-       .help = "Take a snapshot when this much of the log was applied since the last one",
+       .help = "Take a snapshot when this much of the log has been applied since the last snapshot",
        .member = &Options::snapshot_log_bytes,
        .value_min = 1,
        .value_max = kLogBytesMax,
        .is_reloadable = true},
       {.name = "snapshot_interval_ms",
        .value = "MS",
-       .help = "Also take a snapshot after this time, if there is anything new",
+       .help = "Also take a snapshot when this much time has passed since the last one, if any new "
+               "entries have been applied",
        .member = &Options::snapshot_interval,
        .value_min = 1,
        .value_max = kYearMs,
        .is_reloadable = true},
       {.name = "kept_log_bytes",
        .value = "BYTES",
-       .help = "How much of the log to keep for followers that are a little late",
+       .help =
+           "How much of the log to keep after a snapshot, for followers that are slightly behind",
        .member = &Options::kept_log_bytes,
        .value_min = 0,
        .value_max = kLogBytesMax,
@@ -397,9 +406,8 @@ std::string heartbeat_error(const ServerOptions& options) {
   const auto ms = [](Duration time) { return std::chrono::duration_cast<milliseconds>(time); };
   if (options.election_timeout_min >= 2 * options.heartbeat_interval) return {};
   return fmt::format(
-      "{} ms is too short, because heartbeats come only every {} ms (--heartbeat-ms). Give at "
-      "least "
-      "{}, or a shorter time between heartbeats",
+      "{} ms is too short, because heartbeats are sent only every {} ms (--heartbeat-ms). Use at "
+      "least {}, or shorten the time between heartbeats",
       ms(options.election_timeout_min).count(), ms(options.heartbeat_interval).count(),
       ms(2 * options.heartbeat_interval).count());
 }
@@ -408,14 +416,14 @@ std::string lease_error(const ServerOptions& options) {
   const auto ms = [](Duration time) { return std::chrono::duration_cast<milliseconds>(time); };
   if (options.lease <= options.election_timeout_min) return {};
   return fmt::format(
-      "{} ms is too long. Give at most {}, which is the election timeout (--election-timeout-ms)",
+      "{} ms is too long. Use at most {}, which is the election timeout (--election-timeout-ms)",
       ms(options.lease).count(), ms(options.election_timeout_min).count());
 }
 
 std::string member_list_error(const ServerOptions& options) {
   if (options.members.size() > kVotersMax) {
-    return fmt::format("there are {} nodes, but a group has at most {}", options.members.size(),
-                       kVotersMax);
+    return fmt::format("there are {} nodes, but a group can have at most {}",
+                       options.members.size(), kVotersMax);
   }
   const bool has_self =
       std::any_of(options.members.begin(), options.members.end(),
@@ -460,7 +468,7 @@ std::string address_error(const std::string& address) {
   const std::string error = parse_address(address, host, port);
   if (!error.empty()) return error;
   if (std::stoul(port) == 0) {
-    return fmt::format("'{}': port 0 cannot be used. Give another port", address);
+    return fmt::format("'{}': port 0 cannot be used. Choose another port", address);
   }
   return {};
 }
@@ -480,8 +488,8 @@ std::string redis_listen_error(const ServerOptions& options) {
   const bool is_any = address.starts_with("0.0.0.0:") || address.starts_with("[::]:");
   if (!is_any || !options.redis_advertise.empty()) return address_error(address);
   return fmt::format(
-      "clients on other computers cannot connect to '{}'. Say with --redis-advertise HOST:PORT "
-      "where they reach this node",
+      "clients on other computers cannot connect to '{}'. Use --redis-advertise HOST:PORT to tell "
+      "them where they can reach this node",
       options.redis_listen);
 }
 
@@ -596,17 +604,19 @@ std::string options_error(const ServerOptions& options, const OptionPositions& p
   const auto with_option_name = [&](std::string_view option, const std::string& error) {
     return error.empty() ? error : fmt::format("{}: {}", name(option), error);
   };
-  if (options.id == kNoNode) return "--id is missing. Give the number of this node, from 1 up";
+  if (options.id == kNoNode) {
+    return "--id is missing. Give the id of this node: a number, 1 or higher";
+  }
   if (options.data_directory.empty()) {
     return "--data is missing. Give a directory for the data of this node";
   }
   if (options.members.empty()) {
-    return "--peers is missing. List all nodes of the group, this one included, such as --peers "
+    return "--peers is missing. List all nodes of the group, including this one, as in --peers "
            "1=HOST:PORT,2=HOST:PORT,3=HOST:PORT";
   }
   if (options.bootstrap && options.join) {
-    return "--bootstrap and --join exclude each other. Give --join if the cluster is running "
-           "already";
+    return "--bootstrap and --join cannot be used together. Use --join if the cluster is already "
+           "running";
   }
   std::string error = cluster_or_group_name_error(name("cluster"), options.cluster);
   if (error.empty()) error = cluster_or_group_name_error(name("group"), options.group);
@@ -689,8 +699,8 @@ std::string parse_groups(const std::string& text, std::vector<GroupOption>& grou
                          kind.substr(1), group.name);
     }
     if (group.kind == GroupOption::Kind::kRecords && group.name == ServerOptions().group) {
-      return "clients expect counters in the group 'counter'. Give the records another name, such "
-             "as metadata=records";
+      return "clients expect counters in the group 'counter'. Choose another name for the group "
+             "that stores records, as in metadata=records";
     }
     const auto same_name = [&](const GroupOption& other) { return other.name == group.name; };
     if (std::any_of(groups.begin(), groups.end(), same_name)) {

@@ -107,11 +107,13 @@ std::string lock_directory(PosixDisk& disk, const std::string& path) {
   const Time until = monotonic_now() + kLockWaitMax;
   for (;;) {
     if (disk.lock()) return {};
-    if (!disk.is_locked_elsewhere()) return errno_text(path + ": its files cannot be opened");
+    if (!disk.is_locked_elsewhere()) {
+      return errno_text(path + ": cannot open the files in this directory");
+    }
     if (monotonic_now() >= until) {
       return fmt::format(
           "--data: the directory {} is in use by another process (its file LOCK is locked). Is "
-          "this node running already?",
+          "this node already running?",
           path);
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(20));
@@ -221,29 +223,31 @@ std::string HostedGroup::open_directory() {
   const std::vector<std::string> files = disk_->list();
   if (std::any_of(files.begin(), files.end(), is_log_file)) {
     return fmt::format(
-        "{} has a log but no file NODE, which says whose log it is. Bring NODE back from any copy "
-        "of this directory",
+        "{} contains a log, but the file NODE is missing. That file says which node the log "
+        "belongs to. Restore it from any copy of this directory",
         directory_);
   }
   std::error_code ignored;
   for (const auto& entry : std::filesystem::directory_iterator(directory_, ignored)) {
     if (!entry.is_directory(ignored) || !has_node_file(entry.path())) continue;
     return fmt::format(
-        "{} has no data of the group '{}', but of the group '{}'. Check the names in --groups",
+        "{} contains no data for the group '{}', but it does contain data for the group '{}'. "
+        "Check the names in --groups",
         directory_, name_, entry.path().filename().string());
   }
   if (!options_.bootstrap && !options_.join) {
     return fmt::format(
         "{0} is empty. If this node has run before, check --data and whether the disk is mounted, "
-        "or bring back the data directory from any copy, or at least the file NODE: the other "
-        "nodes then repair it. If its data is lost, or if the node is new in a running cluster, "
-        "start it with --join, and then use '{1} replace' or '{1} add'. "
-        "Only if the whole group is new, start each of its nodes with --bootstrap, once",
+        "or restore the data directory (at least the file NODE) from any copy; the other nodes "
+        "will then repair it. If its data is lost, or if you are adding it to a running cluster, "
+        "start it with --join, and then use '{1} replace' or '{1} add'. Use --bootstrap only if "
+        "the whole group is new, for the first start of each node",
         directory_, members_command_text(name_));
   }
   if (!files.empty()) {
     return fmt::format(
-        "{} is not empty: it has {}, which is nothing of Tally's. Give a directory of its own",
+        "{} is not empty: it contains {}, which does not belong to Tally. Give this node a "
+        "directory of its own",
         directory_, files.front());
   }
   first_start_ = true;
@@ -293,16 +297,16 @@ std::string HostedGroup::start_node() {
     // The node could not start. A wrong --groups option is one possible cause, but the node's error
     // message would not mention it. So remind the operator to check that option.
     return fmt::format("{}: {}{}", directory_, node_->message(),
-                       options_.groups.empty()
-                           ? ""
-                           : ". Also check that --groups still says what this group stores");
+                       options_.groups.empty() ? ""
+                                               : ". Also check that --groups still gives the right "
+                                                 "kind (counters or records) for this group");
   }
   if (!node_->message().empty()) log("warning", node_->message());
   started_ = true;
   if (members_.members.empty()) members_.members = initial_members(config.raft).list();
   if (node_->raft().members().list().empty()) {
-    log("info", fmt::format("waits to be added to its group: use '{0} add {1}={2}', or '{0} "
-                            "replace' if it takes the place of another node",
+    log("info", fmt::format("this node is waiting to be added to its group: use '{0} add {1}={2}', "
+                            "or '{0} replace' if it takes the place of another node",
                             members_command_text(name_), options_.id.value(),
                             process_.port.config().listen));
   }
@@ -428,7 +432,7 @@ std::string HostedGroup::step(Time at) {
   // After a disk operation finishes, the node may have more to write. Set its deadline to now, so
   // that it runs again immediately.
   if (disk_finished) node_deadline_ = std::min(node_deadline_, at);
-  if (!node_->running()) return fmt::format("the node stops: {}", node_->message());
+  if (!node_->running()) return fmt::format("the node is stopping: {}", node_->message());
   const std::string error = after_step();
   if (!error.empty()) return error;
   if (node_->raft().transfer_to() == kNoNode) handing_over_ = false;
@@ -448,10 +452,11 @@ std::string HostedGroup::after_step() {
   for (const Note& note : node_->last_notes()) {
     if (is_worth_logging(note.kind)) log("info", note_text(note));
     if (note.kind == NoteKind::session_table_full || is_impossible(note.kind)) {
-      log_event(note_text(note) +
-                (node_->raft().distrusted() == kNoNode
-                     ? ""
-                     : ". If this goes on, 'tallyctl status' says how to repair the node"));
+      log_event(
+          note_text(note) +
+          (node_->raft().distrusted() == kNoNode
+               ? ""
+               : ". If this keeps happening, run 'tallyctl status' to see how to repair the node"));
     }
     if (note.kind == NoteKind::impossible_entry && transport_->is_outdated()) {
       return fmt::format(
@@ -460,8 +465,9 @@ std::string HostedGroup::after_step() {
           note.peer.value(), note.a);
     }
     if (note.kind == NoteKind::disk_full) {
-      log("warning", fmt::format("writes are refused until {} bytes are free in {}: it has {}",
-                                 wal_->room_needed_bytes(), directory_, disk_->free_bytes()));
+      log("warning",
+          fmt::format("writes are refused until {} bytes are free in {}; only {} are free now",
+                      wal_->room_needed_bytes(), directory_, disk_->free_bytes()));
     }
   }
   std::string error = update_members();
@@ -510,28 +516,22 @@ std::string HostedGroup::update_members() {
 }
 
 void HostedGroup::send(Envelope&& envelope) {
-  const auto* answer = std::get_if<ClientResponse>(&envelope.message);
+  auto* answer = std::get_if<ClientResponse>(&envelope.message);
   if (answer != nullptr && answer->reason == Reason::kRecordsFull) {
     log_event(
         fmt::format("a new counter was refused: there are {} counters, and --counters-max "
                     "allows {}",
                     node_->state().machine().record_count(), options_.record_count_max));
   }
-  if (envelope.to >= RecordsServer::kFirstEndpoint) {
-    auto& response = std::get<ClientResponse>(envelope.message);
-    metrics_.on_answer(response.outcome);
-    records_->on_response(envelope.to, std::move(response));
-    return;
-  }
-  if (envelope.to >= RedisServer::kFirstEndpoint) {
-    auto& response = std::get<ClientResponse>(envelope.message);
-    if (envelope.to != RedisServer::kFirstEndpoint) metrics_.on_answer(response.outcome);
-    redis_->on_response(envelope.to, std::move(response));
-    return;
-  }
-  if (const auto* response = std::get_if<ClientResponse>(&envelope.message)) {
+  if (answer != nullptr) {
+    const Outcome outcome = answer->outcome;
+    for (FrontEnd* front_end : front_ends_) {
+      if (!front_end->owns(envelope.to)) continue;
+      if (front_end->on_response(envelope.to, std::move(*answer))) metrics_.on_answer(outcome);
+      return;
+    }
     if (is_client(envelope.to)) {
-      metrics_.on_answer(response->outcome);
+      metrics_.on_answer(outcome);
     } else {
       ++forwarded_answer_count_;
     }
@@ -594,15 +594,15 @@ std::string HostedGroup::redis_leader_address() const {
 }
 
 std::string HostedGroup::on_snapshot_command() {
-  if (!started_) return "the node is not started yet";
+  if (!started_) return "the node has not started yet";
   has_new_input_ = true;
   node_->request_snapshot();
   return {};
 }
 
 std::string HostedGroup::on_transfer_command(NodeId to) {
-  if (!started_ || !node_->raft().is_leader()) return "the node does not lead";
-  if (to == options_.id) return "it leads already";
+  if (!started_ || !node_->raft().is_leader()) return "the node is not the leader";
+  if (to == options_.id) return "it is already the leader";
   if (to != kNoNode && !node_->raft().members().is_voter(to)) {
     return fmt::format("node {} is not a voter. 'tallyctl members' lists all members", to.value());
   }
@@ -619,7 +619,7 @@ std::string HostedGroup::on_transfer_command(NodeId to) {
 }
 
 std::string HostedGroup::on_members_command(const net::MembersCommand& command) {
-  if (!started_ || !node_->raft().is_leader()) return "the node does not lead";
+  if (!started_ || !node_->raft().is_leader()) return "the node is not the leader";
   const auto read = [&](const auto& messages) {
     std::vector<Member> members;
     for (const net::Member& message : messages) {
@@ -705,7 +705,8 @@ void HostedGroup::reload_redis_users() {
   if (redis_ == nullptr || options_.redis_users.empty()) return;
   const std::string error = redis_->reload_users();
   if (error.empty()) return log("info", "reloaded the users in " + options_.redis_users);
-  log("warning", "the users of the Redis port stay as they were: " + error);
+  log("warning",
+      "could not reload the users of the Redis port, so the old ones remain in use: " + error);
 }
 
 void HostedGroup::apply_options() {

@@ -65,10 +65,12 @@ void add_redis(std::vector<MetricFamily>& families, const RedisCounts& redis) {
   add_counter(families, "tally_redis_connections_refused_total",
               "Redis clients refused because there were too many connections",
               redis.refused_connections);
-  add_counter(families, "tally_redis_cut_off_total",
-              "Redis clients disconnected because of their unread replies", redis.cut_off);
+  add_counter(
+      families, "tally_redis_cut_off_total",
+      "Redis clients disconnected because they did not read their replies or used too much memory",
+      redis.cut_off);
   MetricFamily commands =
-      family("tally_redis_commands_total", "Commands of Redis clients", MetricType::Counter);
+      family("tally_redis_commands_total", "Commands from Redis clients", MetricType::Counter);
   constexpr std::array<const char*, 4> kKinds{"increment", "read", "tally", "other"};
   static_assert(kKinds.size() == static_cast<size_t>(RedisCommandKind::kCount));
   for (size_t i = 0; i < kKinds.size(); ++i) {
@@ -77,9 +79,10 @@ void add_redis(std::vector<MetricFamily>& families, const RedisCounts& redis) {
   families.push_back(std::move(commands));
   add_counter(families, "tally_redis_errors_total", "Error replies to Redis clients", redis.errors);
   add_counter(families, "tally_redis_shed_total",
-              "Increments of Redis clients refused because too many were waiting", redis.shed);
+              "Increments from Redis clients that were refused because too many were waiting",
+              redis.shed);
   add_counter(families, "tally_redis_unknown_total",
-              "Increments of Redis clients that ended with an unknown outcome", redis.unknown);
+              "Increments from Redis clients that ended with an unknown outcome", redis.unknown);
 }
 
 }  // namespace
@@ -127,7 +130,7 @@ void Metrics::advance(Stage& stage, LogIndex index, Time now) {
 // group.
 std::vector<MetricFamily> Metrics::collect(const net::Status& status) const {
   std::vector<MetricFamily> families;
-  add_gauge(families, "tally_term", "The current term of Raft. It rises with each election",
+  add_gauge(families, "tally_term", "The current Raft term. It increases with each election",
             status.term());
   MetricFamily role = family(
       "tally_role", "1 for the role that this node has now, 0 for the others", MetricType::Gauge);
@@ -135,8 +138,8 @@ std::vector<MetricFamily> Metrics::collect(const net::Status& status) const {
     add_value(role, status.role() == each, {{"role", each}});
   }
   families.push_back(std::move(role));
-  add_gauge(families, "tally_leader", "The id of the leader; 0 if this node knows none",
-            status.leader());
+  add_gauge(families, "tally_leader",
+            "The id of the leader, or 0 if this node does not know of a leader", status.leader());
   MetricFamily index = family("tally_index",
                               "Log indexes: the first and last entry, and the last one that is "
                               "durable, committed, applied or in a snapshot",
@@ -153,37 +156,39 @@ std::vector<MetricFamily> Metrics::collect(const net::Status& status) const {
             status.sessions());
   add_gauge(families, "tally_sessions_max", "This node's limit for open sessions (--sessions-max)",
             status.sessions_max());
-  add_gauge(families, "tally_keys", "Remembered keys of increments", status.keys());
+  add_gauge(families, "tally_keys", "Idempotency keys that the cluster remembers", status.keys());
   add_gauge(families, "tally_keys_max",
-            "With so many remembered, this node as leader accepts no new key", status.keys_max());
+            "The limit for remembered idempotency keys while this node is the leader (--keys-max)",
+            status.keys_max());
   add_gauge(families, "tally_sessions_per_address_max",
-            "How many sessions the clients of one address may hold at this node",
+            "How many sessions the clients from one IP address may have open at this node",
             status.sessions_per_address_max());
   add_counter(families, "tally_sessions_refused_total",
-              "Sessions refused because the client's address holds too many",
+              "Sessions refused because the client's IP address already had too many",
               status.sessions_refused());
   add_gauge(families, "tally_counters_max",
-            "With this many counters, this node creates no new ones (--counters-max)",
+            "This node refuses to create new counters once this many exist (--counters-max)",
             status.counters_max());
   add_gauge(families, "tally_waiting_requests", "Requests that are waiting for an answer",
             status.waiting());
   add_gauge(families, "tally_disk_free_bytes", "Free disk space for the data directory",
             status.disk_free_bytes());
   add_gauge(families, "tally_disk_full",
-            "1 while this node stores no increments because its disk is full", status.disk_full());
+            "1 while this node cannot store increments because its disk is full",
+            status.disk_full());
   add_gauge(families, "tally_quorum_full",
-            "1 while this leader refuses increments because the disks of a majority are full",
+            "1 while this leader refuses increments because too many voters have a full disk",
             status.quorum_full());
   add_gauge(families, "tally_repairing",
-            "1 while the other nodes repair the damaged log of this node", status.repairing());
-  add_gauge(
-      families, "tally_repair_index",
-      "The repair ends when the log has this index; 0 if it is not known or nothing is damaged",
-      status.repair_index());
+            "1 while the other nodes are repairing this node's damaged log", status.repairing());
+  add_gauge(families, "tally_repair_index",
+            "The repair is complete when the log reaches this index. 0 if the index is not known "
+            "yet, or if nothing is damaged",
+            status.repair_index());
   add_counter(families, "tally_syncs_total", "Syncs of files to the disk", status.sync_count());
   add_counter(families, "tally_steps_total",
               "Steps of the node. Each step handles everything that has arrived", step_count_);
-  add_counter(families, "tally_requests_total", "Requests of clients", request_count_);
+  add_counter(families, "tally_requests_total", "Requests from clients", request_count_);
   MetricFamily answers =
       family("tally_answers_total", "Answers to clients by outcome", MetricType::Counter);
   for (size_t i = 0; i < answers_.size(); ++i) {
@@ -193,17 +198,18 @@ std::vector<MetricFamily> Metrics::collect(const net::Status& status) const {
   MetricFamily peers =
       family("tally_peer_connected", "1 while this node is connected to the other node",
              MetricType::Gauge);
-  MetricFamily dropped = family(
-      "tally_peer_dropped_messages_total",
-      "Messages to the other node that were dropped: it was not connected, or its queue was full",
-      MetricType::Counter);
-  MetricFamily match = family(
-      "tally_peer_match_index",
-      "Only on the leader: up to this index, the other node has stored the log", MetricType::Gauge);
-  MetricFamily silent = family("tally_peer_silent_seconds",
-                               "Only on the leader: the time since it sent the last message that "
-                               "the other node has answered",
-                               MetricType::Gauge);
+  MetricFamily dropped = family("tally_peer_dropped_messages_total",
+                                "Messages to the other node that were dropped because it was not "
+                                "connected or the send queue was full",
+                                MetricType::Counter);
+  MetricFamily match =
+      family("tally_peer_match_index",
+             "Only on the leader: the index up to which the other node has stored the log",
+             MetricType::Gauge);
+  MetricFamily silent =
+      family("tally_peer_silent_seconds",
+             "Only on the leader: the age of the newest message that the other node has answered",
+             MetricType::Gauge);
   for (const auto& peer : status.peers()) {
     const std::vector<ClientMetric::Label> labels{{"peer", std::to_string(peer.id())}};
     if (!peer.replication().empty()) {
@@ -226,12 +232,13 @@ std::vector<MetricFamily> Metrics::collect(const net::Status& status) const {
     if (notes_[i] > 0) add_value(notes, notes_[i], {{"note", std::string(kNoteNames[i])}});
   }
   families.push_back(std::move(notes));
-  MetricFamily latency = family(
-      "tally_stage_seconds",
-      "How long increments take. proposed: from the arrival of a request until its handling. "
-      "The others only on the leader, from then on: durable (stored by the leader), replicated "
-      "(stored by enough other nodes), committed, applied, replied",
-      MetricType::Histogram);
+  MetricFamily latency =
+      family("tally_stage_seconds",
+             "How long increments take to reach each stage. The stage 'proposed' is the time from "
+             "the arrival of a request until the node handles it. The other stages are measured "
+             "from that moment, and only on the leader: durable (stored by the leader), replicated "
+             "(stored by enough other nodes), committed, applied, replied",
+             MetricType::Histogram);
   add_histogram(latency, proposed_, "proposed");
   add_histogram(latency, durable_.latency, "durable");
   add_histogram(latency, replicated_.latency, "replicated");

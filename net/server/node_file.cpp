@@ -33,7 +33,8 @@ constexpr uint32_t kVersion = 4;
 // before it. Because the line begins with '#', the protobuf parser treats it as a comment.
 constexpr std::string_view kChecksumPrefix = "# checksum ";
 constexpr std::string_view kRestoreAdvice =
-    "It says whose data directory this is. Bring it back from any copy of this directory";
+    "This file says which node the data directory belongs to. Restore it from any copy of this "
+    "directory";
 
 // The size of the signatures that sign_batch_count() creates. A signature is the first half of an
 // HMAC-SHA256. These 128 bits are enough to prevent guessing.
@@ -124,12 +125,14 @@ std::string NodeFile::load(const std::string& directory) {
   // If the file has another format version, report the version instead of calling the file damaged.
   // Do so even if the checksum is missing, because old formats had no checksum.
   if (parsed && content.version() != kVersion && (intact || !has_checksum)) {
-    return fmt::format("{}: format {}, this program reads {}; run the release that wrote it", path,
-                       content.version(), kVersion);
+    return fmt::format(
+        "{}: the file has format {}, but this program reads only format {}; run the release that "
+        "wrote it",
+        path, content.version(), kVersion);
   }
   if (!parsed || !intact) {
-    return fmt::format("{}: damaged, {}. {}", path,
-                       has_checksum ? "its checksum does not fit" : "its checksum is missing",
+    return fmt::format("{}: the file is damaged ({}). {}", path,
+                       has_checksum ? "its checksum does not match" : "its checksum is missing",
                        kRestoreAdvice);
   }
   content_ = content;
@@ -229,8 +232,8 @@ std::string NodeFile::check(const Identity& identity, const std::vector<uint64_t
   if (same && (skip_voter_check || own == voters)) return {};
   if (same) {
     return fmt::format(
-        "the data directory {} belongs to a group of the nodes {}, but --peers lists the nodes {}. "
-        "('tallyctl members' changes the nodes of a running group.)",
+        "the data directory {} belongs to a group with the nodes {}, but --peers lists the nodes "
+        "{}. To change the members of a running group, use 'tallyctl members'",
         directory_, fmt::join(own, ", "), fmt::join(voters, ", "));
   }
   return fmt::format(

@@ -44,12 +44,13 @@ std::string listen_address(const ServerOptions& options) {
 // should use another node.
 std::string not_ready_reason(const net::Status& status) {
   if (status.leader() == 0) return "no leader is known";
-  if (status.applied_index() == 0) return "nothing is applied yet";
+  if (status.applied_index() == 0) return "no log entry has been applied yet";
   if (status.disk_full()) {
-    return fmt::format("its disk is full: takes no writes until {} bytes are free, has {}",
-                       status.disk_needed_bytes(), status.disk_free_bytes());
+    return fmt::format(
+        "the disk is full: writes are refused until {} bytes are free; only {} are free now",
+        status.disk_needed_bytes(), status.disk_free_bytes());
   }
-  if (status.quorum_full()) return "refuses writes: the disks of no quorum have room";
+  if (status.quorum_full()) return "writes are refused because too many voters have a full disk";
   return {};
 }
 
@@ -174,9 +175,9 @@ std::string Server::secure_ports() {
     if (is_loopback(address)) continue;
     if (!options_.insecure) {
       return fmt::format(
-          "other computers can reach {}, and could change data there without proving who they "
-          "are. Give this node certificates with --tls DIR (./dev certs makes them), or allow "
-          "connections without TLS with --insecure if you trust the whole network",
+          "other computers can reach {}, and could change data there without proving who they are. "
+          "Give this node certificates with --tls DIR (./dev certs makes them), or, if you trust "
+          "the whole network, use --insecure to allow connections without TLS",
           address);
     }
     insecure_ = true;
@@ -229,8 +230,8 @@ std::string Server::create_groups() {
   if (wants_redis && redis_group_ == nullptr) {
     return fmt::format(
         "--redis-listen: Redis clients can only use counters, and this node has no group '{}' that "
-        "stores counters. Start the node without this option. If all Redis clients should use "
-        "another group, give all nodes its name with --redis-group",
+        "stores counters. Start the node without this option. Or, if all Redis clients should use "
+        "another group, name that group with --redis-group on every node",
         options_.redis_group);
   }
   if (wants_http && http_group_ == nullptr) {
@@ -268,7 +269,7 @@ std::string Server::listen() {
   monitoring_ = std::make_unique<HttpServer>(
       loop_, HttpConfig(), [this](uint64_t client, const HttpRequest& request) {
         int code = 405;
-        std::string page = "only GET and HEAD\n";
+        std::string page = "only GET and HEAD are allowed\n";
         if (request.method == "GET" || request.method == "HEAD") {
           code = 200;
           page = monitoring_page(request.path, code);
@@ -404,7 +405,7 @@ void Server::reload_certificates() {
   if (credentials_ == nullptr) return;
   const std::string error = credentials_->load();
   if (error.empty()) return log("info", "reloaded the certificates in " + options_.tls);
-  log("warning", "the certificates stay as they were: " + error);
+  log("warning", "could not reload the certificates, so the old ones remain in use: " + error);
 }
 
 void Server::reload() {
@@ -412,13 +413,17 @@ void Server::reload() {
   reload_certificates();
   ServerOptions fresh;
   const std::string error = reload_(fresh);
-  if (!error.empty()) return log("warning", "the options stay as they are: " + error);
+  if (!error.empty()) {
+    return log("warning", "could not reload the options, so the old ones remain in use: " + error);
+  }
   const ServerOptions next = options_after_reload(options_, fresh);
   const auto taken = changed_options(options_, next);
   options_ = next;
   for (const auto& group : groups_) group->apply_options();
-  log("info", taken.empty() ? "reloaded: no option has changed that a running node can change"
-                            : fmt::format("reloaded: {}", fmt::join(taken, ", ")));
+  log("info",
+      taken.empty()
+          ? "reloaded: none of the options that can be changed without a restart has changed"
+          : fmt::format("reloaded: {}", fmt::join(taken, ", ")));
   const auto waiting = changed_options(next, fresh);
   if (waiting.empty()) return;
   log("warning",
@@ -442,7 +447,7 @@ std::string Server::monitoring_page(std::string_view path, int& code) {
     return "ready\n";
   }
   code = 404;
-  return "there are /metrics, /healthz and /readyz\n";
+  return "not found; the available pages are /metrics, /healthz and /readyz\n";
 }
 
 }  // namespace tally

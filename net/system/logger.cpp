@@ -72,7 +72,8 @@ void Logger::event(std::string_view text) {
   }
   allowance_ -= 1;
   if (suppressed_count_ > 0) {
-    line("info", fmt::format("{} lines like the next one were left out", suppressed_count_));
+    line("info", fmt::format("left out {} line{} because too many events happened at once",
+                             suppressed_count_, suppressed_count_ == 1 ? "" : "s"));
   }
   suppressed_count_ = 0;
   line("info", text);

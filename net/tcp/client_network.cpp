@@ -77,9 +77,10 @@ std::string ClientNetwork::connection_error(NodeId node) const {
   const Link& link = links_[index_of(node)];
   if (!link.connection->is_open()) return "not connected";
   if (link.connection->stream().is_handshaking()) return "no answer to the TLS handshake in time";
-  if (!link.connected) return "no connection in time";
+  if (!link.connected) return "the connection attempt timed out";
   if (link.handshake_accepted) return {};
-  return "connected, but not greeted as by a Tally node: it is paused, or another program's port";
+  return "connected, but got no answer to the handshake: the node is paused, or the port belongs "
+         "to another program";
 }
 
 bool ClientNetwork::is_refused_by(NodeId node) const {
@@ -180,10 +181,11 @@ void ClientNetwork::on_broken(Connection& connection, const std::string& why) {
   link.refused = link.refused || refused;
   const bool connected = std::exchange(link.connected, false) && !refused;
   const bool handshake_accepted = std::exchange(link.handshake_accepted, false);
-  owner_.on_node_broken(
-      link.id,
-      handshake_accepted || !connected ? why : fmt::format("{} (instead of a greeting)", why),
-      /*maybe_arrived=*/handshake_accepted);
+  owner_.on_node_broken(link.id,
+                        handshake_accepted || !connected
+                            ? why
+                            : fmt::format("{} (before the node answered the handshake)", why),
+                        /*maybe_arrived=*/handshake_accepted);
 }
 
 void ClientNetwork::give_up_handshakes() {

@@ -103,7 +103,7 @@ std::string parse_address(const std::string& address, std::string& host, std::st
   uint32_t number = 0;
   const auto [end, code] = std::from_chars(port.data(), port.data() + port.size(), number);
   if (code != std::errc() || end != port.data() + port.size() || number > 65535) {
-    return make_error("has no valid port, which is a number up to 65535");
+    return make_error("has no valid port (a number up to 65535)");
   }
   return {};
 }
@@ -222,7 +222,7 @@ std::string Connection::look_up(const std::string& address) {
   } catch (const std::system_error& error) {
     ::close(ends[1]);
     close();
-    return fmt::format("no thread to look up {}: {}", address, error.what());
+    return fmt::format("cannot start a thread to look up {}: {}", address, error.what());
   }
   return {};
 }
@@ -428,15 +428,16 @@ bool Connection::dispatch_frames(std::string_view& bytes, std::string& error) {
         net ? decode_net_frame(bytes, message_, consumed, error)
             : decode_frame(bytes, group, envelope_, consumed, error, version_);
     if (status == FrameStatus::kNeedMore && bytes.size() > frame_bytes_max_) {
-      error = fmt::format("a frame of more than {} bytes", frame_bytes_max_);
+      error = fmt::format("received a frame of more than {} bytes, which is the limit",
+                          frame_bytes_max_);
       return false;
     }
     if (status == FrameStatus::kNeedMore) return true;
     if (status != FrameStatus::kOk) return false;
     bytes.remove_prefix(consumed);
     if (consumed > frame_bytes_max_) {
-      error =
-          fmt::format("a frame of {} bytes, at most {} are allowed", consumed, frame_bytes_max_);
+      error = fmt::format("received a frame of {} bytes, but at most {} are allowed", consumed,
+                          frame_bytes_max_);
       return false;
     }
     if (net) {

@@ -50,19 +50,23 @@ FrameStatus decode_net_frame(std::string_view bytes, net::NetMessage& out, size_
                              std::string& error) {
   consumed = 0;
   if (!is_net_frame(bytes)) {
-    error = "neither a handshake nor a frame; is the other end a Tally program?";
+    error =
+        "received data that is neither a handshake nor a frame; is the other end a Tally program?";
     return FrameStatus::kCorrupt;
   }
   if (bytes.size() < kNetHeaderBytes) return FrameStatus::kNeedMore;
   const uint16_t version = get_little_endian<uint16_t>(bytes.data() + kVersionAt);
   if (version != kNetVersion) {
-    error = fmt::format("handshake version {}, this program speaks {}; run the same release",
-                        version, kNetVersion);
+    error = fmt::format(
+        "the other end uses handshake version {}, but this program uses version {}; run the same "
+        "release on both ends",
+        version, kNetVersion);
     return FrameStatus::kWrongVersion;
   }
   const auto payload_bytes = get_little_endian<uint32_t>(bytes.data() + kPayloadBytesAt);
   if (payload_bytes > kNetPayloadBytesMax) {
-    error = fmt::format("a message of {} bytes; at most {}", payload_bytes, kNetPayloadBytesMax);
+    error = fmt::format("received a message of {} bytes, but at most {} are allowed", payload_bytes,
+                        kNetPayloadBytesMax);
     return FrameStatus::kTooLarge;
   }
   if (bytes.size() < kNetHeaderBytes + payload_bytes) return FrameStatus::kNeedMore;
@@ -71,12 +75,12 @@ FrameStatus decode_net_frame(std::string_view bytes, net::NetMessage& out, size_
                     get_little_endian<uint32_t>(bytes.data() + kReservedAt) == 0;
   if (!zero || get_little_endian<uint64_t>(bytes.data() + kChecksumAt) !=
                    checksum(bytes.substr(0, kNetHeaderBytes), payload)) {
-    error = "a handshake or question that is damaged";
+    error = "received a damaged handshake or control message";
     return FrameStatus::kCorrupt;
   }
   if (!out.ParseFromArray(payload.data(), static_cast<int>(payload.size())) ||
       out.message_case() == net::NetMessage::MESSAGE_NOT_SET) {
-    error = "a handshake or question that this release does not know";
+    error = "received a handshake or control message that this release does not understand";
     return FrameStatus::kCorrupt;
   }
   consumed = kNetHeaderBytes + payload_bytes;

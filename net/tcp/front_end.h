@@ -6,8 +6,7 @@
 // If the node has nothing to do, Server calls only reply().
 //
 // To support another protocol, write a class that implements this interface, and add it to
-// HostedGroup::front_ends_. The class must send its requests from endpoints of its own, so that
-// HostedGroup::send() can recognise the answers to these requests.
+// HostedGroup::front_ends_.
 //
 // Tally's own protocol has no front end, because the class Transport (net/tcp/transport.h) serves
 // its clients and the connections to the other nodes on the same port.
@@ -16,6 +15,7 @@
 #include <cstddef>
 
 #include "core/types.h"
+#include "core/wire/message.h"
 
 namespace tally {
 
@@ -30,6 +30,13 @@ class FrontEnd {
   // time. A front end may combine the requests of several clients into one. Returns how many
   // requests this has made unnecessary: 2 if it has turned three into one.
   virtual size_t submit(Time now) = 0;
+  // A front end sends its requests to the node from addresses (endpoints) that nobody else uses.
+  // Returns true if `endpoint` is one of them.
+  virtual bool owns(Endpoint endpoint) const = 0;
+  // Stores the node's response to one of this front end's requests, until reply() handles it.
+  // Returns true if the request was a client's, and false if the front end made it for itself.
+  // REQUIRES: owns(to)
+  virtual bool on_response(Endpoint to, ClientResponse&& response) = 0;
   // Sends the node's new answers to the clients. Returns the number of connections that had
   // something to send.
   virtual size_t reply(Time now) = 0;

@@ -24,8 +24,8 @@ std::string HeldSessions::try_reserve(Origin origin, Time now) {
   if (is_full()) {
     ++refused_count_;
     return fmt::format(
-        "the clients of this address hold {} sessions at this node, and --sessions-per-address-max "
-        "allows no more. Try again when some have ended",
+        "the clients from this IP address already have {} sessions at this node, and "
+        "--sessions-per-address-max allows no more. Try again when some have ended",
         entry.sessions.size());
   }
   ++entry.reserved_count;

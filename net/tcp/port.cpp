@@ -275,7 +275,7 @@ void Port::on_connected(Connection& connection) {
 void Port::accept(int fd) {
   // If too many connections are waiting for their handshake, close the oldest one.
   if (pending_handshakes_.size() >= kReservedHandshakeCount + slots_.free_count()) {
-    on_event_("connection closed: it has sent no handshake, and others need its place");
+    on_event_("connection closed to make room for new ones: it has not completed its handshake");
     Inbound& oldest = inbound_.at(*pending_handshakes_.begin());
     if (oldest.connection->is_open()) close_inbound(oldest);
     erase_closed_inbound();
@@ -311,7 +311,8 @@ bool Port::try_assign_slot(Inbound& inbound) {
   const ClientSlots::Room room = slots_.find_room(origin);
   if (!room.found) return false;
   if (room.displaced) {
-    on_event_("client closed: its address has most connections, and others need one");
+    on_event_(
+        "client disconnected to make room for another: its IP address has the most connections");
     close_inbound(inbound_.at(*room.displaced));
   }
   slots_.enter(inbound.connection->tag(), origin, inbound.slot);
@@ -361,21 +362,23 @@ Port::Verdict Port::check_handshake(const net::Hello& hello) {
   const uint32_t newest =
       hello.newest_wire_version() == 0 ? hello.wire_version() : hello.newest_wire_version();
   if (hello.wire_version() > config_.wire_version || newest < kWireVersionMin) {
-    return {net::REFUSAL_VERSION,
-            fmt::format("it speaks the protocol versions {} to {}, this node {} to {}",
-                        hello.wire_version(), newest, kWireVersionMin, config_.wire_version)};
+    return {
+        net::REFUSAL_VERSION,
+        fmt::format("it speaks protocol versions {} to {}, but this node speaks versions {} to {}",
+                    hello.wire_version(), newest, kWireVersionMin, config_.wire_version)};
   }
   if (hello.cluster_id() != cluster_id_) {
-    return {net::REFUSAL_CLUSTER, fmt::format("it names cluster '{}', this is '{}'",
-                                              hello.cluster().substr(0, 100), config_.cluster)};
+    return {net::REFUSAL_CLUSTER,
+            fmt::format("it asks for cluster '{}', but this node belongs to cluster '{}'",
+                        hello.cluster().substr(0, 100), config_.cluster)};
   }
   if (!users_.contains(hello.group_id())) {
-    return {net::REFUSAL_GROUP, fmt::format("it names group '{}', which this node does not host",
+    return {net::REFUSAL_GROUP, fmt::format("it asks for group '{}', which this node does not host",
                                             hello.group().substr(0, 100))};
   }
   if (hello.wanted_node_id() != 0 && hello.wanted_node_id() != self) {
     return {net::REFUSAL_WRONG_NODE,
-            fmt::format("it wants node {}, this is node {}", hello.wanted_node_id(), self)};
+            fmt::format("it asks for node {}, but this is node {}", hello.wanted_node_id(), self)};
   }
   if (hello.node_id() == 0) return {};
   return users_.at(hello.group_id())->check_handshake(hello);
@@ -549,7 +552,9 @@ void Port::on_frame(Connection& connection, Envelope& envelope) {
   const bool fits =
       is_accepted && envelope.to == endpoint_of(config_.node) &&
       (inbound.peer == kNoNode ? request : envelope.from == endpoint_of(inbound.peer));
-  if (!fits) return close_for_protocol_error(inbound, "it has sent a message that it may not send");
+  if (!fits) {
+    return close_for_protocol_error(inbound, "it sent a message that it is not allowed to send");
+  }
   users_.at(group_id)->on_frame(found->second, envelope);
 }
 

@@ -54,7 +54,7 @@ void fill_in_addresses(std::vector<Member>& members, const std::vector<PeerAddre
 std::string members_error(const std::vector<PeerAddress>& members) {
   for (auto node = members.begin(); node != members.end(); ++node) {
     if (node->id == kNoNode || node->id.value() >= kFirstClient.value()) {
-      return fmt::format("node {}: the number of a node is from 1 to {}", node->id.value(),
+      return fmt::format("node {}: a node id must be from 1 to {}", node->id.value(),
                          kFirstClient.value() - 1);
     }
     std::string host;
@@ -109,7 +109,7 @@ std::string refusal_text(const net::Hello& hello, net::Refusal refusal) {
     case net::REFUSAL_VERSION:
       return fmt::format(
           "it does not speak any of the protocol versions {} to {}, which this program speaks; "
-          "update the program with the older release",
+          "update whichever of the two is older",
           hello.wire_version(), hello.newest_wire_version());
     case net::REFUSAL_CLUSTER:
       return fmt::format("it does not belong to cluster '{}'; check --cluster and the addresses",
@@ -130,10 +130,10 @@ std::string refusal_text(const net::Hello& hello, net::Refusal refusal) {
                          fmt::join(hello.voters(), ", "));
     case net::REFUSAL_OTHER_DIRECTORY:
       return fmt::format(
-          "it knows node {0} with another data directory: the disk of node {0} was wiped or "
-          "replaced. Bring back any copy of the old directory, or at least its file NODE, and the "
-          "other nodes repair the rest. If there is no copy, empty the directory {1}, start the "
-          "node with --join, and run '{2} replace {0} {0}=HOST:PORT'",
+          "it remembers a different data directory for node {0}: the disk of node {0} was wiped or "
+          "replaced. Restore the old directory (at least its file NODE) from any copy, and the "
+          "other nodes will repair the rest. If there is no copy, empty the directory {1}, start "
+          "the node with --join, and run '{2} replace {0} {0}=HOST:PORT'",
           hello.node_id(), group_subdirectory_hint(hello.group()),
           members_command_text(hello.group()));
     case net::REFUSAL_LEFT_BEHIND:
@@ -145,15 +145,14 @@ std::string refusal_text(const net::Hello& hello, net::Refusal refusal) {
           hello.node_id(), group_subdirectory_hint(hello.group()),
           members_command_text(hello.group()));
     case net::REFUSAL_CERTIFICATE:
-      return "it does not accept this connection without a fitting certificate; give --tls DIR "
-             "with "
-             "a certificate for this cluster and this node or client. Its own log says what was "
-             "wrong";
+      return "it does not accept this connection without a suitable certificate; give --tls DIR "
+             "with a certificate for this cluster and this node or client. The log output of the "
+             "refusing node says what was wrong";
     case net::REFUSAL_TOO_MANY:
-      return "it accepts no more connections now (--connections-max and "
-             "--connections-per-address-max of tallyd); try another node";
+      return "it accepts no more connections at the moment (see tallyd's --connections-max and "
+             "--connections-per-address-max); try another node";
     default:
-      return "it gives a reason that this release does not know; run the same one everywhere";
+      return "it gives a reason that this release does not know; run the same release everywhere";
   }
 }
 
@@ -194,8 +193,9 @@ void Transport::set_members(MemberList list) {
   fill_in_addresses(list.members, config_.members);
   for (const Member& member : list.members) {
     if (!member.address.empty()) continue;
-    owner_.on_transport_event(fmt::format(
-        "no connection to node {} error=\"its address is missing in --peers\"", member.id.value()));
+    owner_.on_transport_event(
+        fmt::format("no connection to node {} error=\"its address is missing from --peers\"",
+                    member.id.value()));
   }
   const std::vector<Member> before = member_lists_.own().members;
   member_lists_.add_report(kNoNode, members_outside_log(list));
@@ -558,8 +558,9 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
     }
     link.hello_sent = false;
     peer.refuses = refusal != net::REFUSAL_TOO_MANY;
-    const std::string error = fmt::format("node {} at {} refuses: {}", peer.id.value(),
-                                          link.address, refusal_text(make_hello(peer), refusal));
+    const std::string error =
+        fmt::format("node {} at {} refuses the connection: {}", peer.id.value(), link.address,
+                    refusal_text(make_hello(peer), refusal));
     fail_link(peer, link, error);
     // on_refused() may conclude that this node is misconfigured, and shut it down. An outsider
     // could abuse that. So call it only if the peer is a member of our group.
@@ -569,11 +570,11 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
   may_be_known_to_peers_ = true;
   std::string error;
   if (reply.node_id() != peer.id.value()) {
-    error = fmt::format("node {} answers there", reply.node_id());
+    error = fmt::format("the node at this address is node {}", reply.node_id());
   } else if (!accepts(peer.id, reply.directory_id(), reply.was_added())) {
     error = fmt::format(
         "it has a data directory that the group does not know: it was wiped, or it is a new node "
-        "that was not added yet. Use '{0} replace' or '{0} add'",
+        "that has not been added yet. Use '{0} replace' or '{0} add'",
         members_command_text(config_.group));
   } else {
     error = node_file_.remember_peer(peer.id, reply.directory_id(), reply.was_added());
@@ -595,7 +596,9 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
   if (could_use_tls) {
     // This node connected without TLS because its attempt with TLS had failed. But the peer now
     // says that it accepts TLS, so close the connection and try TLS again.
-    fail_link(peer, link, "it accepts TLS now, so the connection without TLS is given up");
+    fail_link(
+        peer, link,
+        "it accepts TLS now, so this node closes the unencrypted connection and tries TLS again");
     return;
   }
   peer.version = std::max<uint32_t>(kWireVersionMin, reply.wire_version());
@@ -720,7 +723,7 @@ Transport::Verdict Transport::check_handshake(const net::Hello& hello) {
   const NodeId id(hello.node_id());
   if (node_file_.was_left_behind(hello.directory_id())) {
     return {net::REFUSAL_LEFT_BEHIND,
-            fmt::format("node {0} has its old data, but this group was formed without it "
+            fmt::format("node {0} still has its old data, but this group was formed without it "
                         "('tallyctl unsafe-recover'). Empty its data directory {1}, start it with "
                         "--join, and run '{2} add {0}=HOST:PORT'",
                         hello.node_id(), group_subdirectory_hint(config_.group),
@@ -734,22 +737,21 @@ Transport::Verdict Transport::check_handshake(const net::Hello& hello) {
   const bool is_comparable = !voters_.empty() && hello.voters_size() > 0;
   if (is_comparable &&
       !std::equal(voters_.begin(), voters_.end(), hello.voters().begin(), hello.voters().end())) {
-    return {net::REFUSAL_OTHER_VOTERS,
-            fmt::format("node {} has other nodes in --peers than this node. Give all nodes the "
-                        "same --peers",
-                        hello.node_id())};
+    return {net::REFUSAL_OTHER_VOTERS, fmt::format("node {} and this node list different nodes in "
+                                                   "--peers. Give all nodes the same --peers",
+                                                   hello.node_id())};
   }
   // A peer that has lost its disk comes back with a new directory id. It has forgotten its votes,
   // and could vote twice in one term. So refuse it (the exact rules are in core/raft/members.h).
   if (!accepts(id, hello.directory_id(), hello.was_added())) {
-    return {net::REFUSAL_OTHER_DIRECTORY,
-            fmt::format(
-                "node {0} has another data directory than before: its disk was wiped or replaced, "
-                "or its option --data is wrong. Bring back any copy of the old directory, or at "
-                "least its file NODE. If there is no copy, empty the directory {1}, start the node "
-                "with --join, and run '{2} replace {0} {0}=HOST:PORT'",
-                hello.node_id(), group_subdirectory_hint(config_.group),
-                members_command_text(config_.group))};
+    return {
+        net::REFUSAL_OTHER_DIRECTORY,
+        fmt::format("node {0} has a different data directory than before: its disk was wiped or "
+                    "replaced, or its option --data is wrong. Restore the old directory (at least "
+                    "its file NODE) from any copy. If there is no copy, empty the directory {1}, "
+                    "start the node with --join, and run '{2} replace {0} {0}=HOST:PORT'",
+                    hello.node_id(), group_subdirectory_hint(config_.group),
+                    members_command_text(config_.group))};
   }
   if (!hello.kind().empty() && hello.kind() != config_.kind) {
     return {net::REFUSAL_OTHER_KIND, fmt::format("the group stores {} on this node, but not on "

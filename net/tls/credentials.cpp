@@ -102,7 +102,7 @@ std::string TlsCredentials::load() {
 
   ERR_clear_error();
   if (SSL_CTX_set1_groups_list(context, kKeyExchangeGroups) != 1) {
-    return fmt::format("OpenSSL on this computer does not support the groups {} ({})",
+    return fmt::format("OpenSSL on this computer does not support the key exchange groups {} ({})",
                        kKeyExchangeGroups, last_error());
   }
   if (SSL_CTX_load_verify_file(context, authorities.c_str()) != 1) {
@@ -112,15 +112,16 @@ std::string TlsCredentials::load() {
     return fmt::format("{}: no certificate in PEM format ({})", certificate, last_error());
   }
   if (SSL_CTX_use_PrivateKey_file(context, key.c_str(), SSL_FILETYPE_PEM) != 1) {
-    return fmt::format("{}: not the private key of {}, or protected by a passphrase ({})", key,
-                       certificate, last_error());
+    return fmt::format(
+        "{}: not the private key of {}, or the key is protected by a passphrase ({})", key,
+        certificate, last_error());
   }
   // Check this program's own certificate now. If it has expired, or was not signed by a trusted
   // authority, all other programs would refuse it, and the reason would be harder to find.
   if (SSL_CTX_build_cert_chain(
           context, SSL_BUILD_CHAIN_FLAG_UNTRUSTED | SSL_BUILD_CHAIN_FLAG_NO_ROOT) != 1) {
-    return fmt::format("{}: not valid with the authorities in {} ({})", certificate, authorities,
-                       last_error());
+    return fmt::format("{}: not valid according to the certificate authorities in {} ({})",
+                       certificate, authorities, last_error());
   }
   const X509* own = SSL_CTX_get0_certificate(context);
   const TlsIdentity identity = identity_of(own);

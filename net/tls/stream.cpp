@@ -89,7 +89,9 @@ class Stream::Tls {
     }
     if (!handshake_done_ && SSL_is_init_finished(ssl_) == 1) finish_handshake();
     const bool sent = send_output(fd);
-    if (!sent && output_.size() > kOutputBytesMax) error_ = "it does not read what TLS answers";
+    if (!sent && output_.size() > kOutputBytesMax) {
+      error_ = "it keeps sending, but does not read the TLS replies";
+    }
     if (!error_.empty()) {
       errno = EPROTO;
       return -1;
@@ -186,12 +188,12 @@ class Stream::Tls {
     const long verified = SSL_get_verify_result(ssl_);
     if (verified != X509_V_OK) {
       certificate_refused_ = true;
-      error_ = fmt::format("its certificate is refused here: {}",
+      error_ = fmt::format("this program refuses its certificate: {}",
                            X509_verify_cert_error_string(verified));
     } else if (std::find(kCertificateAlerts.begin(), kCertificateAlerts.end(), alert) !=
                kCertificateAlerts.end()) {
       certificate_refused_ = true;
-      error_ = fmt::format("it refuses the certificate of this program: {}",
+      error_ = fmt::format("it refuses this program's certificate: {}",
                            SSL_alert_desc_string_long(alert));
     } else {
       const char* reason = ERR_reason_error_string(code);

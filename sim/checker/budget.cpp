@@ -6,10 +6,11 @@ namespace tally::sim::checker {
 
 std::string Budget::describe_limit_reached() const {
   if (out_of_memory_) {
-    return fmt::format("the memory a search may take ({} MB) was full after {} states",
-                       options_.memory_bytes >> 20, spent_count_);
+    return fmt::format("the search reached its memory limit ({} MB) after {} state{}",
+                       options_.memory_bytes >> 20, spent_count_, spent_count_ == 1 ? "" : "s");
   }
-  return fmt::format("its budget of {} states was spent", options_.budget);
+  return fmt::format("the search used up its budget of {} state{}", options_.budget,
+                     options_.budget == 1 ? "" : "s");
 }
 
 void Budget::report() {

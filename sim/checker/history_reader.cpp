@@ -83,7 +83,7 @@ class LineReader {
       const std::string binary = encoding_error(line);
       if (!binary.empty()) return binary;
       return fmt::format(
-          "found {}, which is no whole JSON object; expected one operation like "
+          "found {}, which is not a complete JSON object; expected one operation per line, such as "
           "{{\"client\":1,\"seq\":7,...}}",
           excerpt(line));
     }
@@ -95,14 +95,16 @@ class LineReader {
       if (std::move(item).get(field) || field.unescaped_key().get(key)) return broken_json();
       const Field name = field_named(key, guess);
       if (name == kFieldCount) return fmt::format("unknown field {}; remove it", excerpt(key));
-      if ((seen_ & bit(name)) != 0) return fmt::format("field \"{}\" twice; keep one", key);
+      if ((seen_ & bit(name)) != 0) {
+        return fmt::format("field \"{}\" appears twice; remove one of them", key);
+      }
       seen_ |= bit(name);
       guess = name + 1;
       std::string wrong = read_field(name, field.value());
       if (!wrong.empty()) return wrong;
     }
     if (document.current_location().error() != simdjson::OUT_OF_BOUNDS) {
-      return "something behind the object; one operation per line";
+      return "unexpected text after the JSON object; write one operation per line";
     }
     return check_operation();
   }
@@ -112,18 +114,21 @@ class LineReader {
   // Otherwise returns an empty string.
   static std::string encoding_error(std::string_view line) {
     if (line.rfind("\xef\xbb\xbf", 0) == 0) {
-      return "begins with a byte order mark (EF BB BF); save the file as UTF-8 without one";
+      return "the line begins with a byte order mark (EF BB BF); save the file as UTF-8 without "
+             "one";
     }
     if (line.rfind("\xff\xfe", 0) == 0 || line.rfind("\xfe\xff", 0) == 0) {
-      return "is UTF-16; save the file as UTF-8";
+      return "the file is encoded in UTF-16; save it as UTF-8";
     }
     const size_t nul = line.find('\0');
     if (nul == line.npos) return {};
     return fmt::format(
-        "holds a NUL byte (the {}. of the line); the file is damaged, or not UTF-8 text", nul + 1);
+        "byte {} of the line is a NUL byte; the file is damaged, or is not UTF-8 text", nul + 1);
   }
 
-  static std::string broken_json() { return "not valid JSON; the line may be cut or damaged"; }
+  static std::string broken_json() {
+    return "not valid JSON; the line may be truncated or damaged";
+  }
 
   // Returns the JSON value as it is written in the file, in quotes, for use in an error message.
   static std::string value_excerpt(ondemand::value value) {
@@ -133,9 +138,9 @@ class LineReader {
   template <class Integer>
   static std::string read_integer(Field name, ondemand::value value, Integer& out) {
     if (!value.get(out)) return {};
-    return fmt::format("\"{}\" is {}, not an integer of {} bits{}", kFieldNames[name],
-                       value_excerpt(value), 8 * sizeof(Integer),
-                       std::is_unsigned_v<Integer> ? " from 0 up" : "");
+    return fmt::format("\"{}\" is {}, not {} integer that fits into {} bits", kFieldNames[name],
+                       value_excerpt(value), std::is_unsigned_v<Integer> ? "a non-negative" : "an",
+                       8 * sizeof(Integer));
   }
 
   // Reads a string that must be one of `words`, and sets `out` to the matching enum value: words[0]
@@ -160,7 +165,7 @@ class LineReader {
   std::string read_return(ondemand::value value) {
     bool null = false;
     if (value.is_null().get(null)) {
-      return fmt::format("\"return\" is {}, neither an integer nor null", value_excerpt(value));
+      return fmt::format("\"return\" is {}; it must be an integer or null", value_excerpt(value));
     }
     if (null) {
       operation_->return_ns.reset();
@@ -172,7 +177,7 @@ class LineReader {
   std::string read_counter(ondemand::value value) {
     std::string_view name;
     if (value.get_string().get(name)) {
-      return fmt::format("\"counter\" is {}, not a string of valid UTF-8", value_excerpt(value));
+      return fmt::format("\"counter\" is {}, not a valid UTF-8 string", value_excerpt(value));
     }
     operation_->counter = name;
     return counter_name_error(name);
@@ -205,8 +210,12 @@ class LineReader {
   // message refers to the operation as `where`.
   std::string check_field(Field field, bool required, bool allowed, std::string_view where) const {
     const bool seen = (seen_ & bit(field)) != 0;
-    if (required && !seen) return fmt::format("no \"{}\"; {} needs it", kFieldNames[field], where);
-    if (!allowed && seen) return fmt::format("\"{}\" on {}; remove it", kFieldNames[field], where);
+    if (required && !seen) {
+      return fmt::format("\"{}\" is missing; {} needs it", kFieldNames[field], where);
+    }
+    if (!allowed && seen) {
+      return fmt::format("\"{}\" is not allowed with {}; remove it", kFieldNames[field], where);
+    }
     return {};
   }
 
@@ -218,7 +227,7 @@ class LineReader {
       for (unsigned field = 0; field < kFieldCount; ++field) {
         const unsigned field_bit = bit(static_cast<Field>(field));
         if ((kRequiredFields & ~seen_ & field_bit) != 0) {
-          return fmt::format("no \"{}\"; every operation needs it", kFieldNames[field]);
+          return fmt::format("\"{}\" is missing; every operation needs it", kFieldNames[field]);
         }
       }
     }
@@ -234,19 +243,23 @@ class LineReader {
     if (wrong.empty()) wrong = check_field(kValue, ok, ok, status);
     if (wrong.empty()) wrong = check_field(kReason, rejected, rejected, status);
     if (!wrong.empty()) return wrong;
-    if (rejected && !add) return "a \"get\" is never rejected; status failed, if never served";
+    if (rejected && !add) {
+      return "a \"get\" is never rejected; if it was not executed, use status \"failed\"";
+    }
     if (operation.reject_reason == Operation::RejectReason::kBounds && !operation.lower &&
         !operation.upper) {
-      return "rejected for bounds without any; give the request's \"lower\" or \"upper\"";
+      return "\"reason\" is \"bounds\", but the operation has no bounds; add the request's "
+             "\"lower\" or \"upper\"";
     }
     if (!operation.return_ns) {
       if (!ok && !rejected) return {};
-      return fmt::format("\"return\" is null on {}; give the time of the answer", status);
+      return fmt::format(
+          "\"return\" is null, which is not allowed with {}; give the time of the answer", status);
     }
     if (*operation.return_ns < operation.invoke_ns) {
       return fmt::format(
-          "returns at {}, before its invoke at {}; both must be read from one "
-          "monotonic clock",
+          "the operation returns at {}, before it is invoked at {}; both times must come from the "
+          "same monotonic clock",
           *operation.return_ns, operation.invoke_ns);
     }
     return {};
@@ -377,8 +390,8 @@ Conflict find_duplicate(const History& history) {
     if (a.client != b.client || a.sequence != b.sequence) continue;
     if (!found.reason.empty() && found.second < positions[i]) continue;
     found = {positions[i - 1], positions[i],
-             fmt::format("client {} has operation {} twice; write one line per operation over all "
-                         "its retries",
+             fmt::format("client {} uses sequence number {} twice; write only one line per "
+                         "operation, even if it was retried",
                          b.client, b.sequence)};
   }
   return found;
@@ -389,13 +402,13 @@ Conflict find_duplicate(const History& history) {
 std::string overlap_reason(const Operation& a, const Operation& b) {
   if (!a.return_ns) {
     return fmt::format(
-        "client {} goes on with operation {} after operation {}, which never returned; a lane ends "
-        "there, go on under a new client number",
+        "client {} starts operation {} after operation {}, which never returned; use a new client "
+        "number for the operations that follow it",
         b.client, b.sequence, a.sequence);
   }
   return fmt::format(
-      "client {} has two operations open at once: {} is invoked at {}, before {} returns at {}; "
-      "give each slot in flight its own client number",
+      "client {} has two operations in progress at once: operation {} is invoked at {}, before "
+      "operation {} returns at {}; give concurrent operations different client numbers",
       b.client, b.sequence, b.invoke_ns, a.sequence, *a.return_ns);
 }
 

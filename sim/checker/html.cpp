@@ -20,7 +20,6 @@ namespace {
 using Verdict = CheckResult::Verdict;
 using checker_html::Axis;
 using checker_html::class_of;
-using checker_html::counted;
 using checker_html::label_of;
 
 // The heights of the parts of the picture, in pixels.
@@ -54,7 +53,9 @@ class VerdictPage {
     if (!segment_.shown.empty()) {
       append_legend();
       append_timeline();
-      out_ += "<p class=\"details\">Point at an operation, or step through them with Tab.</p>\n";
+      out_ +=
+          "<p class=\"details\">Hover over an operation for details, or step through the "
+          "operations with Tab.</p>\n";
       append_table();
       append("<script>\n{}</script>\n", page_file("check.js"));
     }
@@ -127,8 +128,9 @@ class VerdictPage {
            escaped(title));
     append("<p class=\"counts\">{}", counted(result_.op_count, "operation"));
     if (result_.verdict == Verdict::kOk) {
-      append("; {} of unknown outcome took effect, {} were not needed",
-             with_commas(result_.unknown_used_count), with_commas(result_.unknown_unused_count));
+      append(
+          "; increments with an unknown outcome: {} needed to explain the answers, {} not needed",
+          with_commas(result_.unknown_used_count), with_commas(result_.unknown_unused_count));
     }
     out_ += "</p>\n";
     if (!result_.reason.empty()) append("<p class=\"reason\">{}</p>\n", escaped(result_.reason));
@@ -138,16 +140,17 @@ class VerdictPage {
     }
     append("<p class=\"note\">Counter {}, ", escaped(checker::quoted(segment_.counter)));
     if (segment_.shown.size() == segment_.counter_op_count) {
-      append("all {}.", counted(segment_.counter_op_count, "operation"));
+      append("{}{}.", segment_.counter_op_count == 1 ? "" : "all ",
+             counted(segment_.counter_op_count, "operation"));
     } else {
       append("{} of its {} operations: {}.", with_commas(segment_.shown.size()),
              with_commas(segment_.counter_op_count),
-             !result_.culprits.empty()         ? "those marked and the ones around them"
+             !result_.culprits.empty()         ? "the marked ones and their neighbours"
              : result_.verdict == Verdict::kOk ? "the first to take effect"
                                                : "the first ones");
     }
     if (segment_.other_counters) out_ += " Other counters are not drawn.";
-    out_ += " The order of times is exact, distances are compressed.";
+    out_ += " The time axis shows the exact order of events, but is not to scale.";
     if (options_.max_clock_error_ns > 0) {
       append(" Bars are widened by the clock error, {} ns on both sides.",
              with_commas(options_.max_clock_error_ns));
@@ -169,18 +172,20 @@ class VerdictPage {
     };
     if (shown("add")) entry("add", "add, and the value it returned");
     if (shown("get")) entry("get", "get");
-    if (shown("maybe")) entry("maybe", "outcome unknown: took effect from here on, or never");
-    if (shown("refused")) entry("refused", "add refused: out of bounds or past 64 bits");
+    if (shown("maybe")) {
+      entry("maybe", "outcome unknown: may have taken effect at any time after it began, or never");
+    }
+    if (shown("refused")) entry("refused", "add refused: out of bounds, or 64-bit overflow");
     if (shown("failed")) entry("failed", "certainly not applied");
-    if (result_.verdict == Verdict::kViolation) entry("bad", "what the violation is about");
+    if (result_.verdict == Verdict::kViolation) entry("bad", "involved in the violation");
     if (result_.verdict == Verdict::kUnknown && !result_.culprits.empty()) {
-      entry("unsure", "open where the search gave up");
+      entry("unsure", "undecided when the search gave up");
     }
     if (!steps_.empty()) {
       out_ +=
           "<li><svg width=\"28\" height=\"14\"><path class=\"path\" d=\"M1 7H27\"/>"
           "<circle class=\"dot\" cx=\"14\" cy=\"7\" r=\"4\"/></svg>"
-          "one order in which all took effect</li>\n";
+          "one order of the operations that explains all answers</li>\n";
     }
     out_ += "</ul>\n";
   }
@@ -248,8 +253,8 @@ class VerdictPage {
     std::string text = checker::describe(history_[index]);
     const size_t step = step_of(index);
     if (step != kNoStep) {
-      text +=
-          fmt::format("; step {} of the order, the value is {} then", step + 1, steps_[step].value);
+      text += fmt::format("; step {} of the order, after which the value is {}", step + 1,
+                          steps_[step].value);
     } else if (result_.verdict == Verdict::kOk) {
       text += "; not needed in the order";
     }
@@ -343,10 +348,10 @@ class VerdictPage {
     append(
         "<h2>{}</h2>\n<table><tr><th>client</th><th>seq</th><th>operation</th>"
         "<th>invoke</th><th>return</th></tr>\n",
-        result_.verdict != Verdict::kViolation ? "Stayed undecided"
-        : !result_.culprits_contradict         ? "Where it shows"
-        : result_.culprits.size() == 1         ? "Has no place in any order"
-                                               : "Cannot all be true together");
+        result_.verdict != Verdict::kViolation ? "Operations that the checker could not decide"
+        : !result_.culprits_contradict         ? "Where the violation shows up"
+        : result_.culprits.size() == 1         ? "This answer cannot be correct in any order"
+                                               : "These answers cannot all be correct");
     size_t left_out_count = result_.culprits.size();
     for (const size_t index : segment_.shown) {
       if (!is_marked(index)) continue;

@@ -6,10 +6,6 @@
 
 namespace tally::sim::checker_html {
 
-std::string counted(uint64_t count, std::string_view thing) {
-  return fmt::format("{} {}{}", with_commas(count), thing, count == 1 ? "" : "s");
-}
-
 std::string label_of(const Operation& op) {
   std::string text =
       op.kind == Operation::Kind::kGet ? std::string("get") : fmt::format("{:+}", op.delta);

@@ -9,9 +9,6 @@
 
 namespace tally::sim::checker_html {
 
-// Returns a number and its noun, in the singular or the plural: "1 operation", "2,000 operations".
-std::string counted(uint64_t count, std::string_view thing);
-
 // Returns a short label for an operation, such as "+5 → 17". The HTML page draws each operation as
 // a bar on a timeline, with this label inside.
 std::string label_of(const Operation& op);

@@ -127,8 +127,8 @@ class Loader {
     // result. If `pre` does not fit into 64 bits, no counter can have held it, so the result is
     // wrong.
     if (pre < kValueMin || pre > kValueMax) {
-      return fail(index, fmt::format("Counter {}: {} can only have started from a value outside 64 "
-                                     "bits.",
+      return fail(index, fmt::format("Counter {}: {} is impossible, because the value before it "
+                                     "would not fit into 64 bits.",
                                      quoted(op.counter), describe(op)));
     }
     if (op.kind == Operation::Kind::kAdd && (op.value < lower_of(op) || op.value > upper_of(op))) {
@@ -156,8 +156,8 @@ class Loader {
     // If this increment is allowed at every possible value of the counter, the server was wrong to
     // reject it. Report a violation.
     if (low == kValueMin && high == kValueMax) {
-      return fail(index, fmt::format("Counter {}: {} was refused, but no value of the counter "
-                                     "justifies this.",
+      return fail(index, fmt::format("Counter {}: {} was refused, but it should have succeeded at "
+                                     "every possible value of the counter.",
                                      quoted(op.counter), describe(op)));
     }
     Rejected rejected{.accepted_low = 1,

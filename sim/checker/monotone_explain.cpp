@@ -20,14 +20,14 @@ bool MonotoneSolver::explain_overlap(uint32_t p) {
   const Completed& other = completed_op(p - 1);
   why_.blame(other.index);
   why_.text = fmt::format(
-      "Counter {}: {} needs the value {}, but {} took it from {} to {} in one "
-      "step and it only {}.",
+      "Counter {}: {} needs the value {}, but {} took the counter from {} to {} in one step, and "
+      "the counter only {}.",
       quoted(ops_.name), describe_op(op.index), op.pre, describe_op(other.index), other.pre,
       other.post, direction());
   if (op.pre == other.pre) {
-    why_.text = fmt::format("Counter {}: {} and {} both started from the value {}, and it only {}.",
-                            quoted(ops_.name), describe_op(op.index), describe_op(other.index),
-                            op.pre, direction());
+    why_.text = fmt::format(
+        "Counter {}: {} and {} both started from the value {}, although the counter only {}.",
+        quoted(ops_.name), describe_op(op.index), describe_op(other.index), op.pre, direction());
   }
   return false;
 }
@@ -40,14 +40,14 @@ bool MonotoneSolver::explain_unfillable_gap(uint32_t p, uint64_t from) {
     why_.blame(completed_op(p - 1).index);
   }
   why_.text = fmt::format(
-      "Counter {}: {} needs the value {}, but the highest one known before it is "
-      "{} ({}) and no increment leads on from there.",
+      "Counter {}: {} needs the value {}, but the highest known value before that is {} ({}), and "
+      "no increment can account for the difference.",
       quoted(ops_.name), describe_op(completed_op(p).index), completed_op(p).pre, value_at(from),
       source);
   if (is_falling_) {
     why_.text = fmt::format(
-        "Counter {}: {} needs the value {}, but the lowest one known before it "
-        "is {} ({}) and no decrement leads on from there.",
+        "Counter {}: {} needs the value {}, but the lowest known value before that is {} ({}), and "
+        "no decrement can account for the difference.",
         quoted(ops_.name), describe_op(completed_op(p).index), completed_op(p).pre, value_at(from),
         source);
   }
@@ -59,8 +59,8 @@ bool MonotoneSolver::explain_order(uint32_t earlier, uint32_t later) {
   why_.blame(completed_op(later).index);
   why_.contradictory = true;
   why_.text = fmt::format(
-      "Counter {} only {}, so by their values {} comes before {}; but the latter "
-      "had returned before the former was invoked.",
+      "Counter {} only {}, so the values show that {} took effect before {}. But the second of "
+      "these operations returned before the first was invoked.",
       quoted(ops_.name), direction(), describe_op(completed_op(earlier).index),
       describe_op(completed_op(later).index));
   return false;
@@ -70,8 +70,8 @@ bool MonotoneSolver::explain_baseless_refusal(const Refusal& refusal) {
   why_.blame(refusal.index);
   why_.contradictory = true;
   why_.text = fmt::format(
-      "Counter {} starts at {} and only {}, so {} cannot have met a value that "
-      "was a reason to refuse it.",
+      "Counter {} starts at {} and only {}, so it never had a value at which {} should have been "
+      "refused.",
       quoted(ops_.name), ops_.initial, direction(), describe_op(refusal.index));
   return false;
 }
@@ -83,8 +83,8 @@ bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   // two operations alone prove the violation only if the counter was never that low.
   why_.contradictory = initial_ >= refusal.low;
   why_.text = fmt::format(
-      "Counter {}: {} was refused, so the value had passed {} by then; but {}, which is on the way "
-      "there, was invoked only after that refusal returned.",
+      "Counter {}: {} was refused, so the value had passed {} by then. But {} took effect before "
+      "the counter passed that value, and it was invoked only after the refusal had returned.",
       quoted(ops_.name), describe_op(refusal.index), value_at(refusal.high),
       describe_op(completed_op(p).index));
   return false;
@@ -103,7 +103,7 @@ void MonotoneSolver::explain_refusal_above_min(const Refusal& refusal, uint32_t 
     if (completed_op(p).ret >= refusal.invoke) continue;
     why_.blame(completed_op(p).index);
     why_.contradictory = true;
-    proof = describe_op(completed_op(p).index) + " had returned";
+    proof = describe_op(completed_op(p).index) + " had already returned";
   }
   for (uint32_t r : late_refusals_) {
     if (!proof.empty()) break;
@@ -111,14 +111,14 @@ void MonotoneSolver::explain_refusal_above_min(const Refusal& refusal, uint32_t 
     if (refusals_[r].high < height_after(too_low_op_count)) continue;
     why_.blame(refusals_[r].index);
     why_.blame(completed_op(too_low_op_count).index);
-    proof = fmt::format("{} had been refused for a value above {}", describe_op(refusals_[r].index),
-                        value_at(refusals_[r].high));
+    proof = fmt::format("{} had already been refused because the value had passed {}",
+                        describe_op(refusals_[r].index), value_at(refusals_[r].high));
   }
   why_.text = fmt::format(
       "Counter {}: {} can only have been refused before the value {} was reached, but it was "
       "invoked when {}.",
       quoted(ops_.name), describe_op(refusal.index), value_at(refusal.low),
-      proof.empty() ? "it must have been" : proof);
+      proof.empty() ? "that value must already have been reached" : proof);
 }
 
 // Builds the part of an error message that names the expected counter value and the evidence for
@@ -201,19 +201,20 @@ void MonotoneSolver::explain_fill(const FillFailure& failure) {
   constexpr size_t kBlamedMax = 16;
   for (size_t i = 0; i < sent.size() && i < kBlamedMax; ++i) why_.blame(sent[i]);
   const uint64_t missing = stage.low - stage.from;
-  why_.text = fmt::format("Counter {}: {}. The answered increments lead only to {} ({}) before ",
-                          quoted(ops_.name), goal, value_at(stage.from), from);
+  why_.text = fmt::format(
+      "Counter {}: {}. Before that, the answered increments bring the counter only to {} ({})",
+      quoted(ops_.name), goal, value_at(stage.from), from);
   if (sent.empty()) {
-    why_.text += fmt::format("that, and no unanswered one was sent{} to add the missing {}.",
+    why_.text += fmt::format(", and no unanswered increment was sent{} to make up the missing {}.",
                              deadline, missing);
     return;
   }
-  const std::string unanswered = fmt::format("the unanswered increments sent{}: {}", deadline,
-                                             describe_list(*ops_.history, sent));
+  const std::string unanswered = fmt::format("These unanswered increments were sent{}: {}",
+                                             deadline, describe_list(*ops_.history, sent));
   if (first == failure.stage || stages_[first].completed_op == stage.completed_op) {
     why_.text += fmt::format(
-        "that, and the missing {}{} cannot be made of {}.", missing,
-        stage.is_exact() ? "" : fmt::format(", or more up to the value {},", value_at(stage.high)),
+        ", and no combination of unanswered increments makes up the missing {}{}. {}.", missing,
+        stage.is_exact() ? "" : fmt::format(" (or more, up to the value {})", value_at(stage.high)),
         unanswered);
     return;
   }
@@ -222,8 +223,8 @@ void MonotoneSolver::explain_fill(const FillFailure& failure) {
     gap_count += stages_[s + 1].completed_op != stages_[s].completed_op;
   }
   why_.text += fmt::format(
-      "that, so {} are missing. They and what is missing in the {} before it, since the value {}, "
-      "cannot all be made of {}.",
+      ", which leaves a gap of {}. The unanswered increments cannot fill both this gap and the {} "
+      "before it, going back to the value {}. {}.",
       missing, gap_count == 2 ? "gap" : fmt::format("{} gaps", gap_count - 1),
       value_at(stages_[first].from), unanswered);
 }
@@ -238,8 +239,9 @@ void MonotoneSolver::explain_bounds(const Stage& stage) {
   for (const UnansweredIncrement& op : unanswered_) bounded.push_back(op.index);
   for (size_t i = 0; i < bounded.size() && i < kBlamedMax; ++i) why_.blame(bounded[i]);
   why_.text = fmt::format(
-      "Counter {}: {}. The answered increments lead only to {} ({}) before that, and no unanswered "
-      "one may lead there, as by their bounds none goes beyond {}: {}.",
+      "Counter {}: {}. Before that, the answered increments bring the counter only to {} ({}). The "
+      "unanswered increments cannot make up the difference, because their bounds do not allow a "
+      "value beyond {}: {}.",
       quoted(ops_.name), goal, value_at(stage.from), from, value_at(upper_bound_max_),
       describe_list(*ops_.history, bounded));
 }
@@ -255,10 +257,10 @@ void MonotoneSolver::explain_undecided(const FillFailure& failure) {
     if (sent_count++ < kBlamedMax) why_.blame(op.index);
   }
   why_.text = fmt::format(
-      "Counter {}: undecided, as {}. {}, and the answered increments lead only to {} ({}) before "
-      "that; whether some of the {} unanswered one{} sent by then make up for this and for all "
-      "gaps "
-      "before it is not known.",
+      "Counter {}: undecided, because {}. It stopped at this point: {}, but before that, the "
+      "answered "
+      "increments bring the counter only to {} ({}). The checker could not tell whether the {} "
+      "unanswered increment{} sent by then can fill this gap and all earlier gaps.",
       quoted(ops_.name), budget_.describe_limit_reached(), goal, value_at(stage.from), from,
       sent_count, sent_count == 1 ? "" : "s");
 }
@@ -266,8 +268,8 @@ void MonotoneSolver::explain_undecided(const FillFailure& failure) {
 void MonotoneSolver::explain_out_of_reach(const Refusal& refusal) {
   why_.blame(refusal.index);
   why_.text = fmt::format(
-      "Counter {}: {} was refused, so the value had passed {}; but no answered increment leads "
-      "there, and the bounds of the unanswered ones keep them below.",
+      "Counter {}: {} was refused, so the value had passed {}. But no answered increment takes the "
+      "counter that far, and the bounds of the unanswered increments do not let them go that far.",
       quoted(ops_.name), describe_op(refusal.index), value_at(refusal.high));
 }
 

@@ -412,8 +412,8 @@ class Search {
     why_->text = fmt::format("Counter {}:", quoted(input_.name));
     if (!valid_prefix.empty()) {
       why_->text += fmt::format(
-          " Up to time {}, the operations fit together, and every order leads to the value {}. "
-          "After that,",
+          " Up to time {}, the answers are consistent, and every valid order leads to the value "
+          "{}. After that,",
           final_.states[0].earliest_return, final_.states[0].value);
     }
     // The operations in `valid_prefix` have passed the check, so look for the cause of the
@@ -422,9 +422,9 @@ class Search {
     if (found.empty()) return explain_where_stuck(!valid_prefix.empty());
     why_->contradictory = valid_prefix.empty();
     for (const uint32_t index : found) why_->blame(index);
-    why_->text += fmt::format(" {} {} in any order, whatever the other operations did.",
+    why_->text += fmt::format(" {} {} in any order of the operations, whatever the others did.",
                               describe_list(*input_.history, found),
-                              found.size() == 1 ? "has no place" : "cannot all be true");
+                              found.size() == 1 ? "cannot be correct" : "cannot all be correct");
   }
 
   // Explains a violation by saying where the search got stuck. This is the fallback for when the
@@ -444,11 +444,11 @@ class Search {
     const History& history = *input_.history;
     const std::vector<uint32_t> others(open.begin() + 1, open.end());
     why_->text += fmt::format(
-        " {} order of its operations gets stuck by time {}. In the one that comes furthest the "
+        " {} order of its operations gets stuck by time {}. In the order that gets furthest, the "
         "value is {} when {} must take effect{}.",
         in_the_middle ? "every" : "Every", state.earliest_return, state.value,
         describe(history[open[0]]),
-        others.empty() ? "" : "; also open then: " + describe_list(history, others));
+        others.empty() ? "" : "; also in progress at that time: " + describe_list(history, others));
   }
 
   // Explains why the verdict is "undecided": the budget ran out before the search could take its
@@ -456,9 +456,9 @@ class Search {
   void explain_too_large() {
     const uint32_t first = space_.ops()[0].index;
     why_->blame(first);
-    why_->text = fmt::format("Counter {}: undecided, as {}, already at the beginning, with {}.",
-                             quoted(input_.name), budget_.describe_limit_reached(),
-                             describe((*input_.history)[first]));
+    why_->text = fmt::format(
+        "Counter {}: undecided, because {}. It stopped at the very first operation, {}.",
+        quoted(input_.name), budget_.describe_limit_reached(), describe((*input_.history)[first]));
   }
 
   void explain_undecided() {
@@ -468,8 +468,8 @@ class Search {
       why_->blame(space_.ops()[layer_.pending[state.pending_begin + i]].index);
     }
     why_->text = fmt::format(
-        "Counter {}: undecided, as {}, around time {}, with {} operation{} open at once and {} "
-        "state{} to tell apart.",
+        "Counter {}: undecided, because {}. It stopped around time {}, with {} operation{} in "
+        "progress and {} possible state{}.",
         quoted(input_.name), budget_.describe_limit_reached(), state.earliest_return,
         state.pending_count, state.pending_count == 1 ? "" : "s", layer_.states.size(),
         layer_.states.size() == 1 ? "" : "s");

@@ -36,7 +36,7 @@ std::string operation_error(const Operation& op) {
     return fmt::format("has the unknown status {}", static_cast<int>(op.status));
   }
   if (op.kind == Kind::kGet && op.status == Status::kRejected) {
-    return "is a get that was rejected; only increments can be";
+    return "is a get that was rejected; only increments can be rejected";
   }
   if (!op.return_ns && (op.status == Status::kOk || op.status == Status::kRejected)) {
     return "has an answer but no return time";
@@ -136,7 +136,7 @@ class Replay {
   std::string run(const std::vector<uint32_t>& linearization) {
     for (size_t i = 0; i < linearization.size(); ++i) {
       const uint32_t index = linearization[i];
-      if (index >= history_.size()) return fmt::format("index {} is no operation", index);
+      if (index >= history_.size()) return fmt::format("index {} is not in the history", index);
       if (seen_[index]) return name_of(history_, index) + " appears twice";
       seen_[index] = true;
       if (counters_.empty() || *counters_.back() != history_[index].counter) {
@@ -172,23 +172,29 @@ class Replay {
     // with some tolerance for clock error.
     const Wide error = options_.max_clock_error_ns;
     if (op.status != Status::kUnknown && Wide{*op.return_ns} + error < invoke_max_) {
-      return "returned before an operation ahead of it was invoked";
+      return "returned before an operation earlier in the order was invoked";
     }
     // Clocks are not exact, so `op` may have started earlier than recorded. Subtract the maximum
     // clock error to allow for that.
     invoke_max_ = std::max(invoke_max_, Wide{op.invoke_ns} - error);
 
     if (op.kind == Kind::kGet) {
-      if (op.status == Status::kOk && op.value != value_) return "reads another value";
+      if (op.status == Status::kOk && op.value != value_) {
+        return "read a different value than this order gives";
+      }
       return nullptr;
     }
     const Wide sum = Wide{value_} + op.delta;
     const Wide low = op.lower.value_or(std::numeric_limits<int64_t>::min());
     const Wide high = op.upper.value_or(std::numeric_limits<int64_t>::max());
     const bool admitted = low <= sum && sum <= high;
-    if (op.status == Status::kRejected) return admitted ? "is refused without a reason" : nullptr;
-    if (!admitted) return "leaves its bounds";
-    if (op.status == Status::kOk && op.value != sum) return "answers another value";
+    if (op.status == Status::kRejected) {
+      return admitted ? "was refused, but would succeed in this order" : nullptr;
+    }
+    if (!admitted) return "takes the counter out of bounds";
+    if (op.status == Status::kOk && op.value != sum) {
+      return "returned a different value than this order gives";
+    }
     value_ = static_cast<int64_t>(sum);
     return nullptr;
   }
@@ -240,7 +246,7 @@ std::string validate_history(const History& history) {
   const auto [overlap, other] = first_overlap(history, order);
   if (overlap < first) {
     first = overlap;
-    error = fmt::format("is open at the same time as {} of its lane", name_of(history, other));
+    error = fmt::format("overlaps in time with {} of the same client", name_of(history, other));
   }
   return first == kNone ? "" : name_of(history, first) + " " + error;
 }
@@ -252,7 +258,7 @@ std::string verify_linearization(const History& history, const CheckOptions& opt
   if (!error.empty()) return error;
   const std::string scattered = replay.scattered_counter();
   return scattered.empty() ? ""
-                           : "the operations of counter " + scattered + " do not stand together";
+                           : "the operations of counter " + scattered + " are not listed together";
 }
 
 }  // namespace tally::sim

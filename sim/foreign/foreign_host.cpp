@@ -25,12 +25,11 @@ void ForeignHost::create_node() {
   node_ = system_.start_node(*this);
   CHECK(node_ != nullptr, "System::start_node() must return a node");
   if (has_stopped_) {
-    refusal_ = "the node has stopped during its start";
+    refusal_ = "the node stopped during startup";
     if (is_damaged() || is_crashing()) return;
-    oracles_.violate(
-        "durability", "recovery refuses its own directory",
-        fmt::format("n{} stops during its start, although no fault has damaged its disk",
-                    id().value()));
+    oracles_.violate("durability", "recovery refuses its own directory",
+                     fmt::format("n{} stops during startup, although no fault has damaged its disk",
+                                 id().value()));
     return;
   }
   const NodeStatus now = status();
@@ -186,10 +185,10 @@ void ForeignHost::note_log_changes(const NodeStatus& now) {
   if (now.base_index > previous_status_.base_index) {
     if (now.base_index > std::max(old_end, previous_status_.applied_index) ||
         now.base_index > now.applied_index) {
-      note(NoteKind::snapshot_installed, "replaces its log by a snapshot up to {}",
+      note(NoteKind::snapshot_installed, "replaces its log with a snapshot up to entry {}",
            now.base_index.value());
     } else {
-      note(NoteKind::snapshot_saved, "compacts its log up to {}", now.base_index.value());
+      note(NoteKind::snapshot_saved, "compacts its log up to entry {}", now.base_index.value());
     }
   }
   const bool is_replaced =
@@ -206,9 +205,9 @@ void ForeignHost::note_log_changes(const NodeStatus& now) {
     note(NoteKind::committed, "committed up to {}", now.commit_index.value());
   }
   if (now.is_changing_members && !previous_status_.is_changing_members) {
-    note(NoteKind::members_change_begun, "a change of the members begins", 0);
+    note(NoteKind::members_change_begun, "a membership change begins", 0);
   } else if (previous_status_.is_changing_members && !now.is_changing_members) {
-    note(NoteKind::members_changed, "the change of the members ends", 0);
+    note(NoteKind::members_changed, "the membership change ends", 0);
   }
 }
 

@@ -54,9 +54,10 @@ bool GeneralOracles::differs_from_committed(const RunningNode& running, LogIndex
 void GeneralOracles::check_leader(const RunningNode& running, const NodeStatus& status) {
   const NodeId first = leaders_.emplace(status.term, running.id).first->second;
   if (first != running.id) {
-    return violate("election safety", "two leaders in one term",
-                   fmt::format("n{} leads term {}, as n{} does or did", running.id.value(),
-                               status.term.value(), first.value()));
+    return violate(
+        "election safety", "two leaders in one term",
+        fmt::format("n{} becomes the leader of term {}, but n{} was already elected in that term",
+                    running.id.value(), status.term.value(), first.value()));
   }
   for (LogIndex index = status.base_index + 1; index <= committed_index(); ++index) {
     const Committed& committed = committed_[index.value() - 1];
@@ -64,7 +65,8 @@ void GeneralOracles::check_leader(const RunningNode& running, const NodeStatus& 
     if (index <= status.last_index && !differs_from_committed(running, index)) continue;
     return violate(
         "leader completeness", "a leader lacks a committed entry",
-        fmt::format("n{} leads term {} without entry {} of term {}, which n{} committed in term {}",
+        fmt::format("n{} becomes the leader of term {}, but lacks entry {} of term {}, which n{} "
+                    "committed in term {}",
                     running.id.value(), status.term.value(), index.value(), committed.term.value(),
                     committed.node.value(), committed.committed_in.value()),
         {}, {}, index);
@@ -76,9 +78,10 @@ void GeneralOracles::check_leader(const RunningNode& running, const NodeStatus& 
 void GeneralOracles::check_committed(const RunningNode& running, const NodeStatus& status,
                                      LogIndex checked) {
   if (status.commit_index > status.last_index) {
-    return violate("state machine safety", "committed beyond the log",
-                   fmt::format("n{} commits {}, its log ends at {}", running.id.value(),
-                               status.commit_index.value(), status.last_index.value()));
+    return violate(
+        "state machine safety", "committed beyond the log",
+        fmt::format("n{} commits entry {}, but its log ends at entry {}", running.id.value(),
+                    status.commit_index.value(), status.last_index.value()));
   }
   if (status.commit_index > committed_index()) committed_.resize(status.commit_index.value());
   // Start at the last entry that we have already checked, not after it, because the node may have
@@ -92,8 +95,8 @@ void GeneralOracles::check_committed(const RunningNode& running, const NodeStatu
     }
     if (!differs_from_committed(running, index)) continue;
     return violate("state machine safety", "two entries committed at one index",
-                   fmt::format("n{} commits entry {} of term {}, but n{} has committed another "
-                               "entry there, of term {}",
+                   fmt::format("n{} commits entry {} of term {}, but n{} has committed a different "
+                               "entry, of term {}, at that index",
                                running.id.value(), index.value(), entry.term.value(),
                                committed.node.value(), committed.term.value()),
                    {}, {}, index);

@@ -70,15 +70,15 @@ function button(text, title, onclick) {
 // ---- Adding and moving faults with the mouse ----------------------------------------------------
 
 const TOOLS = [
-  { name: "Look", title: "The mouse moves the picture" },
-  { name: "Crash", kind: "CRASH", title: "The node loses its power, and what it has not synced" },
+  { name: "Look", title: "Drag to move the picture" },
+  { name: "Crash", kind: "CRASH", title: "The node loses power and any unsynced data" },
   {
     name: "Cut off",
     kind: "PARTITION",
     title: "The network between this node and the others fails",
   },
-  { name: "Pause", kind: "PAUSE", title: "The process of the node stands still" },
-  { name: "Hang disk", kind: "DISK_STALL", title: "No disk call of the node completes" },
+  { name: "Pause", kind: "PAUSE", title: "The node's process freezes" },
+  { name: "Hang disk", kind: "DISK_STALL", title: "The node's disk stops responding" },
 ];
 let tool = TOOLS[0];
 
@@ -92,7 +92,7 @@ function choose(chosen) {
 const bar = element("div", "", "play");
 for (const one of TOOLS) one.button = button(one.name, one.title, () => choose(one));
 bar.append(
-  "Break something: choose what, and drag over the rows of nodes",
+  "Break something: choose a fault, then drag over a node's row",
   ...TOOLS.map((one) => one.button),
 );
 document.querySelector("main").before(bar);

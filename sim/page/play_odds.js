@@ -87,8 +87,8 @@ function tellOdds() {
         ]
       : [
           `${percent(odds[0])} of the runs fail even if all delays, losses and election timeouts ` +
-            "are different from the beginning on. So look for the cause in the faults, the " +
-            "requests of the clients and the parameters, which stay the same.",
+            "are different from the very start. So look for the cause in the faults, the " +
+            "client requests and the parameters, which stay the same.",
         ];
   tell("", [...words, ` (${total} runs)`]);
   oddsButton.textContent = isCounting ? "Stop" : "When was it too late?";
@@ -122,7 +122,7 @@ document.addEventListener("draw", drawOdds);
 
 const oddsButton = button(
   "When was it too late?",
-  "Repeat the run with other random numbers, to see when the failure became inevitable",
+  "Repeat the run with different random numbers to see when the failure became inevitable",
   count,
 );
 oddsButton.id = "odds";

@@ -32,8 +32,8 @@ const STORIES = [
       },
       {
         text:
-          "At first, nobody leads, and all three wait. Each one waits for a random time. n1 is " +
-          "the first whose time is over. It asks the others whether they would vote for it.",
+          "At first, there is no leader, and each computer waits for a random time. The timer of " +
+          "n1 runs out first, so n1 asks the others whether they would vote for it.",
         find: [/asks for pre-votes/],
       },
       {
@@ -75,9 +75,9 @@ const STORIES = [
       },
       {
         text:
-          "The leader sends a sign of life again and again, its heartbeat. The others no longer " +
+          "The leader regularly sends a heartbeat to show that it is alive. The others no longer " +
           "hear it, so one of them starts an election, and becomes the leader of term 2. A term " +
-          "is the time from one election to the next. The cluster counts on.",
+          "is the time from one election to the next. The cluster keeps counting.",
         find: [/elected leader of term 2/],
         ms: 1000,
       },
@@ -85,7 +85,7 @@ const STORIES = [
         text:
           "Were there two leaders at the same time? Perhaps for a moment. But the old one could " +
           "not reach a majority, so it could not confirm any change. When it noticed this, it " +
-          "gave up.",
+          "stepped down.",
         find: [/no longer leader of term 1/],
         ms: 1000,
       },
@@ -118,23 +118,23 @@ const STORIES = [
       {
         text:
           "This cluster has four computers, and the network splits it into halves. n1 and n2 " +
-          "reach each other, and so do n3 and n4.",
+          "can reach each other, and so can n3 and n4.",
         find: [/^fault\tfault 1/],
         ms: 200,
       },
       {
         text:
-          "Three of four would be a majority, but each half has only two. So the leader gives " +
-          "up, and no half can elect another one. The client has to wait. This is better than " +
-          "two halves that count differently.",
+          "Three of four would be a majority, but each half has only two. So the leader steps " +
+          "down, and neither half can elect a new one. The client has to wait. This is better " +
+          "than two halves that disagree about the counter.",
         find: [/no longer leader/],
         ms: 800,
       },
       {
         text:
           "The network works again, and soon there is a new leader. A fourth computer does not " +
-          "help: four survive the loss of one, just like three. So most clusters have three or " +
-          "five.",
+          "help: a cluster of four survives the loss of only one computer, just like a cluster " +
+          "of three. So most clusters have three or five.",
         find: [/ends: fault/, /elected leader/],
         ms: 800,
       },
@@ -147,21 +147,22 @@ const STORIES = [
     ]),
     steps: [
       {
-        text: "All three computers lose their power at the same moment. Their memory is now empty.",
+        text: "All three computers lose power at the same moment. Their memory is now empty.",
         find: [/^fault\tfault 1/],
         ms: 400,
       },
       {
         text:
-          "The power is back, and each computer reads its log from its disk. Every change that a " +
-          "client got an answer for is there, because the leader had waited for the disks.",
+          "The power is back, and each computer reads its log from its disk. Every change that " +
+          "was confirmed to a client is there, because the leader had waited for the disks.",
         find: [/ends: fault/, /starts from disk/],
         ms: 600,
       },
       {
         text:
-          "They elect a leader, and count on from the old number. This is how Raft works: one " +
-          "leader, a majority for every decision, and nothing confirmed before it is on disk.",
+          "They elect a leader, and continue counting where they left off. This is how Raft " +
+          "works: one leader, a majority for every decision, and nothing confirmed before it " +
+          "is on disk.",
         find: [/ends: fault/, /elected leader/],
         ms: 600,
       },
@@ -261,7 +262,7 @@ function fillTour() {
   );
   next.id = "tour-next";
   next.hidden = Boolean(task) || isEnd;
-  const end = button("End the tour", "You can go on with this run", () => {
+  const end = button("End the tour", "You can keep exploring this run", () => {
     keepPlace(location.pathname, null);
     showTab("outline");
     fillTour();

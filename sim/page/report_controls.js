@@ -143,7 +143,7 @@ function fillHead() {
   if (run.first > 1 || run.last < run.events) {
     const [first, last] = [run.first, run.last].map((event) => event.toLocaleString("en"));
     byId("facts").append(
-      ` The run is long, so the picture has only its events ${first} to ${last}.`,
+      ` The run is long, so the picture shows only events ${first} to ${last}.`,
     );
   }
   byId("reason").hidden = !run.violation && !run.reason;

@@ -233,7 +233,7 @@ function legend() {
   };
   if (!run.violation) delete keys.v;
   return element("div", [
-    element("p", "Click anything to see its details. Drag to move, and turn the wheel to zoom."),
+    element("p", "Click anything to see its details. Drag to move, and scroll to zoom."),
     element("p", [
       "Nodes: ",
       key("leader", "leader"),
@@ -263,8 +263,8 @@ function legend() {
     ]),
     element(
       "p",
-      "Messages: a red cross means lost or ignored, a red square corrupted, a ring late, and two " +
-        "heads a second copy.",
+      "Messages: a red cross marks a lost or ignored message, a red square a corrupted one, a " +
+        "ring a late one, and a double arrowhead a duplicate.",
     ),
     element(
       "p",

@@ -110,7 +110,7 @@ function fillLog() {
     more,
     rows.length
       ? element("table", [element("tr", [...heads, ...names]), ...rows])
-      : element("p", "They are still empty."),
+      : element("p", "All logs are still empty."),
   );
   // Show the newest entries, which are at the end, or the entry that the violation is about.
   const box = byId("logs");

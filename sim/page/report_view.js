@@ -46,7 +46,7 @@ function chooseHighlights() {
     ? ""
     : found.length
       ? `${found.length} found`
-      : "nothing found; separate several things with commas, as in: n2, term 3";
+      : "nothing found; separate search terms with commas, as in: n2, term 3";
 }
 
 // Returns a function that tells whether a text matches the query, or null if the query is empty.

@@ -301,7 +301,7 @@ void set_defaults(ProtoMessage& group) {
 std::string order_error(std::string_view low_name, int64_t low, std::string_view high_name,
                         int64_t high) {
   if (low <= high) return {};
-  return fmt::format("{} ({}) is above {} ({})", low_name, low, high_name, high);
+  return fmt::format("{} ({}) must not be greater than {} ({})", low_name, low, high_name, high);
 }
 
 }  // namespace
@@ -414,7 +414,7 @@ std::string set_param(Params& params, std::string_view assignment) {
   }
   if (field->cpp_type() == FieldDescriptor::CPPTYPE_BOOL) {
     if (value != "true" && value != "false") {
-      return fmt::format("{} is 'true' or 'false', not '{}'", path, value);
+      return fmt::format("{} must be 'true' or 'false', not '{}'", path, value);
     }
     message->GetReflection()->SetBool(message, field, value == "true");
     return {};
@@ -422,7 +422,7 @@ std::string set_param(Params& params, std::string_view assignment) {
   int64_t number = 0;
   const auto [end, code] = std::from_chars(value.data(), value.data() + value.size(), number);
   if (code != std::errc() || end != value.data() + value.size() || value.empty()) {
-    return fmt::format("{} is an integer, not '{}'", path, value);
+    return fmt::format("{} must be an integer, not '{}'", path, value);
   }
   message->GetReflection()->SetInt64(message, field, number);
   return field_error(*message, *field, path);
@@ -435,7 +435,7 @@ std::string params_error(const Params& params) {
   const auto& network = params.network();
   const auto& disk = params.disk();
   const std::string errors[] = {
-      order_error("one more than spares", params.spares() + 1, "nodes", params.nodes()),
+      order_error("spares + 1", params.spares() + 1, "nodes", params.nodes()),
       order_error("twice raft.heartbeat_ms", 2 * raft.heartbeat_ms(), "raft.election_timeout_ms",
                   raft.election_timeout_ms()),
       order_error("raft.deferral_us", raft.deferral_us(), "1000 times raft.heartbeat_ms",

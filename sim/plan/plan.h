@@ -84,7 +84,8 @@ bool has_end(const Fault& fault);
 // Returns nullopt if the name is unknown. core/note.h lists all these events.
 std::optional<NoteKind> parse_note_kind(std::string_view name);
 
-// Returns a text that says when a fault begins, such as "at 400 ms" or "as soon as n2 leads".
+// Returns a text that says when a fault begins, such as "at 400 ms" or "as soon as n2 is the
+// leader".
 std::string trigger_text(const Trigger& trigger);
 
 // Returns a text that describes a fault, such as "fault 3: crash n2 for 400 ms". Used in traces and
@@ -97,7 +98,7 @@ std::string noise_text(const NoiseEvent& noise);
 // Returns a sentence that describes an operation, such as "client 0 increments c1 by 10".
 std::string operation_text(const ClientOperation& operation);
 // Returns a noun phrase that describes an operation, such as "client 0's increment of c1 by 10" or
-// "client 2's get of c0".
+// "client 2's read of c0".
 std::string operation_name(const ClientOperation& operation);
 
 // Returns the name of a group of scenarios in lower case, such as "election".

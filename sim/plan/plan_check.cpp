@@ -36,11 +36,12 @@ PlanError node_error(const std::string& field, int64_t node, const Params& param
 PlanError note_error(const NoteSeen& note, const Params& params) {
   const std::string field = "trigger.when.note";
   if (!parse_note_kind(note.name())) {
-    return {fmt::format("waits for '{}', which is no note (core/note.h has them)", note.name()),
-            field + ".name"};
+    return {
+        fmt::format("waits for the unknown note '{}' (core/note.h lists all notes)", note.name()),
+        field + ".name"};
   }
   if (note.has_count() && note.count() < 1) {
-    return {"waits for a note's count below 1", field + ".count"};
+    return {"needs a note count of at least 1", field + ".count"};
   }
   return note.has_node() ? node_error(field + ".node", note.node(), params) : PlanError();
 }
@@ -48,7 +49,7 @@ PlanError note_error(const NoteSeen& note, const Params& params) {
 PlanError appended_error(const Appended& appended, const Params& params) {
   const std::string field = "trigger.when.appended";
   if (appended.index() < 1) {
-    return {"waits for an entry appended; its index is below 1", field + ".index"};
+    return {"needs an appended.index of at least 1", field + ".index"};
   }
   return appended.has_node() ? node_error(field + ".node", appended.node(), params) : PlanError();
 }
@@ -58,7 +59,8 @@ PlanError condition_error(const Condition& condition, const Params& params) {
   switch (condition.which_case()) {
     case Condition::kLeaderElected:
       if (condition.leader_elected()) return {};
-      return {"waits for leader_elected: false, which never comes", field + ".leader_elected"};
+      return {"has leader_elected: false, but a fault can only wait for leader_elected: true",
+              field + ".leader_elected"};
     case Condition::kNodeLeads:
       return node_error(field + ".node_leads", condition.node_leads(), params);
     case Condition::kUncommittedTail:
@@ -75,7 +77,9 @@ PlanError condition_error(const Condition& condition, const Params& params) {
 }
 
 PlanError trigger_error(const Trigger& trigger, const Params& params) {
-  if (trigger.has_at_ms() == trigger.has_when()) return {"needs one of at_ms and when", "trigger"};
+  if (trigger.has_at_ms() == trigger.has_when()) {
+    return {"needs exactly one of the fields at_ms and when in its trigger", "trigger"};
+  }
   PlanError error = time_error("trigger.at_ms", trigger.at_ms(), 0);
   if (error.empty()) error = time_error("trigger.after_ms", trigger.after_ms(), 0);
   if (error.empty()) error = time_error("trigger.deadline_ms", trigger.deadline_ms(), 0);
@@ -83,15 +87,16 @@ PlanError trigger_error(const Trigger& trigger, const Params& params) {
   if (!error.empty()) return error;
   if (trigger.has_when()) return condition_error(trigger.when(), params);
   if (trigger.has_after_ms() || trigger.has_deadline_ms() || trigger.has_from_ms()) {
-    return {"has after_ms, deadline_ms or from_ms, which belong to a condition (when)",
+    return {"has after_ms, deadline_ms or from_ms, which can be used only with a condition (when)",
             trigger.has_after_ms()      ? "trigger.after_ms"
             : trigger.has_deadline_ms() ? "trigger.deadline_ms"
                                         : "trigger.from_ms"};
   }
   if (trigger.at_ms() < params.duration_ms()) return {};
-  return {fmt::format("begins at {} ms, after the safety phase ends (duration_ms: {})",
-                      trigger.at_ms(), params.duration_ms()),
-          "trigger.at_ms"};
+  return {
+      fmt::format("begins at {} ms, but must begin before the safety phase ends (duration_ms: {})",
+                  trigger.at_ms(), params.duration_ms()),
+      "trigger.at_ms"};
 }
 
 // Returns the name of a field that is set but does not apply to this kind of fault, or an empty
@@ -135,14 +140,17 @@ PlanError role_error(const Fault& fault, const std::string& field, Role role,
   for (const Role other : roles) {
     if (!overlap(role, other)) continue;
     return {role == other ? fmt::format("names {} twice", Role_Name(role))
-                          : fmt::format("names {} and {}, which have the leader in common",
+                          : fmt::format("names {} and {}, which both include the leader",
                                         Role_Name(other), Role_Name(role)),
             field};
   }
   roles.insert(role);
   const Trigger& trigger = fault.trigger();
   if (role == SUBJECT && (!trigger.has_when() || trigger.when().has_committed())) {
-    return {"names SUBJECT, and its trigger does not wait for anything of one node", field};
+    return {
+        "names SUBJECT (the node that triggers the fault), but its trigger does not wait for "
+        "a condition on a single node",
+        field};
   }
   return {};
 }
@@ -170,10 +178,11 @@ PlanError targets_error(const Fault& fault, const Params& params) {
       const Target& target = targets[i];
       const std::string field = fmt::format("{}[{}]", side, i);
       if (target.which_case() == Target::WHICH_NOT_SET) {
-        return {"has a target without node or role", field};
+        return {"has a target or peer with neither a node nor a role", field};
       }
       if (target.has_pick() && (target.role() != RANDOM_FOLLOWER || target.pick() < 0)) {
-        return {"has a pick that is below 0, or not of a RANDOM_FOLLOWER", field + ".pick"};
+        return {"has an invalid pick: it must be at least 0, and needs the role RANDOM_FOLLOWER",
+                field + ".pick"};
       }
       if (!target.has_node()) {
         PlanError error = role_error(fault, field + ".role", target.role(), roles);
@@ -200,7 +209,7 @@ PlanError targets_error(const Fault& fault, const Params& params) {
 }
 
 PlanError messages_error(const Fault& fault) {
-  if (!fault.has_effect()) return {"has no effect (as in: effect: LOSE)", ""};
+  if (!fault.has_effect()) return {"needs the field effect (as in: effect: LOSE)", ""};
   if (fault.has_count() && fault.count() < 1) return {"needs a count of at least 1", "count"};
   std::set<int> types;
   for (int i = 0; i < fault.message_size(); ++i) {
@@ -211,11 +220,11 @@ PlanError messages_error(const Fault& fault) {
   switch (fault.effect()) {
     case NoiseEvent::LOSE:
       if (!fault.has_by_ms()) return {};
-      return {"has by_ms, and loses messages", "by_ms"};
+      return {"has by_ms, which the effect LOSE does not take", "by_ms"};
     case NoiseEvent::DELAY:
     case NoiseEvent::DUPLICATE: return time_error("by_ms", fault.by_ms(), 1);
     default:
-      return {fmt::format("has effect {}; MESSAGES takes LOSE, DELAY and DUPLICATE",
+      return {fmt::format("has effect {}, but MESSAGES takes only LOSE, DELAY or DUPLICATE",
                           NoiseEvent::Effect_Name(fault.effect())),
               "effect"};
   }
@@ -234,7 +243,9 @@ PlanError amount_error(const Fault& fault) {
   if (kind == SLOW_DISK && (fault.factor() < 1 || fault.factor() > 1'000'000)) {
     return {"needs a factor within 1 .. 1000000", "factor"};
   }
-  if (kind == CRASH_POINT && !fault.has_point()) return {"needs a point", ""};
+  if (kind == CRASH_POINT && !fault.has_point()) {
+    return {"needs the field point (as in: point: BEFORE_SYNC)", ""};
+  }
   if (fault.has_ordinal() && fault.ordinal() < 1) {
     return {"needs an ordinal of at least 1", "ordinal"};
   }
@@ -253,8 +264,12 @@ PlanError fault_error(const Fault& fault, const Params& params) {
   }
   const FaultTraits& traits = traits_of(fault.kind());
   if (fault.target_size() < traits.targets_min || fault.target_size() > traits.targets_max) {
-    return {fmt::format("has {} targets, and {} takes {} to {}", fault.target_size(),
-                        fault_name(fault.kind()), traits.targets_min, traits.targets_max),
+    const std::string allowed =
+        traits.targets_min == traits.targets_max
+            ? fmt::format("{}", traits.targets_min)
+            : fmt::format("{} to {}", traits.targets_min, traits.targets_max);
+    return {fmt::format("has {} target{}, but {} takes {}", fault.target_size(),
+                        fault.target_size() == 1 ? "" : "s", fault_name(fault.kind()), allowed),
             "target"};
   }
   if (!fault.has_trigger()) return {"has no trigger (as in: trigger { at_ms: 500 })", ""};
@@ -268,7 +283,7 @@ PlanError fault_error(const Fault& fault, const Params& params) {
 
 PlanError repeat_error(const Fault& fault) {
   if (fault.has_times() != fault.has_every_ms()) {
-    return {"needs both of times and every_ms, or none", fault.has_times() ? "times" : "every_ms"};
+    return {"needs both times and every_ms, or neither", fault.has_times() ? "times" : "every_ms"};
   }
   if (!fault.has_times()) return {};
   if (fault.times() < 1 || fault.times() > 1000) return {"needs times within 1 .. 1000", "times"};
@@ -294,8 +309,9 @@ PlanError assign_ids_and_validate(std::vector<Fault>& plan, const Params& params
     if (error.empty() && fault.kind() == CLOCK_JUMP) {
       jumps_ms += fault.by_ms();
       if (jumps_ms > kJumpsMsMax) {
-        error = {fmt::format("brings all clock jumps together to more than {} ms", kJumpsMsMax),
-                 "by_ms"};
+        error = {
+            fmt::format("raises the sum of all clock jumps above the limit of {} ms", kJumpsMsMax),
+            "by_ms"};
       }
     }
     if (error.empty()) continue;

@@ -16,8 +16,8 @@ std::string target_text(const Target& target) {
     case LEADER: return "the leader";
     case FOLLOWER: return "a follower";
     case RANDOM_FOLLOWER: return "a random follower";
-    case LEADER_MAJORITY: return "the leader with a quorum";
-    case LEADER_MINORITY: return "the leader with less than a quorum";
+    case LEADER_MAJORITY: return "the leader and enough followers for a quorum";
+    case LEADER_MINORITY: return "the largest minority that includes the leader";
     case SUBJECT: return "the node that triggers the fault";
   }
   return "?";
@@ -43,25 +43,33 @@ std::string enum_name_text(std::string name) {
   return lower_case(name);
 }
 
+// Returns "1st", "2nd", "3rd", "4th" and so on.
+std::string ordinal_text(int64_t number) {
+  const int64_t digit = number / 10 % 10 == 1 ? 0 : number % 10;
+  const char* suffix = digit == 1 ? "st" : digit == 2 ? "nd" : digit == 3 ? "rd" : "th";
+  return fmt::format("{}{}", number, suffix);
+}
+
 std::string condition_text(const Condition& condition) {
   switch (condition.which_case()) {
-    case Condition::kLeaderElected: return "somebody leads";
-    case Condition::kNodeLeads: return fmt::format("n{} leads", condition.node_leads());
+    case Condition::kLeaderElected: return "there is a leader";
+    case Condition::kNodeLeads: return fmt::format("n{} is the leader", condition.node_leads());
     case Condition::kUncommittedTail:
-      return fmt::format("a leader holds {} uncommitted entries", condition.uncommitted_tail());
+      return fmt::format("the leader has at least {} uncommitted {}", condition.uncommitted_tail(),
+                         condition.uncommitted_tail() == 1 ? "entry" : "entries");
     case Condition::kCommitted: return fmt::format("entry {} is committed", condition.committed());
     case Condition::kAppended: {
       const Appended& appended = condition.appended();
-      return fmt::format("{} holds entry {}, not committed",
+      return fmt::format("{} has the uncommitted entry {} in its log",
                          appended.has_node() ? fmt::format("n{}", appended.node()) : "a node",
                          appended.index());
     }
     case Condition::kNote: {
       const NoteSeen& note = condition.note();
       std::string text =
-          fmt::format("{} notes {}", note.has_node() ? fmt::format("n{}", note.node()) : "a node",
-                      enum_name_text(note.name()));
-      return note.count() > 1 ? text + fmt::format(" (time {})", note.count()) : text;
+          fmt::format("{} reports the note {}",
+                      note.has_node() ? fmt::format("n{}", note.node()) : "a node", note.name());
+      return note.count() > 1 ? text + " for the " + ordinal_text(note.count()) + " time" : text;
     }
     case Condition::WHICH_NOT_SET: break;
   }
@@ -81,8 +89,8 @@ std::string messages_text(const Fault& fault) {
                      : one              ? "the next message"
                                         : fmt::format("the next {} messages", fault.count());
   text += (types.empty() ? "" : " of type " + types) + " from ";
-  text += fault.target_size() > 0 ? targets_text(fault.target()) : "anyone";
-  text += " to " + (fault.peer_size() > 0 ? targets_text(fault.peer()) : "anyone");
+  text += fault.target_size() > 0 ? targets_text(fault.target()) : "any node";
+  text += " to " + (fault.peer_size() > 0 ? targets_text(fault.peer()) : "any node");
   switch (fault.effect()) {
     case NoiseEvent::LOSE: return text + (one ? " is lost" : " are lost");
     case NoiseEvent::DELAY:
@@ -100,68 +108,107 @@ std::string details_text(const ClientOperation& operation) {
   if (operation.has_upper()) text += fmt::format(", not above {}", operation.upper());
   switch (operation.manner()) {
     case ClientOperation::KEYED: return text + ", with a key";
-    case ClientOperation::ASKED: return text + ", with a key, and asks what became of it";
-    case ClientOperation::REUSED: return text + ", with the number of an earlier request";
-    case ClientOperation::GUESSED: return text + ", after a stranger has guessed its session";
-    case ClientOperation::RESUMED: return text + ", restarts, and continues in its session";
+    case ClientOperation::ASKED: return text + ", with a key, and asks whether it was executed";
+    case ClientOperation::REUSED: return text + ", reusing an earlier request's sequence number";
+    case ClientOperation::GUESSED: return text + ", after an attacker has tried to use its session";
+    case ClientOperation::RESUMED: return text + ", then restarts and resumes its session";
     case ClientOperation::PIPELINED: return text + ", and reads the counter in the same command";
     default: return text;
   }
 }
 
-// Describes what the fault does, in the form of a command such as "crash n2".
+// Describes the moment of a CRASH_POINT fault, such as "just before its next sync".
+std::string crash_point_text(const Fault& fault) {
+  const CrashPoint point = fault.point();
+  return fmt::format("just {} its {} {}",
+                     point == BEFORE_WRITE || point == BEFORE_SYNC ? "before" : "after",
+                     fault.has_ordinal() ? ordinal_text(fault.ordinal()) : "next",
+                     point == BEFORE_WRITE || point == AFTER_WRITE ? "write" : "sync");
+}
+
+// Returns true if the fault stops its targets and restarts them without a delay.
+bool restarts_at_once(const Fault& fault) {
+  return takes_down(fault) && has_end(fault) && fault.duration_ms() == 0;
+}
+
+// Returns the words that give the duration of the fault, such as " for 400 ms". Returns an empty
+// string if there is no duration to mention.
+std::string duration_text(const Fault& fault) {
+  if (!has_end(fault) || restarts_at_once(fault)) return {};
+  const int64_t duration_ms = fault.duration_ms();
+  switch (fault.kind()) {
+    case CRASH_POINT:
+    case SYNC_FAILS: return fmt::format(", if it comes within {} ms", duration_ms);
+    case OLD_COPY:
+      return fmt::format(", and after {} ms crash the node and restore this copy", duration_ms);
+    case MESSAGES: return fmt::format(" during the next {} ms", duration_ms);
+    default: return fmt::format(" for {} ms", duration_ms);
+  }
+}
+
+// Describes what the fault does and for how long, in the form of a command such as "crash n2 for
+// 400 ms".
 std::string action_text(const Fault& fault) {
   const std::string target = targets_text(fault.target());
-  const std::string peer = fault.peer_size() > 0 ? targets_text(fault.peer()) : "the rest";
+  std::string peer = fault.peer_size() > 0 ? targets_text(fault.peer()) : "the rest";
+  if (fault.clients()) peer += " and from the clients";
+  const std::string duration = duration_text(fault);
+  const std::string and_crash = fault.restart() ? ", and crash the node" + duration : "";
   switch (fault.kind()) {
-    case PARTITION: return fmt::format("cut {} off from {}", target, peer);
-    case ISOLATE_LEADER: return fmt::format("isolate {} from {}", target, peer);
-    case ONE_WAY: return fmt::format("lose all that {} send to {}", target, peer);
+    case PARTITION: return fmt::format("cut {} off from {}{}", target, peer, duration);
+    case ISOLATE_LEADER: return fmt::format("isolate {} from {}{}", target, peer, duration);
+    case ONE_WAY: return fmt::format("drop all messages from {} to {}{}", target, peer, duration);
     case BRIDGE:
-      return fmt::format("cut {} off from all but {}", fault.peer_size() > 0 ? peer : "nobody",
-                         target);
-    case RING: return "let each node hear only the two next to it";
+      return fmt::format("cut {} off from all other nodes except {}{}",
+                         fault.peer_size() > 0 ? peer : "no node", target, duration);
+    case RING: return "let each node reach only its two neighbours in a ring" + duration;
     case FLAP:
-      return fmt::format("cut {} off from {} and back every {} ms", target, peer,
-                         fault.period_ms());
-    case CRASH: return "crash " + target;
-    case CRASH_ALL: return "crash all nodes";
+      return fmt::format("alternately cut and restore the links between {} and {} every {} ms{}",
+                         target, peer, fault.period_ms(), duration);
+    case CRASH: return "crash " + target + duration;
+    case CRASH_ALL: return "crash all nodes" + duration;
     case CRASH_POINT:
-      return fmt::format("crash {} at its next {}", target,
-                         enum_name_text(CrashPoint_Name(fault.point())));
-    case KILL: return "kill " + target;
-    case PAUSE: return "pause " + target;
+      return fmt::format("crash {} {}{}", target, crash_point_text(fault), duration);
+    case KILL: return "kill " + target + duration;
+    case PAUSE: return "pause " + target + duration;
     case CLOCK_JUMP:
       return fmt::format("set the clock of {} forward by {} ms", target, fault.by_ms());
-    case SLOW_DISK: return fmt::format("slow the disk of {} by factor {}", target, fault.factor());
+    case SLOW_DISK:
+      return fmt::format("slow down the disk of {} by a factor of {}{}", target, fault.factor(),
+                         duration);
     case SLOW_LINK:
-      return fmt::format("delay messages of {} to {} by {} ms", target, peer, fault.by_ms());
-    case RESET_LINKS: return fmt::format("lose what is under way between {} and {}", target, peer);
-    case DISK_STALL: return "hang the disk of " + target;
-    case SYNC_FAILS: return fmt::format("let the next sync of {} fail", target);
+      return fmt::format("add a delay of {} ms to messages from {} to {}{}", fault.by_ms(), target,
+                         peer, duration);
+    case RESET_LINKS: return "drop all messages in flight to or from " + target;
+    case DISK_STALL: return "hang the disk of " + target + duration;
+    case SYNC_FAILS: return fmt::format("fail the next sync on {}{}", target, duration);
     case DISK_FULL:
-      return fmt::format("leave only {} bytes free on the disk of {}", fault.room_bytes(), target);
-    case BIT_ROT: return fmt::format("flip a bit on the disk of {}", target);
-    case MISDIRECTED_WRITE: return fmt::format("put a write of {} in the wrong place", target);
-    case READ_ERROR: return fmt::format("make a sector of {} unreadable", target);
-    case WIPE: return fmt::format("crash {} and wipe its disk", target);
-    case LOST_WRITE: return fmt::format("crash {} and lose its newest write", target);
-    case OLD_COPY: return fmt::format("copy the disk of {}, and bring the copy back", target);
+      return fmt::format("leave only {} byte{} free on the disk of {}{}", fault.room_bytes(),
+                         fault.room_bytes() == 1 ? "" : "s", target, duration);
+    case BIT_ROT: return fmt::format("flip a bit on the disk of {}{}", target, and_crash);
+    case MISDIRECTED_WRITE:
+      return fmt::format("move a sector to the wrong place on the disk of {}{}", target, and_crash);
+    case READ_ERROR:
+      return fmt::format("make a sector unreadable on the disk of {}{}", target, and_crash);
+    case WIPE: return fmt::format("crash {}{} and wipe its disk", target, duration);
+    case LOST_WRITE: return fmt::format("crash {}{} and lose its newest write", target, duration);
+    case OLD_COPY: return "copy the disk of " + target + duration;
     case CHANGE_MEMBERS:
-      return fmt::format("ask every {} ms for a group with the voters {}", fault.period_ms(),
-                         target);
+      return fmt::format("try to change the voters to {}, with one step every {} ms{}", target,
+                         fault.period_ms(), duration);
     case NEW_DISK:
-      return fmt::format("lose all data of {}, and ask every {} ms to replace it with a new node",
-                         target, fault.period_ms());
+      return fmt::format(
+          "erase all data of {} and try to replace it with a new node, with one step every {} ms{}",
+          target, fault.period_ms(), duration);
     case FALSE_ALARM:
       return fmt::format("make {} believe that the process of {} has ended", peer, target);
     case TRANSFER:
       if (lets_leader_choose(fault)) return "ask the leader to hand over to a node of its choice";
       if (!fault.has_period_ms()) return "ask the leader to hand over to " + target;
-      return fmt::format("ask the leader every {} ms to hand over to the next of {}",
-                         fault.period_ms(), target);
-    case TAKE_SNAPSHOT: return fmt::format("ask {} for a snapshot", target);
-    case MESSAGES: return messages_text(fault);
+      return fmt::format("ask the leader to hand over to {}{}, every {} ms{}", target,
+                         fault.target_size() > 1 ? " in turn" : "", fault.period_ms(), duration);
+    case TAKE_SNAPSHOT: return fmt::format("ask {} to take a snapshot", target);
+    case MESSAGES: return messages_text(fault) + duration;
   }
   return fault_name(fault.kind());
 }
@@ -170,9 +217,13 @@ std::string action_text(const Fault& fault) {
 
 std::string trigger_text(const Trigger& trigger) {
   if (trigger.has_at_ms()) return fmt::format("at {} ms", trigger.at_ms());
-  std::string text = trigger.from_ms() > 0 ? fmt::format("from {} ms on, ", trigger.from_ms()) : "";
-  text += "as soon as " + condition_text(trigger.when());
-  return trigger.after_ms() > 0 ? text + fmt::format(", {} ms later", trigger.after_ms()) : text;
+  std::string text =
+      trigger.after_ms() > 0 ? fmt::format("{} ms after ", trigger.after_ms()) : "as soon as ";
+  text += condition_text(trigger.when());
+  if (trigger.from_ms() > 0) {
+    text += fmt::format(" (ignoring the first {} ms of the run)", trigger.from_ms());
+  }
+  return text;
 }
 
 std::string fault_name(FaultKind kind) { return lower_case(FaultKind_Name(kind)); }
@@ -181,40 +232,30 @@ std::string group_name(Group group) { return lower_case(Group_Name(group)); }
 
 std::string fault_text(const Fault& fault) {
   std::string text = fmt::format("fault {}: {}", fault.id(), action_text(fault));
-  if (fault.clients()) text += ", and from clients";
-  if (fault.sent_arrive()) text += ", but let sent messages arrive";
-  if (fault.has_ordinal()) text += fmt::format(" number {}", fault.ordinal());
-  if (fault.restart()) text += " and crash it";
-  if (!has_end(fault) || !fault.has_duration_ms()) return text;
-  if (fault.duration_ms() == 0) {
-    return text + (takes_down(fault) ? ", back" : ", over") + " at once";
-  }
-  return text +
-         fmt::format(" {} {} ms", fault.kind() == OLD_COPY ? "after" : "for", fault.duration_ms());
+  if (fault.sent_arrive()) text += ", but let messages in flight arrive";
+  if (restarts_at_once(fault)) text += ", with an immediate restart";
+  return text;
 }
 
 std::string noise_text(const NoiseEvent& noise) {
   const auto effect = [&] {
     switch (noise.effect()) {
       case NoiseEvent::LOSE: return "is lost";
-      case NoiseEvent::DELAY: return "takes long";
+      case NoiseEvent::DELAY: return "is delayed";
       case NoiseEvent::DUPLICATE: return "arrives twice";
-      case NoiseEvent::REPLAY: return "arrives once more, very late";
+      case NoiseEvent::REPLAY: return "arrives a second time, much later";
       case NoiseEvent::CORRUPT: return "is corrupted on the wire";
     }
     return "?";
   };
   const auto node = [](int64_t number) { return fmt::format("n{}", number); };
   const std::string client = fmt::format("client {}", noise.client());
-  std::string type =
-      noise.has_message() ? enum_name_text(MessageType_Name(noise.message())) : "message";
+  std::string type = "message";
+  if (noise.has_message()) type = enum_name_text(MessageType_Name(noise.message())) + " message";
   if (noise.has_client()) type = noise.has_to() ? "request" : "answer";
-  const std::string which = noise.at_us() > 0 && noise.ordinal() == 1
-                                ? "the next " + type
-                                : fmt::format("{} {}", type, noise.ordinal());
   const std::string from =
-      noise.at_us() > 0 ? fmt::format("from {} ms on, ", noise.at_us() / 1000) : "";
-  return fmt::format("{}{} of {} to {} {}", from, which,
+      noise.at_us() > 0 ? fmt::format("counting from {} ms, ", noise.at_us() / 1000) : "";
+  return fmt::format("{}the {} {} from {} to {} {}", from, ordinal_text(noise.ordinal()), type,
                      noise.has_from() ? node(noise.from()) : client,
                      noise.has_to() ? node(noise.to()) : client, effect());
 }
@@ -234,7 +275,7 @@ std::string operation_text(const ClientOperation& operation) {
 
 std::string operation_name(const ClientOperation& operation) {
   if (operation.get()) {
-    return fmt::format("client {}'s get of {}", operation.client(), operation.counter());
+    return fmt::format("client {}'s read of {}", operation.client(), operation.counter());
   }
   return fmt::format("client {}'s increment of {} by {}{}", operation.client(), operation.counter(),
                      operation.add(), details_text(operation));

@@ -26,7 +26,8 @@ std::string healed_error(const std::vector<int64_t>& healed, int64_t nodes) {
   }
   const auto quorum = static_cast<size_t>(nodes / 2 + 1);
   if (!healed.empty() && healed.size() < quorum) {
-    return fmt::format("healed has {} nodes; a quorum of {} is {}", healed.size(), nodes, quorum);
+    return fmt::format("healed lists only {} of the {} nodes, but a quorum needs {}", healed.size(),
+                       nodes, quorum);
   }
   return {};
 }
@@ -106,7 +107,7 @@ const Oracle kOracles[] = {
 
 std::string violation_error(const Expect& expect) {
   if (!expect.has_violation()) {
-    return expect.has_clause() ? "expect.clause belongs to an expect.violation, which is missing"
+    return expect.has_clause() ? "expect.clause can be used only together with expect.violation"
                                : "";
   }
   std::vector<std::string_view> names;
@@ -116,34 +117,36 @@ std::string violation_error(const Expect& expect) {
     const auto& clauses = oracle.clauses;
     if (!expect.has_clause() || clauses.empty()) return {};
     if (std::find(clauses.begin(), clauses.end(), expect.clause()) != clauses.end()) return {};
-    return fmt::format("expect.clause '{}' is not a clause of oracle {} (one of: {})",
+    return fmt::format("expect.clause '{}' is not a clause of oracle {} (use one of: {})",
                        expect.clause(), oracle.name, fmt::join(clauses, "; "));
   }
-  return fmt::format("expect.violation names '{}', which is no oracle (one of: {})",
+  return fmt::format("expect.violation names the unknown oracle '{}' (use one of: {})",
                      expect.violation(), fmt::join(names, ", "));
 }
 
 std::string expect_error(const Expect& expect, int64_t nodes) {
   const std::string error = violation_error(expect);
   if (!error.empty()) return error;
-  if (expect.ByteSizeLong() == 0) return "expect says nothing that must hold";
+  if (expect.ByteSizeLong() == 0) return "expect is empty; add an expectation, or remove the block";
   if (expect.leader_within_ms() < 0) return "expect.leader_within_ms is below 0";
   if (expect.committed_min() < 0) return "expect.committed_min is below 0";
   for (const auto* notes : {&expect.seen(), &expect.never_seen()}) {
     for (const std::string& name : *notes) {
       if (!parse_note_kind(name)) {
-        return fmt::format("expect names '{}', which is no note (core/note.h has them)", name);
+        return fmt::format("expect names the unknown note '{}' (core/note.h lists all notes)",
+                           name);
       }
     }
   }
   for (const CounterValue& value : expect.value()) {
     if (value.counter().empty() || !value.has_equals()) {
-      return "expect.value needs counter and equals";
+      return "expect.value needs the fields counter and equals";
     }
   }
   for (const int64_t node : expect.leader_among()) {
     if (node < 1 || node > nodes) {
-      return fmt::format("expect.leader_among names node {}; there are {}", node, nodes);
+      return fmt::format("expect.leader_among names node {}; the cluster has nodes 1 .. {}", node,
+                         nodes);
     }
   }
   return {};
@@ -173,12 +176,14 @@ std::string at_us_error(int64_t at_us) {
 
 std::string noise_error(const NoiseEvent& noise, const Params& params) {
   if (noise.has_client()) {
-    if (noise.has_from() == noise.has_to()) return "needs one of from and to beside client";
+    if (noise.has_from() == noise.has_to()) {
+      return "names a client, so it needs exactly one of the fields from and to";
+    }
     if (noise.client() < 0 || noise.client() >= params.workload().clients()) {
       return fmt::format("names client {}; clients are 0 .. {}", noise.client(),
                          params.workload().clients() - 1);
     }
-    if (noise.effect() != NoiseEvent::DELAY) return "is of a client, so its effect is DELAY";
+    if (noise.effect() != NoiseEvent::DELAY) return "names a client, so its effect must be DELAY";
   }
   const auto is_node = [&](int64_t node) { return node >= 1 && node <= params.nodes(); };
   const bool from_client = noise.has_client() && !noise.has_from();
@@ -192,14 +197,14 @@ std::string noise_error(const NoiseEvent& noise, const Params& params) {
   if (noise.ordinal() < 1) return "needs an ordinal of at least 1";
   const std::string error = at_us_error(noise.at_us());
   if (!error.empty()) return error;
-  if (!noise.has_effect()) return "has no effect (as in: effect: LOSE)";
+  if (!noise.has_effect()) return "needs the field effect (as in: effect: LOSE)";
   return {};
 }
 
 std::string operation_error(const ClientOperation& operation, const Params& params) {
   const Params::Workload& workload = params.workload();
   if (operation.client() < 0 || operation.client() >= workload.clients()) {
-    return fmt::format("is of client {}; workload.clients is {}, so clients are 0 .. {}",
+    return fmt::format("names client {}; workload.clients is {}, so clients are 0 .. {}",
                        operation.client(), workload.clients(), workload.clients() - 1);
   }
   if (operation.lane() < 0 || operation.lane() >= workload.pipeline()) {
@@ -208,7 +213,7 @@ std::string operation_error(const ClientOperation& operation, const Params& para
   }
   const std::string time_error = at_us_error(operation.at_us());
   if (!time_error.empty()) return time_error;
-  if (operation.plus_ns() < 0 || operation.plus_ns() > 999) return "has plus_ns beyond 0 .. 999";
+  if (operation.plus_ns() < 0 || operation.plus_ns() > 999) return "needs plus_ns within 0 .. 999";
   const bool for_counters = operation.has_counter() || operation.has_add() ||
                             operation.has_lower() || operation.has_upper();
   if (!has_counters(params)) {
@@ -219,20 +224,20 @@ std::string operation_error(const ClientOperation& operation, const Params& para
   }
   if (operation.has_request()) {
     return "has a request for another state machine, but the run has counters, because "
-           "workload.map is false; it needs counter, and add or get";
+           "workload.map is false; it needs the field counter, and either add or get";
   }
   const std::string name_error = counter_name_error(operation.counter());
-  if (!name_error.empty()) return "names no counter: " + name_error;
+  if (!name_error.empty()) return "has an invalid counter name: " + name_error;
   if (operation.counter() == "liveness") {
-    return "uses the counter 'liveness', which the liveness phase writes to";
+    return "uses the counter 'liveness', which is reserved for the liveness phase";
   }
-  if (operation.get() == operation.has_add()) return "needs one of get: true and add";
+  if (operation.get() == operation.has_add()) return "needs either add or get: true, but not both";
   if (operation.get() && (operation.has_lower() || operation.has_upper())) {
-    return "bounds a read; lower and upper go with add";
+    return "is a read, but lower and upper can be used only with add";
   }
   if (operation.has_lower() && operation.has_upper() && operation.lower() > operation.upper()) {
-    return fmt::format("has lower {} above upper {}: no value is within", operation.lower(),
-                       operation.upper());
+    return fmt::format("has lower {} above upper {}, so no value fits these bounds",
+                       operation.lower(), operation.upper());
   }
   return {};
 }
@@ -246,8 +251,10 @@ std::string signs_error(const Scenario& scenario, int& culprit) {
     if (operation.get() || operation.add() == 0) continue;
     const auto [first, added] = negative.emplace(operation.counter(), operation.add() < 0);
     if (first->second == (operation.add() < 0)) continue;
-    return fmt::format("operation {} adds {} to {}, whose other increments have the other sign",
-                       culprit + 1, operation.add(), operation.counter());
+    return fmt::format(
+        "operation {} adds {} to {}, but an earlier increment of this counter has the opposite "
+        "sign; all increments of a counter must have the same sign",
+        culprit + 1, operation.add(), operation.counter());
   }
   return {};
 }
@@ -287,26 +294,34 @@ uint64_t note_count(const RunResult& result, const std::string& name) {
 // different.
 std::string expectation_failure(const Expect& expect, const RunResult& result) {
   for (const std::string& name : expect.seen()) {
-    if (note_count(result, name) == 0) return fmt::format("note {} was never seen", name);
+    if (note_count(result, name) == 0) {
+      return fmt::format("note {} was expected, but no node reported it", name);
+    }
   }
   for (const std::string& name : expect.never_seen()) {
     if (note_count(result, name) > 0) {
-      return fmt::format("note {} was seen {} times", name, note_count(result, name));
+      const uint64_t count = note_count(result, name);
+      return fmt::format("note {} was reported {} time{}, but is listed in never_seen", name, count,
+                         count == 1 ? "" : "s");
     }
   }
   if (expect.has_leader_within_ms() &&
       (result.first_leader_ms < 0 || result.first_leader_ms > expect.leader_within_ms())) {
-    return fmt::format("the first leader came {}, not within {} ms",
-                       result.first_leader_ms < 0 ? std::string("never")
-                                                  : fmt::format("at {} ms", result.first_leader_ms),
-                       expect.leader_within_ms());
+    return fmt::format(
+        "{}, but a leader was expected within {} ms",
+        result.first_leader_ms < 0
+            ? std::string("no leader was ever elected")
+            : fmt::format("the first leader was elected at {} ms", result.first_leader_ms),
+        expect.leader_within_ms());
   }
   if (expect.leader_among_size() > 0) {
     const auto leader = static_cast<int64_t>(result.leader_at_safety_end.value());
     const auto& among = expect.leader_among();
     if (std::find(among.begin(), among.end(), leader) == among.end()) {
-      return leader == 0 ? "nobody led at the end of the safety phase"
-                         : fmt::format("n{} led at the end of the safety phase", leader);
+      return leader == 0
+                 ? "there was no leader at the end of the safety phase"
+                 : fmt::format("n{} led at the end of the safety phase, but is not in leader_among",
+                               leader);
     }
   }
   for (const CounterValue& value : expect.value()) {
@@ -318,8 +333,8 @@ std::string expectation_failure(const Expect& expect, const RunResult& result) {
   }
   if (expect.has_committed_min() &&
       result.committed_count < static_cast<uint64_t>(expect.committed_min())) {
-    return fmt::format("only {} entries were committed, not {}", result.committed_count,
-                       expect.committed_min());
+    return fmt::format("the number of committed entries is {}, but at least {} were expected",
+                       result.committed_count, expect.committed_min());
   }
   return {};
 }
@@ -527,9 +542,9 @@ void apply_expectations(const Scenario& scenario, RunResult& result) {
       result.violation.reset();
     } else if (!result.violation) {
       result.verdict = RunResult::Verdict::kViolation;
-      result.violation =
-          Violation{"expectation", "an expected violation did not happen",
-                    fmt::format("oracle {} did not fire", expected_violation), result.event_count};
+      result.violation = Violation{
+          "expectation", "an expected violation did not happen",
+          fmt::format("oracle {} reported no violation", expected_violation), result.event_count};
     }
     return;
   }

@@ -150,7 +150,7 @@ std::string parse_text(std::string_view text, std::string_view name, UnknownFiel
   message.Clear();
   const bool parsed = parser.ParseFromString(std::string(text), &message);
   if (!error.text().empty()) return error.text();
-  return parsed ? std::string() : fmt::format("{}: does not parse", name);
+  return parsed ? std::string() : fmt::format("{}: the text could not be parsed", name);
 }
 
 std::string print_text(const ProtoMessage& message) {

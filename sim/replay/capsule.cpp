@@ -56,13 +56,15 @@ std::string digests_error(const Capsule& capsule, const FieldLocations& location
     const bool has_valid_length =
         i + 1 == capsule.marks_size() || capsule.marks(i).size() == kMarksPerLine * kMarkDigits;
     if (has_valid_length && parse_marks(capsule.marks(i), marks)) continue;
-    return fmt::format("{}marks '{}' are not {} times {} hexadecimal digits",
-                       locations.of("marks", i), capsule.marks(i), kMarksPerLine, kMarkDigits);
+    return fmt::format(
+        "{}marks '{}' must consist of {} hashes of {} hexadecimal digits each (the last line may "
+        "have fewer hashes)",
+        locations.of("marks", i), capsule.marks(i), kMarksPerLine, kMarkDigits);
   }
   constexpr int64_t kStep = Digest::kCheckpointInterval;
   if (capsule.checkpoint_size() > 0 &&
       (capsule.checkpoint_interval() < kStep || capsule.checkpoint_interval() % kStep != 0)) {
-    return fmt::format("{}checkpoint_interval is {}; it is a multiple of {}",
+    return fmt::format("{}checkpoint_interval is {}, but must be a positive multiple of {}",
                        locations.of("checkpoint_interval"), capsule.checkpoint_interval(), kStep);
   }
   return {};
@@ -97,19 +99,20 @@ std::string parse_capsule(std::string_view text, std::string_view name, Capsule&
   // may not parse, and it is then more helpful to say that the file is too new.
   if (capsule.format_version() > kCapsuleVersion) {
     return fmt::format(
-        "{}format_version is {}; this program reads up to {}: use the one that wrote it, or newer",
+        "{}format_version is {}, but this program can only read versions up to {}; use the program "
+        "that wrote the capsule, or a newer one",
         locations.of("format_version"), capsule.format_version(), kCapsuleVersion);
   }
   if (!error.empty()) return error;
   if (!capsule.has_format_version()) {
-    return fmt::format("{}:1:1: a capsule without a format_version", name);
+    return fmt::format("{}:1:1: the capsule has no format_version", name);
   }
   if (capsule.format_version() < 1) {
-    return fmt::format("{}format_version is {}; the first one is 1", locations.of("format_version"),
-                       capsule.format_version());
+    return fmt::format("{}format_version is {}, but must be at least 1",
+                       locations.of("format_version"), capsule.format_version());
   }
-  if (!capsule.has_scenario()) return fmt::format("{}: a capsule without a scenario", name);
-  if (!capsule.has_verdict()) return fmt::format("{}: a capsule without a verdict", name);
+  if (!capsule.has_scenario()) return fmt::format("{}: the capsule has no scenario", name);
+  if (!capsule.has_verdict()) return fmt::format("{}: the capsule has no verdict", name);
   if (scenario_locations != nullptr) *scenario_locations = locations.inside("scenario");
   return digests_error(capsule, locations);
 }
@@ -153,9 +156,9 @@ Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_
 }
 
 std::string capsule_text(const Capsule& capsule) {
-  return "# A failing run. `tallysim replay FILE` runs it again, `tallysim shrink FILE --out "
+  return "# A failing run. `tallysim replay FILE` repeats it, `tallysim shrink FILE --out "
          "SCENARIO`\n"
-         "# makes it short, `tallysim explain FILE` tells what led to it.\n" +
+         "# simplifies it, and `tallysim explain FILE` shows what led to the failure.\n" +
          print_text(capsule);
 }
 

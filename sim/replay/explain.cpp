@@ -23,28 +23,42 @@ struct Promise {
   std::string_view text;
 };
 constexpr Promise kPromises[] = {
-    {"election safety", "at most one leader per term, and one vote of each node per term"},
-    {"log matching", "entries with the same index and term have the same past"},
+    {"election safety",
+     "each term has at most one leader, and each node votes at most once per term"},
+    {"log matching",
+     "if two logs have an entry with the same index and term, they are identical up to that entry"},
     {"leader completeness", "a new leader holds every entry committed in an earlier term"},
     {"leader append-only", "a leader never replaces an entry of its log"},
-    {"state machine safety", "one sequence of committed entries, and one state after each of them"},
-    {"monotone", "terms, votes within a term, commit and applied indexes never go back"},
-    {"durability", "what a node shows to others, and what is committed, is on the media first"},
-    {"linearizability", "one order of all operations explains every answer that clients got"},
+    {"state machine safety",
+     "all nodes commit the same entries, and have the same state after applying each of them"},
+    {"monotone",
+     "a node's term, commit index and applied index never decrease, and its vote never changes "
+     "within a term"},
+    {"durability",
+     "terms and votes are on disk before they are sent, and entries before they are acknowledged "
+     "or committed"},
+    {"linearizability",
+     "all operations can be put into one order that explains every answer that the clients got"},
     {"exactly-once", "a counter is the sum of its increments, each counted once"},
     {"reads", "a read is up to date, unless its client allows an older answer"},
-    {"witness", "executing the log once more, on a model, gives every answer that clients got"},
-    {"leadership", "a leader leads on for exactly as long as it can work, unless it hands over"},
-    {"sessions", "a session ends when it was not used for its timeout, and not before"},
-    {"log time", "log time advances as the clocks of the leaders do"},
-    {"members", "the old and the new voters of a group never decide without each other"},
-    {"liveness", "a healed quorum elects a leader and serves within a bounded time"},
-    {"convergence", "the replicas of a healed quorum become equal"},
+    {"witness", "a model that executes the log again gives the same answers that the clients got"},
+    {"leadership",
+     "a leader stays in charge while it can do its job, unless it hands over, and steps down when "
+     "it cannot"},
+    {"sessions",
+     "a session expires once it has been idle for longer than its timeout, and not before"},
+    {"log time", "the time in the log entries advances at the same rate as the leaders' clocks"},
+    {"members",
+     "while the members change, neither the old nor the new voters can decide on their own"},
+    {"liveness",
+     "once a quorum is healed, it elects a leader and answers clients within a time limit"},
+    {"convergence", "once a quorum is healed, all its nodes reach the same state"},
     {"hang", "a run ends within its event budget"},
-    {"codec", "no changed byte is accepted, and no message changes on its way"},
+    {"codec",
+     "a corrupted message is never accepted, and encoding and decoding never change a message"},
     {"system", "the rules that the adapter of this system checks are never broken"},
     {"crash", "the process that simulates a run ends with a verdict"},
-    {"check", "the invariants that the code states about itself hold"},
+    {"check", "the code's own assertions, such as its CHECKs, never fail"},
 };
 
 // Most checks fail because of one particular event or request. A few instead look at the state at
@@ -367,7 +381,7 @@ std::string describe_operation(const Operation& operation) {
   const std::string begin = ms_text(operation.invoke_ns);
   const bool open = !operation.return_ns || operation.status == Operation::Status::kUnknown;
   return fmt::format("{} ({}, {})", operation_name(to_client_operation(operation)), outcome,
-                     open ? fmt::format("from {} ms on", begin)
+                     open ? fmt::format("started at {} ms", begin)
                           : fmt::format("{} to {} ms", begin, ms_text(*operation.return_ns)));
 }
 
@@ -441,10 +455,14 @@ std::string explain_text(const RunSpec& spec, const RunResult& result, const Sto
                          size_t line_count_max) {
   const Violation& violation = *result.violation;
   const Outline outline = outline_of(result, story, line_count_max);
-  std::string text = fmt::format(
-      "{} of {} narrated lines: what led to the violation, from the first fault among it on, and "
-      "what the\nviolation names\n",
-      outline.relevant_count, outline.causal_line_count);
+  std::string text = fmt::format("Trace lines that led to the violation ({} of {}).",
+                                 outline.relevant_count, outline.causal_line_count);
+  if (outline.relevant_count < outline.causal_line_count) {
+    text +=
+        " Lines before the first relevant fault are left out,\n"
+        "except for the last election and the requests that are involved in the violation.";
+  }
+  text += "\n";
   for (const NoiseEvent& noise : spec.noise) text += "noise: " + noise_text(noise) + "\n";
   for (const Story::Line& line : outline.lines) text += line_text(line);
   text += fmt::format("\noracle     {}\npromised   {}\nbroken     {}\nhappened   {}\n",

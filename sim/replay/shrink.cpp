@@ -120,15 +120,17 @@ class Shrinker {
     run_count_ = 1;
     fingerprint_ = fingerprint(result.before);
     if (result.before.verdict() != "violation") {
-      result.error = fmt::format("the run ends {}: there is no failure to shrink", fingerprint_);
+      result.error = fmt::format("the verdict of the run is {}, so there is no failure to shrink",
+                                 fingerprint_);
     } else if (!expected.empty() && expected != fingerprint_) {
-      result.error = fmt::format("the run fails by {}, not by {}", fingerprint_, expected);
+      result.error = fmt::format("the run fails with '{}', not with the expected '{}'",
+                                 fingerprint_, expected);
     }
     if (!result.error.empty()) return result;
     const int64_t full_budget = best_.params.event_count_max();
     const bool lowers_budget = is_hang() && best_report_.events() > kHangEvents;
     if (lowers_budget) {
-      step_ = "budget";
+      step_ = "event limit";
       accept_change([](RunSpec& spec) { spec.params.set_event_count_max(kHangEvents); });
     }
     replace_random_with_recorded(find_smaller_run() ? record_best_run() : result.before.record());
@@ -246,7 +248,7 @@ class Shrinker {
   // Tries to replace the failing run with a much shorter random run that has the same failure.
   // Returns false if it finds none.
   bool find_smaller_run() {
-    step_ = "smaller run";
+    step_ = "try other seeds";
     if (!is_random()) return false;
     // A bug that appeared in a long run can usually appear in a short one too, with a lucky seed.
     // So try a few short durations, each with hundreds of seeds. This is much faster than removing
@@ -286,7 +288,7 @@ class Shrinker {
   // operations the clients sent, and we write these into the run's description. Each change is kept
   // only if the run still fails in the same way.
   void replace_random_with_recorded(const RunRecord& record) {
-    step_ = "data";
+    step_ = "record choices";
     const auto begun_count = static_cast<size_t>(record.begun_ns_size());
     // Try to give each fault a fixed start time. For example, "crash when node 2 becomes leader"
     // turns into "crash at 350 ms".
@@ -320,7 +322,7 @@ class Shrinker {
 
   // Tries to switch off random network errors, such as lost messages.
   void remove_random_noise() {
-    step_ = "noise";
+    step_ = "remove noise";
     if (is_noise_free(best_.params.network())) return;
     const auto silent = [](RunSpec& spec) { disable_noise(*spec.params.mutable_network()); };
     if (accept_change(silent) || hooks_.out_of_time()) return;
@@ -351,7 +353,7 @@ class Shrinker {
   // A bug often depends on only a short period of the run. This function finds that period, and
   // removes the faults and operations before and after it.
   void trim_start_and_end() {
-    step_ = "cut";
+    step_ = "trim the run";
     // Use binary search to find how early we can stop the run and still get the same failure.
     int64_t too_early_ms = 0;
     while (best_.params.duration_ms() - too_early_ms > best_.params.raft().election_timeout_ms()) {
@@ -487,7 +489,7 @@ class Shrinker {
   // smallest first, as long as they are below the current size. Other sizes are left out, because
   // real clusters rarely have an even number of nodes, or only one.
   void reduce_nodes(uint64_t seeds) {
-    step_ = "nodes";
+    step_ = "remove nodes";
     for (const int64_t nodes : {3, 5, 7}) {
       if (nodes >= best_.params.nodes()) return;
       std::vector<int64_t> first;
@@ -548,7 +550,7 @@ class Shrinker {
   // then needs fewer operations.
   void try_early_compaction() {
     if (best_.operations.size() < kManyOperations) return;
-    step_ = "small log";
+    step_ = "compact earlier";
     RunSpec small = best_;
     small.params.mutable_disk()->set_segment_bytes(kSegmentBytesMin);
     small.params.mutable_raft()->set_snapshot_bytes(100);
@@ -561,7 +563,7 @@ class Shrinker {
   // per message, and the number of stored idempotency keys.
   void try_low_limits() {
     if (best_.operations.size() < kManyOperations) return;
-    step_ = "low limits";
+    step_ = "lower limits";
     // The number of log entries in one AppendRequest.
     accept_change([](RunSpec& spec) { spec.params.mutable_raft()->set_append_entries(1); });
     // The number of stored idempotency keys.
@@ -585,7 +587,7 @@ class Shrinker {
   // log may never reach entry 10. So this function tries removing commands and lowering the index
   // together, here to 7.
   void lower_awaited_commits() {
-    step_ = "log indexes";
+    step_ = "lower indexes";
     for (size_t position = 0; position < best_.plan.size(); ++position) {
       const int64_t index = best_.plan[position].trigger().when().committed();
       if (index == 0 || best_.operations.size() < kManyOperations) continue;
@@ -612,7 +614,7 @@ class Shrinker {
   void lower_indexes() {
     const size_t count = best_.operations.size();
     if (count < kManyOperations || count > kLowerIndexesOperationsMax) return;
-    step_ = "log indexes";
+    step_ = "lower indexes";
     for (size_t position = count - 1; position > 0; --position) {
       for (const NumberInText& number : numbers_in(best_.operations[position].request())) {
         RunSpec changed = best_;
@@ -660,7 +662,7 @@ class Shrinker {
     // This function tries many runs. Skip it if the failure is a hang, because each run that hangs
     // takes a long time to simulate.
     if (is_hang()) return;
-    step_ = "restage";
+    step_ = "rebuild the run";
     int64_t last_event = event_count_ + event_count;
     while (is_long() && event_count_ < last_event && !is_out_of_time_) {
       accept(
@@ -703,7 +705,7 @@ class Shrinker {
   }
 
   bool reduce_faults(Thoroughness thoroughness) {
-    step_ = "faults";
+    step_ = "remove faults";
     std::vector<Fault> plan = best_.plan;
     return reduce_list(
         plan,
@@ -737,7 +739,7 @@ class Shrinker {
   }
 
   bool reduce_noise(Thoroughness thoroughness) {
-    step_ = "noise";
+    step_ = "remove noise";
     std::vector<NoiseEvent> noise = best_.noise;
     return reduce_list(
         noise,
@@ -749,7 +751,7 @@ class Shrinker {
 
   // Tries to reproduce the failure with fewer clients.
   void reduce_clients() {
-    step_ = "clients";
+    step_ = "remove clients";
     const auto& workload = best_.params.workload();
     if (best_.operations.empty()) {
       if (workload.clients() == 0) return;
@@ -882,7 +884,7 @@ class Shrinker {
   // Shortens periods in which nothing is scheduled, by moving everything after them to an earlier
   // time.
   void shorten_idle_periods() {
-    step_ = "idle stretches";
+    step_ = "cut idle time";
     for (size_t gap = 0; gap < time_points(best_).size(); ++gap) {
       for (const int64_t divisor : {16, 4, 2}) {
         const std::vector<int64_t> points = time_points(best_);
@@ -902,7 +904,7 @@ class Shrinker {
     // The simulator restarts and reconnects some nodes at the end of the run. Try its default
     // choice of these nodes, so that the scenario file need not list them.
     accept_change([](RunSpec& spec) { spec.healed = draw_healed(spec.seed, spec.params); });
-    step_ = "duration";
+    step_ = "end earlier";
     // Make the run end earlier.
     const std::vector<int64_t> points = time_points(best_);
     const int64_t least_ms = points.empty() ? 1 : points.back() + 1;
@@ -916,7 +918,7 @@ class Shrinker {
 
   // Tries to make each fault simpler to describe.
   void simplify_faults() {
-    step_ = "targets";
+    step_ = "simplify faults";
     for (size_t position = 0; position < best_.plan.size(); ++position) {
       // If this partition also cuts off the clients, check whether the run still fails when the
       // clients stay connected.
@@ -958,7 +960,7 @@ class Shrinker {
         if (accept_change([&](RunSpec& spec) { time_fields(spec)[field].set(rounded); })) break;
       }
     }
-    step_ = "ids";
+    step_ = "renumber faults";
     accept_change([](RunSpec& spec) {
       int64_t id = 0;
       for (Fault& fault : spec.plan) fault.set_id(++id);
@@ -983,7 +985,7 @@ class Shrinker {
   // Checks that the run really hangs: it must not finish even after `budget` events. Returns "" if
   // confirmed, otherwise a warning for the user.
   std::string confirm_hang(int64_t budget) {
-    step_ = "budget";
+    step_ = "confirm hang";
     // So far, we have used a lower event limit to save time. Restore the original limit, and check
     // that the run still hangs.
     if (accept_change([&](RunSpec& spec) { spec.params.set_event_count_max(budget); })) return {};
@@ -1002,7 +1004,7 @@ class Shrinker {
       const SeedReport* report = run_candidate(candidate, completed);
       if (report == nullptr) return "not tried";
       if (report->verdict() == "ok" || report->verdict() == "vacuous") return "passes";
-      return "ends otherwise: " + fingerprint(*report);
+      return "ends differently: " + fingerprint(*report);
     };
     for (size_t i = 0; i < best_.plan.size(); ++i) {
       RunSpec candidate = best_;

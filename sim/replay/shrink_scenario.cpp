@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "core/text.h"
 #include "sim/foreign/fit_plan.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
@@ -70,10 +71,6 @@ std::string as_comment(const std::string& text) {
   return out + line + "\n";
 }
 
-std::string count_text(uint64_t count, const std::string& one) {
-  return fmt::format("{} {}{}", count, one, count == 1 ? "" : "s");
-}
-
 std::string capitalized(std::string text) {
   if (text[0] >= 'a' && text[0] <= 'z') text[0] = static_cast<char>(text[0] - 'a' + 'A');
   return text;
@@ -115,28 +112,30 @@ std::string timeline_text(const RunSpec& spec, const std::string& message) {
   std::string text;
   for (const auto& [at_us, step] : steps) text += step + ". ";
   if (spec.operations.size() > listed.size()) {
-    text += "And " + count_text(spec.operations.size() - listed.size(), "more operation") + ". ";
+    text += "And " + counted(spec.operations.size() - listed.size(), "more operation") + ". ";
   }
   if (spec.noise.size() > kListedMax) {
-    text += "And " + count_text(spec.noise.size() - kListedMax, "more such message") + ". ";
+    text += "And " + counted(spec.noise.size() - kListedMax, "more network error") + ". ";
   }
   if (has_random_operations(spec)) {
-    text += "Clients: " + std::to_string(spec.params.workload().clients()) +
-            ", whose operations are drawn. ";
+    const auto client_count = static_cast<uint64_t>(spec.params.workload().clients());
+    text += "The run has " + counted(client_count, "client") + " with random operations. ";
   }
   return text;
 }
 
 std::string_view minimality_comment(const RunSpec& spec) {
   if (has_random_operations(spec)) {
-    return "# 1-minimal: no fault and no piece of noise can be left out.\n";
+    return "# Minimal: no fault or network error can be removed without losing the failure.\n";
   }
   if (spec.operations.empty()) {
-    return "# 1-minimal: no fault, operation or piece of noise can be left out.\n";
+    return "# Minimal: no fault, operation or network error can be removed without losing the "
+           "failure.\n";
   }
-  return "# 1-minimal: no fault, operation or piece of noise can be left out.\n"
-         "# (Without any operation, clients choose their own at random, unless params says\n"
-         "# `workload { clients: 0 }`.)\n";
+  return "# Minimal: no fault, operation or network error can be removed without losing the "
+         "failure.\n"
+         "# (If you remove all operations, the clients choose operations at random, unless\n"
+         "# `params` contains `workload { clients: 0 }`.)\n";
 }
 
 // Returns the comment at the top of the scenario file, which says what happens in the run and how
@@ -144,7 +143,7 @@ std::string_view minimality_comment(const RunSpec& spec) {
 std::string header_comment(const ShrinkResult& result, const std::string& origin) {
   const RunSpec& spec = result.spec;
   std::string text = as_comment(fmt::format(
-      "Shrunken from {}: {} events there, {} here. {}Then: {} ({}).", origin,
+      "Shrunk from {}, which had {} events. This run has {}. {}Result: {} ({}).", origin,
       result.before.events(), result.after.events(), timeline_text(spec, result.after.message()),
       result.after.message(), fingerprint(result.after)));
   text += "#\n";
@@ -152,7 +151,7 @@ std::string header_comment(const ShrinkResult& result, const std::string& origin
   if (result.minimal) {
     text += minimality_comment(spec);
   } else {
-    text += "# Not minimal: the time was up.\n";
+    text += "# Not minimal: shrinking stopped at its time limit.\n";
   }
   for (const RemovalTrial& without : result.without) {
     text += fmt::format("#   without {}: {}\n", without.what, without.outcome);
@@ -160,13 +159,13 @@ std::string header_comment(const ShrinkResult& result, const std::string& origin
   if (spec.params.steady_ms() > 0) {
     text += as_comment(fmt::format(
         "steady_ms: {0}: each link, disk and node keeps the same random delay for {0} ms of "
-        "virtual time, however many messages there are. So leaving out one message does not "
+        "simulated time, however many messages there are. So leaving out one message does not "
         "change the delays of the others.",
         spec.params.steady_ms()));
   }
   text +=
-      "#\n# The run is ok for as long as the bug is there. Once it is fixed, change `expect`\n"
-      "# to what must be seen instead. Every oracle is always on.\n\n";
+      "#\n# This scenario expects the violation, so it passes as long as the bug exists. Once the\n"
+      "# bug is fixed, change `expect` to what should happen instead. All oracles stay active.\n\n";
   return text;
 }
 
@@ -183,11 +182,11 @@ std::string shrunken_scenario_text(const ShrinkResult& result, const std::string
     if (faults.find(kind) == std::string::npos) faults += (faults.empty() ? "" : ", ") + kind;
   }
   std::string story = result.after.clause() + " (" + result.after.oracle() +
-                      "): " + count_text(static_cast<uint64_t>(spec.params.nodes()), "node");
+                      "): " + counted(static_cast<uint64_t>(spec.params.nodes()), "node");
   if (!faults.empty()) story += ", " + faults;
-  if (!spec.noise.empty()) story += ", " + count_text(spec.noise.size(), "piece") + " of noise";
-  if (!spec.operations.empty()) story += ", " + count_text(spec.operations.size(), "operation");
-  if (has_random_operations(spec)) story += ", operations drawn";
+  if (!spec.noise.empty()) story += ", " + counted(spec.noise.size(), "network error");
+  if (!spec.operations.empty()) story += ", " + counted(spec.operations.size(), "operation");
+  if (has_random_operations(spec)) story += ", random operations";
   // Make `story` read like plain English, so that "disk_full" becomes "disk full". But if `story`
   // quotes a failed CHECK, keep the underscores, because they are part of the C++ code.
   if (!story.starts_with("CHECK(")) std::replace(story.begin(), story.end(), '_', ' ');

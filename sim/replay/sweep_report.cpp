@@ -112,7 +112,7 @@ class SweepPage {
                                        : "unknown",
            record_.violation_count > 0 ? counted(record_.violation_count, "violation")
            : is_ok                     ? "ok"
-                                       : "not all runs count",
+                                       : "some runs are inconclusive",
            title);
     append("\n<p class=\"counts\">");
     for (const SweepRecord::Part& part : record_.parts) {
@@ -140,10 +140,6 @@ class SweepPage {
     return replay.empty() ? "tallysim" : replay.substr(0, replay.find(' '));
   }
 
-  static std::string counted(uint64_t count, std::string_view thing) {
-    return fmt::format("{} {}{}", with_commas(count), thing, count == 1 ? "" : "s");
-  }
-
   // Adds a bar that shows how many runs have had each verdict.
   void add_verdicts() {
     struct Verdict {
@@ -155,7 +151,7 @@ class SweepPage {
         {"violation", record_.violation_count, "a rule was broken"},
         {"undecided", record_.undecided_count, "the checker could not judge all answers"},
         {"vacuous", record_.vacuous_count, "the run proves nothing"},
-        {"ok", record_.ok_count, "everything was right although faults happened"},
+        {"ok", record_.ok_count, "the cluster behaved correctly despite the faults"},
     };
     append("<div class=\"verdicts\">");
     for (const Verdict& verdict : verdicts) {
@@ -223,10 +219,9 @@ class SweepPage {
       if (seen != record_.seen.end() && seen->second > 0) kinds.push_back(name);
     }
     append(
-        "<h2>Which faults have acted at the same time</h2>\n<p class=\"note\">Each number says in "
-        "how "
-        "many runs this was so. An empty cell marks two kinds of faults that were never tested "
-        "together.</p>\n<div class=\"wide\"><table><tr><th></th>");
+        "<h2>Which faults were active at the same time</h2>\n<p class=\"note\">Each cell shows the "
+        "number of runs in which both kinds of faults were active at once. An empty cell means "
+        "that they were never tested together.</p>\n<div class=\"wide\"><table><tr><th></th>");
     for (const std::string& kind : kinds) {
       append("<th><span>{}</span></th>", underscores_to_spaces(kind));
     }
@@ -267,13 +262,13 @@ class SweepPage {
     std::sort(seen.begin(), seen.end());
     if (!never.empty()) {
       append(
-          "<h2>What has never happened</h2>\n<p class=\"note\">The sweep has not tested the code "
+          "<h2>What never happened</h2>\n<p class=\"note\">The sweep has not tested the code "
           "that "
           "handles these events and faults.</p>\n<ul class=\"events never\">{}</ul>\n",
           never);
     }
     append(
-        "<h2>What has happened, and how often</h2>\n<p class=\"note\">The rarest events come "
+        "<h2>What happened, and how often</h2>\n<p class=\"note\">The rarest events come "
         "first, "
         "because they are the least tested ones.</p>\n<ul class=\"events\">");
     for (const auto& [count, name] : seen) {
@@ -303,8 +298,8 @@ std::string read_sweep(std::string_view text, std::string_view name, SweepRecord
     const simdjson::error_code code = parser.parse(line).get(object);
     if (code != simdjson::SUCCESS || !object.is_object()) {
       return fmt::format(
-          "{}:{}: this is no JSON object, so `tallysim sweep --json` has not written it", name,
-          number);
+          "{}:{}: this line is not a JSON object; expected the output of `tallysim sweep --json`",
+          name, number);
     }
     uint64_t seed_count = 0;
     if (object["seeds"].get(seed_count) == simdjson::SUCCESS) {

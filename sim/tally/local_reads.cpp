@@ -140,22 +140,27 @@ void LocalReads::check_answer(const Reader& reader, LogIndex index, Duration age
                                       reader.id.lane - readers_.front().id.lane + 1, index.value());
   if (index < reader.token.index) {
     oracles_.violate("reads", "a token is ignored",
-                     fmt::format("{}. But its client has shown the token of entry {}", who,
+                     fmt::format("{}, but the client's token requires at least entry {}", who,
                                  reader.token.index.value()));
   }
   const bool may_be_old = reader.read_kind == ReadKind::kStale || reader.token.index != LogIndex(0);
   if (age != Duration(0) && !may_be_old) {
-    oracles_.violate("reads", "an old answer that nobody has asked for", who);
+    oracles_.violate(
+        "reads", "an old answer that nobody has asked for",
+        fmt::format("{} and says that it may be stale, but the client needs an up-to-date answer",
+                    who));
   }
   // If the node says that its answer is at most 50 ms old, for example, the answer must include
   // everything that was already committed 50 ms ago.
   const LogIndex needed = age == Duration(0) ? reader.committed : committed_before(age);
   if (index < needed) {
-    oracles_.violate("reads", "an answer is older than it says",
-                     fmt::format("{}. But the answer must include entry {}: it was committed "
-                                 "before the read began, or longer ago than the stated age",
-                                 who, needed.value()),
-                     {}, {}, needed);
+    oracles_.violate(
+        "reads", "an answer is older than it says",
+        fmt::format("{}, but the answer must include entry {}, which was committed {}", who,
+                    needed.value(),
+                    age == Duration(0) ? "before the read began"
+                                       : "longer ago than the age that the answer states"),
+        {}, {}, needed);
   }
 }
 

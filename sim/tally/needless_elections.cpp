@@ -102,10 +102,10 @@ void NeedlessElections::on_send(const TallyHost& host, const Envelope& envelope,
     const Candidacy candidacy(host.id(), request->term);
     if (request->transfer) {
       if (handover_candidacies_.contains(candidacy)) return;
-      oracles.violate(
-          "leadership", "an election that no leader asked for",
-          fmt::format("{} begins an election in term {} as if a leader had asked for it",
-                      name_of(host), request->term.value()));
+      oracles.violate("leadership", "an election that no leader asked for",
+                      fmt::format("{} begins an election in term {} and claims that a leader asked "
+                                  "it to take over, but no leader did",
+                                  name_of(host), request->term.value()));
       return;
     }
     const uint32_t votes = pre_votes_[candidacy] | uint32_t{1} << host.id().value();
@@ -117,7 +117,8 @@ void NeedlessElections::on_send(const TallyHost& host, const Envelope& envelope,
     if (!members.list().empty() && members.has_quorum(voters)) return;
     oracles.violate(
         "leadership", "an election without the pre-votes of a quorum",
-        fmt::format("{} begins an election in term {} with {} pre-votes; there are {} voters",
+        fmt::format("{} begins an election in term {} without a quorum of pre-votes (pre-votes: "
+                    "{}, voters: {})",
                     name_of(host), request->term.value(), voters.size(), members.voter_count()));
   }
 }
@@ -212,13 +213,14 @@ void NeedlessElections::check_vote(const TallyHost& host, const ObservedNode& no
   const bool gave_up =
       led && has_any_note(host, {NoteKind::stepped_down_full_disk, NoteKind::stepped_down_removed});
   if (led ? gave_up : !followed || is_silent) return;
-  oracles.violate("leadership", "a vote against a leader that was heard lately",
-                  fmt::format("{} grants n{} a {} for term {}, and {}", name_of(host),
-                              candidacy.first.value(), kind, candidacy.second.value(),
-                              led ? fmt::format("leads term {} itself", node.leading_term.value())
-                                  : fmt::format("has heard n{}, the leader of term {}, {} ms ago",
-                                                node.leader.value(), node.leader_term.value(),
-                                                in_ms(host.clock() - node.heard_at))));
+  oracles.violate(
+      "leadership", "a vote against a leader that was heard lately",
+      fmt::format("{} grants n{} a {} for term {}, although {}", name_of(host),
+                  candidacy.first.value(), kind, candidacy.second.value(),
+                  led ? fmt::format("it is itself the leader of term {}", node.leading_term.value())
+                      : fmt::format("it heard from n{}, the leader of term {}, only {} ms ago",
+                                    node.leader.value(), node.leader_term.value(),
+                                    in_ms(host.clock() - node.heard_at))));
 }
 
 // Returns true if the leader is still in contact with a quorum. The followers in the bit mask
@@ -277,11 +279,10 @@ void NeedlessElections::check_step_down(const TallyHost& host, const ObservedNod
                           NoteKind::stepped_down_removed})) {
     return;
   }
-  oracles.violate(
-      "leadership", "a leader steps down although a quorum answers it",
-      fmt::format("{} no longer leads term {}; a quorum has answered what it sent within "
-                  "the last {} ms",
-                  name_of(host), node.leading_term.value(), in_ms(timeout_)));
+  oracles.violate("leadership", "a leader steps down although a quorum answers it",
+                  fmt::format("{} steps down as the leader of term {}, although a quorum has "
+                              "answered messages that it sent within the last {} ms",
+                              name_of(host), node.leading_term.value(), in_ms(timeout_)));
 }
 
 // Checks that the leader stops accepting writes when so many followers have reported full disks
@@ -297,8 +298,8 @@ void NeedlessElections::check_quorum_has_space(const TallyHost& host, const Obse
   if (has_room) return;
   const int full_count = std::popcount(node.full_before);
   oracles.violate("leadership", "a leader takes writes that no quorum has room for",
-                  fmt::format("{} takes a write in term {}; {} of {} nodes have told it that their "
-                              "disks are full",
+                  fmt::format("{} accepts a write in term {}, although {} of {} nodes have told it "
+                              "that their disks are full",
                               name_of(host), node.leading_term.value(), full_count, nodes_.size()));
 }
 
@@ -313,8 +314,8 @@ void NeedlessElections::check_may_stay_leader(const TallyHost& host, const Obser
   // A leader must step down if no quorum has answered it within the last election timeout.
   if (!hears_quorum) {
     oracles.violate("leadership", "a leader leads on although no quorum answers it",
-                    fmt::format("{} leads term {}; no quorum has answered anything that it sent "
-                                "within the last {} ms",
+                    fmt::format("{} remains the leader of term {}, although no quorum has answered "
+                                "the messages that it sent within the last {} ms",
                                 name_of(host), node.leading_term.value(), in_ms(timeout_)));
   }
   // A leader must also step down if its disk hangs, so that a healthy node can take over.
@@ -322,7 +323,8 @@ void NeedlessElections::check_may_stay_leader(const TallyHost& host, const Obser
   const Duration busy = host.clock() - node.pending_writes.front().second;
   if (busy < timeout_) return;
   oracles.violate("leadership", "a leader leads on although its disk hangs",
-                  fmt::format("{} leads term {}; its disk has been busy with a write for {} ms",
+                  fmt::format("{} remains the leader of term {}, although its disk has been busy "
+                              "with one write for {} ms",
                               name_of(host), node.leading_term.value(), in_ms(busy)));
 }
 

@@ -19,16 +19,16 @@ void SessionOracle::after_apply(const TallyHost& host, Oracles& oracles) {
   if (state.key_count() != keys_.size()) {
     oracles.violate(
         "sessions", "a key is remembered for too long, or not long enough",
-        fmt::format("after entry {}, n{} remembers {} keys, and it should be {}", index_.value(),
-                    host.id().value(), state.key_count(), keys_.size()));
+        fmt::format("after entry {}, the number of idempotency keys on n{} is {}, but should be {}",
+                    index_.value(), host.id().value(), state.key_count(), keys_.size()));
   }
   if (state.session_count() == sessions_.size()) return;
   oracles.violate(
       "sessions",
       state.session_count() < sessions_.size() ? "a session ended although it was used in time"
                                                : "a session stays open although it has expired",
-      fmt::format("after entry {}, {} sessions are open on n{}, and it should be {}",
-                  index_.value(), state.session_count(), host.id().value(), sessions_.size()));
+      fmt::format("after entry {}, the number of open sessions on n{} is {}, but should be {}",
+                  index_.value(), host.id().value(), state.session_count(), sessions_.size()));
 }
 
 bool SessionOracle::is_open(const SessionId& id, LogIndex index) const {

@@ -65,7 +65,9 @@ std::string TallyOracles::name_of(const TallyHost& host) {
 void TallyOracles::on_session_expired(const SessionId& session, LogIndex index) {
   if (!sessions_.is_open(session, index)) return;
   violate("sessions", "an open session is refused as expired",
-          fmt::format("a client was told that its session {} has expired", session.number));
+          fmt::format(
+              "a client was told that its session {} has expired, but the session is still open",
+              session.number));
 }
 
 void TallyOracles::on_start(const TallyHost& host) {
@@ -94,7 +96,7 @@ void TallyOracles::on_start(const TallyHost& host) {
   // destroyed them.
   if (forgot && !raft.votes_lost()) {
     violate("durability", "a restart forgot the term or the vote",
-            fmt::format("{} starts with {}; its media held {}", name_of(host),
+            fmt::format("{} starts with {}, but it had saved {} to disk", name_of(host),
                         hard_state_text(raft.hard_state()), hard_state_text(expected)));
   }
   if (raft.is_repairing()) {
@@ -152,11 +154,11 @@ void TallyOracles::check_entries_recovered(const TallyHost& host, const DurableS
         raft.log().term_at(LogIndex(i)) == before.terms[i - 1]) {
       continue;
     }
-    violate("durability", "a restart lost a committed entry",
-            fmt::format("{} starts without entry {} of term {}, which is committed and was on "
-                        "its media",
-                        name_of(host), i, before.terms[i - 1].value()),
-            {}, {}, LogIndex(i));
+    violate(
+        "durability", "a restart lost a committed entry",
+        fmt::format("{} starts without entry {} of term {}, which is committed and was on its disk",
+                    name_of(host), i, before.terms[i - 1].value()),
+        {}, {}, LogIndex(i));
     break;
   }
 }
@@ -186,8 +188,9 @@ void TallyOracles::check_repair(const TallyHost& host, ObservedNode& observed) {
                                        committed_entries_[needs - 1].prefix_hash);
   if (held) return;
   violate("durability", "a node ends its repair without a committed entry",
-          fmt::format("{} ends its repair without entry {}, which was committed when it began",
-                      name_of(host), needs));
+          fmt::format(
+              "{} ends its repair without entry {}, which was committed before the repair began",
+              name_of(host), needs));
 }
 
 // Returns the terms of the committed entries, from index 1 up to index `last`. The result is
@@ -219,8 +222,9 @@ void TallyOracles::reset_log_to_snapshot(const TallyHost& host, ObservedNode& ob
   if (count > committed_entries_.size() ||
       (count > 0 && committed_entries_[count - 1].term != base.term)) {
     violate("state machine safety", "a log begins behind what was never committed",
-            fmt::format("{} has a log that begins behind entry {} of term {}", name_of(host), count,
-                        base.term.value()));
+            fmt::format("{} has a log that begins after entry {} of term {}, but that entry was "
+                        "never committed",
+                        name_of(host), count, base.term.value()));
     observed.terms.resize(count);
   }
   for (uint64_t i = 0; i < count; ++i) {
@@ -315,10 +319,12 @@ void TallyOracles::check_vote_really_lost(const TallyHost& host) {
     const uint64_t damage_end = disk.damage_end(file);
     if (number && damage_end > 0 && LogPosition{*number, damage_end} > newest.position) return;
   }
-  violate("durability", "recovery reports an intact term and vote as lost",
-          fmt::format("{}: {}; the batch in {} at {} is whole, and nothing behind it was damaged",
-                      name_of(host), host.node().message(), segment_name(newest.position.segment),
-                      newest.position.offset));
+  violate(
+      "durability", "recovery reports an intact term and vote as lost",
+      fmt::format(
+          "{}: {}; but the batch in {} at offset {} is intact, and nothing after it was damaged",
+          name_of(host), host.node().message(), segment_name(newest.position.segment),
+          newest.position.offset));
 }
 
 void TallyOracles::on_disk_synced(uint32_t host, std::string_view bytes) {
@@ -369,9 +375,10 @@ void TallyOracles::on_send(const TallyHost& host, const Envelope& envelope) {
     check_transfer(host, node_of(envelope.to));
   }
   if (sent_term > observed.on_disk.hard_state.term) {
-    violate("durability", "a message shows a term that is not durable",
-            fmt::format("{} shows term {}; its media hold term {}", name_of(host),
-                        sent_term.value(), observed.on_disk.hard_state.term.value()));
+    violate(
+        "durability", "a message shows a term that is not durable",
+        fmt::format("{} sends a message with term {}, but the term on its disk is still {}",
+                    name_of(host), sent_term.value(), observed.on_disk.hard_state.term.value()));
   }
   needless_elections_.on_send(host, envelope, *this);
 }
@@ -381,14 +388,15 @@ void TallyOracles::on_send(const TallyHost& host, const Envelope& envelope) {
 void TallyOracles::check_sent_during_repair(const TallyHost& host, const Message& message) {
   const auto* reply = std::get_if<VoteReply>(&message);
   if (std::holds_alternative<VoteRequest>(message) || (reply != nullptr && reply->granted)) {
-    violate("durability", "a damaged node votes",
-            fmt::format("{} takes part in an election before it is whole", name_of(host)));
+    violate(
+        "durability", "a damaged node votes",
+        fmt::format("{} takes part in an election before its repair is complete", name_of(host)));
   }
   const auto* append = std::get_if<AppendReply>(&message);
   if (append != nullptr && append->success && append->repair == 0) {
     violate("durability", "a damaged node acknowledges",
-            fmt::format("{} acknowledges entries up to {} before it is whole", name_of(host),
-                        append->match_index.value()));
+            fmt::format("{} acknowledges entries up to {} before its repair is complete",
+                        name_of(host), append->match_index.value()));
   }
 }
 
@@ -399,15 +407,14 @@ void TallyOracles::check_sent_vote(const TallyHost& host, ObservedNode& observed
   const auto [vote, added] = observed.votes.emplace(term, candidate);
   if (!added && vote->second != candidate) {
     violate("election safety", "two votes of one node in one term",
-            fmt::format("{} votes for n{} in term {}, after a vote for n{}", name_of(host),
-                        candidate.value(), term.value(), vote->second.value()));
+            fmt::format("{} votes for n{} in term {}, but has already voted for n{} in that term",
+                        name_of(host), candidate.value(), term.value(), vote->second.value()));
   }
   const HardState& durable = observed.on_disk.hard_state;
   if (durable.term < term || (durable.term == term && durable.voted_for != candidate)) {
     violate("durability", "a vote leaves before it is durable",
-            fmt::format("{} votes for n{} in term {}; its media hold term {} and a vote for n{}",
-                        name_of(host), candidate.value(), term.value(), durable.term.value(),
-                        durable.voted_for.value()));
+            fmt::format("{} votes for n{} in term {}, but its disk still has {}", name_of(host),
+                        candidate.value(), term.value(), hard_state_text(durable)));
   }
 }
 
@@ -432,7 +439,8 @@ void TallyOracles::check_transfer(const TallyHost& host, NodeId to) {
   // The node that should take over is missing log entries. Report this, because the handover could
   // fail or lose writes that clients are still waiting for.
   violate("leadership", "a leader hands over to a node that lacks entries",
-          fmt::format("{} asks n{} to take over; its log ends at {}, the media of n{} at {}",
+          fmt::format("{} asks n{} to take over, but its own last entry, {}, is not on the disk of "
+                      "n{}, where the log ends at entry {}",
                       name_of(host), to.value(), end, to.value(), terms.size()));
 }
 
@@ -449,9 +457,11 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const ObservedNode&
     const bool is_covered = host.disk().has_durable_file(
         [&](const std::string& name) { return snapshot_index(name) >= reply.match_index; });
     if (is_covered) return;
-    violate("durability", "an acknowledged snapshot is not durable",
-            fmt::format("{} acknowledges entries up to {}; its media have no snapshot up to {}",
-                        name_of(host), match, snapshot->last.index.value()));
+    violate(
+        "durability", "an acknowledged snapshot is not durable",
+        fmt::format(
+            "{} acknowledges entries up to {}, but its snapshot up to entry {} is not on its disk",
+            name_of(host), match, snapshot->last.index.value()));
     return;
   }
   // Find the term of the last entry that `reply` acknowledges.
@@ -469,8 +479,9 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const ObservedNode&
       match <= observed.on_disk.terms.size() && observed.on_disk.terms[match - 1] == claimed;
   if (is_durable) return;
   violate("durability", "an acknowledged entry is not durable",
-          fmt::format("{} acknowledges entries up to {}; its media end at {}", name_of(host), match,
-                      observed.on_disk.terms.size()));
+          fmt::format("{} acknowledges entries up to {}, but that entry is not on its disk, where "
+                      "the log ends at entry {}",
+                      name_of(host), match, observed.on_disk.terms.size()));
 }
 
 void TallyOracles::after_step(const TallyHost& host) {
@@ -491,9 +502,10 @@ void TallyOracles::after_step(const TallyHost& host) {
   // Only voters may begin an election. The event just handled may have changed the membership, so
   // report a bug only if the node was a non-voter both before and after.
   if (!could_campaign && !may_campaign(host, observed)) {
-    violate("members", "a node without a vote begins an election",
-            fmt::format("{} asks for votes in term {}, but the members in its log give it no vote",
-                        name_of(host), node.raft().term().value()));
+    violate(
+        "members", "a node without a vote begins an election",
+        fmt::format("{} asks for votes in term {}, but according to its own log it is not a voter",
+                    name_of(host), node.raft().term().value()));
   }
   if (node.raft().is_leader()) {
     check_leader(host, observed);
@@ -518,7 +530,7 @@ void TallyOracles::check_term_and_vote(const TallyHost& host, ObservedNode& obse
   }
   if (now.term == observed.hard_state.term && observed.hard_state.voted_for != kNoNode) {
     violate("monotone", "a vote changed within its term",
-            fmt::format("{} changes its vote of term {} from n{} to n{}", name_of(host),
+            fmt::format("{} changes its vote in term {} from n{} to n{}", name_of(host),
                         now.term.value(), observed.hard_state.voted_for.value(),
                         now.voted_for.value()));
   }
@@ -532,8 +544,8 @@ void TallyOracles::check_log(const TallyHost& host, ObservedNode& observed, LogI
   if (observed.leading_term == host.node().raft().term() && observed.leading_term != Term(0) &&
       first.value() <= observed.prefix_hashes.size()) {
     violate("leader append-only", "a leader replaced an entry of its log",
-            fmt::format("{} leads term {} and replaces entry {}", name_of(host),
-                        observed.leading_term.value(), first.value()));
+            fmt::format("{} replaces entry {} of its own log while it is the leader of term {}",
+                        name_of(host), first.value(), observed.leading_term.value()));
   }
   while (observed.member_lists.back().index >= first) {
     const LogIndex index = observed.member_lists.back().index;
@@ -560,8 +572,8 @@ void TallyOracles::check_log(const TallyHost& host, ObservedNode& observed, LogI
       if (i > LogIndex(1)) check_log_time(host, i, same_index.back());
     } else if (known->prefix_hash != prefix_hash) {
       violate("log matching", "same index and term, different past",
-              fmt::format("{} holds entry {} of term {} with another past or content than a node "
-                          "before it",
+              fmt::format("{} has entry {} of term {}, but this entry or an earlier one differs "
+                          "from a log in which the same index and term were seen before",
                           name_of(host), i.value(), term.value()),
               {}, {}, i);
       return;
@@ -583,8 +595,8 @@ void TallyOracles::on_members_entry(const TallyHost& host, ObservedNode& observe
   if (!raft.is_leader() || entry.term != raft.term()) return;
   if (before.index > raft.commit_index()) {
     violate("members", "a change begins before the last one is committed",
-            fmt::format("{} changes the members in entry {}; the last change, in entry {}, is not "
-                        "committed yet",
+            fmt::format("{} changes the members in entry {}, but the previous change, in entry {}, "
+                        "is not committed yet",
                         name_of(host), entry.index.value(), before.index.value()));
   }
   if (!before.members.is_changing()) changes_.push_back({entry.index, entry.term});
@@ -592,8 +604,8 @@ void TallyOracles::on_members_entry(const TallyHost& host, ObservedNode& observe
                                                         : before.members.change_to(next->list());
   if (*next == expected) return;
   violate("members", "old and new voters can decide without each other",
-          fmt::format("{} changes the members in entry {}, and a quorum from before need not "
-                      "overlap with a quorum from after it",
+          fmt::format("{} changes the members in entry {} in such a way that a quorum before the "
+                      "change might not overlap with a quorum after it",
                       name_of(host), entry.index.value()));
 }
 
@@ -637,9 +649,12 @@ bool TallyOracles::may_campaign(const TallyHost& host, const ObservedNode& obser
 // committed yet (§4.1).
 void TallyOracles::check_members(const TallyHost& host, const ObservedNode& observed) {
   if (host.node().raft().members() == observed.member_lists.back().members) return;
+  const LogIndex index = observed.member_lists.back().index;
   violate("members", "a node goes by other members than its log says",
-          fmt::format("{} goes by other members than those that entry {} of its log has brought",
-                      name_of(host), observed.member_lists.back().index.value()));
+          fmt::format("{} uses a list of members that differs from {}", name_of(host),
+                      index == LogIndex(0)
+                          ? "the initial one, although its log contains no newer list"
+                          : fmt::format("the newest one in its log (entry {})", index.value())));
 }
 
 bool TallyOracles::is_quorum(const std::vector<NodeId>& ids) const {
@@ -663,7 +678,8 @@ void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const S
   const int64_t drift = passed / kMillion * clock_rate_ppm_max_ + kMillion;
   const auto describe = [&] {
     return fmt::format(
-        "from entry {} to {} of {}, log time advances by {} ms, in {} ms of true time",
+        "between entries {} and {} on {}, the log time advances by {} ms, but {} ms have really "
+        "passed",
         index.value() - 1, index.value(), name_of(host), advanced / kMillion, passed / kMillion);
   };
   if (advanced > passed + drift + (entry.clock_jump_total - before->clock_jump_total).count()) {
@@ -696,9 +712,10 @@ void TallyOracles::check_elected(const TallyHost& host, const ObservedNode& obse
     if (has_voted && member.id != host.id()) voters.push_back(member.id);
   }
   if (raft.members().has_quorum(voters)) return;
-  violate("election safety", "a leader without the votes of a quorum",
-          fmt::format("{} leads term {} with {} votes; there are {} voters", name_of(host),
-                      raft.term().value(), voters.size(), raft.members().voter_count()));
+  violate(
+      "election safety", "a leader without the votes of a quorum",
+      fmt::format("{} becomes the leader of term {} without a quorum (votes: {}, voters: {})",
+                  name_of(host), raft.term().value(), voters.size(), raft.members().voter_count()));
 }
 
 // Checks a node when it first becomes leader in a term: no other node may lead this term, and the
@@ -709,9 +726,10 @@ void TallyOracles::check_leader(const TallyHost& host, ObservedNode& observed) {
   observed.leading_term = raft.term();
   const auto [leader, added] = leaders_.emplace(raft.term(), host.id());
   if (!added && leader->second != host.id()) {
-    violate("election safety", "two leaders in one term",
-            fmt::format("{} leads term {}, as n{} does or did", name_of(host), raft.term().value(),
-                        leader->second.value()));
+    violate(
+        "election safety", "two leaders in one term",
+        fmt::format("{} becomes the leader of term {}, but n{} was already elected in that term",
+                    name_of(host), raft.term().value(), leader->second.value()));
     return;
   }
   check_elected(host, observed);
@@ -726,8 +744,10 @@ void TallyOracles::check_leader(const TallyHost& host, ObservedNode& observed) {
   }
   violate(
       "leader completeness", "a leader lacks a committed entry",
-      fmt::format("{} leads term {} without entry {}, committed in term {}", name_of(host),
-                  raft.term().value(), count, committed_entries_[count - 1].committed_in.value()),
+      fmt::format(
+          "{} becomes the leader of term {}, but lacks entry {}, which was committed in term {}",
+          name_of(host), raft.term().value(), count,
+          committed_entries_[count - 1].committed_in.value()),
       {}, {}, LogIndex(count));
 }
 
@@ -783,15 +803,15 @@ void TallyOracles::check_commit(const TallyHost& host, ObservedNode& observed) {
   }
   if (commit.value() > observed.prefix_hashes.size()) {
     violate("state machine safety", "committed beyond the log",
-            fmt::format("{} commits {}, its log ends at {}", name_of(host), commit.value(),
-                        observed.prefix_hashes.size()));
+            fmt::format("{} commits entry {}, but its log ends at entry {}", name_of(host),
+                        commit.value(), observed.prefix_hashes.size()));
     return;
   }
   const uint64_t known = std::min<uint64_t>(commit.value(), committed_entries_.size());
   if (known > 0 && observed.prefix_hashes[known - 1] != committed_entries_[known - 1].prefix_hash) {
     violate("state machine safety", "two entries committed at one index",
-            fmt::format("{} commits at or before index {} another entry than was committed there "
-                        "first",
+            fmt::format("{} commits an entry at or before index {} that differs from the entry "
+                        "that was first committed there",
                         name_of(host), known),
             {}, {}, LogIndex(known));
     return;
@@ -805,7 +825,7 @@ void TallyOracles::check_commit(const TallyHost& host, ObservedNode& observed) {
     if (Change* change = find_change(LogIndex(i), term)) change->is_committed = true;
     if (!is_durable_on_quorum(observed, LogIndex(i), term)) {
       violate("durability", "a committed entry is not on the media of a quorum",
-              fmt::format("{} commits entry {} of term {}, which is on the media of {} of {} nodes",
+              fmt::format("{} commits entry {} of term {}, which is on disk on only {} of {} nodes",
                           name_of(host), i, term.value(),
                           nodes_storing_entry(LogIndex(i), term).size(), nodes_.size()),
               {}, {}, LogIndex(i));
@@ -825,10 +845,10 @@ void TallyOracles::check_lease(const TallyHost& host) {
   // newer leader has committed anything.
   if (knows_all_commits) return;
   violate("reads", "a lease has not ended when a newer leader commits",
-          fmt::format(
-              "{} answers reads by its lease in term {}, and knows of {} committed entries; "
-              "a newer leader has committed entry {}",
-              name_of(host), node.raft().term().value(), known.value(), committed_index().value()),
+          fmt::format("{} uses its lease to answer reads in term {} with commit index {}, but a "
+                      "newer leader has already committed entry {}",
+                      name_of(host), node.raft().term().value(), known.value(),
+                      committed_index().value()),
           {}, {}, committed_index());
 }
 
@@ -839,8 +859,9 @@ void TallyOracles::check_applied(const TallyHost& host, ObservedNode& observed) 
   const LogIndex applied = state.applied_index();
   if (applied < observed.applied_index || applied > host.node().raft().commit_index()) {
     violate("monotone", "applied out of step with commit",
-            fmt::format("{} has applied {}, before {}, with commit index {}", name_of(host),
-                        applied.value(), observed.applied_index.value(),
+            fmt::format("the applied index of {} goes from {} to {} while its commit index is {}; "
+                        "it must never decrease or exceed the commit index",
+                        name_of(host), observed.applied_index.value(), applied.value(),
                         host.node().raft().commit_index().value()));
     return;
   }
@@ -857,8 +878,8 @@ void TallyOracles::check_applied(const TallyHost& host, ObservedNode& observed) 
   if (known.state_hash == state_hash && known.history_hash == state.history_hash()) return;
   violate(
       "state machine safety", "two states after the same entries",
-      fmt::format("{} has another state after entry {} than n{}, although both have applied "
-                  "the same entries: {}",
+      fmt::format("{}'s state after entry {} differs from n{}'s, although both have applied the "
+                  "same entries: {}",
                   name_of(host), applied.value(), known.node.value(), difference_text(host, known)),
       {}, {}, applied);
 }
@@ -884,10 +905,11 @@ std::string TallyOracles::difference_text(const TallyHost& host, const StateAfte
   }
   const auto compare = [&](size_t here, size_t there, std::string_view what) {
     if (here == there) return;
-    add(fmt::format("{} has {} {}, and n{} had {}", name, here, what, known.node.value(), there));
+    add(fmt::format("{} has {} {}{}, but n{} had {}", name, here, what, here == 1 ? "" : "s",
+                    known.node.value(), there));
   };
-  compare(state.session_count(), known.session_count, "sessions");
-  compare(state.key_count(), known.key_count, "keys");
+  compare(state.session_count(), known.session_count, "session");
+  compare(state.key_count(), known.key_count, "key");
   if (known.history_hash != state.history_hash()) add("they have answered a command differently");
   return text.empty() ? "the content of their state machines or sessions differs" : text;
 }

@@ -187,9 +187,9 @@ class TallyOracles final : public Oracles {
     // True if the host's disk has ever silently lost a write. The simulator then does not count it
     // as a bug if the node lacks entries that it has acknowledged.
     bool lost_write = false;
-    // The last state of each node that used to run on this machine, oldest first.
+    // The last state of each node that used to run on this host, oldest first.
     //
-    // A machine that loses its disk comes back as a new node. We still need the old node's state,
+    // A host that loses its disk comes back as a new node. We still need the old node's state,
     // because it stays a member until the group removes it.
     std::vector<ObservedNode> earlier;
   };

@@ -187,8 +187,8 @@ void CounterWorkload::check_sums(const StateMachine& final_state, Oracles& oracl
     if (value >= low && value <= high) continue;
     oracles.violate(
         "exactly-once", "a counter is not the sum of its increments",
-        fmt::format("{} is {}; the increments that succeeded make {}, those of "
-                    "unknown outcome at most {} more",
+        fmt::format("counter {} is {}, but its successful increments add up to {}, and those with "
+                    "an unknown outcome add up to {}",
                     name, static_cast<int64_t>(value), static_cast<int64_t>(sum.certain),
                     static_cast<int64_t>(sum.possible)),
         sum.operations);

@@ -193,15 +193,16 @@ void LogWitness::check_answer(const RecordedOperation& seen, const OperationResu
   if (result.status == Operation::Status::kFailed) {
     return oracles.violate(
         "witness", "a failed command was executed",
-        fmt::format("{} is in the log: {}", text_of(seen), answer_text(expected)), {},
-        {to_involved_request(seen)});
+        fmt::format("{} was reported as not applied, but it is in the log, and the model {}",
+                    text_of(seen), answer_text(expected)),
+        {}, {to_involved_request(seen)});
   }
   if (result.status == expected.status && result.reply == expected.reply &&
       result.index == expected.index) {
     return;
   }
   oracles.violate("witness", "an answer differs from that of the model",
-                  fmt::format("{}; the model has {}", text_of(seen), answer_text(expected)), {},
+                  fmt::format("{}, but the model {}", text_of(seen), answer_text(expected)), {},
                   {to_involved_request(seen)});
 }
 
@@ -213,11 +214,11 @@ void LogWitness::check_real_time(Oracles& oracles) const {
     const std::optional<int64_t>& end_ns = seen->result.return_ns;
     const bool known = seen->result.status != Operation::Status::kUnknown;
     if (latest != nullptr && known && end_ns && *end_ns < latest->result.invoke_ns) {
-      return oracles.violate("witness", "the log contradicts real time",
-                             fmt::format("{} ended before {} began, but comes after it in the "
-                                         "order of the log",
-                                         text_of(*seen), text_of(*latest)),
-                             {}, {to_involved_request(*seen), to_involved_request(*latest)});
+      return oracles.violate(
+          "witness", "the log contradicts real time",
+          fmt::format("{} ended before {} began, but the log has them in the opposite order",
+                      text_of(*seen), text_of(*latest)),
+          {}, {to_involved_request(*seen), to_involved_request(*latest)});
     }
     if (latest == nullptr || seen->result.invoke_ns > latest->result.invoke_ns) latest = seen;
   }
@@ -230,16 +231,17 @@ void LogWitness::check_command(const OperationId& id, const OperationResult& exp
   // A client must really have sent the command.
   const auto found = commands_.find(id);
   if (found == commands_.end()) {
-    return oracles.violate("witness", "a command was executed that no client has sent",
-                           fmt::format("entry {} contains it", expected.index.value()), {}, {},
-                           expected.index);
+    return oracles.violate(
+        "witness", "a command was executed that no client has sent",
+        fmt::format("entry {} contains a command that no client has sent", expected.index.value()),
+        {}, {}, expected.index);
   }
   RecordedOperation& seen = found->second;
   if (seen.executed) {
-    return oracles.violate(
-        "witness", "a command was executed twice",
-        fmt::format("{}: the second time at entry {}", text_of(seen), expected.index.value()), {},
-        {to_involved_request(seen)});
+    return oracles.violate("witness", "a command was executed twice",
+                           fmt::format("{} was executed a second time at entry {}", text_of(seen),
+                                       expected.index.value()),
+                           {}, {to_involved_request(seen)});
   }
   seen.executed = true;
   // Check that the answer that the client received matches `expected`, the correct answer.
@@ -275,15 +277,18 @@ void LogWitness::judge(const StateMachine* /*final_state*/, Oracles& oracles,
     }
   }
   if (query != queries_.end()) {
-    oracles.violate("witness", "an answer comes from behind the end of the log", text_of(*query),
-                    {}, {to_involved_request(*query)});
+    oracles.violate(
+        "witness", "an answer comes from behind the end of the log",
+        fmt::format("{}, but the committed log ends at entry {}", text_of(*query), log_.size()), {},
+        {to_involved_request(*query)});
   }
   for (const auto& [id, seen] : commands_) {
     const bool answered = seen.result.status == Operation::Status::kOk ||
                           seen.result.status == Operation::Status::kRejected;
     if (answered && !seen.executed) {
-      oracles.violate("witness", "an answered command is not in the log", text_of(seen), {},
-                      {to_involved_request(seen)});
+      oracles.violate("witness", "an answered command is not in the log",
+                      fmt::format("{} is not executed by any committed log entry", text_of(seen)),
+                      {}, {to_involved_request(seen)});
     }
   }
   check_real_time(oracles);

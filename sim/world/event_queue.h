@@ -56,7 +56,7 @@ enum class EventKind : uint8_t {
   // number. The host ignores the event if a newer timer has replaced this one.
   kTimer,
   // A node wakes up to handle its waiting input. The event's fields are:
-  // - `who`: the machine on which the node runs.
+  // - `who`: the host on which the node runs.
   // - `a`: how often the node has been started. This lets us ignore a wake-up that was scheduled
   //   before a restart.
   kWake,

@@ -77,8 +77,7 @@ void FaultRunner::begin(size_t position) {
   if (env_.narrator.is_enabled()) {
     text = fault_text(fault) + roles_text(fault, state.targets, state.peers);
   }
-  env_.narrator.write_line(env_.queue.now(), "fault",
-                           text + (effective ? "" : " (nothing to act on)"));
+  env_.narrator.write_line(env_.queue.now(), "fault", text + (effective ? "" : " (had no effect)"));
   if (!effective) {
     ++no_effect_count_;
     return;
@@ -181,7 +180,7 @@ void FaultRunner::stop() {
   stopped_ = true;
   for (size_t position = 0; position < fault_states_.size(); ++position) {
     FaultState& state = fault_states_[position];
-    if (state.armed) cancel_fault(position, "not before the safety phase ends");
+    if (state.armed) cancel_fault(position, "before the safety phase ended");
     const bool waits = state.begun && traits_of(env_.plan[position].kind()).waits_for_call;
     if (waits && !state.hit) ++no_effect_count_;
     if (env_.story != nullptr) env_.story->end_fault(position, env_.queue.now());
@@ -296,9 +295,10 @@ void FaultRunner::trace_affected_messages() {
     if (!state.hit) count_fired(affected.id);
     state.hit = true;
     if (env_.story != nullptr) env_.story->mark_host_affected(affected.from);
-    env_.narrator.write_line(env_.queue.now(), "fault",
-                             fmt::format("fault {} strikes {} from n{} to n{}", fault.id(),
-                                         affected.what, affected.from + 1, affected.to + 1));
+    env_.narrator.write_line(
+        env_.queue.now(), "fault",
+        fmt::format("fault {} affects a message of type {} from n{} to n{}", fault.id(),
+                    affected.what, affected.from + 1, affected.to + 1));
   }
 }
 
@@ -390,7 +390,8 @@ void FaultRunner::tell_peers_node_gone(const Host& gone, const std::vector<uint3
     if (!peers.empty() && !contains(peers, other->number())) continue;
     if (other.get() == &gone || other->state() != Host::State::kUp || !other->has_node()) continue;
     if (env_.narrator.is_enabled()) {
-      env_.narrator.add_cause(*other, fmt::format("n{} refuses connections", gone.id().value()));
+      env_.narrator.add_cause(
+          *other, fmt::format("notices that n{} refuses connections", gone.id().value()));
     }
     if (other->report_gone(gone.id())) env_.after_step(*other);
     handle_node_exit(*other, other->take_exit_reason());
@@ -433,7 +434,7 @@ bool FaultRunner::transfer(const Fault& fault, const Host& to) {
   }
   if (successor == leader_host->id()) return false;
   Host& from = *env_.hosts[leader_host->number()];
-  if (env_.narrator.is_enabled()) env_.narrator.add_cause(from, "asked to hand over");
+  if (env_.narrator.is_enabled()) env_.narrator.add_cause(from, "is asked to hand leadership over");
   if (env_.story != nullptr) env_.story->mark_host_affected(from.number());
   if (from.request_transfer(successor)) env_.after_step(from);
   handle_node_exit(from, from.take_exit_reason());
@@ -464,13 +465,15 @@ void FaultRunner::change_members(const Fault& fault, const std::vector<uint32_t>
     }
     std::optional<std::vector<Member>> next = env_.cluster.next_members(*host, fault, targets);
     if (!next) continue;
-    if (env_.narrator.is_enabled()) env_.narrator.add_cause(*host, "asked to change the members");
+    if (env_.narrator.is_enabled()) {
+      env_.narrator.add_cause(*host, "is asked to change the members");
+    }
     if (env_.story != nullptr) env_.story->mark_host_affected(host->number());
     std::string refusal;
     if (host->request_members(std::move(*next), refusal)) env_.after_step(*host);
     if (!refusal.empty()) {
       env_.narrator.write_line(env_.queue.now(), fmt::format("n{}", host->id().value()),
-                               "does not change the members: " + refusal);
+                               "refuses to change the members: " + refusal);
     }
     handle_node_exit(*host, host->take_exit_reason());
   }
@@ -479,7 +482,7 @@ void FaultRunner::change_members(const Fault& fault, const std::vector<uint32_t>
 // Asks the host's node to take a snapshot. Returns false if no node runs there.
 bool FaultRunner::snapshot(Host& host) {
   if (host.state() != Host::State::kUp || !host.has_node()) return false;
-  if (env_.narrator.is_enabled()) env_.narrator.add_cause(host, "asked for a snapshot");
+  if (env_.narrator.is_enabled()) env_.narrator.add_cause(host, "is asked to take a snapshot");
   if (host.request_snapshot()) env_.after_step(host);
   handle_node_exit(host, host.take_exit_reason());
   return true;
@@ -567,7 +570,7 @@ void FaultRunner::start_node(Host& host) {
   }
   if (!host.refusal().empty()) {
     env_.narrator.write_line(env_.queue.now(), fmt::format("n{}", host.id().value()),
-                             "stays out: " + host.refusal());
+                             "cannot start: " + host.refusal());
   }
   handle_node_exit(host, host.take_exit_reason());
 }
@@ -575,9 +578,10 @@ void FaultRunner::start_node(Host& host) {
 void FaultRunner::handle_node_exit(Host& host, Host::ExitReason reason) {
   if (reason == Host::ExitReason::kNone) return;
   env_.narrator.forget_causes(host);
-  env_.narrator.write_line(
-      env_.queue.now(), fmt::format("n{}", host.id().value()),
-      reason == Host::ExitReason::kCrashPoint ? "crashes right here" : "stops by itself");
+  env_.narrator.write_line(env_.queue.now(), fmt::format("n{}", host.id().value()),
+                           reason == Host::ExitReason::kCrashPoint
+                               ? "crashes at the planned point in a disk call"
+                               : "stops by itself");
   tell_clients_node_down(host);
   for (size_t position = 0; position < fault_states_.size(); ++position) {
     const Fault& fault = env_.plan[position];

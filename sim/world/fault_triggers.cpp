@@ -62,7 +62,7 @@ void FaultRunner::check_conditions() {
     const Trigger& trigger = env_.plan[position].trigger();
     if (env_.queue.now() < VirtualTime(ms(trigger.from_ms()))) continue;
     if (trigger.has_deadline_ms() && env_.queue.now() > VirtualTime(ms(trigger.deadline_ms()))) {
-      cancel_fault(position, "not by its deadline");
+      cancel_fault(position, "by its deadline");
     } else if (is_condition_met(position)) {
       // The fault's start condition is now met. Stop checking it, and add the fault to the list of
       // faults to start.
@@ -95,15 +95,17 @@ void FaultRunner::disarm(size_t position) {
   }
 }
 
-// Cancels a fault whose condition has not become true in time. `reason` is a text for the trace.
+// Cancels a fault whose condition has not become true in time. `reason` names the time limit for
+// the trace, such as "by its deadline".
 void FaultRunner::cancel_fault(size_t position, const std::string& reason) {
   disarm(position);
   ++no_effect_count_;
   if (!env_.narrator.is_enabled()) return;
   const Fault& fault = env_.plan[position];
-  env_.narrator.write_line(env_.queue.now(), "fault",
-                           fmt::format("{} never comes: {}, {}", fault_text(fault),
-                                       trigger_text(fault.trigger()), reason));
+  env_.narrator.write_line(
+      env_.queue.now(), "fault",
+      fmt::format("{} (never triggered): it would have begun {}, but that did not happen {}",
+                  fault_text(fault), trigger_text(fault.trigger()), reason));
 }
 
 // Some faults begin only when a condition holds, such as "a leader exists". This function returns

@@ -75,12 +75,12 @@ std::string Host::damage(const Fault& fault) {
     case READ_ERROR: what = disk_.make_unreadable(place, fault.file()); break;
     case WIPE:
       disk_.wipe();
-      what = "the disk is empty";
+      what = "its disk is wiped";
       break;
     case OLD_COPY:
       if (!disk_copy_) break;  // NEW_DISK has replaced the disk since then, and deleted the copy
       disk_.restore(*disk_copy_);
-      what = "an older copy of the disk takes its place";
+      what = "its disk is replaced with an older copy";
       break;
     default: CHECK(false, "fault kind {} is no damage", static_cast<int>(fault.kind()));
   }
@@ -166,7 +166,7 @@ bool Host::end_callback() {
       // The simulator has cut the power during a disk call. Unsynced writes may be lost.
       crash();
     } else {
-      // The node has exited, but the machine still has power. So use kill(), which removes the
+      // The node has exited, but the host still has power. So use kill(), which removes the
       // process but keeps unsynced writes in the page cache.
       kill();
     }

@@ -40,15 +40,16 @@ void LivenessPhase::begin(const std::vector<int64_t>& healed) {
   const bool silent = env_.params.workload().silent_end() && env_.cluster.has_status();
   env_.narrator.write_line(
       env_.queue.now(), "phase",
-      fmt::format("liveness: healed {}{}{}", healed_text(), all ? "" : ", froze the rest",
-                  silent ? "; they must become equal without clients" : ""));
+      fmt::format("the liveness phase begins with the healed nodes {}{}{}", healed_text(),
+                  all ? "" : " (all others are frozen)",
+                  silent ? "; they must reach the same state without any clients" : ""));
   set_goal(silent ? Goal::kConvergeWithoutClients : Goal::kCommitTestCommand);
 }
 
 std::string LivenessPhase::healed_text() const {
   std::string text;
   for (const uint32_t number : healed_) {
-    text += fmt::format("{}n{}", text.empty() ? "" : " ", number + 1);
+    text += fmt::format("{}n{}", text.empty() ? "" : ", ", number + 1);
   }
   return text;
 }
@@ -155,15 +156,15 @@ void LivenessPhase::next_goal() {
   };
   switch (goal_) {
     case Goal::kConvergeWithoutClients:
-      say("the healed nodes are equal; clients can reach them again");
+      say("the healed nodes have the same state; clients can reach them again");
       env_.network.set_clients_cut_off(false);
       return set_goal(Goal::kCommitTestCommand);
     case Goal::kCommitTestCommand:
       if (!env_.cluster.has_status()) return set_goal(Goal::kNone);
-      say("the healed nodes serve; waiting for equal replicas");
+      say("the healed nodes answered the test command; they must now reach the same state");
       return set_goal(Goal::kConverge);
     case Goal::kConverge:
-      say("the healed nodes are equal; their leader must stay");
+      say("the healed nodes have the same state; they must now keep their leader");
       return set_goal(Goal::kKeepLeader);
     case Goal::kKeepLeader:
     case Goal::kNone: return set_goal(Goal::kNone);
@@ -359,8 +360,9 @@ void LivenessPhase::on_deadline() {
     }
     env_.oracles.violate(
         "leadership", "a voter with a higher priority does not take over",
-        fmt::format("n{} leads term {} with the priority {}. Every node and link is healed, and a "
-                    "voter with a higher priority has had {} election timeouts to take over",
+        fmt::format("n{} is the leader of term {} with priority {}, although all nodes and "
+                    "links are healed, and a voter with a higher priority has had {} election "
+                    "timeouts to take over",
                     leader_.value(), leader_term_.value(), leader_priority_, kPriorityTimeouts));
     return;
   }
@@ -368,12 +370,12 @@ void LivenessPhase::on_deadline() {
   if (std::exchange(allows_leader_change_, false)) return set_goal(Goal::kConverge);
   env_.oracles.violate(
       "leadership", "the healed nodes replaced their leader",
-      fmt::format("n{} led term {}, every node and link was healed, and yet {} election timeouts "
-                  "later {}",
+      fmt::format("n{} was the leader of term {}, and all nodes and links were healed, but {} "
+                  "election timeouts later, {}",
                   leader_.value(), leader_term_.value(), kKeepLeaderTimeouts,
                   leader_host == nullptr
-                      ? std::string("nobody leads")
-                      : fmt::format("n{} leads term {}", leader_host->id().value(),
+                      ? std::string("there is no leader")
+                      : fmt::format("n{} is the leader of term {}", leader_host->id().value(),
                                     leader_host->status().term.value())));
 }
 
@@ -397,8 +399,8 @@ bool LivenessPhase::has_higher_priority_voter() const {
 // and they could have elected a leader.
 void LivenessPhase::report_failure() {
   const std::string within = fmt::format(
-      "no progress for {} ms ({} of the longest election timeouts), with every link and node among "
-      "them healed",
+      "the healed nodes made no progress for {} ms ({} times the longest election timeout), "
+      "although all faults were over and they could reach each other",
       election_timeout_max() * kProgressTimeouts / ms(1), kProgressTimeouts);
   if (leader() == nullptr && env_.cluster.has_status()) {
     env_.oracles.violate("liveness", "the healed nodes elect nobody", within);

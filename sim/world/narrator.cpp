@@ -15,7 +15,7 @@ namespace {
 std::string result_text(const ClientResponse& response, const Workload& workload) {
   // Some requests, such as opening a session, return only a log index and leave `reply` empty. Show
   // that index as the result.
-  if (response.reply.empty()) return fmt::format("{}", response.index.value());
+  if (response.reply.empty()) return fmt::format("index {}", response.index.value());
   return workload.reply_text(response.reply);
 }
 
@@ -24,6 +24,12 @@ std::string result_text(const ClientResponse& response, const Workload& workload
 bool is_client_message(const Message& message) {
   return std::holds_alternative<ClientRequest>(message) ||
          std::holds_alternative<ClientResponse>(message);
+}
+
+// Returns the words that follow a result and name its request, such as " for 'get c0'". Returns an
+// empty string if the request is not known.
+std::string for_request(std::string_view request) {
+  return request.empty() ? "" : fmt::format(" for '{}'", request);
 }
 
 std::string late_text(Duration late_by) {
@@ -53,7 +59,7 @@ void add_to_list(std::string& list, std::string_view between, std::string_view i
 std::string request_text(const ClientRequest& request, const Workload& workload) {
   if (const Bytes* command = command_in(request)) {
     const std::string what =
-        command->empty() ? "ask for an outcome" : workload.command_text(command->view());
+        command->empty() ? "look up the outcome" : workload.command_text(command->view());
     if (const auto* once = std::get_if<ExecuteOnceRequest>(&request.operation)) {
       return fmt::format("{} (key {:04x})", what, once->key.high >> 48);
     }
@@ -64,7 +70,7 @@ std::string request_text(const ClientRequest& request, const Workload& workload)
   if (const auto* query = std::get_if<QueryRequest>(&request.operation)) {
     return workload.query_text(query->query);
   }
-  if (std::holds_alternative<ReadIndexRequest>(request.operation)) return "ask for a read index";
+  if (std::holds_alternative<ReadIndexRequest>(request.operation)) return "read index request";
   if (const auto* close = std::get_if<CloseSessionRequest>(&request.operation)) {
     return fmt::format("close session {}", close->session.number);
   }
@@ -109,7 +115,7 @@ std::string message_text(const Packet& packet, const Workload& workload) {
   if (const auto* append = std::get_if<AppendRequest>(&message)) return append_text(*append);
   if (const auto* reply = std::get_if<AppendReply>(&message)) {
     if (reply->success) {
-      return fmt::format("append reply: term {}, holds up to {}", reply->term.value(),
+      return fmt::format("append reply: term {}, log matches up to {}", reply->term.value(),
                          reply->match_index.value());
     }
     return fmt::format(
@@ -119,9 +125,9 @@ std::string message_text(const Packet& packet, const Workload& workload) {
   }
   if (const auto* vote = std::get_if<VoteRequest>(&message)) {
     return fmt::format("{} request{}: term {}, log ends at {} (term {})",
-                       vote->pre_vote ? "pre-vote" : "vote", vote->transfer ? " of a transfer" : "",
-                       vote->term.value(), vote->last_log_index.value(),
-                       vote->last_log_term.value());
+                       vote->pre_vote ? "pre-vote" : "vote",
+                       vote->transfer ? " (leadership transfer)" : "", vote->term.value(),
+                       vote->last_log_index.value(), vote->last_log_term.value());
   }
   if (const auto* vote = std::get_if<VoteReply>(&message)) {
     return fmt::format("{} {}: term {}", vote->pre_vote ? "pre-vote" : "vote",
@@ -131,12 +137,12 @@ std::string message_text(const Packet& packet, const Workload& workload) {
     return request_text(*request, workload);
   }
   if (const auto* snapshot = std::get_if<SnapshotRequest>(&message)) {
-    return fmt::format("snapshot: term {}, piece {} of {} of the one up to {}",
+    return fmt::format("snapshot: term {}, piece {} of {} of the snapshot up to {}",
                        snapshot->term.value(), snapshot->piece + 1, snapshot->id.piece_count,
                        snapshot->id.last.index.value());
   }
   if (const auto* snapshot = std::get_if<SnapshotReply>(&message)) {
-    return fmt::format("snapshot reply: term {}, has {} of {} pieces of the one up to {}",
+    return fmt::format("snapshot reply: term {}, has {} of {} pieces of the snapshot up to {}",
                        snapshot->term.value(), snapshot->next_piece, snapshot->id.piece_count,
                        snapshot->id.last.index.value());
   }
@@ -160,9 +166,7 @@ std::string Narrator::text_of(const Packet& packet) const {
   if (!std::holds_alternative<ClientResponse>(packet.message)) {
     return message_text(packet, workload_);
   }
-  const std::string request = request_of(packet);
-  const std::string text = message_text(packet, workload_);
-  return request.empty() ? text : fmt::format("{} to {}", text, request);
+  return message_text(packet, workload_) + for_request(request_of(packet));
 }
 
 Narrator::Pending& Narrator::pending(size_t number) {
@@ -171,8 +175,13 @@ Narrator::Pending& Narrator::pending(size_t number) {
 }
 
 void Narrator::add_message_cause(const Host& host, const Packet& packet, Duration late_by) {
-  add_cause(host, fmt::format("{} of {}{}", text_of(packet), endpoint_text(packet.from),
-                              late_text(late_by)));
+  std::string text = text_of(packet);
+  // Put a request in quotes, because "get c0 from client 1" would be misread.
+  const bool is_request =
+      packet.foreign == nullptr && std::holds_alternative<ClientRequest>(packet.message);
+  if (is_request) text = fmt::format("'{}'", text);
+  add_cause(host,
+            fmt::format("{} from {}{}", text, endpoint_text(packet.from), late_text(late_by)));
 }
 
 void Narrator::add_cause(const Host& host, std::string text) {
@@ -194,7 +203,7 @@ void Narrator::step(VirtualTime at, const Host& host, bool always) {
   if (collected.read) {
     effects += fmt::format(", from its state after entry {}", host.status().applied_index.value());
   }
-  if (effects.empty() && always) effects = "nothing to tell";
+  if (effects.empty() && always) effects = "nothing to report";
   if (effects.empty()) return;
   std::vector<NoteKind> notes;
   for (const Note& note : host.last_notes()) notes.push_back(note.kind);
@@ -236,12 +245,12 @@ void Narrator::on_sent(VirtualTime at, const Packet& packet) {
   const std::string request = request_of(packet);
   std::string text = fmt::format("answers {}: {}", to, result_text(*response, workload_));
   const bool told = node.causes.find(request) != std::string::npos;
-  if (!told) text += " to " + request;
+  if (!told) text += for_request(request);
   add_to_list(node.effects, "; ", text);
   if (!request.starts_with("get ")) return;
   // If the node has just received the leader's answer to this request, it is only passing that
   // answer on.
-  const bool is_forwarded = node.causes.find("to " + request) != std::string::npos;
+  const bool is_forwarded = node.causes.find(for_request(request)) != std::string::npos;
   // Record whether the node has answered the read from its own data.
   node.read |= !is_forwarded;
 }
@@ -274,22 +283,22 @@ void Narrator::on_lost(VirtualTime at, const Packet& packet, bool by_chance) {
 void Narrator::on_lost_in_flight(VirtualTime at, const Packet& packet) {
   if (!is_client_message(packet.message)) return;
   write_line(at, endpoint_text(packet.to),
-             fmt::format("does not receive {} from {}: the link was cut or reset", text_of(packet),
-                         endpoint_text(packet.from)));
+             fmt::format("misses a message from {}, because the link was cut or reset: {}",
+                         endpoint_text(packet.from), text_of(packet)));
 }
 
 void Narrator::on_ignored(VirtualTime at, const Packet& packet) {
   if (story_ != nullptr) story_->ignore_last_message();
-  write_line(
-      at, endpoint_text(packet.to),
-      fmt::format("ignores {} from {}: one of the two nodes does not accept the other as a member",
-                  text_of(packet), endpoint_text(packet.from)));
+  write_line(at, endpoint_text(packet.to),
+             fmt::format("ignores a message from {}, because one of the two nodes does not accept "
+                         "the other as a member: {}",
+                         endpoint_text(packet.from), text_of(packet)));
 }
 
 void Narrator::on_client_receive(VirtualTime at, const Packet& packet, Duration late_by) {
-  write_line(
-      at, endpoint_text(packet.to),
-      fmt::format("{}: {}{}", endpoint_text(packet.from), text_of(packet), late_text(late_by)));
+  write_line(at, endpoint_text(packet.to),
+             fmt::format("receives {} from {}{}", text_of(packet), endpoint_text(packet.from),
+                         late_text(late_by)));
 }
 
 void Narrator::write_line(VirtualTime at, std::string_view who, std::string_view text, bool noise,

@@ -157,7 +157,7 @@ std::string SimDisk::flip_bit(uint64_t place, std::string_view prefix) {
   char& byte = files_[at.file].media[at.offset];
   byte = static_cast<char>(byte ^ (1 << (place >> 40 & 7)));
   record_damage(files_[at.file], at.offset + 1);
-  return fmt::format("{} byte {} rots", files_[at.file].name, at.offset);
+  return fmt::format("a bit flips at offset {} of file {}", at.offset, files_[at.file].name);
 }
 
 std::string SimDisk::misdirect_write(uint64_t place, std::string_view prefix) {
@@ -183,8 +183,8 @@ std::string SimDisk::misdirect_write(uint64_t place, std::string_view prefix) {
   target.media.replace(target_at.first, bytes, stray, 0, bytes);
   record_damage(source, source_at.first + source_at.second);
   record_damage(target, target_at.first + bytes);
-  return fmt::format("{} sector at {} was written to {} at {}", source.name, source_at.first,
-                     target.name, target_at.first);
+  return fmt::format("the sector at offset {} of file {} ends up at offset {} of file {} instead",
+                     source_at.first, source.name, target_at.first, target.name);
 }
 
 std::string SimDisk::make_unreadable(uint64_t place, std::string_view prefix) {
@@ -201,7 +201,8 @@ std::string SimDisk::make_unreadable(uint64_t place, std::string_view prefix) {
     file.unreadable_sectors.insert(where, sector);
   }
   record_damage(file, (sector + 1) * kSectorBytes);
-  return fmt::format("{} sector at {} cannot be read", file.name, sector * kSectorBytes);
+  return fmt::format("the sector at offset {} of file {} becomes unreadable", sector * kSectorBytes,
+                     file.name);
 }
 
 bool SimDisk::is_unreadable(const File& file, uint64_t begin, uint64_t end) const {

@@ -373,16 +373,18 @@ bool SimNetwork::encode_and_decode(Packet& packet, uint32_t link_number, uint64_
   const FrameStatus status = decode_frame(frame_, group_, decoded, consumed, error);
   if (corrupt) {
     ++corrupted_count_;
-    if (status == FrameStatus::kOk) codec_error_ = "a frame with one byte changed was accepted";
+    if (status == FrameStatus::kOk) {
+      codec_error_ = "the decoder accepted a frame with a corrupted byte";
+    }
     return false;
   }
   if (status != FrameStatus::kOk || consumed != frame_.size()) {
-    codec_error_ = fmt::format("a frame just encoded does not decode: {}", error);
+    codec_error_ = fmt::format("a frame that was just encoded cannot be decoded: {}", error);
     return false;
   }
   std::string again;
   encode_frame(decoded, group_, again);
-  if (again != frame_) codec_error_ = "a message changed on its way through the codec";
+  if (again != frame_) codec_error_ = "a message changed when it was encoded and decoded";
   packet = std::move(decoded);
   return true;
 }

@@ -102,8 +102,8 @@ RunResult World::run() {
     }
     if (event_count_ >= limit) {
       oracles_.violate("hang", "the event budget is spent",
-                       fmt::format("{} events and no end; if the run is merely long, allow more "
-                                   "with --set event_count_max=N",
+                       fmt::format("the run has not ended after {} events; if it is just long and "
+                                   "not stuck, raise the limit with --set event_count_max=N",
                                    event_count_));
     }
     if (!network_.codec_error().empty()) {
@@ -293,8 +293,9 @@ bool World::extend_safety_phase() {
   // The phase is extended at most once.
   const bool is_extended = queue_.now() > VirtualTime(ms(params.duration_ms()));
   if (!has_calm || !has_random_clients || has_answers || is_extended) return false;
-  narrator_.write_line(queue_.now(), "phase",
-                       "the clients have hardly got any answers, so the safety phase goes on");
+  narrator_.write_line(
+      queue_.now(), "phase",
+      "the clients have received almost no answers, so the safety phase is extended");
   queue_.push(queue_.now() + kExtraTimeouts * ms(params.raft().election_timeout_ms()),
               EventKind::kPhase, 0);
   return true;

@@ -14,25 +14,25 @@ std::string_view kind_name(EventKind kind) {
   switch (kind) {
     case EventKind::kStart: return "starts";
     case EventKind::kDeliver: return "receives";
-    case EventKind::kTimer: return "timer";
-    case EventKind::kWake: return "wakes";
-    case EventKind::kDisk: return "disk operation";
+    case EventKind::kTimer: return "gets a timer event";
+    case EventKind::kWake: return "wakes up";
+    case EventKind::kDisk: return "completes disk operation";
     case EventKind::kClientReceive: return "receives";
-    case EventKind::kClientConnectionLost: return "connection breaks";
-    case EventKind::kClientOperation: return "operation in lane";
-    case EventKind::kClientTimer: return "timer";
+    case EventKind::kClientConnectionLost: return "loses its connection";
+    case EventKind::kClientOperation: return "is due for an operation in lane";
+    case EventKind::kClientTimer: return "gets a timer event";
     case EventKind::kFault: return "begins";
-    case EventKind::kFaultStep: return "turns";
+    case EventKind::kFaultStep: return "takes its next step";
     case EventKind::kFaultEnd: return "ends";
-    case EventKind::kPhase: return "phase ends";
-    case EventKind::kLocalRead: return "local client reads";
+    case EventKind::kPhase: return "ends";
+    case EventKind::kLocalRead: return "gets a read from its local client";
   }
   return "?";
 }
 
 }  // namespace
 
-// Returns a short description of the event, such as "at 5000 ns: n1 timer".
+// Returns a short description of the event, such as "at 5000 ns: n1 wakes up".
 // REQUIRES: the event has not been handled yet. Handling a delivery removes the message from the
 // network, and this function needs to read that message.
 std::string World::describe(const Event& event) const {
@@ -43,7 +43,7 @@ std::string World::describe(const Event& event) const {
     case EventKind::kDeliver:
     case EventKind::kClientReceive: {
       const Packet& packet = network_.peek(event.a);
-      what += " of " + endpoint_text(packet.from) + ": " + message_text(packet, *workload_);
+      what += " from " + endpoint_text(packet.from) + ": " + message_text(packet, *workload_);
       break;
     }
     case EventKind::kDisk: what += fmt::format(" {}", event.a); break;
@@ -59,7 +59,7 @@ std::string World::describe(const Event& event) const {
     case EventKind::kFault:
     case EventKind::kFaultStep:
     case EventKind::kFaultEnd: who = fault_text(spec_.plan[event.a]); break;
-    case EventKind::kPhase: who = "the world"; break;
+    case EventKind::kPhase: who = "a phase of the run"; break;
     default: break;
   }
   return fmt::format("at {} ns: {} {}", ns, who, what);

@@ -31,9 +31,9 @@ void World::check_if_vacuous() {
   if (result_.committed_count == 0 && cluster_->has_status()) {
     result_.reason = "nothing was committed in the safety phase";
   } else if (!has_enough_answers) {
-    result_.reason = "no operation of a client was compared";
+    result_.reason = "the clients received too few answers to check";
   } else if (!spec_.plan.empty() && fired == 0) {
-    result_.reason = "no fault of the plan fired";
+    result_.reason = "none of the planned faults had an effect";
   }
   if (!result_.reason.empty()) result_.verdict = RunResult::Verdict::kVacuous;
 }

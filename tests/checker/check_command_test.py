@@ -192,7 +192,7 @@ class Verdicts(unittest.TestCase):
         for operations in (far_sums(30), far_sums(1000)):
             result = self.run_within_150_mb(operations, "--memory", "32")
             self.assertEqual(result.returncode, 4, result.stdout + result.stderr)
-            self.assertIn("the memory a search may take (32 MB) was full", result.stdout)
+            self.assertIn("the search reached its memory limit (32 MB)", result.stdout)
 
     @unittest.skipIf(os.environ.get("TALLY_SANITIZE"), "a sanitizer needs its own address space")
     def test_running_out_of_memory_gives_an_error_not_a_crash(self):
@@ -200,7 +200,7 @@ class Verdicts(unittest.TestCase):
             result = self.run_within_150_mb(far_sums(1000), "--jobs", jobs)
             self.assertEqual(result.returncode, 3, result.stdout + result.stderr)
             self.assertEqual(result.stdout, "")
-            self.assertRegex(result.stderr, "^tallysim: the system gives no more memory; .*\n$")
+            self.assertRegex(result.stderr, "^tallysim: out of memory; .*\n$")
 
     def test_an_unknown_verdict_gives_its_reason(self):
         # Build a history that is hard enough to make the checker run out of its search budget.
@@ -213,8 +213,8 @@ class Verdicts(unittest.TestCase):
         for operations in (chain, many_sizes(), hard_history()):
             said = json.loads(run(operations, "--budget", "5", "--json").stdout)
             self.assertEqual(said["verdict"], "unknown")
-            self.assertIn("its budget of 5 states was spent", said["reason"])
-            self.assertRegex(said["reason"], r"client \d+ seq|operations open")
+            self.assertIn("used up its budget of 5 states", said["reason"])
+            self.assertRegex(said["reason"], r"client \d+ seq|operations in progress")
 
     def test_the_initial_flag_sets_the_starting_value(self):
         history = [get(1, 1, 0, 1, 41)]
@@ -265,30 +265,30 @@ class Output(unittest.TestCase):
         self.assertEqual([line.split()[1] for line in order], ["1", "2", "4"])
         self.assertIn("never learned the outcome, from 5 on", order[1])
         self.assertTrue(said[-1].startswith("1 operation"), said)
-        self.assertIn("hides nothing", run(FINE, "--explain").stdout)
+        self.assertIn("none can hide an error", run(FINE, "--explain").stdout)
 
     def test_explanations_word_bounds_and_counts_correctly(self):
         bounded = [add(1, 1, 0, 10, 1, 1, upper=5), add(1, 2, 20, 30, 1, 2, lower=-3, upper=5)]
         said = run(bounded + AMBIGUOUS[1:2], "--explain").stdout
         self.assertIn('added +1 to "hits" within [-inf, 5] and got 1', said)
         self.assertIn('added +1 to "hits" within [-3, 5] and got 2', said)
-        self.assertIn("Each could have hidden a fault", said)
+        self.assertIn("Such an operation can hide an error", said)
         said = run(hard_history(), "--budget", "0").stdout
-        self.assertRegex(said, r"with \d+ operations? open at once and 1 state to tell apart\.")
+        self.assertRegex(said, r"with \d+ operations? in progress and 1 possible state\.")
 
     def test_explanations_say_why_unanswered_adds_do_not_suffice(self):
         bounded = [unknown(1, 1, 0, 5, upper=8), unknown(2, 1, 0, 5, upper=8),
                    get(3, 1, 10, 11, 10)]
         said = run(bounded).stdout
-        self.assertIn("by their bounds none goes beyond 8: client 1 seq 1", said)
-        self.assertNotIn("no unanswered one was sent", said)
+        self.assertIn("their bounds do not allow a value beyond 8: client 1 seq 1", said)
+        self.assertNotIn("no unanswered increment was sent", said)
         # Three increments (+2, +3, +3) got no answer, so each may or may not have taken effect. Two
         # gets then return 5 and 10. This is impossible, because all three increments together add
         # up to only 8.
         both = [unknown(1, 1, 0, 2), unknown(2, 1, 0, 3), unknown(3, 1, 0, 3), get(4, 1, 1, 2, 5),
                 get(5, 1, 3, 4, 10)]
         said = run(both).stdout
-        self.assertIn("what is missing in the gap before it, since the value 0, cannot all be made",
+        self.assertIn("cannot fill both this gap and the gap before it, going back to the value 0.",
                       said)
 
     def test_explain_goes_to_stderr_when_json_is_requested(self):
@@ -320,8 +320,8 @@ class Refusals(unittest.TestCase):
 
     def test_a_bom_and_control_characters_are_reported_readably(self):
         good = lines_of(FINE)
-        self.refused("\ufeff" + good, ":1: begins with a byte order mark")
-        self.refused(good + "\0" + good, ":3: holds a NUL byte (the 1. of the line)")
+        self.refused("\ufeff" + good, ":1: the line begins with a byte order mark")
+        self.refused(good + "\0" + good, ":3: byte 1 of the line is a NUL byte")
         bad_name = good.replace('"value"', '"x\\u001b[31m": 1, "value"')
         self.refused(bad_name, ":1: unknown field `x?[31m`")
 
@@ -413,7 +413,7 @@ class LongInput(unittest.TestCase):
                                 check=False)
         after = os.times()
         self.assertEqual(result.returncode, 0, result.stderr)
-        self.assertTrue(result.stdout.startswith(f"ok: {self.COUNT} operations"))
+        self.assertTrue(result.stdout.startswith(f"ok: {self.COUNT:,} operations"))
         self.assertEqual(result.stderr, "", "progress must not go into a pipe")
         limit = 100 if os.environ.get("TALLY_SANITIZE") else 10
         self.assertLess(after.children_user - before.children_user, limit)
@@ -442,7 +442,7 @@ class LongInput(unittest.TestCase):
         self.assertTrue(process.stdout.read().startswith(b"ok: "))
         process.stdout.close()
         self.assertEqual(process.wait(), 0)
-        self.assertRegex(said.decode(), r"reading: [\d,]+ lines, [\d,]+ a second")
+        self.assertRegex(said.decode(), r"reading: [\d,]+ lines, [\d,]+ per second")
         self.assertIn(f"judging {self.COUNT:,} operations", said.decode())
         self.assertTrue(said.endswith(b"\r\x1b[K"), "the line must be wiped")
 
@@ -458,8 +458,8 @@ class Terminal(unittest.TestCase):
             process = subprocess.Popen([TALLYSIM, "check", file.name, "--budget", "300000000"],
                                        stderr=far_end, stdout=subprocess.DEVNULL)
             os.close(far_end)
-            said, wanted = "", r"judging: 100 of 160 operations, \d+ a second, [\d,]+ states, " \
-                               r"[\d,]+ a second, \d+ s left"
+            said, wanted = "", r"judging: 100 of 160 operations, \d+ per second, [\d,]+ states, " \
+                               r"[\d,]+ per second, \d+ s left"
             while not re.search(wanted, said):
                 said += os.read(terminal, 65536).decode()
             process.terminate()
@@ -495,7 +495,7 @@ class Picture(unittest.TestCase):
     def test_draws_the_linearization_of_a_correct_history(self):
         text = self.picture(AMBIGUOUS)
         self.assertIn('class="path"', text)
-        self.assertIn("step 3 of the order, the value is 2 then", text)
+        self.assertIn("step 3 of the order, after which the value is 2", text)
         self.assertNotIn(' bad"', text)
 
     def test_undecided_and_empty_histories_get_a_valid_page(self):
@@ -507,7 +507,7 @@ class Picture(unittest.TestCase):
         text = self.picture(innocent + many_sizes("guilty", 100), "--budget", "5")
         self.assertIn("Counter &quot;guilty&quot;", text)
         self.assertIn("client 199 seq 1 ", text)
-        self.assertIn("its budget of 5 states was spent", text)
+        self.assertIn("used up its budget of 5 states", text)
 
     def test_a_long_name_is_cut_between_characters(self):
         history = [get(1, 1, 0, 1, 7, counter="x" + "é" * 70)]

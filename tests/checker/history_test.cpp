@@ -107,25 +107,25 @@ TEST(HistoryReader, RefusesBrokenJson) {
         "{\"client\":1,}", "{\"client\":1 \"seq\":2}", "nonsense", "\xEF\xBB\xBF{}"}) {
     EXPECT_NE(error_of(text), "") << text;
   }
-  EXPECT_THAT(error_of(std::string(kGoodLine) + "{}"), HasSubstr("behind the object"));
+  EXPECT_THAT(error_of(std::string(kGoodLine) + "{}"), HasSubstr("after the JSON object"));
   EXPECT_THAT(error_of(std::string(kGoodLine) + std::string(kGoodLine)),
-              HasSubstr("behind the object"));
+              HasSubstr("after the JSON object"));
   for (size_t size = 1; size < kGoodLine.size(); ++size) {
     EXPECT_NE(error_of(kGoodLine.substr(0, size)), "") << "cut after " << size;
   }
 }
 
 TEST(HistoryReader, RefusesMissingDuplicateAndUnknownFields) {
-  EXPECT_THAT(error_with(R"("client":1,)", ""), HasSubstr("no \"client\""));
-  EXPECT_THAT(error_with(R"("seq":7,)", ""), HasSubstr("no \"seq\""));
-  EXPECT_THAT(error_with(R"("op":"add",)", ""), HasSubstr("no \"op\""));
-  EXPECT_THAT(error_with(R"("counter":"hits",)", ""), HasSubstr("no \"counter\""));
-  EXPECT_THAT(error_with(R"("delta":5,)", ""), HasSubstr("no \"delta\""));
-  EXPECT_THAT(error_with(R"("invoke":1200,)", ""), HasSubstr("no \"invoke\""));
-  EXPECT_THAT(error_with(R"("return":1890,)", ""), HasSubstr("no \"return\""));
-  EXPECT_THAT(error_with(R"("status":"ok",)", ""), HasSubstr("no \"status\""));
-  EXPECT_THAT(error_with(R"(,"value":17)", ""), HasSubstr("no \"value\""));
-  EXPECT_THAT(error_with(R"("seq":7)", R"("seq":7,"seq":7)"), HasSubstr("\"seq\" twice"));
+  EXPECT_THAT(error_with(R"("client":1,)", ""), HasSubstr("\"client\" is missing"));
+  EXPECT_THAT(error_with(R"("seq":7,)", ""), HasSubstr("\"seq\" is missing"));
+  EXPECT_THAT(error_with(R"("op":"add",)", ""), HasSubstr("\"op\" is missing"));
+  EXPECT_THAT(error_with(R"("counter":"hits",)", ""), HasSubstr("\"counter\" is missing"));
+  EXPECT_THAT(error_with(R"("delta":5,)", ""), HasSubstr("\"delta\" is missing"));
+  EXPECT_THAT(error_with(R"("invoke":1200,)", ""), HasSubstr("\"invoke\" is missing"));
+  EXPECT_THAT(error_with(R"("return":1890,)", ""), HasSubstr("\"return\" is missing"));
+  EXPECT_THAT(error_with(R"("status":"ok",)", ""), HasSubstr("\"status\" is missing"));
+  EXPECT_THAT(error_with(R"(,"value":17)", ""), HasSubstr("\"value\" is missing"));
+  EXPECT_THAT(error_with(R"("seq":7)", R"("seq":7,"seq":7)"), HasSubstr("\"seq\" appears twice"));
   EXPECT_THAT(error_with(R"("seq":7)", R"("seq":7,"upperr":7)"), HasSubstr("unknown field"));
 }
 
@@ -157,27 +157,29 @@ TEST(HistoryReader, RefusesInvalidCounterNames) {
 }
 
 TEST(HistoryReader, FieldsMustFitTheOperation) {
-  EXPECT_THAT(error_with("add", "get"), HasSubstr("\"delta\" on a \"get\""));
+  EXPECT_THAT(error_with("add", "get"), HasSubstr("\"delta\" is not allowed with a \"get\""));
   EXPECT_THAT(error_with(R"("status":"ok")", R"("status":"unknown")"),
-              HasSubstr("\"value\" on status \"unknown\""));
+              HasSubstr("\"value\" is not allowed with status \"unknown\""));
   EXPECT_THAT(error_with(R"("value":17)", R"("value":17,"reason":"bounds")"),
-              HasSubstr("\"reason\" on status \"ok\""));
-  EXPECT_THAT(error_with(R"("ok","value":17)", R"("rejected")"), HasSubstr("no \"reason\""));
+              HasSubstr("\"reason\" is not allowed with status \"ok\""));
+  EXPECT_THAT(error_with(R"("ok","value":17)", R"("rejected")"),
+              HasSubstr("\"reason\" is missing"));
   EXPECT_EQ(error_with(R"("ok","value":17)", R"("rejected","reason":"overflow")"), "");
   EXPECT_THAT(error_with(R"("ok","value":17)", R"("rejected","reason":"bounds")"),
-              HasSubstr("without any"));
+              HasSubstr("has no bounds"));
   EXPECT_EQ(error_with(R"("ok","value":17)", R"("rejected","reason":"bounds","lower":3)"), "");
   EXPECT_THAT(error_of(R"({"client":1,"seq":1,"op":"get","counter":"a","invoke":1,"return":2,)"
                        R"("status":"ok","value":1,"upper":3})"),
-              HasSubstr("\"upper\" on a \"get\""));
+              HasSubstr("\"upper\" is not allowed with a \"get\""));
   EXPECT_THAT(error_of(R"({"client":1,"seq":1,"op":"get","counter":"a","invoke":1,"return":2,)"
                        R"("status":"rejected","reason":"overflow"})"),
               HasSubstr("never rejected"));
 }
 
 TEST(HistoryReader, AnAnsweredOperationNeedsAValidReturnTime) {
-  EXPECT_THAT(error_with("1890", "null"), HasSubstr("\"return\" is null on status \"ok\""));
-  EXPECT_THAT(error_with("1890", "1199"), HasSubstr("before its invoke"));
+  EXPECT_THAT(error_with("1890", "null"),
+              HasSubstr("\"return\" is null, which is not allowed with status \"ok\""));
+  EXPECT_THAT(error_with("1890", "1199"), HasSubstr("before it is invoked"));
   EXPECT_EQ(error_with("1890", "1200"), "");
   EXPECT_EQ(error_of(add_line(1, 1, 5, std::nullopt)), "") << "unknown";
   EXPECT_EQ(error_with(R"(1890,"status":"ok","value":17)", R"(null,"status":"failed")"), "");
@@ -187,16 +189,16 @@ TEST(HistoryReader, ADuplicateOperationIsReportedWithBothLineNumbers) {
   EXPECT_EQ(error_of(add_line(1, 1, 0, 1) + add_line(2, 1, 0, 1)), "");
   const std::string error =
       error_of(add_line(1, 1, 0, 1) + "\n" + add_line(1, 2, 1, 2) + add_line(1, 1, 3, 4));
-  EXPECT_THAT(error, StartsWith("h.jsonl:4: client 1 has operation 1 twice"));
+  EXPECT_THAT(error, StartsWith("h.jsonl:4: client 1 uses sequence number 1 twice"));
   EXPECT_THAT(error, HasSubstr("(see line 1)"));
 }
 
 TEST(HistoryReader, OperationsOfOneLaneMayNotOverlap) {
   EXPECT_EQ(error_of(add_line(1, 1, 0, 5) + add_line(1, 2, 5, 9)), "") << "touching";
   EXPECT_THAT(error_of(add_line(1, 1, 0, 5) + add_line(1, 2, 4, 9)),
-              StartsWith("h.jsonl:2: client 1 has two operations open at once"));
+              StartsWith("h.jsonl:2: client 1 has two operations in progress at once"));
   EXPECT_THAT(error_of(add_line(1, 2, 4, 9) + add_line(1, 1, 0, 5)),
-              StartsWith("h.jsonl:1: client 1 has two operations open at once"));
+              StartsWith("h.jsonl:1: client 1 has two operations in progress at once"));
   EXPECT_EQ(error_of(add_line(1, 2, 5, 9) + add_line(1, 1, 0, 5)), "") << "order is free";
   EXPECT_EQ(error_of(add_line(1, 1, 5, 9) + add_line(1, 2, 5, 5)), "") << "a point before it";
   EXPECT_EQ(error_of(add_line(1, 1, 0, 5) + add_line(2, 2, 4, 9)), "") << "another lane";
@@ -205,7 +207,7 @@ TEST(HistoryReader, OperationsOfOneLaneMayNotOverlap) {
 TEST(HistoryReader, AnOperationThatNeverReturnedMustBeLastInItsLane) {
   EXPECT_EQ(error_of(add_line(1, 1, 0, 5) + add_line(1, 2, 5, std::nullopt)), "");
   EXPECT_THAT(error_of(add_line(1, 1, 0, std::nullopt) + add_line(1, 2, 9, 10)),
-              StartsWith("h.jsonl:2: client 1 goes on"));
+              StartsWith("h.jsonl:2: client 1 starts operation"));
 }
 
 // ---- Properties ---------------------------------------------------------------------------------

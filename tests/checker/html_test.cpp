@@ -63,7 +63,7 @@ TEST(CheckerHtml, HtmlInNamesAndTitlesIsEscaped) {
 TEST(CheckerHtml, ACorrectHistoryShowsEveryStepAndHighlightsNothing) {
   const std::string page = picture(long_history(20));
   EXPECT_EQ(count_of("<g class=\"op add\" id", page), 20u);
-  EXPECT_NE(page.find("step 20 of the order, the value is 20 then"), std::string::npos);
+  EXPECT_NE(page.find("step 20 of the order, after which the value is 20"), std::string::npos);
   EXPECT_EQ(count_of(" bad\"", page), 0u);
 }
 

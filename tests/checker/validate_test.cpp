@@ -42,7 +42,7 @@ TEST(ValidateHistory, RefusesDuplicateSequence) {
 
 TEST(ValidateHistory, RefusesTwoOpenOperationsOfOneLane) {
   expect_error({add(1, 1, 1, 1, 0, 5), add(1, 2, 1, 2, 4, 9)},
-               "operation 1 (client 1 seq 2) is open");
+               "operation 1 (client 1 seq 2) overlaps in time");
 }
 
 TEST(ValidateHistory, RefusesOperationsOfALaneThatEnded) {
@@ -50,7 +50,7 @@ TEST(ValidateHistory, RefusesOperationsOfALaneThatEnded) {
   history[0].status = Operation::Status::kUnknown;
   EXPECT_EQ(validate_history(history), "");
   history[0].return_ns.reset();
-  expect_error(history, "operation 1 (client 1 seq 2) is open");
+  expect_error(history, "operation 1 (client 1 seq 2) overlaps in time");
   // Let history[1] end at time 0, exactly when the same client starts history[0]. The history must
   // be valid, because operations that only touch do not overlap.
   history[1].invoke_ns = 0;
@@ -123,13 +123,13 @@ TEST_F(VerifyLinearization, RefusesEachKindOfInvalidOrder) {
   expect_wrong({0, 0, 1, 3}, "appears twice");
   expect_wrong({0, 1, 3, 7}, "index 7");
   expect_wrong({0, 1, 3, 4}, "failed, but takes effect");
-  expect_wrong({3, 0, 1}, "is refused without a reason");
-  expect_wrong({0, 2, 1, 3}, "reads another value");
-  expect_wrong({2, 0, 1, 3}, "answers another value");
+  expect_wrong({3, 0, 1}, "was refused, but would succeed");
+  expect_wrong({0, 2, 1, 3}, "read a different value");
+  expect_wrong({2, 0, 1, 3}, "returned a different value");
   history_[2].upper = 1;
-  expect_wrong({0, 3, 1, 2}, "leaves its bounds");
+  expect_wrong({0, 3, 1, 2}, "takes the counter out of bounds");
   history_[1].value = 0;
-  expect_wrong({1, 0, 3}, "returned before an operation ahead of it");
+  expect_wrong({1, 0, 3}, "returned before an operation earlier in the order");
 }
 
 TEST_F(VerifyLinearization, RejectedOperationsMustAlsoRespectRealTimeOrder) {
@@ -138,7 +138,7 @@ TEST_F(VerifyLinearization, RejectedOperationsMustAlsoRespectRealTimeOrder) {
   history_[3].return_ns = 6;
   EXPECT_EQ(verify_linearization(history_, {}, {0, 1, 3}), "");
   history_[3].return_ns = 5;
-  expect_wrong({0, 1, 3}, "returned before an operation ahead of it");
+  expect_wrong({0, 1, 3}, "returned before an operation earlier in the order");
 }
 
 // verify_linearization() remembers the value of only one counter at a time. An order such as
@@ -152,7 +152,7 @@ TEST_F(VerifyLinearization, RefusesAnOrderThatInterleavesCounters) {
   history_[1].value = 0;
   // Operations 0 and 1 use the same counter, but operation 3 uses another. So the verifier must
   // reject an order that puts 3 between them.
-  expect_wrong({0, 3, 1}, "do not stand together");
+  expect_wrong({0, 3, 1}, "are not listed together");
 }
 
 }  // namespace

@@ -95,7 +95,7 @@ def test_each_group_keeps_its_own_data_through_crashes():
         cluster.groups = "otter"
         cluster.redis_ports = {}
         said = cluster.refusal(3)
-        expect("has no data of the group 'otter'" in said, said)
+        expect("contains no data for the group 'otter'" in said, said)
 
 
 def test_nodes_must_agree_about_what_a_group_stores():

@@ -142,7 +142,7 @@ def test_an_increment_with_an_idempotency_key_applies_once():
         cluster.ctl("inc", "other", "--once", "short", "--for", "1s")
         time.sleep(2.5)
         said = cluster.ctl("outcome", "other", "--once", "short", code=4).stdout
-        expect(said.startswith("unknown: ") and "look at the counter" in said, said)
+        expect(said.startswith("unknown: ") and "check the counter's value" in said, said)
 
         # Every node stores the idempotency keys. So even after the leader is killed, the cluster
         # must recognise a repeated request.
@@ -186,13 +186,13 @@ def test_leadership_is_transferred_on_request_or_shutdown():
         to = next(node for node in cluster.ids if node != leader)
         began = time.monotonic()
         said = cluster.ctl("transfer", str(to)).stdout
-        expect(said.startswith(f"node {to} leads, term "), said)
+        expect(said.startswith(f"node {to} is the leader, term "), said)
         expect(cluster.ctl("inc", "hits").stdout == "2\n", "the new leader serves")
         expect_within(2, time.monotonic() - began, "a transfer, which waits for no timeout")
         again = cluster.ctl("transfer", str(to)).stdout
-        expect("leads already" in again, again)
+        expect("is already the leader" in again, again)
         anyone = cluster.ctl("transfer").stdout
-        expect("leads, term" in anyone and cluster.leader() != to, anyone)
+        expect("is the leader, term" in anyone and cluster.leader() != to, anyone)
         expect("not a voter" in cluster.ctl("transfer", "9", code=3).stderr, "node 9")
         cluster.ctl("transfer", "0", code=2)
 
@@ -209,7 +209,7 @@ def test_leadership_is_transferred_on_request_or_shutdown():
         # tallyctl must report the failure.
         gone = leader
         leader = cluster.wait_leader()
-        wait_for(lambda: "does not answer" in cluster.ctl("members").stdout, "a silent node")
+        wait_for(lambda: "not responding" in cluster.ctl("members").stdout, "a silent node")
         refused = cluster.ctl("transfer", str(gone), code=3)
         expect(f"node {gone} does not answer the leader" in refused.stderr, refused.stderr)
         expect(cluster.ctl("inc", "hits").stdout == "4\n", "and takes increments again")
@@ -229,7 +229,8 @@ def test_tallyctl_reports_an_aborted_transfer_promptly():
         cluster.pause(paused)
         began = time.monotonic()
         said = cluster.ctl("--timeout-ms", "50000", "transfer", str(paused), code=3).stderr
-        expect(f"node {leader} still leads" in said or "does not answer the leader" in said, said)
+        expect(f"node {leader} is still the leader" in said or
+               "does not answer the leader" in said, said)
         expect_within(10, time.monotonic() - began, "noticing that the leader has given up")
 
 
@@ -322,19 +323,20 @@ def test_several_voters_can_be_replaced_in_one_command():
             cluster.join(node)
         new = ",".join(f"{node}={cluster.address(node)}" for node in (4, 5))
         plan = cluster.ctl("members", "set", "--voters", f"1,{new}", "--plan").stdout
-        during = "needs 2 of the voters 1, 2, 3, and also 2 of 1, 4, 5: 1 more may fail"
+        during = ("needs 2 of the old voters (1, 2, 3) and 2 of the new voters (1, 4, 5), "
+                  "so 1 more may fail")
         expect(during in plan, plan)
         cluster.ctl("members", "set", "--voters", f"1,{new}")
         said = cluster.ctl("members", "set", "--voters", "1,4", "--learners", "5").stdout
         expect("voters 1, 4: a majority is 2" in said and "node 5 is a learner" in said, said)
         said = cluster.ctl("members", "set", "--voters", "1,7", code=2).stderr
-        expect("'7' is not the number of a member" in said, said)
+        expect("'7' is not the id of a member" in said, said)
         expect(cluster.ctl("get", "hits").stdout == "1\n", "nothing is lost")
         cluster.kill(5)
 
         def silent_nodes():
             lines = cluster.ctl("members", code=None).stdout.splitlines()
-            return [line.split()[1] for line in lines if "does not answer" in line]
+            return [line.split()[1] for line in lines if "not responding" in line]
         wait_for(lambda: silent_nodes() == ["5"], "only node 5 does not answer")
 
 
@@ -397,7 +399,7 @@ def test_a_change_that_needs_a_damaged_node_is_refused():
         wait_for(lambda: "node 4 has a damaged log" in cluster.ctl(*change, "--plan").stdout,
                  "the plan names the damaged node")
         plan = cluster.ctl(*change, "--plan").stdout
-        expect("the leader refuses this step" in plan, plan)
+        expect("the leader would refuse this step" in plan, plan)
         said = cluster.ctl(*change, code=3).stderr
         expect("are damaged: node 4" in said, said)
 
@@ -595,7 +597,7 @@ def test_bad_membership_changes_are_refused_with_a_reason():
         # tallyctl must refuse to add node 4, because node 4's --peers option does not list the
         # leader. Node 4 would reject the leader's connection, and never get the log.
         said = cluster.ctl("members", "add", new, code=3).stderr
-        expect("knows no member" in said and "--peers" in said, said)
+        expect("does not know any member" in said and "--peers" in said, said)
         cluster.kill(4)
         cluster.peers = peers_of
         cluster.join(4)
@@ -611,11 +613,12 @@ def test_bad_membership_changes_are_refused_with_a_reason():
 
         def is_refused():
             plan = cluster.ctl("members", "remove", str(up), "--plan", code=None).stdout
-            return "leader refuses this step" in plan and f"node {down} does not answer" in plan
+            return ("leader would refuse this step" in plan and
+                    f"node {down} is not responding" in plan)
         wait_for(is_refused, "the plan says that the leader refuses the change")
         expect_within(2, time.monotonic() - began, "noticing that a process has ended")
         said = cluster.ctl("members", "remove", str(up), code=3).stderr
-        expect("could not go on" in said and f"node {down}" in said, said)
+        expect("would have no quorum" in said and f"node {down}" in said, said)
         said = cluster.ctl("members", "replace", str(up), new, code=3).stderr
         expect(f"Did you mean to replace node {down}?" in said, said)
         # Restart the killed node with an empty disk. The group treats a node with an empty disk as
@@ -699,7 +702,7 @@ def test_unsafe_recover_revives_a_group_without_a_majority():
         for node in (1, 2, 3):
             cluster.kill(node)
         plan = cluster.ctl(*recover).stdout
-        expect("Nothing was changed" in plan and "without the nodes 2, 3" in plan, plan)
+        expect("Nothing was changed" in plan and "without nodes 2, 3" in plan, plan)
         cluster.start(1)
         cluster.ctl("--timeout-ms", "1500", "inc", "hits", code=None)
         expect(cluster.leader() is None, "the plan has changed something")
@@ -821,7 +824,7 @@ def test_options_are_reloaded():
                 time.sleep(0.02)
             say("snapshot_interval_ms: 100 segment_bytes: 100000 group: 'other'",
                 "need a restart: group, segment_bytes\n")
-            say("snapshot_interval_ms: 0", "the options stay as they are")
+            say("snapshot_interval_ms: 0", "could not reload the options, so the old ones remain")
             say("snapshot_interval_ms: x", f"{config.name}:1:23")
             expect(cluster.ctl("inc", "hits").stdout == "3\n", "it goes on")
 
@@ -865,7 +868,8 @@ def test_a_full_session_table_is_reported():
                 fd.sendall(b"INCR hits\r\n")
                 said = fd.recv(1000)
                 expect(said.startswith(b"-TRYAGAIN NOT_APPLIED there are too many sessions"), said)
-                expect("session refused: the table is full" in cluster.log(leader), "the log")
+                expect("session refused: the session table is full" in cluster.log(leader),
+                       "the log")
 
 
 def test_all_nodes_get_a_snapshot_when_the_log_grows():
@@ -1002,8 +1006,8 @@ def test_a_node_refuses_to_start_with_bad_options_or_data():
     refused_start(["--id", "2", *good[2:]], ["node 2"], code=2)
     refused_start(good[:5] + ["1=nonsense"], ["HOST:PORT"], code=2)
     refused_start(good + ["--heartbeat-ms", "5000"], ["heartbeat"], code=2)
-    for peer, words in ((f"9223372036854775808=127.0.0.1:{other}", "number of a node is from 1"),
-                        (f"4294967296=127.0.0.1:{other}", "number of a node is from 1"),
+    for peer, words in ((f"9223372036854775808=127.0.0.1:{other}", "node id must be from 1"),
+                        (f"4294967296=127.0.0.1:{other}", "node id must be from 1"),
                         (f"2=127.0.0.1:{port}", "nodes 1 and 2"), ("2=127.0.0.1:0", "port 0")):
         refused_start(good[:5] + [f"{good[5]},{peer}"], [words], code=2)
     for name in ("", "x" * 256, b"\xff"):
@@ -1037,15 +1041,16 @@ def test_a_node_refuses_to_start_with_bad_options_or_data():
         return write
 
     mine = 'version: 2 cluster: "tally" group: "counter" node_id: 1 directory_id: 7 voters: 1 '
-    refused_start(good, ["NODE: format 2", "reads 4"], setup=node_file(mine))
-    refused_start(good, ["NODE: damaged", "Bring it back from any copy"],
+    refused_start(good, ["NODE: the file has format 2", "reads only format 4"],
+                  setup=node_file(mine))
+    refused_start(good, ["NODE: the file is damaged", "Restore it from any copy"],
                   setup=node_file(mine.replace("version: 2", "version: 4")))
-    refused_start(good, ["NODE: damaged"], setup=node_file("version: \x00"))
+    refused_start(good, ["NODE: the file is damaged"], setup=node_file("version: \x00"))
 
     def log_without_owner(data):
         data.mkdir()
         (data / "wal-0000000000000001").write_text("x")
-    refused_start(good + ["--bootstrap"], ["no file NODE"], setup=log_without_owner)
+    refused_start(good + ["--bootstrap"], ["file NODE is missing"], setup=log_without_owner)
 
     def photo(data):
         data.mkdir()
@@ -1089,7 +1094,8 @@ def test_a_damaged_or_foreign_node_file_prevents_startup():
         peer = re.search(r"peers {\n  id: \d+\n  directory_id: \d*(\d)", text)
         flipped = text[:peer.start(1)] + str((int(peer[1]) + 1) % 10) + text[peer.end(1):]
         (data / "NODE").write_text(flipped)
-        refused("NODE: damaged, its checksum does not fit", "Bring it back from any copy")
+        refused("NODE: the file is damaged (its checksum does not match)",
+                "Restore it from any copy")
         # The line "batch: N" in the file NODE shows that the node has written to its log. Remove
         # this line and delete the log. The node now looks as if it had never run.
         (data / "NODE").write_text(re.sub(r"^batch: \d+\n", "", text, flags=re.MULTILINE))
@@ -1097,7 +1103,7 @@ def test_a_damaged_or_foreign_node_file_prevents_startup():
             file.unlink()
         # We have edited the file NODE without updating its checksum. The node must notice this and
         # refuse to start.
-        refused("NODE: damaged, its checksum does not fit")
+        refused("NODE: the file is damaged (its checksum does not match)")
         # Replace this node's identity file, NODE, with one from another cluster. The node must
         # notice that the file does not belong to its log, and refuse to start.
         with Cluster(BIN, flags=FAST) as another:
@@ -1115,7 +1121,7 @@ def test_a_damaged_or_foreign_node_file_prevents_startup():
         others = [each for each in cluster.ids if each != node]
         for each in others:
             cluster.kill(each)
-        refused("wal-0000000000000001", "files of two directories were mixed",
+        refused("wal-0000000000000001", "files from two directories were mixed",
                 *(f"{int(each):016x}" for each in ids))
         for each in others:
             cluster.start(each)
@@ -1154,7 +1160,8 @@ def test_a_node_reports_log_damage_and_is_repaired():
         expect("at index " in said["damage"], said["damage"])
         # `tallyctl status` exits with code 3, because it cannot reach the other nodes.
         table = cluster.ctl("status", code=3).stdout
-        expect("node 1: damaged, and does not count as a member: the repair waits" in table, table)
+        expect("node 1: damaged, and does not vote or count towards a majority: "
+               "the repair is waiting" in table, table)
         _, metrics = http(cluster.metrics_ports[1], "/metrics")
         expect("\ntally_repairing 1\n" in metrics and "\ntally_disk_full 0\n" in metrics, metrics)
         for node in cluster.ids[1:]:
@@ -1368,7 +1375,7 @@ def test_a_node_with_foreign_data_does_not_stop_the_cluster():
         try:
             for node in (1, 2):
                 until = time.monotonic() + 20
-                while "another data directory" not in cluster.log(node):
+                while "a different data directory" not in cluster.log(node):
                     expect(time.monotonic() < until, f"it refuses nobody: {cluster.log(node)}")
                     time.sleep(0.05)
             expect(cluster.ctl("inc", "hits").stdout == "1\n", "the others go on")
@@ -1377,7 +1384,7 @@ def test_a_node_with_foreign_data_does_not_stop_the_cluster():
 
             def advice_is_right():
                 said = cluster.ctl("status", code=None).stdout
-                return "node 3: refuses node" in said and "refused by" not in said
+                return "node 3: refuses connections from node" in said and "refused by" not in said
             wait_for(advice_is_right, "the status says that node 3 refuses the others")
         finally:
             stray.kill()
@@ -1854,9 +1861,9 @@ def trouble_is_named(config):
         # program that sends invalid data. In both cases, tallyctl must explain the problem.
         http_peer = f"1=127.0.0.1:{cluster.metrics_ports[1]}"
         done = cluster.ctl("--timeout-ms", "500", "inc", "hits", peers=http_peer, code=3)
-        expect("not greeted as by a Tally node" in done.stderr, done.stderr)
+        expect("got no answer to the handshake" in done.stderr, done.stderr)
         done = cluster.ctl("--timeout-ms", "500", "status", peers=http_peer, code=3)
-        expect("not greeted as by a Tally node" in done.stdout, done.stdout)
+        expect("got no answer to the handshake" in done.stdout, done.stdout)
         with socket.create_server(("127.0.0.1", 0)) as listener:
             def shout():
                 while True:
@@ -1905,7 +1912,7 @@ def test_tallyctl_honours_timeouts_with_most_nodes_paused():
         # Allow 2.5 s: 1 s for the benchmark, 1 s for its last request to time out, and some slack.
         expect_within(2.5, seconds, "a bench of 1 s")
         expect(done.returncode in (3, 4), f"{done}")
-        expect("no operation has succeeded; node" in done.stderr, done.stderr)
+        expect("no operation succeeded; node" in done.stderr, done.stderr)
         for verb in ("status", "snapshot", "transfer"):
             seconds, done = took("--timeout-ms", "600", verb)
             expect_within(1.1, seconds, f"{verb} with a timeout of 0.6 s")
@@ -1922,7 +1929,7 @@ def test_bench_reports_a_missed_rate_and_unwritable_history():
                f"{said}")
         expect(abs(said["begun_per_second"] * 2 - begun) < 0.1 * begun, f"{said}")
         said = cluster.ctl(*wanted, "1000000").stdout
-        expect("wanted 1000000 per second" in said and "real latencies are higher" in said, said)
+        expect("target 1000000 per second" in said and "real latencies are higher" in said, said)
         # Send 20 operations per second for 2 seconds, which is 40 in total. The client may have 64
         # operations in flight (--pipeline), so slow answers cannot keep it from sending each one on
         # time.
@@ -1960,7 +1967,7 @@ def test_admin_commands_report_their_outcome():
                == [(node, cluster.address(node)) for node in cluster.ids], f"{said}")
         expect([each["id"] for each in said if each["leads"]] == [leader], f"{said}")
         text = cluster.ctl("members").stdout
-        expect(text.count("voter") == 3 and text.count("leads") == 1, text)
+        expect(text.count("voter") == 3 and text.count("leader") == 1, text)
 
         # If tallyctl cannot print its answer, it must not report success.
         with open("/dev/full", "w", encoding="ascii") as full:

@@ -164,7 +164,7 @@ def test_one_address_cannot_take_all_sessions():
         with connect(cluster.redis_ports[leader]) as stranger:
             said = open_sessions(stranger, 25)
             expect(all(each.startswith(b"$") for each in said[:20]), f"{said}")
-            expect(all(b"NOT_APPLIED the clients of this address hold 20" in each
+            expect(all(b"NOT_APPLIED the clients from this IP address already have 20" in each
                        for each in said[20:]), f"{said}")
         with connect(cluster.redis_ports[leader]) as stranger:
             expect(b"NOT_APPLIED" in open_sessions(stranger, 1)[0], "a new connection helps")
@@ -538,7 +538,7 @@ def test_a_forged_entry_is_reported_and_repaired():
             time.sleep(0.1)
             said = cluster.ctl("status", code=None).stdout
         expect("move all files except NODE" in said, said)
-        expect("'tallyctl status' says how to repair" in cluster.log(victim), cluster.log(victim))
+        expect("'tallyctl status' to see how to repair" in cluster.log(victim), cluster.log(victim))
         cluster.kill(victim)
         for path in cluster.data(victim).iterdir():
             if path.name != "NODE":

@@ -108,14 +108,14 @@ def test_a_running_cluster_switches_to_tls_without_downtime():
             wait_for(uses_only_tls, "nobody connects without TLS any more")
             cluster.ctl("get", "hits")
             said = cluster.ctl(*client, "status").stdout
-            expect(re.search(r"last unencrypted connection was opened \d seconds ago", said), said)
+            expect(re.search(r"last unencrypted connection was opened \d seconds? ago", said), said)
             restart_each(cluster, directory=home)
             count = counting.count
             wait_for(lambda: counting.count > count + 3, "increments with TLS")
         expect(not counting.errors, f"{counting.errors}")
         expect_within(5, counting.longest, "an increment")
         refused = cluster.ctl("get", "hits", code=2).stderr
-        expect("without a fitting certificate" in refused, refused)
+        expect("without a suitable certificate" in refused, refused)
         cluster.assert_running()
 
 
@@ -242,7 +242,7 @@ def test_invalid_certificates_are_refused():
             for word in words:
                 expect(word in done.stderr, f"'{word}' is not in: {done.stderr}")
         refused(pathlib.Path(expired) / "client", "client/tls.crt", "expired")
-        refused(foreign / "client", "certificate is refused here")
+        refused(foreign / "client", "this program refuses its certificate")
         refused(home / "nowhere", "nowhere/tls.crt", "No such file")
         expect(cluster.ctl(*client, "inc", "hits").stdout == "1\n", "the node goes on")
 

@@ -68,29 +68,29 @@ def test_watch_draws_a_screen():
     with Cluster(BIN, flags=FAST) as cluster:
         leader = cluster.wait_leader()
         screen = Screen([str(BIN / "tallyctl"), "--peers", cluster.peers(), "watch"], 80, 24)
-        lines = screen.wait_for(f"node {leader} leads in term ")
+        lines = screen.wait_for(f"node {leader} is the leader in term ")
         expect(len(lines) <= 24 and max(map(len, lines)) <= 80, "\n".join(lines))
-        expect("3 of 3 nodes answer" in lines[0], lines[0])
+        expect("3 of 3 nodes responding" in lines[0], lines[0])
         bench = [str(BIN / "tallyctl"), "--peers", cluster.peers(), "bench", "--seconds", "5"]
         with subprocess.Popen(bench, stdout=subprocess.DEVNULL):
             screen.wait_for("half of them within")
 
         leader = cluster.wait_leader()  # a busy computer may have caused an election
         cluster.kill(leader)
-        screen.wait_for(f"node {leader} does not answer: ")
+        screen.wait_for(f"node {leader} is not responding: ")
         new_leader = cluster.wait_leader()
         screen.wait_for(f"node {new_leader} was elected as the leader in term ")
-        screen.wait_for("2 of 3 nodes answer")
+        screen.wait_for("2 of 3 nodes responding")
         screen.resize(160, 50)
         lines = screen.wait_for("address")
         expect(max(map(len, lines)) <= 160, "\n".join(lines))
         screen.resize(30, 6)
         screen.read(3)  # the next complete screen has the new size
-        lines = screen.wait_for("leads")
+        lines = screen.wait_for("is the leader")
         expect(len(lines) <= 6 and max(map(len, lines)) <= 30, "\n".join(lines))
         cluster.start(leader)
         screen.resize(80, 24)
-        screen.wait_for(f"node {leader} answers again")
+        screen.wait_for(f"node {leader} is responding again")
 
         expect(screen.interrupt() == -signal.SIGINT, "Ctrl-C ends the program")
         expect(screen.output.count("\033[?1049h") == 1 and screen.output.count("\033[?1049l") == 1,
@@ -105,9 +105,9 @@ def test_watch_prints_plain_lines_into_a_pipe():
             lines = [watch.stdout.readline() for _ in range(3)]
             watch.kill()
         expect(all(re.match(r"\d\d:\d\d:\d\d  \w", line) for line in lines), f"{lines}")
-        expect(f"node {leader} leads in term" in lines[0], lines[0])
+        expect(f"node {leader} is the leader in term" in lines[0], lines[0])
         expect("\033" not in "".join(lines), f"{lines}")
-        expect("3 of 3 nodes answer; " in lines[2], lines[2])
+        expect("3 of 3 nodes responding; " in lines[2], lines[2])
 
 
 def test_watch_fails_with_a_reason_if_all_nodes_refuse_it():

@@ -168,14 +168,14 @@ TEST_F(RaftMembers, ALearnerGetsTheLogButDoesNotCountTowardsAQuorum) {
 TEST_F(RaftMembers, ANodeBecomesAVoterOnlyAfterItHasCaughtUp) {
   EXPECT_EQ(
       group.change_members(1, members_of({1, 2, 3, 4})),
-      "node 4 has none of the log yet: add it as a learner first, and let it vote when it has "
+      "node 4 has no log entries yet: add it as a learner first, and make it a voter when it has "
       "caught up");
   for (int i = 0; i < 300; ++i) group.propose(1, "x");
   group.run(200ms);
   group.isolate(4);
   change({1, 2, 3, -4});
   EXPECT_EQ(group.change_members(1, members_of({1, 2, 3, 4})),
-            "node 4 lacks 302 of 302 log entries: let it vote when it has caught up");
+            "node 4 lacks 302 of 302 log entries: make it a voter when it has caught up");
   group.heal();
   group.run(500ms);
   change({1, 2, 3, 4});
@@ -191,7 +191,7 @@ TEST_F(RaftMembers, ASilentLearnerIsNotPromotedEvenIfTheLogIsShort) {
   // vote, and the group might never have a leader again. (The simulator found this bug with the
   // seed 271017919.)
   EXPECT_EQ(group.change_members(1, members_of({4})),
-            "node 4 lacks 2 of 2 log entries: let it vote when it has caught up");
+            "node 4 lacks 2 of 2 log entries: make it a voter when it has caught up");
 }
 
 // While a change of the members is under way, the leader needs a quorum of the old voters and a
@@ -273,8 +273,8 @@ TEST_F(RaftMembers, AChangeThatWouldStopTheGroupIsRefused) {
   group.isolate(3);
   group.run(2s);
   EXPECT_EQ(group.change_members(1, members_of({1, 3})),
-            "the group could not go on after this change, because it would have 2 voters, and 1 of "
-            "them do not answer or are damaged: node 3");
+            "the group would have no quorum after this change, because too many of its voters "
+            "(1 of 2) do not answer or are damaged: node 3");
   change({1, 2});
   EXPECT_EQ(members(2), Members(members_of({1, 2})));
 }
@@ -317,8 +317,8 @@ TEST_F(RaftMembers, AChangeThatNeedsADamagedNodeIsRefused) {
   damaged.repair = 7;
   group.inject({endpoint_of(NodeId(3)), endpoint_of(NodeId(1)), damaged});
   EXPECT_EQ(group.change_members(1, members_of({3})),
-            "the group could not go on after this change, because it would have 1 voters, and 1 of "
-            "them do not answer or are damaged: node 3");
+            "the group would have no quorum after this change, because too many of its voters "
+            "(1 of 1) do not answer or are damaged: node 3");
   EXPECT_EQ(group.change_members(1, members_of({1, 2})), "");
 }
 

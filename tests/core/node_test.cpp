@@ -629,7 +629,7 @@ TEST_F(NodeTest, ANodeAtTheMaximumTermRefusesToStartAndGivesAdvice) {
   storage_.recovered_.hard_state.term = Term(UINT64_MAX);
   start();
   EXPECT_FALSE(node_->running());
-  EXPECT_NE(node_->message().find("keep the file NODE"), std::string::npos) << node_->message();
+  EXPECT_NE(node_->message().find("leave the file NODE"), std::string::npos) << node_->message();
 }
 
 TEST_F(NodeTest, ADamagedSoleVoterReportsThatThereAreNoOtherNodes) {
@@ -1931,7 +1931,7 @@ TEST_F(NodeTest, ConfigErrorDescribesInvalidOptions) {
   EXPECT_NE(config_error(config).find("request timeout"), std::string::npos);
   config = config_;
   config.identity.node_id = NodeId(2);
-  EXPECT_NE(config_error(config).find("two nodes"), std::string::npos);
+  EXPECT_NE(config_error(config).find("differs from the Raft id"), std::string::npos);
   config = config_;
   config.session_count_max = 0;
   EXPECT_NE(config_error(config).find("session"), std::string::npos);

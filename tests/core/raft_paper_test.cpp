@@ -1050,24 +1050,25 @@ TEST(RaftConfigError, NamesWhatDoesNotFit) {
   RaftConfig config{.id = NodeId(1), .voters = {NodeId(1), NodeId(2)}};
   EXPECT_EQ(config_error(config), "");
   config.voters.push_back(NodeId(2));
-  EXPECT_EQ(config_error(config), "node 2 is named twice");
+  EXPECT_EQ(config_error(config), "node 2 is listed twice");
   config.voters.pop_back();
   config.deferral = config.heartbeat_interval;
   EXPECT_EQ(config_error(config), "");
   config.deferral += 1us;
   EXPECT_EQ(config_error(config),
-            "the deferral of followers (100001 us) must be from 0 to the heartbeat interval "
-            "(100000 us)");
+            "the delay for deferred followers (100001 us) must be between 0 and the heartbeat "
+            "interval (100000 us)");
   config.deferral = Duration(0);
   config.lease = config.election_timeout_min;
   EXPECT_EQ(config_error(config), "");
   config.lease += 1us;
   EXPECT_EQ(config_error(config),
-            "the lease (1000001 us) must be from 0 to the minimal election timeout (1000000 us)");
+            "the lease (1000001 us) must be between 0 and the minimum election timeout "
+            "(1000000 us)");
   config.lease = Duration(0);
   config.voters.clear();
   for (uint64_t i = 1; i <= 17; ++i) config.voters.push_back(NodeId(i));
-  EXPECT_EQ(config_error(config), "17 voters, at most 16 are supported");
+  EXPECT_EQ(config_error(config), "the group would have 17 voters, but at most 16 are supported");
 }
 
 }  // namespace

@@ -653,7 +653,7 @@ TEST_F(ReplicatedStateDeathTest, ApplyingAnUndecodableCommandAborts) {
   const auto dies = [this](std::string_view data, const char* why) {
     EXPECT_DEATH(apply(EntryType::kCommand, Bytes(data)), why);
   };
-  dies("", "type 2 with 0 bytes");
+  dies("", "type 2 cannot have 0 bytes");
   dies("\xFF\xFF", "command 1 does not decode");
   dies("\x09", "command 1 does not decode");  // an unknown kind of command
   const std::string increment(increment_data({}).view());
@@ -670,7 +670,7 @@ TEST_F(ReplicatedStateDeathTest, ApplyingAnUndecodableCommandAborts) {
 TEST_F(ReplicatedStateDeathTest, ApplyingAnOutOfOrderOrInvalidEntryAborts) {
   const Entry second{LogIndex(2), Term(1), LogTime(0), EntryType::kNoop, {}};
   EXPECT_DEATH(state_.apply(second), "applying entry 2 after entry 0");
-  EXPECT_DEATH(apply(EntryType::kNoop, Bytes("x")), "type 1 with 1 bytes");
+  EXPECT_DEATH(apply(EntryType::kNoop, Bytes("x")), "type 1 cannot have 1 bytes");
   EXPECT_DEATH(apply(static_cast<EntryType>(9), {}), "unknown type 9");
 }
 

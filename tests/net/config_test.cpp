@@ -52,10 +52,10 @@ TEST(Config, ErrorsNameTheFileTheLineAndTheOption) {
             "file:2:1: sessions_max: '0' is not a whole number from 1 to 10000000");
   EXPECT_EQ(
       error_of("heartbeat_ms: 100\n  election_timeout_ms: 150"),
-      "file:2:3: election_timeout_ms: 150 ms is too short, because heartbeats come only every "
-      "100 ms (--heartbeat-ms). Give at least 200, or a shorter time between heartbeats");
+      "file:2:3: election_timeout_ms: 150 ms is too short, because heartbeats are sent only every "
+      "100 ms (--heartbeat-ms). Use at least 200, or shorten the time between heartbeats");
   EXPECT_EQ(error_of("lease_ms: 1001"),
-            "file:1:1: lease_ms: 1001 ms is too long. Give at most 1000, which is the election "
+            "file:1:1: lease_ms: 1001 ms is too long. Use at most 1000, which is the election "
             "timeout (--election-timeout-ms)");
   EXPECT_EQ(error_of("\nheartbeat_ms: soon"),
             "file:2:15: heartbeat_ms: Expected integer, got: soon");
@@ -88,7 +88,8 @@ TEST(Config, TheListOfGroupsIsChecked) {
 
 TEST(Config, ErrorsNameTheFlag) {
   ServerOptions options;
-  EXPECT_EQ(options_error(options), "--id is missing. Give the number of this node, from 1 up");
+  EXPECT_EQ(options_error(options),
+            "--id is missing. Give the id of this node: a number, 1 or higher");
   options.id = NodeId(1);
   options.data_directory = "data";
   EXPECT_TRUE(options_error(options).starts_with("--peers is missing. "));

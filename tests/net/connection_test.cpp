@@ -141,7 +141,7 @@ TEST_F(ConnectionTest, AnOversizedFrameIsRejectedBeforeItIsComplete) {
   say(frame.substr(0, 900));
   EXPECT_EQ(broken_, "");
   say(frame.substr(900, 200));
-  EXPECT_EQ(broken_, "a frame of more than 1000 bytes");
+  EXPECT_EQ(broken_, "received a frame of more than 1000 bytes, which is the limit");
 }
 
 TEST_F(ConnectionTest, AnOversizedFrameIsRejectedIfItArrivesWhole) {

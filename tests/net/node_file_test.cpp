@@ -95,8 +95,8 @@ TEST_F(NodeFileTest, AnyChangedByteOrTruncationIsDetected) {
   }
   EXPECT_NE(load(whole + "\n"), "");
   const std::string error = load(whole.substr(0, whole.size() - 2) + "\n");
-  EXPECT_TRUE(tells(error, "its checksum does not fit. It says whose")) << error;
-  EXPECT_TRUE(tells(error, "Bring it back from any copy of this directory")) << error;
+  EXPECT_TRUE(tells(error, "its checksum does not match). This file says which node")) << error;
+  EXPECT_TRUE(tells(error, "Restore it from any copy of this directory")) << error;
 }
 
 TEST_F(NodeFileTest, BatchCountsAreSavedOnlyOnRequest) {
@@ -220,7 +220,8 @@ TEST_F(NodeFileTest, ANodeRemovedByUnsafeRecoverIsRefusedByDirectoryId) {
 
 TEST_F(NodeFileTest, AnUnsupportedFormatVersionIsReported) {
   const std::string error = load("version: 2 cluster: \"tally\" node_id: 1");
-  EXPECT_TRUE(tells(error, "format 2, this program reads 4; run the release that wrote it"))
+  EXPECT_TRUE(
+      tells(error, "format 2, but this program reads only format 4; run the release that wrote it"))
       << error;
   EXPECT_TRUE(tells(load("version: 4 cluster: \"tally\" node_id: 1"), "its checksum is missing"));
 }

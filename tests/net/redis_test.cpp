@@ -1070,7 +1070,7 @@ TEST_F(RedisTest, AUsersFileEnforcesAuthenticationAndPermissions) {
   EXPECT_EQ(ask("GET a"), "$1\r\n1\r\n");
   EXPECT_EQ(ask("INCR a"),
             "-NOPERM User reader has no permissions to run the 'incr' command: it needs the "
-            "permission to count\r\n");
+            "'count' permission\r\n");
   EXPECT_EQ(ask("MULTI"), "+OK\r\n");
   EXPECT_EQ(ask("INCR a").substr(0, 8), "-NOPERM ");
   EXPECT_EQ(ask("DISCARD"), "+OK\r\n");

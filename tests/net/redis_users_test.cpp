@@ -56,13 +56,13 @@ TEST(RedisUsers, AnAclFileWrittenByRedisIsAccepted) {
 TEST(RedisUsers, ErrorsNameTheLineAndKeepThePresentUsers) {
   RedisUsers users;
   EXPECT_EQ(users.parse("user a on nopass\nuser b on #12\n", "users"),
-            "users:2: after # comes a SHA-256, which has 64 digits from 0 to 9 and a to f");
+            "users:2: # must be followed by a SHA-256 hash of 64 hexadecimal digits (0-9, a-f)");
   EXPECT_NE(users.user_without_password(), nullptr);
-  EXPECT_EQ(error_of("user"), "users:1: a line begins with: user NAME");
-  EXPECT_EQ(error_of("shop on"), "users:1: a line begins with: user NAME");
-  EXPECT_EQ(error_of("user a on\nuser a on"), "users:2: user a is described twice");
-  EXPECT_EQ(error_of("# nobody\n"), "users: there is no user in this file");
-  EXPECT_EQ(error_of("user a >secret").find("users:1: a password is not written here"), 0u);
+  EXPECT_EQ(error_of("user"), "users:1: each line must begin with: user NAME");
+  EXPECT_EQ(error_of("shop on"), "users:1: each line must begin with: user NAME");
+  EXPECT_EQ(error_of("user a on\nuser a on"), "users:2: user a is defined twice");
+  EXPECT_EQ(error_of("# nobody\n"), "users: this file defines no users");
+  EXPECT_EQ(error_of("user a >secret").find("users:1: plain-text passwords are not allowed"), 0u);
   EXPECT_EQ(error_of("user a ~orders:*").find("users:1: '~orders:*' is not supported"), 0u);
   EXPECT_NE(users.load("no/such/file").find("no/such/file"), std::string::npos);
   EXPECT_EQ(users.load("."), ". is a directory, not a file");

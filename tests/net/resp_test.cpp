@@ -112,7 +112,7 @@ TEST(Resp, LimitsAreEnforcedBeforeThePayloadArrives) {
   EXPECT_EQ(error_of("*1\r\n$11\r\n", limits), "Protocol error: invalid bulk length");
   EXPECT_EQ(see("*1\r\n$10\r\n", limits).error, "");
   EXPECT_EQ(error_of("*2\r\n$9\r\n123456789\r\n$9\r\n", limits),
-            "Protocol error: a command of more than 30 bytes");
+            "Protocol error: the command is longer than 30 bytes");
   EXPECT_EQ(error_of("a b c d\n", limits), "Protocol error: too big inline request");
 }
 

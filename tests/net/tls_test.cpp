@@ -157,14 +157,15 @@ TEST(Tls, ACertificateOfAnotherNodeOrAuthorityIsRefused) {
   };
   EXPECT_THAT(error_of("good/node1", "good/node3", 2),
               HasSubstr("is for tally://tally/node/3, not"));
-  EXPECT_THAT(error_of("good/node1", "foreign/node2", 2), HasSubstr("certificate is refused here"));
+  EXPECT_THAT(error_of("good/node1", "foreign/node2", 2),
+              HasSubstr("this program refuses its certificate"));
   EXPECT_THAT(error_of("good/node1", "good/client", 2), HasSubstr("purpose"));
   // In this case, the client trusts the server's certificate, but the server does not trust the
   // client's certificate.
   certificates().copy("foreign/client", "mixed");
   std::ofstream(certificates().path("mixed/ca.crt"), std::ios::app)
       << std::ifstream(certificates().path("good/node1/ca.crt")).rdbuf();
-  EXPECT_THAT(error_of("mixed", "good/node2", 2), HasSubstr("refuses the certificate of this"));
+  EXPECT_THAT(error_of("mixed", "good/node2", 2), HasSubstr("refuses this program's certificate"));
 }
 
 TEST(Tls, APeerThatClosesWithoutAHandshakeIsReported) {
@@ -257,7 +258,7 @@ TEST(Tls, AClientThatNeverReadsKeyUpdateRepliesIsCutOff) {
     lives = server.receive();
   }
   EXPECT_FALSE(lives);
-  EXPECT_EQ(server.error, "it does not read what TLS answers");
+  EXPECT_EQ(server.error, "it keeps sending, but does not read the TLS replies");
   SSL_free(ssl);
   close(ends[0]);
 }

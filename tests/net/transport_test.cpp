@@ -469,7 +469,7 @@ TEST_F(TransportTest, TheStatusSaysWhyAPeerIsRefused) {
   Visitor wiped(loop_, "", 2, /*directory_id=*/22);
   run({&one}, [&] { return !wiped.answers.empty() && !one.peer().connected(); });
   EXPECT_EQ(wiped.answers[0].hello_reply().refusal(), net::REFUSAL_OTHER_DIRECTORY);
-  EXPECT_THAT(one.peer().refused_because(), HasSubstr("node 2 has another data directory"));
+  EXPECT_THAT(one.peer().refused_because(), HasSubstr("node 2 has a different data directory"));
   EXPECT_THAT(one.peer().refused_because(), HasSubstr("tallyctl members replace 2 2=HOST:PORT"));
 }
 
@@ -487,7 +487,7 @@ TEST_F(TransportTest, ANodeWithoutTlsConnectsOnlyIfPlaintextIsAllowed) {
   };
   run({&one, &two}, [&] {
     return has_error(one, "perhaps it does not speak TLS") &&
-           has_error(two, "without a fitting certificate");
+           has_error(two, "without a suitable certificate");
   });
 }
 
@@ -581,7 +581,7 @@ TEST_F(TransportTest, AHandshakeForOneGroupOpensNoOtherGroup) {
   run({&one}, [&] { return client.answers.size() == 2; });
   client.send("other", {kFirstClient, Endpoint(1), ClientRequest()});
   run({&one}, [&] { return !client.broken.empty(); });
-  EXPECT_THAT(one.last_event(), HasSubstr("a message that it may not send"));
+  EXPECT_THAT(one.last_event(), HasSubstr("a message that it is not allowed to send"));
   EXPECT_EQ(one.group(1).received_count, 0u);
 }
 

@@ -251,7 +251,7 @@ TEST(CapsuleText, ErrorsNameTheLineAndTheColumn) {
   EXPECT_TRUE(starts_with(error_of("format_version: 1\nscenario {\n"), "file.capsule:3:1: "));
   EXPECT_TRUE(starts_with(error_of("format_version: 0 scenario { }"), "file.capsule:1:1: "));
   EXPECT_TRUE(starts_with(error_of("commit: 'abc' verdict: 'violation' scenario { }"),
-                          "file.capsule:1:1: a capsule without a format_version"));
+                          "file.capsule:1:1: the capsule has no format_version"));
   const std::string whole = "format_version: 1 verdict: 'violation' scenario { }\n";
   EXPECT_EQ(error_of(whole), "");
   EXPECT_TRUE(starts_with(error_of(whole + "digest: 'xyz'"), "file.capsule:2:1: digest 'xyz'"));

@@ -150,7 +150,7 @@ class Actor {
     EXPECT_EQ(raft().hard_state().voted_for, kForgottenVote);
     return *this;
   }
-  // Simulates replacing this node's machine: the node restarts with the same id and an empty disk,
+  // Simulates replacing this node's host: the node restarts with the same id and an empty disk,
   // and is then made a voter.
   Actor& is_replaced() {
     host_->crash();

@@ -230,7 +230,7 @@ const Misfit kMisfits[] = {
     {"fault { kind: CRASH target { node: 1 } target { node: 1 } trigger { at_ms: 5 } }", "twice"},
     {"fault { kind: CRASH trigger { at_ms: 5 } }", "targets"},
     {"fault { kind: RING target { node: 1 } trigger { at_ms: 5 } }", "ring takes 0"},
-    {"fault { kind: CRASH target { } trigger { at_ms: 5 } }", "without node or role"},
+    {"fault { kind: CRASH target { } trigger { at_ms: 5 } }", "neither a node nor a role"},
     {"fault { target { node: 1 } trigger { at_ms: 5 } }", "kind"},
     {"fault { kind: CRASH target { node: 1 } }", "trigger"},
     {"fault { kind: CRASH target { node: 1 } trigger { } }", "at_ms and when"},
@@ -259,7 +259,7 @@ const Misfit kMisfits[] = {
     {"fault { kind: DISK_FULL target { node: 1 } room_bytes: -1 trigger { at_ms: 5 } }",
      "room_bytes"},
     {"fault { kind: DISK_STALL trigger { at_ms: 5 } }",
-     "fault 1 has 0 targets, and disk_stall takes 1 to 9"},
+     "fault 1 has 0 targets, but disk_stall takes 1 to 9"},
     {"fault { kind: BIT_ROT target { node: 1 } place: -1 trigger { at_ms: 5 } }", "place"},
     {"fault { kind: WIPE target { node: 1 } place: 1 trigger { at_ms: 5 } }", "wipe does not take"},
     {"fault { kind: CRASH target { node: 1 } restart: true trigger { at_ms: 5 } }",
@@ -277,7 +277,7 @@ const Misfit kMisfits[] = {
     {"fault { kind: ONE_WAY target { node: 1 } period_ms: 5 trigger { at_ms: 5 } }", "period_ms"},
     {"fault { kind: KILL target { node: 1 } room_bytes: 5 trigger { at_ms: 5 } }", "room_bytes"},
     {"fault { kind: MESSAGES trigger { at_ms: 5 } }", "effect"},
-    {"fault { kind: MESSAGES effect: CORRUPT trigger { at_ms: 5 } }", "takes LOSE, DELAY"},
+    {"fault { kind: MESSAGES effect: CORRUPT trigger { at_ms: 5 } }", "takes only LOSE, DELAY"},
     {"fault { kind: MESSAGES effect: DELAY trigger { at_ms: 5 } }", "by_ms within"},
     {"fault { kind: MESSAGES effect: LOSE by_ms: 5 trigger { at_ms: 5 } }", "by_ms"},
     {"fault { kind: MESSAGES effect: LOSE count: 0 trigger { at_ms: 5 } }", "count"},
@@ -287,7 +287,7 @@ const Misfit kMisfits[] = {
     {"fault { kind: RING message: APPEND trigger { at_ms: 5 } }", "has message"},
     {"fault { kind: RING count: 2 trigger { at_ms: 5 } }", "has count"},
     {"fault { kind: CRASH target { node: 1 } trigger { when { appended { index: 0 } } } }",
-     "its index is below 1"},
+     "appended.index of at least 1"},
     {"fault { kind: CRASH target { node: 1 } trigger { when { appended { index: 3 node: 4 } } } }",
      "node 4"},
     {"fault { kind: CRASH target { node: 1 } trigger { when { note { name: 'fog' } } } }", "'fog'"},
@@ -296,7 +296,7 @@ const Misfit kMisfits[] = {
      "node 8"},
     {"fault { kind: CRASH target { node: 1 } trigger { when { note { name: 'committed' count: 0 } "
      "} } }",
-     "count below 1"},
+     "note count of at least 1"},
     {"fault { kind: CRASH target { role: SUBJECT } trigger { at_ms: 5 } }", "SUBJECT"},
     {"fault { kind: CRASH target { role: SUBJECT } trigger { when { committed: 3 } } }", "SUBJECT"},
     {"fault { kind: CRASH target { role: LEADER pick: 1 } trigger { at_ms: 5 } }", "pick"},
@@ -304,8 +304,8 @@ const Misfit kMisfits[] = {
      "names LEADER twice"},
     {"fault { kind: PARTITION target { role: LEADER_MAJORITY } peer { role: LEADER } trigger { "
      "at_ms: 5 } }",
-     "LEADER_MAJORITY and LEADER, which have the leader in common"},
-    {"fault { kind: RING times: 3 trigger { at_ms: 5 } }", "both of times and every_ms"},
+     "LEADER_MAJORITY and LEADER, which both include the leader"},
+    {"fault { kind: RING times: 3 trigger { at_ms: 5 } }", "both times and every_ms"},
     {"fault { kind: RING times: 0 every_ms: 5 trigger { at_ms: 5 } }", "times within"},
     {"fault { kind: RING times: 2 every_ms: 0 trigger { at_ms: 5 } }", "every_ms within"},
     {"fault { id: 4 kind: RING times: 2 every_ms: 9 trigger { at_ms: 5 } }",
@@ -320,12 +320,12 @@ const Misfit kMisfits[] = {
      "id 3"},
     {"healed: 1 healed: 4", "node 4"},
     {"healed: 1 healed: 1", "node 1 twice"},
-    {"healed: 2", "a quorum of 3 is 2"},
+    {"healed: 2", "1 of the 3 nodes, but a quorum needs 2"},
     {"seed: -1", "seed is -1"},
     {"seed: 9007199254740992", "seed is 9007199254740992"},
     {"fault { kind: BRIDGE trigger { at_ms: 5 } duration_ms: 5 target { node: 1 } }",
      "needs a peer"},
-    {"expect { }", "nothing that must hold"},
+    {"expect { }", "expect is empty"},
     {"expect { seen: \"moon_landing\" }", "'moon_landing'"},
     {"expect { never_seen: \"moon_landing\" }", "'moon_landing'"},
     {"expect { violation: \"gravity\" }", "'gravity'"},
@@ -341,17 +341,18 @@ const Misfit kMisfits[] = {
     {"noise { from: 1 to: 2 ordinal: 0 effect: LOSE }", "ordinal"},
     {"noise { from: 1 to: 2 ordinal: 1 }", "effect"},
     {"noise { from: 1 to: 2 ordinal: 1 effect: LOSE at_us: -5 }", "at_us within 0 .."},
-    {"noise { from: 1 to: 2 client: 0 ordinal: 1 effect: DELAY }", "needs one of from and to"},
+    {"noise { from: 1 to: 2 client: 0 ordinal: 1 effect: DELAY }",
+     "needs exactly one of the fields from and to"},
     {"noise { from: 1 client: 3 ordinal: 1 effect: DELAY }", "names client 3; clients are 0 .. 2"},
-    {"noise { from: 1 client: 0 ordinal: 1 effect: LOSE }", "so its effect is DELAY"},
-    {"operation { client: 3 counter: 'a' add: 1 }", "operation 1 is of client 3"},
+    {"noise { from: 1 client: 0 ordinal: 1 effect: LOSE }", "so its effect must be DELAY"},
+    {"operation { client: 3 counter: 'a' add: 1 }", "operation 1 names client 3"},
     {"operation { client: 0 lane: 1 counter: 'a' add: 1 }", "workload.pipeline"},
     {"operation { client: 0 counter: 'a' add: 1 at_us: -1 }", "at_us"},
-    {"operation { client: 0 counter: 'a' add: 1 plus_ns: 1000 }", "plus_ns beyond 0 .. 999"},
+    {"operation { client: 0 counter: 'a' add: 1 plus_ns: 1000 }", "plus_ns within 0 .. 999"},
     {"operation { client: 0 add: 1 }", "counter"},
-    {"operation { client: 0 counter: 'a' }", "one of get: true and add"},
-    {"operation { client: 0 counter: 'a' get: true add: 1 }", "one of get: true and add"},
-    {"operation { client: 0 counter: 'a' get: true upper: 1 }", "bounds a read"},
+    {"operation { client: 0 counter: 'a' }", "either add or get: true"},
+    {"operation { client: 0 counter: 'a' get: true add: 1 }", "either add or get: true"},
+    {"operation { client: 0 counter: 'a' get: true upper: 1 }", "is a read, but lower and upper"},
     {"operation { client: 0 counter: 'a' add: 1 lower: 10 upper: 2 }", "lower 10 above upper 2"},
     {"fault { kind: PARTITION target { node: 1 } target { node: 2 } target { node: 3 } "
      "trigger { at_ms: 5 } }",
@@ -446,7 +447,7 @@ TEST(ScenarioText, TheSumOfAllClockJumpsIsLimited) {
   EXPECT_EQ(spec_error(jumps), "");
   EXPECT_NE(spec_error(jumps + " fault { kind: CLOCK_JUMP target { node: 2 } by_ms: 1 "
                                "trigger { at_ms: 5 } }")
-                .find("fault 1001 brings all clock jumps together"),
+                .find("fault 1001 raises the sum of all clock jumps"),
             std::string::npos);
 }
 
@@ -566,7 +567,7 @@ TEST(SetParam, SetsByPath) {
 TEST(SetParam, NamesWhatDoesNotFit) {
   const Misfit cases[] = {
       {"nodes", "the form path=value"},
-      {"nodes=", "nodes is an integer"},
+      {"nodes=", "nodes must be an integer"},
       {"nodes=three", "'three'"},
       {"nodes=3 ", "'3 '"},
       {"nodes=99", "within 1 .. 9"},
@@ -621,9 +622,9 @@ TEST(Expectations, ARunPassesIfItMeetsAllExpectations) {
 
 TEST(Expectations, AnUnmetExpectationIsAViolation) {
   expect_unmet("expect { seen: 'log_truncated' }", "log_truncated");
-  expect_unmet("expect { never_seen: 'became_leader' }", "became_leader was seen 1 times");
-  expect_unmet("expect { leader_within_ms: 10 }", "not within 10 ms");
-  expect_unmet("expect { committed_min: 1000000 }", "not 1000000");
+  expect_unmet("expect { never_seen: 'became_leader' }", "became_leader was reported 1 time,");
+  expect_unmet("expect { leader_within_ms: 10 }", "a leader was expected within 10 ms");
+  expect_unmet("expect { committed_min: 1000000 }", "at least 1000000 were expected");
   expect_unmet("expect { never_seen: 'disk_full' } expect { seen: 'log_truncated' }",
                "log_truncated");
 }
@@ -655,7 +656,7 @@ TEST(Expectations, AnExpectedViolationIsOk) {
 }
 
 TEST(Expectations, ARunFailsIfTheExpectedViolationDoesNotOccur) {
-  expect_unmet("expect { violation: 'durability' }", "durability did not fire");
+  expect_unmet("expect { violation: 'durability' }", "durability reported no violation");
 }
 
 TEST(Expectations, AViolationOtherThanTheExpectedOneIsStillReported) {

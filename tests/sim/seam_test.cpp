@@ -678,7 +678,8 @@ TEST_F(RealNetwork, StrangersLearnNeitherClusterNameNorDirectoryId) {
   hello.set_wire_version(kWireVersion);
   hello.set_cluster_id(name_id("other"));
   EXPECT_EQ(answer_to(hello).ShortDebugString(), "refusal: REFUSAL_CLUSTER");
-  EXPECT_THAT(a.owner.events.back(), testing::HasSubstr("this is 'tally'")) << "its own log";
+  EXPECT_THAT(a.owner.events.back(), testing::HasSubstr("this node belongs to cluster 'tally'"))
+      << "its own log";
   hello.set_cluster_id(name_id("tally"));
   hello.set_group_id(name_id("counter"));
   EXPECT_EQ(answer_to(hello).ShortDebugString(),

@@ -262,6 +262,15 @@ SeedReport pretend_without_operations(const RunSpec& spec) {
   return pretend(any);
 }
 
+// Joins the lines of the comments in a scenario, so that a search also finds words that were
+// wrapped.
+std::string unwrapped(std::string text) {
+  for (size_t at = text.find("\n#"); at != std::string::npos; at = text.find("\n#")) {
+    text.erase(at, 2);
+  }
+  return text;
+}
+
 TEST(Shrink, RemovesAllClientsIfTheFailureNeedsNoOperations) {
   ShrinkHooks hooks;
   hooks.run = pretend_without_operations;
@@ -272,7 +281,7 @@ TEST(Shrink, RemovesAllClientsIfTheFailureNeedsNoOperations) {
   EXPECT_EQ(result.spec.params.raft().heartbeat_ms(), 20) << "parameters are calm again";
   const std::string text = shrunken_scenario_text(result, "x", "y");
   EXPECT_NE(text.find("clients: 0"), std::string::npos) << text;
-  EXPECT_EQ(text.find("drawn"), std::string::npos) << text;
+  EXPECT_EQ(unwrapped(text).find("random operations"), std::string::npos) << text;
 }
 
 TEST(Shrink, TheScenarioSaysSoIfOperationsRemainRandom) {
@@ -284,7 +293,7 @@ TEST(Shrink, TheScenarioSaysSoIfOperationsRemainRandom) {
   EXPECT_EQ(result.error, "");
   EXPECT_GT(result.spec.params.workload().clients(), 0);
   const std::string text = shrunken_scenario_text(result, "x", "y");
-  EXPECT_NE(text.find("whose operations are drawn"), std::string::npos) << text;
+  EXPECT_NE(unwrapped(text).find("with random operations"), std::string::npos) << text;
   EXPECT_EQ(text.find("no fault, operation or"), std::string::npos) << text;
 }
 
@@ -292,7 +301,7 @@ TEST(Shrink, TheSummaryListsOperationsNamedInTheViolation) {
   ShrinkResult result;
   result.spec = spec_of("seed: 1");
   result.after = report("violation", "things fall up");
-  result.after.set_message("client 0's get of c25 (answered 1) came first");
+  result.after.set_message("client 0's read of c25 (answered 1) came first");
   for (int i = 1; i <= 26; ++i) {
     ClientOperation operation;
     operation.set_at_us(i * 1000);
@@ -302,12 +311,8 @@ TEST(Shrink, TheSummaryListsOperationsNamedInTheViolation) {
     result.spec.operations.push_back(operation);
   }
   const auto told = [&] {
-    std::string text = shrunken_scenario_text(result, "x", "y");
-    text = text.substr(0, text.find("\nname:"));
-    for (size_t at = text.find("\n#"); at != std::string::npos; at = text.find("\n#")) {
-      text.erase(at, 2);
-    }
-    return text;
+    const std::string text = shrunken_scenario_text(result, "x", "y");
+    return unwrapped(text.substr(0, text.find("\nname:")));
   };
   EXPECT_NE(told().find("client 0 reads c25"), std::string::npos) << told();
   EXPECT_NE(told().find("And 5 more operations."), std::string::npos) << told();
@@ -513,8 +518,10 @@ TEST(Shrink, WarnsIfTheShrunkenRunIsLongButDoesNotHang) {
 TEST(Shrink, RejectsARunThatPassesOrFailsDifferently) {
   ShrinkHooks hooks;
   hooks.run = pretend;
-  EXPECT_NE(shrink(spec_of("seed: 1"), "", hooks).error.find("ends ok"), std::string::npos);
-  EXPECT_NE(shrink(spec_of(kPretended), "gravity: off", hooks).error.find("not by gravity: off"),
+  EXPECT_NE(shrink(spec_of("seed: 1"), "", hooks).error.find("the verdict of the run is ok"),
+            std::string::npos);
+  EXPECT_NE(shrink(spec_of(kPretended), "gravity: off", hooks)
+                .error.find("not with the expected 'gravity: off'"),
             std::string::npos);
 }
 
@@ -532,7 +539,7 @@ TEST(Shrink, KeepsAFaultIfRemovingItChangesTheFailure) {
   const ShrinkResult result = shrink(spec_of(kPretended), "", hooks);
   EXPECT_EQ(result.spec.plan.size(), 2u);
   ASSERT_GE(result.without.size(), 2u);
-  EXPECT_EQ(result.without[1].outcome, "ends otherwise: gravity: things fall sideways");
+  EXPECT_EQ(result.without[1].outcome, "ends differently: gravity: things fall sideways");
 }
 
 TEST(Shrink, ATimeoutReturnsAPartialResultMarkedNotMinimal) {

@@ -441,7 +441,7 @@ TEST_F(SimDiskTest, AMisdirectedWriteLeavesAHoleAndOverwritesASector) {
     write_synced("a", static_cast<uint64_t>(i) * 512, std::string(512, static_cast<char>('a' + i)));
   }
   EXPECT_EQ(disk.misdirect_write(uint64_t{1536} << 20 | 600, ""),
-            "a sector at 512 was written to a at 1536");
+            "the sector at offset 512 of file a ends up at offset 1536 of file a instead");
   const std::string media(*disk.media("a"));
   EXPECT_EQ(media.substr(0, 512), std::string(512, 'a'));
   EXPECT_EQ(media.substr(512, 512), std::string(512, '\0'));

@@ -78,9 +78,9 @@ TEST(Explain, ShowsEventsAndViolationWithoutChangingTheRun) {
   EXPECT_EQ(result.digest, plain.digest);
   ASSERT_TRUE(result.violation.has_value());
   const std::string text = explain_text(spec, result, world.story(), 10);
-  for (const char* told :
-       {"elected leader", "fault 1: crash the leader for 200 ms", "lines in between",
-        "oracle     hang", "promised   a run ends within", "happened   1500 events"}) {
+  for (const char* told : {"elected leader", "fault 1: crash the leader for 200 ms",
+                           "lines in between", "oracle     hang", "promised   a run ends within",
+                           "happened   the run has not ended after 1500 events"}) {
     EXPECT_NE(text.find(told), std::string::npos) << told << "\n" << text;
   }
   EXPECT_EQ(explain_text(spec, result, world.story(), 0).find("in between"), std::string::npos);
@@ -332,7 +332,7 @@ TEST(Explain, ALivenessFailureIsShownWithRepeatedLinesCollapsed) {
   ASSERT_TRUE(result.violation.has_value());
   EXPECT_EQ(result.violation->oracle, "liveness");
   const std::string text = explain_text(spec, result, world.story(), 60);
-  expect_all(text, {"liveness: healed", "asks for pre-votes for term 1", "pre-vote for n",
+  expect_all(text, {"the liveness phase begins", "asks for pre-votes for term 1", "pre-vote for n",
                     "more like those above"});
   EXPECT_EQ(text.find("lines in between"), std::string::npos) << "few enough lines\n" << text;
   EXPECT_NE(explain_text(spec, result, world.story(), 20).find("lines in between"),
@@ -355,12 +355,12 @@ TEST(Explain, FollowsARequestThroughLossAndRetry) {
   // The explanation must show what happened to both requests involved in the failure: the increment
   // by 100 and the increment by 10.
   expect_all(text, {"asks n2: increment c0 by 100 (session 2, sequence 1)",
-                    "increment c0 by 100 (session 2, sequence 1) of n2 -> proposes entry 3",
-                    "answers n2: 100", "to increment c0 by 100 (session 2, sequence 1)",
+                    "'increment c0 by 100 (session 2, sequence 1)' from n2 -> proposes entry 3",
+                    "answers n2: 100", "for 'increment c0 by 100 (session 2, sequence 1)",
                     "asks n2: increment c0 by 10 (session 2, sequence 3)",
                     "lost on the way to n2: answer: 110",
                     "asks n3 again: increment c0 by 10 (session 2, sequence 3)",
-                    "retry answered from its session", "answer: 110 to increment c0 by 10 ("});
+                    "retry answered from its session", "answer: 110 for 'increment c0 by 10 ("});
   EXPECT_EQ(text.find("increment c1"), std::string::npos) << text;
   EXPECT_EQ(text.find("increment liveness"), std::string::npos) << text;
 }
@@ -374,7 +374,7 @@ TEST(Explain, ShowsAReadsAnswerAndTheLogIndexItWasReadAt) {
   const std::string text =
       explained_as(spec, {"linearizability", "a clause", "a message", 0, {0, 1}});
   expect_all(text, {"asks n", ": increment c0 by 1 (session 2, sequence 1)", "fault 1", ": get c0",
-                    "from its state after entry 3", "answer: 1 to get c0"});
+                    "from its state after entry 3", "answer: 1 for 'get c0'"});
 }
 
 TEST(Explain, DescribesOperationsInWordsNotBySequenceNumber) {
@@ -395,7 +395,7 @@ TEST(Explain, DescribesOperationsInWordsNotBySequenceNumber) {
   const CheckResult checked = check_history(history, CheckOptions{});
   ASSERT_EQ(checked.verdict, CheckResult::Verdict::kViolation);
   const std::string text = spell_out_operations(checked.reason, history, checked.culprits);
-  expect_all(text, {"client 0's get of c0 (answered 0, 885.000 to 902.033 ms)",
+  expect_all(text, {"client 0's read of c0 (answered 0, 885.000 to 902.033 ms)",
                     "client 1's increment of c0 by 1, not above 50 (answered 1, 502.528 to "});
   EXPECT_EQ(text.find("seq"), std::string::npos) << text;
 }

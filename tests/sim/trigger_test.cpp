@@ -142,8 +142,10 @@ TEST(Trigger, AFaultThatNeverFiresIsCountedAsIdleAndTraced) {
            kill("node: 1", "when { note { name: 'snapshot_installed' } }"));
   EXPECT_EQ(all.result.faults_without_effect, 2u);
   EXPECT_EQ(all.result.faults_fired[KILL], 1u);
-  EXPECT_FALSE(all.line_with({"fault 2: kill n1", "never comes", "entry 5", "deadline"}).empty());
-  EXPECT_FALSE(all.line_with({"fault 3: kill n1", "never comes", "snapshot installed"}).empty());
+  EXPECT_FALSE(
+      all.line_with({"fault 2: kill n1", "never triggered", "entry 5", "deadline"}).empty());
+  EXPECT_FALSE(
+      all.line_with({"fault 3: kill n1", "never triggered", "snapshot_installed"}).empty());
 }
 
 TEST(Trigger, AFaultRepeatsWithTheGivenCountAndInterval) {
@@ -167,7 +169,7 @@ std::string cut(const std::string& target) {
 
 TEST(Role, MajorityMinorityAndFollowerSelectTheRightNodes) {
   EXPECT_FALSE(told(cut("role: LEADER_MAJORITY")).line_with({"quorum", "(n1, n2, n3)"}).empty());
-  EXPECT_FALSE(told(cut("role: LEADER_MINORITY")).line_with({"less", "(n1, n2)"}).empty());
+  EXPECT_FALSE(told(cut("role: LEADER_MINORITY")).line_with({"minority", "(n1, n2)"}).empty());
   EXPECT_FALSE(told(cut("role: FOLLOWER")).line_with({"a follower", "(n2)"}).empty());
 }
 
@@ -194,8 +196,8 @@ std::string strike(const std::string& fields) {
 TEST(Messages, AFaultDropsTheNextMessagesOfOneTypeOnOneLink) {
   const Told all =
       told(strike("message: APPEND effect: LOSE count: 2 target { node: 1 } peer { node: 3 }"));
-  EXPECT_EQ(all.count_of("fault 2 strikes APPEND from n1 to n3"), 2u);
-  EXPECT_EQ(all.count_of("strikes"), 2u);
+  EXPECT_EQ(all.count_of("fault 2 affects a message of type APPEND from n1 to n3"), 2u);
+  EXPECT_EQ(all.count_of("affects a message"), 2u);
   EXPECT_EQ(all.result.faults_fired[MESSAGES], 1u);
   EXPECT_GT(all.result.notes[static_cast<size_t>(NoteKind::append_refused_log_short)], 0u);
 }
@@ -203,7 +205,7 @@ TEST(Messages, AFaultDropsTheNextMessagesOfOneTypeOnOneLink) {
 TEST(Messages, WithoutVoteRepliesNobodyLeadsUntilTheFaultEnds) {
   const Told all = told("params { duration_ms: 3000 } " +
                         strike("message: VOTE_REPLY effect: LOSE duration_ms: 1500"));
-  EXPECT_GT(all.count_of("strikes VOTE_REPLY"), 1u);
+  EXPECT_GT(all.count_of("affects a message of type VOTE_REPLY"), 1u);
   EXPECT_GT(ms_of(all.line_with({"elected leader"})), 1500);
 }
 
@@ -211,7 +213,8 @@ TEST(Messages, ADelayFaultDelaysAMessageByTheGivenTime) {
   const Told all =
       told("params { network { latency_us_min: 1000 latency_us_max: 1000 } } " +
            strike("message: PRE_VOTE_REQUEST effect: DELAY by_ms: 30 count: 1 peer { node: 2 }"));
-  const double sent = ms_of(all.line_with({"strikes PRE_VOTE_REQUEST from n1 to n2"}));
+  const double sent =
+      ms_of(all.line_with({"affects a message of type PRE_VOTE_REQUEST from n1 to n2"}));
   EXPECT_NEAR(ms_of(all.line_with({"ms  n2", "pre-vote for n1"})), sent + 31, 0.01);
 }
 

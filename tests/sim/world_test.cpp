@@ -360,7 +360,7 @@ TEST(Plan, OverridingParametersLeavesUnrelatedOnesUnchanged) {
 TEST(Vacuity, ARunWithoutClientsIsVacuous) {
   const RunResult result = run(small("params { workload { clients: 0 } }"));
   EXPECT_EQ(result.verdict, RunVerdict::kVacuous);
-  EXPECT_EQ(result.reason, "no operation of a client was compared");
+  EXPECT_EQ(result.reason, "the clients received too few answers to check");
 }
 
 TEST(Vacuity, ARunThatCommitsNothingIsVacuous) {
@@ -383,7 +383,7 @@ TEST(Vacuity, ARunInWhichNoPlannedFaultFiresIsVacuous) {
       run(small("fault { kind: CRASH target { node: 1 } trigger { when { "
                 "committed: 99999 } } }"));
   EXPECT_EQ(result.verdict, RunVerdict::kVacuous);
-  EXPECT_EQ(result.reason, "no fault of the plan fired");
+  EXPECT_EQ(result.reason, "none of the planned faults had an effect");
   EXPECT_EQ(result.faults_without_effect, 1u);
 }
 
@@ -700,8 +700,8 @@ TEST(Damage, ACandidateThatLosesItsDiskBeforeAnybodyHearsOfItMayVoteAgain) {
                          "when { note { name: 'follower_whole' } } after_ms: 500")),
              &result);
   expect_ok(result);
-  EXPECT_TRUE(tells(trace, "n3        campaign now: term 1 of n1"));
-  EXPECT_TRUE(tells(trace, "n3        vote request of a transfer: term 2"));
+  EXPECT_TRUE(tells(trace, "n3        campaign now: term 1 from n1"));
+  EXPECT_TRUE(tells(trace, "n3        vote request (leadership transfer): term 2"));
   EXPECT_TRUE(tells(trace, "vote for n2 granted in term 2"));
 }
 
@@ -839,7 +839,7 @@ bool hears_during_fault(const std::string& trace, int to, int from) {
   EXPECT_NE(line, std::string::npos);
   EXPECT_NE(end, std::string::npos);
   const std::string receiver = "ms  n" + std::to_string(to) + " ";
-  const std::string sender = " of n" + std::to_string(from) + " ->";
+  const std::string sender = " from n" + std::to_string(from) + " ->";
   while ((line = trace.find('\n', line)) < end) {
     const std::string text = trace.substr(line + 1, trace.find('\n', line + 1) - line - 1);
     if (tells(text, receiver) && tells(text, sender)) return true;
@@ -927,8 +927,8 @@ TEST(Cuts, ANodeStaysCutOffUntilTheLastPartitionEnds) {
   const size_t second_end = trace.find("ends: fault 2:");
   ASSERT_LT(first_end, second_end);
   const std::string between = trace.substr(first_end, second_end - first_end);
-  EXPECT_FALSE(tells(between, " of n3 -> "));
-  EXPECT_TRUE(tells(trace.substr(second_end), " of n3 -> "));
+  EXPECT_FALSE(tells(between, " from n3 -> "));
+  EXPECT_TRUE(tells(trace.substr(second_end), " from n3 -> "));
 }
 
 TEST(LocalReads, EveryNodeAnswersFromItsOwnState) {
@@ -1088,22 +1088,25 @@ TEST(Liveness, SilentEndKeepsClientsAwayUntilTheNodesConverge) {
                    fault("kind: PARTITION target { node: 1 }", "at_ms: 600")),
              &result);
   expect_ok(result);
-  const size_t phase = trace.find("liveness: healed n1 n2 n3; they must become equal");
-  const size_t equal = trace.find("the healed nodes are equal; clients can reach them again");
-  const size_t serve = trace.find("the healed nodes serve");
+  const size_t phase =
+      trace.find("begins with the healed nodes n1, n2, n3; they must reach the same state");
+  const size_t equal =
+      trace.find("the healed nodes have the same state; clients can reach them again");
+  const size_t serve = trace.find("the healed nodes answered the test command");
   ASSERT_NE(phase, std::string::npos);
   ASSERT_LT(phase, equal);
   ASSERT_LT(equal, serve);
-  EXPECT_FALSE(tells(trace.substr(phase, equal - phase), ": answer"));
+  EXPECT_FALSE(tells(trace.substr(phase, equal - phase), "receives answer"));
+  EXPECT_FALSE(tells(trace.substr(phase, equal - phase), ": answer"));  // one that was lost
 }
 
 TEST(Liveness, TheHealedNodesServeWhileTheRestIsFrozen) {
   const std::string trace = traced(
       small("healed: 1 healed: 3 " + fault("kind: PARTITION target { node: 1 }", "at_ms: 600")));
-  const size_t phase = trace.find("liveness: healed n1 n3");
+  const size_t phase = trace.find("begins with the healed nodes n1, n3");
   ASSERT_NE(phase, std::string::npos);
   EXPECT_FALSE(tells(trace.substr(phase), "ms  n2 "));
-  EXPECT_TRUE(tells(trace.substr(phase), "the healed nodes serve"));
+  EXPECT_TRUE(tells(trace.substr(phase), "the healed nodes answered the test command"));
 }
 
 }  // namespace

@@ -88,7 +88,7 @@ TEST(Dump, PrintsEveryRecordOfASegment) {
   EXPECT_EQ(
       dump("wal-0000000000000001", segment(), &wrong),
       "        0  segment 1: cluster 0x1111, group 0x22, node 3, directory 0x123456789abcdef; "
-      "goes on from segment 0 offset 0; term 0, vote for 0; last entry 0 of term 0; 1024 bytes\n"
+      "continues from segment 0 offset 0; term 0, vote for 0; last entry 0 of term 0; 1024 bytes\n"
       "      152  batch 1 at segment 1 offset 152: 104 bytes follow; synced before: segment 0 "
       "offset 0; term 5, vote for 3\n"
       "      240    hard state: term 5, vote for 3\n"
@@ -150,7 +150,7 @@ TEST(Dump, MarksContentThatDoesNotMatchTheFileName) {
   EXPECT_EQ(wrong, 1u);
   EXPECT_EQ(dump("snapshot-0000000000000002", std::string(16, '\0'), &wrong),
             "!!      0  16 zeros where a record should be\n"
-            "!!     16  the file ends here, without the snapshot's end\n");
+            "!!     16  the file ends here, before the snapshot's end record\n");
 }
 
 TEST(Dump, ReportsAnUnknownFormatVersion) {
@@ -165,9 +165,9 @@ TEST(Dump, ReportsAnUnknownFormatVersion) {
   bytes.resize(1024);
   size_t wrong = 0;
   const std::string text = dump("wal-0000000000000001", bytes, &wrong);
-  const std::string expected = fmt::format(
-      "!!      0  segment 1: log format {}, this program reads {}: ", kLogFormatVersion + 1,
-      kLogFormatVersion);
+  const std::string expected =
+      fmt::format("!!      0  segment 1: has log format {}, but this program reads format {}; ",
+                  kLogFormatVersion + 1, kLogFormatVersion);
   EXPECT_EQ(text.find(expected), 0u) << text;
   EXPECT_EQ(wrong, 1u) << text;
 
@@ -197,12 +197,13 @@ TEST(Dump, MarksATruncatedFile) {
   std::string grown = segment();
   grown.resize(2048);
   marks("wal-0000000000000001", grown, "");
-  marks("wal-0000000000000001", segment().substr(0, 1023), "it had 1024 bytes and has 1023");
-  marks("wal-0000000000000001", "", "!!      0  the file ends here, shorter than any segment");
+  marks("wal-0000000000000001", segment().substr(0, 1023), "it had 1024 bytes and now has 1023");
+  marks("wal-0000000000000001", "",
+        "!!      0  the file ends here, and is too short for a segment");
   marks("wal-0000000000000001", std::string(1024, '\0'), "");
   const std::string whole = snapshot();
   marks("snapshot-0000000000000001", whole.substr(0, whole.size() - record_bytes(0)),
-        "the file ends here, without the snapshot's end");
+        "the file ends here, before the snapshot's end record");
   marks("snapshot-0000000000000001", "", "!!      0  the file ends here");
 }
 
@@ -215,19 +216,22 @@ TEST(Dump, MarksFilesOfAnotherClusterOrDataDirectory) {
   const std::string text = dump_file("snapshot-0000000000000001", snapshot(), owner, wrong);
   EXPECT_EQ(wrong, 1u);
   EXPECT_NE(text.find("!!      0  snapshot up to 1"), std::string::npos);
-  EXPECT_NE(text.find("of another cluster than the files before"), std::string::npos) << text;
+  EXPECT_NE(text.find("belongs to a different cluster than the previous files"), std::string::npos)
+      << text;
 
   owner = {0x1111, 0x22, NodeId(3), 7};
   const std::string moved = dump_file("wal-0000000000000001", segment(), owner, wrong);
   EXPECT_EQ(wrong, 1u) << "said once for each file";
-  EXPECT_NE(moved.find("of another data directory than the files before"), std::string::npos);
+  EXPECT_NE(moved.find("belongs to a different data directory than the previous files"),
+            std::string::npos);
 
   // A log file stores the id of its data directory in several places. We flip a bit in the first
   // place, the file header. dump_file() must still find and print the id.
   std::string broken = segment();
   broken[8] ^= 1;
   const std::string batches = dump_file("wal-0000000000000001", broken, owner, wrong);
-  EXPECT_NE(batches.find("of the data directory 0x123456789abcdef"), std::string::npos) << batches;
+  EXPECT_NE(batches.find("belongs to the data directory 0x123456789abcdef"), std::string::npos)
+      << batches;
 }
 
 TEST(Dump, DoesNotCrashOnRandomlyCorruptedFiles) {

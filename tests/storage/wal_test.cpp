@@ -555,8 +555,9 @@ TEST_F(WalDamage, TheMessageNamesFileOffsetAndIndex) {
   EXPECT_EQ(recovered.outcome, Outcome::kDamaged);
   EXPECT_EQ(recovered.message,
             fmt::format("wal-0000000000000001 offset {}, at index 3: no valid batch; "
-                        "wal-0000000000000002 proves that it was synced; the node is repaired as "
-                        "soon as a quorum of the other nodes answers. Leave its files as they are",
+                        "wal-0000000000000002 proves that it was synced; the node will be "
+                        "repaired as soon as a quorum of the other nodes answers. Leave its files "
+                        "as they are",
                         offset));
   EXPECT_TRUE(recovered.entries.empty());
 }
@@ -599,8 +600,9 @@ TEST_F(WalDamage, AGarbageFileNamedLikeASegmentIsReportedAsDamage) {
   Recovered recovered = node.start();
   EXPECT_EQ(recovered.outcome, Outcome::kDamaged);
   EXPECT_TRUE(has_lost_votes(recovered)) << "there may have been a newer term";
-  EXPECT_NE(recovered.message.find("is missing, and wal-00000000000000ff is there, which holds no "
-                                   "segment; term and vote are lost, too"),
+  EXPECT_NE(recovered.message.find("is missing, although the later file wal-00000000000000ff "
+                                   "exists (without a valid segment header); the term and the "
+                                   "vote are also lost"),
             std::string::npos)
       << recovered.message;
   EXPECT_NE(recovered.message.find(fmt::format("at index {}", kEntryCount + 1)), std::string::npos)
@@ -710,7 +712,8 @@ TEST_F(WalDamage, ALogCountsAsDamagedUntilItsRepairIsMarkedComplete) {
   EXPECT_EQ(recovered.hard_state, last);
   EXPECT_EQ(recovered.entries.size(), 20u);
   EXPECT_TRUE(
-      recovered.message.starts_with("damaged earlier, not yet repaired; the node is repaired as"))
+      recovered.message.starts_with("the log was damaged earlier, and its repair is not complete "
+                                    "yet; the node will be repaired as"))
       << recovered.message;
   EXPECT_NE(node.media(1), "") << "what is left of the old log stays until then";
 
@@ -740,13 +743,14 @@ TEST_F(WalDamage, RecoveryIgnoresFilesOfAReplacedLog) {
   Recovered recovered = node.start();
   ASSERT_EQ(recovered.outcome, Outcome::kDamaged) << recovered.message;
   EXPECT_TRUE(
-      recovered.message.starts_with("wal-0000000000000001 offset 0, at index 1: the header "
-                                    "of segment wal-0000000000000002"))
+      recovered.message.starts_with("wal-0000000000000001 offset 0, at index 1: the file has the "
+                                    "header of another segment, wal-0000000000000002"))
       << recovered.message;
   ASSERT_TRUE(node.write(HardState{Term(20), NodeId(2)}));
   ASSERT_TRUE(node.write({entry(1, 20, "fetched")}));
   recovered = node.restart();
-  EXPECT_TRUE(recovered.message.starts_with("damaged earlier, not yet repaired"))
+  EXPECT_TRUE(recovered.message.starts_with(
+      "the log was damaged earlier, and its repair is not complete yet"))
       << recovered.message;
   EXPECT_EQ(recovered.entries.size(), 1u);
 
@@ -777,7 +781,7 @@ TEST_F(WalDamage, TermAndVoteAreLostWithTheEndOfTheLog) {
   Recovered recovered = node.start();
   EXPECT_EQ(recovered.outcome, Outcome::kDamaged);
   EXPECT_TRUE(has_lost_votes(recovered));
-  EXPECT_NE(recovered.message.find("term and vote are lost"), std::string::npos);
+  EXPECT_NE(recovered.message.find("the term and the vote are also lost"), std::string::npos);
   SetUpAgain();
   node.world.disk.rename(segment_name(3), "elsewhere", 0);
   EXPECT_TRUE(has_lost_votes(node.start()));
@@ -940,7 +944,7 @@ TEST(WalDamageOfLargeSegments, ATruncatedLargeSegmentIsReportedAsDamage) {
   node.world.disk.truncate(segment_name(1), 2048, 0);
   const Recovered recovered = node.start();
   EXPECT_EQ(recovered.outcome, Outcome::kDamaged);
-  EXPECT_NE(recovered.message.find("shorter now"), std::string::npos) << recovered.message;
+  EXPECT_NE(recovered.message.find("was truncated"), std::string::npos) << recovered.message;
 }
 
 TEST_F(WalDamage, AHeaderThatContradictsTheLogIsReportedAsDamage) {
@@ -980,13 +984,14 @@ TEST_F(WalDamage, AMisplacedBatchOrSegmentIsReportedAsDamage) {
   node.world.poke(segment_name(3), end, batch);
   Recovered recovered = node.start();
   EXPECT_EQ(recovered.outcome, Outcome::kDamaged);
-  EXPECT_NE(recovered.message.find("a batch that belongs to segment 1"), std::string::npos)
+  EXPECT_NE(recovered.message.find("this batch belongs at segment 1"), std::string::npos)
       << recovered.message;
 
   node.world.poke(segment_name(3), 0, first);
   recovered = node.start();
   EXPECT_EQ(recovered.outcome, Outcome::kDamaged);
-  EXPECT_NE(recovered.message.find("the header of segment wal-0000000000000001"), std::string::npos)
+  EXPECT_NE(recovered.message.find("the header of another segment, wal-0000000000000001"),
+            std::string::npos)
       << recovered.message;
 }
 
@@ -1003,8 +1008,8 @@ TEST_F(WalDamage, ASegmentFromAnotherDataDirectoryIsRefused) {
   const Recovered recovered = node.start();
   EXPECT_EQ(recovered.outcome, Outcome::kRefused);
   EXPECT_NE(recovered.message.find(
-                "wal-0000000000000002 is of the data directory with id 0000000000000007, and this "
-                "one has id 1234567890abcdef"),
+                "wal-0000000000000002 belongs to the data directory with id 0000000000000007, but "
+                "this directory has id 1234567890abcdef"),
             std::string::npos)
       << recovered.message;
 }
@@ -1072,8 +1077,8 @@ TEST_P(WalFormat, AnUnsupportedLogFormatIsRefused) {
   node.world.poke_new(segment_name(1), segment);
   const Recovered recovered = node.start();
   EXPECT_EQ(recovered.outcome, Outcome::kRefused);
-  EXPECT_NE(recovered.message.find(
-                fmt::format("log format {}, this program reads {}", GetParam(), kLogFormatVersion)),
+  EXPECT_NE(recovered.message.find(fmt::format("log format {}, but this program reads format {}",
+                                               GetParam(), kLogFormatVersion)),
             std::string::npos)
       << recovered.message;
 }
@@ -1297,7 +1302,7 @@ TEST(WalSnapshot, AnOldPieceInANewSnapshotIsNoticed) {
   node.world.disk.write(name, content.offsets[1], std::as_bytes(std::span(old)), kUnusedToken);
   node.world.run();
   EXPECT_FALSE(node.snapshot_ok);
-  EXPECT_NE(node.error.find("not as it was written"), std::string::npos) << node.error;
+  EXPECT_NE(node.error.find("differs from what was written"), std::string::npos) << node.error;
 }
 
 TEST(WalSnapshot, AnAbandonedSnapshotDoesNotAffectTheNextSnapshot) {

@@ -245,7 +245,7 @@ def catch(program, bug, first, last, jobs, out):
               "seeds": summary["seeds"], "cpu_ns": summary["cpu_ns"]}
     if result["caught"]:
         if not failures:
-            raise Failed("the sweep counts a violation but names no seed")
+            raise Failed("the sweep reported a violation, but not its seed")
         failure = min(failures, key=lambda line: line["seed"])
         result["oracle"] = failure["violation"]["oracle"]
         result["seed"] = failure["seed"]
@@ -386,32 +386,35 @@ def print_report(report):
 def seed_range(text):
     match = re.fullmatch(r"(\d+)\.\.(\d+)", text)
     if not match or int(match.group(1)) > int(match.group(2)):
-        raise argparse.ArgumentTypeError(f"'{text}' is no range of seeds; one is 1..3000")
+        raise argparse.ArgumentTypeError(f"'{text}' is not a range of seeds, such as 1..3000")
     return int(match.group(1)), int(match.group(2))
 
 
 def parse_arguments():
     parser = argparse.ArgumentParser(prog="dev bugs", description=__doc__.split("\n\n")[0])
-    parser.add_argument("--only", action="append", metavar="NAME", help="this bug; may be repeated")
-    parser.add_argument("--smoke", action="store_true", help="the ten that check runs")
+    parser.add_argument("--only", action="append", metavar="NAME",
+                        help="test only this bug; may be repeated")
+    parser.add_argument("--smoke", action="store_true",
+                        help="test only the ten bugs that ./dev check tests")
     parser.add_argument("--seeds", type=seed_range, default=(1, 3000), metavar="A..B")
     parser.add_argument("--ranges", type=int, default=1, metavar="K",
-                        help="sweep K ranges of that length one after the other, shrink the first "
-                             "failure of each; report medians")
+                        help="sweep K consecutive ranges, each as long as --seeds, shrink the "
+                             "first failure of each, and report medians")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), metavar="J")
     parser.add_argument("--stories", action="store_true",
-                        help="instead of sweeping, run the scenarios that say they catch a bug")
+                        help="instead of sweeping, run the scenarios that claim to catch a bug")
     parser.add_argument("--no-shrink", dest="shrink", action="store_false",
-                        help="do not make the failing seed small")
-    parser.add_argument("--json", action="store_true", help="one line per bug")
+                        help="do not shrink the failing run")
+    parser.add_argument("--json", action="store_true", help="print one line of JSON per bug")
     arguments = parser.parse_args()
     if arguments.ranges < 1 or arguments.jobs < 1:
-        parser.error("--ranges and --jobs are at least 1")
+        parser.error("--ranges and --jobs must be at least 1")
     names = sorted(patch.stem for patch in BUGS.glob("*.patch"))
     chosen = (arguments.only or []) + (list(SMOKE) if arguments.smoke else [])
     for name in chosen:
         if name not in names:
-            parser.error(f"no tests/bugs/{name}.patch; there are: {', '.join(names) or 'none'}")
+            parser.error(f"tests/bugs/{name}.patch does not exist; the known bugs are: "
+                         f"{', '.join(names) or 'none'}")
     arguments.names = sorted(set(chosen)) or names
     return arguments
 

@@ -6,12 +6,13 @@
     ./dev certs /etc/tally --clients shop=count       one more client for the same cluster
     ./dev certs /etc/tally                            renews all certificates in this directory
 
-DIR gets one directory for each node and for each client, with the three files that --tls of tallyd
-and tallyctl reads. Copy each directory to where it is used. DIR/client is for the programs that
-count, and DIR/admin is for the people who administer the cluster. DIR/ca has the private key that
-signs all certificates: whoever has it can act as any node, so keep it in a safe place.
+DIR gets one directory for each node and for each client, with the three files that the --tls option
+of tallyd and tallyctl needs. Copy each directory to the computer that uses it. DIR/client is for
+programs that read and change counters, and DIR/admin is for the people who administer the cluster.
+DIR/ca contains the private key that signs all certificates. Anyone who has this key can act as any
+node, so keep it in a safe place.
 
-If DIR has certificates already, --nodes and --clients make only the certificates that they name.
+If DIR already has certificates, --nodes and --clients make only the certificates that they name.
 All others stay as they are. Without these flags, all certificates in DIR are renewed.
 """
 
@@ -123,14 +124,14 @@ def main():
                         help="clients and what they may do: read, count (which includes read), or "
                              f"administer (which includes both) [in a new DIR: {NEW_CLIENTS}]")
     parser.add_argument("--days", type=int, default=365,
-                        help="for how long the certificates are valid [365]")
+                        help="how many days the certificates are valid [365]")
     arguments = parser.parse_args()
     home = arguments.directory
     existing = {each.parent.name: names_in(each) for each in sorted(home.glob("*/tls.crt"))}
     has_authority = (home / "ca" / "ca.key").exists()
     if existing and not has_authority:
-        sys.exit(f"certs: {home}/ca is missing. It has signed the certificates in {home}, and only "
-                 "with it can you renew them or make more. Bring it back, or make new certificates "
+        sys.exit(f"certs: {home}/ca is missing. Its key signed the certificates in {home}, and you "
+                 "need it to renew them or to make more. Restore it, or make new certificates "
                  "for all nodes and clients in another directory")
     clusters = {cluster_in(names) for names in existing.values()}
     cluster = arguments.cluster or min(clusters, default="tally")
@@ -144,14 +145,14 @@ def main():
     clients = parse_pairs(arguments.clients or new_clients, "--clients", "NAME=PERMISSION,...")
     for node, _ in nodes:
         if not node.isascii() or not node.isdigit() or node.startswith("0"):
-            sys.exit(f"certs: --nodes: '{node}' is not the number of a node")
+            sys.exit(f"certs: --nodes: '{node}' is not a valid node id")
     for name, permission in clients:
         if permission not in PERMISSIONS:
-            sys.exit(f"certs: --clients: {name} may do '{permission}'? Give one of "
-                     f"{', '.join(PERMISSIONS)}")
+            sys.exit(f"certs: --clients: {name} has the unknown permission '{permission}'. "
+                     f"Give one of {', '.join(PERMISSIONS)}")
         if re.fullmatch(r"ca|node\d+", name):
             sys.exit(f"certs: --clients: a client cannot have the name '{name}', because {home}/"
-                     f"{name} is for something else")
+                     f"{name} is reserved for the certificate authority or a node")
     wanted = {f"node{node}": node_names(cluster, node, host) for node, host in nodes}
     for name, permission in clients:
         wanted[name] = [f"URI:tally://{cluster}/client/{permission}"]

@@ -3,9 +3,9 @@
 
   up [--fresh] [--tls]
                      start the nodes that are not running; --fresh deletes their data first, and
-                     --tls lets them use TLS, also at later starts, until the next --fresh
+                     --tls turns on TLS, which stays on until the next --fresh
   down               stop all nodes
-  status             show what tallyctl status says
+  status             show the output of tallyctl status
   kill N             kill node N with kill -9
   stop N             shut down node N cleanly
   start N            start node N again
@@ -86,7 +86,7 @@ def spawn(name, command):
     time.sleep(0.05)
     if process.poll() is not None:
         last = (HOME / f"{name}.log").read_text().strip().splitlines()[-1:]
-        fail(f"{name} ended at once: {' '.join(last)}")
+        fail(f"{name} exited right after it started: {' '.join(last)}")
 
 
 def start_node(node):
@@ -142,7 +142,7 @@ def node_argument(words):
 def running(node):
     pid = pid_of(f"node{node}")
     if pid is None:
-        fail(f"node {node} does not run", 2)
+        fail(f"node {node} is not running", 2)
     return pid
 
 
@@ -155,14 +155,14 @@ def wait_gone(name, limit):
 
 def up(words):
     if not set(words) <= {"--fresh", "--tls"}:
-        fail("up knows only --fresh and --tls", 2)
+        fail("the only options of up are --fresh and --tls", 2)
     if "--fresh" in words:
         down([])
         shutil.rmtree(HOME, ignore_errors=True)
     HOME.mkdir(parents=True, exist_ok=True)
     if "--tls" in words and not CERTIFICATES.exists():
         if any(pid_of(f"node{node}") for node in NODES):
-            fail("the nodes run without TLS; stop them first: ./dev cluster down", 2)
+            fail("the nodes are running without TLS; stop them first: ./dev cluster down", 2)
         subprocess.run([sys.executable, "-B", str(TOP / "tools/dev/certs.py"), str(CERTIFICATES)],
                        check=True, stdout=subprocess.DEVNULL)
     start_proxy()
@@ -188,7 +188,7 @@ def up(words):
 {'started nodes ' + ' '.join(map(str, started)) if started else 'all nodes were running'}. Try:{tls}
     build/release/bin/tallyctl inc hits 5
     build/release/bin/tallyctl get hits
-    redis-cli -p {REDIS_PORT + 1}{redis_tls} INCRBY hits 5      (any client of Redis, at any node)
+    redis-cli -p {REDIS_PORT + 1}{redis_tls} INCRBY hits 5      (any Redis client, on any node)
     build/release/bin/tallyctl bench --seconds 5
     ./dev cluster kill {leader}        (the leader; then inc again)
     curl -s http://127.0.0.1:{PORT + 1001}/metrics
@@ -220,14 +220,14 @@ def stop(words):
     node = node_argument(words)
     os.kill(running(node), signal.SIGTERM)
     if not wait_gone(f"node{node}", 5):
-        fail(f"node {node} does not stop; see ./dev cluster logs {node}")
+        fail(f"node {node} did not stop within 5 s; see ./dev cluster logs {node}")
 
 
 def start(words):
     node = node_argument(words)
     start_proxy()
     if not start_node(node):
-        fail(f"node {node} runs already", 2)
+        fail(f"node {node} is already running", 2)
 
 
 def pause(words):
@@ -275,7 +275,7 @@ def main():
         return
     if words[0] not in verbs:
         print(__doc__.strip(), file=sys.stderr)
-        fail(f"no verb '{words[0]}'", 2)
+        fail(f"unknown verb '{words[0]}'", 2)
     verbs[words[0]](words[1:])
 
 

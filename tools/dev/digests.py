@@ -28,7 +28,7 @@ class RunFailed(Exception):
 def seed_range(text):
     first, dots, last = text.partition("..")
     if not dots or not first.isdecimal() or not last.isdecimal() or int(first) > int(last):
-        raise argparse.ArgumentTypeError(f"'{text}' is no range of seeds; one is 1..50")
+        raise argparse.ArgumentTypeError(f"'{text}' is not a range of seeds, such as 1..50")
     return int(first), int(last)
 
 
@@ -63,8 +63,9 @@ def run_everywhere(seed, builds):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n\n")[0])
     parser.add_argument("--seeds", type=seed_range, default=(1, 50))
-    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="seeds at a time")
-    parser.add_argument("--json", action="store_true", help="one line per seed, then a summary")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="seeds to run in parallel")
+    parser.add_argument("--json", action="store_true",
+                        help="print one line of JSON per seed, then a summary")
     parser.add_argument("builds", type=build, nargs="+", metavar="LABEL=PROGRAM")
     arguments = parser.parse_args()
     builds = arguments.builds
@@ -100,7 +101,7 @@ def main():
             print(f"{label:<10} {len(seeds):>6} {event_count:>10}  {total.hexdigest()[:16]}")
     if different:
         seed, digests = different[0]
-        print(f"seed {seed} is the first of {len(different)} that differ:")
+        print(f"the digests differ for {len(different)} of the seeds, first for seed {seed}:")
         for (label, program), digest in zip(builds, digests):
             print(f"  {label:<10} {digest}  {program} run --seed {seed}")
         return 1

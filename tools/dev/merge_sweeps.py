@@ -36,7 +36,7 @@ def read(path):
                 except json.JSONDecodeError as error:
                     raise BadInput(f"{path}:{number}: not JSON: {error.msg}") from None
                 if not isinstance(value, dict):
-                    raise BadInput(f"{path}:{number}: not an object")
+                    raise BadInput(f"{path}:{number}: not a JSON object")
                 if "seeds" in value:
                     summary = value
                 elif "verdict" in value:
@@ -44,7 +44,8 @@ def read(path):
     except OSError as error:
         raise BadInput(f"{path}: {error.strerror}") from None
     if summary is None or not all(isinstance(summary.get(name), int) for name in SUMMED):
-        raise BadInput(f"{path}: no summary of a sweep in it (was it made with --json, and ended?)")
+        raise BadInput(f"{path}: the file contains no summary of a sweep. Did the sweep run with "
+                       "--json, and did it finish?")
     return summary, failures
 
 
@@ -57,7 +58,7 @@ def refuse_what_is_there_twice(sweeps):
                     if (swept := summary.get("swept")))
     for (flags, _, last, path), (next_flags, first, _, next_path) in zip(ranges, ranges[1:]):
         if flags == next_flags and first <= last:
-            raise BadInput(f"{next_path}: seed {first} is in {path}, too, and would count twice")
+            raise BadInput(f"{next_path}: seed {first} is also in {path}, and would count twice")
 
 
 def missing_shards(summaries):
@@ -102,7 +103,7 @@ def merge(sweeps):
 
 def main():
     parser = argparse.ArgumentParser(prog="dev merge", description=__doc__.split("\n\n")[0])
-    parser.add_argument("files", nargs="+", metavar="FILE", help="what a sweep printed with --json")
+    parser.add_argument("files", nargs="+", metavar="FILE", help="output of a sweep with --json")
     arguments = parser.parse_args()
     try:
         sweeps = [read(path) for path in arguments.files]

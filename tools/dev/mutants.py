@@ -71,7 +71,7 @@ def failing_test():
         done = bugs.run([str(bugs.BUILD / "bin" / "sim_tests"), f"--gtest_filter={TESTS}",
                          "--gtest_fail_fast"], cwd=bugs.TREE, timeout=TIMEOUT_S)
     except subprocess.TimeoutExpired:
-        return f"more than {TIMEOUT_S} s"
+        return f"a timeout after {TIMEOUT_S} s"
     if done.returncode == 0:
         return None
     names = [line.split("]", 1)[1].split("(")[0].split(",")[0].strip()
@@ -89,7 +89,7 @@ def judge(mutant, jobs):
     text = before.decode("utf-8")
     lines = [i for i, line in enumerate(text.split("\n")) if line.strip() == mutant.old]
     if len(lines) != 1:
-        return False, f"NOT PLANTED: {len(lines)} lines are \"{mutant.old}\""
+        return False, f"NOT PLANTED: {len(lines)} lines match \"{mutant.old}\", expected 1"
     planted = text.split("\n")
     planted[lines[0]] = mutant.new
     try:
@@ -108,7 +108,8 @@ def judge(mutant, jobs):
 def main():
     parser = argparse.ArgumentParser(prog="dev mutants", description=__doc__.split("\n\n")[0])
     parser.add_argument("--only", action="append", metavar="TEXT",
-                        help="those with TEXT in their file's name or line; may be repeated")
+                        help="test only the defects whose file name or new line contains TEXT; "
+                             "may be repeated")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), metavar="J")
     arguments = parser.parse_args()
     bugs.WORK = bugs.TOP / "build" / "mutants"
@@ -126,7 +127,7 @@ def main():
             bugs.say(f"mutants: the copy without any defect {failed}")
             return 3
         if noticed := failing_test():
-            bugs.say(f"mutants: the copy without any defect fails {noticed}")
+            bugs.say(f"mutants: the tests fail even without a defect: {noticed}")
             return 3
         mutants = [one for one in read_list()
                    if any(text in str(one) for text in arguments.only or [""])]

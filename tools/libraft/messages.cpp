@@ -81,7 +81,7 @@ std::string text_of(const raft_message& message) {
                        append.leader_commit);
   }
   if (auto& reply = message.append_entries_result; message.type == RAFT_IO_APPEND_ENTRIES_RESULT) {
-    return fmt::format("append {}: term {}, has stored up to {}",
+    return fmt::format("append {}: term {}, has stored its log up to entry {}",
                        reply.rejected == 0 ? "reply" : fmt::format("refused at {}", reply.rejected),
                        reply.term, reply.last_log_index);
   }

@@ -208,8 +208,8 @@ void Node::send(raft_io_send* request, const raft_message& message, raft_io_send
   sim::SystemMessage encoded = encode_message(message, env_.is_traced());
   if (to == kNoNode || to.value() > static_cast<uint64_t>(env_.params().nodes())) {
     return env_.violate("the library sends a message to a node that does not exist",
-                        fmt::format("the receiver of its {} is {}", encoded.name,
-                                    to == kNoNode ? "node 0" : "an invalid number"));
+                        fmt::format("its {} message is addressed to {}", encoded.name,
+                                    to == kNoNode ? "node 0" : "an invalid node id"));
   }
   // Add a line to the trace if this node refuses a vote request or an append request. The refusal
   // would otherwise be invisible, because the trace shows only changes of the node's status.
@@ -273,7 +273,7 @@ void Node::wake() {
   store_.flush();
   env_.node_clock().set_deadline(store_.is_writing_vote() ? kNever : next_tick_);
   if (env_.is_traced() && raft_.last_stored > stored_before) {
-    env_.trace(fmt::format("has stored up to {}", raft_.last_stored));
+    env_.trace(fmt::format("has stored its log up to entry {}", raft_.last_stored));
   }
   if (raft_state(&raft_) == RAFT_UNAVAILABLE) {
     env_.violate("the library shuts itself down", "its state is RAFT_UNAVAILABLE");

@@ -94,13 +94,14 @@ std::string membership_warning(const NodeAnswer& answer, const net::Status* lead
     // connected to it. It will soon catch up.
     if (is_member && is_connected(*leader, id)) return {};
     const std::string command = members_command_text(printable(leader->group()));
-    return is_member
-               ? fmt::format(
-                     "node {}: its data directory is new. Let it take the place of the old node {} "
-                     "with '{} replace {} {}={}'\n",
-                     id, id, command, id, id, answer.address)
-               : fmt::format("node {}: waits to be added to the group with '{} add {}={}'\n", id,
-                             command, id, answer.address);
+    return is_member ? fmt::format(
+                           "node {}: its data directory is new. To replace the old node {} with "
+                           "it, run '{} replace {} {}={}'\n",
+                           id, id, command, id, id, answer.address)
+                     : fmt::format(
+                           "node {}: is waiting to be added to the group. To add it, run '{} add "
+                           "{}={}'\n",
+                           id, command, id, answer.address);
   }
   if (is_member) return {};
   if (leader->groups_size() > 1) {
@@ -108,8 +109,8 @@ std::string membership_warning(const NodeAnswer& answer, const net::Status* lead
         "node {}: does not belong to the group '{}', but may belong to other groups\n", id,
         printable(leader->group()));
   }
-  return fmt::format("node {}: does not belong to the group. {} out of --peers\n", id,
-                     answer.error.empty() ? "Stop it, and take it" : "Take it");
+  return fmt::format("node {}: does not belong to the group. {} from --peers\n", id,
+                     answer.error.empty() ? "Stop it, and remove it" : "Remove it");
 }
 
 // Prints the table of all nodes, and then the problems of the nodes. The problems come after the
@@ -204,8 +205,9 @@ std::vector<SnapshotResult> initial_snapshot_results(const std::vector<NodeAnswe
       result.text = answer.error;
     } else if (status.applied_index() <= status.snapshot_index()) {
       result.outcome = "ok";
-      result.text = fmt::format("nothing has changed since the last snapshot, up to entry {}",
-                                result.snapshot_index);
+      result.text = fmt::format(
+          "nothing has changed since the last snapshot, which covers the log up to entry {}",
+          result.snapshot_index);
     }
   }
   return results;
@@ -266,18 +268,20 @@ std::string warnings_text(const net::Status& status) {
   std::string text;
   if (status.disk_full()) {
     text += fmt::format(
-        "node {}: disk full: it stores no increments until {} bytes are free, and now has {}\n",
+        "node {}: disk full: it cannot store increments until {} bytes are free (free now: {} "
+        "bytes)\n",
         status.id(), status.disk_needed_bytes(), status.disk_free_bytes());
   }
   if (status.quorum_full()) {
-    text +=
-        fmt::format("node {}: it leads, but refuses increments: the disks of a majority are full\n",
-                    status.id());
+    text += fmt::format(
+        "node {}: is the leader, but refuses increments because a majority of the nodes have full "
+        "disks\n",
+        status.id());
   }
   if (status.role() == "leader" && 5 * status.counters() >= 4 * status.counters_max()) {
     text += fmt::format(
-        "node {}: {} of {} counters exist (--counters-max): {}. 'tallyctl counters' "
-        "lists them, and can remove those that nobody needs\n",
+        "node {}: {} of {} counters exist (--counters-max): {}. 'tallyctl counters' lists them, "
+        "and can remove the ones you no longer need\n",
         status.id(), status.counters(), status.counters_max(),
         status.counters() < status.counters_max()
             ? "when the limit is reached, no new ones can be created"
@@ -290,23 +294,24 @@ std::string warnings_text(const net::Status& status) {
     text += fmt::format("node {}: {} of {} sessions are open (--sessions-max): {}\n", status.id(),
                         status.sessions(), status.sessions_max(),
                         status.sessions() < usable_sessions(status.sessions_max())
-                            ? "at 90 %, new clients are refused"
+                            ? "new clients will be refused when 90 % are open"
                             : "new clients are refused until some sessions end");
   }
   if (status.role() == "leader" && 5 * status.keys() >= 4 * status.keys_max()) {
     text += fmt::format("node {}: {} of {} keys are in use (--keys-max): {}\n", status.id(),
                         status.keys(), status.keys_max(),
                         status.keys() < usable_keys(status.keys_max())
-                            ? "at 95 %, increments with new keys are refused"
+                            ? "increments with new keys will be refused when 95 % are in use"
                             : "increments with new keys are refused until some keys expire");
   }
   if (status.distrusted() != 0) {
     text += fmt::format(
-        "node {0}: ignores node {1}, which has sent it log entries that contradict its committed "
-        "ones. Probably, somebody has sent forged entries to one of them. If this line does not "
-        "disappear, and the other nodes follow node {1}, then node {0} has the wrong entries: stop "
-        "it, move all files except NODE out of its data directory, and start it again while all "
-        "other nodes are running. They then send it their entries\n",
+        "node {0}: ignores node {1}, because node {1} sent log entries that conflict with entries "
+        "that node {0} has committed. One of the two has probably received forged entries. If this "
+        "line does not disappear, and the other nodes follow node {1}, then node {0} has the wrong "
+        "entries: stop it, move all files except NODE out of its data directory, and start it "
+        "again while all other nodes are running. The leader will then send it the correct "
+        "entries\n",
         status.id(), status.distrusted());
   }
   if (status.insecure()) {
@@ -317,27 +322,31 @@ std::string warnings_text(const net::Status& status) {
     if (!peer.without_tls()) continue;
     text += fmt::format("node {}: connects to node {} without TLS\n", status.id(), peer.id());
   }
-  if (status.connections_without_tls() > 0) {
-    text += fmt::format("node {}: {} nodes or clients are connected without TLS\n", status.id(),
-                        status.connections_without_tls());
+  if (const uint64_t count = status.connections_without_tls(); count > 0) {
+    text += fmt::format("node {}: {} {} connected without TLS\n", status.id(), count,
+                        count == 1 ? "node or client is" : "nodes or clients are");
   }
   if (status.has_last_plain_seconds()) {
-    text += fmt::format("node {}: the last unencrypted connection was opened {} seconds ago\n",
-                        status.id(), status.last_plain_seconds());
+    text += fmt::format("node {}: the last unencrypted connection was opened {} second{} ago\n",
+                        status.id(), status.last_plain_seconds(),
+                        status.last_plain_seconds() == 1 ? "" : "s");
   }
   if (status.role() == "leader" && status.group_wire_version() < status.wire_version()) {
     text += fmt::format(
-        "node {}: as the leader, it uses the older version {} of the messages and of the log, "
-        "until all nodes run its own release. The column 'version' shows which nodes are older\n",
+        "node {}: this leader uses the older version {} of the message and log formats until all "
+        "nodes have been upgraded to its release. The 'version' column shows which nodes are "
+        "older\n",
         status.id(), status.group_wire_version());
   }
   if (!status.repairing()) return text;
   const std::string until =
       status.repair_index() == 0
-          ? "the repair waits for a leader and a majority of undamaged nodes"
-          : fmt::format("the repair ends when it has entry {}", status.repair_index());
-  return text + fmt::format("node {}: damaged, and does not count as a member: {} ({})\n",
-                            status.id(), until, status.damage());
+          ? "the repair is waiting for a leader and a majority of undamaged nodes"
+          : fmt::format("the repair will be complete when the node has entry {}",
+                        status.repair_index());
+  return text +
+         fmt::format("node {}: damaged, and does not vote or count towards a majority: {} ({})\n",
+                     status.id(), until, status.damage());
 }
 
 std::string refused_nodes_text(const std::vector<NodeAnswer>& answers) {
@@ -378,8 +387,8 @@ std::string refused_nodes_text(const std::vector<NodeAnswer>& answers) {
   }
   for (const auto& [id, nodes] : refused_by_outsider) {
     text += fmt::format(
-        "node {}: refuses {}, although the group works without node {}. So node {} was probably "
-        "started with a wrong option: check its --data, --peers and --tls\n",
+        "node {}: refuses connections from {}, but the group is working without node {}. So node "
+        "{} was probably started with a wrong option: check its --data, --peers and --tls\n",
         id, nodes_text(nodes), id, id);
   }
   return text;
@@ -439,8 +448,8 @@ int members_command(const ClusterFlags& flags, const Cluster& cluster) {
           json.empty() ? "" : ",", member.id(), json_string(address), role, leads, is_running);
     } else {
       fmt::print("node {}  {}  {}{}{}{}\n", member.id(), printable(address), role,
-                 priority_text(member.id(), answers), leads ? ", leads" : "",
-                 is_running ? "" : ", does not answer");
+                 priority_text(member.id(), answers), leads ? ", leader" : "",
+                 is_running ? "" : ", not responding");
     }
   }
   if (flags.json && status != nullptr) fmt::print("{{\"members\":[{}]}}\n", json);
@@ -483,9 +492,9 @@ int snapshot_command(const ClusterFlags& flags, const Cluster& cluster) {
   for (SnapshotResult& result : results) {
     if (result.outcome.empty()) {
       result.outcome = "unknown";
-      result.text =
-          fmt::format("the new snapshot was not complete in time. The last one is up to entry {}",
-                      result.snapshot_index);
+      result.text = fmt::format(
+          "the new snapshot did not finish in time. The previous one covers the log up to entry {}",
+          result.snapshot_index);
     }
     print_snapshot_result(flags, result);
     if (exit == kExitUsage) continue;
@@ -531,11 +540,11 @@ Handover hand_over(const ClusterFlags& flags, const Cluster& cluster, uint64_t t
     }
     if (now != nullptr && now->id() == leader->id() && now->term() > leader->term()) {
       return {.leader = now->id(),
-              .error = fmt::format(
-                  "node {} handed leadership over, but leads again in term {}. If it has a "
-                  "higher priority than the other nodes, they always hand leadership back to "
-                  "it. In this case, lower its --priority first",
-                  now->id(), now->term())};
+              .error =
+                  fmt::format("node {} handed leadership over, but is the leader again in term {}. "
+                              "If it has a higher priority than the other nodes, they always hand "
+                              "leadership back to it. In this case, lower its --priority first",
+                              now->id(), now->term())};
     }
     const bool has_given_up =
         now != nullptr && now->id() == leader->id() && now->transfer_to() == 0;
@@ -543,8 +552,8 @@ Handover hand_over(const ClusterFlags& flags, const Cluster& cluster, uint64_t t
     sleep_for(std::min(left_until(until), kPollInterval));
   }
   return {.leader = leader->id(),
-          .error = fmt::format("node {} still leads, because no other node has taken over in time. "
-                               "'tallyctl status' shows which nodes are down or behind",
+          .error = fmt::format("node {} is still the leader, because no other node took over in "
+                               "time. 'tallyctl status' shows which nodes are down or behind",
                                leader->id())};
 }
 
@@ -563,13 +572,13 @@ int transfer_command(const ClusterFlags& flags, const Cluster& cluster, uint64_t
                as_asked ? "ok" : "not_applied", as_asked ? "\"none\"" : "\"another node leads\"",
                result.leader, result.term);
   } else {
-    fmt::print("node {} leads{}, term {}\n", result.leader, result.led_already ? " already" : "",
-               result.term);
+    fmt::print("node {} is{} the leader, term {}\n", result.leader,
+               result.led_already ? " already" : "", result.term);
   }
   if (result.error.empty() && !as_asked) {
     fmt::print(stderr,
-               "tallyctl: node {} leads instead of node {}. It may have a higher priority: see "
-               "'tallyctl members'\n",
+               "tallyctl: node {} became the leader instead of node {}. It may have a higher "
+               "priority: see 'tallyctl members'\n",
                result.leader, to);
   }
   return result.exit;

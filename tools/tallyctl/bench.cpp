@@ -440,22 +440,22 @@ int Bench::report(Time now) {
                count(Outcome::kOk), count(Outcome::kUnknown), count(Outcome::kRejected),
                count(Outcome::kNotApplied), elapsed, rate);
     if (options_.rate != 0) {
-      fmt::print("wanted {} per second, begun {:.0f} per second, not begun {}\n", options_.rate,
-                 begun_rate, not_begun_);
+      fmt::print("target {} per second, started {:.0f} per second, {} never started\n",
+                 options_.rate, begun_rate, not_begun_);
     }
-    fmt::print("latency, us: p50 {:.0f}, p90 {:.0f}, p99 {:.0f}, p99.9 {:.0f}, max {:.0f}\n",
+    fmt::print("latency (us): p50 {:.0f}, p90 {:.0f}, p99 {:.0f}, p99.9 {:.0f}, max {:.0f}\n",
                latencies_.quantile_us(0.5), latencies_.quantile_us(0.9),
                latencies_.quantile_us(0.99), latencies_.quantile_us(0.999), latencies_.max_us());
     if (not_begun_ > 0) {
       fmt::print(
-          "the real latencies are higher, because the operations that were not begun do not "
-          "count\n");
+          "the real latencies are higher, because these figures leave out the operations that were "
+          "never started\n");
     }
   }
   if (count(Outcome::kOk) > 0) return kExitDone;
   const std::string node_errors = bench_clients_.front().client->node_errors();
-  fmt::print(stderr, "tallyctl: no operation has succeeded; {}\n",
-             node_errors.empty() ? "no node was asked" : node_errors);
+  fmt::print(stderr, "tallyctl: no operation succeeded; {}\n",
+             node_errors.empty() ? "no node reported an error" : node_errors);
   if (count(Outcome::kUnknown) > 0) return kExitUnknown;
   return bench_clients_.front().client->is_refused_by_most() ? kExitUsage : kExitNotApplied;
 }

@@ -238,14 +238,13 @@ std::string_view explanation(Reason reason) {
   switch (reason) {
     case Reason::kNotLeader: return "the cluster has no leader at the moment";
     case Reason::kNoMajority:
-      return "there has been no leader for a while, so probably no majority of the nodes is "
-             "running. "
-             "'tallyctl status' shows which nodes are missing";
+      return "there has been no leader for a while, probably because too few nodes are running to "
+             "form a majority. 'tallyctl status' shows which nodes are missing";
     case Reason::kBusy: return "too many requests are waiting at the node";
-    case Reason::kTimedOut: return "no answer came in time";
+    case Reason::kTimedOut: return "no answer arrived in time";
     case Reason::kLeadershipLost: return "the leader has changed";
     case Reason::kTransfer: return "leadership is being handed over";
-    case Reason::kDiskFull: return "the disks of a majority of the nodes are full";
+    case Reason::kDiskFull: return "a majority of the nodes have full disks";
     case Reason::kSessionsFull:
       return "no more sessions can be opened. tallyd limits them with --sessions-max and "
              "--sessions-per-address-max";
@@ -253,15 +252,16 @@ std::string_view explanation(Reason reason) {
       return "no new keys can be stored at the moment. tallyd limits them with --keys-max and "
              "--keys-per-address-max";
     case Reason::kRecordsFull:
-      return "there are as many counters as tallyd allows with --counters-max. Existing ones can "
-             "still change. 'tallyctl counters' lists all counters, and can remove those that "
-             "nobody needs";
+      return "the number of counters has reached tallyd's limit, --counters-max. Existing ones can "
+             "still change. 'tallyctl counters' lists all counters, and can remove the ones you no "
+             "longer need";
     case Reason::kOtherCommand:
-      return "this key belongs to an increment with another amount or other limits. To repeat that "
-             "increment, use the same ones. Give a different increment its own key";
+      return "this key was already used for an increment with a different amount or different "
+             "limits. To repeat that increment, use the same amount and limits. For a different "
+             "increment, use a new key";
     case Reason::kNeverApplied:
-      return "somebody has asked for the outcome of this key before the increment was applied, so "
-             "use a new key";
+      return "this key is blocked, because somebody asked for its outcome before the increment was "
+             "applied. Use a new key";
     default: return {};
   }
 }
@@ -293,7 +293,7 @@ class AnswerCollector final : public ClientNetworkOwner {
   void on_node_broken(NodeId node, const std::string& why, bool maybe_arrived) override {
     static_cast<void>(maybe_arrived);
     NodeAnswer& answer = find(node);
-    if (!is_done(answer)) answer.error = why.empty() ? "not reached" : printable(why);
+    if (!is_done(answer)) answer.error = why.empty() ? "could not be reached" : printable(why);
   }
   void on_node_message(NodeId from, const net::NetMessage& message) override {
     net::NetMessage& answer = find(from).message;
@@ -426,8 +426,8 @@ namespace {
 // Explains why none of the nodes that answer is the leader, and what the user can do.
 std::string explain_missing_leader(const std::vector<NodeAnswer>& answers) {
   constexpr std::string_view kElecting =
-      "no node leads at the moment. The nodes usually elect a leader within a few seconds, so try "
-      "again. If there is still no leader then, the logs of the nodes say why";
+      "there is no leader at the moment. The nodes usually elect a leader within a few seconds, so "
+      "try again. If there is still no leader, check the nodes' log output for the reason";
   const net::Status* status = find_best_informed_node(answers);
   if (status == nullptr) return std::string(kElecting);
   size_t voters = 0;
@@ -446,8 +446,8 @@ std::string explain_missing_leader(const std::vector<NodeAnswer>& answers) {
   const size_t running = voters - silent.size();
   if (running >= majority) return std::string(kElecting);
   return fmt::format(
-      "no node leads, because only {} of {} voters {}, and a majority is {}. Start {} of these "
-      "nodes again, with {} old data: {}. If the data is lost for good, see 'When a majority is "
+      "there is no leader, because only {} of {} voters {}, and a majority is {}. Restart {} of "
+      "these nodes with {} old data: {}. If the data is lost for good, see 'When a majority is "
       "lost for good' in docs/operations.md",
       running, voters, running == 1 ? "answers" : "answer", majority, majority - running,
       majority - running == 1 ? "its" : "their", fmt::join(silent, ", "));

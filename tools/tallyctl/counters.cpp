@@ -122,8 +122,8 @@ std::string CounterWalk::read_file() {
     ++found_count_;
     if (!parse_line(line, counter)) {
       return fmt::format(
-          "--file: line {} of {} does not come from 'tallyctl counters'. Such a line contains the "
-          "value of a counter, a tab, and the name",
+          "--file: line {} of {} is not in the format that 'tallyctl counters' prints. Each line "
+          "must contain a counter's value, a tab, and its name",
           found_count_, counters_.file);
     }
     if (counters_.confirmed) to_remove_.push_back(counter);
@@ -258,18 +258,23 @@ void CounterWalk::print_removed_count(bool failed) const {
   }
   if (failed && removed_count_ == 0) return;
   const bool has_file = !counters_.file.empty();
-  const std::string which = has_file ? fmt::format("are in the file '{}'", counters_.file)
-                                     : fmt::format("begin with '{}'", printable(counters_.prefix));
+  const bool is_one = found_count_ == 1;
+  const std::string_view noun = is_one ? "counter" : "counters";
+  const std::string which =
+      has_file
+          ? fmt::format("{} in the file '{}'", is_one ? "is" : "are", counters_.file)
+          : fmt::format("{} with '{}'", is_one ? "begins" : "begin", printable(counters_.prefix));
   if (!counters_.confirmed) {
-    fmt::print("{} counters {}. Nothing was changed. To remove them, add --yes\n",
-               with_commas(found_count_), which);
+    fmt::print("{} {} {}. Nothing was changed. To remove {}, add --yes\n",
+               with_commas(found_count_), noun, which, is_one ? "it" : "them");
     return;
   }
-  fmt::print("removed {} of {} counters that {}\n", with_commas(removed_count_),
-             with_commas(found_count_), which);
+  fmt::print("removed {} of {} {} that {}\n", with_commas(removed_count_),
+             with_commas(found_count_), noun, which);
   if (failed || removed_count_ == found_count_) return;
   fmt::print(
-      "The others have changed {}, so somebody may still use them. To remove them, too, {}\n",
+      "The others have changed {}, so somebody may still be using them. To remove them anyway, "
+      "{}\n",
       has_file ? "since they were listed" : "while the command was running",
       has_file ? "list them again" : "run the command again");
 }

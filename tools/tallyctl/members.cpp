@@ -252,10 +252,11 @@ Problem MembersChanger::check_new_node(const std::string& text, net::Member& mem
         std::any_of(status.peers().begin(), status.peers().end(),
                     [&](const auto& peer) { return now.find(peer.id()) != now.end(); });
     if (knows_member) return {};
-    return {fmt::format("node {} at {} knows no member of the group, so it would refuse to connect "
-                        "to them. Start it again, and list the running nodes in its option --peers",
-                        member.id(), member.address()),
-            kExitNotApplied};
+    return {
+        fmt::format("node {} at {} does not know any member of the group, so it would refuse their "
+                    "connections. Restart it with the running nodes in its --peers option",
+                    member.id(), member.address()),
+        kExitNotApplied};
   }
   // Adding the same node twice is not an error, so succeed if the group already has a member with
   // this id and address.
@@ -275,12 +276,11 @@ Problem MembersChanger::check_moved_node(const std::string& text) const {
                              member, status);
   if (!problem.text.empty()) return problem;
   if (status.role() != "waiting" && status.role() != "removed") return {};
-  return {
-      fmt::format("node {0} at {1} does not have the data of the member with this number. Start "
-                  "it with its old data directory. If its data is lost, let it take its own "
-                  "place as a new node: '{2} replace {0} {0}={1}'",
-                  member.id(), member.address(), members_command_text(flags_.group)),
-      kExitNotApplied};
+  return {fmt::format("node {0} at {1} does not have the data of member {0}. Start it with its old "
+                      "data directory. If that data is lost, add it again as a new node with the "
+                      "same id: '{2} replace {0} {0}={1}'",
+                      member.id(), member.address(), members_command_text(flags_.group)),
+          kExitNotApplied};
 }
 
 // Returns an error if the id of the new node `member` is already taken by another node, that is,
@@ -295,8 +295,8 @@ Problem MembersChanger::check_id_conflict(const net::Member& member) const {
       !old->second.address().empty() && old->second.address() != member.address();
   if (!has_moved && is_connected(leader_, member.id())) return {};
   return {
-      fmt::format("the group already has a node {0}, with another data directory. If its data is "
-                  "lost, let the new node take its place: '{2} replace {0} {0}={1}'",
+      fmt::format("the group already has a node {0}, with a different data directory. If that "
+                  "node's data is lost, replace it with the new node: '{2} replace {0} {0}={1}'",
                   member.id(), member.address(), members_command_text(flags_.group)),
       kExitNotApplied};
 }
@@ -332,8 +332,8 @@ Problem MembersChanger::add_nodes(const std::string& list, bool votes, MemberMap
         return std::to_string(each.first) == item;
       });
       if (known == now.end()) {
-        return {fmt::format("'{}' is not the number of a member. Give a new node as ID=HOST:PORT",
-                            item)};
+        return {
+            fmt::format("'{}' is not the id of a member. Give a new node as ID=HOST:PORT", item)};
       }
       member = known->second;
     }
@@ -498,7 +498,7 @@ void MembersChanger::print_plan() const {
   const MemberMap unavailable = unavailable_members();
   const auto may_fail = [](int64_t tolerated) {
     return tolerated < 0
-               ? "the leader refuses this step, because too few of them answer"
+               ? "the leader would refuse this step, because too few voters are available"
                : fmt::format("{} more may fail", tolerated == 0 ? "no" : std::to_string(tolerated));
   };
   const std::vector<MemberMap> all = steps();
@@ -509,7 +509,8 @@ void MembersChanger::print_plan() const {
     std::string text = describe(all[step]);
     if (before != after) {
       text += fmt::format(
-          ". Until this step is complete, it needs {} of the voters {}, and also {} of {}: {}",
+          ". During this step, a quorum needs {} of the old voters ({}) and {} of the new voters "
+          "({}), so {}",
           before.size() / 2 + 1, fmt::join(before, ", "), after.size() / 2 + 1,
           fmt::join(after, ", "),
           may_fail(tolerated_failures_during(all[step - 1], all[step], unavailable)));
@@ -521,14 +522,16 @@ void MembersChanger::print_plan() const {
   }
   const int64_t tolerated = tolerated_failures(all.back(), unavailable);
   fmt::print("after:  {}{}\n", describe(all.back()),
-             unavailable.empty() || tolerated < 0 ? "" : ". Now, " + may_fail(tolerated));
+             unavailable.empty() || tolerated < 0
+                 ? ""
+                 : ". Counting the unavailable nodes listed below, " + may_fail(tolerated));
   for (const auto& [id, member] : unavailable) {
     fmt::print("node {} {}\n", id,
-               silent.contains(id) ? "does not answer the leader"
-                                   : "has a damaged log, so its answers do not count");
+               silent.contains(id) ? "is not responding to the leader"
+                                   : "has a damaged log, so it does not count towards a majority");
   }
   for (const auto& [id, lag] : lags()) {
-    fmt::print("node {} lacks {} of {} log entries\n", id, lag, leader_.last_index());
+    fmt::print("node {} is missing {} of {} log entries\n", id, lag, leader_.last_index());
   }
 }
 
@@ -609,7 +612,7 @@ std::string MembersChanger::change_members_to(const MemberMap& target) {
     }
     const MemberMap now = members_of(leader_);
     if (leader_.changing_members()) {
-      why = "a change of the members is not committed yet";
+      why = "a membership change has not been committed yet";
     } else if (is_same(now, target)) {
       return {};
     } else if (!is_same(now, known) && !is_same(now, sent)) {
@@ -622,7 +625,9 @@ std::string MembersChanger::change_members_to(const MemberMap& target) {
       sent = next;
       waits = !delay.reason.empty();
       why = waits ? delay.reason : send(now, next);
-      if (waits || why.empty()) print_progress(waits ? why : "changing to " + describe(next));
+      if (waits || why.empty()) {
+        print_progress(waits ? why : "changing the membership to " + describe(next));
+      }
       if (delay.received != received) until = monotonic_now() + timeout_of(flags_);
       received = delay.received;
       const bool refused = !waits && !why.empty();
@@ -697,12 +702,13 @@ void add_members_verbs(CLI::App& members, MembersChange& change) {
         ->required()
         ->type_name("ID=HOST:PORT");
   };
-  CLI::App* add = add_verb("add", "Add a new node: it gets a copy of the log, and then votes");
+  CLI::App* add = add_verb(
+      "add", "Add a new node. It first receives a copy of the log, and then becomes a voter");
   add_new(add);
   add->add_flag("--learner", change.learner,
                 "Add it as a learner, which gets the log but never votes");
   add_node(add_verb("remove", "Remove a node from the group"), "The node to remove");
-  add_node(add_verb("promote", "Let a learner vote"), "The learner");
+  add_node(add_verb("promote", "Promote a learner to a voter"), "The learner");
   CLI::App* move = add_verb("move", "Tell the group that a node has a new address");
   add_node(move, "The node that has moved");
   move->add_option("address", change.address, "Its new address")
@@ -715,7 +721,8 @@ void add_members_verbs(CLI::App& members, MembersChange& change) {
   CLI::App* set = add_verb("set",
                            "Replace the list of voters, the list of learners, or both. "
                            "--learners '' removes all learners");
-  const std::string list = "Numbers of members, and ID=HOST:PORT for each new node";
+  const std::string list =
+      "A comma-separated list: the id of each existing member, and ID=HOST:PORT for each new node";
   const auto add_list = [&](const std::string& flag, std::optional<std::string>& value) {
     // The callback runs only if the flag is present. This lets us distinguish an empty list
     // (`--learners ''`) from a missing flag.
@@ -739,7 +746,7 @@ int change_members(const ClusterFlags& flags, const Cluster& cluster, const Memb
   if (exit != kExitDone || others.empty()) return exit;
   if (!change.all_groups) {
     fmt::print(stderr,
-               "This command was only for the group '{}', and the nodes host {} groups. To make "
+               "This command applied only to the group '{}', but the nodes host {} groups. To make "
                "the change in all of them, repeat the command with --all-groups\n",
                flags.group, others.size() + 1);
     return exit;

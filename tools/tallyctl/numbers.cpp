@@ -37,15 +37,15 @@ std::string parse_number(const std::string& text, int64_t lowest, int64_t highes
   }
   if (code != std::errc() || stop != end || padded) {
     return fmt::format(
-        "'{}' is not a whole number. Use only digits, without zeros in front, and a '-' before a "
+        "'{}' is not a whole number. Use only digits, without leading zeros, and put '-' before a "
         "negative number",
         text);
   }
   if (out >= lowest && out <= highest) return {};
   if (highest == std::numeric_limits<int64_t>::max()) {
-    return fmt::format("{} is too small: from {} up", text, lowest);
+    return fmt::format("{} is too small: it must be at least {}", text, lowest);
   }
-  return fmt::format("{} is out of range: from {} to {}", text, lowest, highest);
+  return fmt::format("{} is out of range: it must be between {} and {}", text, lowest, highest);
 }
 
 CLI::Option* add_number(CLI::App& app, const std::string& name, int64_t& target,

@@ -156,12 +156,14 @@ int rebalance_command(const ClusterFlags& flags, const Cluster& cluster) {
     group.leader = result.leader;
     if (result.exit == kExitDone) {
       ++moved_count;
-      if (!flags.json) fmt::print(stderr, "group '{}': node {} leads now\n", name, group.leader);
+      if (!flags.json) {
+        fmt::print(stderr, "group '{}': node {} is now the leader\n", name, group.leader);
+      }
       continue;
     }
-    fmt::print(stderr, "tallyctl: group '{}': {}\n", name,
-               result.error.empty() ? "another node has won the election. Repeat the command"
-                                    : result.error);
+    fmt::print(
+        stderr, "tallyctl: group '{}': {}\n", name,
+        result.error.empty() ? "another node won the election. Repeat the command" : result.error);
     exit = result.exit;
     // Stop if permission was denied (kExitUsage), because it would be denied for the remaining
     // groups too.

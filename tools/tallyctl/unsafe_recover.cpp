@@ -83,8 +83,8 @@ std::string Survivor::open(const std::string& directory) {
   if (!error.empty()) return error;
   if (!node_file_.exists()) {
     return fmt::format(
-        "{} has no file NODE, so it is not the data directory of a node. If the node hosts several "
-        "groups, name one of them with --group",
+        "{} has no file named NODE, so it is not the data directory of a node. If the node hosts "
+        "several groups, name one of them with --group",
         directory);
   }
   identity_ = node_file_.identity();
@@ -102,8 +102,8 @@ std::string Survivor::open(const std::string& directory) {
     case Recovered::Outcome::kRefused: return recovered.message;
     case Recovered::Outcome::kDamaged:
       return fmt::format(
-          "the log of this node is damaged, so it cannot be the beginning of a new group. Use "
-          "another node that is left, or an undamaged copy of this directory. What is wrong: {}",
+          "the log of this node is damaged, so a new group cannot be formed from it. Use another "
+          "surviving node, or an undamaged copy of this directory. Details: {}",
           recovered.message);
   }
   hard_state_ = recovered.hard_state;
@@ -145,7 +145,9 @@ std::string Survivor::read_members(const Recovered& recovered) {
   for (const Entry& entry : recovered.entries) {
     if (entry.type != EntryType::kMembers) continue;
     std::optional<Members> members = Members::decode(entry.data.view());
-    if (!members) return fmt::format("the members in entry {} do not decode", entry.index.value());
+    if (!members) {
+      return fmt::format("the member list in log entry {} cannot be decoded", entry.index.value());
+    }
     members_ = *std::move(members);
   }
   if (members_.find(identity_.node_id) == nullptr) {
@@ -226,9 +228,9 @@ std::string check_majority_lost(const Survivor& survivor, ClusterFlags flags) {
   }
   if (!members.has_quorum(with_self)) return {};
   return fmt::format(
-      "a majority of the group is not lost, because these nodes are running: {}. So start node {} "
-      "as usual, without this command. A new group would lose acknowledged increments, and the "
-      "other nodes would stop. If you want a new group nevertheless, stop the other nodes first",
+      "the group has not lost its majority, because these nodes are running: {}. Start node {} as "
+      "usual, without this command. A new group would lose acknowledged increments, and the other "
+      "nodes would stop. If you still want a new group, stop the other nodes first",
       fmt::join(running, ", "), self.value());
 }
 
@@ -240,39 +242,47 @@ std::vector<uint64_t> others(const Survivor& survivor) {
   return ids;
 }
 
+// Returns a text such as "node 2" or "nodes 2, 3".
+std::string nodes_text(const std::vector<uint64_t>& ids) {
+  return fmt::format("node{} {}", ids.size() == 1 ? "" : "s", fmt::join(ids, ", "));
+}
+
 void print_plan(const Survivor& survivor) {
   const uint64_t self = survivor.identity().node_id.value();
-  const std::string left = fmt::format("{}", fmt::join(others(survivor), ", "));
+  const std::string left = nodes_text(others(survivor));
   const uint64_t last = survivor.last().index.value();
-  fmt::print("This command is only about the group '{}'.\n", survivor.node_file().group());
-  fmt::print("The log of node {} ends at entry {}, of term {}. The node last wrote to it at {}.\n",
+  fmt::print("This command affects only the group '{}'.\n", survivor.node_file().group());
+  fmt::print("The log of node {} ends at entry {} (term {}). The node last wrote to it at {}.\n",
              self, last, survivor.last().term.value(), survivor.written_at());
-  fmt::print("If you go on, node {} becomes a new group, without the nodes {}:\n", self, left);
+  fmt::print("If you continue, node {} will form a new group on its own, without {}:\n", self,
+             left);
   fmt::print(
-      "- All entries after {} are lost, with all increments in them, even if these were "
-      "acknowledged. If your monitoring has seen a higher value of tally_index{{what=\"commit\"}}, "
-      "the difference is the number of lost entries.\n",
+      "- All entries after {} will be lost, including any acknowledged increments in them. If your "
+      "monitoring has seen a higher value of tally_index{{what=\"commit\"}}, the difference is the "
+      "number of lost entries.\n",
       last);
-  fmt::print("- Increments that were never acknowledged can count, if this log contains them.\n");
   fmt::print(
-      "- The data of the nodes {} becomes useless. Go on only if so many nodes are lost for good "
-      "that no majority will ever come back.\n",
+      "- Increments that were never acknowledged may take effect if this log contains them.\n");
+  fmt::print(
+      "- The data of {} will become useless. Continue only if so many nodes are lost for good that "
+      "no majority will ever come back.\n",
       left);
   fmt::print(
-      "Nothing was changed. If other nodes are left, too, run this command there as well. Choose "
+      "Nothing was changed. If other nodes have survived, run this command on them as well. Choose "
       "the node whose last entry has the highest term. If the terms are equal, choose the one with "
-      "the highest entry. Then repeat the command there with --accept-data-loss.\n");
+      "the highest last index. Then repeat the command on that node with --accept-data-loss.\n");
 }
 
 void print_done(const std::string& group, uint64_t self, const std::vector<uint64_t>& left) {
   fmt::print(
-      "Node {} is a group of its own now. Start it as usual. Then start new nodes with empty data "
-      "directories and --join, and add them with '{} add ID=HOST:PORT'.\n",
+      "Node {} is now the only member of a new group. Start it as usual. Then start new nodes with "
+      "empty data directories and --join, and add them with '{} add ID=HOST:PORT'.\n",
       self, members_command_text(group));
   fmt::print(
-      "Delete the data directories of the nodes {} {}. If one of these nodes starts with its old "
-      "data and reaches node {}, it is refused and stops.\n",
-      fmt::join(left, ", "), group_subdirectory_hint(group), self);
+      "Delete the data {} of {} {}. If a former member starts with its old data and reaches node "
+      "{}, it will be refused and will stop.\n",
+      left.size() == 1 ? "directory" : "directories", nodes_text(left),
+      group_subdirectory_hint(group), self);
 }
 
 }  // namespace

@@ -159,8 +159,8 @@ class Watch {
   std::vector<Line> screen(const TerminalSize& size) const;
   // Returns a description of the cluster in a single line.
   std::string summary() const;
-  // Returns a message for each change in the cluster since the previous poll, such as "no node
-  // leads".
+  // Returns a message for each change in the cluster since the previous poll, such as "there is
+  // no leader".
   const std::vector<std::string>& new_events() const { return new_events_; }
 
  private:
@@ -219,7 +219,7 @@ void Watch::add_event(const std::string& text, std::string_view colour) {
 
 void Watch::compare_leaders(const net::Status* leader, const net::Status* before) {
   if (leader == nullptr) {
-    if (before != nullptr || previous_.empty()) add_event("no node leads", kBad);
+    if (before != nullptr || previous_.empty()) add_event("there is no leader", kBad);
     return;
   }
   if (before != nullptr && before->term() == leader->term()) return;
@@ -228,7 +228,7 @@ void Watch::compare_leaders(const net::Status* leader, const net::Status* before
   const bool is_new = !previous_.empty() && leader->term() > leader_term_;
   leader_term_ = leader->term();
   add_event(fmt::format("node {} {} in term {}", leader->id(),
-                        is_new ? "was elected as the leader" : "leads", leader->term()),
+                        is_new ? "was elected as the leader" : "is the leader", leader->term()),
             kGood);
 }
 
@@ -237,10 +237,10 @@ void Watch::compare(const NodeAnswer& answer, const NodeAnswer& before) {
     add_event(fmt::format("node {} {}", answer.id.value(), text), colour);
   };
   if (!has_answered(answer)) {
-    if (has_answered(before)) add_node_event("does not answer: " + answer.error, kBad);
+    if (has_answered(before)) add_node_event("is not responding: " + answer.error, kBad);
     return;
   }
-  if (!has_answered(before)) add_node_event("answers again", kGood);
+  if (!has_answered(before)) add_node_event("is responding again", kGood);
   const net::Status& now = answer.message.status();
   const net::Status& then = before.message.status();
   if (now.uptime_ms() < then.uptime_ms()) add_node_event("has been restarted", kWarning);
@@ -249,7 +249,7 @@ void Watch::compare(const NodeAnswer& answer, const NodeAnswer& before) {
   if (now.repairing() && !then.repairing()) {
     add_node_event("is damaged, and is being repaired", kBad);
   }
-  if (!now.repairing() && then.repairing()) add_node_event("is repaired", kGood);
+  if (!now.repairing() && then.repairing()) add_node_event("has been repaired", kGood);
   if (now.snapshot_index() > then.snapshot_index() && has_answered(before)) {
     add_node_event(fmt::format("has a new snapshot, up to entry {}", now.snapshot_index()));
   }
@@ -283,7 +283,7 @@ bool Watch::add(std::vector<NodeAnswer> answers, Time asked_at) {
     const NodeAnswer* before = previous_of(answer.id);
     if (before == nullptr) {
       if (!has_answered(answer)) {
-        add_event(fmt::format("node {} does not answer: {}", answer.id.value(), answer.error),
+        add_event(fmt::format("node {} is not responding: {}", answer.id.value(), answer.error),
                   kBad);
       }
       continue;
@@ -320,15 +320,15 @@ std::string Watch::latency_percentile_text(uint64_t percent) const {
 std::string Watch::headline() const {
   const auto answered = std::count_if(answers_.begin(), answers_.end(), has_answered);
   const net::Status* leader = find_leader(answers_);
-  const std::string who =
-      leader == nullptr ? "no node leads"
-                        : fmt::format("node {} leads in term {}", leader->id(), leader->term());
-  return fmt::format("{}, {} of {} nodes answer", who, answered, answers_.size());
+  const std::string who = leader == nullptr ? "no leader"
+                                            : fmt::format("node {} is the leader in term {}",
+                                                          leader->id(), leader->term());
+  return fmt::format("{}, {} of {} nodes responding", who, answered, answers_.size());
 }
 
 std::string Watch::speed() const {
-  if (rates_.empty()) return "measuring the speed";
-  std::string text = fmt::format("{} increments a second", with_commas(rates_.back()));
+  if (rates_.empty()) return "measuring throughput";
+  std::string text = fmt::format("{} increments per second", with_commas(rates_.back()));
   if (increment_count_ == 0) return text;
   return text + fmt::format(", half of them within {}, 99 % within {}", latency_percentile_text(50),
                             latency_percentile_text(99));
@@ -409,7 +409,7 @@ std::vector<Line> Watch::screen(const TerminalSize& size) const {
     begin = end + 1;
   }
   lines.push_back({});
-  lines.push_back({"last events", kHeading});
+  lines.push_back({"recent events", kHeading});
   for (const Line& event : events_) {
     if (lines.size() >= size.rows) break;
     add_wrapped(event, size.columns, kEventIndent, lines);

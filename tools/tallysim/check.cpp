@@ -31,10 +31,6 @@ namespace {
 using sim::CheckResult;
 using Verdict = CheckResult::Verdict;
 
-std::string operation_count_text(uint64_t operation_count) {
-  return fmt::format("{} operation{}", operation_count, operation_count == 1 ? "" : "s");
-}
-
 // Shows the progress of a long check on the terminal. The display is a single line, which is erased
 // at the end. If stderr is not a terminal, nothing is shown.
 class Progress {
@@ -55,7 +51,7 @@ class Progress {
     next_ = now + std::chrono::milliseconds(200);
     const double seconds = std::chrono::duration<double>(now - began_).count();
     std::string text =
-        fmt::format("reading: {} lines, {} a second", with_commas(line_count),
+        fmt::format("reading: {} lines, {} per second", with_commas(line_count),
                     with_commas(static_cast<uint64_t>(static_cast<double>(line_count) / seconds)));
     if (input_bytes_ > read_bytes && read_bytes > 0) {
       text += time_left(seconds, read_bytes, input_bytes_);
@@ -85,11 +81,11 @@ class Progress {
       return with_commas(static_cast<uint64_t>(static_cast<double>(count) / seconds));
     };
     std::string text =
-        fmt::format("judging: {} of {} operations, {} a second", with_commas(judged_count_),
+        fmt::format("judging: {} of {} operations, {} per second", with_commas(judged_count_),
                     with_commas(operation_count_), rate_of(judged_count_));
     if (state_count_ > 0) {
-      text +=
-          fmt::format(", {} states, {} a second", with_commas(state_count_), rate_of(state_count_));
+      text += fmt::format(", {} states, {} per second", with_commas(state_count_),
+                          rate_of(state_count_));
     }
     if (judged_count_ > 0) text += time_left(seconds, judged_count_, operation_count_);
     show(text);
@@ -258,12 +254,14 @@ std::string result_json(const CheckResult& result) {
 
 std::string result_text(const CheckResult& result) {
   std::string text =
-      fmt::format("{}: {}", to_string(result.verdict), operation_count_text(result.op_count));
+      fmt::format("{}: {}", to_string(result.verdict), counted(result.op_count, "operation"));
   if (result.verdict == Verdict::kOk) {
-    text += fmt::format("; of unknown outcome {} were needed, {} were not\n",
-                        result.unknown_used_count, result.unknown_unused_count);
+    text += fmt::format(
+        "; increments with an unknown outcome: {} needed to explain the answers, {} not needed\n",
+        result.unknown_used_count, result.unknown_unused_count);
   } else {
-    text += fmt::format(", {} of unknown outcome\n", result.unknown_unused_count);
+    text += fmt::format(", including {} with an unknown outcome\n",
+                        counted(result.unknown_unused_count, "increment"));
   }
   if (!result.reason.empty()) text += result.reason + "\n";
   return text;
@@ -287,11 +285,11 @@ std::string describe_operation(const Operation& op) {
   switch (op.status) {
     case Operation::Status::kOk: break;
     case Operation::Status::kUnknown: act += " and never learned the outcome"; break;
-    case Operation::Status::kFailed: act += " and failed for certain"; break;
+    case Operation::Status::kFailed: act += " and definitely failed"; break;
     case Operation::Status::kRejected:
       act += op.reject_reason == Operation::RejectReason::kOverflow
-                 ? " and was refused: past 64 bits"
-                 : " and was refused: out of bounds";
+                 ? " and was refused (64-bit overflow)"
+                 : " and was refused (out of bounds)";
       break;
   }
   const bool open_ended = op.status == Operation::Status::kUnknown || !op.return_ns;
@@ -316,19 +314,19 @@ std::string explanation_of_ok(const History& history, const CheckResult& result)
   constexpr size_t kShownMax = 20;
   std::string text;
   if (result.linearization.empty()) {
-    text += "no operation has to be ordered\n";
+    text += "there are no operations to put in order\n";
   } else {
-    text += "one order in which all of it happens, counter by counter:\n";
+    text += "one order of the operations that explains all answers, counter by counter:\n";
     text += describe_operations(history, result.linearization, kShownMax);
   }
   if (result.unknown_unused_count > 0) {
     text += fmt::format(
-        "{} of unknown outcome stayed unspent: nothing shows whether they took effect. Each could "
-        "have hidden a fault of its size, such as an increment applied twice; the fewer "
-        "there are, the more this ok says.\n",
-        operation_count_text(result.unknown_unused_count));
+        "{} had an unknown outcome and did not have to take effect to explain the answers. Such an "
+        "operation can hide an error of the same amount, for example an increment that was applied "
+        "twice. The fewer there are, the more you can trust the verdict 'ok'.\n",
+        counted(result.unknown_unused_count, "operation"));
   } else {
-    text += "no operation of unknown outcome stayed unspent: this ok hides nothing.\n";
+    text += "no increment with an unknown outcome is left over, so none can hide an error.\n";
   }
   return text;
 }
@@ -342,27 +340,26 @@ std::string explanation(const History& history, const CheckResult& result,
                    [&](size_t a, size_t b) { return history[a].invoke_ns < history[b].invoke_ns; });
   std::string text;
   if (!culprits.empty()) {
-    text +=
-        result.verdict == Verdict::kUnknown
-            ? "the operations that stayed undecided, by the time they began:\n"
-        : result.culprits_contradict
-            ? "the operations that cannot all be true, whatever the others did, by the time they "
-              "began:\n"
-            : "the operations where it shows, by the time they began:\n";
+    text += result.verdict == Verdict::kUnknown
+                ? "the operations that the checker could not decide, sorted by start time:\n"
+            : result.culprits_contradict
+                ? "the operations whose answers cannot all be correct, whatever the others did, "
+                  "sorted by start time:\n"
+                : "the operations at which the violation shows up, sorted by start time:\n";
     text += describe_operations(history, culprits, kShownMax);
   }
   if (options.max_clock_error_ns > 0) {
     text += fmt::format(
-        "each may have happened up to {} ns earlier or later than it says "
+        "each operation may have happened up to {} ns earlier or later than recorded "
         "(--max-clock-error)\n",
         options.max_clock_error_ns);
   }
   if (result.verdict == Verdict::kUnknown && !history.empty()) {
     text += fmt::format(
-        "this is no verdict: {} search states were visited (--budget {} and --memory {} for each "
-        "counter). More of what ran out may decide it; fewer operations of unknown outcome "
-        "certainly help.\n",
-        result.states_visited, options.budget, options.memory_bytes >> 20);
+        "the checker gave up after visiting {} (the limits for each counter are --budget {} and "
+        "--memory {}). Raising the limit that was reached may let it decide. A history with fewer "
+        "unknown outcomes is also easier to check.\n",
+        counted(result.states_visited, "search state"), options.budget, options.memory_bytes >> 20);
   }
   return text;
 }
@@ -400,40 +397,42 @@ CLI::Validator whole_number(Integer low, Integer high) {
 }  // namespace
 
 CLI::App& add_check_command(CLI::App& app, CheckFlags& flags) {
-  CLI::App& command = *app.add_subcommand("check", "Judge a history for linearizability");
+  CLI::App& command = *app.add_subcommand(
+      "check", "Check whether a history of requests and answers is linearizable");
   command
       .add_option("history", flags.file,
-                  "The file with the requests and answers. -: read standard input")
+                  "The file with the requests and answers, or - for standard input")
       ->required();
   command.add_flag("--json", flags.json, "Print JSON");
   command.add_flag("--explain", flags.explain,
                    "Also print the operations that explain the verdict");
-  command
-      .add_option("--initial", flags.options.initial, "The value of every counter at the beginning")
+  command.add_option("--initial", flags.options.initial, "The initial value of every counter")
       ->check(
           whole_number(std::numeric_limits<int64_t>::min(), std::numeric_limits<int64_t>::max()))
       ->capture_default_str();
   command
       .add_option("--max-clock-error", flags.options.max_clock_error_ns,
-                  "How wrong the times in the history may be, in nanoseconds")
+                  "How far the times in the history may be off, in nanoseconds")
       ->type_name("NS")
       ->check(whole_number(int64_t{0}, int64_t{1'000'000'000'000'000}));
   command
       .add_option("--budget", flags.options.budget,
-                  "Give up a counter after this many steps of the search")
+                  "Give up on a counter after this many search steps")
       ->check(whole_number(uint64_t{0}, std::numeric_limits<uint64_t>::max()))
       ->capture_default_str();
   command
       .add_option("--memory", flags.memory_mb,
-                  "Give up a counter when its search needs more memory than this")
+                  "Give up on a counter when its search needs more memory than this")
       ->type_name("MB")
       ->check(whole_number(uint64_t{1}, uint64_t{32'768}))
       ->capture_default_str();
   flags.job_count = std::max(1U, std::thread::hardware_concurrency());
-  command.add_option("--jobs", flags.job_count, "How many counters to judge at the same time")
+  command.add_option("--jobs", flags.job_count, "How many counters to check in parallel")
       ->check(whole_number(1U, 1024U))
       ->capture_default_str();
-  command.add_option("--html", flags.html, "Write a web page that shows the verdict as a drawing")
+  command
+      .add_option("--html", flags.html,
+                  "Write a web page that shows the verdict and a timeline of the operations")
       ->type_name("FILE");
   return command;
 }
@@ -483,8 +482,8 @@ int check_command(const CheckFlags& flags) {
   } catch (const std::bad_alloc&) {
     // The process is out of memory. Do not use fmt here, because it may allocate memory.
     std::fputs(
-        "tallysim: the system gives no more memory; check a part of the history, fewer counters at "
-        "once (--jobs) or with less memory each (--memory)\n",
+        "tallysim: out of memory; check only part of the history, check fewer counters in parallel "
+        "(--jobs), or allow less memory per counter (--memory)\n",
         stderr);
     return kExitEnvironment;
   }

@@ -94,7 +94,7 @@ SeedReport report_of_crash(uint64_t seed, std::string clause) {
   report.set_verdict("violation");
   report.set_oracle("crash");
   report.set_clause(std::move(clause));
-  report.set_message("the process that ran this seed ended before its verdict");
+  report.set_message("the process that ran this seed ended before it reached a verdict");
   return report;
 }
 

@@ -11,6 +11,7 @@
 #include <cstring>
 #include <filesystem>
 
+#include "core/text.h"
 #include "sim/replay/capsule.h"
 #include "tools/tallysim/load.h"
 #include "tools/tallysim/output.h"
@@ -49,10 +50,10 @@ bool parse_step(std::string_view line, Step& step) {
 // string on success, and otherwise an error message.
 std::string output_of(const std::vector<std::string>& arguments, std::string& output) {
   int ends[2];
-  if (pipe(ends) != 0) return fmt::format("no pipe: {}", std::strerror(errno));
+  if (pipe(ends) != 0) return fmt::format("cannot create a pipe: {}", std::strerror(errno));
   std::fflush(nullptr);
   const pid_t pid = fork();
-  if (pid < 0) return fmt::format("no process: {}", std::strerror(errno));
+  if (pid < 0) return fmt::format("cannot start a process: {}", std::strerror(errno));
   if (pid == 0) {
     dup2(ends[1], STDOUT_FILENO);
     close(ends[0]);
@@ -126,7 +127,7 @@ size_t first_difference(const std::vector<Step>& a, const std::vector<Step>& b) 
 
 void print_side(const char* side, const std::vector<Step>& steps, size_t position) {
   if (position >= steps.size()) {
-    fmt::print("{}  ends before it\n", side);
+    fmt::print("{}  (the run ends before this event)\n", side);
     return;
   }
   fmt::print("{}  {}  {}\n", side, steps[position].digest, steps[position].text);
@@ -134,7 +135,7 @@ void print_side(const char* side, const std::vector<Step>& steps, size_t positio
 
 int compare_programs(const DivergeOptions& options) {
   if (options.run_arguments.empty()) {
-    fmt::print(stderr, "of seed 1, as neither --seed nor --scenario names another run\n");
+    fmt::print(stderr, "using seed 1, because neither --seed nor --scenario was given\n");
   }
   const Trail a = trail_of(options.a, options, 0, 0);
   const Trail b = trail_of(options.b, options, 0, 0);
@@ -155,19 +156,21 @@ int compare_programs(const DivergeOptions& options) {
   }
   for (int side = 0; side < 2; ++side) {
     if (first > 1 || !sides[side].empty()) continue;
-    fmt::print(stderr, "tallysim: {} printed no trail: is it a tallysim of today's?\n",
-               side == 0 ? options.a : options.b);
+    fmt::print(
+        stderr,
+        "tallysim: {} printed no digests for `run --trail`. Is it a recent version of tallysim?\n",
+        side == 0 ? options.a : options.b);
     return kExitEnvironment;
   }
   const size_t position = first_difference(sides[0], sides[1]);
   if (position >= sides[0].size() && position >= sides[1].size()) {
-    fmt::print("no difference: {} checkpoints and all events after the last one are equal\n",
-               a.steps.size());
+    fmt::print("no difference: the runs match at {} and in all later events\n",
+               counted(a.steps.size(), "checkpoint"));
     return kExitOk;
   }
   fmt::print("the first event that differs is {}\n", first + position);
   if (position > 0) {
-    fmt::print("before it, in both: {}\n", sides[0][position - 1].text);
+    fmt::print("the previous event, in both runs: {}\n", sides[0][position - 1].text);
   }
   print_side("A", sides[0], position);
   print_side("B", sides[1], position);
@@ -194,9 +197,11 @@ std::string scenario_difference_text(const sim::Capsule& a, const sim::Capsule& 
   const std::vector<std::string> other = lines_of(b);
   const auto [at, other_at] = std::mismatch(one.begin(), one.end(), other.begin(), other.end());
   if (at == one.end() && other_at == other.end()) return {};
-  return fmt::format("not the same run:\n  A has {}\n  B has {}\n",
-                     at == one.end() ? "nothing more" : *at,
-                     other_at == other.end() ? "nothing more" : *other_at);
+  return fmt::format(
+      "the capsules describe different runs. The first line that differs:\n"
+      "  A has {}\n  B has {}\n",
+      at == one.end() ? "no more lines" : *at,
+      other_at == other.end() ? "no more lines" : *other_at);
 }
 
 int compare_capsules(const sim::Capsule& a, const sim::Capsule& b) {
@@ -227,13 +232,13 @@ int diverge_command(const DivergeOptions& options) {
     std::error_code code;
     if (!std::filesystem::is_regular_file(*names[side], code)) {
       return usage_error(
-          fmt::format("no file '{}': give two programs or two capsules", *names[side]));
+          fmt::format("there is no file '{}'; give two programs or two capsules", *names[side]));
     }
     if (access(names[side]->c_str(), X_OK) == 0) continue;
     const std::string error = load(*names[side], loaded[side]);
     if (!error.empty()) return usage_error(error);
     if (!loaded[side].capsule) {
-      return usage_error(*names[side] + ": neither a program nor a capsule");
+      return usage_error(*names[side] + " is neither a program nor a capsule");
     }
     ++capsules;
   }

@@ -12,6 +12,7 @@
 #include <system_error>
 #include <vector>
 
+#include "core/text.h"
 #include "sim/replay/explain.h"
 #include "sim/replay/export.h"
 #include "sim/replay/report.h"
@@ -66,8 +67,8 @@ int explain_command(const RunOptions& options, bool all) {
   return run_in_this_process(spec, [&](const sim::World& world, const sim::RunResult& result,
                                        uint64_t) {
     if (!result.violation) {
-      fmt::print(stderr, "{}: the verdict is '{}': there is nothing to explain\n", program_name(),
-                 sim::to_string(result.verdict));
+      fmt::print(stderr, "{}: the verdict is '{}', so there is nothing to explain\n",
+                 program_name(), sim::to_string(result.verdict));
       return exit_code(result.verdict);
     }
     fmt::print("{}", explain_text(spec, result, world.story(), all ? 0 : kLineCountMax));
@@ -75,7 +76,7 @@ int explain_command(const RunOptions& options, bool all) {
     // it with `tallysim shrink`. A run from a scenario file is usually simple already.
     if (options.seed_given || loaded.capsule) {
       fmt::print(
-          "\nA far shorter story: {0} shrink {1}{2} --out story.txtpb, then {0} explain "
+          "\nFor a much shorter story, run: {0} shrink {1}{2} --out story.txtpb, then {0} explain "
           "story.txtpb\n",
           program_name(),
           options.seed_given ? fmt::format("--seed {}", spec.seed) : shell_word(options.scenario),
@@ -121,9 +122,10 @@ int sweep_report_command(const std::string& source, const std::string& out) {
     }
     std::sort(files.begin(), files.end());
     if (files.empty()) {
-      return usage_error(fmt::format(
-          "{0} contains no file sweep.json. `{1} sweep --out {0}` writes it when it ends", source,
-          program_name()));
+      return usage_error(
+          fmt::format("{0} contains no file sweep.json. `{1} sweep --out {0}` writes this file "
+                      "when the sweep ends",
+                      source, program_name()));
     }
   } else {
     files.push_back(source);
@@ -142,7 +144,7 @@ int sweep_report_command(const std::string& source, const std::string& out) {
     }
   }
   if (!write_text_file(out, sweep_html(record))) return kExitEnvironment;
-  fmt::print("{}: {} runs have failed\n", out, record.failures.size());
+  fmt::print("{}: {} failed\n", out, counted(record.failures.size(), "run"));
   return kExitOk;
 }
 

@@ -74,7 +74,8 @@ std::string load(const std::string& name_or_file, LoadedRun& loaded) {
   }
   if (constexpr std::string_view kLike = "like:"; name_or_file.starts_with(kLike)) {
     if (name_or_file == kLike) {
-      return "--scenario like: names no scenario. Add a name or a file, as in like:figure-8";
+      return "--scenario: 'like:' must be followed by the name or file of a scenario, as in "
+             "like:figure-8";
     }
     const std::string error = load(name_or_file.substr(kLike.size()), loaded);
     loaded.capsule.reset();
@@ -96,8 +97,10 @@ std::string load(const std::string& name_or_file, LoadedRun& loaded) {
   } else {
     text = built_in_scenarios()[name_or_file];
     if (text.empty()) {
-      return fmt::format("no scenario '{}': it is neither a file nor a name in `{} list`",
-                         name_or_file, program_name());
+      return fmt::format(
+          "cannot find '{}': there is no such capsule or scenario file, and `{} list` shows no "
+          "scenario with this name",
+          name_or_file, program_name());
     }
   }
   // An empty file is probably the result of an interrupted save. Report an error, rather than

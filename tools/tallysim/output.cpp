@@ -49,8 +49,8 @@ std::string run_header_text(const RunSpec& spec) {
   }
   const std::string origin =
       spec.variation_of.empty() ? "" : "; begins like the scenario " + spec.variation_of;
-  return fmt::format("seed {}, commit {}, {} faults planned{}\n  {}\n", spec.seed, commit_id(),
-                     spec.plan.size(), origin, params);
+  return fmt::format("seed {}, commit {}, {} planned{}\n  {}\n", spec.seed, commit_id(),
+                     counted(spec.plan.size(), "fault"), origin, params);
 }
 
 std::string run_header_json(const RunSpec& spec) {
@@ -64,14 +64,15 @@ std::string result_text(const RunResult& result, const std::string& replay, uint
   uint64_t fired = 0;
   for (const uint64_t count : result.faults_fired) fired += count;
   std::string text = fmt::format(
-      "{} events in {} ms of virtual time ({} ms real), {} faults{}, {} entries committed\n"
+      "{} in {} ms of virtual time ({} ms real), {}{}, {} {} committed\n"
       "operations: {} ok, {} unknown, {} rejected, {} failed\n",
-      result.event_count, result.sim_time.count() / 1'000'000, wall_ns / 1'000'000, fired,
+      counted(result.event_count, "event"), result.sim_time.count() / 1'000'000,
+      wall_ns / 1'000'000, counted(fired, "fault"),
       result.faults_without_effect == 0
           ? std::string()
           : fmt::format(" ({} more did nothing)", result.faults_without_effect),
-      result.committed_count, result.ops.ok, result.ops.unknown, result.ops.rejected,
-      result.ops.failed);
+      result.committed_count, result.committed_count == 1 ? "entry" : "entries", result.ops.ok,
+      result.ops.unknown, result.ops.rejected, result.ops.failed);
   if (result.violation) {
     const Violation& violation = *result.violation;
     text += fmt::format("VIOLATION of {} at event {}: {}\n  {}\n", violation.oracle,
@@ -79,7 +80,9 @@ std::string result_text(const RunResult& result, const std::string& replay, uint
   }
   if (!result.reason.empty()) text += fmt::format("{}\n", result.reason);
   if (result.liveness_excused) {
-    text += "liveness excused: the healed nodes could not elect anybody\n";
+    text +=
+        "liveness excused: the faults left the healed nodes unable to elect a leader, so their "
+        "lack of progress is not a violation\n";
   }
   text += fmt::format("verdict {}, digest {:016x}\nreplay: {}\n", sim::to_string(result.verdict),
                       result.digest, replay);

@@ -114,8 +114,8 @@ class Debugger {
     return json(400, fmt::format(R"({{"error":{}}})", json_string(why)));
   }
   static WebResponse not_found(const WebRequest& request) {
-    return text(404, fmt::format("There is no {}. The debugger forgets all changed runs when it "
-                                 "ends. The first run is at /run/0.",
+    return text(404, fmt::format("{} was not found. The debugger forgets all changed runs when it "
+                                 "exits. The first run is at /run/0.",
                                  request.path));
   }
   static WebResponse file(size_t number, std::string_view ending, std::string body) {
@@ -141,10 +141,10 @@ class Debugger {
         kRunWallNsMax);
     if (!output.in_time) return text(500, "The run was stopped, because it took over a minute.");
     if (output.bytes.empty()) {
-      return text(500,
-                  "The process that simulated this run has crashed. `tallysim run` shows more: "
-                  "save the run at " +
-                      fmt::format("/run/{}.txtpb", number));
+      return text(
+          500, fmt::format("The process that simulated this run crashed. For details, download the "
+                           "run from /run/{}.txtpb and pass it to `tallysim run --scenario`.",
+                           number));
     }
     return {.body = output.bytes};
   }
@@ -213,7 +213,7 @@ class Debugger {
     uint64_t first = 0;
     if (parser.parse(body).get(wanted) || wanted["at_us"].get(at_us) ||
         wanted["first"].get(first)) {
-      return refused("the request needs at_us and first");
+      return refused("the request must contain the fields 'at_us' and 'first'");
     }
     sim::RunSpec spec = runs_[number].spec;
     spec.explain = false;

@@ -80,8 +80,11 @@ bool write_history(const std::string& path, const History& history) {
 bool write_plan(const std::string& path, const RunSpec& spec, const sim::Scenario& from) {
   sim::Scenario scenario = sim::explicit_scenario(spec);
   scenario.set_name(from.has_name() ? from.name() : fmt::format("seed-{}", spec.seed));
-  scenario.set_story(from.has_story() ? from.story()
-                                      : fmt::format("All that seed {} draws.", spec.seed));
+  scenario.set_story(
+      from.has_story()
+          ? from.story()
+          : fmt::format("The run of seed {}, with its random parameters and faults written out.",
+                        spec.seed));
   *scenario.mutable_expect() = from.expect();
   return write_text_file(path, sim::scenario_text(scenario));
 }
@@ -97,8 +100,8 @@ int prepare(const RunOptions& options, LoadedRun& loaded, RunSpec& spec) {
   if (!error.empty()) return usage_error(error);
   for (const uint64_t node : options.trace_filter.nodes) {
     if (node <= static_cast<uint64_t>(spec.params.nodes())) continue;
-    return usage_error(
-        fmt::format("--node {}: this run has only {} nodes", node, spec.params.nodes()));
+    return usage_error(fmt::format("--node {}: this run has only {}", node,
+                                   counted(static_cast<uint64_t>(spec.params.nodes()), "node")));
   }
   if (options.trace == "text" || !options.trace_filter.selects_all()) {
     const auto printer =
@@ -173,32 +176,33 @@ std::string outcome_name(ReplayOutcome outcome) {
 // Explains the outcome of a replay in one or two sentences.
 std::string outcome_text(ReplayOutcome outcome, const sim::Divergence& divergence,
                          const sim::Capsule& capsule, const RunResult& result) {
-  const std::string differs =
-      divergence.same ? std::string()
-                      : fmt::format("today's run differs from the recorded one from {} on",
-                                    event_range(divergence));
+  const std::string differs = divergence.same
+                                  ? std::string()
+                                  : fmt::format("this run differs from the recorded one from {} on",
+                                                event_range(divergence));
   switch (outcome) {
     case ReplayOutcome::kReproduced:
       return fmt::format("reproduced: {}{}", fingerprint(capsule),
                          differs.empty() ? ", event for event" : "; " + differs);
     case ReplayOutcome::kGone:
       return fmt::format(
-          "gone: no {}{}", fingerprint(capsule),
-          differs.empty() ? "; the run is the recorded one otherwise" : "; " + differs);
+          "gone: the run no longer fails with '{}'{}", fingerprint(capsule),
+          differs.empty() ? "; otherwise it matches the recorded run" : "; " + differs);
     case ReplayOutcome::kDiverged: break;
   }
   if (result.verdict != RunResult::Verdict::kOk) {
-    return fmt::format("diverged: ends as {}, recorded was {}{}", fingerprint(result),
-                       fingerprint(capsule), differs.empty() ? "" : "; " + differs);
+    return fmt::format("diverged: this run ends with '{}', but the recorded run ended with '{}'{}",
+                       fingerprint(result), fingerprint(capsule),
+                       differs.empty() ? "" : "; " + differs);
   }
   const auto first_fault = static_cast<uint64_t>(capsule.first_fault_event());
   return fmt::format(
-      "diverged at {}, {} (event {}): today's code makes another run of\n"
-      "  this and ends it ok, which says nothing about {}",
+      "diverged at {}, {} (event {}): the current code produces a different run.\n"
+      "  That run passes, but this does not show that the failure '{}' is fixed",
       event_range(divergence),
       divergence.last < first_fault         ? "before the first fault"
-      : divergence.first == divergence.last ? "in the first fault's own event"
-                                            : "maybe before the first fault",
+      : divergence.first == divergence.last ? "exactly at the first fault"
+                                            : "possibly before the first fault",
       first_fault, fingerprint(capsule));
 }
 
@@ -217,33 +221,38 @@ std::string divergence_text(const sim::Divergence& divergence, const sim::Capsul
                             const RunResult& result, EventTexts& events, const std::string& path) {
   const std::string run = "--scenario " + shell_word(path);
   if (divergence.first != divergence.last) {
-    return fmt::format("  today's events there: {} run {} --trail {}..{}\n", program_name(), run,
-                       divergence.first, divergence.last);
+    return fmt::format("  to see these events with the current code: {} run {} --trail {}..{}\n",
+                       program_name(), run, divergence.first, divergence.last);
   }
   const uint64_t event = divergence.first;
   const auto recorded = static_cast<uint64_t>(capsule.events());
   std::string text;
-  if (event > 1) text = fmt::format("  event {}, in both: {}\n", event - 1, events.of(event - 1));
+  if (event > 1) {
+    text = fmt::format("  event {}, in both runs: {}\n", event - 1, events.of(event - 1));
+  }
   std::string description = events.of(event);
   if (event > result.event_count) description = "none: the run has ended";
   // An empty description means that a failed CHECK stopped the run in the middle of this event.
   // Tell the user so.
-  if (description.empty()) description = "the one in which a CHECK fails";
-  text += fmt::format("  event {}, today:   {}\n", event, description);
-  if (event > recorded) return text + "  the recorded run had ended before it\n";
-  return text + fmt::format("  both sides, with a build of commit {}: {} diverge OLD NEW {}\n",
-                            capsule.commit(), program_name(), run);
+  if (description.empty()) description = "a CHECK failed during this event";
+  text += fmt::format("  event {}, in this run:  {}\n", event, description);
+  if (event > recorded) return text + "  the recorded run ended before this event\n";
+  return text + fmt::format(
+                    "  to see the event in both runs, build commit {} as OLD, and run: {} diverge "
+                    "OLD NEW {}\n",
+                    capsule.commit(), program_name(), run);
 }
 
 void print_replay(const RunOptions& options, const sim::Capsule& capsule, const RunResult& result,
                   ReplayOutcome outcome, const sim::Divergence& divergence, EventTexts& events) {
   if (!options.json) {
     if (result.violation) fmt::print("  {}\n", result.violation->message);
-    fmt::print("{} events, digest {:016x}; recorded by commit {}, this is {}\n", result.event_count,
-               result.digest, capsule.commit(), commit_id());
+    fmt::print("{} events, digest {:016x}; recorded at commit {}, replayed at commit {}\n",
+               result.event_count, result.digest, capsule.commit(), commit_id());
     fmt::print("{}\n", outcome_text(outcome, divergence, capsule, result));
     if (capsule.format_version() == 1 && !divergence.same) {
-      fmt::print("  the file has format_version 1, whose digests never match those of today\n");
+      fmt::print(
+          "  the file has the old format_version 1, so its digests never match current ones\n");
     } else if (!divergence.same) {
       fmt::print("{}", divergence_text(divergence, capsule, result, events, options.scenario));
     }
@@ -281,11 +290,13 @@ int run_command(const RunOptions& options) {
 }
 
 int replay_command(const std::string& what, RunOptions options) {
-  if (what.empty()) return usage_error("replay takes a capsule, a scenario or a seed, not ''");
+  if (what.empty()) {
+    return usage_error("the argument of replay is empty; give a capsule, a scenario or a seed");
+  }
   const bool is_seed = what.find_first_not_of("0123456789") == std::string::npos;
   if (is_seed) {
     if (!parse_seed(what, options.seed)) {
-      return usage_error(fmt::format("seed '{}' is not below 2^53", what));
+      return usage_error(fmt::format("seed '{}' is too large; a seed must be below 2^53", what));
     }
     options.seed_given = true;
     return run_command(options);
@@ -296,8 +307,10 @@ int replay_command(const std::string& what, RunOptions options) {
   if (!error.empty()) return usage_error(error);
   if (!loaded.capsule) return run_command(options);
   if (!options.assignments.empty()) {
-    return usage_error("--set changes what a capsule recorded; `" + program_name() +
-                       " run --scenario " + shell_word(what) + "` takes it");
+    return usage_error(
+        fmt::format("replay repeats a capsule as it was recorded, so it does not accept --set. To "
+                    "change parameters, use `{} run --scenario {}` with --set",
+                    program_name(), shell_word(what)));
   }
   RunSpec spec;
   const int prepared = prepare(options, loaded, spec);

@@ -38,15 +38,19 @@ std::string seeds_of_commit(std::string_view text, size_t plus, SeedRange& range
     id = commit_id();
     id = id.substr(0, id.find('-'));
     if (!is_commit(id)) {
-      return fmt::format("--seeds {}: this program does not know its commit ('{}'); name one", text,
-                         commit_id());
+      return fmt::format(
+          "--seeds {}: this program does not know which commit it was built from (it has only "
+          "'{}'); replace the word `commit` with a commit ID",
+          text, commit_id());
     }
   }
   uint64_t count = 0;
   if (!is_commit(id) || !parse_number(text.substr(plus + 1), count) || count < 1 ||
       count > kCountMax) {
     return fmt::format(
-        "--seeds {}: give ID+COUNT with a commit's 7 to 40 hexadecimal digits, or `commit`", text);
+        "--seeds {}: give ID+COUNT, where ID is a commit ID (7 to 40 hexadecimal digits) or the "
+        "word `commit`, and COUNT is the number of seeds",
+        text);
   }
   // Hash the commit ID, so that each commit tests different seeds. Use only 52 bits for the first
   // seed, so that the whole range stays below the largest allowed seed (kSeedMax).
@@ -97,20 +101,21 @@ std::string shard_of_slurm(const SlurmTask& task, uint64_t& index, uint64_t& cou
     index = task.id;
     if (task.step == 1 && index >= 1 && index <= count) return {};
     return fmt::format(
-        "SLURM_ARRAY_TASK_ID is {}, in steps of {}; auto/N takes it as the part: submit with "
-        "--array=1-{}",
+        "SLURM_ARRAY_TASK_ID is {} and the array's step is {}, but auto/N needs task IDs from 1 to "
+        "N in steps of 1; submit the job with --array=1-{}",
         task.id, task.step, count);
   }
-  if (task.count == 0) return "SLURM_ARRAY_TASK_COUNT is not set: give auto/N";
+  if (task.count == 0) {
+    return "SLURM_ARRAY_TASK_COUNT is not set; give auto/N, where N is the number of parts";
+  }
   const bool whole =
       task.id_min <= 1 && task.step > 0 && task.id >= task.id_min &&
       (task.id - task.id_min) % task.step == 0 &&
       (task.id_max == 0 || task.id_max == task.id_min + (task.count - 1) * task.step);
   if (!whole) {
     return fmt::format(
-        "an array of {} from {} in steps of {}, {} of it, looks like a part of one submitted "
-        "again: "
-        "give auto/N, and submit with --array=1-N",
+        "this Slurm array (task count {}, first ID {}, step {}, this task's ID {}) looks like a "
+        "resubmitted part of a larger array; give auto/N, and submit the job with --array=1-N",
         task.count, task.id_min, task.step, task.id);
   }
   index = (task.id - task.id_min) / task.step + 1;
@@ -130,9 +135,14 @@ std::string shard_of_job(uint64_t& index, uint64_t& count) {
   if (is_set) return shard_of_slurm(task, index, count);
   error = from_environment("JOB_COMPLETION_INDEX", index, is_set);
   if (!error.empty()) return error;
-  if (!is_set) return "neither SLURM_ARRAY_TASK_ID nor JOB_COMPLETION_INDEX is set";
+  if (!is_set) {
+    return "neither SLURM_ARRAY_TASK_ID nor JOB_COMPLETION_INDEX is set; outside a Slurm or "
+           "Kubernetes job, give I/N, as in 3/8";
+  }
   ++index;  // Kubernetes counts from 0
-  return count == 0 ? "a Kubernetes job does not tell how many there are: give auto/N" : "";
+  return count == 0 ? "Kubernetes does not tell a job how many parts there are; give auto/N, where "
+                      "N is the number of parts"
+                    : "";
 }
 
 }  // namespace
@@ -165,11 +175,13 @@ std::string take_shard(std::string& text, SeedRange& range) {
     fits = fits && parse_number(which, index);
   }
   if (!fits || index < 1 || index > count) {
-    return fmt::format("--shard {}: give I/N with I within 1 .. N, as in 3/8, or auto", text);
+    return fmt::format("--shard {}: give I/N with 1 <= I <= N, as in 3/8, or auto", text);
   }
   const uint64_t total = range.last - range.first + 1;
   if (count > total) {
-    return fmt::format("--shard {}: there are only {} seeds to share out", text, total);
+    return fmt::format(
+        "--shard {}: there are more parts than seeds; the number of parts can be at most {}", text,
+        total);
   }
   const auto begin_of = [&](uint64_t shard) {
     return range.first +

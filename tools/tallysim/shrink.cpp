@@ -34,7 +34,7 @@ class Progress {
   void show(std::string_view step, const RunSpec& best, uint64_t run_count) {
     if (!on_ || WallClock::now() < next_) return;
     next_ = WallClock::now() + std::chrono::milliseconds(200);
-    fmt::print(stderr, "\r\x1b[K{} runs: {} faults, {} nodes, {} operations, {} noise; now {}",
+    fmt::print(stderr, "\r\x1b[Krun {}: faults {}, nodes {}, operations {}, noise {}; step: {}",
                run_count, best.plan.size(), best.params.nodes(), best.operations.size(),
                best.noise.size(), step);
     std::fflush(stderr);
@@ -88,9 +88,10 @@ void print_text(const ShrinkResult& result, const Size& before, const Size& afte
   for (const sim::RemovalTrial& without : result.without) {
     fmt::print("  without {}: {}\n", without.what, without.outcome);
   }
-  fmt::print("{} after {} runs, {}.{:01} s of CPU\n",
-             result.minimal ? "1-minimal" : "not minimal, the time was up", result.run_count,
-             cpu / 1'000'000'000, cpu / 100'000'000 % 10);
+  fmt::print(
+      "{} after {}, {}.{:01} s of CPU\n",
+      result.minimal ? "minimal (no single part can be removed)" : "not minimal (time ran out)",
+      counted(result.run_count, "run"), cpu / 1'000'000'000, cpu / 100'000'000 % 10);
   if (!result.warning.empty()) fmt::print("{}\n", result.warning);
   fmt::print("written: {}\nreplay: {} run --scenario {}\n", options.out, program_name(),
              shell_word(options.out));
@@ -115,10 +116,12 @@ void print_json(const ShrinkResult& result, const Size& before, const Size& afte
 
 int shrink_command(const ShrinkOptions& options) {
   if (options.source.empty() == !options.seed_given) {
-    return usage_error("shrink takes one of a file (CAPSULE) and --seed N");
+    return usage_error("shrink needs exactly one of these: a file (CAPSULE) or --seed N");
   }
   if (!options.source.empty() && !options.scenario.empty()) {
-    return usage_error("--scenario goes with --seed; a file says all by itself");
+    return usage_error(
+        "--scenario can only be used with --seed; leave it out, because the file already describes "
+        "the whole run");
   }
   LoadedRun loaded;
   std::string error = load(options.source.empty() ? options.scenario : options.source, loaded);

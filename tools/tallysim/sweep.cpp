@@ -71,7 +71,7 @@ void on_interrupt(int) { interrupted = 1; }
       SeedReport report;
       report.set_seed(static_cast<int64_t>(seed));
       report.set_verdict("undecided");
-      report.set_reason("these options do not fit what the seed draws: " + error);
+      report.set_reason("the options conflict with the random choices of this seed: " + error);
       write_report(pipe_fd, report);
       shared.running[worker].store(kNoSeed);
       continue;
@@ -105,7 +105,8 @@ class Sweep {
     void* memory =
         mmap(nullptr, sizeof(Shared), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (memory == MAP_FAILED) {
-      fmt::print(stderr, "{}: no shared memory: {}\n", program_name(), std::strerror(errno));
+      fmt::print(stderr, "{}: cannot allocate shared memory: {}\n", program_name(),
+                 std::strerror(errno));
       return kExitEnvironment;
     }
     shared_ = new (memory) Shared{};
@@ -130,14 +131,15 @@ class Sweep {
   bool start_worker(unsigned number) {
     int ends[2];
     if (pipe(ends) != 0) {
-      fmt::print(stderr, "{}: no pipe: {}\n", program_name(), std::strerror(errno));
+      fmt::print(stderr, "{}: cannot create a pipe: {}\n", program_name(), std::strerror(errno));
       return false;
     }
     shared_->running[number].store(kNoSeed);
     std::fflush(stdout);
     const pid_t pid = fork();
     if (pid < 0) {
-      fmt::print(stderr, "{}: no process: {}\n", program_name(), std::strerror(errno));
+      fmt::print(stderr, "{}: cannot start a worker process: {}\n", program_name(),
+                 std::strerror(errno));
       return false;
     }
     if (pid == 0) {
@@ -321,7 +323,7 @@ class Sweep {
           options_.wall_ns_max > ns ? (options_.wall_ns_max - ns) / 1'000'000'000 : 0;
       left_s = rate == 0 ? to_limit : std::min(left_s, to_limit);
     }
-    fmt::print(stderr, "\r\x1b[K{} of {} seeds, {} per second, {} failures, {} s left", seed_count_,
+    fmt::print(stderr, "\r\x1b[K{} of {} seeds, {} per second, {} failed, {} s left", seed_count_,
                total, rate, violation_count_ + vacuous_count_ + undecided_count_, left_s);
     std::fflush(stderr);
     progress_shown_ = true;
@@ -434,12 +436,13 @@ class Sweep {
     if (options_.json) return;
     const uint64_t cpu_ms = std::max<uint64_t>(1, cpu_ns_ / 1'000'000);
     fmt::print(
-        "{} seeds: {} ok, {} violations, {} vacuous, {} undecided\n"
-        "{} events (median {} a seed), {} per second and core, {} ms of CPU in {} ms\n",
-        seed_count_, ok_count_, violation_count_, vacuous_count_, undecided_count_, event_count_,
-        median, event_count_ * 1000 / cpu_ms, cpu_ms, elapsed_ns() / 1'000'000);
+        "{}: {} ok, {}, {} vacuous, {} undecided\n"
+        "{} events (median {} per seed), {} per CPU second, {} ms of CPU in {} ms\n",
+        counted(seed_count_, "seed"), ok_count_, counted(violation_count_, "violation"),
+        vacuous_count_, undecided_count_, event_count_, median, event_count_ * 1000 / cpu_ms,
+        cpu_ms, elapsed_ns() / 1'000'000);
     for (const auto& [kind, seeds] : failed_seeds_by_kind_) {
-      fmt::print("{} times, first by seed {}: {}\n", seeds.size(),
+      fmt::print("{}, first with seed {}: {}\n", counted(seeds.size(), "time"),
                  *std::min_element(seeds.begin(), seeds.end()), kind);
     }
     if (!never_text.empty()) fmt::print("never seen: {}\n", never_text);
@@ -489,7 +492,8 @@ int sweep(const SweepOptions& options) {
   }
   const int code = Sweep(options).run();
   if (interrupted != 0) {
-    fmt::print(stderr, "{}: interrupted; the summary is of a part\n", program_name());
+    fmt::print(stderr, "{}: interrupted; the summary covers only the seeds that had finished\n",
+               program_name());
   }
   return code;
 }
