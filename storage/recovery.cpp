@@ -769,10 +769,14 @@ void reconcile_with_snapshot(const Identity& expected, const std::string& damage
   }
   if (!damage.empty()) {
     if (!result.message.empty()) result.message += "; ";
-    result.message += fmt::format(
-        "recovering from the snapshot up to entry {} and the log, because another snapshot is "
-        "unusable: {}",
-        snapshot_last.index.value(), damage);
+    if (result.snapshot) {
+      result.message += fmt::format(
+          "recovering from the snapshot up to entry {} and the log, because another snapshot is "
+          "unusable: {}",
+          snapshot_last.index.value(), damage);
+    } else {
+      result.message += "recovering from the log alone, because no snapshot is usable: " + damage;
+    }
   }
   if (!result.snapshot) return;
   if (result.outcome == Recovered::Outcome::kEmpty) {

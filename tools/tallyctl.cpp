@@ -554,7 +554,7 @@ int run(int argc, char** argv) {
   add_number(*inc, "--max", inc_flags.upper, "Change nothing if the new value would be above this");
   inc->add_option("--once", inc_flags.key,
                   "An idempotency key, such as an order number. If you repeat the increment with "
-                  "the same key, it is applied only once")
+                  "the same key before the key expires (see --for), it is applied only once")
       ->type_name("KEY");
   inc->add_option("--for", inc_flags.lifetime,
                   "How long the cluster remembers the key, such as 90s, 24h or 7d [24h]")

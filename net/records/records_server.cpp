@@ -265,8 +265,8 @@ void RecordsServer::answer_command(const Client::Done& done) {
           fmt::format("nothing was changed ({}). It is safe to try again", to_string(done.reason)));
     case Outcome::kUnknown:
       return refuse(client, 504,
-                    fmt::format("the records may or may not have been changed ({}). Read them to "
-                                "find out, or repeat the request with a version",
+                    fmt::format("the records may have been changed, or may still be changed ({}). "
+                                "Read them, or repeat the request with a version",
                                 to_string(done.reason)));
   }
 }

@@ -32,8 +32,8 @@ constexpr std::string_view kUnknownWindow =
 constexpr std::string_view kUnknownKeysFull =
     "UNKNOWN the increment was refused, because there is no room for a new key (--keys-max and "
     "--keys-per-address-max of tallyd). But a copy of it may still arrive and be applied. To rule "
-    "this out, call TALLY.OUTCOME. Then send the increment with another key once some keys have "
-    "expired";
+    "this out, call TALLY.OUTCOME. Only if it answers not_found, send the increment with another "
+    "key once some keys have expired";
 constexpr std::string_view kUnknownOpen =
     "UNKNOWN no answer came in time. Send TALLY.OPEN again: an unused session does no harm";
 constexpr std::string_view kUnknownLookupFailed =

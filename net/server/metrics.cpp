@@ -177,7 +177,8 @@ std::vector<MetricFamily> Metrics::collect(const net::Status& status) const {
             "1 while this node cannot store increments because its disk is full",
             status.disk_full());
   add_gauge(families, "tally_quorum_full",
-            "1 while this leader refuses increments because too many voters have a full disk",
+            "1 while this leader refuses increments because too many voters have a full disk, or "
+            "some have a full disk and others do not answer",
             status.quorum_full());
   add_gauge(families, "tally_repairing",
             "1 while the other nodes are repairing this node's damaged log", status.repairing());

@@ -50,7 +50,9 @@ std::string not_ready_reason(const net::Status& status) {
         "the disk is full: writes are refused until {} bytes are free; only {} are free now",
         status.disk_needed_bytes(), status.disk_free_bytes());
   }
-  if (status.quorum_full()) return "writes are refused because too many voters have a full disk";
+  if (status.quorum_full()) {
+    return "writes are refused because too many voters have a full disk or do not answer";
+  }
   return {};
 }
 

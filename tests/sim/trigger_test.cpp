@@ -252,7 +252,7 @@ TEST(Faults, PairsOfOverlappingFaultsAreRecorded) {
 TEST(Trace, MessagesHandledInOneStepShareOneLine) {
   const Told all = told("params { raft { grouping_us: 20000 } workload { clients: 8 } }");
   EXPECT_FALSE(all.line_with({" + ", "->"}).empty());
-  EXPECT_EQ(all.count_of("takes what has arrived"), 0u);
+  EXPECT_EQ(all.count_of("wakes up"), 0u);
 }
 
 }  // namespace

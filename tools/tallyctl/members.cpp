@@ -746,7 +746,7 @@ int change_members(const ClusterFlags& flags, const Cluster& cluster, const Memb
   if (exit != kExitDone || others.empty()) return exit;
   if (!change.all_groups) {
     fmt::print(stderr,
-               "This command applied only to the group '{}', but the nodes host {} groups. To make "
+               "This command was only for the group '{}', but the nodes host {} groups. To make "
                "the change in all of them, repeat the command with --all-groups\n",
                flags.group, others.size() + 1);
     return exit;
