@@ -60,7 +60,7 @@ class MapCapture {
     last_read_key_ = Key(KeyView(copy->first));
     // The value that this key had when the snapshot began, or nullopt if the key was added later.
     const std::optional<Value>& old_value = copy->second;
-    // Skip a key that was added later, because it does not belong in the snapshot.
+    // Only keys that existed when the snapshot began belong in the snapshot.
     if (old_value) use(KeyView(copy->first), *old_value);
     old_values_.erase(copy);
     return true;

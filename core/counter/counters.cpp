@@ -61,8 +61,8 @@ uint64_t Counters::added_record_count(std::string_view command, uint64_t room) c
   // So a command creates at most size / 4 counters.
   constexpr size_t kOperationBytesMin = 4;
   const uint64_t upper_bound = command.size() / kOperationBytesMin;
-  // The caller only needs to know whether the count exceeds `room`. If even the upper bound does
-  // not, return that bound, because exact counting is slow.
+  // Exact counting is slow. If the command fits even in the worst case, the worst-case number is
+  // good enough for the caller.
   if (upper_bound <= room) return upper_bound;
   uint64_t count = 0;
   Increment increment;

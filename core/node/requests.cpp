@@ -65,9 +65,9 @@ void Requests::admit(Envelope&& envelope, bool quorum_disk_full) {
   // into that table, refuse the request without asking the leader.
   if (std::holds_alternative<ExecuteOnceRequest>(request.operation) && !node_.raft->is_leader() &&
       !node_.state.has_room_for_key(log_command_of(request, node_.config))) {
-    // This request has never left this node, so we can promise that it was not applied. After
-    // forwarding it, we could not: the network might duplicate it, and the leader might refuse one
-    // copy but apply the other.
+    // We can promise "not applied", because the request has never left this node. (A forwarded
+    // request might be duplicated by the network, and the leader might apply one copy and refuse
+    // the other.)
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kKeysFull);
     // Nodes delete expired idempotency keys only when they apply a log entry. In an idle cluster,
     // that would never happen. So send the leader a dummy request that creates an entry. It closes
@@ -176,16 +176,16 @@ void Requests::ask_for_read_index() {
     node_.inputs.emplace_back(ReadRequest{context});
     return;
   }
-  // This request can carry a promise about our votes (see below), which may save the leader a round
-  // of heartbeats. We make the promise only if our term is on disk, and our log is undamaged: a
-  // damaged log may have lost a vote in a later term.
+  // True if we are sure that we have not voted in a later term than our current one. That requires
+  // our term to be on disk, and our log to be undamaged, because a damaged log may have lost a
+  // vote.
   const bool can_vouch_for_term = raft.is_term_durable() && !raft.is_repairing();
   ClientRequest index_request;
   index_request.request_id = context;
   index_request.forwarded = true;
   // The term in this request has one of two meanings:
   // - Our current term: "I promise that I have not voted in any later term". If a quorum says so,
-  //   the leader knows that it has not been replaced.
+  //   the leader knows that it has not been replaced. This may save it a round of heartbeats.
   // - 0: "I cannot promise that".
   index_request.operation = ReadIndexRequest{can_vouch_for_term ? raft.term() : Term(0)};
   node_.send(endpoint_of(raft.leader()), std::move(index_request));
@@ -241,8 +241,9 @@ void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
   }
   ClientResponse relayed = response;
   relayed.request_id = forward->request_id;
-  // If the leader answers "busy" or similar, tell the client "outcome unknown". The network may
-  // have duplicated our forwarded request, and the leader may have executed the other copy.
+  // The network may have duplicated the request that we forwarded. Even if the leader has refused
+  // one copy, it may have executed the other. So if the leader answers "busy" or similar, tell the
+  // client "outcome unknown".
   const bool other_copy_may_apply =
       relayed.outcome == Outcome::kNotApplied ||
       (relayed.outcome == Outcome::kRejected && may_have_been_executed(relayed.reason));

@@ -304,8 +304,8 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
 // 100". This function remembers that index. It does nothing if no repair is under way.
 void Raft::update_repair_index(NodeId from, const AppendRequest& request) {
   if (!is_repairing()) return;
-  // Our log may have been damaged more than once. Ignore a delayed message about an earlier repair,
-  // because its index may be too low: we would stop before we have all committed entries back.
+  // Our log may have been damaged more than once, so ignore a delayed message about an earlier
+  // repair. It might ask us for too few entries, and the repair would end too early.
   const bool is_for_this_repair = request.repair == repair_id_;
   if (!is_for_this_repair || request.repair_index == LogIndex(0)) return;
   if (repair_index_ != request.repair_index) {

@@ -127,8 +127,8 @@ void Raft::advance_transfer() {
   const Progress* chosen = leadership_->find(transfer_to());
   if (chosen == nullptr || now_ >= leadership_->transfer_deadline) {
     note(NoteKind::transfer_given_up, transfer_to());
-    // Cancel the leadership transfer. If we have already told the follower to take over, it may
-    // still do so. Reads must therefore keep asking a quorum whether we still lead.
+    // Cancel the leadership transfer. This does not restore our lease: if we have already told the
+    // follower to take over, it may still do so.
     leadership_->transfer_to = kNoNode;
     return;
   }
@@ -259,8 +259,9 @@ void Raft::update_followers(Time loss_known_at) {
     // A new follower has had no chance to answer yet. Pretend that it has just answered, so that
     // the leader does not think at once that it is down.
     progress.contact_at = now_;
-    // Ignore answers to messages that were sent before this follower joined. They may come from a
-    // lost node with the same id, whose log the new node does not have.
+    // This follower may have replaced a lost node with the same id. A late answer from the lost
+    // node must not count for the new one. So ignore answers to messages that we sent before this
+    // follower joined.
     progress.loss_known_at = loss_known_at;
     leadership_->followers.push_back(std::move(progress));
   }
@@ -468,9 +469,9 @@ void Raft::on_repair_changed(Progress& progress, const AppendReply& reply) {
 void Raft::confirm_repairs() {
   for (Progress& progress : leadership_->followers) {
     if (progress.repair == 0 || progress.repair_index != LogIndex(0)) continue;
-    // Before the follower's repair can end, other nodes must confirm that we still lead. Normally,
-    // a quorum is enough. But if the follower has forgotten its vote, all other voters must confirm
-    // it, because any of them could still be a candidate that holds this vote.
+    // Before we tell a damaged follower what to repair, a quorum must confirm that we still lead.
+    // If the follower has also forgotten its vote, all other voters must confirm it. This proves
+    // that none of them is still running an election with that vote.
     const uint64_t confirmed =
         progress.votes_lost ? round_confirmed_by_all_except(progress) : round_confirmed();
     // The follower must get back all entries up to our commit index. If we had been replaced as the
@@ -530,8 +531,8 @@ void Raft::on_append_refusal(Progress& progress, const AppendReply& reply) {
       log_.find_last_possible_match(reply.conflict_index, reply.conflict_term);
   const LogIndex last_deleted = log_.base_index();
   if (possible_match == last_deleted && log_.term_at(last_deleted) > reply.conflict_term) {
-    // The follower needs an entry that we have already deleted. Go back to before that entry, which
-    // makes the leader send a snapshot instead.
+    // The follower needs an entry that we have already deleted. Choose an index below the start of
+    // our log, so that we will send it a snapshot instead.
     possible_match = last_deleted - 1;
   }
   progress.state = Progress::State::kProbe;
@@ -887,8 +888,8 @@ uint64_t Raft::round_confirmed_by_all_except(const Progress& progress) const {
 
 // Returns when this leader was last in contact with a quorum.
 Time Raft::quorum_contact_at() const {
-  // For each follower, use the time when we sent the last message that it answered. The answer's
-  // arrival time would mislead: the follower may have died while its answer was delayed.
+  // A follower's answer proves only that it was alive when we sent the question. It may have died
+  // while the answer was delayed. So use our send times, and not the arrival times of the answers.
   return quorum_value(now_, now_ - config_.election_timeout_min,
                       [](const Progress& progress) { return progress.contact_at; });
 }

@@ -94,9 +94,9 @@ struct Leadership {
     // much of the log it needs. This round proves that we are still the leader, and so know all
     // committed entries.
     uint64_t repair_round = 0;
-    // At least our commit index when we learned that the follower's log is damaged. The follower
-    // must get back all entries up to here. We tell it so only after a quorum has confirmed that we
-    // are still the leader, because a newer leader might have committed more.
+    // The damaged follower must get back all entries up to this index. The index is at least as
+    // high as our commit index was when we learned of the damage. We send it only after a quorum
+    // has confirmed that we still lead, because a newer leader might have committed more.
     LogIndex unconfirmed_repair_index;
     // To repair its damaged log, the follower must fetch and save all entries up to this index. 0
     // means that the index is not known yet.

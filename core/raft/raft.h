@@ -602,8 +602,8 @@ class Raft {
   Role role_ = Role::kFollower;
   // The leader of the current term. kNoNode: this node does not know it.
   NodeId leader_;
-  // When the newest append or snapshot piece from the current leader arrived. Has no meaning if
-  // leader_ is kNoNode.
+  // The time at which we last received an AppendRequest or a SnapshotRequest from the current
+  // leader. Has no meaning if leader_ is kNoNode.
   Time leader_heard_at_;
   Time election_deadline_;
   // An attacker could send huge terms to make the term counter overflow. So after one very large

@@ -20,7 +20,7 @@ namespace tally {
 // when this object was created, even if more log entries are applied in the meantime.
 class SnapshotEncoder {
  public:
-  // Begins a snapshot of `state`. Do not destroy `state` or assign to it while this reader exists.
+  // Begins a snapshot of `state`. Do not destroy `state` or assign to it while this encoder exists.
   // The snapshot is produced in pieces of at least `piece_bytes` bytes. Only the last piece may be
   // smaller.
   // REQUIRES: `state` has no other SnapshotEncoder.

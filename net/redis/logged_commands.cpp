@@ -180,8 +180,8 @@ void RedisServer::send_bundle(Connection& connection) {
   outgoing_.push_back(connection.index);
 }
 
-// Reorders `outgoing_` so that it begins with the clients that may share a request. Returns their
-// number.
+// Moves the clients whose commands may be combined into one request to the front of `outgoing_`.
+// Returns their number.
 size_t RedisServer::pick_combinable() {
   // Increments that create a counter must not be combined with others (see below). Only the leader
   // knows for certain which counters exist, so followers combine nothing.

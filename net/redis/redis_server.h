@@ -171,8 +171,8 @@ class RedisServer final : public FrontEnd {
   struct TallySlot {
     RedisVerb verb;
     Bits128 secret = {};  // only for TALLY.OPEN: the secret part of the new session's id
-    // The client's IP address, used to enforce the limit on sessions per address. Set only when a
-    // client with such a limit opens a session.
+    // The client's IP address, used to limit the sessions per address. Set only if the client opens
+    // a session, and is not exempt from this limit.
     std::optional<Origin> origin = {};
     // When a client asks "was my increment number 7 of counter X applied?", this is the hash of X.
     // It is 0 for all other commands.
@@ -220,14 +220,14 @@ class RedisServer final : public FrontEnd {
     // connection has unfinished TALLY.* commands.
     uint32_t session_index = 0;
     // The number of the command in `tally_slots[0]`. Commands are numbered consecutively, and each
-    // answer carries its command's number. So the answer to command N belongs in slots[N -
+    // answer carries its command's number. So the answer to command N belongs in tally_slots[N -
     // first_tally_slot_number].
     uint32_t first_tally_slot_number = 0;
     size_t bytes_needed =
         0;  // `in` is incomplete until it has this many bytes; don't parse it before
-    // Before this node answers reads, it asks the leader for the commit index. This is how many
-    // bytes of the client's input were waiting when the client joined the queue for that question.
-    // Reads after these bytes need a new question, or they could be stale.
+    // Before this node answers reads, it asks the leader for the commit index. The answer is good
+    // only for reads that had already arrived, which are those in the first `covered_bytes` bytes
+    // of the client's input.
     size_t covered_bytes = 0;
     Time read_deadline;     // reads that have no read index by this time get an error
     Time last_active_at;    // while `blocked` is true: when the client last read or sent data

@@ -488,9 +488,9 @@ std::string HostedGroup::after_step() {
     progress_due_at_ = next_multiple(at, kProgressReportInterval);
     transport_->broadcast_log_progress(batch);
   }
-  // Each peer reports how many log writes it has made. If it later returns with fewer, it has lost
-  // data, for example because an old backup was restored. Peers are often stopped for backups. So
-  // save the reported counts soon after any peer stops or starts, in case we restart too.
+  // A peer that has been stopped may come back with an old backup. We can detect this by the number
+  // of log writes that it last reported. So save these numbers soon after any peer stops or starts,
+  // to keep them even if we restart too.
   if (transport_->take_peer_change()) {
     store_batch_counts_at_ = std::min(store_batch_counts_at_, at + kStoreBatchCountsDelay);
   }

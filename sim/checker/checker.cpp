@@ -112,8 +112,8 @@ class Judge {
       CounterResult& counter_result = counter_results_[counter];
       result_.states_visited += counter_result.states_visited;
       if (counter_result.answer == Answer::kViolation) {
-        // Stop at the first violation, because one is enough to fail the whole check. The checker
-        // may have skipped the remaining counters, so their results would be meaningless.
+        // One violation is enough to fail the whole check. The checker may have skipped the later
+        // counters, so they may have no results.
         set_verdict(CheckResult::Verdict::kViolation, counter_result.why);
         return false;
       }

@@ -61,9 +61,9 @@ class ContradictionFinder {
   // REQUIRES: `kept` is sorted.
   bool contradict(const std::vector<uint32_t>& kept) {
     if (kept.empty() || states_left_ == 0) return false;
-    // We want to know whether the answers to the operations in `kept` contradict each other. So
-    // pretend that no other operation was ever answered, and check whether that history is
-    // linearizable.
+    // Find out whether the operations in `kept` contradict each other on their own. To take all
+    // other operations out of the picture, pretend that they never got an answer. Then run the
+    // checker again.
     build_reduced_history(kept);
     CheckOptions options;
     options.budget = std::min(states_left_, kStatesPerTryMax);
@@ -120,8 +120,8 @@ class ContradictionFinder {
       reduced_history_.rejected.push_back(op);
       ret_max = std::max(ret_max, op.ret);
     }
-    // The reduced history ignores the answers to all other successful increments, but these
-    // increments may still have changed the counter. So add them as if they had got no answer.
+    // A successful increment that is not in `kept` may still have changed the counter. So copy it,
+    // but without its answer.
     for (const Completed& op : ops_.completed) {
       // The operations that we are checking had all finished by the time `ret_max`. An increment
       // that started later cannot have affected them, so skip it.

@@ -84,7 +84,7 @@ constexpr std::array<Pass, 4> kPasses = {{{2, 8, 64, 100},
                                           {4, 64, 256, 10'000},
                                           {kNoLimit, kNoLimit, kNoLimit, kNoLimit}}};
 
-// One term of a sum such as 12 = 1 * 10 + 2 * 1: `count` increments of the same size. The size is
+// A part of a sum: `count` increments of the same size, such as "three times +10". The size is
 // given as an index into delta_groups_. The same size may appear in several Parts.
 struct Part {
   uint32_t group_index;
@@ -469,8 +469,7 @@ class AnyFiller {
     }
     candidates_.resize(kept);
     if (kept == 0) return 0;
-    // Add 1, because the last increment of a sum may have a size that is not in candidates_ (see
-    // extend()).
+    // Add 1, because extend() may complete a sum with one increment that is not a candidate.
     return candidate_count + 1;
   }
 
@@ -540,8 +539,9 @@ class AnyFiller {
       // An increment that was sent after the counter had already risen cannot have caused that
       // rise.
       if (op.invoke > stages_[stage].deadline) break;
-      // Count this increment even if it may be needed to explain another rise. Counting too many
-      // increments can hide a violation from this quick test, but can never cause a false alarm.
+      // Count this increment even if it may already be needed elsewhere in the history. Counting
+      // too many increments can hide a violation from this quick test, but can never cause a false
+      // alarm.
       if (op.delta <= amount) ++counts[first_group_at_or_above(op.delta)];
     }
     std::vector<uint64_t> summands;

@@ -44,8 +44,8 @@
 namespace tally::sim::checker {
 namespace {
 
-// How many orders of the operations the search follows side by side at first, if every increment
-// got an answer. Few orders are possible in that case, so a small number saves time.
+// The search explores several orders of the operations at the same time. If every increment got an
+// answer, few orders are possible, so it starts with only this many.
 constexpr size_t kWidthMinAllAnswered = 2;
 // To stay fast, the checker first follows only the most promising orders of the operations, at most
 // this many. If they all fail, it tries every order.
@@ -123,8 +123,8 @@ class Search {
     bool is_exhaustive;
   };
 
-  // Frees memory by deleting the record of how the search reached each state. Call write_trail()
-  // first to save it. Afterward, only the states in `layer` may be used.
+  // Frees memory by deleting the steps that led to each state. If you need these steps, call
+  // write_trail() first. Afterward, only the states in `layer` may be used.
   void forget_trails(Layer& layer) {
     space_.reset_trails();
     for (State& state : layer.states) state.trail = 0;

@@ -144,11 +144,10 @@ void StateSpace::enable_ready_ops() {
   }
 }
 
-// Marks as done every read that returned the counter's current value, and every rejected increment
-// that would be out of bounds at this value. Returns true if there was any.
+// Reads and rejected increments do not change the counter. This function marks as done all of them
+// whose answers fit the counter's current value. Returns true if there was any.
 //
-// Call this function until it returns false. Then scratch_candidates_ lists the increments that may
-// come next.
+// Call it until it returns false. Then scratch_candidates_ lists the increments that may come next.
 bool StateSpace::apply_read_only_ops() {
   if (scratch_candidates_.size() < scratch_pending_.size()) {
     scratch_candidates_.resize(2 * scratch_pending_.size());
@@ -373,8 +372,8 @@ std::pair<size_t, size_t> StateSpace::classes_of(__int128 delta) const {
           static_cast<size_t>(high - classes_.begin())};
 }
 
-// Returns true if increment `other` makes the same change as increment `p`, such as from 5 to 7,
-// but finished earlier. The search saves time by trying only the earliest of such increments.
+// Returns true if the operations `other` and `p` both change the counter in the same way, such as
+// from 5 to 7, and `other` finished first. The search then saves time by trying only `other`.
 bool StateSpace::is_earlier_equivalent(uint32_t other, uint32_t p) const {
   const SearchOp& x = ops_[other];
   const SearchOp& y = ops_[p];
@@ -436,8 +435,8 @@ uint32_t StateSpace::count_equal_increments(const Layer& layer, size_t s, size_t
   // The increments must add up to exactly `missing`. For example, increments of 2 can add up to 6,
   // but not to 7.
   if (count * cls.delta != missing) return 0;
-  // Each increment can take effect only once, so there must be at least `count` that have not been
-  // used yet.
+  // We need `count` increments of this kind. Each can take effect only once, so give up if too few
+  // are left.
   if (count > cls.invokes.size() - used) return 0;
   const uint32_t needed_count = static_cast<uint32_t>(count);
   const int64_t last_sent_at = cls.invokes[used + needed_count - 1];

@@ -52,9 +52,10 @@ struct SearchOp {
   uint32_t index;  // position in the history
   Kind kind;
 
-  // Could this operation have seen the counter at `value` and left it unchanged?
-  // - A get: yes, if it returned `value`.
-  // - A rejected increment: yes, if `value` plus its delta is out of bounds.
+  // Returns true if this operation's answer fits the counter value `value`, and the operation
+  // changes nothing. That is the case for:
+  // - a get that returned `value`
+  // - a rejected increment that would have taken `value` out of bounds
   bool observes(int64_t value) const {
     if (kind == Kind::kGet) return pre == value;
     return kind == Kind::kRejected && (value < pre || value > post);
@@ -123,8 +124,8 @@ struct Layer {
   // StateSpace::ops(). This vector stores all these lists back to back, to avoid one allocation per
   // state.
   std::vector<uint32_t> pending;
-  // For each state, the increments that it can apply next, as positions in its part of `pending`.
-  // Here too, the lists of all states are stored back to back.
+  // The increments that the search may try next from each state. Each is a position in that state's
+  // list of pending operations. The lists of all states are stored back to back.
   std::vector<uint32_t> candidates;
   // For each element of `states`, how many unanswered increments it has applied. Each state has one
   // row of counts, with one count for each kind of increment, such as "add 10".
@@ -281,9 +282,8 @@ class StateSpace {
   // The search builds a new state here before it decides whether to keep it. The scratch_* vectors
   // below belong to this state.
   State scratch_;
-  // True if the cached value scratch_.limit is up to date. That value is the earliest return time
-  // of all pending operations. So if you remove the operation with that return time, you must set
-  // this flag to false. enable_ready_ops() then recomputes the value before using it.
+  // True if scratch_.earliest_return is up to date. Set this to false when you remove the pending
+  // operation with that return time. enable_ready_ops() then recomputes the value.
   bool is_earliest_return_valid_ = false;
   std::vector<uint32_t> scratch_pending_;
   // The increments that the search can try next, as indexes into scratch_pending_. Only the first

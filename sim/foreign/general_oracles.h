@@ -38,8 +38,8 @@ class GeneralOracles final : public Oracles {
  private:
   // An entry that at least one node has committed.
   struct Committed {
-    // The first node in whose log we saw this entry committed. It is kNoNode if we missed the
-    // entry, because a snapshot replaced it before we could read the log.
+    // The first node that we saw commit this entry. It is kNoNode if we missed the entry, because a
+    // snapshot replaced it before we could read the log.
     NodeId node;
     // The term in which that node committed the entry.
     Term committed_in;

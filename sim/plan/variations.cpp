@@ -143,8 +143,8 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
   const int64_t faults_start_ms = drawer.between(Aspect::kFaultsStart, 0, params.duration_ms() - 1);
   const int64_t calm_ms = kCalmTimeouts * election_ms;
   const bool faults_start_early = faults_start_ms < calm_ms;
-  // The cluster needs a period without faults to commit entries. If the faults start too early for
-  // that, add such a period at the end of the run.
+  // The cluster needs a period without faults to commit entries. That is normally the beginning of
+  // the run. If the faults start too early, add such a period at the end instead.
   const int64_t calm_end_ms = faults_start_early ? calm_ms : 0;
   const int64_t damage_majority = params.faults().damage_majority();
   Params::Faults& faults = *params.mutable_faults();
@@ -157,9 +157,9 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
   // How long the random faults go on.
   const int64_t faults_duration_ms = election_ms * drawer.between(Aspect::kFaultsDuration, 5, 40);
   const int64_t interval_ms = election_ms * drawer.between(Aspect::kInterval, 1, 6);
-  // Limit the average time between faults to a quarter of the time in which faults happen. So even
-  // a short run gets several faults. A gap is at most twice the average, so the first fault comes
-  // in the first half of that time.
+  // Keep the faults close enough together that even a short run gets several of them. A gap is at
+  // most twice the average interval, so the first fault always comes in the first half of
+  // `faults_duration_ms`.
   faults.set_interval_ms(std::min(interval_ms, faults_duration_ms / 4));
   faults.set_length_ms_max(election_ms * drawer.between(Aspect::kLength, 1, 6));
   faults.set_calm_start_ms(faults_start_ms);

@@ -145,8 +145,8 @@ Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_
   // We save every Nth checkpoint, where N is `stride`. Saving all checkpoints of a long run would
   // make the file too large.
   uint64_t stride = 1;
-  // Use only powers of two, so that runs stay comparable: a run that saves every 2nd checkpoint and
-  // a run that saves every 4th both have checkpoints 4, 8, 12 and so on.
+  // The stride is a power of two, so that two runs with different strides, such as 2 and 4, still
+  // have checkpoints in common.
   while (count / stride > kCheckpointCountMax) stride *= 2;
   capsule.set_checkpoint_interval(static_cast<int64_t>(stride * Digest::kCheckpointInterval));
   for (uint64_t i = stride; i <= count; i += stride) {

@@ -148,7 +148,7 @@ std::vector<uint64_t> root_events(const RunResult& result, const Story& story) {
   return events;
 }
 
-// A client request that played a part in making the simulated run fail.
+// Finds the trace lines about one client request that played a part in the failure.
 struct RequestMatcher {
   // The text that identifies this request in the trace, such as "get c0".
   std::string words;

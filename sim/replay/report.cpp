@@ -324,9 +324,8 @@ class Report {
     });
   }
 
-  // Adds one row per client request to the HTML report's "operations" table. Only runs that do not
-  // test counters use this function. Runs with counters fill the same table with
-  // append_operations().
+  // Fills the HTML report's "operations" table, with one row per client request. This is for state
+  // machines other than the counters, which use append_operations() instead.
   void append_requests() {
     append_rows("operations", story_.requests(), [&](const Story::Request& request) {
       append("{},{},{},{},", request.lane, request.begin_ns / 1000,

@@ -45,8 +45,9 @@ constexpr uint64_t kFewerClientsReseedCount = 4;
 // To simplify a long failing run, we first try to hit the same bug in a short random run. These are
 // the durations that we try, measured in election timeouts.
 constexpr int64_t kSmallerRunTimeouts[] = {15, 30, 60};
-// To reproduce a bug in a shorter run, we try several run durations. We give up on a duration after
-// kSmallerRunSeedsMax seeds or kSmallerRunEventsMax simulated events, whichever comes first.
+// We try to reproduce a bug in shorter runs, with many seeds for each length. We move on to the
+// next length after kSmallerRunSeedsMax seeds or kSmallerRunEventsMax simulated events, whichever
+// comes first.
 constexpr uint64_t kSmallerRunSeedsMax = 1000;
 constexpr int64_t kSmallerRunEventsMax = 800'000;
 // A bug that showed up in a long run can often be reproduced in a tiny one, if we try enough seeds.
@@ -65,9 +66,9 @@ constexpr size_t kLowerIndexesOperationsMax = 64;
 // all later ones. Keep this far below any timeout, so that a retry gets a new delay.
 constexpr int64_t kSteadyMs = 1;
 constexpr int kSteadyTriesMax = 3;
-// A run has a schedule of times, such as "crash at 100 ms, restart at 300 ms". Tidying up this
-// schedule is slow, because every small change needs a new simulation. So we do it only if the
-// schedule has at most this many different times.
+// We try to tidy up a failing run: we shorten its idle periods, simplify its faults and round its
+// times. That is slow, because every change needs a new simulation. So we do it only if the run has
+// at most this many different times, such as "crash at 100 ms".
 constexpr size_t kTimesMax = 40;
 // When we simplify a run that hangs, we test many variants of it. To save time, we assume that a
 // variant hangs once it reaches this many events. A normal run has about a tenth as many.

@@ -51,8 +51,8 @@ std::vector<Fault> draw_faults(const RunSpec& spec, int64_t begin_ms, AttemptDra
   for (Fault fault : spec.plan) {
     Trigger& trigger = *fault.mutable_trigger();
     if (trigger.has_at_ms() && trigger.at_ms() < begin_ms) {
-      // The bug may depend on a fault in the part of the run that we cut off, such as a membership
-      // change. So keep a few of these faults, chosen at random.
+      // We are cutting off the beginning of the run. But the bug may depend on an early fault, such
+      // as a membership change. So keep a few of these faults, chosen at random.
       const bool keep_fault = drawer.one_in(std::ssize(spec.plan));
       if (!keep_fault) continue;
       // This fault's original time is in the part of the run that we cut off. Move the fault to a

@@ -200,9 +200,8 @@ void NeedlessElections::check_votes(const TallyHost& host, const ObservedNode& n
 void NeedlessElections::check_vote(const TallyHost& host, const ObservedNode& node,
                                    Candidacy candidacy, std::string_view kind,
                                    Oracles& oracles) const {
-  // It is a bug if a node votes for another candidate while its leader still works. Skip this check
-  // if the node has just received a higher term than its own, because its leader is then out of
-  // date.
+  // A node must not vote for a challenger while its own leader still works. But if the node has
+  // just learned of a higher term, its leader is out of date, so there is nothing to check.
   if (node.received_term_max > node.hard_state.term) return;
   const bool led = node.leading_term != Term(0);
   const bool followed = node.leader != kNoNode && node.leader != candidacy.first &&

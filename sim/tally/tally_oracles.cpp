@@ -78,9 +78,9 @@ void TallyOracles::on_start(const TallyHost& host) {
   // stopped. It may have recovered more, because a write that was never synced can also survive a
   // crash.
   const DurableState before = std::move(observed.on_disk);
-  // The term and vote that the restarted node must still know: normally the last ones that it
-  // saved. If it has lost them before, use the values from before that loss, because the simulator
-  // may since have restored an old copy of the disk.
+  // The restarted node must still know the term and the vote that it last saved. If disk damage had
+  // destroyed them, it may have got them back from a backup, so expect the values from before the
+  // damage.
   const HardState& expected =
       observed.votes_lost ? observed.before_damage.hard_state : before.hard_state;
   // The restarted node must still know for whom it has voted, so that it does not vote twice in one
@@ -174,9 +174,9 @@ bool TallyOracles::has_entries(const TallyHost& host, const std::vector<Term>& t
   return true;
 }
 
-// Does nothing while the node is still repairing its damaged log. Once the repair has ended, checks
-// that the node has every entry that was committed before the repair started.
-// REQUIRES: watched.repairing
+// Checks that a repaired node has every entry that was committed before its repair started. Does
+// nothing if the repair has not ended yet.
+// REQUIRES: observed.repairing
 void TallyOracles::check_repair(const TallyHost& host, ObservedNode& observed) {
   if (host.node().raft().is_repairing()) return;
   observed.repairing = false;

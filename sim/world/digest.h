@@ -42,8 +42,8 @@ class Digest {
   // Call this after all of an event's data has been hashed. `event` is 1 for the first event, 2 for
   // the second, and so on.
   void end_event(uint64_t event) {
-    // Mix the bits well, because below we truncate the hash to 16 bits, and these should depend on
-    // all of `state_`.
+    // Mix the bits well. The code below keeps only 16 bits of the hash, and any change of `state_`
+    // should affect them.
     value_ = draw(state_, event);
     // Save the hash as the run goes on. When two runs differ, the first saved hash that does not
     // match shows where they diverged.

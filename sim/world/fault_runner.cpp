@@ -427,8 +427,8 @@ bool FaultRunner::transfer(const Fault& fault, const Host& to) {
   // A handover can go to a specific node, or to any node. In the second case, the leader chooses
   // its own successor.
   if (lets_leader_choose(fault)) {
-    // In some systems, a leader cannot choose the next leader itself. In that case, hand leadership
-    // to the node with the next number.
+    // Some Raft libraries must be told who the next leader is. For them, pick the node with the
+    // next number.
     const Host& next = *env_.hosts[(leader_host->number() + 1) % env_.hosts.size()];
     successor = leader_host->can_choose_successor() ? kNoNode : next.id();
   }
@@ -594,9 +594,8 @@ void FaultRunner::handle_node_exit(Host& host, Host::ExitReason reason) {
     count_fired(position);
     if (fault.has_ordinal()) env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());
   }
-  // An injected fault, such as a disk error, can make a node shut itself down. Normally, we restart
-  // the node when that fault ends. But the fault may have ended already, so schedule a restart
-  // here.
+  // The node has shut itself down, for example after a disk error. The fault that caused this may
+  // already be over, in which case nothing else would restart the node. So schedule a restart.
   if (reason == Host::ExitReason::kStopped) {
     // Try to restart the node now. If an active fault requires the node to stay down, it starts
     // when that fault ends instead.

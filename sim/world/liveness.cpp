@@ -183,8 +183,8 @@ void LivenessPhase::send_test_command() {
 }
 
 void LivenessPhase::on_note(const Host& host, const Note& note) {
-  // The simulator may have requested this leadership transfer just before it stopped injecting
-  // faults. Remember that, so that we do not report the leader change as a bug.
+  // A leadership transfer that was requested just before the faults ended may arrive only now.
+  // Allow the resulting change of leader, instead of reporting it as a bug.
   if (note.kind == NoteKind::transfer_received &&
       env_.queue.now() < begun_at_ + election_timeout_max()) {
     allows_leader_change_ = true;

@@ -139,9 +139,9 @@ class LivenessPhase {
   NodeId leader_;
   Term leader_term_;
   uint64_t leader_priority_ = 0;
-  // Once all nodes in `healed_` have the same log and state, the voter with the highest priority
-  // must become leader within a time limit. This is when that limit started, or nullopt if it has
-  // not started yet.
+  // The time at which the recovered nodes all reached the same log and state, or nullopt if they
+  // have not yet. From then on, the voter with the highest priority has a limited time to become
+  // the leader.
   std::optional<VirtualTime> converged_at_;
 };
 

@@ -137,8 +137,8 @@ class SimClients {
   struct SimClient {
     std::optional<Client> client;
     std::vector<Lane> lanes;
-    // The newest request in the client's main session. The client sometimes sends a different
-    // command with the same sequence number, to test that the nodes reject it.
+    // A copy of the newest request in the client's main session. To test the nodes, the client
+    // sometimes sends this request again with a different command, which they must reject.
     ExecuteRequest newest_request;
     // True if the client has already reused its newest sequence number for a different command. It
     // makes this deliberate mistake at most once per number, to test the nodes.

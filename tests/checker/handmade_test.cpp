@@ -255,14 +255,14 @@ TEST(CheckerHandMade, AViolationBlamesTheContradictingOperations) {
   // there is only one decrement. The checker must blame all three increments.
   const History three = parse_history("+1->1 [0,1]; +1->1 [4,5]; -1->0 [2,9]; +1->1 [6,7]");
   EXPECT_EQ(check_history(three, {}).culprits, (std::vector<size_t>{0, 1, 3}));
-  // The counter is 3, so adding 1 stays within the upper limit of 5. Yet the second operation tries
-  // this and is rejected ("rej"). The checker must report a violation.
+  // The first operation raises the counter to 3. The second is "add 1, but do not exceed 5", and is
+  // wrongly rejected ("rej"). The checker must report a violation.
   const History forced = parse_history("+3->3 [0,1]; rej+1<=5>=3 [5,6]; +2->5 [8,9]");
   const CheckResult late = check_history(forced, {});
   EXPECT_EQ(late.verdict, Verdict::kViolation);
-  // The checker blames only the rejected increment. That operation alone proves nothing: it would
-  // be correct if the counter had already been at its limit of 5. So the report must not call it a
-  // contradiction.
+  // The report names only the rejected increment. That alone is no proof of a bug, because the
+  // rejection would be correct if the counter had been 5. So the report must not claim to be a
+  // proof.
   EXPECT_FALSE(late.culprits_contradict) << late.reason;
   // The four increments before the get leave the counter at 11, but the get returns 4. So the
   // checker must blame the get.

@@ -111,8 +111,8 @@ size_t several_lead_up(int64_t last_invoke) {
   Layer next;
   next.clear();
   space.add_initial_state(start);
-  // First, allow the search only one increment (several = false). It finds nothing, because a
-  // single +1 cannot take the counter from 0 to 3.
+  // First, pass `false`, which lets the search use only one of the increments. It finds nothing,
+  // because a single +1 cannot take the counter from 0 to 3.
   space.expand_needed_ambiguous(start, 0, false, next);
   EXPECT_TRUE(next.states.empty());
   // With `true`, the search may combine all three.
@@ -126,8 +126,8 @@ size_t several_lead_up(int64_t last_invoke) {
 
 TEST(CheckerDirectedSteps, EqualUnansweredIncrementsAreAppliedInOneStep) {
   EXPECT_EQ(several_lead_up(0), 1u);
-  // An increment can explain a value that a client saw at time 10 only if it was sent by then. So
-  // the search finds one new state if it was sent at time 10, and none if it was sent at time 11.
+  // A client saw the counter's new value at time 10. An increment that was sent at time 10 can have
+  // caused this value, but one that was sent at time 11 cannot.
   EXPECT_EQ(several_lead_up(10), 1u);
   EXPECT_EQ(several_lead_up(11), 0u);
 }

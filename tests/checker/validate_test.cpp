@@ -51,8 +51,8 @@ TEST(ValidateHistory, RefusesOperationsOfALaneThatEnded) {
   EXPECT_EQ(validate_history(history), "");
   history[0].return_ns.reset();
   expect_error(history, "operation 1 (client 1 seq 2) overlaps in time");
-  // Let history[1] end at time 0, exactly when the same client starts history[0]. The history must
-  // be valid, because operations that only touch do not overlap.
+  // The same client ends one operation at time 0, and starts another at time 0. That is no overlap,
+  // so the history must be valid.
   history[1].invoke_ns = 0;
   history[1].return_ns = 0;
   EXPECT_EQ(validate_history(history), "");
@@ -150,8 +150,8 @@ TEST_F(VerifyLinearization, RefusesAnOrderThatInterleavesCounters) {
   // Make the read wrongly return 0, the counter's initial value. A verifier that had forgotten the
   // earlier increment would accept this answer.
   history_[1].value = 0;
-  // Operations 0 and 1 use the same counter, but operation 3 uses another. So the verifier must
-  // reject an order that puts 3 between them.
+  // A valid order lists all operations of one counter together. Operations 0 and 1 use the same
+  // counter, so operation 3, which uses another, must not come between them.
   expect_wrong({0, 3, 1}, "are not listed together");
 }
 

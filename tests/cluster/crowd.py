@@ -128,8 +128,8 @@ class SlowReaders:
     def __init__(self, port, count, question, greeting=b""):
         self.question = question * max(1, 16_384 // len(question))
         self.taken_at = {}  # when the node last accepted data, by connection
-        # The longest stall measured so far, in seconds. A stall begins when the node stops reading
-        # from a connection, and ends when the node closes it.
+        # The longest time, in seconds, for which the node has left a connection open without
+        # reading from it. A connection counts only once the node has closed it.
         self.stalled = 0
         for _ in range(count):
             connection = connect(port, small=True)

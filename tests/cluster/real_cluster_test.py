@@ -136,9 +136,9 @@ def test_an_increment_with_an_idempotency_key_applies_once():
         said = json.loads(cluster.ctl("--json", *outcome, "order-4712", code=4).stdout)
         expect(said["outcome"] == "not_found", f"{said}")
 
-        # Let an idempotency key expire. It is valid for one second, and is deleted one second
-        # later. The cluster then forgets that the increment was applied, so `tallyctl outcome` must
-        # say "unknown", not "never applied".
+        # This idempotency key expires after one second, and is deleted after two. The cluster has
+        # then forgotten that the increment was applied, so `tallyctl outcome` must say "unknown",
+        # not "never applied".
         cluster.ctl("inc", "other", "--once", "short", "--for", "1s")
         time.sleep(2.5)
         said = cluster.ctl("outcome", "other", "--once", "short", code=4).stdout
@@ -1255,8 +1255,8 @@ def test_an_outdated_directory_is_noticed_after_a_peer_crash():
         # entries.
         shutil.rmtree(cluster.data(3))
         shutil.copytree(cluster.home / "copy", cluster.data(3))
-        # Only node 2 can tell node 3 that its log used to be longer, because node 1 stays down.
-        # Node 2 must have saved this knowledge before its crash.
+        # Node 1 stays down, so only node 2 can tell node 3 "your log used to be longer". Node 2
+        # must have saved that length to disk before its crash.
         cluster.start(2)
         wait_for(lambda: cluster.status()[1]["role"] in ("follower", "candidate"), "node 2 runs")
         cluster.start(3)
@@ -1569,8 +1569,8 @@ def test_a_read_without_a_majority_fails_fast():
 
 def test_dev_cluster():
     """Tests the commands of `./dev cluster` in the way in which README.md describes them."""
-    # Keep all ports above 61,000, where they are unlikely to clash with other programs. The
-    # cluster's Redis ports are about 1,700 below `base`.
+    # All ports should be above 61,000, where they are unlikely to clash with other programs. `base`
+    # starts higher, because the cluster also uses ports about 1,700 below it.
     base = random.SystemRandom().randrange(62_800, 64_400)
     with tempfile.TemporaryDirectory() as home:
         environment = dict(os.environ, TALLY_CLUSTER_DIR=home, TALLY_CLUSTER_PORT=str(base))

@@ -141,7 +141,8 @@ def test_the_metrics_count_every_client_of_a_combined_request():
         run("redis-benchmark", "-p", port, "-t", "incr", "-n", "20000", "-c", "200", "--csv")
         expect(cluster.value("counter:__rand_int__") == 20000, "every increment is applied")
         for name in names:
-            # The nodes' own requests count, too, for example those that open sessions.
+            # The metric may be a little above 20,000, because it also counts the nodes' own
+            # requests, such as those that open sessions.
             count = cluster.metric(name)
             expect(20000 <= count < 22000, f"{name} is {count} after 20000 increments")
 

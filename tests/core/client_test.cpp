@@ -149,8 +149,8 @@ TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
   // The follower reports the outcome as "unknown", because the network may have duplicated the
   // request, and the leader might execute the copy.
   answer(take_send(), Outcome::kUnknown, Reason::kKeysFull, 7);
-  // Only the leader puts a log index (here 7) into such an answer, so it is not the guess of an
-  // outdated follower. The client must stop retrying, and return the error to its caller.
+  // The answer contains a log index (7), which shows that the leader itself has refused the
+  // request. So the client must stop retrying, and return the error to its caller.
   expect_done(1, Outcome::kUnknown, Reason::kKeysFull);
 }
 

@@ -1035,9 +1035,9 @@ TEST_F(RaftPaper, ALeaseDoesNotReturnAfterAFailedTransfer) {
   // Drop the message that tells node 2 to take over, so that the leadership transfer fails.
   cluster.drop(1, 2);
   cluster.run(1100ms);
-  // Node 1 has told node 2 to take over, and cannot know that this message was lost. So node 1
-  // still leads, but must assume that node 2 may commit writes at any time, and must not trust its
-  // lease.
+  // Node 1 has told node 2 to take over, and does not know that this message was lost. For all it
+  // knows, node 2 may commit writes at any time. So node 1 must not answer reads on its own,
+  // although it still leads.
   ASSERT_EQ(cluster.leader(), 1u);
   ASSERT_TRUE(cluster.propose(1, "a"));
   cluster.deliver_all();

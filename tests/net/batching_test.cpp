@@ -165,7 +165,7 @@ TEST_F(BatchingTest, HeldRequestsAreReleasedWhenLeadershipIsLost) {
 }
 
 TEST_F(BatchingTest, WaitingBecomesRareUntilItPaysOffAgain) {
-  // Waiting for more requests fails eight times in a row: the leader expects 10, but only 9 arrive.
+  // In eight batches in a row, the leader waits for 10 new requests in vain, because only 9 arrive.
   for (int i = 0; i < 8; ++i) {
     batch(10, 9);
     EXPECT_TRUE(waited_) << i;

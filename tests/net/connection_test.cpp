@@ -69,7 +69,7 @@ TEST_F(ConnectionTest, BytesThatWereSentEarlyAreNotSentAgain) {
     encode_frame(envelope, kGroup, expected);
   }
   connection_->send_early();
-  // The socket has taken only a part of the bytes. flush() must continue right behind this part.
+  // The socket has accepted only some of the bytes. flush() must send exactly the rest.
   ASSERT_GT(connection_->queued_bytes(), 0u);
   ASSERT_LT(connection_->queued_bytes(), expected.size());
   std::string received;

@@ -59,8 +59,8 @@ TEST_F(HeldSessionsTest, EndedSessionsAreForgottenEvenBelowTheLimit) {
   // HeldSessions should have forgotten the very first session by now. To find out, pretend that
   // this session is open again.
   open_.insert(1);
-  // The forgotten session must not count towards the limit of its address. So this address can
-  // still open three sessions, and not only two.
+  // Address 1 must be able to open all three sessions that its limit allows. If HeldSessions still
+  // counted the first session, the address could open only two.
   for (int i = 0; i < 3; ++i) EXPECT_TRUE(open(1));
 }
 

@@ -221,8 +221,8 @@ TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
   // The nodes are busy until 13 s (130 tenths of a second) and miss the usual 10 s deadline for
   // serving clients. A backlog is no bug, so the simulator must wait.
   EXPECT_EQ(verdict(is_busy_until(130)), "ok");
-  // The simulator does not wait forever for busy nodes. If they still serve no clients after about
-  // 18 s, it must report a failure. These nodes are busy until 25 s.
+  // The simulator gives up on busy nodes after about 18 s. These nodes are busy until 25 s (250
+  // tenths of a second), so it must report a failure.
   EXPECT_EQ(verdict(is_busy_until(250)), "the healed nodes do not serve");
 }
 

@@ -358,8 +358,8 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   ASSERT_FALSE(durations_ms.empty());
   EXPECT_EQ(durations_ms.front(), spec.params.duration_ms());
   durations_ms.erase(durations_ms.begin());
-  // shrink() tries short runs of 15 election timeouts. It may also reset the election timeout to
-  // its default, so compute the length of such a run, too.
+  // shrink() tries short runs that last 15 election timeouts. The timeout may be the run's own or
+  // the default one, so compute the length for the default, too.
   const int64_t default_short_ms = 15 * calm_params().raft().election_timeout_ms();
   // Long runs are slow, so shrink() must avoid them when a short run is enough to reproduce the
   // bug.
@@ -375,7 +375,8 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   };
   for (int i = 0; i < 20; ++i) add("put hosts h1 size=7");
   add("put hosts h2 size=7");
-  // "h2@21" means "the record h2, but only if it has version 21". Request 21 wrote that version.
+  // "h2@21" means "the record h2, but only if it has version 21". The record has that version
+  // because the 21st request wrote it.
   add("delete hosts h2@21");
   // Use a fake simulator with an invented bug. A run fails if it creates the record h2, and ends by
   // deleting h2 with a version that is at most the number of the request that created it.

@@ -1174,8 +1174,8 @@ TEST(WalSnapshot, APieceOfAnotherSnapshotIsUnreadable) {
   ASSERT_TRUE(node.write_snapshot(mark(4), {"new"}));
   node.wal->read_piece(*node.wal->snapshot(), 0);
   node.world.run();
-  // This test writes to the disk itself, and the snapshot store gets the completion callback. The
-  // store ignores callbacks with this token, which it never uses for its own disk calls.
+  // This test makes its own disk write, and the snapshot store is told when that write completes.
+  // The store never uses this token, so it ignores the report.
   constexpr DiskToken kUnusedToken = SnapshotStore::kFirstToken;
   // Simulate a faulty disk: overwrite the new snapshot's file with the old snapshot. The next read
   // must detect this.
@@ -1294,8 +1294,8 @@ TEST(WalSnapshot, AnOldPieceInANewSnapshotIsNoticed) {
                  .log_time_ns = 0,
                  .payload = "old"},
                 old);
-  // Every disk write carries an id, called a token. Pick one that the snapshot store is not using,
-  // so that it ignores the test's own write.
+  // The snapshot store is told when the test's own write completes, and gets the write's id
+  // (token). Pick a token that the store is not using, so that the store ignores this write.
   constexpr DiskToken kUnusedToken = SnapshotStore::kFirstToken + (99 << 8);
   // Simulate a faulty disk: overwrite one piece of the snapshot file with old data. The snapshot
   // store must detect this.
@@ -1419,8 +1419,9 @@ TEST(WalSnapshot, CrashAtEveryDiskPoint) {
 TEST(WalFailure, AnyFailedCallStopsTheLog) {
   for (const DiskCall call : {DiskCall::kWrite, DiskCall::kSync, DiskCall::kCreate,
                               DiskCall::kRename, DiskCall::kSyncDirectory}) {
-    // Make the 1st call fail, then the 2nd, and so on up to the 16th. We need that many to reach
-    // the writes of log entries, because the first few writes only fill new files with zeros.
+    // Make the 1st call of this kind fail, then the 2nd, and so on up to the 16th. We need that
+    // many to reach the writes of log entries, because the first few writes only fill new files
+    // with zeros.
     for (uint64_t after = 1; after <= 16; ++after) {
       Node node(after);
       node.start();

@@ -341,7 +341,8 @@ void Node::change_one_voter(const std::vector<NodeId>& wanted) {
     const raft_id id = voter.value();
     const auto member = std::find_if(members().begin(), members().end(),
                                      [&](const raft_server& server) { return server.id == id; });
-    // A new node takes two changes: it is first added without a vote, and later made a voter.
+    // Adding a node takes two membership changes: it first joins without a vote, and later becomes
+    // a voter.
     if (member == members().end()) {
       return trace_if_ok(raft_add(&raft_, &change_, id, address_of(id).c_str(), nullptr), "adds",
                          id);

@@ -189,9 +189,8 @@ void print_snapshot_result(const ClusterFlags& flags, const SnapshotResult& resu
              json_string(result.text), result.node.value());
 }
 
-// Decides which nodes must be asked to take a snapshot. Returns one result (a SnapshotResult) per
-// node. If a node need not be asked, its `outcome` is already filled in. Otherwise, `outcome` is
-// left empty.
+// Returns one SnapshotResult per node. Its `outcome` is empty if the node must still be asked to
+// take a snapshot, and already filled in if that is not needed.
 std::vector<SnapshotResult> initial_snapshot_results(const std::vector<NodeAnswer>& answers) {
   std::vector<SnapshotResult> results;
   for (const NodeAnswer& answer : answers) {

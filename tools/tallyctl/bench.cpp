@@ -146,9 +146,8 @@ class Bench {
   const Bytes only_counter_;
   Loop loop_;
   std::deque<BenchClient> bench_clients_;
-  // Used only with --rate: the places in which a new operation can start. Each benchmark client has
-  // a fixed number of slots for running operations, so a place is a client and the index of a free
-  // slot.
+  // Each benchmark client has a fixed number of slots for running operations. This queue lists the
+  // free slots of all clients, each as a client and an index. Used only with --rate.
   std::deque<std::pair<BenchClient*, size_t>> free_slot_queue_;
   Time began_at_;
   Time ends_at_;
@@ -199,8 +198,8 @@ void Bench::add_client(uint64_t number, NodeId leader) {
       });
 }
 
-// Starts a new operation in load.slots[index]. Its latency is measured from `due`, the planned
-// start time.
+// Starts a new operation in the client's slot number `index`. Its latency is measured from `due`,
+// the planned start time.
 // REQUIRES: the slot is free.
 void Bench::begin(BenchClient& bench_client, size_t index, Time due, Time now) {
   Slot& slot = bench_client.slots[index];
