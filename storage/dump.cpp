@@ -168,8 +168,9 @@ void Dump::dump_gap(size_t from, size_t to) {
 // If the end of the file is missing, adds a line to the output that reports this problem.
 void Dump::check_file_end() {
   std::string_view what;
-  if (segment_number_ != 0 && bytes_.size() < kSegmentBytesMin)
+  if (segment_number_ != 0 && bytes_.size() < kSegmentBytesMin) {
     what = "and is too short for a segment";
+  }
   if (snapshot_index_ && !ended_) what = "before the snapshot's end record";
   if (what.empty()) return;
   ++problem_count_;

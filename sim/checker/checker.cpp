@@ -158,7 +158,7 @@ class Judge {
       // Count the operations that took effect even though their clients got no answer.
       result_.unknown_used_count = result_.linearization.size() - grouping_.answered_count;
     }
-    result_.unknown_unused_count = grouping_.ambiguous_count - result_.unknown_used_count;
+    result_.unknown_unused_count = grouping_.unanswered_count - result_.unknown_used_count;
   }
 
   const History& history_;

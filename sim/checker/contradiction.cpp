@@ -88,10 +88,11 @@ class ContradictionFinder {
   // limit on work. Call this function after each check to count its work towards that limit.
   void charge_work(const Budget& budget) {
     constexpr uint64_t kOpsPerState = 16;
-    const uint64_t op_count = reduced_history_.completed.size() + reduced_history_.ambiguous.size();
-    // Unanswered (ambiguous) increments slow down every step of the search. So the more there are,
+    const uint64_t op_count =
+        reduced_history_.completed.size() + reduced_history_.unanswered.size();
+    // Unanswered increments slow down every step of the search. So the more there are,
     // the more each step counts towards the limit on work.
-    const uint64_t weight = 1 + reduced_history_.ambiguous.size() / kOpsPerState;
+    const uint64_t weight = 1 + reduced_history_.unanswered.size() / kOpsPerState;
     const uint64_t cost = 10 + op_count / kOpsPerState + budget.spent_count() * weight;
     states_left_ -= std::min(states_left_, cost);
   }
@@ -127,16 +128,16 @@ class ContradictionFinder {
       // that started later cannot have affected them, so skip it.
       if (!op.is_increment() || op.invoke > ret_max || is_kept(op.index)) continue;
       const Operation& original = (*ops_.history)[op.index];
-      reduced_history_.ambiguous.push_back({.delta = original.delta,
-                                            .lower = original.lower.value_or(kValueMin),
-                                            .upper = original.upper.value_or(kValueMax),
-                                            .invoke = op.invoke,
-                                            .index = op.index});
+      reduced_history_.unanswered.push_back({.delta = original.delta,
+                                             .lower = original.lower.value_or(kValueMin),
+                                             .upper = original.upper.value_or(kValueMax),
+                                             .invoke = op.invoke,
+                                             .index = op.index});
       note_sign(true, op.post > op.pre);
     }
-    for (const Ambiguous& op : ops_.ambiguous) {
+    for (const Unanswered& op : ops_.unanswered) {
       if (op.invoke > ret_max) continue;
-      reduced_history_.ambiguous.push_back(op);
+      reduced_history_.unanswered.push_back(op);
       note_sign(true, op.delta > 0);
     }
   }

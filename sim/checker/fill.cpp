@@ -1,4 +1,4 @@
-// Finds out which ambiguous increments (increments with an unknown outcome) fill the gaps in the
+// Finds out which unanswered increments (increments with an unknown outcome) fill the gaps in the
 // history of a counter. A gap is a jump in the value between two successful operations. This file
 // handles deltas that divide one another, such as 1, 10 and 100. It uses a greedy algorithm, which
 // fills each gap with the largest deltas first.
@@ -20,15 +20,15 @@
 // invoked early enough for all later gaps. So the way that leaves finer change is at least as good,
 // and filling each gap with the largest deltas first is optimal.
 //
-// A stage is a requirement: the ambiguous increments must raise the counter to a height between
+// A stage is a requirement: the unanswered increments must raise the counter to a height between
 // `low` and `high`, where a height is a value as an unsigned number (see fill.h). If low < high,
 // the counter can end at many different heights, but for each partial solution, the algorithm tries
 // at most one height per distinct delta.
 //
-// To see why this is enough, take any valid linearization, and look at the ambiguous increments
+// To see why this is enough, take any valid linearization, and look at the unanswered increments
 // that take effect in this stage, starting from the height h. Reorder them so that the largest come
 // first, and stop as soon as `low` is reached. The remaining increments can take effect in a later
-// stage, because an ambiguous increment has no return time. All heights stay within the range of
+// stage, because an unanswered increment has no return time. All heights stay within the range of
 // the original order, so the bounds of the increments are still respected. Now let d_k be the delta
 // of the last increment before the stop. All increments before it were multiples of d_k, and did
 // not reach `low`. So the height that was reached is h plus a multiple of d_k, and lies in [low,

@@ -1,13 +1,13 @@
-// Finds out which ambiguous increments (increments with an unknown outcome) took effect on a
+// Finds out which unanswered increments (increments with an unknown outcome) took effect on a
 // counter that only grows.
 //
 // The successful operations on such a counter have a known order, and each of them starts from a
 // known value. If an operation starts from a higher value than the one that the previous operation
-// left, there is a gap between the two values. Ambiguous increments must have filled this gap. For
+// left, there is a gap between the two values. Unanswered increments must have filled this gap. For
 // example, if one increment returned 5, and the next successful operation is a get that returned 8,
-// ambiguous increments must have added 3.
+// unanswered increments must have added 3.
 //
-// The code describes what the ambiguous increments must have done as a list of stages. Each stage
+// The code describes what the unanswered increments must have done as a list of stages. Each stage
 // is a requirement: the increments must have raised the counter to a value in [low, high] by a
 // certain time. Only increments that were invoked by this time limit can have done so. The code
 // calls these increments released. The time limits never decrease from stage to stage, so an

@@ -1,7 +1,7 @@
-// Finds out which ambiguous increments (increments with an unknown outcome) fill the gaps in the
+// Finds out which unanswered increments (increments with an unknown outcome) fill the gaps in the
 // history of a counter. A gap is a jump in the value between two successful operations. This file
 // handles arbitrary deltas, by searching. Finding out which increment fills which gap is strongly
-// NP-complete. But in real histories, each gap needs only one or two ambiguous increments, so the
+// NP-complete. But in real histories, each gap needs only one or two unanswered increments, so the
 // search hardly ever has to choose.
 //
 // The search fills the gaps from the lowest value to the highest, and backtracks when it cannot

@@ -86,7 +86,7 @@ class Loader {
     const Operation& op = history_[index];
     switch (op.status) {
       case Operation::Status::kFailed: return true;
-      case Operation::Status::kUnknown: load_ambiguous(index); return true;
+      case Operation::Status::kUnknown: load_unanswered(index); return true;
       case Operation::Status::kRejected: return load_rejected(index);
       case Operation::Status::kOk: return load_completed(index);
     }
@@ -173,7 +173,7 @@ class Loader {
     return true;
   }
 
-  void load_ambiguous(uint32_t index) {
+  void load_unanswered(uint32_t index) {
     const Operation& op = history_[index];
     // The client never got a result for this operation, so the operation only matters if it may
     // have changed the counter. A read (get) or an increment by 0 cannot have done that, so ignore
@@ -183,11 +183,11 @@ class Loader {
     // never succeed.
     if (lower_of(op) > upper_of(op)) return;
     note_sign(op.delta);
-    ops_.ambiguous.push_back({.delta = op.delta,
-                              .lower = lower_of(op),
-                              .upper = upper_of(op),
-                              .invoke = widened_invoke(op),
-                              .index = index});
+    ops_.unanswered.push_back({.delta = op.delta,
+                               .lower = lower_of(op),
+                               .upper = upper_of(op),
+                               .invoke = widened_invoke(op),
+                               .index = index});
   }
 
   const History& history_;
@@ -201,7 +201,7 @@ class Loader {
 void CounterOps::clear() {
   completed.clear();
   rejected.clear();
-  ambiguous.clear();
+  unanswered.clear();
   has_positive = false;
   has_negative = false;
 }
@@ -218,7 +218,7 @@ Grouping group_by_counter(const History& history) {
     const bool unknown = op.status == Operation::Status::kUnknown;
     grouping.answered_count += !unknown && op.status != Operation::Status::kFailed;
     grouping.unknown_count += unknown;
-    grouping.ambiguous_count += unknown && op.kind == Operation::Kind::kAdd && op.delta != 0;
+    grouping.unanswered_count += unknown && op.kind == Operation::Kind::kAdd && op.delta != 0;
   }
 
   grouping.starts.assign(names.size() + 1, 0);

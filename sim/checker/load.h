@@ -26,7 +26,7 @@ struct Grouping {
   uint64_t unknown_count = 0;
   // The number of increments whose outcome is unknown and that may have changed a counter.
   // Increments by 0 are not included, because they never change it.
-  uint64_t ambiguous_count = 0;
+  uint64_t unanswered_count = 0;
 
   size_t counter_count() const { return starts.size() - 1; }
 };

@@ -56,7 +56,7 @@ struct Rejected {
 // An increment whose outcome the client never learned. It took effect at some time after `invoke`,
 // or never. The client asked: "add `delta`, but only if the counter's new value is between `lower`
 // and `upper`".
-struct Ambiguous {
+struct Unanswered {
   int64_t delta;
   int64_t lower;
   int64_t upper;
@@ -72,7 +72,7 @@ struct CounterOps {
   int64_t initial = 0;
   std::vector<Completed> completed;
   std::vector<Rejected> rejected;
-  std::vector<Ambiguous> ambiguous;
+  std::vector<Unanswered> unanswered;
   // Whether any increment may have raised (has_positive) or lowered (has_negative) the counter. A
   // faster algorithm can check counters that move in only one direction.
   bool has_positive = false;

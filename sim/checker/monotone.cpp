@@ -16,9 +16,9 @@
 // places.
 //
 // Gaps: if an operation leaves a lower value than the one from which the next operation on the path
-// starts, there is a gap between the two. Ambiguous increments, whose outcome is unknown, must fill
-// this gap exactly (see fill.h). An increment can only fill a gap if it was invoked by the gap's
-// time limit. This limit is the earliest return of all operations that come after the gap.
+// starts, there is a gap between the two. Unanswered increments, whose outcome is unknown, must
+// fill this gap exactly (see fill.h). An increment can only fill a gap if it was invoked by the
+// gap's time limit. This limit is the earliest return of all operations that come after the gap.
 //
 // Refusals: a refusal is a rejected increment. It proves that the value was outside of a forbidden
 // interval [low, high] at that moment. Since the value only grows, there are two possibilities:
@@ -27,23 +27,23 @@
 // - The refusal is late: the value was already above `high`. Then the value had reached high + 1 by
 //   the time the refused increment returned. This return is a deadline for all successful
 //   operations that start below high + 1. If high + 1 lies in a gap, or above the whole path,
-//   ambiguous increments must have reached it by the deadline. This is an additional requirement on
-//   them, which fill.h calls a stage.
+//   unanswered increments must have reached it by the deadline. This is an additional requirement
+//   on them, which fill.h calls a stage.
 //
-// If no increment is ambiguous, the solver first assumes that every refusal is early, unless the
+// If no increment is unanswered, the solver first assumes that every refusal is early, unless the
 // counter starts too high for that. If this contradicts a deadline, the refusal must be late. Its
 // own deadline can then force further refusals to be late, so the solver repeats this until nothing
 // changes. The result is exact, because every conflict is between two requirements: something took
 // effect before a certain return, and something else took effect after a certain invocation. (In
 // terms of logic, the requirements are Horn clauses.)
 //
-// If some increments are ambiguous, the solver handles two kinds of refusals. An early refusal that
-// contradicts no deadline needs no further attention, and a refusal that can only be late becomes a
-// stage. All other cases are left to the search in search.h. The counters of the simulator never
-// need this search: all operations on a counter share one bound, on the side towards which the
-// counter moves, so every refusal is late.
+// If some increments are unanswered, the solver handles two kinds of refusals. An early refusal
+// that contradicts no deadline needs no further attention, and a refusal that can only be late
+// becomes a stage. All other cases are left to the search in search.h. The counters of the
+// simulator never need this search: all operations on a counter share one bound, on the side
+// towards which the counter moves, so every refusal is late.
 //
-// Bounds of ambiguous increments: the solver handles the following cases, and leaves all others to
+// Bounds of unanswered increments: the solver handles the following cases, and leaves all others to
 // the search.
 // - An increment that could not succeed even from the initial value never takes effect, so the
 //   solver ignores it.
@@ -51,7 +51,8 @@
 //   that fill a gap never go beyond its end.
 // - If all increments share one upper bound that is below the end of a gap, nothing can fill this
 //   gap, and the history is a violation.
-// - If ambiguous increments must take effect after the whole path, they must share one upper bound.
+// - If unanswered increments must take effect after the whole path, they must share one upper
+//   bound.
 // - A lower bound has no influence if the increment satisfies it even from the initial value.
 #include "sim/checker/monotone.h"
 
@@ -64,8 +65,8 @@ namespace tally::sim::checker {
 // Fills unanswered_ with the increments that may or may not have taken effect, for example because
 // they timed out. Sorts them by invocation time.
 void MonotoneSolver::load_unanswered() {
-  unanswered_.reserve(ops_.ambiguous.size());
-  for (const Ambiguous& op : ops_.ambiguous) {
+  unanswered_.reserve(ops_.unanswered.size());
+  for (const Unanswered& op : ops_.unanswered) {
     const uint64_t delta = is_falling_ ? uint64_t{0} - static_cast<uint64_t>(op.delta)
                                        : static_cast<uint64_t>(op.delta);
     const uint64_t upper = height(is_falling_ ? op.lower : op.upper);

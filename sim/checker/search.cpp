@@ -2,14 +2,14 @@
 // the search is a set of operations that have taken effect (see states.h).
 //
 // The search advances layer by layer. A layer holds the states in which the same number of
-// successful increments have taken effect. This number does not include ambiguous increments, which
-// are those with an unknown outcome.
+// successful increments have taken effect. This number does not include unanswered increments,
+// which are those with an unknown outcome.
 //
 // Beam search: the search first tries to find a linearization without looking at all states. When a
 // layer has more states than the beam width, the search keeps only the most promising ones. It uses
-// ambiguous increments only where they lead exactly to the value that another operation needs: a
+// unanswered increments only where they lead exactly to the value that another operation needs: a
 // single increment, several equal ones, or two different ones. There can be very many states that
-// differ only in the ambiguous increments that they have used, and they are much alike. At first,
+// differ only in the unanswered increments that they have used, and they are much alike. At first,
 // the search therefore keeps only one of them.
 //
 // Final states: sometimes, a layer has only one state, and the search has tried every possibility
@@ -29,8 +29,8 @@
 // correct.
 //
 // Exhaustive search: when the beam search gives up, an exhaustive search continues from the last
-// final state. It keeps all states, and tries every ambiguous increment at every point. It can
-// decide small histories, and can prove violations in which few operations are ambiguous.
+// final state. It keeps all states, and tries every unanswered increment at every point. It can
+// decide small histories, and can prove violations in which few operations are unanswered.
 #include "sim/checker/search.h"
 
 #include <fmt/format.h>
@@ -72,8 +72,9 @@ class Search {
   Search(const CounterOps& ops, size_t beam_width, Budget& budget, Explanation* why)
       : input_(ops),
         beam_width_(beam_width),
-        width_min_(ops.ambiguous.empty() ? std::min(beam_width, kWidthMinAllAnswered) : beam_width),
-        snapshot_distance_(ops.ambiguous.empty() ? (beam_width + 1) / 2 : beam_width),
+        width_min_(ops.unanswered.empty() ? std::min(beam_width, kWidthMinAllAnswered)
+                                          : beam_width),
+        snapshot_distance_(ops.unanswered.empty() ? (beam_width + 1) / 2 : beam_width),
         backtrack_distance_min_(2 * snapshot_distance_),
         budget_(budget),
         why_(why),
@@ -187,7 +188,7 @@ class Search {
     // The greatest depth at which the search has had to backtrack so far.
     size_t dead_end_depth = 0;
     size_t attempt_count = 0;
-    bool is_exhaustive = !space_.has_ambiguous();
+    bool is_exhaustive = !space_.has_unanswered();
     for (;;) {
       const size_t width = std::min(kWidthMax, width_min_ << (2 * attempt_count));
       space_.set_variant_count_max(size_t{1} << attempt_count);
@@ -268,7 +269,7 @@ class Search {
     const bool to_final = snapshots_.empty();
     space_.copy(to_final ? final_ : snapshots_.back().layer, layer_);
     *depth = to_final ? final_depth_ : snapshots_.back().depth;
-    *is_exhaustive = to_final ? !space_.has_ambiguous() : snapshots_.back().is_exhaustive;
+    *is_exhaustive = to_final ? !space_.has_unanswered() : snapshots_.back().is_exhaustive;
   }
 
   // Advances the search by one step. Returns false if the work limit is reached.
@@ -281,7 +282,7 @@ class Search {
       if (!spend()) return false;
       space_.expand_completed(layer_, s, next_layer_);
     }
-    if (!space_.has_ambiguous()) return true;
+    if (!space_.has_unanswered()) return true;
     const size_t state_count = layer_.states.size();
     // Only the best `width` states will be kept. Compute the cutoff now, so that the loop does not
     // waste time creating worse ones.
@@ -290,18 +291,18 @@ class Search {
       // layer_ can grow while we iterate over it. Its original `state_count` states have already
       // been expanded above, but the newly appended ones have not. So expand the new ones now.
       if (s >= state_count) space_.expand_completed(layer_, s, next_layer_);
-      if (layer_.states[s].used_ambiguous_count >= cutoff) continue;
+      if (layer_.states[s].used_unanswered_count >= cutoff) continue;
       // Trying combinations of increments is expensive, so count it against the search's work
       // limit. Give up if the limit is reached.
       if (always_combine && !spend(combination_cost(layer_.states[s]))) return false;
-      space_.expand_needed_ambiguous(layer_, s, always_combine, next_layer_);
+      space_.expand_needed_unanswered(layer_, s, always_combine, next_layer_);
     }
     if (!next_layer_.states.empty() || always_combine) return true;
     // The search has found no way to continue. As a last resort, try combinations of unanswered
     // increments. For example, +2 and +3 together could explain why the counter rose by 5.
     for (size_t s = 0; s < layer_.states.size(); ++s) {
       if (!spend(combination_cost(layer_.states[s]))) return false;
-      space_.expand_needed_ambiguous(layer_, s, true, next_layer_);
+      space_.expand_needed_unanswered(layer_, s, true, next_layer_);
     }
     return true;
   }
@@ -311,12 +312,12 @@ class Search {
   // returns 3. Returns UINT32_MAX if there are fewer than `width` states.
   uint32_t used_count_cutoff(const Layer& layer, size_t width) {
     if (layer.states.size() < width) return ~uint32_t{0};
-    used_ambiguous_counts_.clear();
+    used_unanswered_counts_.clear();
     for (const State& state : layer.states) {
-      used_ambiguous_counts_.push_back(state.used_ambiguous_count);
+      used_unanswered_counts_.push_back(state.used_unanswered_count);
     }
-    const auto last = used_ambiguous_counts_.begin() + static_cast<ptrdiff_t>(width - 1);
-    std::nth_element(used_ambiguous_counts_.begin(), last, used_ambiguous_counts_.end());
+    const auto last = used_unanswered_counts_.begin() + static_cast<ptrdiff_t>(width - 1);
+    std::nth_element(used_unanswered_counts_.begin(), last, used_unanswered_counts_.end());
     return *last;
   }
 
@@ -344,7 +345,7 @@ class Search {
           return PassResult::kFound;
         }
         space_.expand_completed(layer_, s, next_layer_);
-        if (space_.has_ambiguous()) space_.expand_any_ambiguous(layer_, s);
+        if (space_.has_unanswered()) space_.expand_any_unanswered(layer_, s);
       }
       if (space_.is_out_of_memory()) return PassResult::kOutOfBudget;
       if (next_layer_.states.empty()) return PassResult::kProvenImpossible;
@@ -380,7 +381,7 @@ class Search {
     rest.initial = final_.states[0].value;
     std::erase_if(rest.completed, is_done);
     std::erase_if(rest.rejected, is_done);
-    std::erase_if(rest.ambiguous, is_done);
+    std::erase_if(rest.unanswered, is_done);
     return rest;
   }
 
@@ -494,7 +495,7 @@ class Search {
   Layer layer_;
   Layer next_layer_;
   std::vector<Snapshot> snapshots_;  // sorted by depth
-  std::vector<uint32_t> used_ambiguous_counts_;
+  std::vector<uint32_t> used_unanswered_counts_;
 };
 
 }  // namespace

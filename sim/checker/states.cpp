@@ -85,14 +85,14 @@ uint64_t StateSpace::since_first_invoke(int64_t time) const {
 }
 
 void StateSpace::load_classes(const CounterOps& ops) {
-  std::vector<Ambiguous> sorted = ops.ambiguous;
-  std::sort(sorted.begin(), sorted.end(), [](const Ambiguous& a, const Ambiguous& b) {
+  std::vector<Unanswered> sorted = ops.unanswered;
+  std::sort(sorted.begin(), sorted.end(), [](const Unanswered& a, const Unanswered& b) {
     if (a.delta != b.delta) return a.delta < b.delta;
     if (a.lower != b.lower) return a.lower < b.lower;
     if (a.upper != b.upper) return a.upper < b.upper;
     return a.invoke != b.invoke ? a.invoke < b.invoke : a.index < b.index;
   });
-  for (const Ambiguous& op : sorted) {
+  for (const Unanswered& op : sorted) {
     if (classes_.empty() || classes_.back().delta != op.delta ||
         classes_.back().lower != op.lower || classes_.back().upper != op.upper) {
       classes_.push_back({op.delta, op.lower, op.upper, {}, {}});
@@ -341,8 +341,8 @@ void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
 
 // Returns true if, in state `s`, an unanswered increment from classes_[c] can take effect next.
 // `value` is the counter's value just before this increment.
-bool StateSpace::can_apply_ambiguous(const Layer& layer, size_t s, size_t c, int64_t value) const {
-  const AmbiguousClass& cls = classes_[c];
+bool StateSpace::can_apply_unanswered(const Layer& layer, size_t s, size_t c, int64_t value) const {
+  const UnansweredClass& cls = classes_[c];
   const uint32_t used = layer.used[s * classes_.size() + c];
   // An increment cannot take effect twice, or before the client sent it, or if it would push the
   // counter out of bounds. Check these three conditions.
@@ -352,12 +352,12 @@ bool StateSpace::can_apply_ambiguous(const Layer& layer, size_t s, size_t c, int
 
 // Assumes that one more timed-out increment from group `c` took effect, and adds its amount to the
 // simulated counter.
-void StateSpace::apply_ambiguous(size_t c) {
+void StateSpace::apply_unanswered(size_t c) {
   // The increments in a group are identical, so pick the oldest one not yet applied. Append it to
   // the order of operations being built.
   push_trail_op(classes_[c].indexes[scratch_used_[c]++]);
   scratch_.value += classes_[c].delta;
-  ++scratch_.used_ambiguous_count;
+  ++scratch_.used_unanswered_count;
 }
 
 // Finds all elements of classes_ that have this `delta`, by binary search. Returns their indexes as
@@ -365,7 +365,7 @@ void StateSpace::apply_ambiguous(size_t c) {
 std::pair<size_t, size_t> StateSpace::classes_of(__int128 delta) const {
   const auto low = std::lower_bound(
       classes_.begin(), classes_.end(), delta,
-      [](const AmbiguousClass& cls, __int128 d) { return __int128{cls.delta} < d; });
+      [](const UnansweredClass& cls, __int128 d) { return __int128{cls.delta} < d; });
   auto high = low;
   while (high != classes_.end() && __int128{high->delta} == delta) ++high;
   return {static_cast<size_t>(low - classes_.begin()),
@@ -408,13 +408,13 @@ void StateSpace::expand_completed(const Layer& layer, size_t s, Layer& next) {
   }
 }
 
-void StateSpace::expand_any_ambiguous(Layer& layer, size_t s) {
+void StateSpace::expand_any_unanswered(Layer& layer, size_t s) {
   for (size_t c = 0; c < classes_.size(); ++c) {
-    if (!can_apply_ambiguous(layer, s, c, layer.states[s].value)) continue;
+    if (!can_apply_unanswered(layer, s, c, layer.states[s].value)) continue;
     const uint32_t parent = layer.states[s].trail;
     load_scratch(layer, s, kNone);
     extra_work_ += classes_.size() + scratch_pending_.size();
-    apply_ambiguous(c);
+    apply_unanswered(c);
     apply_forced_steps();
     // Append the new state to the list that the caller is looping over, so that the caller explores
     // it too.
@@ -426,7 +426,7 @@ void StateSpace::expand_any_ambiguous(Layer& layer, size_t s) {
 // needed. If not, returns 0.
 uint32_t StateSpace::count_equal_increments(const Layer& layer, size_t s, size_t c,
                                             __int128 missing) const {
-  const AmbiguousClass& cls = classes_[c];
+  const UnansweredClass& cls = classes_[c];
   const __int128 count = missing / cls.delta;
   const uint32_t used = layer.used[s * classes_.size() + c];
   // This function looks only for two or more increments, because the caller tries single increments
@@ -453,8 +453,8 @@ uint32_t StateSpace::count_equal_increments(const Layer& layer, size_t s, size_t
                                                                                      : 0;
 }
 
-void StateSpace::expand_needed_ambiguous(Layer& layer, size_t s, bool allow_combinations,
-                                         Layer& next) {
+void StateSpace::expand_needed_unanswered(Layer& layer, size_t s, bool allow_combinations,
+                                          Layer& next) {
   // This must be a copy and not a reference, because the code below adds states to `layer`, which
   // can reallocate the vector of states.
   const State state = layer.states[s];
@@ -476,7 +476,7 @@ void StateSpace::expand_needed_ambiguous(Layer& layer, size_t s, bool allow_comb
     if (covered) continue;
     bool found = false;
     for (size_t c = low; c < high; ++c) {
-      if (!can_apply_ambiguous(layer, s, c, state.value)) continue;
+      if (!can_apply_unanswered(layer, s, c, state.value)) continue;
       apply_batch_and_op(layer, s, i, {c, 1, kNone}, next);
       found = true;
     }
@@ -496,13 +496,13 @@ void StateSpace::add_combinations(Layer& layer, size_t s, size_t i, Layer& next)
   const SearchOp& op = ops_[layer.pending[state.pending_begin + i]];
   const __int128 missing = __int128{op.pre} - state.value;
   for (size_t c = 0; c < classes_.size(); ++c) {
-    if (!can_apply_ambiguous(layer, s, c, state.value)) continue;
+    if (!can_apply_unanswered(layer, s, c, state.value)) continue;
     if (const uint32_t count = count_equal_increments(layer, s, c, missing); count > 0) {
       apply_batch_and_op(layer, s, i, {c, count, kNone}, next);
     }
     const auto [low, high] = classes_of(missing - classes_[c].delta);
     for (size_t c2 = low; c2 < high; ++c2) {
-      if (c2 == c || !can_apply_ambiguous(layer, s, c2, state.value + classes_[c].delta)) continue;
+      if (c2 == c || !can_apply_unanswered(layer, s, c2, state.value + classes_[c].delta)) continue;
       apply_batch_and_op(layer, s, i, {c, 1, c2}, next);
     }
   }
@@ -519,8 +519,8 @@ void StateSpace::apply_batch_and_op(Layer& layer, size_t s, size_t i, const Batc
   const uint32_t p = layer.pending[layer.states[s].pending_begin + i];
   const bool is_increment = ops_[p].kind == SearchOp::Kind::kIncrement;
   load_scratch(layer, s, is_increment ? i : kNone);
-  for (uint32_t n = 0; n < batch.first_count; ++n) apply_ambiguous(batch.first_class);
-  if (batch.second_class != kNone) apply_ambiguous(batch.second_class);
+  for (uint32_t n = 0; n < batch.first_count; ++n) apply_unanswered(batch.first_class);
+  if (batch.second_class != kNone) apply_unanswered(batch.second_class);
   if (is_increment) {
     apply_read_only_ops();
     apply_increment(p);
@@ -544,8 +544,8 @@ void StateSpace::keep_best_states(Layer& layer, size_t width) {
                      const State& y = layer.states[b];
                      // Prefer the state that has applied fewer unanswered increments. The remaining
                      // ones may be needed to explain later changes of the counter.
-                     if (x.used_ambiguous_count != y.used_ambiguous_count) {
-                       return x.used_ambiguous_count < y.used_ambiguous_count;
+                     if (x.used_unanswered_count != y.used_unanswered_count) {
+                       return x.used_unanswered_count < y.used_unanswered_count;
                      }
                      return x.return_time_sum != y.return_time_sum
                                 ? x.return_time_sum < y.return_time_sum

@@ -11,8 +11,8 @@
 // operation that is not enabled yet (`next`), and the enabled operations that have not taken effect
 // yet (`pending`). All other operations before `next` have taken effect.
 //
-// An increment with an unknown outcome is called ambiguous. It has no return time, so it can take
-// effect at any time after its invocation, or never. Ambiguous increments with equal deltas and
+// An increment with an unknown outcome is called unanswered. It has no return time, so it can take
+// effect at any time after its invocation, or never. Unanswered increments with equal deltas and
 // equal bounds are interchangeable, and form a class. The search uses the increments of a class in
 // the order of their invocation, so a state only stores how many of them have taken effect.
 //
@@ -25,7 +25,7 @@
 //   search tries only the one that returned first. Suppose that a valid order begins with another
 //   one of these increments. This order is still valid if the two increments change places.
 // - A state is dropped if another state has the same value, `next` and `pending`, and has not used
-//   more ambiguous increments of any class. Everything that can follow the dropped state can also
+//   more unanswered increments of any class. Everything that can follow the dropped state can also
 //   follow the other state.
 #pragma once
 
@@ -64,7 +64,7 @@ struct SearchOp {
 
 // If an increment gets no answer, nobody knows whether it took effect. This struct groups such
 // increments that have the same delta and bounds.
-struct AmbiguousClass {
+struct UnansweredClass {
   int64_t delta;
   int64_t lower;
   int64_t upper;
@@ -103,7 +103,7 @@ struct State {
   // The search looks at the operations in order of start time. This is the index of the first one
   // that it has not considered yet.
   uint32_t next = 0;
-  uint32_t used_ambiguous_count =
+  uint32_t used_unanswered_count =
       0;  // how many increments with an unknown outcome have taken effect
   // Identifies the sequence of operations that led to this state. It is an index into
   // StateSpace::trails_, where these sequences are stored.
@@ -147,7 +147,7 @@ class StateSpace {
   StateSpace(const CounterOps& ops, Budget& budget);
 
   const std::vector<SearchOp>& ops() const { return ops_; }
-  bool has_ambiguous() const { return !classes_.empty(); }
+  bool has_unanswered() const { return !classes_.empty(); }
   // Increments that got no answer are grouped into classes of identical requests, such as "add 2,
   // but do not exceed 10". Returns the number of classes.
   size_t class_count() const { return classes_.size(); }
@@ -180,7 +180,7 @@ class StateSpace {
   void expand_completed(const Layer& layer, size_t s, Layer& next);
   // Adds to `layer` every state that can be reached from layer.states[s] by applying one timed-out
   // increment. Such an increment may have taken effect, although its client got no answer.
-  void expand_any_ambiguous(Layer& layer, size_t s);
+  void expand_any_unanswered(Layer& layer, size_t s);
   // Assumes that an increment with an unknown outcome took effect, but only where this explains the
   // answer to another operation. For example, suppose that the counter is 3 in state `s`, and that
   // one of the operations that can take effect next is a get that read 5. If there is an increment
@@ -188,7 +188,7 @@ class StateSpace {
   // the explained operation is itself an increment, the resulting state is added to `next`. If it
   // is a get, the state is added to `layer`. If `allow_combinations` is true, the function also
   // tries to reach the value with several equal increments, or with two different ones.
-  void expand_needed_ambiguous(Layer& layer, size_t s, bool allow_combinations, Layer& next);
+  void expand_needed_unanswered(Layer& layer, size_t s, bool allow_combinations, Layer& next);
   // Keeps only the `width` most promising search states in `layer`, and drops all others.
   void keep_best_states(Layer& layer, size_t width);
 
@@ -252,8 +252,8 @@ class StateSpace {
   void push_trail_op(uint32_t index);
   bool make_room(Layer& layer, size_t pending_count, size_t candidate_count);
   void load_scratch(const Layer& layer, size_t s, size_t skip);
-  bool can_apply_ambiguous(const Layer& layer, size_t s, size_t c, int64_t value) const;
-  void apply_ambiguous(size_t c);
+  bool can_apply_unanswered(const Layer& layer, size_t s, size_t c, int64_t value) const;
+  void apply_unanswered(size_t c);
   std::pair<size_t, size_t> classes_of(__int128 delta) const;
   bool is_earlier_equivalent(uint32_t other, uint32_t p) const;
   uint32_t count_equal_increments(const Layer& layer, size_t s, size_t c, __int128 missing) const;
@@ -276,8 +276,8 @@ class StateSpace {
   // State::return_time_sum is a sum of many times in nanoseconds, which could overflow. To prevent
   // this, each time is shifted to the right by this number of bits before it is added.
   uint32_t return_time_shift_ = 0;
-  std::vector<AmbiguousClass> classes_;  // sorted by (delta, lower, upper)
-  std::vector<Trail> trails_;            // element 0 is an empty order, with which all others begin
+  std::vector<UnansweredClass> classes_;  // sorted by (delta, lower, upper)
+  std::vector<Trail> trails_;  // element 0 is an empty order, with which all others begin
   std::vector<uint32_t> trail_ops_;
   // The search builds a new state here before it decides whether to keep it. The scratch_* vectors
   // below belong to this state.

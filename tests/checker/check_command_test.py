@@ -47,7 +47,7 @@ FINE = [add(1, 1, 0, 10, 1, 1), get(2, 1, 20, 30, 1)]
 STALE = [add(1, 1, 0, 10, 1, 1), get(2, 1, 20, 30, 0)]
 # A correct history with one answered increment (+1) and two unanswered ones (+1 and +7). The get
 # returns 2. So both increments of +1 were applied before the get, and the +7 was not.
-AMBIGUOUS = [add(1, 1, 0, 10, 1, 1), unknown(2, 1, 5, 1), unknown(3, 1, 5, 7),
+UNANSWERED = [add(1, 1, 0, 10, 1, 1), unknown(2, 1, 5, 1), unknown(3, 1, 5, 7),
              get(4, 1, 20, 30, 2)]
 
 
@@ -154,7 +154,7 @@ class Verdicts(unittest.TestCase):
         histories = {0: [], 1: [], 4: []}
         for counter_number in range(20 if os.environ.get("TALLY_SANITIZE") else 60):
             for exit_code, history in histories.items():
-                operations = both_signs if counter_number % 2 else AMBIGUOUS
+                operations = both_signs if counter_number % 2 else UNANSWERED
                 # The history for exit code 1 must contain an error. Put errors into many counters,
                 # to test that the report does not depend on which thread finds one first.
                 if exit_code == 1 and counter_number >= 17:
@@ -244,7 +244,7 @@ class Verdicts(unittest.TestCase):
 
 class Output(unittest.TestCase):
     def test_json_output_has_the_expected_fields(self):
-        result = run(AMBIGUOUS, "--json")
+        result = run(UNANSWERED, "--json")
         self.assertEqual(result.stdout, '{"verdict":"ok","ops":4,"unknown_used":1,'
                                         '"unknown_unspent":1,"reason":null}\n')
         said = json.loads(run(STALE, "--json").stdout)
@@ -260,7 +260,7 @@ class Output(unittest.TestCase):
         self.assertNotIn("  client 2 seq 1", said)
 
     def test_explain_shows_an_order_and_counts_unused_increments(self):
-        said = run(AMBIGUOUS, "--explain").stdout.splitlines()
+        said = run(UNANSWERED, "--explain").stdout.splitlines()
         order = [line for line in said if line.startswith("  client")]
         self.assertEqual([line.split()[1] for line in order], ["1", "2", "4"])
         self.assertIn("never learned the outcome, from 5 on", order[1])
@@ -269,7 +269,7 @@ class Output(unittest.TestCase):
 
     def test_explanations_word_bounds_and_counts_correctly(self):
         bounded = [add(1, 1, 0, 10, 1, 1, upper=5), add(1, 2, 20, 30, 1, 2, lower=-3, upper=5)]
-        said = run(bounded + AMBIGUOUS[1:2], "--explain").stdout
+        said = run(bounded + UNANSWERED[1:2], "--explain").stdout
         self.assertIn('added +1 to "hits" within [-inf, 5] and got 1', said)
         self.assertIn('added +1 to "hits" within [-3, 5] and got 2', said)
         self.assertIn("Such an operation can hide an error", said)
@@ -493,7 +493,7 @@ class Picture(unittest.TestCase):
         self.assertIn('class="reason"', text)
 
     def test_draws_the_linearization_of_a_correct_history(self):
-        text = self.picture(AMBIGUOUS)
+        text = self.picture(UNANSWERED)
         self.assertIn('class="path"', text)
         self.assertIn("step 3 of the order, after which the value is 2", text)
         self.assertNotIn(' bad"', text)

@@ -80,9 +80,9 @@ class CounterOracle {
 };
 
 // The parameters from which a random history is generated.
-struct Shape {
+struct HistoryParams {
   std::vector<int64_t> deltas;
-  int64_t ambiguous_percent = 0;
+  int64_t unanswered_percent = 0;
   int64_t get_percent = 0;
   // Selects how the counter is bounded in the generated history:
   // - 0: not at all.
@@ -133,68 +133,68 @@ std::vector<int64_t> draw_deltas(TestRandom& random) {
 }
 
 // Chooses the settings for a random history that imitates the simulator's clients.
-Shape draw_simulator_shape(TestRandom& random) {
+HistoryParams draw_simulator_like_params(TestRandom& random) {
   // In each list, every amount divides the next.
   static const std::vector<std::vector<int64_t>> kChains = {{1, 10, 100}, {1, 2, 4}, {1, 3, 9},
                                                             {1, 10},      {2, 4, 8}, {5}};
-  Shape shape;
-  shape.deltas =
+  HistoryParams params;
+  params.deltas =
       kChains[static_cast<size_t>(random.between(0, static_cast<int64_t>(kChains.size()) - 1))];
   // In 40 % of the histories, negate all deltas, so that the counter only counts down.
   if (random.chance(40)) {
-    for (int64_t& delta : shape.deltas) delta = -delta;
+    for (int64_t& delta : params.deltas) delta = -delta;
   }
-  shape.ambiguous_percent = random.between(2, 7) * 10;
-  shape.get_percent = random.between(0, 2) * 10;
-  shape.bounds = 1;  // all increments set the same limit on the counter
-  return shape;
+  params.unanswered_percent = random.between(2, 7) * 10;
+  params.get_percent = random.between(0, 2) * 10;
+  params.bounds = 1;  // all increments set the same limit on the counter
+  return params;
 }
 
-Shape draw_shape(TestRandom& random, int64_t initial, bool like_simulator) {
-  Shape shape;
+HistoryParams draw_history_params(TestRandom& random, int64_t initial, bool like_simulator) {
+  HistoryParams params;
   if (like_simulator) {
-    shape = draw_simulator_shape(random);
+    params = draw_simulator_like_params(random);
   } else {
-    shape.deltas = draw_deltas(random);
-    shape.ambiguous_percent = random.between(0, 2) * 25;
-    shape.get_percent = random.between(0, 2) * 20;
-    shape.bounds = std::max<int64_t>(0, random.between(-2, 3));
+    params.deltas = draw_deltas(random);
+    params.unanswered_percent = random.between(0, 2) * 25;
+    params.get_percent = random.between(0, 2) * 20;
+    params.bounds = std::max<int64_t>(0, random.between(-2, 3));
   }
   int64_t largest = 0;
-  for (int64_t delta : shape.deltas) largest = std::max(largest, delta < 0 ? -(delta + 1) : delta);
+  for (int64_t delta : params.deltas) largest = std::max(largest, delta < 0 ? -(delta + 1) : delta);
   const int64_t reach = largest > 50 ? 150 : 4 + random.between(0, 3 * largest);
-  const bool down = shape.deltas[0] < 0;
-  if (shape.bounds == 2 || (shape.bounds == 1 && !down)) {
-    shape.upper = clamped(Wide{initial} + random.between(-1, reach));
+  const bool down = params.deltas[0] < 0;
+  if (params.bounds == 2 || (params.bounds == 1 && !down)) {
+    params.upper = clamped(Wide{initial} + random.between(-1, reach));
   }
-  if (shape.bounds == 2 || (shape.bounds == 1 && down)) {
-    shape.lower = clamped(Wide{initial} - random.between(-1, reach));
+  if (params.bounds == 2 || (params.bounds == 1 && down)) {
+    params.lower = clamped(Wide{initial} - random.between(-1, reach));
   }
-  shape.time_max = random.between(2, 24);
-  shape.width_max = random.between(0, 10);
-  shape.op_count = random.between(1, random.chance(10) ? 11 : 9);
-  shape.name_count = random.chance(15) ? 2 : 1;
-  return shape;
+  params.time_max = random.between(2, 24);
+  params.width_max = random.between(0, 10);
+  params.op_count = random.between(1, random.chance(10) ? 11 : 9);
+  params.name_count = random.chance(15) ? 2 : 1;
+  return params;
 }
 
-Operation draw_operation(TestRandom& random, const Shape& shape, int64_t initial) {
+Operation draw_operation(TestRandom& random, const HistoryParams& params, int64_t initial) {
   Operation op;
-  op.counter.push_back(random.between(0, shape.name_count - 1) == 0 ? 'a' : 'b');
-  if (random.chance(shape.get_percent)) {
+  op.counter.push_back(random.between(0, params.name_count - 1) == 0 ? 'a' : 'b');
+  if (random.chance(params.get_percent)) {
     op.kind = Kind::kGet;
   } else {
-    op.delta = shape.deltas[static_cast<size_t>(
-        random.between(0, static_cast<int64_t>(shape.deltas.size()) - 1))];
-    int64_t lower = shape.lower;
-    int64_t upper = shape.upper;
-    if (shape.bounds == 3 && random.chance(60)) {
+    op.delta = params.deltas[static_cast<size_t>(
+        random.between(0, static_cast<int64_t>(params.deltas.size()) - 1))];
+    int64_t lower = params.lower;
+    int64_t upper = params.upper;
+    if (params.bounds == 3 && random.chance(60)) {
       if (random.chance(60)) lower = clamped(Wide{initial} + random.between(-8, 3));
       if (random.chance(60)) upper = clamped(Wide{initial} + random.between(-3, 8));
     }
     if (lower != kMin) op.lower = lower;
     if (upper != kMax) op.upper = upper;
   }
-  op.status = random.chance(shape.ambiguous_percent) ? Status::kUnknown : Status::kOk;
+  op.status = random.chance(params.unanswered_percent) ? Status::kUnknown : Status::kOk;
   if (random.chance(3)) op.status = Status::kFailed;
   return op;
 }
@@ -218,11 +218,11 @@ void execute(TestRandom& random, Operation& op, int64_t& value) {
 }
 
 // Changes one randomly chosen operation. Afterwards, the history may or may not be linearizable.
-void mutate(TestRandom& random, History& history, const Shape& shape) {
+void mutate(TestRandom& random, History& history, const HistoryParams& params) {
   Operation& op =
       history[static_cast<size_t>(random.between(0, static_cast<int64_t>(history.size()) - 1))];
-  const int64_t step = shape.deltas[static_cast<size_t>(
-      random.between(0, static_cast<int64_t>(shape.deltas.size()) - 1))];
+  const int64_t step = params.deltas[static_cast<size_t>(
+      random.between(0, static_cast<int64_t>(params.deltas.size()) - 1))];
   switch (random.between(0, 6)) {
     case 0: op.value = clamped(Wide{op.value} + step); break;
     case 1: op.value = clamped(Wide{op.value} - step); break;
@@ -257,19 +257,21 @@ namespace {
 
 // Generates a linearizable history. It executes random operations one after the other, and gives
 // each an invocation time somewhat before its execution and a return time somewhat after it.
-void execute_all(TestRandom& random, const Shape& shape, TestCase& result) {
+void generate_history(TestRandom& random, const HistoryParams& params, TestCase& result) {
   std::vector<int64_t> points;
-  for (int64_t i = 0; i < shape.op_count; ++i) points.push_back(random.between(0, shape.time_max));
+  for (int64_t i = 0; i < params.op_count; ++i) {
+    points.push_back(random.between(0, params.time_max));
+  }
   std::sort(points.begin(), points.end());
   int64_t values[2] = {result.options.initial, result.options.initial};
-  for (int64_t i = 0; i < shape.op_count; ++i) {
-    Operation op = draw_operation(random, shape, result.options.initial);
+  for (int64_t i = 0; i < params.op_count; ++i) {
+    Operation op = draw_operation(random, params, result.options.initial);
     op.client = static_cast<uint64_t>(i) + 1;
     op.sequence = 1;
     execute(random, op, values[op.counter[0] == 'a' ? 0 : 1]);
     const int64_t point = points[static_cast<size_t>(i)];
-    op.invoke_ns = point - random.between(0, shape.width_max);
-    op.return_ns = point + random.between(0, shape.width_max);
+    op.invoke_ns = point - random.between(0, params.width_max);
+    op.return_ns = point + random.between(0, params.width_max);
     if (op.status == Status::kUnknown && random.chance(70)) op.return_ns.reset();
     result.history.push_back(op);
   }
@@ -294,10 +296,11 @@ TestCase make_small_case(uint64_t seed) {
   // Sometimes let the checker try only one or two orderings at a time, so that it hits dead ends
   // and we test its backtracking.
   if (random.chance(50)) result.options.beam_width = static_cast<size_t>(random.between(1, 2));
-  const Shape shape = draw_shape(random, result.options.initial, random.chance(30));
-  execute_all(random, shape, result);
+  const HistoryParams params =
+      draw_history_params(random, result.options.initial, random.chance(30));
+  generate_history(random, params, result);
   if (random.chance(75)) {
-    for (int64_t i = random.between(1, 3); i > 0; --i) mutate(random, result.history, shape);
+    for (int64_t i = random.between(1, 3); i > 0; --i) mutate(random, result.history, params);
   }
   shuffle(random, result.history);
   return result;
@@ -307,15 +310,15 @@ TestCase make_long_case(uint64_t seed, int64_t op_count, bool like_simulator) {
   TestRandom random(seed);
   TestCase result;
   if (random.chance(30)) result.options.beam_width = static_cast<size_t>(random.between(1, 3));
-  Shape shape = draw_shape(random, 0, like_simulator);
-  const int64_t share_of_count = op_count * random.between(1, 60);
-  if (shape.upper != kMax) shape.upper = share_of_count;
-  if (shape.lower != kMin) shape.lower = -share_of_count;
-  shape.ambiguous_percent = std::min<int64_t>(shape.ambiguous_percent, 30);
-  shape.op_count = op_count;
-  shape.time_max = op_count * random.between(1, 10);
-  shape.width_max = random.between(0, 40);
-  execute_all(random, shape, result);
+  HistoryParams params = draw_history_params(random, 0, like_simulator);
+  const int64_t bound = op_count * random.between(1, 60);
+  if (params.upper != kMax) params.upper = bound;
+  if (params.lower != kMin) params.lower = -bound;
+  params.unanswered_percent = std::min<int64_t>(params.unanswered_percent, 30);
+  params.op_count = op_count;
+  params.time_max = op_count * random.between(1, 10);
+  params.width_max = random.between(0, 40);
+  generate_history(random, params, result);
   shuffle(random, result.history);
   return result;
 }

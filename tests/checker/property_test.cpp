@@ -29,7 +29,7 @@ bool far_from_64_bit_edges(const TestCase& test) {
 
 // Returns a random test case whose numbers are far from the 64-bit limits. Tests can then do
 // arithmetic on these numbers without overflow.
-TestCase any_movable_case() {
+TestCase any_overflow_safe_case() {
   TestCase test = any_case();
   RC_PRE(far_from_64_bit_edges(test));
   return test;
@@ -67,7 +67,7 @@ RC_GTEST_PROP(CheckerProperty, ShiftingTimeChangesNothing, ()) {
 }
 
 RC_GTEST_PROP(CheckerProperty, NegatingAllValuesChangesNothing, ()) {
-  TestCase test = any_movable_case();
+  TestCase test = any_overflow_safe_case();
   const Verdict before = verdict_of(test);
   test.options.initial = -test.options.initial;
   for (Operation& op : test.history) {
@@ -81,7 +81,7 @@ RC_GTEST_PROP(CheckerProperty, NegatingAllValuesChangesNothing, ()) {
 }
 
 RC_GTEST_PROP(CheckerProperty, AddingAConstantToAllValuesChangesNothing, ()) {
-  TestCase test = any_movable_case();
+  TestCase test = any_overflow_safe_case();
   const Verdict before = verdict_of(test);
   const int64_t shift = *rc::gen::inRange<int64_t>(-1'000'000, 1'000'000);
   test.options.initial += shift;
@@ -101,7 +101,7 @@ RC_GTEST_PROP(CheckerProperty, RenamingClientsChangesNothing, ()) {
   RC_ASSERT(verdict_of(test) == before);
 }
 
-RC_GTEST_PROP(CheckerProperty, MakingAnOperationAmbiguousNeverMakesAViolation, ()) {
+RC_GTEST_PROP(CheckerProperty, MakingAnOperationUnansweredNeverMakesAViolation, ()) {
   TestCase test = any_case();
   RC_PRE(verdict_of(test) == Verdict::kOk);
   any_operation(test).status = Status::kUnknown;

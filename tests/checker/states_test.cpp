@@ -12,9 +12,9 @@ CounterOps ops_with_a_detour() {
   CounterOps ops;
   // A client successfully increments the counter from 0 to 5.
   ops.completed.push_back({.pre = 0, .post = 5, .invoke = 0, .ret = 10, .index = 0});
-  ops.ambiguous.push_back(
+  ops.unanswered.push_back(
       {.delta = 1, .lower = kValueMin, .upper = kValueMax, .invoke = 0, .index = 1});
-  ops.ambiguous.push_back(
+  ops.unanswered.push_back(
       {.delta = -1, .lower = kValueMin, .upper = kValueMax, .invoke = 0, .index = 2});
   return ops;
 }
@@ -38,13 +38,13 @@ class CheckerStates : public testing::Test {
     // Copy the initial state (counter = 0), and apply a +1 and a -1 to the copy. This gives the
     // tests two states with the same value, but reached in different ways.
     detour_ = direct_;
-    space_.expand_any_ambiguous(detour_, 0);
+    space_.expand_any_unanswered(detour_, 0);
     keep_from(detour_, 1, kClassCount);
-    space_.expand_any_ambiguous(detour_, 0);
+    space_.expand_any_unanswered(detour_, 0);
     keep_from(detour_, 2, kClassCount);
     ASSERT_EQ(detour_.states.size(), 1u);
     ASSERT_EQ(detour_.states[0].value, 0);
-    ASSERT_EQ(detour_.states[0].used_ambiguous_count, 2u);
+    ASSERT_EQ(detour_.states[0].used_unanswered_count, 2u);
   }
 
   CounterOps ops_ = ops_with_a_detour();
@@ -64,15 +64,15 @@ TEST_F(CheckerStates, AStateThatUsedMoreUnansweredIncrementsIsDropped) {
   space_.expand_completed(direct_, 0, next_);
   space_.expand_completed(detour_, 0, next_);
   ASSERT_EQ(next_.states.size(), 1u);
-  EXPECT_EQ(next_.states[0].used_ambiguous_count, 0u);
+  EXPECT_EQ(next_.states[0].used_unanswered_count, 0u);
 }
 
 TEST_F(CheckerStates, AStateThatUsedFewerUnansweredIncrementsIsKept) {
   space_.expand_completed(detour_, 0, next_);
   space_.expand_completed(direct_, 0, next_);
   ASSERT_EQ(next_.states.size(), 2u);
-  EXPECT_EQ(next_.states[0].used_ambiguous_count, 2u);
-  EXPECT_EQ(next_.states[1].used_ambiguous_count, 0u);
+  EXPECT_EQ(next_.states[0].used_unanswered_count, 2u);
+  EXPECT_EQ(next_.states[1].used_unanswered_count, 0u);
 }
 
 TEST_F(CheckerStates, VariantsBeyondTheLimitAreDropped) {
@@ -84,26 +84,26 @@ TEST_F(CheckerStates, VariantsBeyondTheLimitAreDropped) {
 
 // Returns a history in which three clients add 1 and get no answer. Another client finds the
 // counter at 3, so all three must have succeeded. The third +1 starts at time `last_invoke`.
-CounterOps ops_behind_three(int64_t last_invoke) {
+CounterOps ops_needing_three_increments(int64_t last_invoke) {
   CounterOps ops;
   // Add a successful increment that takes the counter from 3 to 5. It starts at time 0, and returns
   // at time 10.
   ops.completed.push_back({.pre = 3, .post = 5, .invoke = 0, .ret = 10, .index = 0});
   // The counter starts at 0, so all three unanswered +1 increments are needed to reach 3.
   for (uint32_t i = 1; i <= 3; ++i) {
-    ops.ambiguous.push_back({.delta = 1,
-                             .lower = kValueMin,
-                             .upper = kValueMax,
-                             .invoke = i == 3 ? last_invoke : 0,
-                             .index = i});
+    ops.unanswered.push_back({.delta = 1,
+                              .lower = kValueMin,
+                              .upper = kValueMax,
+                              .invoke = i == 3 ? last_invoke : 0,
+                              .index = i});
   }
   return ops;
 }
 
 // Tests whether three +1 increments can take the counter from 0 to 3 by time 10, if the third
 // starts at time `last_invoke`. Returns the number of solutions that the checker finds: 1 or 0.
-size_t several_lead_up(int64_t last_invoke) {
-  const CounterOps ops = ops_behind_three(last_invoke);
+size_t count_solutions(int64_t last_invoke) {
+  const CounterOps ops = ops_needing_three_increments(last_invoke);
   const CheckOptions options;
   Budget budget(options);
   StateSpace space(ops, budget);
@@ -113,23 +113,23 @@ size_t several_lead_up(int64_t last_invoke) {
   space.add_initial_state(start);
   // First, pass `false`, which lets the search use only one of the increments. It finds nothing,
   // because a single +1 cannot take the counter from 0 to 3.
-  space.expand_needed_ambiguous(start, 0, false, next);
+  space.expand_needed_unanswered(start, 0, false, next);
   EXPECT_TRUE(next.states.empty());
   // With `true`, the search may combine all three.
-  space.expand_needed_ambiguous(start, 0, true, next);
+  space.expand_needed_unanswered(start, 0, true, next);
   for (const State& state : next.states) {
     EXPECT_EQ(state.value, 5);
-    EXPECT_EQ(state.used_ambiguous_count, 3u);
+    EXPECT_EQ(state.used_unanswered_count, 3u);
   }
   return next.states.size();
 }
 
 TEST(CheckerDirectedSteps, EqualUnansweredIncrementsAreAppliedInOneStep) {
-  EXPECT_EQ(several_lead_up(0), 1u);
+  EXPECT_EQ(count_solutions(0), 1u);
   // A client saw the counter's new value at time 10. An increment that was sent at time 10 can have
   // caused this value, but one that was sent at time 11 cannot.
-  EXPECT_EQ(several_lead_up(10), 1u);
-  EXPECT_EQ(several_lead_up(11), 0u);
+  EXPECT_EQ(count_solutions(10), 1u);
+  EXPECT_EQ(count_solutions(11), 0u);
 }
 
 }  // namespace

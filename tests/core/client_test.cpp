@@ -26,15 +26,15 @@ class ClientTest : public ::testing::Test {
 
   void execute(uint64_t id) { client_->start(now_, id, Client::Execute{Bytes("add 1")}); }
   void query(uint64_t id) { client_->start(now_, id, Client::Query{"how many?"}); }
-  void pass(Duration time) {
+  void advance_time(Duration time) {
     now_ += time;
     client_->wake(now_);
   }
   // Advances time to the client's next deadline, and wakes the client. Fails the test if the
   // deadline is more than `limit` away.
-  void wait(Duration limit = milliseconds(100)) {
+  void advance_to_deadline(Duration limit = milliseconds(100)) {
     ASSERT_LE(client_->deadline(), now_ + limit);
-    pass(client_->deadline() - now_);
+    advance_time(client_->deadline() - now_);
   }
 
   // ---- What the nodes do
@@ -64,12 +64,12 @@ class ClientTest : public ::testing::Test {
   }
   // Starts a command and returns the request that the client sends for it. Opens a session first
   // if there is none.
-  Client::Send sent_command(uint64_t id = 1) {
+  Client::Send execute_and_take_send(uint64_t id = 1) {
     execute(id);
     if (client_->session() == SessionId(0)) open_session();
     return take_send();
   }
-  Client::Send expect_closing(SessionId session) {
+  Client::Send expect_close_request(SessionId session) {
     const Client::Send send = take_send();
     const auto* close = std::get_if<CloseSessionRequest>(&send.request.operation);
     EXPECT_TRUE(close != nullptr && close->session == session);
@@ -78,11 +78,11 @@ class ClientTest : public ::testing::Test {
   static const ExecuteRequest& request_in(const Client::Send& send) {
     return std::get<ExecuteRequest>(send.request.operation);
   }
-  bool silent() { return client_->sends().empty(); }
+  bool has_sent_nothing() { return client_->sends().empty(); }
 
   // ---- What the client reports to its user
 
-  void expect_open() { EXPECT_TRUE(client_->results().empty()); }
+  void expect_no_result() { EXPECT_TRUE(client_->results().empty()); }
   void expect_done(uint64_t id, Outcome outcome, Reason reason = Reason::kNone) {
     ASSERT_FALSE(client_->results().empty()) << "operation " << id << " is not done";
     const Client::Done done = client_->results().front();
@@ -114,7 +114,7 @@ TEST_F(ClientTest, ACommandWithAKeyNeedsNoSession) {
   EXPECT_EQ(request.lifetime, milliseconds(5));
   EXPECT_EQ(request.command.view(), "add 1");
   answer(first, Outcome::kUnknown, Reason::kLeadershipLost);
-  wait();
+  advance_to_deadline();
   const Client::Send second = take_send();
   EXPECT_EQ(std::get<ExecuteOnceRequest>(second.request.operation).key, request.key);
   answer(second, Outcome::kRejected, Reason::kOtherCommand, 9);
@@ -135,9 +135,9 @@ TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
   answer(take_send(), Outcome::kUnknown, Reason::kLeadershipLost);
-  wait();
+  advance_to_deadline();
   answer(take_send(), Outcome::kNotApplied, Reason::kKeysFull);
-  expect_open();
+  expect_no_result();
 }
 
 // The client must not retry when the leader says that its table of idempotency keys is full,
@@ -163,7 +163,7 @@ TEST_F(ClientTest, OneSessionIsOpenedForTheFirstCommands) {
   EXPECT_EQ(client_->session(), SessionId(7));
   const Client::Send first = take_send();
   const Client::Send second = take_send();
-  EXPECT_TRUE(silent());
+  EXPECT_TRUE(has_sent_nothing());
   EXPECT_EQ(request_in(first).session, SessionId(7));
   EXPECT_EQ(request_in(first).sequence, 1u);
   EXPECT_EQ(request_in(second).sequence, 2u);
@@ -176,27 +176,27 @@ TEST_F(ClientTest, AFullSessionWindowWaitsForItsOldestCommand) {
   execute(1);
   open_session();
   std::vector<Client::Send> sends{take_send()};
-  for (uint64_t id = 2; id <= kSessionWindow; ++id) sends.push_back(sent_command(id));
+  for (uint64_t id = 2; id <= kSessionWindow; ++id) sends.push_back(execute_and_take_send(id));
   EXPECT_FALSE(client_->has_room());
   for (size_t i = 1; i < sends.size(); ++i) answer(sends[i], Outcome::kOk);
   EXPECT_EQ(client_->open_count(), 1u);
   EXPECT_FALSE(client_->has_room());
   answer(sends[0], Outcome::kOk);
   EXPECT_TRUE(client_->has_room());
-  const Client::Send next = sent_command(kSessionWindow + 1);
+  const Client::Send next = execute_and_take_send(kSessionWindow + 1);
   EXPECT_EQ(request_in(next).sequence - request_in(next).first_outstanding, 0u);
 }
 
 TEST_F(ClientTest, WithoutRetriesARefusalIsFinalUnlessAnAttemptIsUnknown) {
   config_.retry = false;
   client_.emplace(config_);
-  answer(sent_command(1), Outcome::kNotApplied, Reason::kBusy);
+  answer(execute_and_take_send(1), Outcome::kNotApplied, Reason::kBusy);
   expect_done(1, Outcome::kNotApplied, Reason::kBusy);
-  answer(sent_command(2), Outcome::kUnknown, Reason::kLeadershipLost);
-  expect_open();
-  wait();
+  answer(execute_and_take_send(2), Outcome::kUnknown, Reason::kLeadershipLost);
+  expect_no_result();
+  advance_to_deadline();
   answer(take_send(), Outcome::kNotApplied, Reason::kBusy);
-  expect_open();
+  expect_no_result();
 }
 
 TEST_F(ClientTest, AReadNeedsNoSession) {
@@ -207,14 +207,14 @@ TEST_F(ClientTest, AReadNeedsNoSession) {
   expect_done(1, Outcome::kOk);
   EXPECT_EQ(index_, LogIndex(41));
   EXPECT_EQ(reply_, "reply at 41");
-  EXPECT_TRUE(silent());
+  EXPECT_TRUE(has_sent_nothing());
   EXPECT_EQ(client_->deadline(), kNever);
 }
 
 TEST_F(ClientTest, AnUnansweredOpenSessionIsRetriedOnAnotherNode) {
   execute(1);
   const Client::Send first = take_send();
-  wait();
+  advance_to_deadline();
   const Client::Send second = take_send();
   EXPECT_NE(first.to, second.to);
   answer(second, Outcome::kOk, Reason::kNone, 9);
@@ -229,9 +229,10 @@ TEST_F(ClientTest, OpenSessionIsRetriedUntilTimeoutIfTheTableIsFull) {
   execute(1);
   for (int i = 0; i < 3; ++i) {
     answer(take_send(), Outcome::kRejected, Reason::kSessionsFull);
-    wait(milliseconds(75) * (1 << i));  // each pause is up to twice as long as the previous pause
+    advance_to_deadline(milliseconds(75) *
+                        (1 << i));  // each pause is up to twice as long as the previous pause
   }
-  pass(config_.operation_timeout);
+  advance_time(config_.operation_timeout);
   expect_done(1, Outcome::kNotApplied, Reason::kSessionsFull);
   EXPECT_FALSE(first_sent_at_.has_value()) << "the command itself never left";
   EXPECT_EQ(client_->deadline(), kNever) << "nobody waits for the session any more";
@@ -239,10 +240,10 @@ TEST_F(ClientTest, OpenSessionIsRetriedUntilTimeoutIfTheTableIsFull) {
   client_->sends().clear();
   execute(2);
   answer(take_send(), Outcome::kRejected, Reason::kSessionsFull);
-  wait(milliseconds(75));
+  advance_to_deadline(milliseconds(75));
   answer(take_send(), Outcome::kNotApplied, Reason::kNotLeader);
   client_->sends().clear();
-  pass(config_.operation_timeout);
+  advance_time(config_.operation_timeout);
   expect_done(2, Outcome::kNotApplied, Reason::kTimedOut);
 }
 
@@ -255,7 +256,7 @@ TEST_F(ClientTest, ACommandFailsIfOpeningASessionIsForbidden) {
   answer(take_send(), Outcome::kRejected, Reason::kBadRequest);
   expect_done(1, Outcome::kNotApplied, Reason::kBadRequest);
   expect_done(2, Outcome::kNotApplied, Reason::kBadRequest);
-  EXPECT_TRUE(silent());
+  EXPECT_TRUE(has_sent_nothing());
   EXPECT_EQ(client_->deadline(), kNever);
   execute(3);
   open_session();
@@ -266,8 +267,8 @@ TEST_F(ClientTest, ACommandFailsIfOpeningASessionIsForbidden) {
 // ---- Repeated attempts of the same request
 
 TEST_F(ClientTest, ARetryGoesToAnotherNodeWithTheSameSessionAndSequence) {
-  const Client::Send first = sent_command();
-  wait();
+  const Client::Send first = execute_and_take_send();
+  advance_to_deadline();
   const Client::Send second = take_send();
   EXPECT_NE(second.to, first.to);
   EXPECT_NE(second.request.request_id, first.request.request_id);
@@ -278,40 +279,40 @@ TEST_F(ClientTest, ARetryGoesToAnotherNodeWithTheSameSessionAndSequence) {
 }
 
 TEST_F(ClientTest, ALateAnswerToAnEarlierAttemptCounts) {
-  const Client::Send first = sent_command();
-  wait();
+  const Client::Send first = execute_and_take_send();
+  advance_to_deadline();
   answer(first, Outcome::kOk, Reason::kNone, 17);
   expect_done(1, Outcome::kOk);
   EXPECT_EQ(index_, LogIndex(17));
   // The operation is already done, so the client ignores the answer to its second attempt.
   answer(take_send(), Outcome::kOk, Reason::kNone, 17);
-  expect_open();
+  expect_no_result();
 }
 
 TEST_F(ClientTest, ALateFailureOfAnEarlierAttemptIsIgnored) {
-  const Client::Send first = sent_command();
-  wait();
+  const Client::Send first = execute_and_take_send();
+  advance_to_deadline();
   const Client::Send second = take_send();
   answer(first, Outcome::kNotApplied, Reason::kNotLeader);
-  expect_open();
-  EXPECT_TRUE(silent());
+  expect_no_result();
+  EXPECT_TRUE(has_sent_nothing());
   answer(second, Outcome::kOk, Reason::kNone, 1);
   expect_done(1, Outcome::kOk);
 }
 
 TEST_F(ClientTest, ARefusedAttemptIsRepeatedAfterAPause) {
-  answer(sent_command(), Outcome::kNotApplied, Reason::kBusy);
-  EXPECT_TRUE(silent());
+  answer(execute_and_take_send(), Outcome::kNotApplied, Reason::kBusy);
+  EXPECT_TRUE(has_sent_nothing());
   EXPECT_GE(client_->deadline(), now_ + config_.backoff / 2);
-  wait(2 * config_.backoff);
+  advance_to_deadline(2 * config_.backoff);
   EXPECT_EQ(request_in(take_send()).sequence, 1u);
 }
 
 TEST_F(ClientTest, ARedirectIsFollowed) {
   for (const uint64_t leader : {3u, 1u, 2u}) {
-    const Client::Send send = sent_command(leader);
+    const Client::Send send = execute_and_take_send(leader);
     answer(send, Outcome::kNotApplied, Reason::kNotLeader, 0, NodeId(leader));
-    wait();
+    advance_to_deadline();
     const Client::Send again = take_send();
     EXPECT_EQ(again.to, NodeId(leader));
     answer(again, Outcome::kOk, Reason::kNone, 1);
@@ -320,9 +321,9 @@ TEST_F(ClientTest, ARedirectIsFollowed) {
 }
 
 TEST_F(ClientTest, ARedirectToAnUnknownNodeIsIgnored) {
-  const Client::Send send = sent_command();
+  const Client::Send send = execute_and_take_send();
   answer(send, Outcome::kNotApplied, Reason::kNotLeader, 0, NodeId(9));
-  wait();
+  advance_to_deadline();
   EXPECT_LE(take_send().to, NodeId(3));
 }
 
@@ -331,24 +332,24 @@ TEST_F(ClientTest, ARedirectToAnAddedNodeIsFollowed) {
   client_->add_node(NodeId(9));
   query(1);
   answer(take_send(), Outcome::kNotApplied, Reason::kNotLeader, 0, NodeId(9));
-  wait();
+  advance_to_deadline();
   EXPECT_EQ(take_send().to, NodeId(9));
 }
 
 TEST_F(ClientTest, ARefusalWithoutALeaderHintIsRetriedOnAnotherNode) {
-  const Client::Send send = sent_command();
+  const Client::Send send = execute_and_take_send();
   answer(send, Outcome::kNotApplied, Reason::kNotLeader);
-  wait();
+  advance_to_deadline();
   EXPECT_NE(take_send().to, send.to);
 }
 
 TEST_F(ClientTest, ALostConnectionCausesARetryOnAnotherNode) {
-  const Client::Send send = sent_command();
+  const Client::Send send = execute_and_take_send();
   client_->on_connection_lost(
       now_, NodeId(send.to.value() % 3 + 1));  // not the node that has the request
-  EXPECT_TRUE(silent());
+  EXPECT_TRUE(has_sent_nothing());
   client_->on_connection_lost(now_, send.to);
-  wait();
+  advance_to_deadline();
   const Client::Send again = take_send();
   EXPECT_NE(again.to, send.to);
   EXPECT_EQ(request_in(again).sequence, 1u);
@@ -359,27 +360,27 @@ TEST_F(ClientTest, ALostConnectionCausesARetryOnAnotherNode) {
 TEST_F(ClientTest, AFailedConnectIsNotAppliedButALostConnectionIsUnknown) {
   for (const bool reached : {false, true}) {
     client_.emplace(config_);
-    const Client::Send send = sent_command();
+    const Client::Send send = execute_and_take_send();
     // The request went to the node `send.to`. Report a different node as unreachable. The client
     // must do nothing.
     client_->on_connect_failed(now_, NodeId(send.to.value() % 3 + 1));
-    EXPECT_TRUE(silent());
+    EXPECT_TRUE(has_sent_nothing());
     if (reached) {
       client_->on_connection_lost(now_, send.to);
     } else {
       client_->on_connect_failed(now_, send.to);
     }
-    wait();
+    advance_to_deadline();
     const Client::Send again = take_send();
     EXPECT_NE(again.to, send.to);
     client_->on_connect_failed(now_, again.to);
-    pass(config_.operation_timeout);
+    advance_time(config_.operation_timeout);
     expect_done(1, reached ? Outcome::kUnknown : Outcome::kNotApplied, Reason::kTimedOut);
   }
 }
 
 TEST_F(ClientTest, RequestsCarryTheConfiguredForwardFlag) {
-  EXPECT_TRUE(sent_command().request.forward);
+  EXPECT_TRUE(execute_and_take_send().request.forward);
   config_.forward = false;
   client_.emplace(config_);
   query(1);
@@ -389,29 +390,29 @@ TEST_F(ClientTest, RequestsCarryTheConfiguredForwardFlag) {
 // ---- Tests for how the client tracks its oldest unanswered command
 
 TEST_F(ClientTest, FirstOutstandingIsTheOldestUnansweredCommand) {
-  const Client::Send first = sent_command(1);
-  const Client::Send second = sent_command(2);
+  const Client::Send first = execute_and_take_send(1);
+  const Client::Send second = execute_and_take_send(2);
   EXPECT_EQ(request_in(first).first_outstanding, 1u);
   EXPECT_EQ(request_in(second).first_outstanding, 1u);
   answer(second, Outcome::kOk, Reason::kNone, 2);
-  EXPECT_EQ(request_in(sent_command(3)).first_outstanding, 1u);
+  EXPECT_EQ(request_in(execute_and_take_send(3)).first_outstanding, 1u);
   answer(first, Outcome::kOk, Reason::kNone, 1);
-  EXPECT_EQ(request_in(sent_command(4)).first_outstanding, 3u);
+  EXPECT_EQ(request_in(execute_and_take_send(4)).first_outstanding, 3u);
 }
 
 // ---- The final outcome of an operation
 
 TEST_F(ClientTest, AnUnansweredCommandTimesOutAsUnknown) {
-  sent_command();
-  pass(config_.operation_timeout);
+  execute_and_take_send();
+  advance_time(config_.operation_timeout);
   expect_done(1, Outcome::kUnknown, Reason::kTimedOut);
   EXPECT_TRUE(first_sent_at_.has_value());
   EXPECT_EQ(client_->open_count(), 0u);
 }
 
 TEST_F(ClientTest, ACommandThatIsAlwaysRefusedTimesOutAsNotApplied) {
-  answer(sent_command(), Outcome::kNotApplied, Reason::kBusy);
-  pass(milliseconds(40));
+  answer(execute_and_take_send(), Outcome::kNotApplied, Reason::kBusy);
+  advance_time(milliseconds(40));
   answer(take_send(), Outcome::kNotApplied, Reason::kBusy);
   now_ += config_.operation_timeout;
   client_->wake(now_);
@@ -419,42 +420,42 @@ TEST_F(ClientTest, ACommandThatIsAlwaysRefusedTimesOutAsNotApplied) {
 }
 
 TEST_F(ClientTest, AnUnknownOutcomeStaysUnknownIfTheRetryIsRefused) {
-  answer(sent_command(), Outcome::kUnknown, Reason::kLeadershipLost);
-  wait();
+  answer(execute_and_take_send(), Outcome::kUnknown, Reason::kLeadershipLost);
+  advance_to_deadline();
   answer(take_send(), Outcome::kNotApplied, Reason::kBusy);
-  pass(config_.operation_timeout);
+  advance_time(config_.operation_timeout);
   expect_done(1, Outcome::kUnknown, Reason::kTimedOut);
 }
 
 TEST_F(ClientTest, AnUnansweredCommandStaysUnknownIfTheRetryIsRefused) {
-  sent_command();
-  wait();
+  execute_and_take_send();
+  advance_to_deadline();
   answer(take_send(), Outcome::kNotApplied, Reason::kBusy);
-  pass(config_.operation_timeout);
+  advance_time(config_.operation_timeout);
   expect_done(1, Outcome::kUnknown, Reason::kTimedOut);
 }
 
 TEST_F(ClientTest, AnUnansweredReadTimesOutAsNotApplied) {
   query(1);
   take_send();
-  pass(config_.operation_timeout);
+  advance_time(config_.operation_timeout);
   expect_done(1, Outcome::kNotApplied, Reason::kTimedOut);
 }
 
 TEST_F(ClientTest, ARejectedCommandIsNotRetried) {
-  answer(sent_command(1), Outcome::kRejected, Reason::kRefused, 5);
+  answer(execute_and_take_send(1), Outcome::kRejected, Reason::kRefused, 5);
   expect_done(1, Outcome::kRejected, Reason::kRefused);
   EXPECT_EQ(reply_, "reply at 5") << "it says why";
-  answer(sent_command(3), Outcome::kRejected, Reason::kBadRequest);
+  answer(execute_and_take_send(3), Outcome::kRejected, Reason::kBadRequest);
   expect_done(3, Outcome::kNotApplied, Reason::kBadRequest);
 }
 
 TEST_F(ClientTest, RetriesDoNotExtendTheOperationTimeout) {
-  sent_command();
+  execute_and_take_send();
   const Time ends_at = now_ + config_.operation_timeout;
   while (client_->results().empty()) {
     ASSERT_LE(client_->deadline(), ends_at);
-    pass(client_->deadline() - now_);
+    advance_time(client_->deadline() - now_);
     client_->sends().clear();
   }
   EXPECT_EQ(now_, ends_at);
@@ -464,8 +465,8 @@ TEST_F(ClientTest, RetriesDoNotExtendTheOperationTimeout) {
 // ---- Expired sessions
 
 TEST_F(ClientTest, AnExpiredSessionIsReplacedIfTheCommandWasNotApplied) {
-  answer(sent_command(), Outcome::kRejected, Reason::kExpired);
-  expect_open();
+  answer(execute_and_take_send(), Outcome::kRejected, Reason::kExpired);
+  expect_no_result();
   open_session(50);
   const Client::Send again = take_send();
   EXPECT_EQ(request_in(again).session, SessionId(50));
@@ -485,39 +486,39 @@ TEST_F(ClientTest, ASequenceNumberThatTheCallerReusesIsRejected) {
 }
 
 TEST_F(ClientTest, AnExpiredSessionLeavesAnEarlierAttemptUnknown) {
-  sent_command();
+  execute_and_take_send();
   // Let the first attempt time out, so that the client cannot know whether it was applied. The
   // second attempt then finds that the session has expired.
-  wait();
+  advance_to_deadline();
   answer(take_send(), Outcome::kRejected, Reason::kExpired);
   expect_done(1, Outcome::kUnknown, Reason::kExpired);
-  EXPECT_TRUE(silent()) << "it must not be executed again in another session";
+  EXPECT_TRUE(has_sent_nothing()) << "it must not be executed again in another session";
 }
 
 // The session has expired, and the node cannot tell whether the command was applied before that. So
 // the client must report the outcome as unknown.
 TEST_F(ClientTest, ACommandIsNotRetriedAfterAnExpiryWithUnknownOutcome) {
-  answer(sent_command(), Outcome::kUnknown, Reason::kExpired);
+  answer(execute_and_take_send(), Outcome::kUnknown, Reason::kExpired);
   expect_done(1, Outcome::kUnknown, Reason::kExpired);
   EXPECT_EQ(client_->session(), SessionId(0));
   // The client must not repeat the command in a new session, because it may have been applied
   // before the old session expired.
-  EXPECT_TRUE(silent());
+  EXPECT_TRUE(has_sent_nothing());
 }
 
 TEST_F(ClientTest, AnIdleSessionIsClosedAfterTheIdleLimit) {
   config_.session_idle_max = milliseconds(500);
   client_.emplace(config_);
-  answer(sent_command(1), Outcome::kOk, Reason::kNone, 1);
+  answer(execute_and_take_send(1), Outcome::kOk, Reason::kNone, 1);
   expect_done(1, Outcome::kOk);
-  pass(milliseconds(499));
+  advance_time(milliseconds(499));
   // The client abandons a session that has been idle for 500 ms. Only 499 ms have passed, so the
   // next command must still use the same session.
-  answer(sent_command(2), Outcome::kOk, Reason::kNone, 2);
+  answer(execute_and_take_send(2), Outcome::kOk, Reason::kNone, 2);
   expect_done(2, Outcome::kOk);
   EXPECT_EQ(client_->session(), SessionId(2));
-  pass(milliseconds(500));
-  expect_closing(SessionId(2));
+  advance_time(milliseconds(500));
+  expect_close_request(SessionId(2));
   execute(3);
   open_session(50);
   const Client::Send send = take_send();
@@ -527,37 +528,37 @@ TEST_F(ClientTest, AnIdleSessionIsClosedAfterTheIdleLimit) {
 
 TEST_F(ClientTest, CloseSessionSendsOneRequestAndDoesNotWait) {
   client_->close_session();
-  EXPECT_TRUE(silent()) << "there is none";
-  answer(sent_command(1), Outcome::kOk, Reason::kNone, 1);
+  EXPECT_TRUE(has_sent_nothing()) << "there is none";
+  answer(execute_and_take_send(1), Outcome::kOk, Reason::kNone, 1);
   expect_done(1, Outcome::kOk);
   client_->close_session();
-  const Client::Send closing = expect_closing(SessionId(2));
+  const Client::Send closing = expect_close_request(SessionId(2));
   EXPECT_EQ(client_->session(), SessionId(0));
   EXPECT_EQ(client_->deadline(), kNever) << "nobody waits for an answer";
   answer(closing, Outcome::kNotApplied, Reason::kNotLeader);
-  EXPECT_TRUE(silent()) << "and it is asked once";
-  EXPECT_EQ(request_in(sent_command(2)).sequence, 1u);
+  EXPECT_TRUE(has_sent_nothing()) << "and it is asked once";
+  EXPECT_EQ(request_in(execute_and_take_send(2)).sequence, 1u);
 }
 
 TEST_F(ClientTest, ASessionWithAPendingRequestIsNotClosedAsIdle) {
   config_.session_idle_max = milliseconds(50);
   client_.emplace(config_);
-  sent_command(1);
-  wait();  // the attempt times out, and the session has been idle for too long
+  execute_and_take_send(1);
+  advance_to_deadline();  // the attempt times out, and the session has been idle for too long
   const Client::Send again = take_send();
   EXPECT_EQ(request_in(again).session, SessionId(2));
   EXPECT_EQ(request_in(again).sequence, 1u);
 }
 
 TEST_F(ClientTest, SessionExpiryEndsOtherPendingCommandsAsUnknown) {
-  const Client::Send first = sent_command(1);
-  sent_command(2);  // has no answer, so it may have been applied
+  const Client::Send first = execute_and_take_send(1);
+  execute_and_take_send(2);  // has no answer, so it may have been applied
   answer(first, Outcome::kRejected, Reason::kExpired);
   expect_done(2, Outcome::kUnknown, Reason::kExpired);
-  expect_open();
+  expect_no_result();
   open_session(50);
   EXPECT_EQ(request_in(take_send()).session, SessionId(50));
-  EXPECT_TRUE(silent());
+  EXPECT_TRUE(has_sent_nothing());
 }
 
 }  // namespace

@@ -56,7 +56,7 @@ AppendReply any_append_reply() {
   return reply;
 }
 
-SnapshotId any_id() {
+SnapshotId any_snapshot_id() {
   SnapshotId id;
   id.last = {LogIndex(1 + *numbers() / 2), Term(*numbers()), LogTime(*numbers())};
   id.piece_count = 1 + *numbers() / 2;
@@ -67,7 +67,7 @@ SnapshotId any_id() {
 SnapshotRequest any_snapshot() {
   SnapshotRequest request;
   request.term = Term(*numbers());
-  request.id = any_id();
+  request.id = any_snapshot_id();
   request.piece = *numbers() % request.id.piece_count;
   request.round = *numbers();
   request.sent_at = any_time();
@@ -79,7 +79,7 @@ SnapshotRequest any_snapshot() {
 SnapshotReply any_snapshot_reply() {
   SnapshotReply reply;
   reply.term = Term(*numbers());
-  reply.id = any_id();
+  reply.id = any_snapshot_id();
   reply.next_piece = *numbers();
   reply.round = *numbers();
   reply.sent_at = any_time();

@@ -31,7 +31,7 @@ AppendRequest append_of(uint64_t entry_count) {
   return append;
 }
 
-ExecuteRequest execute_of(std::string_view command) {
+ExecuteRequest execute_request_of(std::string_view command) {
   ExecuteRequest request;
   request.session = SessionId(77, {5, 6});
   request.sequence = 3;
@@ -43,7 +43,7 @@ ExecuteRequest execute_of(std::string_view command) {
 // single bit.
 std::vector<std::string> sample_frames() {
   ClientRequest open{.request_id = 1, .operation = OpenSessionRequest{{3, 4}}};
-  ClientRequest add{.request_id = 2, .forwarded = true, .operation = execute_of("hits+5")};
+  ClientRequest add{.request_id = 2, .forwarded = true, .operation = execute_request_of("hits+5")};
   ClientRequest get{.request_id = 3,
                     .forward = false,
                     .operation = QueryRequest{"hits", {Term(2), LogIndex(9)}, true}};
@@ -311,7 +311,8 @@ TEST(Codec, CommandsAndQueriesHaveAnySizeUpToTheLimit) {
   for (const size_t size : {size_t{0}, kCommandBytesMax, kCommandBytesMax + 1}) {
     const std::string bytes(size, '\xFF');
     const FrameStatus wanted = size <= kCommandBytesMax ? FrameStatus::kOk : FrameStatus::kCorrupt;
-    EXPECT_EQ(status_of(frame_of(ClientRequest{.operation = execute_of(bytes)})), wanted) << size;
+    EXPECT_EQ(status_of(frame_of(ClientRequest{.operation = execute_request_of(bytes)})), wanted)
+        << size;
     EXPECT_EQ(status_of(frame_of(ClientRequest{.operation = QueryRequest{bytes}})), wanted) << size;
   }
 }
@@ -334,7 +335,7 @@ TEST(Codec, ReusedEnvelopeKeepsNothingOfTheLastMessage) {
   Envelope out;
   size_t consumed = 0;
   std::string error;
-  ClientRequest full{.request_id = 2, .operation = execute_of("hits+5")};
+  ClientRequest full{.request_id = 2, .operation = execute_request_of("hits+5")};
   ASSERT_EQ(decode_frame(frame_of(full), kGroup, out, consumed, error), FrameStatus::kOk);
   ClientRequest bare{.operation = ExecuteRequest{}};
   ASSERT_EQ(decode_frame(frame_of(bare), kGroup, out, consumed, error), FrameStatus::kOk);

@@ -34,10 +34,10 @@ struct SessionIncrement {
   uint64_t first_outstanding = 0;
   // If true, this request increments nothing. It only asks whether the earlier request with the
   // same sequence number was executed.
-  bool asks = false;
+  bool is_outcome_query = false;
 
   Bytes command() const {
-    if (asks) return {};
+    if (is_outcome_query) return {};
     return increment_command({.name = name, .delta = delta, .lower = lower, .upper = upper});
   }
 };
@@ -48,12 +48,13 @@ inline Bytes data_of(const LogCommand& command) {
   append_log_command(command, data);
   return Bytes(data);
 }
-inline Bytes open_data(uint64_t timeout_ns = 1'000'000'000, uint64_t session_count_max = 10) {
+inline Bytes open_session_data(uint64_t timeout_ns = 1'000'000'000,
+                               uint64_t session_count_max = 10) {
   return data_of({.kind = LogCommand::Kind::kOpenSession,
                   .timeout_ns = timeout_ns,
                   .session_count_max = session_count_max});
 }
-inline Bytes close_data(SessionId session) {
+inline Bytes close_session_data(SessionId session) {
   return data_of({.kind = LogCommand::Kind::kCloseSession, .session = session});
 }
 inline Bytes increment_data(const SessionIncrement& increment) {
@@ -67,9 +68,9 @@ inline Bytes increment_data(const SessionIncrement& increment) {
 
 // Builds log entry data for an increment that uses an idempotency key instead of a session. Of
 // several increments with the same `key`, only the first is executed.
-inline Bytes once_data(Bits128 key, const SessionIncrement& increment,
-                       uint64_t lifetime_ns = 1'000'000'000, uint64_t key_count_max = 10,
-                       Origin origin = {}, uint64_t origin_key_count_max = 0) {
+inline Bytes keyed_increment_data(Bits128 key, const SessionIncrement& increment,
+                                  uint64_t lifetime_ns = 1'000'000'000, uint64_t key_count_max = 10,
+                                  Origin origin = {}, uint64_t origin_key_count_max = 0) {
   const Bytes command = increment.command();
   return data_of({.kind = LogCommand::Kind::kExecuteOnce,
                   .key = key,

@@ -12,26 +12,26 @@ uint64_t Forger::choose(uint64_t count) {
   return byte % count;
 }
 
-uint64_t Forger::number(uint64_t right) {
+uint64_t Forger::number_near(uint64_t correct) {
   switch (choose(12)) {
-    case 5: return right + 1;
-    case 6: return right - 1;
+    case 5: return correct + 1;
+    case 6: return correct - 1;
     case 7: return 0;
     case 8: return UINT64_MAX;
     case 9: return UINT64_MAX - 1;
-    case 10: return right + (uint64_t{1} << choose(64));
+    case 10: return correct + (uint64_t{1} << choose(64));
     case 11: return choose(16);
-    default: return right;
+    default: return correct;
   }
 }
 
-Time Forger::time(Time right) {
+Time Forger::time_near(Time correct) {
   switch (choose(8)) {
     case 4: return Time::max();
     case 5: return Time::min();
-    case 6: return right + Duration(1);
-    case 7: return right - Duration(static_cast<int64_t>(choose(256)) * 10'000'000);
-    default: return right;
+    case 6: return correct + Duration(1);
+    case 7: return correct - Duration(static_cast<int64_t>(choose(256)) * 10'000'000);
+    default: return correct;
   }
 }
 
@@ -40,10 +40,10 @@ Time Forger::time(Time right) {
 EntryMark Forger::mark(const Raft& receiver) {
   const Log& log = receiver.log();
   const uint64_t back = std::min(choose(4), log.last_index() - log.base_index());
-  const EntryMark right = log.mark_at(log.last_index() - back);
-  const LogIndex index = near(right.index);
-  const Term term = near(right.term);
-  return {index, term, near(right.log_time)};
+  const EntryMark correct = log.mark_at(log.last_index() - back);
+  const LogIndex index = near(correct.index);
+  const Term term = near(correct.term);
+  return {index, term, near(correct.log_time)};
 }
 
 VoteRequest Forger::vote_request(const Raft& receiver) {
@@ -64,9 +64,9 @@ AppendRequest Forger::append_request(const Raft& receiver) {
   request.prev_log_index = prev.index;
   request.prev_log_term = prev.term;
   request.commit_index = near(receiver.commit_index());
-  request.round = number(0);
-  request.sent_at = time(Time());
-  request.repair = number(0);
+  request.round = number_near(0);
+  request.sent_at = time_near(Time());
+  request.repair = number_near(0);
   request.repair_index = near(receiver.log().last_index());
   // Give the entries consecutive indexes, starting right after prev_log_index. The decoder rejects
   // a message with a gap, so Raft would never see such a message.
@@ -80,7 +80,7 @@ AppendRequest Forger::append_request(const Raft& receiver) {
     if (entry.type == EntryType::kCommand) entry.data = Bytes(std::string(choose(9), 'x'));
     request.entries.push_back(std::move(entry));
   }
-  request.lease = Duration(static_cast<int64_t>(number(0)));
+  request.lease = Duration(static_cast<int64_t>(number_near(0)));
   return request;
 }
 
@@ -93,11 +93,11 @@ AppendReply Forger::append_reply(const Raft& receiver, Time now) {
   reply.conflict_index = near(last);
   reply.conflict_term = near(receiver.log().last_term());
   reply.prev_log_index = near(last);
-  reply.round = number(choose(4));
-  reply.sent_at = time(now);
+  reply.round = number_near(choose(4));
+  reply.sent_at = time_near(now);
   reply.full = choose(4) == 3;
-  reply.repair = choose(4) == 3 ? number(7) : 0;
-  reply.priority = choose(4) == 3 ? number(7) : 1;
+  reply.repair = choose(4) == 3 ? number_near(7) : 0;
+  reply.priority = choose(4) == 3 ? number_near(7) : 1;
   return reply;
 }
 
@@ -105,8 +105,8 @@ SnapshotId Forger::snapshot_id(const Raft& receiver) {
   SnapshotId id;
   id.last = mark(receiver);
   if (id.last.index == LogIndex(0)) id.last.index = LogIndex(1);  // the codec rejects index 0
-  id.piece_count = std::max<uint64_t>(1, number(1));
-  id.hash = number(0);
+  id.piece_count = std::max<uint64_t>(1, number_near(1));
+  id.hash = number_near(0);
   return id;
 }
 
@@ -127,18 +127,18 @@ Message Forger::message(const Raft& receiver, Time now) {
       SnapshotRequest request;
       request.term = near(receiver.term());
       request.id = snapshot_id(receiver);
-      request.piece = number(0) % request.id.piece_count;
-      request.round = number(0);
-      request.sent_at = time(Time());
+      request.piece = number_near(0) % request.id.piece_count;
+      request.round = number_near(0);
+      request.sent_at = time_near(Time());
       return request;
     }
     case 6: {
       SnapshotReply reply;
       reply.term = near(receiver.term());
       reply.id = snapshot_id(receiver);
-      reply.next_piece = number(0);
-      reply.round = number(0);
-      reply.sent_at = time(now);
+      reply.next_piece = number_near(0);
+      reply.round = number_near(0);
+      reply.sent_at = time_near(now);
       return reply;
     }
     default: return TimeoutNow{near(receiver.term())};

@@ -27,12 +27,12 @@ class Forger {
  private:
   // Chooses a value for a field of a forged message. The argument is the field's correct value. The
   // result is this value, a number near it, or an extreme number such as 0.
-  uint64_t number(uint64_t right);
+  uint64_t number_near(uint64_t correct);
   template <class Kind>
-  Kind near(Kind right) {
-    return Kind(number(right.value()));
+  Kind near(Kind correct) {
+    return Kind(number_near(correct.value()));
   }
-  Time time(Time right);
+  Time time_near(Time correct);
   EntryMark mark(const Raft& receiver);
   VoteRequest vote_request(const Raft& receiver);
   AppendRequest append_request(const Raft& receiver);

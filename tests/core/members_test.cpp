@@ -143,24 +143,24 @@ class RaftMembers : public Test {
 TEST_F(RaftMembers, ANodeWaitingToBeAddedNeverCampaigns) {
   group.run(10s);
   EXPECT_EQ(group.term(4), 0u);
-  EXPECT_GT(group.noted(4, NoteKind::waits_without_vote), 2u);
+  EXPECT_GT(group.note_count(4, NoteKind::waits_without_vote), 2u);
 }
 
 TEST_F(RaftMembers, ALearnerGetsTheLogButDoesNotCountTowardsAQuorum) {
   change({1, 2, 3, -4});
   group.propose(1, "a");
   group.run(200ms);
-  EXPECT_EQ(group.commit(4), group.commit(1));
+  EXPECT_EQ(group.commit_index(4), group.commit_index(1));
   EXPECT_EQ(members(4), members(1));
   group.isolate(2);
   group.isolate(3);
-  const uint64_t before = group.commit(1);
+  const uint64_t before = group.commit_index(1);
   group.propose(1, "b");
   group.run(500ms);
-  EXPECT_EQ(group.commit(1), before);
+  EXPECT_EQ(group.commit_index(1), before);
   group.run(5s);
   EXPECT_EQ(group.leader(), 0u) << "a leader needs a quorum of voters";
-  EXPECT_EQ(group.noted(4, NoteKind::became_candidate), 0u);
+  EXPECT_EQ(group.note_count(4, NoteKind::became_candidate), 0u);
 }
 
 // A node may become a voter only after it has caught up with the log. Until then, it cannot
@@ -200,10 +200,10 @@ TEST_F(RaftMembers, DuringAChangeACommitNeedsBothQuorums) {
   change({1, 2, 3, -4, -5});
   group.cut(0, 4);
   group.cut(0, 5);
-  const uint64_t before = group.commit(1);
+  const uint64_t before = group.commit_index(1);
   ASSERT_EQ(group.change_members(1, members_of({1, 4, 5})), "");
   group.run(500ms);
-  EXPECT_EQ(group.commit(1), before) << "no quorum of the new voters has the entry";
+  EXPECT_EQ(group.commit_index(1), before) << "no quorum of the new voters has the entry";
   EXPECT_TRUE(members(1).is_changing());
   group.heal();
   group.run(500ms);
@@ -258,7 +258,7 @@ TEST_F(RaftMembers, AForgedChangeThatSkipsJointConsensusIsIgnored) {
                      EntryType::kMembers, Bytes(wanted.encode())}};
   group.inject({endpoint_of(NodeId(3)), endpoint_of(NodeId(2)), append});
   EXPECT_EQ(members(2), Members(members_of({1, 2, 3})));
-  EXPECT_EQ(group.noted(2, NoteKind::impossible_append), 1u);
+  EXPECT_EQ(group.note_count(2, NoteKind::impossible_append), 1u);
 }
 
 TEST_F(RaftMembers, AChangeIsRefusedWhileAnotherIsInProgress) {
@@ -361,12 +361,12 @@ TEST_F(RaftMembers, AReadIndexIsImmediateOnlyIfLeaderAndFollowerAreAQuorum) {
   };
   // Node 2 asks the leader for the commit index, to serve a read. It gets the index only if its
   // term matches the leader's, and 0 otherwise.
-  EXPECT_EQ(index_for(2, term), group.commit(1));
+  EXPECT_EQ(index_for(2, term), group.commit_index(1));
   EXPECT_EQ(index_for(2, term - 1), 0u);
   EXPECT_EQ(index_for(2, term + 1), 0u);
   EXPECT_EQ(index_for(5, term), 0u) << "n5 is no member";
   change({1, 2, 3, -4});
-  EXPECT_EQ(index_for(2, term), group.commit(1));
+  EXPECT_EQ(index_for(2, term), group.commit_index(1));
   EXPECT_EQ(index_for(4, term), 0u) << "n4 does not vote";
   ASSERT_EQ(group.change_members(1, members_of({1, 2, 3, 4})), "");
   EXPECT_EQ(index_for(2, term), 0u) << "from now on, three of four nodes are needed, too";
@@ -441,20 +441,20 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   group.isolate(3);
   group.propose(1, "lost");
   group.run(200ms);
-  ASSERT_GT(group.commit(1), group.media(3).entries.size());
+  ASSERT_GT(group.commit_index(1), group.disk(3).entries.size());
 
-  Media media = group.media(3);
-  const Entry last = media.entries.back();
+  DiskContents disk = group.disk(3);
+  const Entry last = disk.entries.back();
   const NewGroup formed = form_new_group(
-      media.hard_state.term, {last.index, last.term, last.log_time}, members(3), {.id = NodeId(3)});
-  media.hard_state = formed.hard_state;
-  media.entries.insert(media.entries.end(), formed.entries.begin(), formed.entries.end());
+      disk.hard_state.term, {last.index, last.term, last.log_time}, members(3), {.id = NodeId(3)});
+  disk.hard_state = formed.hard_state;
+  disk.entries.insert(disk.entries.end(), formed.entries.begin(), formed.entries.end());
   // This test deliberately loses a committed entry. RaftCluster remembers all commits, and would
   // flag that as a bug. So create a new RaftCluster, which remembers nothing.
   RaftCluster next({.node_count = 5, .voter_count = 3});
   next.crash(1);
   next.crash(2);
-  next.boot(3, media);
+  next.boot(3, disk);
   next.run(5s);
   ASSERT_EQ(next.leader(), 3u) << "it needs nobody else";
   EXPECT_EQ(next.raft(3).members(), Members(members_of({3})));
@@ -486,7 +486,7 @@ TEST_F(RaftMembers, ASurvivorFormsANewGroup) {
   next.inject({endpoint_of(NodeId(1)), endpoint_of(NodeId(3)), late});
   // Node 3 must refuse node 1's message, because its term is too old. Node 3 raised its own term by
   // 1000 when it formed the new group, and node 1's term has risen by only 100.
-  EXPECT_EQ(next.noted(3, NoteKind::append_refused_stale_term), 1u);
+  EXPECT_EQ(next.note_count(3, NoteKind::append_refused_stale_term), 1u);
   EXPECT_EQ(next.leader(), 3u);
   EXPECT_EQ(next.violation(), "");
 }

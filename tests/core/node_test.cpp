@@ -54,23 +54,23 @@ class MemoryStorage final : public Storage {
   void begin_snapshot(const EntryMark& last) override {
     writing_ = SnapshotId{last, 0, 0};
     writing_pieces_.clear();
-    snapshot_call_ = false;
+    snapshot_call_pending_ = false;
   }
   void write_piece(std::string_view piece) override {
-    ASSERT_FALSE(snapshot_call_) << "two calls on a snapshot";
-    snapshot_call_ = true;
+    ASSERT_FALSE(snapshot_call_pending_) << "two calls on a snapshot";
+    snapshot_call_pending_ = true;
     ++writing_.piece_count;
     writing_.hash = snapshot_hash(writing_.hash, piece);
     writing_pieces_.emplace_back(piece);
   }
   void finish_snapshot() override {
-    ASSERT_FALSE(snapshot_call_) << "two calls on a snapshot";
-    snapshot_call_ = true;
+    ASSERT_FALSE(snapshot_call_pending_) << "two calls on a snapshot";
+    snapshot_call_pending_ = true;
     finishing_ = true;
   }
   void complete_snapshot(bool ok = true) {
-    ASSERT_TRUE(snapshot_call_);
-    snapshot_call_ = false;
+    ASSERT_TRUE(snapshot_call_pending_);
+    snapshot_call_pending_ = false;
     if (finishing_ && ok) {
       snapshot_ = writing_;
       pieces_ = writing_pieces_;
@@ -87,14 +87,14 @@ class MemoryStorage final : public Storage {
   }
   void compact(LogIndex base) override { compacted_ = base; }
   bool is_full() const override { return full_; }
-  void retry_if_room() override { ++tries_; }
+  void retry_if_room() override { ++retry_count_; }
 
   bool full_ = false;
-  int tries_ = 0;
+  int retry_count_ = 0;
 
   SnapshotId writing_;
   std::vector<std::string> writing_pieces_;
-  bool snapshot_call_ = false;
+  bool snapshot_call_pending_ = false;
   bool finishing_ = false;
   std::optional<SnapshotId> snapshot_;
   std::vector<std::string> pieces_;
@@ -142,24 +142,26 @@ class NodeTest : public ::testing::Test {
   void request(uint64_t id, decltype(ClientRequest::operation) operation, bool forward = true) {
     receive(kClient, ClientRequest{id, forward, false, std::move(operation)});
   }
-  static ExecuteRequest execute(int64_t delta, uint64_t sequence,
-                                const std::string& name = "hits") {
+  static ExecuteRequest increment_request(int64_t delta, uint64_t sequence,
+                                          const std::string& name = "hits") {
     return {.session = SessionId(2),
             .sequence = sequence,
             .first_outstanding = 1,
             .command = increment_command({.name = name, .delta = delta})};
   }
   void increment(uint64_t id, int64_t delta = 1, uint64_t sequence = 1, bool forward = true) {
-    request(id, execute(delta, sequence), forward);
+    request(id, increment_request(delta, sequence), forward);
   }
   // Queues a request at the node. The node does not process it until the test next calls wake().
-  void request_later(uint64_t id, decltype(ClientRequest::operation) operation) {
+  void queue_request(uint64_t id, decltype(ClientRequest::operation) operation) {
     node_->receive(
         {kClient, endpoint_of(NodeId(1)), ClientRequest{id, true, false, std::move(operation)}});
   }
   // Queues an increment, which the node does not process until the test next calls wake(). `id` is
   // used as the request's id, and also as its sequence number in the client's session.
-  void queue_increment(uint64_t id, int64_t delta) { request_later(id, execute(delta, id)); }
+  void queue_increment(uint64_t id, int64_t delta) {
+    queue_request(id, increment_request(delta, id));
+  }
   void get(uint64_t id, bool forward = true) {
     request(id, QueryRequest{value_query("hits")}, forward);
   }
@@ -177,7 +179,7 @@ class NodeTest : public ::testing::Test {
     // A follower acknowledges entries in one call of wake(), and applies them only in the next.
     node_->wake();
   }
-  void pass(Duration time) {
+  void advance_time(Duration time) {
     clock_.now_ += time;
     node_->wake();
   }
@@ -192,7 +194,7 @@ class NodeTest : public ::testing::Test {
     node_->wake();
     // The follower may now send a ReadIndexRequest, to make sure that it is up to date. Play the
     // leader and refuse this request, so that it is not still pending when the test begins.
-    const auto* question = last_to<ClientRequest>(leader);
+    const auto* question = last_sent_to<ClientRequest>(leader);
     if (question != nullptr && std::holds_alternative<ReadIndexRequest>(question->operation)) {
       receive(leader, ClientResponse{.request_id = question->request_id,
                                      .outcome = Outcome::kNotApplied,
@@ -215,12 +217,12 @@ class NodeTest : public ::testing::Test {
     ASSERT_TRUE(node_->raft().is_leader());
   }
   // Options for acknowledge(). Set `full` to make the follower report a full disk.
-  struct Says {
+  struct AckOptions {
     bool full = false;
   };
   // Sends the leader an acknowledgement from n2 for all log entries up to index `match`.
-  void acknowledge(uint64_t match, Says says = {.full = false}) {
-    const auto* append = last_to<AppendRequest>(2);
+  void acknowledge(uint64_t match, AckOptions options = {.full = false}) {
+    const auto* append = last_sent_to<AppendRequest>(2);
     ASSERT_NE(append, nullptr);
     AppendReply reply;
     reply.term = append->term;
@@ -228,7 +230,7 @@ class NodeTest : public ::testing::Test {
     reply.match_index = LogIndex(match);
     reply.round = append->round;
     reply.sent_at = append->sent_at;
-    reply.full = says.full;
+    reply.full = options.full;
     receive(2, reply);
   }
   // Makes the node the leader and opens a session with the id 2.
@@ -253,7 +255,7 @@ class NodeTest : public ::testing::Test {
   void keep_leading() { acknowledge(node_->raft().log().last_index().value()); }
 
   // Returns the answer that a leader sends to a follower for a forwarded request.
-  static ClientResponse success(uint64_t id, int64_t value) {
+  static ClientResponse ok_response(uint64_t id, int64_t value) {
     ClientResponse response;
     response.request_id = id;
     append_answer({.value = value}, response.reply);
@@ -262,14 +264,14 @@ class NodeTest : public ::testing::Test {
 
   // Builds the leader's reply to a ReadIndexRequest: "You may serve the read once you have applied
   // the log up to `index`."
-  static ClientResponse read_index(uint64_t id, uint64_t index) {
+  static ClientResponse read_index_response(uint64_t id, uint64_t index) {
     return {.request_id = id, .index = LogIndex(index), .term = Term(1)};
   }
 
   // ---- Messages that the node has sent
 
   template <class Kind>
-  const Kind* last_to(uint64_t node) const {
+  const Kind* last_sent_to(uint64_t node) const {
     for (auto it = network_.sent_.rbegin(); it != network_.sent_.rend(); ++it) {
       if (it->to != endpoint_of(NodeId(node))) continue;
       if (const auto* message = std::get_if<Kind>(&it->message)) return message;
@@ -298,7 +300,7 @@ class NodeTest : public ::testing::Test {
     EXPECT_EQ(to_string(response->outcome), to_string(outcome));
     EXPECT_EQ(to_string(response->reason), to_string(reason));
   }
-  bool noted(NoteKind kind) const {
+  bool has_note(NoteKind kind) const {
     for (const Note& note : node_->last_notes()) {
       if (note.kind == kind) return true;
     }
@@ -321,11 +323,11 @@ TEST_F(NodeTest, AVoteIsSentOnlyAfterItIsDurable) {
                          .pre_vote = false,
                          .last_log_index = LogIndex(0),
                          .last_log_term = Term(0)});
-  EXPECT_EQ(last_to<VoteReply>(2), nullptr);
+  EXPECT_EQ(last_sent_to<VoteReply>(2), nullptr);
   ASSERT_EQ(storage_.writes_.back().hard_state, (HardState{Term(1), NodeId(2)}));
   sync();
-  ASSERT_NE(last_to<VoteReply>(2), nullptr);
-  EXPECT_TRUE(last_to<VoteReply>(2)->granted);
+  ASSERT_NE(last_sent_to<VoteReply>(2), nullptr);
+  EXPECT_TRUE(last_sent_to<VoteReply>(2)->granted);
 }
 
 TEST_F(NodeTest, AFollowerAcknowledgesOnlyWhatIsDurable) {
@@ -335,10 +337,10 @@ TEST_F(NodeTest, AFollowerAcknowledgesOnlyWhatIsDurable) {
   append.term = Term(1);
   append.entries = {Entry{LogIndex(1), Term(1), LogTime(1), EntryType::kNoop, Bytes()}};
   receive(2, append);
-  EXPECT_EQ(last_to<AppendReply>(2), nullptr);
+  EXPECT_EQ(last_sent_to<AppendReply>(2), nullptr);
   sync();
-  ASSERT_NE(last_to<AppendReply>(2), nullptr);
-  EXPECT_EQ(last_to<AppendReply>(2)->match_index, LogIndex(1));
+  ASSERT_NE(last_sent_to<AppendReply>(2), nullptr);
+  EXPECT_EQ(last_sent_to<AppendReply>(2)->match_index, LogIndex(1));
 }
 
 TEST_F(NodeTest, ALogOfANewerReleaseIsRefusedWithAReason) {
@@ -365,7 +367,7 @@ TEST_F(NodeTest, AnEntryWithAnInvalidCommandIsNeverStored) {
     append.entries = {Entry{LogIndex(1), Term(1), LogTime(1), EntryType::kNoop, Bytes()},
                       Entry{LogIndex(2), Term(1), LogTime(1), EntryType::kCommand, Bytes(data)}};
     receive(2, append);
-    EXPECT_TRUE(noted(NoteKind::impossible_entry));
+    EXPECT_TRUE(has_note(NoteKind::impossible_entry));
     EXPECT_EQ(node_->raft().log().last_index(), LogIndex(0));
   }
 }
@@ -374,8 +376,8 @@ TEST_F(NodeTest, ALeadersAppendsDoNotWaitForItsDisk) {
   lead_with_session();
   increment(1);
   EXPECT_TRUE(storage_.in_flight_);
-  ASSERT_NE(last_to<AppendRequest>(2), nullptr);
-  EXPECT_EQ(last_to<AppendRequest>(2)->entries.back().index, LogIndex(3));
+  ASSERT_NE(last_sent_to<AppendRequest>(2), nullptr);
+  EXPECT_EQ(last_sent_to<AppendRequest>(2)->entries.back().index, LogIndex(3));
 }
 
 TEST_F(NodeTest, EntriesThatArriveDuringAWriteShareTheNextWrite) {
@@ -399,23 +401,23 @@ TEST_F(NodeTest, AFailedWriteStopsTheNode) {
   EXPECT_EQ(node_->message(), "wal-1: input/output error at 4096");
   EXPECT_EQ(clock_.deadline_, kNever);
   increment(2, 1, 2);
-  pass(std::chrono::seconds(9));
+  advance_time(std::chrono::seconds(9));
   EXPECT_TRUE(network_.sent_.empty()) << "a stopped node says nothing";
 }
 
 TEST_F(NodeTest, AFullDiskMakesTheLeaderStepDownAndPollForSpace) {
   lead_with_session();
   storage_.full_ = true;
-  pass(std::chrono::milliseconds(1));
-  EXPECT_TRUE(noted(NoteKind::disk_full));
-  EXPECT_TRUE(noted(NoteKind::stepped_down_full_disk));
+  advance_time(std::chrono::milliseconds(1));
+  EXPECT_TRUE(has_note(NoteKind::disk_full));
+  EXPECT_TRUE(has_note(NoteKind::stepped_down_full_disk));
   network_.sent_.clear();
-  const int tries = storage_.tries_;
-  pass(std::chrono::seconds(1));
-  EXPECT_GT(storage_.tries_, tries) << "looks for room by itself";
+  const int tries = storage_.retry_count_;
+  advance_time(std::chrono::seconds(1));
+  EXPECT_GT(storage_.retry_count_, tries) << "looks for room by itself";
   storage_.full_ = false;
-  pass(std::chrono::seconds(1));
-  EXPECT_TRUE(noted(NoteKind::disk_has_room));
+  advance_time(std::chrono::seconds(1));
+  EXPECT_TRUE(has_note(NoteKind::disk_has_room));
 }
 
 // When its disk is full, a node takes a snapshot without being asked. Then it deletes all log
@@ -425,28 +427,28 @@ TEST_F(NodeTest, AFullDiskTriggersASnapshotAndFullCompaction) {
   lead_with_session();
   increment_until(5);
   storage_.full_ = true;
-  pass(milliseconds(1));
-  ASSERT_TRUE(storage_.snapshot_call_) << "begun by itself";
+  advance_time(milliseconds(1));
+  ASSERT_TRUE(storage_.snapshot_call_pending_) << "begun by itself";
   finish_snapshot();
   EXPECT_EQ(storage_.snapshot_->last.index, LogIndex(5));
-  pass(config_.raft.heartbeat_interval);
+  advance_time(config_.raft.heartbeat_interval);
   EXPECT_EQ(storage_.compacted_, LogIndex(5));
   EXPECT_EQ(node_->raft().log().base_index(), LogIndex(0)) << "memory serves the followers";
-  pass(std::chrono::minutes(1));
-  EXPECT_FALSE(storage_.snapshot_call_) << "nothing was applied since";
+  advance_time(std::chrono::minutes(1));
+  EXPECT_FALSE(storage_.snapshot_call_pending_) << "nothing was applied since";
 }
 
 TEST_F(NodeTest, AFullDiskMakesTheNodeRetryAFailedSnapshotLater) {
   lead_with_session();
   storage_.full_ = true;
-  pass(milliseconds(1));
-  ASSERT_TRUE(storage_.snapshot_call_);
+  advance_time(milliseconds(1));
+  ASSERT_TRUE(storage_.snapshot_call_pending_);
   storage_.complete_snapshot(false);
-  pass(milliseconds(1));
-  pass(config_.raft.election_timeout_min);
-  EXPECT_FALSE(storage_.snapshot_call_) << "not at once";
-  pass(10 * config_.raft.election_timeout_min);
-  EXPECT_TRUE(storage_.snapshot_call_);
+  advance_time(milliseconds(1));
+  advance_time(config_.raft.election_timeout_min);
+  EXPECT_FALSE(storage_.snapshot_call_pending_) << "not at once";
+  advance_time(10 * config_.raft.election_timeout_min);
+  EXPECT_TRUE(storage_.snapshot_call_pending_);
 }
 
 TEST_F(NodeTest, ALeaderWithAFullDiskRefusesWritesAsNotApplied) {
@@ -463,7 +465,7 @@ TEST_F(NodeTest, WhenNoQuorumHasRoomOnDiskWritesFailButReadsWork) {
   // After ten heartbeats, the leader concludes that n3 is down. It then knows that no quorum can
   // store new entries.
   for (int i = 0; i < 10; ++i) {
-    pass(config_.raft.heartbeat_interval);
+    advance_time(config_.raft.heartbeat_interval);
     acknowledge(2, {.full = true});
   }
   sync_all();
@@ -471,7 +473,7 @@ TEST_F(NodeTest, WhenNoQuorumHasRoomOnDiskWritesFailButReadsWork) {
   storage_.writes_.clear();
   increment(1);
   expect_answer(1, Outcome::kNotApplied, Reason::kDiskFull);
-  EXPECT_TRUE(noted(NoteKind::request_refused_followers_full));
+  EXPECT_TRUE(has_note(NoteKind::request_refused_followers_full));
   request(2, OpenSessionRequest{});
   expect_answer(2, Outcome::kNotApplied, Reason::kDiskFull);
   get(3);
@@ -481,7 +483,7 @@ TEST_F(NodeTest, WhenNoQuorumHasRoomOnDiskWritesFailButReadsWork) {
   expect_answer(3, Outcome::kOk, Reason::kNone);
   expect_answer(5, Outcome::kOk, Reason::kNone);
   EXPECT_TRUE(storage_.writes_.empty()) << "nothing was proposed";
-  pass(config_.raft.heartbeat_interval);
+  advance_time(config_.raft.heartbeat_interval);
   acknowledge(2);
   increment(4);
   EXPECT_EQ(answer(4), nullptr) << "taken: n2 has room";
@@ -506,7 +508,7 @@ TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
   // slot, so the leader refuses a request with a different key.
   add_once(2);
   expect_answer(2, Outcome::kNotApplied, Reason::kKeysFull);
-  pass(config_.raft.heartbeat_interval);
+  advance_time(config_.raft.heartbeat_interval);
   add_once(3);
   expect_answer(3, Outcome::kOk, Reason::kNone);
 
@@ -519,7 +521,7 @@ TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
   // Expired idempotency keys are deleted only when a new log entry is applied. To get such an
   // entry, the follower must send the leader a harmless request: closing a session that does not
   // exist.
-  const auto* forwarded = last_to<ClientRequest>(2);
+  const auto* forwarded = last_sent_to<ClientRequest>(2);
   ASSERT_NE(forwarded, nullptr);
   EXPECT_TRUE(std::holds_alternative<CloseSessionRequest>(forwarded->operation));
 }
@@ -527,7 +529,7 @@ TEST_F(NodeTest, KeysExpireEvenIfNobodyElseWrites) {
 TEST_F(NodeTest, ALeaderRefusesWritesAsNotAppliedDuringAHandover) {
   lead_with_session();
   node_->request_transfer(NodeId(2));
-  pass(std::chrono::milliseconds(1));
+  advance_time(std::chrono::milliseconds(1));
   increment(1);
   expect_answer(1, Outcome::kNotApplied, Reason::kTransfer);
 }
@@ -541,7 +543,7 @@ TEST_F(NodeTest, LimitsMayChangeWhileTheNodeRuns) {
   increment(1);
   increment(2);
   expect_answer(2, Outcome::kNotApplied, Reason::kBusy);
-  pass(std::chrono::milliseconds(200));
+  advance_time(std::chrono::milliseconds(200));
   expect_answer(1, Outcome::kUnknown, Reason::kTimedOut);
 }
 
@@ -551,25 +553,25 @@ TEST_F(NodeTest, LimitsMayChangeWhileTheNodeRuns) {
 TEST_F(NodeTest, NewCountersAreRejectedAtTheRecordLimit) {
   config_.record_count_max = 2;
   lead_with_session();
-  request_later(1, execute(1, 1, "a"));
-  request_later(2, execute(1, 2, "b"));
-  request_later(3, execute(1, 3, "c"));
+  queue_request(1, increment_request(1, 1, "a"));
+  queue_request(2, increment_request(1, 2, "b"));
+  queue_request(3, increment_request(1, 3, "c"));
   node_->wake();
   expect_answer(3, Outcome::kRejected, Reason::kRecordsFull);
   sync_all();
   acknowledge(3);
   EXPECT_EQ(value(1), 1);
   EXPECT_EQ(value(2), 1);
-  request(4, execute(4, 4, "a"));
-  request(5, execute(1, 5, "d"));
+  request(4, increment_request(4, 4, "a"));
+  request(5, increment_request(1, 5, "d"));
   expect_answer(5, Outcome::kRejected, Reason::kRecordsFull);
   sync_all();
   acknowledge(4);
   EXPECT_EQ(value(4), 5) << "existing counters go on counting";
-  request(6, execute(-5, 6, "a"));
+  request(6, increment_request(-5, 6, "a"));
   sync_all();
   acknowledge(5);
-  request(7, execute(1, 7, "d"));
+  request(7, increment_request(1, 7, "d"));
   sync_all();
   acknowledge(6);
   EXPECT_EQ(value(7), 1) << "a counter that is 0 again makes room";
@@ -652,7 +654,7 @@ TEST_F(NodeTest, AnIdleLogIsSealedWithOneEmptyWrite) {
   const auto count = [&] { return storage_.writes_.size(); };
   ASSERT_EQ(count(), 1u);
   for (int i = 0; i < 30; ++i) {
-    pass(config_.raft.heartbeat_interval);
+    advance_time(config_.raft.heartbeat_interval);
     keep_leading();
     if (storage_.in_flight_) sync();
     // An idle node must write one empty batch, after ten heartbeat intervals without new entries.
@@ -670,14 +672,14 @@ TEST_F(NodeTest, ADamagedNodeRefusesVotesUntilItsRepairIsDurable) {
   storage_.recovered_.outcome = Recovered::Outcome::kDamaged;
   storage_.recovered_.hard_state = {Term(4), NodeId(3)};
   start();
-  EXPECT_TRUE(noted(NoteKind::repair_begun));
+  EXPECT_TRUE(has_note(NoteKind::repair_begun));
   sync_all();
   receive(2, VoteRequest{.term = Term(5),
                          .pre_vote = false,
                          .last_log_index = LogIndex(9),
                          .last_log_term = Term(4)});
   sync_all();
-  EXPECT_FALSE(last_to<VoteReply>(2)->granted);
+  EXPECT_FALSE(last_sent_to<VoteReply>(2)->granted);
   EXPECT_EQ(node_->raft().term(), Term(4));
 
   AppendRequest append;
@@ -685,7 +687,7 @@ TEST_F(NodeTest, ADamagedNodeRefusesVotesUntilItsRepairIsDurable) {
   append.entries = {Entry{LogIndex(1), Term(4), LogTime(1), EntryType::kNoop, Bytes()}};
   receive(3, append);
   sync_all();
-  const AppendReply stored = *last_to<AppendReply>(3);
+  const AppendReply stored = *last_sent_to<AppendReply>(3);
   EXPECT_EQ(stored.match_index, LogIndex(1));
   // The node is repairing its damaged log with entries from the leader. Its reply must contain a
   // nonzero id for this repair.
@@ -704,11 +706,11 @@ TEST_F(NodeTest, ADamagedNodeRefusesVotesUntilItsRepairIsDurable) {
   append.repair = stored.repair;
   receive(3, append);
   ASSERT_TRUE(storage_.writes_.back().completes_repair);
-  EXPECT_NE(last_to<AppendReply>(3)->repair, 0u) << "not before it is durable";
+  EXPECT_NE(last_sent_to<AppendReply>(3)->repair, 0u) << "not before it is durable";
   sync_all();
   EXPECT_FALSE(node_->raft().is_repairing());
   receive(3, append);
-  EXPECT_EQ(last_to<AppendReply>(3)->repair, 0u);
+  EXPECT_EQ(last_sent_to<AppendReply>(3)->repair, 0u);
 }
 
 TEST_F(NodeTest, ADamagedNodeNeedsANewRepairIndexFromEachNewLeader) {
@@ -719,10 +721,10 @@ TEST_F(NodeTest, ADamagedNodeNeedsANewRepairIndexFromEachNewLeader) {
   AppendRequest append;
   append.term = Term(4);
   receive(3, append);
-  append.repair = last_to<AppendReply>(3)->repair;
+  append.repair = last_sent_to<AppendReply>(3)->repair;
   append.repair_index = LogIndex(1);
   receive(3, append);
-  EXPECT_TRUE(noted(NoteKind::repair_index_known));
+  EXPECT_TRUE(has_note(NoteKind::repair_index_known));
   AppendRequest of_next_leader;
   of_next_leader.term = Term(5);
   of_next_leader.entries = {Entry{LogIndex(1), Term(5), LogTime(1), EntryType::kNoop, Bytes()}};
@@ -742,8 +744,8 @@ TEST_F(NodeTest, ADamagedNodeWithoutALeaderWaitsInsteadOfCampaigning) {
   start();
   sync_all();
   network_.sent_.clear();
-  pass(std::chrono::seconds(3));
-  EXPECT_TRUE(noted(NoteKind::repair_waits));
+  advance_time(std::chrono::seconds(3));
+  EXPECT_TRUE(has_note(NoteKind::repair_waits));
   EXPECT_TRUE(network_.sent_.empty());
 }
 
@@ -756,8 +758,8 @@ TEST_F(NodeTest, ANodeStartsWithItsRecoveredTermAndLog) {
   start();
   EXPECT_EQ(node_->raft().term(), Term(4));
   EXPECT_EQ(node_->raft().log().last_index(), LogIndex(1));
-  EXPECT_TRUE(noted(NoteKind::recovered));
-  EXPECT_TRUE(noted(NoteKind::recovered_torn_tail));
+  EXPECT_TRUE(has_note(NoteKind::recovered));
+  EXPECT_TRUE(has_note(NoteKind::recovered_torn_tail));
 }
 
 // ---- Writes and reads on the leader
@@ -780,7 +782,7 @@ TEST_F(NodeTest, ARetryIsAnsweredButNotExecutedAgain) {
   acknowledge(4);
   EXPECT_EQ(value(1), 5);
   EXPECT_EQ(value(2), 5);
-  EXPECT_TRUE(noted(NoteKind::retry_answered_from_session));
+  EXPECT_TRUE(has_note(NoteKind::retry_answered_from_session));
 }
 
 TEST_F(NodeTest, AReadWaitsForTheLeadersFirstCommitAndForAQuorum) {
@@ -793,7 +795,7 @@ TEST_F(NodeTest, AReadWaitsForTheLeadersFirstCommitAndForAQuorum) {
   // Commit the leader's no-op. A new leader cannot answer reads before that, because it does not
   // yet know which entries are committed (§6.4 of the Raft thesis).
   acknowledge(1);
-  pass(config_.raft.heartbeat_interval);
+  advance_time(config_.raft.heartbeat_interval);
   acknowledge(1);
   expect_answer(1, Outcome::kOk, Reason::kNone);
 }
@@ -829,20 +831,20 @@ TEST_F(NodeTest, AFollowersReadIndexRequestCountsTowardsTheQuorum) {
   // Node 2, a follower, wants to serve a read. It asks the leader for the commit index, so that it
   // does not return stale data.
   receive(2, ClientRequest{5, true, /*forwarded=*/true, ReadIndexRequest{Term(1)}});
-  ASSERT_NE(last_to<ClientResponse>(2), nullptr);
-  EXPECT_EQ(last_to<ClientResponse>(2)->request_id, 5u);
-  EXPECT_EQ(last_to<ClientResponse>(2)->index, LogIndex(2));
-  EXPECT_EQ(last_to<ClientResponse>(2)->term, Term(1));
+  ASSERT_NE(last_sent_to<ClientResponse>(2), nullptr);
+  EXPECT_EQ(last_sent_to<ClientResponse>(2)->request_id, 5u);
+  EXPECT_EQ(last_sent_to<ClientResponse>(2)->index, LogIndex(2));
+  EXPECT_EQ(last_sent_to<ClientResponse>(2)->term, Term(1));
   // The term in a ReadIndexRequest is the follower's promise: "I have not voted in any later term."
   // A follower with a damaged log may have forgotten a vote, so it sends term 0, which promises
   // nothing. The leader must not take such a request as proof that it is still the leader.
   network_.sent_.clear();
   receive(2, ClientRequest{6, true, /*forwarded=*/true, ReadIndexRequest{Term(0)}});
-  EXPECT_EQ(last_to<ClientResponse>(2), nullptr);
+  EXPECT_EQ(last_sent_to<ClientResponse>(2), nullptr);
   // The leader may answer only after a quorum has confirmed that it still leads.
   acknowledge(2);
-  ASSERT_NE(last_to<ClientResponse>(2), nullptr);
-  EXPECT_EQ(last_to<ClientResponse>(2)->request_id, 6u);
+  ASSERT_NE(last_sent_to<ClientResponse>(2), nullptr);
+  EXPECT_EQ(last_sent_to<ClientResponse>(2)->request_id, 6u);
 }
 
 TEST_F(NodeTest, ALearnersReadIndexRequestDoesNotCountTowardsTheQuorum) {
@@ -855,10 +857,10 @@ TEST_F(NodeTest, ALearnersReadIndexRequestDoesNotCountTowardsTheQuorum) {
   sync_all();
   keep_leading();
   receive(4, ClientRequest{5, true, /*forwarded=*/true, ReadIndexRequest{Term(1)}});
-  EXPECT_EQ(last_to<ClientResponse>(4), nullptr);
+  EXPECT_EQ(last_sent_to<ClientResponse>(4), nullptr);
   keep_leading();
-  ASSERT_NE(last_to<ClientResponse>(4), nullptr);
-  EXPECT_EQ(last_to<ClientResponse>(4)->index, node_->raft().commit_index());
+  ASSERT_NE(last_sent_to<ClientResponse>(4), nullptr);
+  EXPECT_EQ(last_sent_to<ClientResponse>(4)->index, node_->raft().commit_index());
 }
 
 TEST_F(NodeTest, AClosedSessionExecutesNothingMore) {
@@ -878,10 +880,10 @@ TEST_F(NodeTest, AClosedSessionExecutesNothingMore) {
 
 TEST_F(NodeTest, AnOversizedNameOrCommandIsRejectedAtOnce) {
   lead_with_session();
-  request(1, execute(1, 1, std::string(256, 'x')));
+  request(1, increment_request(1, 1, std::string(256, 'x')));
   expect_answer(1, Outcome::kRejected, Reason::kBadRequest);
   EXPECT_NE(answer(1)->error_msg.find("256 bytes"), std::string::npos);
-  ExecuteRequest long_request = execute(1, 1);
+  ExecuteRequest long_request = increment_request(1, 1);
   long_request.command = Bytes(std::string(kCommandBytesMax + 1, 'x'));
   request(2, long_request);
   expect_answer(2, Outcome::kRejected, Reason::kBadRequest);
@@ -900,28 +902,28 @@ TEST_F(NodeTest, AQueryThatIsNotValidIsRejected) {
 class Listener final : public LeaderListener {
  public:
   void on_leader(NodeId leader, Term term) override {
-    heard_.push_back(fmt::format("{} in {}", leader.value(), term.value()));
+    calls_.push_back(fmt::format("{} in {}", leader.value(), term.value()));
   }
-  std::vector<std::string> heard_;
+  std::vector<std::string> calls_;
 };
 
 TEST_F(NodeTest, AListenerIsNotifiedOfEachLeaderChange) {
   Listener listener;
   start();
   node_->set_leader_listener(&listener);
-  pass(milliseconds(1));
-  EXPECT_TRUE(listener.heard_.empty()) << "nobody leads yet";
+  advance_time(milliseconds(1));
+  EXPECT_TRUE(listener.calls_.empty()) << "nobody leads yet";
   become_leader();
-  EXPECT_EQ(listener.heard_, std::vector<std::string>{"1 in 1"});
+  EXPECT_EQ(listener.calls_, std::vector<std::string>{"1 in 1"});
   AppendRequest heartbeat;
   heartbeat.term = Term(2);
   receive(3, heartbeat);
   heartbeat.term = Term(3);
   receive(3, heartbeat);
   receive(3, heartbeat);
-  EXPECT_EQ(listener.heard_, (std::vector<std::string>{"1 in 1", "3 in 2", "3 in 3"}));
-  pass(3 * config_.raft.election_timeout_min);
-  EXPECT_EQ(listener.heard_.back(), "0 in 3") << "no leader is heard any more";
+  EXPECT_EQ(listener.calls_, (std::vector<std::string>{"1 in 1", "3 in 2", "3 in 3"}));
+  advance_time(3 * config_.raft.election_timeout_min);
+  EXPECT_EQ(listener.calls_.back(), "0 in 3") << "no leader is heard any more";
 }
 
 TEST_F(NodeTest, RequestsAreRefusedAsBusyIfTooManyAreWaiting) {
@@ -942,9 +944,9 @@ TEST_F(NodeTest, ATimeoutEndsWritesAsUnknownAndReadsAsNotApplied) {
   increment(1);
   get(2);
   EXPECT_LE(clock_.deadline_, clock_.now_ + config_.request_timeout);
-  pass(config_.request_timeout - milliseconds(1));
+  advance_time(config_.request_timeout - milliseconds(1));
   EXPECT_EQ(answer(1), nullptr);
-  pass(milliseconds(1));
+  advance_time(milliseconds(1));
   expect_answer(1, Outcome::kUnknown, Reason::kTimedOut);
   expect_answer(2, Outcome::kNotApplied, Reason::kTimedOut);
   sync_all();
@@ -984,7 +986,7 @@ TEST_F(NodeTest, ANodeReportsNoMajorityAfterALongTimeWithoutALeader) {
   start();
   get(1);
   expect_answer(1, Outcome::kNotApplied, Reason::kNotLeader);
-  pass(5 * config_.raft.election_timeout_min);
+  advance_time(5 * config_.raft.election_timeout_min);
   get(2);
   expect_answer(2, Outcome::kNotApplied, Reason::kNoMajority);
   follow(2);
@@ -998,7 +1000,7 @@ TEST_F(NodeTest, AnAnswerSaysWhetherALeaseHasConfirmedIt) {
   get(7);
   expect_answer(7, Outcome::kOk, Reason::kNone);
   EXPECT_TRUE(answer(7)->by_lease);
-  pass(milliseconds(300));  // the lease has ended
+  advance_time(milliseconds(300));  // the lease has ended
   get(8);
   EXPECT_EQ(answer(8), nullptr);
   keep_leading();
@@ -1012,17 +1014,17 @@ TEST_F(NodeTest, AFollowerRedirectsIfTheClientDisablesForwarding) {
   increment(1, 1, 1, /*forward=*/false);
   expect_answer(1, Outcome::kNotApplied, Reason::kNotLeader);
   EXPECT_EQ(answer(1)->leader_hint, NodeId(3));
-  EXPECT_EQ(last_to<ClientRequest>(3), nullptr);
+  EXPECT_EQ(last_sent_to<ClientRequest>(3), nullptr);
 }
 
 TEST_F(NodeTest, AFollowerForwardsARequestAndRelaysTheAnswer) {
   start();
   follow(3);
   increment(77);
-  const ClientRequest passed = *last_to<ClientRequest>(3);
-  EXPECT_TRUE(passed.forwarded);
+  const ClientRequest forwarded = *last_sent_to<ClientRequest>(3);
+  EXPECT_TRUE(forwarded.forwarded);
   EXPECT_EQ(answer(77), nullptr);
-  receive(3, success(passed.request_id, 9));
+  receive(3, ok_response(forwarded.request_id, 9));
   expect_answer(77, Outcome::kOk, Reason::kNone);
   EXPECT_EQ(value(77), 9);
   EXPECT_EQ(node_->waiting_count(), 0u);
@@ -1037,14 +1039,14 @@ TEST_F(NodeTest, AFollowerAnswersReadsWithoutWaitingForAHeartbeat) {
   sync();
   get(7);
   // To serve the read, the follower asks the leader how far the log is committed.
-  const ClientRequest* asked = last_to<ClientRequest>(2);
+  const ClientRequest* asked = last_sent_to<ClientRequest>(2);
   ASSERT_NE(asked, nullptr);
   ASSERT_TRUE(std::holds_alternative<ReadIndexRequest>(asked->operation));
   EXPECT_EQ(std::get<ReadIndexRequest>(asked->operation).term, Term(1));
   EXPECT_EQ(answer(7), nullptr);
   // The leader replies that the log is committed up to entry 1. The follower already has this
   // entry, so it must answer the client's read at once.
-  receive(2, read_index(asked->request_id, 1));
+  receive(2, read_index_response(asked->request_id, 1));
   expect_answer(7, Outcome::kOk, Reason::kNone);
   EXPECT_EQ(answer(7)->index, LogIndex(1));
   EXPECT_EQ(answer(7)->term, Term(1));
@@ -1056,15 +1058,15 @@ TEST_F(NodeTest, AFollowerDelaysAReadUntilTheReadIndexIsApplied) {
   append_and_commit(1, 1);
   apply_all();
   get(7);
-  receive(2, read_index(last_to<ClientRequest>(2)->request_id, 2));
+  receive(2, read_index_response(last_sent_to<ClientRequest>(2)->request_id, 2));
   EXPECT_EQ(answer(7), nullptr);
   append_and_commit(2, 2);
   expect_answer(7, Outcome::kOk, Reason::kNone);
   // This read must wait for log entry 9, which never arrives. So the read times out, and the error
   // message must name that entry.
   get(8);
-  receive(2, read_index(last_to<ClientRequest>(2)->request_id, 9));
-  pass(config_.request_timeout);
+  receive(2, read_index_response(last_sent_to<ClientRequest>(2)->request_id, 9));
+  advance_time(config_.request_timeout);
   expect_answer(8, Outcome::kNotApplied, Reason::kTimedOut);
   EXPECT_NE(answer(8)->error_msg.find("only up to entry 2, and needs entry 9"), std::string::npos)
       << answer(8)->error_msg;
@@ -1075,29 +1077,29 @@ TEST_F(NodeTest, FollowerReadsShareAReadIndexButNeverUseAnOlderOne) {
   follow(2);
   append_and_commit(1, 1);
   apply_all();
-  request_later(1, QueryRequest{value_query("hits")});
-  request_later(2, QueryRequest{value_query("hits")});
+  queue_request(1, QueryRequest{value_query("hits")});
+  queue_request(2, QueryRequest{value_query("hits")});
   node_->wake();
-  const uint64_t first = last_to<ClientRequest>(2)->request_id;
+  const uint64_t first = last_sent_to<ClientRequest>(2)->request_id;
   EXPECT_EQ(std::count_if(network_.sent_.begin(), network_.sent_.end(),
                           [](const Envelope& sent) {
                             return std::holds_alternative<ClientRequest>(sent.message);
                           }),
             1);
   get(3);
-  const uint64_t second = last_to<ClientRequest>(2)->request_id;
-  receive(2, read_index(first, 1));
+  const uint64_t second = last_sent_to<ClientRequest>(2)->request_id;
+  receive(2, read_index_response(first, 1));
   EXPECT_NE(answer(1), nullptr);
   EXPECT_NE(answer(2), nullptr);
   EXPECT_EQ(answer(3), nullptr) << "the answer is older than this read";
   // The leader's answer for a newer read is also valid for all older reads. So answering read 4
   // must also complete read 3, which is still waiting.
   get(4);
-  receive(2, read_index(last_to<ClientRequest>(2)->request_id, 1));
+  receive(2, read_index_response(last_sent_to<ClientRequest>(2)->request_id, 1));
   EXPECT_NE(answer(3), nullptr);
   EXPECT_NE(answer(4), nullptr);
-  receive(2, read_index(second, 1));
-  EXPECT_TRUE(noted(NoteKind::forward_answer_late));
+  receive(2, read_index_response(second, 1));
+  EXPECT_TRUE(has_note(NoteKind::forward_answer_late));
 }
 
 // A client wants to read its own last write. It sends that write's term and index (a "token") with
@@ -1115,12 +1117,12 @@ TEST_F(NodeTest, AReadWithATokenSkipsTheLeaderIfItsEntryIsApplied) {
   read(1, 1, 1);
   expect_answer(1, Outcome::kOk, Reason::kNone);
   EXPECT_EQ(answer(1)->age, kAgeUnknown);
-  EXPECT_EQ(last_to<ClientRequest>(2), nullptr);
+  EXPECT_EQ(last_sent_to<ClientRequest>(2), nullptr);
   // The client wants to read a state that includes log entry 2. The node has only entry 1, so
   // either it is behind or the client is wrong. It must ask the leader to find out.
   read(2, 1, 2);
-  ASSERT_NE(last_to<ClientRequest>(2), nullptr);
-  receive(2, read_index(last_to<ClientRequest>(2)->request_id, 2));
+  ASSERT_NE(last_sent_to<ClientRequest>(2), nullptr);
+  receive(2, read_index_response(last_sent_to<ClientRequest>(2)->request_id, 2));
   EXPECT_EQ(answer(2), nullptr);
   append_and_commit(2, 2);
   expect_answer(2, Outcome::kOk, Reason::kNone);
@@ -1129,7 +1131,7 @@ TEST_F(NodeTest, AReadWithATokenSkipsTheLeaderIfItsEntryIsApplied) {
   read(3, 9, 1);
   // Entry 7 does not exist at all.
   read(4, 1, 7);
-  receive(2, read_index(last_to<ClientRequest>(2)->request_id, 2));
+  receive(2, read_index_response(last_sent_to<ClientRequest>(2)->request_id, 2));
   expect_answer(3, Outcome::kRejected, Reason::kBadRequest);
   expect_answer(4, Outcome::kRejected, Reason::kBadRequest);
   EXPECT_NE(answer(4)->error_msg.find("no entry 7 of term 1"), std::string::npos);
@@ -1145,13 +1147,13 @@ TEST_F(NodeTest, WithoutALeaderOnlyAStaleReadIsAnswered) {
   apply_all();
   const Time read_at = clock_.now_;
   get(1);
-  receive(2, read_index(last_to<ClientRequest>(2)->request_id, 1));
+  receive(2, read_index_response(last_sent_to<ClientRequest>(2)->request_id, 1));
   expect_answer(1, Outcome::kOk, Reason::kNone);
-  pass(milliseconds(5));
+  advance_time(milliseconds(5));
   get(2);
   request(3, QueryRequest{.query = value_query("hits"), .stale = true});
   EXPECT_EQ(answer(3), nullptr) << "the leader may still confirm this node";
-  while (node_->raft().leader() != kNoNode) pass(milliseconds(100));
+  while (node_->raft().leader() != kNoNode) advance_time(milliseconds(100));
   expect_answer(2, Outcome::kNotApplied, Reason::kLeadershipLost);
   expect_answer(3, Outcome::kOk, Reason::kNone);
   EXPECT_EQ(answer(3)->age, clock_.now_ - read_at);
@@ -1167,18 +1169,18 @@ TEST_F(NodeTest, AForwardedRequestIsNotForwardedAgain) {
   start();
   follow(3);
   receive(2, ClientRequest{5, true, /*forwarded=*/true, QueryRequest{value_query("hits")}});
-  EXPECT_EQ(last_to<ClientRequest>(3), nullptr);
-  ASSERT_NE(last_to<ClientResponse>(2), nullptr);
-  EXPECT_EQ(last_to<ClientResponse>(2)->outcome, Outcome::kNotApplied);
+  EXPECT_EQ(last_sent_to<ClientRequest>(3), nullptr);
+  ASSERT_NE(last_sent_to<ClientResponse>(2), nullptr);
+  EXPECT_EQ(last_sent_to<ClientResponse>(2)->outcome, Outcome::kNotApplied);
 }
 
 TEST_F(NodeTest, AForwardedWriteIsReportedAsUnknownIfTheLeaderIsBusy) {
   start();
   follow(3);
   increment(1);
-  const uint64_t write = last_to<ClientRequest>(3)->request_id;
+  const uint64_t write = last_sent_to<ClientRequest>(3)->request_id;
   get(2);
-  const uint64_t read = last_to<ClientRequest>(3)->request_id;
+  const uint64_t read = last_sent_to<ClientRequest>(3)->request_id;
   for (const uint64_t id : {write, read}) {
     receive(3, ClientResponse{.request_id = id,
                               .outcome = Outcome::kNotApplied,
@@ -1200,9 +1202,9 @@ TEST_F(NodeTest, ARejectedForwardedWriteIsUnknownIfACopyMayHaveRun) {
   for (const Reason reason :
        {Reason::kExpired, Reason::kStaleSequence, Reason::kWindow, Reason::kRefused}) {
     increment(++id);
-    const uint64_t passed = last_to<ClientRequest>(3)->request_id;
-    receive(3,
-            ClientResponse{.request_id = passed, .outcome = Outcome::kRejected, .reason = reason});
+    const uint64_t forwarded_id = last_sent_to<ClientRequest>(3)->request_id;
+    receive(3, ClientResponse{
+                   .request_id = forwarded_id, .outcome = Outcome::kRejected, .reason = reason});
     // If the leader refuses an increment because the counter would go out of bounds, it saves that
     // answer. Duplicates get the saved answer and are never executed.
     const bool surely_failed = reason == Reason::kRefused;
@@ -1219,11 +1221,11 @@ TEST_F(NodeTest, AnsweredForwardsDoNotCountAsWaiting) {
   increment(1);  // the leader never answers this request
   for (uint64_t id = 2; id <= 20; ++id) {
     increment(id);
-    receive(3, success(last_to<ClientRequest>(3)->request_id, 7));
+    receive(3, ok_response(last_sent_to<ClientRequest>(3)->request_id, 7));
     expect_answer(id, Outcome::kOk, Reason::kNone);
   }
   EXPECT_EQ(node_->waiting_count(), 1u);
-  pass(config_.request_timeout);
+  advance_time(config_.request_timeout);
   EXPECT_EQ(node_->waiting_count(), 0u);
 }
 
@@ -1231,13 +1233,13 @@ TEST_F(NodeTest, AForwardedRequestTimesOut) {
   start();
   follow(3);
   increment(1);
-  const uint64_t passed = last_to<ClientRequest>(3)->request_id;
+  const uint64_t forwarded_id = last_sent_to<ClientRequest>(3)->request_id;
   get(2);
-  pass(config_.request_timeout);
+  advance_time(config_.request_timeout);
   expect_answer(1, Outcome::kUnknown, Reason::kTimedOut);
   expect_answer(2, Outcome::kNotApplied, Reason::kTimedOut);
-  receive(3, success(passed, 9));
-  EXPECT_TRUE(noted(NoteKind::forward_answer_late));
+  receive(3, ok_response(forwarded_id, 9));
+  EXPECT_TRUE(has_note(NoteKind::forward_answer_late));
   expect_answer(1, Outcome::kUnknown, Reason::kTimedOut);
 }
 
@@ -1248,7 +1250,7 @@ TEST_F(NodeTest, ForwardedRequestsFailWhenTheLeaderChanges) {
   start();
   follow(3);
   increment(1);
-  const uint64_t passed = last_to<ClientRequest>(3)->request_id;
+  const uint64_t forwarded_id = last_sent_to<ClientRequest>(3)->request_id;
   get(2);
   AppendRequest heartbeat;
   heartbeat.term = node_->raft().term();
@@ -1259,15 +1261,15 @@ TEST_F(NodeTest, ForwardedRequestsFailWhenTheLeaderChanges) {
   EXPECT_EQ(answer(2), nullptr);
   heartbeat.term = heartbeat.term + 1;
   receive(2, heartbeat);
-  EXPECT_TRUE(noted(NoteKind::forwards_given_up));
+  EXPECT_TRUE(has_note(NoteKind::forwards_given_up));
   expect_answer(1, Outcome::kUnknown, Reason::kLeadershipLost);
   expect_answer(2, Outcome::kNotApplied, Reason::kLeadershipLost);
   EXPECT_EQ(answer(1)->leader_hint, NodeId(2));
   EXPECT_EQ(node_->waiting_count(), 0u);
-  receive(3, success(passed, 9));
-  EXPECT_TRUE(noted(NoteKind::forward_answer_late));
+  receive(3, ok_response(forwarded_id, 9));
+  EXPECT_TRUE(has_note(NoteKind::forward_answer_late));
   increment(3);
-  EXPECT_NE(last_to<ClientRequest>(2), nullptr);
+  EXPECT_NE(last_sent_to<ClientRequest>(2), nullptr);
 }
 
 // When a follower has forwarded a request to the leader, it must ignore answers from any other
@@ -1276,23 +1278,23 @@ TEST_F(NodeTest, AnswersToForwardsAreAcceptedOnlyFromTheLeader) {
   start();
   follow(3);
   increment(1);
-  const uint64_t passed = last_to<ClientRequest>(3)->request_id;
-  receive(2, success(passed, 9));
+  const uint64_t forwarded_id = last_sent_to<ClientRequest>(3)->request_id;
+  receive(2, ok_response(forwarded_id, 9));
   EXPECT_EQ(answer(1), nullptr);
-  receive(3, success(passed, 5));
+  receive(3, ok_response(forwarded_id, 5));
   EXPECT_EQ(value(1), 5);
 }
 
 TEST_F(NodeTest, AnswersToForwardsMayBeReorderedOrDuplicated) {
   start();
   follow(3);
-  std::vector<uint64_t> passed;
+  std::vector<uint64_t> forwarded_ids;
   for (const uint64_t id : {1u, 2u, 3u}) {
     increment(id);
-    passed.push_back(last_to<ClientRequest>(3)->request_id);
+    forwarded_ids.push_back(last_sent_to<ClientRequest>(3)->request_id);
   }
   for (const size_t i : {2u, 0u, 0u, 1u, 2u}) {
-    receive(3, success(passed[i], static_cast<int64_t>(i)));
+    receive(3, ok_response(forwarded_ids[i], static_cast<int64_t>(i)));
   }
   for (const uint64_t id : {1u, 2u, 3u}) {
     // Check that the request was answered. The helper answer() also checks that it was not answered
@@ -1307,13 +1309,13 @@ TEST_F(NodeTest, AnAnswerToAForwardFromBeforeARestartIsIgnored) {
   start();
   follow(3);
   increment(1);
-  const uint64_t old = last_to<ClientRequest>(3)->request_id;
+  const uint64_t old = last_sent_to<ClientRequest>(3)->request_id;
   restart();
   follow(3);
   increment(1);
-  EXPECT_NE(last_to<ClientRequest>(3)->request_id, old);
-  receive(3, success(old, 9));
-  EXPECT_TRUE(noted(NoteKind::forward_answer_late));
+  EXPECT_NE(last_sent_to<ClientRequest>(3)->request_id, old);
+  receive(3, ok_response(old, 9));
+  EXPECT_TRUE(has_note(NoteKind::forward_answer_late));
   EXPECT_EQ(answer(1), nullptr);
 }
 
@@ -1332,7 +1334,7 @@ void NodeTest::increment_until(uint64_t last) {
 // Completes all storage calls that are needed to write the current snapshot, and wakes the node
 // after each call.
 void NodeTest::finish_snapshot() {
-  while (storage_.snapshot_call_) {
+  while (storage_.snapshot_call_pending_) {
     storage_.complete_snapshot();
     node_->wake();
   }
@@ -1343,9 +1345,9 @@ TEST_F(NodeTest, TheLogSizeLimitTriggersASnapshotAndCompaction) {
   config_.snapshot_piece_bytes = 1;
   config_.kept_log_bytes = 0;
   lead_with_session();
-  EXPECT_FALSE(storage_.snapshot_call_);
+  EXPECT_FALSE(storage_.snapshot_call_pending_);
   increment_until(12);
-  EXPECT_TRUE(storage_.snapshot_call_) << "begun";
+  EXPECT_TRUE(storage_.snapshot_call_pending_) << "begun";
   increment_until(14);  // the node continues to apply entries while it writes the snapshot
   EXPECT_FALSE(storage_.snapshot_);
   finish_snapshot();
@@ -1387,7 +1389,7 @@ TEST_F(NodeTest, ASnapshotPieceIsBuiltInShortStepsWithoutSleeping) {
   lead_with_session();
   for (char name = 'a'; name < 'a' + 20; ++name) {
     const uint64_t next = node_->raft().log().last_index().value() + 1;
-    ExecuteRequest request_of_name = execute(1, next - 2, std::string(200, name));
+    ExecuteRequest request_of_name = increment_request(1, next - 2, std::string(200, name));
     request_of_name.first_outstanding = next - 2;
     request(next, request_of_name);
     sync_all();
@@ -1395,13 +1397,13 @@ TEST_F(NodeTest, ASnapshotPieceIsBuiltInShortStepsWithoutSleeping) {
   }
   node_->request_snapshot();
   node_->wake();
-  EXPECT_FALSE(storage_.snapshot_call_) << "some 4 KiB are not read in one step";
+  EXPECT_FALSE(storage_.snapshot_call_pending_) << "some 4 KiB are not read in one step";
   // The node must not sleep between two steps.
   EXPECT_EQ(clock_.deadline_, clock_.now_);
   // The node applies more increments while it is still building the snapshot. These increments must
   // not appear in the snapshot, which must show the state at the moment when the node began it.
   increment_until(24);
-  ASSERT_TRUE(storage_.snapshot_call_);
+  ASSERT_TRUE(storage_.snapshot_call_pending_);
   EXPECT_GT(clock_.deadline_, clock_.now_);
   EXPECT_EQ(storage_.writing_pieces_.size(), 1u);
   finish_snapshot();
@@ -1416,12 +1418,12 @@ TEST_F(NodeTest, ARequestedSnapshotIsTakenOnlyIfNewEntriesWereApplied) {
   lead_with_session();
   node_->request_snapshot();
   node_->wake();
-  ASSERT_TRUE(storage_.snapshot_call_);
+  ASSERT_TRUE(storage_.snapshot_call_pending_);
   finish_snapshot();
   EXPECT_EQ(storage_.snapshot_->last.index, LogIndex(2));
   node_->request_snapshot();
   node_->wake();
-  EXPECT_FALSE(storage_.snapshot_call_) << "nothing was applied since";
+  EXPECT_FALSE(storage_.snapshot_call_pending_) << "nothing was applied since";
   EXPECT_EQ(node_->raft().log().base_index(), LogIndex(0)) << "the rest is within the bound";
 }
 
@@ -1431,7 +1433,7 @@ TEST_F(NodeTest, AFailedSnapshotWriteDoesNotStopTheNode) {
   node_->wake();
   storage_.complete_snapshot(false);
   node_->wake();
-  EXPECT_TRUE(noted(NoteKind::snapshot_failed));
+  EXPECT_TRUE(has_note(NoteKind::snapshot_failed));
   EXPECT_TRUE(node_->running());
   EXPECT_FALSE(node_->raft().snapshot());
   increment_until(3);
@@ -1442,16 +1444,16 @@ TEST_F(NodeTest, AFailedSnapshotWriteDoesNotStopTheNode) {
 }
 
 // A snapshot of the state after entry 9, divided into pieces, as a leader would send it.
-struct Sent {
+struct LeaderSnapshot {
   SnapshotId id;
   std::vector<std::string> pieces;
   uint64_t state_hash = 0;
 
-  Sent() {
+  LeaderSnapshot() {
     ReplicatedState state = counter_state();
     for (uint64_t i = 1; i <= 9; ++i) {
       Entry entry{LogIndex(i), Term(1), LogTime(i), EntryType::kCommand, Bytes()};
-      entry.data = i == 1 ? open_data()
+      entry.data = i == 1 ? open_session_data()
                           : increment_data({.name = "c" + std::to_string(i % 4),
                                             .delta = 5,
                                             .session = SessionId(1),
@@ -1482,34 +1484,35 @@ struct Sent {
 TEST_F(NodeTest, ALeadersSnapshotReplacesLogAndState) {
   start();
   follow(2);
-  const Sent sent;
-  ASSERT_GE(sent.pieces.size(), 3u);
-  for (uint64_t number = 0; number < sent.pieces.size(); ++number) {
-    receive(2, sent.piece(number));
+  const LeaderSnapshot snapshot;
+  ASSERT_GE(snapshot.pieces.size(), 3u);
+  for (uint64_t number = 0; number < snapshot.pieces.size(); ++number) {
+    receive(2, snapshot.piece(number));
     EXPECT_EQ(node_->state().applied_index(), LogIndex(0));
     storage_.complete_snapshot();
     node_->wake();
-    if (number + 1 == sent.pieces.size()) break;
-    const auto* reply = last_to<SnapshotReply>(2);
+    if (number + 1 == snapshot.pieces.size()) break;
+    const auto* reply = last_sent_to<SnapshotReply>(2);
     ASSERT_NE(reply, nullptr);
     EXPECT_EQ(reply->next_piece, number + 1);
-    EXPECT_EQ(reply->id, sent.id);
+    EXPECT_EQ(reply->id, snapshot.id);
     EXPECT_EQ(reply->round, 3u);
     EXPECT_EQ(reply->sent_at, Time(Duration(77)));
   }
   network_.sent_.clear();
   ASSERT_TRUE(storage_.finishing_) << "all is written: made durable now";
-  EXPECT_EQ(last_to<AppendReply>(2), nullptr) << "not acknowledged before it is durable";
+  EXPECT_EQ(last_sent_to<AppendReply>(2), nullptr) << "not acknowledged before it is durable";
   finish_snapshot();
-  EXPECT_TRUE(noted(NoteKind::snapshot_installed));
+  EXPECT_TRUE(has_note(NoteKind::snapshot_installed));
   EXPECT_EQ(node_->state().applied_index(), LogIndex(9));
-  EXPECT_EQ(node_->state().state_hash(), sent.state_hash);
+  EXPECT_EQ(node_->state().state_hash(), snapshot.state_hash);
   EXPECT_EQ(node_->raft().commit_index(), LogIndex(9));
-  EXPECT_EQ(storage_.writes_.back().reset, sent.id.last);
-  EXPECT_EQ(last_to<AppendReply>(2), nullptr) << "the log on disk must refer to the snapshot first";
+  EXPECT_EQ(storage_.writes_.back().reset, snapshot.id.last);
+  EXPECT_EQ(last_sent_to<AppendReply>(2), nullptr)
+      << "the log on disk must refer to the snapshot first";
   sync();
-  ASSERT_NE(last_to<AppendReply>(2), nullptr);
-  EXPECT_EQ(last_to<AppendReply>(2)->match_index, LogIndex(9));
+  ASSERT_NE(last_sent_to<AppendReply>(2), nullptr);
+  EXPECT_EQ(last_sent_to<AppendReply>(2)->match_index, LogIndex(9));
   // After it has installed the snapshot, the node must accept the log entries that follow it.
   AppendRequest append;
   append.term = Term(1);
@@ -1528,29 +1531,29 @@ TEST_F(NodeTest, ASnapshotWithAWrongIndexOrHashIsIgnored) {
   start();
   follow(2);
   for (const bool wrong_index : {true, false}) {
-    Sent sent;
-    if (wrong_index) sent.id.last.index = LogIndex(12);
-    if (!wrong_index) ++sent.id.hash;
-    for (uint64_t number = 0; number < sent.pieces.size(); ++number) {
-      receive(2, sent.piece(number));
+    LeaderSnapshot snapshot;
+    if (wrong_index) snapshot.id.last.index = LogIndex(12);
+    if (!wrong_index) ++snapshot.id.hash;
+    for (uint64_t number = 0; number < snapshot.pieces.size(); ++number) {
+      receive(2, snapshot.piece(number));
       storage_.complete_snapshot();
       node_->wake();
     }
-    EXPECT_TRUE(noted(NoteKind::impossible_snapshot));
+    EXPECT_TRUE(has_note(NoteKind::impossible_snapshot));
     EXPECT_FALSE(storage_.finishing_);
   }
   EXPECT_FALSE(storage_.snapshot_);
 }
 
 TEST_F(NodeTest, ANodeRefusesToStartFromAnUnknownSnapshotFormat) {
-  Sent sent;
+  LeaderSnapshot snapshot;
   // The third byte of a snapshot contains the number of its format. Set it to 99, a format that
   // this release does not know.
-  sent.pieces[0][2] = 99;
+  snapshot.pieces[0][2] = 99;
   storage_.recovered_.outcome = Recovered::Outcome::kIntact;
-  storage_.recovered_.base = sent.id.last;
-  storage_.recovered_.snapshot = sent.id;
-  storage_.recovered_.pieces = sent.pieces;
+  storage_.recovered_.base = snapshot.id.last;
+  storage_.recovered_.snapshot = snapshot.id;
+  storage_.recovered_.pieces = snapshot.pieces;
   start();
   EXPECT_FALSE(node_->running());
   EXPECT_NE(node_->message().find("the snapshot has format 99"), std::string::npos)
@@ -1565,7 +1568,7 @@ TEST_F(NodeTest, QueuedIncrementsShareAnEntryButGetSeparateAnswers) {
   queue_increment(2, 7);
   queue_increment(3, 11);
   node_->wake();
-  EXPECT_TRUE(noted(NoteKind::commands_share_entry));
+  EXPECT_TRUE(has_note(NoteKind::commands_share_entry));
   EXPECT_EQ(node_->raft().log().last_index(), LogIndex(3));
   EXPECT_EQ(node_->waiting_count(), 3u);
   sync_all();
@@ -1594,7 +1597,7 @@ TEST_F(NodeTest, TheNumberOfCommandsPerEntryIsLimited) {
 TEST_F(NodeTest, TheLeaderBeginsANewEntryAfter16KiB) {
   lead_with_session();
   for (uint64_t i = 1; i <= 64; ++i) {
-    request_later(i, execute(1, i, std::string(255, 'x')));
+    queue_request(i, increment_request(1, i, std::string(255, 'x')));
   }
   node_->wake();
   const Log& log = node_->raft().log();
@@ -1606,7 +1609,7 @@ TEST_F(NodeTest, TheLeaderBeginsANewEntryAfter16KiB) {
 TEST_F(NodeTest, OpenSessionGetsItsOwnEntryInArrivalOrder) {
   lead_with_session();
   queue_increment(1, 5);
-  request_later(2, OpenSessionRequest{});
+  queue_request(2, OpenSessionRequest{});
   queue_increment(3, 7);
   node_->wake();
   EXPECT_EQ(node_->raft().log().last_index(), LogIndex(5));
@@ -1623,12 +1626,12 @@ TEST_F(NodeTest, AllIncrementsOfAnEntryTimeOutTogether) {
   queue_increment(2, 7);
   node_->wake();
   sync_all();
-  pass(milliseconds(200));
+  advance_time(milliseconds(200));
   acknowledge(2);
   queue_increment(3, 11);
   node_->wake();
   sync_all();
-  pass(milliseconds(100));
+  advance_time(milliseconds(100));
   expect_answer(1, Outcome::kUnknown, Reason::kTimedOut);
   expect_answer(2, Outcome::kUnknown, Reason::kTimedOut);
   acknowledge(4);
@@ -1666,12 +1669,12 @@ TEST_F(NodeTest, AFollowerAcknowledgesEntriesBeforeItAppliesThem) {
   follow(2);
   append_and_commit(1, 1);
   EXPECT_EQ(node_->state().applied_index(), LogIndex(0)) << "its write comes first";
-  pass(milliseconds(1));
+  advance_time(milliseconds(1));
   EXPECT_EQ(node_->state().applied_index(), LogIndex(0));
   EXPECT_GT(clock_.deadline_, clock_.now_) << "nothing to be done meanwhile";
   sync();
-  ASSERT_NE(last_to<AppendReply>(2), nullptr);
-  EXPECT_EQ(last_to<AppendReply>(2)->match_index, LogIndex(1));
+  ASSERT_NE(last_sent_to<AppendReply>(2), nullptr);
+  EXPECT_EQ(last_sent_to<AppendReply>(2)->match_index, LogIndex(1));
   EXPECT_EQ(node_->state().applied_index(), LogIndex(0)) << "the answer leaves first";
   EXPECT_EQ(clock_.deadline_, clock_.now_) << "then it is applied at once";
   node_->wake();
@@ -1728,7 +1731,7 @@ TEST_F(NodeTest, AFollowerAppliesAtOnceIfAReadNeedsTheEntry) {
   // A client wants to read from this follower. The follower cannot know whether its data is up to
   // date. So it must ask the leader, node 2.
   request(7, ReadIndexRequest{});
-  const auto* asked = last_to<ClientRequest>(2);
+  const auto* asked = last_sent_to<ClientRequest>(2);
   ASSERT_NE(asked, nullptr);
   receive(2, ClientResponse{.request_id = asked->request_id, .index = LogIndex(1)});
   append_and_commit(2, 1);
@@ -1742,9 +1745,9 @@ TEST_F(NodeTest, AFollowersApplyDoesNotWaitForADiskThatHangs) {
   start();
   follow(2);
   append_and_commit(1, 1);
-  pass(config_.raft.heartbeat_interval - milliseconds(1));
+  advance_time(config_.raft.heartbeat_interval - milliseconds(1));
   EXPECT_EQ(node_->state().applied_index(), LogIndex(0));
-  pass(milliseconds(1));
+  advance_time(milliseconds(1));
   EXPECT_EQ(node_->state().applied_index(), LogIndex(1));
 }
 
@@ -1777,13 +1780,13 @@ TEST_F(NodeTest, AFollowerThatCatchesUpAppliesAtOnce) {
 TEST_F(NodeTest, ALatePieceOfAnOlderSnapshotIsIgnored) {
   start();
   follow(2);
-  const Sent sent;
-  SnapshotRequest older = sent.piece(0);
+  const LeaderSnapshot snapshot;
+  SnapshotRequest older = snapshot.piece(0);
   older.id.last.index = LogIndex(5);
-  for (uint64_t number = 0; number < sent.pieces.size(); ++number) {
-    receive(2, sent.piece(number));
+  for (uint64_t number = 0; number < snapshot.pieces.size(); ++number) {
+    receive(2, snapshot.piece(number));
     storage_.complete_snapshot();
-    if (number + 1 < sent.pieces.size()) node_->wake();
+    if (number + 1 < snapshot.pieces.size()) node_->wake();
   }
   node_->wake();
   ASSERT_TRUE(storage_.finishing_);
@@ -1791,36 +1794,36 @@ TEST_F(NodeTest, ALatePieceOfAnOlderSnapshotIsIgnored) {
   // The node has received a whole snapshot and is about to install it. Now a late message from an
   // older snapshot arrives. This must not prevent the installation.
   receive(2, older);
-  EXPECT_TRUE(noted(NoteKind::snapshot_installed));
-  EXPECT_FALSE(storage_.snapshot_call_);
-  EXPECT_EQ(storage_.snapshot_, sent.id);
+  EXPECT_TRUE(has_note(NoteKind::snapshot_installed));
+  EXPECT_FALSE(storage_.snapshot_call_pending_);
+  EXPECT_EQ(storage_.snapshot_, snapshot.id);
 }
 
 TEST_F(NodeTest, ASnapshotTransferResumesUnderANewLeader) {
   start();
   follow(2);
-  const Sent sent;
-  receive(2, sent.piece(0));
+  const LeaderSnapshot snapshot;
+  receive(2, snapshot.piece(0));
   storage_.complete_snapshot();
   node_->wake();
   follow(3, 2);
-  receive(3, sent.piece(0, 2));
+  receive(3, snapshot.piece(0, 2));
   EXPECT_TRUE(storage_.writing_pieces_.size() == 1) << "it has that one";
-  ASSERT_NE(last_to<SnapshotReply>(3), nullptr);
-  EXPECT_EQ(last_to<SnapshotReply>(3)->next_piece, 1u);
-  receive(3, sent.piece(1, 2));
+  ASSERT_NE(last_sent_to<SnapshotReply>(3), nullptr);
+  EXPECT_EQ(last_sent_to<SnapshotReply>(3)->next_piece, 1u);
+  receive(3, snapshot.piece(1, 2));
   storage_.complete_snapshot();
   node_->wake();
-  EXPECT_EQ(last_to<SnapshotReply>(3)->next_piece, 2u);
+  EXPECT_EQ(last_sent_to<SnapshotReply>(3)->next_piece, 2u);
 }
 
 TEST_F(NodeTest, AFollowerAsksForTheFirstPieceOfAnUnknownSnapshot) {
   start();
   follow(2);
-  receive(2, Sent().piece(1));
-  EXPECT_FALSE(storage_.snapshot_call_);
-  ASSERT_NE(last_to<SnapshotReply>(2), nullptr);
-  EXPECT_EQ(last_to<SnapshotReply>(2)->next_piece, 0u);
+  receive(2, LeaderSnapshot().piece(1));
+  EXPECT_FALSE(storage_.snapshot_call_pending_);
+  ASSERT_NE(last_sent_to<SnapshotReply>(2), nullptr);
+  EXPECT_EQ(last_sent_to<SnapshotReply>(2)->next_piece, 0u);
 }
 
 TEST_F(NodeTest, AFollowerSkipsASnapshotOfEntriesItHasCommitted) {
@@ -1834,11 +1837,11 @@ TEST_F(NodeTest, AFollowerSkipsASnapshotOfEntriesItHasCommitted) {
   receive(2, append);
   sync_all();
   network_.sent_.clear();
-  receive(2, Sent().piece(0));
-  EXPECT_TRUE(noted(NoteKind::snapshot_piece_not_wanted));
-  ASSERT_NE(last_to<AppendReply>(2), nullptr);
-  EXPECT_EQ(last_to<AppendReply>(2)->match_index, LogIndex(9));
-  EXPECT_FALSE(storage_.snapshot_call_);
+  receive(2, LeaderSnapshot().piece(0));
+  EXPECT_TRUE(has_note(NoteKind::snapshot_piece_not_wanted));
+  ASSERT_NE(last_sent_to<AppendReply>(2), nullptr);
+  EXPECT_EQ(last_sent_to<AppendReply>(2)->match_index, LogIndex(9));
+  EXPECT_FALSE(storage_.snapshot_call_pending_);
 }
 
 TEST_F(NodeTest, AFollowerThatNeedsCompactedEntriesGetsTheSnapshotPieceByPiece) {
@@ -1852,11 +1855,11 @@ TEST_F(NodeTest, AFollowerThatNeedsCompactedEntriesGetsTheSnapshotPieceByPiece) 
   ASSERT_EQ(node_->raft().log().base_index(), LogIndex(6));
   // n3 has an empty log, and the leader has already deleted the entries that n3 needs. So the
   // leader reads its snapshot in order to send it.
-  while (storage_.reads_.empty()) pass(config_.raft.heartbeat_interval);
-  EXPECT_EQ(last_to<SnapshotRequest>(3), nullptr) << "not before it is read";
+  while (storage_.reads_.empty()) advance_time(config_.raft.heartbeat_interval);
+  EXPECT_EQ(last_sent_to<SnapshotRequest>(3), nullptr) << "not before it is read";
   storage_.complete_reads();
   for (uint64_t piece = 0; piece < storage_.pieces_.size(); ++piece) {
-    const auto* sent = last_to<SnapshotRequest>(3);
+    const auto* sent = last_sent_to<SnapshotRequest>(3);
     ASSERT_NE(sent, nullptr);
     EXPECT_EQ(sent->piece, piece);
     EXPECT_EQ(sent->data.view(), storage_.pieces_[piece]);
@@ -1866,24 +1869,24 @@ TEST_F(NodeTest, AFollowerThatNeedsCompactedEntriesGetsTheSnapshotPieceByPiece) 
     EXPECT_EQ(follower.received_piece_count, piece);
     EXPECT_EQ(follower.piece_count, storage_.pieces_.size());
     if (piece + 1 == storage_.pieces_.size()) break;
-    pass(milliseconds(10));
+    advance_time(milliseconds(10));
     EXPECT_TRUE(storage_.reads_.empty()) << "one at a time";
     const SnapshotReply reply{Term(1), sent->id, piece + 1, sent->round, sent->sent_at};
     receive(3, reply);
     ASSERT_EQ(storage_.reads_.size(), 1u);
     storage_.complete_reads();
-    pass(milliseconds(1));
+    advance_time(milliseconds(1));
     receive(3, reply);
     EXPECT_TRUE(storage_.reads_.empty()) << "a copy of the answer asks for nothing new";
   }
   // n3 does not answer, so after a while the leader sends the last piece of the snapshot again.
   network_.sent_.clear();
-  pass(config_.raft.election_timeout_min / 2);
+  advance_time(config_.raft.election_timeout_min / 2);
   keep_leading();
-  pass(config_.raft.election_timeout_min / 2 + milliseconds(1));
+  advance_time(config_.raft.election_timeout_min / 2 + milliseconds(1));
   storage_.complete_reads();
-  ASSERT_NE(last_to<SnapshotRequest>(3), nullptr);
-  EXPECT_EQ(last_to<SnapshotRequest>(3)->piece, storage_.pieces_.size() - 1);
+  ASSERT_NE(last_sent_to<SnapshotRequest>(3), nullptr);
+  EXPECT_EQ(last_sent_to<SnapshotRequest>(3)->piece, storage_.pieces_.size() - 1);
   // n3 reports that it has the whole snapshot, so the leader continues with log entries.
   AppendReply done;
   done.term = Term(1);
@@ -1892,9 +1895,9 @@ TEST_F(NodeTest, AFollowerThatNeedsCompactedEntriesGetsTheSnapshotPieceByPiece) 
   done.prev_log_index = LogIndex(6);
   done.sent_at = clock_.now_;
   receive(3, done);
-  EXPECT_TRUE(noted(NoteKind::pipelining));
+  EXPECT_TRUE(has_note(NoteKind::pipelining));
   increment(7777, 1, 50);
-  EXPECT_EQ(last_to<AppendRequest>(3)->entries.size(), 1u);
+  EXPECT_EQ(last_sent_to<AppendRequest>(3)->entries.size(), 1u);
 }
 
 TEST_F(NodeTest, ALeadersSnapshotThatCannotBeReadIsTakenAgain) {
@@ -1904,21 +1907,21 @@ TEST_F(NodeTest, ALeadersSnapshotThatCannotBeReadIsTakenAgain) {
   node_->request_snapshot();
   node_->wake();
   finish_snapshot();
-  while (storage_.reads_.empty()) pass(config_.raft.heartbeat_interval);
+  while (storage_.reads_.empty()) advance_time(config_.raft.heartbeat_interval);
   storage_.pieces_[0].clear();  // on the leader's disk, the piece that n3 needs is damaged
   storage_.complete_reads();
   node_->wake();
-  EXPECT_TRUE(noted(NoteKind::snapshot_unreadable));
-  EXPECT_EQ(last_to<SnapshotRequest>(3), nullptr);
-  ASSERT_TRUE(storage_.snapshot_call_) << "another one";
+  EXPECT_TRUE(has_note(NoteKind::snapshot_unreadable));
+  EXPECT_EQ(last_sent_to<SnapshotRequest>(3), nullptr);
+  ASSERT_TRUE(storage_.snapshot_call_pending_) << "another one";
   finish_snapshot();
   while (storage_.reads_.empty()) {
-    pass(config_.raft.heartbeat_interval);
+    advance_time(config_.raft.heartbeat_interval);
     keep_leading();
   }
   storage_.complete_reads();
-  ASSERT_NE(last_to<SnapshotRequest>(3), nullptr);
-  EXPECT_FALSE(last_to<SnapshotRequest>(3)->data.view().empty());
+  ASSERT_NE(last_sent_to<SnapshotRequest>(3), nullptr);
+  EXPECT_FALSE(last_sent_to<SnapshotRequest>(3)->data.view().empty());
 }
 
 TEST_F(NodeTest, ConfigErrorDescribesInvalidOptions) {

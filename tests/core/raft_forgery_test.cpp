@@ -18,13 +18,13 @@ constexpr uint64_t kMax = UINT64_MAX;
 
 // Runs the group until the duration `within` has passed. Returns true if the group then has a
 // leader that can commit an entry.
-bool serves(RaftCluster& cluster, Duration within) {
+bool can_commit_after(RaftCluster& cluster, Duration within) {
   cluster.run(within);
   const NodeNumber leader = cluster.leader();
   if (leader == 0 || !cluster.propose(leader, "last")) return false;
   const uint64_t last = cluster.log_terms(leader).size();
   cluster.run(300ms);
-  return cluster.leader() == leader && cluster.commit(leader) >= last;
+  return cluster.leader() == leader && cluster.commit_index(leader) >= last;
 }
 
 // A group of three nodes. n1 is the leader, and two entries are committed.
@@ -43,7 +43,7 @@ class RaftForgery : public ::testing::Test {
   }
   // Returns a plausible answer to an append request that the leader n1 has just sent. Tests change
   // some of its fields to forge an answer.
-  AppendReply answer() const {
+  AppendReply plausible_reply() const {
     AppendReply reply;
     reply.term = three.raft(1).term();
     reply.sent_at = three.clock(1);
@@ -69,7 +69,7 @@ TEST_F(RaftForgery, AForgedMaximumTermDoesNotPreventElections) {
 TEST_F(RaftForgery, TheNextElectionSucceedsAfterAForgedTerm) {
   three.isolate(1);
   forge(1, 2, VoteReply{.term = Term(kMax), .pre_vote = false, .granted = false});
-  three.lapse(3);
+  three.expire_leader_contact(3);
   three.timeout(2);
   three.deliver_all();
   EXPECT_EQ(three.leader(), 2u);
@@ -89,7 +89,7 @@ TEST_F(RaftForgery, AFloodOfForgedMessagesCannotExhaustTheTerms) {
     three.drop(0, 0);  // lose the nodes' answers
   }
   EXPECT_LT(three.term(1), kMax / 1'000'000'000) << "in no time";
-  EXPECT_TRUE(serves(three, 10s));
+  EXPECT_TRUE(can_commit_after(three, 10s));
 }
 
 TEST_F(RaftForgery, ANodeThatWasAwayForYearsCatchesUp) {
@@ -104,29 +104,29 @@ TEST_F(RaftForgery, ANodeThatWasAwayForYearsCatchesUp) {
 }
 
 TEST_F(RaftForgery, ALeaderIgnoresAnswersToWhatItNeverSent) {
-  AppendReply reply = answer();
+  AppendReply reply = plausible_reply();
   reply.success = true;
   reply.match_index = LogIndex(1000);
   forge(2, 1, reply);
-  reply = answer();
+  reply = plausible_reply();
   reply.prev_log_index = LogIndex(kMax);
   reply.success = true;
   forge(2, 1, reply);
-  reply = answer();
+  reply = plausible_reply();
   reply.conflict_index = LogIndex(1000);
   forge(2, 1, reply);
-  reply = answer();
+  reply = plausible_reply();
   reply.round = kMax;
   forge(2, 1, reply);
-  EXPECT_EQ(three.noted(1, NoteKind::impossible_reply), 4u);
-  EXPECT_TRUE(serves(three, 1s));
+  EXPECT_EQ(three.note_count(1, NoteKind::impossible_reply), 4u);
+  EXPECT_TRUE(can_commit_after(three, 1s));
 }
 
 // Each reply of a follower carries a timestamp, which tells the leader when it last had contact
 // with that follower. Here, n2 forges a timestamp far in the future. The leader must not believe
 // it, or it would never step down after losing contact with its followers.
 TEST_F(RaftForgery, AReplyWithAFutureTimestampDoesNotPreventAStepDown) {
-  AppendReply reply = answer();
+  AppendReply reply = plausible_reply();
   reply.success = true;
   reply.sent_at = Time::max();
   forge(2, 1, reply);
@@ -140,8 +140,8 @@ TEST_F(RaftForgery, AnAppendFromASecondLeaderOfTheSameTermIsIgnored) {
   append.term = three.raft(1).term();
   forge(3, 1, append);
   forge(3, 2, append);
-  EXPECT_EQ(three.noted(1, NoteKind::impossible_leader), 1u);
-  EXPECT_EQ(three.noted(2, NoteKind::impossible_leader), 1u);
+  EXPECT_EQ(three.note_count(1, NoteKind::impossible_leader), 1u);
+  EXPECT_EQ(three.note_count(2, NoteKind::impossible_leader), 1u);
   EXPECT_EQ(three.leader(), 1u);
   EXPECT_EQ(three.raft(2).leader(), NodeId(1));
 }
@@ -158,8 +158,8 @@ TEST_F(RaftForgery, ForgedMessagesCannotOverwriteCommittedEntries) {
   snapshot.term = append.term;
   snapshot.id = {{LogIndex(2), append.term, LogTime(1)}, 1, 0};
   forge(1, 2, snapshot);
-  EXPECT_EQ(three.noted(2, NoteKind::impossible_append), 2u);
-  EXPECT_EQ(three.noted(2, NoteKind::impossible_snapshot), 1u);
+  EXPECT_EQ(three.note_count(2, NoteKind::impossible_append), 2u);
+  EXPECT_EQ(three.note_count(2, NoteKind::impossible_snapshot), 1u);
   EXPECT_EQ(three.log_terms(2), terms);
   EXPECT_EQ(three.leader(), 1u) << "what is ignored deposes nobody";
   EXPECT_EQ(three.raft(2).distrusted(), NodeId(1)) << "administrators can see whom n2 ignores";
@@ -176,7 +176,7 @@ TEST_F(RaftForgery, TheGroupRecoversFromALeaderWithAForgedLog) {
   three.boot(2, {Term(term + 1), kNoNode}, {1, term + 1, term + 1, term + 1});
   three.elect(2);
   ASSERT_EQ(three.leader(), 2u);
-  EXPECT_TRUE(serves(three, 15s));
+  EXPECT_TRUE(can_commit_after(three, 15s));
 }
 
 // Sends one forged message of any type to one of the nodes, for many seeds. Afterwards, the group
@@ -202,7 +202,7 @@ TEST(RaftForgeries, AGroupStillCommitsAfterARandomForgedMessage) {
     if (leader != 0) cluster.crash(leader);
     cluster.run(100ms);
     if (leader != 0) cluster.start(leader);
-    ASSERT_TRUE(serves(cluster, 8s)) << what;
+    ASSERT_TRUE(can_commit_after(cluster, 8s)) << what;
     ASSERT_EQ(cluster.violation(), "") << what;
   }
 }
@@ -218,14 +218,14 @@ TEST_F(RaftForgery, ALeaderNoticesThatAFollowerHasLostEntries) {
     three.start(2);
     if (busy) three.propose(1, "b");
     three.run(300ms);
-    EXPECT_EQ(three.noted(1, NoteKind::follower_lost_entries), busy ? 2u : 1u);
+    EXPECT_EQ(three.note_count(1, NoteKind::follower_lost_entries), busy ? 2u : 1u);
     EXPECT_EQ(three.log_terms(2), three.log_terms(1));
     EXPECT_EQ(three.leader(), 1u);
   }
   three.crash(3);
   three.propose(1, "c");
   three.run(200ms);
-  EXPECT_EQ(three.commit(1), three.log_terms(1).size()) << "n1 and n2 are a quorum";
+  EXPECT_EQ(three.commit_index(1), three.log_terms(1).size()) << "n1 and n2 are a quorum";
 }
 
 // n2 acknowledges an entry, but the acknowledgement is delayed. Then disk damage destroys the entry
@@ -245,11 +245,11 @@ TEST_F(RaftForgery, ALateAcknowledgementOfALostEntryDoesNotCount) {
   three.deliver(1, 2);
   three.hold_syncs(2);
   three.deliver(2, 1);
-  ASSERT_EQ(three.noted(1, NoteKind::follower_lost_entries), 1u);
-  const uint64_t commit = three.commit(1);
+  ASSERT_EQ(three.note_count(1, NoteKind::follower_lost_entries), 1u);
+  const uint64_t commit_index = three.commit_index(1);
   three.inject(acknowledgement[0]);
-  EXPECT_EQ(three.commit(1), commit);
-  EXPECT_EQ(three.noted(1, NoteKind::reply_before_damage), 1u);
+  EXPECT_EQ(three.commit_index(1), commit_index);
+  EXPECT_EQ(three.note_count(1, NoteKind::reply_before_damage), 1u);
 }
 
 // n2 first refuses an append because it lacks an entry, and later acknowledges this entry. The
@@ -267,7 +267,7 @@ TEST_F(RaftForgery, ADelayedRefusalIsNotMistakenForLostEntries) {
   three.advance(1, 100ms);
   three.deliver_all();
   for (const Envelope& refusal : refusals) three.inject(refusal);
-  EXPECT_EQ(three.noted(1, NoteKind::follower_lost_entries), 0u);
+  EXPECT_EQ(three.note_count(1, NoteKind::follower_lost_entries), 0u);
 }
 
 }  // namespace

@@ -82,22 +82,22 @@ const RaftCluster::Node& RaftCluster::find(NodeNumber node) const {
 
 void RaftCluster::boot(NodeNumber number, HardState hard_state,
                        const std::vector<uint64_t>& terms) {
-  Media media{hard_state, {}};
+  DiskContents disk{hard_state, {}};
   for (uint64_t term : terms) {
     Entry entry;
-    entry.index = LogIndex(media.entries.size() + 1);
+    entry.index = LogIndex(disk.entries.size() + 1);
     entry.term = Term(term);
     entry.log_time = LogTime(entry.index.value());
     entry.type = EntryType::kCommand;
     entry.data = Bytes(fmt::format("t{}", term));
-    media.entries.push_back(std::move(entry));
+    disk.entries.push_back(std::move(entry));
   }
-  boot(number, std::move(media));
+  boot(number, std::move(disk));
 }
 
-void RaftCluster::boot(NodeNumber number, Media media) {
+void RaftCluster::boot(NodeNumber number, DiskContents disk) {
   crash(number);
-  find(number).media = std::move(media);
+  find(number).disk = std::move(disk);
   start(number);
 }
 
@@ -116,10 +116,9 @@ void RaftCluster::start(NodeNumber number) {
   RaftConfig config = base_config_;
   config.id = node.id;
   if (number > config.voters.size()) config.voters.clear();
-  node.raft =
-      std::make_unique<Raft>(config, node.media.hard_state, Log(EntryMark{}, node.media.entries),
-                             std::nullopt, node.clock);
-  invariants_.on_start(*node.raft, node.media);
+  node.raft = std::make_unique<Raft>(config, node.disk.hard_state,
+                                     Log(EntryMark{}, node.disk.entries), std::nullopt, node.clock);
+  invariants_.on_start(*node.raft, node.disk);
   step(number, {});
 }
 
@@ -131,7 +130,7 @@ void RaftCluster::restart(NodeNumber number, Keep keep) {
 void RaftCluster::lose_entries(NodeNumber number, size_t count) {
   Node& node = find(number);
   CHECK(node.raft == nullptr, "n{} is up", number);
-  node.media.entries.resize(node.media.entries.size() - count);
+  node.disk.entries.resize(node.disk.entries.size() - count);
 }
 
 void RaftCluster::sync_at_once(NodeNumber number) {
@@ -154,7 +153,7 @@ void RaftCluster::sync(NodeNumber number, size_t count) {
 uint64_t RaftCluster::finish_writes(Node& node, size_t count) {
   uint64_t synced = 0;
   for (; count > 0 && !node.writes.empty(); --count) {
-    apply_to_media(node, node.writes.front());
+    apply_to_disk(node, node.writes.front());
     synced = node.writes.front().number;
     node.writes.pop_front();
   }
@@ -169,10 +168,10 @@ uint64_t RaftCluster::finish_writes(Node& node, size_t count) {
   return synced;
 }
 
-void RaftCluster::apply_to_media(Node& node, const Write& write) {
-  if (write.hard_state_changed) node.media.hard_state = write.hard_state;
+void RaftCluster::apply_to_disk(Node& node, const Write& write) {
+  if (write.hard_state_changed) node.disk.hard_state = write.hard_state;
   if (write.first_index == LogIndex(0)) return;
-  std::vector<Entry>& entries = node.media.entries;
+  std::vector<Entry>& entries = node.disk.entries;
   if (write.first_index.value() > entries.size() + 1) {
     invariants_.fail(name(node.id) + " writes entries behind a hole");
     return;
@@ -210,12 +209,12 @@ void RaftCluster::timeout(NodeNumber number) {
   if (node.raft != nullptr) advance(number, node.deadline - node.clock);
 }
 
-void RaftCluster::lapse(NodeNumber number) {
+void RaftCluster::expire_leader_contact(NodeNumber number) {
   Node& node = find(number);
   if (node.raft == nullptr || node.raft->is_leader()) return;
-  const Time patient_until = node.deadline - Duration(1);
-  node.clock =
-      std::max(node.clock, std::min(node.clock + base_config_.election_timeout_min, patient_until));
+  const Time before_timeout = node.deadline - Duration(1);
+  node.clock = std::max(node.clock,
+                        std::min(node.clock + base_config_.election_timeout_min, before_timeout));
 }
 
 void RaftCluster::run(Duration duration) {
@@ -237,33 +236,33 @@ void RaftCluster::run(Duration duration) {
 void RaftCluster::deliver_all() {
   // No test needs more than 20,000 messages. If there are more, two nodes are answering each other
   // endlessly.
-  for (size_t count = 0; !flights_.empty(); ++count) {
+  for (size_t count = 0; !pending_messages_.empty(); ++count) {
     if (count > 20000) return invariants_.fail("messages without end");
-    const Envelope envelope = std::move(flights_.front().envelope);
-    flights_.pop_front();
-    arrive(envelope);
+    const Envelope envelope = std::move(pending_messages_.front().envelope);
+    pending_messages_.pop_front();
+    deliver_envelope(envelope);
   }
 }
 
 void RaftCluster::deliver(NodeNumber from, NodeNumber to) {
   const std::vector<Envelope> chosen = in_flight(from, to);
   drop(from, to);
-  for (const Envelope& envelope : chosen) arrive(envelope);
+  for (const Envelope& envelope : chosen) deliver_envelope(envelope);
 }
 
 void RaftCluster::drop(NodeNumber from, NodeNumber to) {
-  std::erase_if(flights_, [&](const Flight& flight) {
-    return (from == 0 || flight.envelope.from.value() == from) &&
-           (to == 0 || flight.envelope.to.value() == to);
+  std::erase_if(pending_messages_, [&](const InFlightMessage& pending) {
+    return (from == 0 || pending.envelope.from.value() == from) &&
+           (to == 0 || pending.envelope.to.value() == to);
   });
 }
 
 std::vector<Envelope> RaftCluster::in_flight(NodeNumber from, NodeNumber to) const {
   std::vector<Envelope> chosen;
-  for (const Flight& flight : flights_) {
-    const bool matches = (from == 0 || flight.envelope.from.value() == from) &&
-                         (to == 0 || flight.envelope.to.value() == to);
-    if (matches) chosen.push_back(flight.envelope);
+  for (const InFlightMessage& pending : pending_messages_) {
+    const bool matches = (from == 0 || pending.envelope.from.value() == from) &&
+                         (to == 0 || pending.envelope.to.value() == to);
+    if (matches) chosen.push_back(pending.envelope);
   }
   return chosen;
 }
@@ -284,7 +283,7 @@ bool RaftCluster::is_cut(NodeId from, NodeId to) const {
   });
 }
 
-void RaftCluster::arrive(Envelope envelope) {
+void RaftCluster::deliver_envelope(Envelope envelope) {
   Node& node = find(envelope.to.value());
   narrate(fmt::format("{} -> {}: {}", name(node_of(envelope.from)), name(node.id),
                       describe(envelope.message)));
@@ -293,13 +292,13 @@ void RaftCluster::arrive(Envelope envelope) {
 }
 
 void RaftCluster::transmit(Node& node, const Envelope& envelope) {
-  invariants_.on_send(envelope, node.media);
+  invariants_.on_send(envelope, node.disk);
   const std::string damage = codec_round_trip_error(envelope);
   if (!damage.empty()) invariants_.fail(damage);
   history_.push_back(envelope);
   if (history_.size() > kHistoryMax) history_.pop_front();
   if (is_cut(node_of(envelope.from), node_of(envelope.to))) return;
-  flights_.push_back({++flight_count_, envelope});
+  pending_messages_.push_back({++message_count_, envelope});
 }
 
 // ---- Requests of clients
@@ -388,7 +387,7 @@ void RaftCluster::take_output(Node& node) {
   }
   if (output_.lost_leadership) narrate("  " + name(node.id) + " tells its clients: not leading");
   take_persist(node);
-  invariants_.on_step(*node.raft, output_, node.clock, all_media());
+  invariants_.on_step(*node.raft, output_, node.clock, all_disks());
   narrate_sends(node, output_.send_now, "sends");
   for (const Envelope& envelope : output_.send_now) transmit(node, envelope);
   narrate_sends(node, output_.send_when_durable, "will, once durable, send");
@@ -440,7 +439,7 @@ void RaftCluster::narrate_sends(const Node& node, const std::vector<Envelope>& e
 
 void RaftCluster::elect(NodeNumber number) {
   for (const Node& node : nodes_) {
-    if (node.id.value() != number) lapse(node.id.value());
+    if (node.id.value() != number) expire_leader_contact(node.id.value());
   }
   timeout(number);
   deliver_all();
@@ -469,7 +468,7 @@ std::string RaftCluster::data_at(NodeNumber node, uint64_t index) const {
   return std::string(raft(node).log().at(LogIndex(index)).data.view());
 }
 
-size_t RaftCluster::noted(NodeNumber number, NoteKind kind) const {
+size_t RaftCluster::note_count(NodeNumber number, NoteKind kind) const {
   const std::vector<Note>& notes = find(number).notes;
   return static_cast<size_t>(std::count_if(notes.begin(), notes.end(),
                                            [kind](const Note& note) { return note.kind == kind; }));
@@ -481,9 +480,9 @@ void RaftCluster::forget_notes() {
 
 std::vector<std::string> RaftCluster::take_narration() { return std::exchange(narration_, {}); }
 
-std::vector<const Media*> RaftCluster::all_media() const {
-  std::vector<const Media*> all;
-  for (const Node& node : nodes_) all.push_back(&node.media);
+std::vector<const DiskContents*> RaftCluster::all_disks() const {
+  std::vector<const DiskContents*> all;
+  for (const Node& node : nodes_) all.push_back(&node.disk);
   return all;
 }
 

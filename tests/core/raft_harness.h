@@ -29,7 +29,7 @@ namespace tally {
 using NodeNumber = uint64_t;
 
 // A message that was sent and has not arrived yet.
-struct Flight {
+struct InFlightMessage {
   uint64_t number;  // the Nth message that was sent, counted from 1
   Envelope envelope;
 };
@@ -61,8 +61,8 @@ class RaftCluster {
   // Restarts `node` with a new disk that contains `hard_state` and a log. `terms` lists the terms
   // of the log entries: {1, 1, 2} gives two entries of term 1 and one of term 2.
   void boot(NodeNumber node, HardState hard_state, const std::vector<uint64_t>& terms);
-  // Restarts `node` with a new disk that contains `media`.
-  void boot(NodeNumber node, Media media);
+  // Restarts `node` with a new disk that contains `disk`.
+  void boot(NodeNumber node, DiskContents disk);
   // Crashes `node`. Its incomplete writes are lost, except for the oldest ones: `writes_kept` says
   // how many of them survive on the disk.
   void crash(NodeNumber node, size_t writes_kept = 0);
@@ -84,7 +84,7 @@ class RaftCluster {
   // Makes the oldest `count` pending writes of `node` durable, and tells the node about all of them
   // in one step.
   void sync(NodeNumber node, size_t count = SIZE_MAX);
-  size_t unfinished_writes(NodeNumber node) const { return find(node).writes.size(); }
+  size_t pending_write_count(NodeNumber node) const { return find(node).writes.size(); }
 
   // ---- Time. Each node has its own clock.
 
@@ -98,7 +98,7 @@ class RaftCluster {
   void timeout(NodeNumber node);
   // A node refuses to vote shortly after hearing from its leader. This function advances its clock
   // past that period, but not so far that it starts an election.
-  void lapse(NodeNumber node);
+  void expire_leader_contact(NodeNumber node);
   // Lets time pass on all nodes. Every message arrives immediately, in the order of sending.
   void run(Duration duration);
 
@@ -121,10 +121,10 @@ class RaftCluster {
   void heal() { cuts_.clear(); }
   // Returns the messages that are in flight from `from` to `to`, oldest first. 0 means any node.
   std::vector<Envelope> in_flight(NodeNumber from, NodeNumber to) const;
-  std::deque<Flight>& flights() { return flights_; }
+  std::deque<InFlightMessage>& pending_messages() { return pending_messages_; }
   // Delivers `envelope` directly, without taking it from the simulated network. Tests use this for
   // duplicates, very late messages and forged messages.
-  void inject(const Envelope& envelope) { arrive(envelope); }
+  void inject(const Envelope& envelope) { deliver_envelope(envelope); }
   // Returns the messages that were sent so far, newest last. Only the last few thousand messages
   // are kept.
   const std::deque<Envelope>& history() const { return history_; }
@@ -165,7 +165,7 @@ class RaftCluster {
   // ---- Functions that look at the nodes
 
   const Raft& raft(NodeNumber node) const { return *find(node).raft; }
-  const Media& media(NodeNumber node) const { return find(node).media; }
+  const DiskContents& disk(NodeNumber node) const { return find(node).disk; }
   Time clock(NodeNumber node) const { return find(node).clock; }
   uint64_t node_count() const { return nodes_.size(); }
   const RaftConfig& config() const { return base_config_; }
@@ -173,13 +173,13 @@ class RaftCluster {
   NodeNumber leader() const;
   Raft::Role role(NodeNumber node) const { return raft(node).role(); }
   uint64_t term(NodeNumber node) const { return raft(node).term().value(); }
-  uint64_t commit(NodeNumber node) const { return raft(node).commit_index().value(); }
+  uint64_t commit_index(NodeNumber node) const { return raft(node).commit_index().value(); }
   // Returns the terms of the entries in the node's log, in order.
   std::vector<uint64_t> log_terms(NodeNumber node) const;
   std::string data_at(NodeNumber node, uint64_t index) const;
   // Returns how often the node has reported an event of this kind since the last call of
   // forget_notes().
-  size_t noted(NodeNumber node, NoteKind kind) const;
+  size_t note_count(NodeNumber node, NoteKind kind) const;
   void forget_notes();
   // Returns a description of everything that has happened since the last call, with one line for
   // each event.
@@ -198,7 +198,7 @@ class RaftCluster {
     std::vector<Entry> entries;
   };
   // An outgoing message that is held back until write number `persist_number` is durable.
-  struct Held {
+  struct HeldMessage {
     uint64_t persist_number;
     Envelope envelope;
   };
@@ -207,33 +207,33 @@ class RaftCluster {
     std::unique_ptr<Raft> raft;  // null while the node is down
     Time clock;
     Time deadline = kNever;
-    Media media;
-    std::deque<Write> writes;  // not durable yet, oldest first
-    std::deque<Held> held;     // must wait for a durable write
+    DiskContents disk;
+    std::deque<Write> writes;      // not durable yet, oldest first
+    std::deque<HeldMessage> held;  // must wait for a durable write
     bool sync_at_once = true;
     std::vector<Note> notes;
   };
 
   Node& find(NodeNumber node);
   const Node& find(NodeNumber node) const;
-  void arrive(Envelope envelope);
+  void deliver_envelope(Envelope envelope);
   void step_once(Node& node, std::vector<Input> inputs);
   void take_output(Node& node);
   void take_persist(Node& node);
   uint64_t finish_writes(Node& node, size_t count);
-  void apply_to_media(Node& node, const Write& write);
+  void apply_to_disk(Node& node, const Write& write);
   void transmit(Node& node, const Envelope& envelope);
   void set_cut(NodeNumber from, NodeNumber to, bool cut);
   bool is_cut(NodeId from, NodeId to) const;
-  std::vector<const Media*> all_media() const;
+  std::vector<const DiskContents*> all_disks() const;
   void narrate_sends(const Node& node, const std::vector<Envelope>& envelopes,
                      const std::string& verb);
   void narrate(std::string line) { narration_.push_back(std::move(line)); }
 
   RaftConfig base_config_;
   std::vector<Node> nodes_;  // nodes_[i] is node i + 1
-  std::deque<Flight> flights_;
-  uint64_t flight_count_ = 0;
+  std::deque<InFlightMessage> pending_messages_;
+  uint64_t message_count_ = 0;
   std::deque<Envelope> history_;
   struct Link {
     NodeNumber from, to;

@@ -27,22 +27,23 @@ void RaftInvariants::fail(std::string what) {
   if (violation_.empty()) violation_ = std::move(what);
 }
 
-bool RaftInvariants::leads(NodeId node, Term term) const {
+bool RaftInvariants::was_elected(NodeId node, Term term) const {
   const auto leader = leaders_.find(term);
   return leader != leaders_.end() && leader->second == node;
 }
 
-void RaftInvariants::on_start(const Raft& raft, const Media& media) {
-  seen_[raft.id()] = Seen{media.hard_state, LogIndex(0), false, copy_of(raft.log())};
+void RaftInvariants::on_start(const Raft& raft, const DiskContents& disk) {
+  previous_states_[raft.id()] =
+      PreviousState{disk.hard_state, LogIndex(0), false, copy_of(raft.log())};
 }
 
 void RaftInvariants::on_receive(NodeId node, const Received& received) {
   if (expects_forgery_) return;
   const auto* append = std::get_if<AppendRequest>(&received.message);
   if (append == nullptr) return;
-  Echo& echo = echoes_[{node, append->term}];
-  echo.round_max = std::max(echo.round_max, append->round);
-  echo.sent_at_max = std::max(echo.sent_at_max, append->sent_at);
+  HeartbeatMax& received_max = heartbeat_max_[{node, append->term}];
+  received_max.round_max = std::max(received_max.round_max, append->round);
+  received_max.sent_at_max = std::max(received_max.sent_at_max, append->sent_at);
 }
 
 void RaftInvariants::on_read_request(uint64_t context) {
@@ -50,31 +51,31 @@ void RaftInvariants::on_read_request(uint64_t context) {
 }
 
 void RaftInvariants::on_step(const Raft& raft, const Output& output, Time now,
-                             const std::vector<const Media*>& media) {
+                             const std::vector<const DiskContents*>& disks) {
   if (expects_forgery_) return;
-  Seen& seen = seen_[raft.id()];
-  check_progress(raft, seen);
+  PreviousState& previous = previous_states_[raft.id()];
+  check_monotonicity(raft, previous);
   check_elections(raft, output);
   check_log_matching(raft);
-  check_commitment(raft, seen, media);
+  check_commitment(raft, previous, disks);
   check_reads(output);
   if (output.deadline <= now) fail(name(raft.id()) + " asks to be woken in the past");
 
   // If the node believes that an entry is durable, the entry must be on the node's disk.
-  const Media& own = *media[raft.id().value() - 1];
+  const DiskContents& own = *disks[raft.id().value() - 1];
   const std::vector<Entry> log = copy_of(raft.log());
   if (!starts_with(own.entries, log, raft.durable_index().value())) {
     fail(fmt::format("{} believes {} durable, its disk does not hold that", name(raft.id()),
                      raft.durable_index().value()));
   }
-  seen = Seen{raft.hard_state(), raft.commit_index(), raft.is_leader(), log};
+  previous = PreviousState{raft.hard_state(), raft.commit_index(), raft.is_leader(), log};
   if (raft.is_leader()) leader_logs_[raft.term()] = log;
 }
 
 // While a node runs, its term and commit index never decrease, its vote never changes within a
 // term, and a leader only appends to its log.
-void RaftInvariants::check_progress(const Raft& raft, Seen& seen) {
-  const HardState& before = seen.hard_state;
+void RaftInvariants::check_monotonicity(const Raft& raft, PreviousState& previous) {
+  const HardState& before = previous.hard_state;
   const HardState& after = raft.hard_state();
   const std::string who = name(raft.id());
   if (after.term < before.term) fail(who + ": the term went back");
@@ -82,9 +83,9 @@ void RaftInvariants::check_progress(const Raft& raft, Seen& seen) {
       after.voted_for != before.voted_for) {
     fail(fmt::format("{}: the vote of term {} changed", who, after.term.value()));
   }
-  if (raft.commit_index() < seen.commit_index) fail(who + ": the commit index went back");
-  const bool led_on = seen.leader && raft.is_leader() && before.term == after.term;
-  if (led_on && !starts_with(copy_of(raft.log()), seen.log, seen.log.size())) {
+  if (raft.commit_index() < previous.commit_index) fail(who + ": the commit index went back");
+  const bool is_still_leader = previous.leader && raft.is_leader() && before.term == after.term;
+  if (is_still_leader && !starts_with(copy_of(raft.log()), previous.log, previous.log.size())) {
     fail(who + ": a leader changed its own log");
   }
 }
@@ -104,7 +105,7 @@ void RaftInvariants::check_elections(const Raft& raft, const Output& output) {
       fail(fmt::format("{} leads term {} without a committed entry", name(raft.id()), note.a));
     }
   }
-  if (raft.is_leader() && !leads(raft.id(), raft.term())) {
+  if (raft.is_leader() && !was_elected(raft.id(), raft.term())) {
     fail(name(raft.id()) + " leads without having been elected");
   }
 }
@@ -115,10 +116,10 @@ void RaftInvariants::check_log_matching(const Raft& raft) {
   const Log& log = raft.log();
   for (LogIndex i = log.base_index() + 1; i <= log.last_index(); ++i) {
     const Entry& entry = log.at(i);
-    const Known here{entry, log.term_at(i - 1)};
+    const KnownEntry here{entry, log.term_at(i - 1)};
     // Check Raft's Log Matching property: remember the first entry that we see for each index and
     // term, and compare all later ones with it.
-    const Known& known = entries_.emplace(std::pair{i, entry.term}, here).first->second;
+    const KnownEntry& known = entries_.emplace(std::pair{i, entry.term}, here).first->second;
     if (!(known.entry == entry) || known.previous_term != here.previous_term) {
       fail(fmt::format("{}: entry {} of term {} differs from another node's", name(raft.id()),
                        i.value(), entry.term.value()));
@@ -134,8 +135,8 @@ void RaftInvariants::check_log_matching(const Raft& raft) {
 
 // Fails the test if the node has committed an entry illegally, for example without a quorum. Also
 // remembers the committed entries, to compare them with those of other nodes.
-void RaftInvariants::check_commitment(const Raft& raft, const Seen& seen,
-                                      const std::vector<const Media*>& media) {
+void RaftInvariants::check_commitment(const Raft& raft, const PreviousState& previous,
+                                      const std::vector<const DiskContents*>& disks) {
   const size_t commit = raft.commit_index().value();
   const std::vector<Entry> log = copy_of(raft.log());
   const std::string who = name(raft.id());
@@ -148,17 +149,17 @@ void RaftInvariants::check_commitment(const Raft& raft, const Seen& seen,
   if (commit <= committed_.size()) return;
   // Followers learn about commits from the leader. So the first node to commit an entry must be the
   // leader, or have just stepped down.
-  if (!raft.is_leader() && !seen.leader) fail(who + ": a follower commits what no leader has");
+  if (!raft.is_leader() && !previous.leader) fail(who + ": a follower commits what no leader has");
   // A leader may advance its commit index only to an entry of its current term (Raft thesis,
   // §3.6.2).
-  if (log[commit - 1].term != (raft.is_leader() ? raft.term() : seen.hard_state.term)) {
+  if (log[commit - 1].term != (raft.is_leader() ? raft.term() : previous.hard_state.term)) {
     fail(fmt::format("{}: commits {} of an older term by counting", who, commit));
   }
   // Every committed entry must be durable on a quorum.
   for (size_t i = committed_.size(); i < commit; ++i) {
     std::vector<NodeId> holders;
-    for (size_t node = 0; node < media.size(); ++node) {
-      const std::vector<Entry>& entries = media[node]->entries;
+    for (size_t node = 0; node < disks.size(); ++node) {
+      const std::vector<Entry>& entries = disks[node]->entries;
       if (entries.size() > i && entries[i] == log[i]) holders.emplace_back(node + 1);
     }
     if (!raft.members().has_quorum(holders)) {
@@ -196,34 +197,34 @@ void RaftInvariants::check_vote_given(NodeId voter, Term term, NodeId candidate)
 
 // Checks that a node announces a term, a vote or a stored entry only after it is durable on the
 // node's disk. The message then stays true even if the node crashes (§3.8 of the Raft thesis).
-void RaftInvariants::on_send(const Envelope& envelope, const Media& media) {
+void RaftInvariants::on_send(const Envelope& envelope, const DiskContents& disk) {
   if (expects_forgery_) return;
   const NodeId from = node_of(envelope.from);
   const NodeId to = node_of(envelope.to);
-  const HardState& disk = media.hard_state;
-  const auto show_term = [&](Term term) {
-    if (term > disk.term) {
+  const HardState& durable = disk.hard_state;
+  const auto check_term_durable = [&](Term term) {
+    if (term > durable.term) {
       fail(fmt::format("{} shows term {}, on its disk is {}", name(from), term.value(),
-                       disk.term.value()));
+                       durable.term.value()));
     }
   };
-  const auto show_vote = [&](Term term, NodeId candidate) {
-    show_term(term);
+  const auto check_vote_durable = [&](Term term, NodeId candidate) {
+    check_term_durable(term);
     check_vote_given(from, term, candidate);
-    if (disk.term == term && disk.voted_for != candidate) {
+    if (durable.term == term && durable.voted_for != candidate) {
       fail(fmt::format("{} shows a vote in term {} that is not on its disk", name(from),
                        term.value()));
     }
   };
   if (const auto* request = std::get_if<VoteRequest>(&envelope.message)) {
-    if (request->pre_vote) show_term(request->term - 1);
-    if (!request->pre_vote) show_vote(request->term, from);
+    if (request->pre_vote) check_term_durable(request->term - 1);
+    if (!request->pre_vote) check_vote_durable(request->term, from);
   } else if (const auto* vote = std::get_if<VoteReply>(&envelope.message)) {
-    if (!vote->granted) show_term(vote->term);
-    if (vote->granted && !vote->pre_vote) show_vote(vote->term, to);
+    if (!vote->granted) check_term_durable(vote->term);
+    if (vote->granted && !vote->pre_vote) check_vote_durable(vote->term, to);
   } else if (const auto* append = std::get_if<AppendRequest>(&envelope.message)) {
-    show_term(append->term);
-    if (!leads(from, append->term)) {
+    check_term_durable(append->term);
+    if (!was_elected(from, append->term)) {
       fail(fmt::format("{} appends in term {}, which it does not lead", name(from),
                        append->term.value()));
     }
@@ -231,29 +232,29 @@ void RaftInvariants::on_send(const Envelope& envelope, const Media& media) {
       fail(name(from) + " announces a commit that never was");
     }
   } else if (const auto* reply = std::get_if<AppendReply>(&envelope.message)) {
-    show_term(reply->term);
-    check_append_reply(from, to, *reply, media);
+    check_term_durable(reply->term);
+    check_append_reply(from, to, *reply, disk);
   }
 }
 
 void RaftInvariants::check_append_reply(NodeId from, NodeId to, const AppendReply& reply,
-                                        const Media& media) {
-  if (!leads(to, reply.term)) {
+                                        const DiskContents& disk) {
+  if (!was_elected(to, reply.term)) {
     if (reply.success) fail(name(from) + " acknowledges to a node that does not lead");
     return;
   }
   // Each request of the leader carries a heartbeat number (`round`) and a sending time (`sent_at`).
   // The follower only copies these values into its reply. So a reply cannot contain a higher value
   // than the follower has received in this term.
-  const auto found = echoes_.find({from, reply.term});
-  const Echo echo = found == echoes_.end() ? Echo{} : found->second;
-  if (reply.round > echo.round_max || reply.sent_at > echo.sent_at_max) {
+  const auto found = heartbeat_max_.find({from, reply.term});
+  const HeartbeatMax received_max = found == heartbeat_max_.end() ? HeartbeatMax{} : found->second;
+  if (reply.round > received_max.round_max || reply.sent_at > received_max.sent_at_max) {
     fail(
         fmt::format("{} answers {} with a round or time that it never sent", name(from), name(to)));
   }
   if (!reply.success) return;
   const size_t match = reply.match_index.value();
-  if (!starts_with(media.entries, leader_logs_[reply.term], match)) {
+  if (!starts_with(disk.entries, leader_logs_[reply.term], match)) {
     fail(fmt::format("{} acknowledges {} to {}, its disk does not hold that", name(from), match,
                      name(to)));
   }

@@ -18,7 +18,7 @@ namespace tally {
 std::string name(NodeId node);
 
 // The durable data on a node's disk, which survives a crash.
-struct Media {
+struct DiskContents {
   HardState hard_state;
   std::vector<Entry> entries;  // entries[i] has the index i + 1
 };
@@ -29,17 +29,17 @@ class RaftInvariants {
  public:
   // Called when a node starts or restarts. The checks need to know this, because a restart resets
   // the node's role and commit index.
-  void on_start(const Raft& raft, const Media& media);
+  void on_start(const Raft& raft, const DiskContents& disk);
   // Called before a node processes a message.
   void on_receive(NodeId node, const Received& received);
   // Called before a node processes a request to read.
   void on_read_request(uint64_t context);
-  // Called after every step of a node. `media` contains the durable data of all nodes: media[i]
+  // Called after every step of a node. `disks` contains the durable data of all nodes: media[i]
   // belongs to node i + 1.
   void on_step(const Raft& raft, const Output& output, Time now,
-               const std::vector<const Media*>& media);
-  // Called when a node sends a message. `media` is the durable data on the sender's disk.
-  void on_send(const Envelope& envelope, const Media& media);
+               const std::vector<const DiskContents*>& disks);
+  // Called when a node sends a message. `disk` is the durable data on the sender's disk.
+  void on_send(const Envelope& envelope, const DiskContents& disk);
   // Records a violation. Does nothing if there was an earlier violation.
   void fail(std::string what);
   // From now on, no invariants are checked, because the test sends forged messages. Nodes believe
@@ -54,7 +54,7 @@ class RaftInvariants {
 
  private:
   // The state of a node after its previous step, for comparison with its state after the next step.
-  struct Seen {
+  struct PreviousState {
     HardState hard_state;
     LogIndex commit_index;
     bool leader = false;
@@ -62,35 +62,37 @@ class RaftInvariants {
   };
   // What we remember about each log entry, so that we can compare it with the copies on other nodes
   // (Raft's Log Matching property).
-  struct Known {
+  struct KnownEntry {
     Entry entry;
     Term previous_term;
   };
   // The leader puts a heartbeat number (`round`) and a timestamp (`sent_at`) into each request, and
   // the follower sends both back. This struct holds the highest values that a follower has received
   // in one term. A higher value in a reply is a bug.
-  struct Echo {
+  struct HeartbeatMax {
     uint64_t round_max = 0;
     Time sent_at_max = Time::min();
   };
 
   // Returns true if `node` was elected in `term`.
-  bool leads(NodeId node, Term term) const;
-  void check_progress(const Raft& raft, Seen& seen);
+  bool was_elected(NodeId node, Term term) const;
+  void check_monotonicity(const Raft& raft, PreviousState& previous);
   void check_elections(const Raft& raft, const Output& output);
   void check_log_matching(const Raft& raft);
-  void check_commitment(const Raft& raft, const Seen& seen, const std::vector<const Media*>& media);
+  void check_commitment(const Raft& raft, const PreviousState& previous,
+                        const std::vector<const DiskContents*>& disks);
   void check_reads(const Output& output);
   void check_vote_given(NodeId voter, Term term, NodeId candidate);
-  void check_append_reply(NodeId from, NodeId to, const AppendReply& reply, const Media& media);
+  void check_append_reply(NodeId from, NodeId to, const AppendReply& reply,
+                          const DiskContents& disk);
 
   bool expects_forgery_ = false;
   std::string violation_;
-  std::map<NodeId, Seen> seen_;  // by node; reset when a node restarts
+  std::map<NodeId, PreviousState> previous_states_;  // by node; reset when a node restarts
   std::map<Term, NodeId> leaders_;
   std::map<Term, std::vector<Entry>> leader_logs_;   // the latest known log of each term's leader
   std::map<std::pair<NodeId, Term>, NodeId> votes_;  // the votes that were sent, by voter and term
-  std::map<std::pair<LogIndex, Term>, Known> entries_;
+  std::map<std::pair<LogIndex, Term>, KnownEntry> entries_;
   std::vector<Entry> committed_;
   // For each pending read: the highest index that was committed on any node when the read was
   // requested.
@@ -98,7 +100,7 @@ class RaftInvariants {
   // Followers echo the number and timestamp of the leader's heartbeats. A buggy follower might make
   // these values up. To detect this, we store the highest values that each follower has received,
   // per term.
-  std::map<std::pair<NodeId, Term>, Echo> echoes_;
+  std::map<std::pair<NodeId, Term>, HeartbeatMax> heartbeat_max_;
 };
 
 }  // namespace tally

@@ -14,7 +14,7 @@ std::string position(LogIndex index, Term term) {
   return fmt::format("{} (term {})", index.value(), term.value());
 }
 
-std::string round_words(uint64_t round) {
+std::string describe_round(uint64_t round) {
   return round == 0 ? "" : fmt::format(", read round {}", round);
 }
 
@@ -34,15 +34,15 @@ std::string describe(const AppendRequest& request) {
   const std::string after = position(request.prev_log_index, request.prev_log_term);
   if (request.entries.empty()) {
     return fmt::format("heartbeat, term {}: after {}, commit {}{}", request.term.value(), after,
-                       request.commit_index.value(), round_words(request.round));
+                       request.commit_index.value(), describe_round(request.round));
   }
   return fmt::format("append, term {}: {}..{} after {}, commit {}{}", request.term.value(),
                      request.entries.front().index.value(), request.entries.back().index.value(),
-                     after, request.commit_index.value(), round_words(request.round));
+                     after, request.commit_index.value(), describe_round(request.round));
 }
 
 std::string describe(const AppendReply& reply) {
-  const std::string tail = round_words(reply.round);
+  const std::string tail = describe_round(reply.round);
   if (reply.success) {
     return fmt::format("append answer, term {}: matches and durable up to {}{}", reply.term.value(),
                        reply.match_index.value(), tail);

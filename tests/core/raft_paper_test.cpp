@@ -34,7 +34,7 @@ class RaftPaper : public ::testing::Test {
   // Returns the newest message that is in flight from `from` to `to`. Fails the test if there is no
   // such message, or if its type is not `Kind`.
   template <class Kind>
-  static Kind newest(const RaftCluster& cluster, NodeNumber from, NodeNumber to) {
+  static Kind newest_in_flight(const RaftCluster& cluster, NodeNumber from, NodeNumber to) {
     const std::vector<Envelope> envelopes = cluster.in_flight(from, to);
     const auto* message =
         envelopes.empty() ? nullptr : std::get_if<Kind>(&envelopes.back().message);
@@ -45,18 +45,18 @@ class RaftPaper : public ::testing::Test {
     cluster.inject({endpoint_of(NodeId(from)), endpoint_of(NodeId(to)), std::move(message)});
   }
   // A position in a log: the index and the term of an entry.
-  struct At {
+  struct IndexAndTerm {
     uint64_t index;
     uint64_t term;
   };
-  static VoteRequest vote_request(uint64_t term, At last) {
+  static VoteRequest vote_request(uint64_t term, IndexAndTerm last) {
     VoteRequest request;
     request.term = Term(term);
     request.last_log_index = LogIndex(last.index);
     request.last_log_term = Term(last.term);
     return request;
   }
-  static AppendRequest append_request(uint64_t term, At prev, uint64_t commit = 0) {
+  static AppendRequest append_request(uint64_t term, IndexAndTerm prev, uint64_t commit = 0) {
     AppendRequest request;
     request.term = Term(term);
     request.prev_log_index = LogIndex(prev.index);
@@ -103,9 +103,9 @@ TEST_F(RaftPaper, ALeaderThatSeesAHigherTermStepsDown) {
 TEST_F(RaftPaper, RequestsOfAnOldTermAreRefused) {
   three.boot(2, at_term(5), {});
   send(three, 1, 2, vote_request(4, {0, 0}));
-  EXPECT_EQ(three.noted(2, NoteKind::vote_refused_stale_term), 1u);
+  EXPECT_EQ(three.note_count(2, NoteKind::vote_refused_stale_term), 1u);
   send(three, 1, 2, append_request(4, {0, 0}));
-  EXPECT_EQ(three.noted(2, NoteKind::append_refused_stale_term), 1u);
+  EXPECT_EQ(three.note_count(2, NoteKind::append_refused_stale_term), 1u);
   EXPECT_EQ(three.raft(2).leader(), kNoNode);
 }
 
@@ -114,7 +114,7 @@ TEST_F(RaftPaper, RequestsOfAnOldTermAreRefused) {
 TEST_F(RaftPaper, AnAppendOfAnOldTermIsAnsweredWithTheCurrentTerm) {
   three.boot(2, at_term(5), {});
   send(three, 1, 2, append_request(4, {0, 0}));
-  EXPECT_EQ(newest<AppendReply>(three, 2, 1).term, Term(5));
+  EXPECT_EQ(newest_in_flight<AppendReply>(three, 2, 1).term, Term(5));
 }
 
 // ---- §3.4: leader election
@@ -144,7 +144,7 @@ TEST_F(RaftPaper, ACandidateWithAMajorityLeads) {
 TEST_F(RaftPaper, ADuplicateVoteCountsOnce) {
   campaign(five, 1);
   five.deliver(1, 2);
-  const VoteReply vote = newest<VoteReply>(five, 2, 1);
+  const VoteReply vote = newest_in_flight<VoteReply>(five, 2, 1);
   for (int i = 0; i < 3; ++i) send(five, 2, 1, vote);
   EXPECT_EQ(five.role(1), Role::kCandidate);
 }
@@ -152,7 +152,7 @@ TEST_F(RaftPaper, ADuplicateVoteCountsOnce) {
 TEST_F(RaftPaper, AVoteOfAnEarlierTermDoesNotCount) {
   campaign(three, 1);
   three.deliver(1, 2);
-  const VoteReply late = newest<VoteReply>(three, 2, 1);
+  const VoteReply late = newest_in_flight<VoteReply>(three, 2, 1);
   three.drop(0, 0);
   campaign(three, 1);
   ASSERT_EQ(three.term(1), 2u);
@@ -169,13 +169,13 @@ TEST_F(RaftPaper, AServerVotesForOneCandidatePerTerm) {
   three.deliver(3, 0);
   three.deliver(1, 3);
   three.deliver(2, 3);
-  EXPECT_EQ(three.noted(3, NoteKind::vote_granted), 1u);
-  EXPECT_EQ(three.noted(3, NoteKind::vote_refused_already_voted), 1u);
+  EXPECT_EQ(three.note_count(3, NoteKind::vote_granted), 1u);
+  EXPECT_EQ(three.note_count(3, NoteKind::vote_refused_already_voted), 1u);
 }
 
 TEST_F(RaftPaper, ALostVoteIsGivenAgainToTheSameCandidate) {
   campaign(three, 1);
-  const VoteRequest request = newest<VoteRequest>(three, 1, 2);
+  const VoteRequest request = newest_in_flight<VoteRequest>(three, 1, 2);
   three.deliver(1, 2);
   three.drop(2, 1);
   send(three, 1, 2, request);
@@ -192,7 +192,7 @@ TEST_F(RaftPaper, ACandidateFollowsTheLeaderOfItsTerm) {
   five.heal();
   five.deliver_all();
   ASSERT_EQ(five.role(2), Role::kLeader);
-  EXPECT_EQ(five.noted(1, NoteKind::candidate_yields), 1u);
+  EXPECT_EQ(five.note_count(1, NoteKind::candidate_yields), 1u);
   EXPECT_EQ(five.raft(1).leader(), NodeId(2));
 }
 
@@ -233,7 +233,7 @@ TEST_F(RaftPaper, ALeaderReplicatesAndCommitsWhatItIsGiven) {
   three.run(200ms);
   for (NodeNumber node : {1u, 2u, 3u}) {
     EXPECT_EQ(three.data_at(node, 2), "a");
-    EXPECT_EQ(three.commit(node), 2u);
+    EXPECT_EQ(three.commit_index(node), 2u);
   }
 }
 
@@ -246,13 +246,13 @@ TEST_F(RaftPaper, AFollowerRefusesProposals) {
 TEST_F(RaftPaper, AnAppendIsRefusedIfThePreviousEntryIsMissing) {
   three.boot(2, at_term(1), {1});
   send(three, 1, 2, append_request(2, {2, 1}));
-  EXPECT_EQ(three.noted(2, NoteKind::append_refused_log_short), 1u);
+  EXPECT_EQ(three.note_count(2, NoteKind::append_refused_log_short), 1u);
 }
 
 TEST_F(RaftPaper, AnAppendIsRefusedIfThePreviousEntryHasAnotherTerm) {
   three.boot(2, at_term(1), {1});
   send(three, 1, 2, append_request(3, {1, 2}));
-  EXPECT_EQ(three.noted(2, NoteKind::append_refused_term_differs), 1u);
+  EXPECT_EQ(three.note_count(2, NoteKind::append_refused_term_differs), 1u);
   EXPECT_EQ(three.log_terms(2), Terms({1}));
 }
 
@@ -263,19 +263,19 @@ TEST_F(RaftPaper, TheLeaderOverwritesAFollowersConflictingEntries) {
   three.elect(1);
   three.run(300ms);
   EXPECT_EQ(three.log_terms(2), Terms({1, 3, 4}));
-  EXPECT_EQ(three.commit(2), 3u);
+  EXPECT_EQ(three.commit_index(2), 3u);
 }
 
 TEST_F(RaftPaper, AnAppendThatArrivesTwiceOrLateChangesNothing) {
   three.elect(1);
   three.propose(1, "a");
-  const auto late = newest<AppendRequest>(three, 1, 2);
+  const auto late = newest_in_flight<AppendRequest>(three, 1, 2);
   three.deliver_all();
   three.propose(1, "b");
   three.deliver_all();
   send(three, 1, 2, late);
   EXPECT_EQ(three.log_terms(2), Terms({1, 1, 1}));
-  EXPECT_EQ(newest<AppendReply>(three, 2, 1).match_index, LogIndex(2));
+  EXPECT_EQ(newest_in_flight<AppendReply>(three, 2, 1).match_index, LogIndex(2));
 }
 
 TEST_F(RaftPaper, ALeaderResendsLostEntriesToAllFollowers) {
@@ -295,11 +295,11 @@ TEST_F(RaftPaper, AHeartbeatCommitsOnlyEntriesKnownToMatch) {
   three.boot(2, at_term(1), {1, 1, 1});
   three.cut(1, 2);
   three.elect(1);
-  ASSERT_EQ(three.commit(1), 3u);
+  ASSERT_EQ(three.commit_index(1), 3u);
   // Send node 2 a heartbeat with prevLogIndex 1 and leaderCommit 3. Node 2 must commit only entry
   // 1, because its later entries may differ from the leader's.
   send(three, 1, 2, append_request(3, {1, 1}, 3));
-  EXPECT_EQ(three.commit(2), 1u);
+  EXPECT_EQ(three.commit_index(2), 1u);
 }
 
 TEST_F(RaftPaper, AHeartbeatReplyAcknowledgesOnlyEntriesKnownToMatch) {
@@ -309,7 +309,7 @@ TEST_F(RaftPaper, AHeartbeatReplyAcknowledgesOnlyEntriesKnownToMatch) {
   three.cut(1, 2);
   three.elect(1);
   send(three, 1, 2, append_request(3, {1, 1}));
-  EXPECT_EQ(newest<AppendReply>(three, 2, 1).match_index, LogIndex(1));
+  EXPECT_EQ(newest_in_flight<AppendReply>(three, 2, 1).match_index, LogIndex(1));
 }
 
 // A follower may acknowledge only entries that it knows to match the current leader's log. Here,
@@ -327,7 +327,7 @@ TEST_F(RaftPaper, AReplyAfterASyncAcknowledgesOnlyEntriesKnownToMatch) {
   five.heal();
   five.sync(2);
   EXPECT_EQ(five.log_terms(2), Terms({1, 1}));
-  EXPECT_EQ(newest<AppendReply>(five, 2, 1).match_index, LogIndex(1));
+  EXPECT_EQ(newest_in_flight<AppendReply>(five, 2, 1).match_index, LogIndex(1));
 }
 
 TEST_F(RaftPaper, AnAppendReplyFromAnEarlierTermIsIgnored) {
@@ -346,8 +346,8 @@ TEST_F(RaftPaper, AnAppendReplyFromAnEarlierTermIsIgnored) {
   late.sent_at = three.clock(2);
   three.propose(2, "b");
   send(three, 1, 2, late);
-  EXPECT_EQ(three.commit(2), 2u);
-  EXPECT_EQ(three.noted(2, NoteKind::append_reply_ignored_stale), 1u);
+  EXPECT_EQ(three.commit_index(2), 2u);
+  EXPECT_EQ(three.note_count(2, NoteKind::append_reply_ignored_stale), 1u);
 }
 
 TEST_F(RaftPaper, ALeaderBacktracksAWholeTermPerRefusedAppend) {
@@ -357,7 +357,7 @@ TEST_F(RaftPaper, ALeaderBacktracksAWholeTermPerRefusedAppend) {
   three.elect(1);
   three.run(100ms);
   EXPECT_EQ(three.log_terms(2), Terms({1, 4, 4, 4, 4, 5, 6}));
-  EXPECT_LE(three.noted(1, NoteKind::probing), 2u);
+  EXPECT_LE(three.note_count(1, NoteKind::probing), 2u);
 }
 
 // ---- §3.6: safety
@@ -366,13 +366,13 @@ TEST_F(RaftPaper, AVoterRefusesALogThatEndsInAnEarlierTerm) {
   three.boot(1, at_term(3), {1, 1, 1, 1});
   three.boot(2, at_term(3), {1, 2});
   send(three, 1, 2, vote_request(4, {4, 1}));
-  EXPECT_EQ(three.noted(2, NoteKind::vote_refused_log_behind), 1u);
+  EXPECT_EQ(three.note_count(2, NoteKind::vote_refused_log_behind), 1u);
 }
 
 TEST_F(RaftPaper, AVoterRefusesAShorterLogOfTheSameTerm) {
   three.boot(2, at_term(3), {1, 2, 2});
   send(three, 1, 2, vote_request(4, {2, 2}));
-  EXPECT_EQ(three.noted(2, NoteKind::vote_refused_log_behind), 1u);
+  EXPECT_EQ(three.note_count(2, NoteKind::vote_refused_log_behind), 1u);
   EXPECT_EQ(three.term(2), 4u);
 }
 
@@ -380,7 +380,7 @@ TEST_F(RaftPaper, AVoterAcceptsALogThatIsAtLeastAsUpToDate) {
   three.boot(2, at_term(3), {1, 2, 2});
   send(three, 1, 2, vote_request(4, {2, 3}));
   send(three, 3, 2, vote_request(5, {3, 2}));
-  EXPECT_EQ(three.noted(2, NoteKind::vote_granted), 2u);
+  EXPECT_EQ(three.note_count(2, NoteKind::vote_granted), 2u);
 }
 
 // §3.6.2: A leader must not commit an entry of an older term just because a majority stores it.
@@ -396,9 +396,9 @@ TEST_F(RaftPaper, EntriesOfOlderTermsAreNotCommittedByCountingReplicas) {
     cluster.deliver(2, 1);
   }
   EXPECT_EQ(cluster.log_terms(2), Terms({1}));
-  EXPECT_EQ(cluster.commit(1), 0u);
+  EXPECT_EQ(cluster.commit_index(1), 0u);
   cluster.deliver_all();
-  EXPECT_EQ(cluster.commit(1), 3u);
+  EXPECT_EQ(cluster.commit_index(1), 3u);
   EXPECT_EQ(cluster.violation(), "");
 }
 
@@ -410,7 +410,7 @@ TEST_F(RaftPaper, AVoteIsSentOnlyOnceItIsDurable) {
   three.deliver(1, 2);
   EXPECT_TRUE(three.in_flight(2, 1).empty());
   three.sync(2);
-  EXPECT_TRUE(newest<VoteReply>(three, 2, 1).granted);
+  EXPECT_TRUE(newest_in_flight<VoteReply>(three, 2, 1).granted);
 }
 
 TEST_F(RaftPaper, ACandidateRequestsVotesOnlyOnceItsOwnVoteIsDurable) {
@@ -418,7 +418,7 @@ TEST_F(RaftPaper, ACandidateRequestsVotesOnlyOnceItsOwnVoteIsDurable) {
   campaign(three, 1);
   EXPECT_TRUE(three.in_flight(1, 2).empty());
   three.sync(1);
-  EXPECT_EQ(newest<VoteRequest>(three, 1, 2).term, Term(1));
+  EXPECT_EQ(newest_in_flight<VoteRequest>(three, 1, 2).term, Term(1));
 }
 
 TEST_F(RaftPaper, TermAndVoteSurviveARestart) {
@@ -435,7 +435,7 @@ TEST_F(RaftPaper, AnEntryIsAcknowledgedOnlyOnceItIsDurable) {
   three.deliver(1, 2);
   EXPECT_TRUE(three.in_flight(2, 1).empty());
   three.sync(2);
-  EXPECT_EQ(newest<AppendReply>(three, 2, 1).match_index, LogIndex(2));
+  EXPECT_EQ(newest_in_flight<AppendReply>(three, 2, 1).match_index, LogIndex(2));
 }
 
 TEST_F(RaftPaper, ASingleNodeGroupCommitsOnlyDurableEntries) {
@@ -444,9 +444,9 @@ TEST_F(RaftPaper, ASingleNodeGroupCommitsOnlyDurableEntries) {
   one.timeout(1);
   EXPECT_EQ(one.role(1), Role::kCandidate);
   one.sync(1);
-  EXPECT_EQ(one.commit(1), 0u);
+  EXPECT_EQ(one.commit_index(1), 0u);
   one.sync(1);
-  EXPECT_EQ(one.commit(1), 1u);
+  EXPECT_EQ(one.commit_index(1), 1u);
   EXPECT_EQ(one.violation(), "");
 }
 
@@ -459,7 +459,7 @@ TEST_F(RaftPaper, CommittedEntriesSurviveARestartOfAll) {
   for (NodeNumber node : {1u, 2u, 3u}) three.start(node);
   three.run(10s);
   EXPECT_EQ(three.data_at(three.leader(), 2), "a");
-  EXPECT_GE(three.commit(three.leader()), 3u);
+  EXPECT_GE(three.commit_index(three.leader()), 3u);
 }
 
 // ---- §4.2.3: disruptive servers
@@ -468,15 +468,15 @@ TEST_F(RaftPaper, AServerThatHearsALeaderIgnoresVoteRequests) {
   three.elect(1);
   send(three, 3, 2, vote_request(9, {9, 1}));
   EXPECT_EQ(three.term(2), 1u);
-  EXPECT_EQ(three.noted(2, NoteKind::vote_refused_leader_alive), 1u);
+  EXPECT_EQ(three.note_count(2, NoteKind::vote_refused_leader_alive), 1u);
 }
 
 TEST_F(RaftPaper, AServerVotesAgainAfterTheMinimumElectionTimeout) {
   three.elect(1);
   three.isolate(1);
-  three.lapse(2);
+  three.expire_leader_contact(2);
   send(three, 3, 2, vote_request(9, {9, 1}));
-  EXPECT_EQ(three.noted(2, NoteKind::vote_granted), 2u);
+  EXPECT_EQ(three.note_count(2, NoteKind::vote_granted), 2u);
 }
 
 // ---- §3.10: leadership transfer
@@ -488,7 +488,7 @@ TEST_F(RaftPaper, ATransferWaitsUntilTheTargetHasTheWholeLog) {
   three.deliver_all();
   three.step(1, {Transfer{NodeId(2)}});
   EXPECT_FALSE(three.propose(1, "b")) << "what is not in the log yet would only keep it waiting";
-  EXPECT_EQ(three.noted(1, NoteKind::transfer_sent), 0u);
+  EXPECT_EQ(three.note_count(1, NoteKind::transfer_sent), 0u);
   three.heal();
   three.run(500ms);
   EXPECT_EQ(three.leader(), 2u);
@@ -558,10 +558,10 @@ TEST_F(RaftPaper, ATransferSkipsPreVoteAndGetsVotesDespiteALiveLeader) {
   three.deliver_all();
   EXPECT_EQ(three.leader(), 2u);
   EXPECT_EQ(three.term(2), 2u);
-  EXPECT_EQ(three.noted(3, NoteKind::vote_granted), 1u);
+  EXPECT_EQ(three.note_count(3, NoteKind::vote_granted), 1u);
   // An election normally begins with a pre-vote. A leadership transfer skips this step to save
   // time. So node 3 has granted a real vote, but no pre-vote.
-  EXPECT_EQ(three.noted(3, NoteKind::pre_vote_granted), 0u);
+  EXPECT_EQ(three.note_count(3, NoteKind::pre_vote_granted), 0u);
   EXPECT_TRUE(three.propose(2, "b"));
 }
 
@@ -572,7 +572,7 @@ TEST_F(RaftPaper, ATransferToACrashedServerTimesOut) {
   three.run(950ms);
   EXPECT_FALSE(three.propose(1, "a"));
   three.run(100ms);
-  EXPECT_EQ(three.noted(1, NoteKind::transfer_given_up), 1u);
+  EXPECT_EQ(three.note_count(1, NoteKind::transfer_given_up), 1u);
   EXPECT_TRUE(three.propose(1, "a"));
   EXPECT_EQ(three.leader(), 1u);
 }
@@ -582,8 +582,8 @@ TEST_F(RaftPaper, AnInvalidTransferRequestIsRefused) {
   three.step(1, {Transfer{NodeId(1)}});
   three.step(1, {Transfer{NodeId(9)}});
   three.step(2, {Transfer{NodeId(3)}});
-  EXPECT_EQ(three.noted(1, NoteKind::transfer_refused), 2u);
-  EXPECT_EQ(three.noted(2, NoteKind::transfer_refused), 1u);
+  EXPECT_EQ(three.note_count(1, NoteKind::transfer_refused), 2u);
+  EXPECT_EQ(three.note_count(2, NoteKind::transfer_refused), 1u);
   EXPECT_TRUE(three.propose(1, "a"));
 }
 
@@ -592,7 +592,7 @@ TEST_F(RaftPaper, TimeoutNowIsIgnoredUnlessItIsFromTheCurrentLeader) {
   send(three, 3, 2, TimeoutNow{Term(1)});
   send(three, 1, 2, TimeoutNow{Term(0)});
   send(three, 1, 2, TimeoutNow{Term(7)});
-  EXPECT_EQ(three.noted(2, NoteKind::transfer_ignored), 3u);
+  EXPECT_EQ(three.note_count(2, NoteKind::transfer_ignored), 3u);
   EXPECT_EQ(three.role(2), Role::kFollower);
   EXPECT_EQ(three.term(2), 1u);
 }
@@ -609,7 +609,7 @@ TEST_F(RaftPaper, WithAllDisksFullANewLeaderCommitsItsNoOpAndServesReads) {
   three.run(20s);
   const NodeNumber leader = three.leader();
   ASSERT_NE(leader, 0u);
-  EXPECT_EQ(three.commit(leader), three.log_terms(leader).size());
+  EXPECT_EQ(three.commit_index(leader), three.log_terms(leader).size());
   const uint64_t read = three.read(leader);
   three.run(1s);
   EXPECT_TRUE(three.read_ready(read).has_value());
@@ -623,7 +623,7 @@ TEST_F(RaftPaper, AFollowerWithAFullDiskStoresNoNewCommands) {
   three.propose(1, "a");
   three.deliver_all();
   EXPECT_EQ(three.log_terms(2).size(), 1u);
-  EXPECT_GE(three.noted(2, NoteKind::entries_not_taken), 1u);
+  EXPECT_GE(three.note_count(2, NoteKind::entries_not_taken), 1u);
 }
 
 TEST_F(RaftPaper, ALeaderWithRoomOnDiskTracksWhetherAQuorumHasRoom) {
@@ -652,11 +652,11 @@ TEST_F(RaftPaper, APendingEntryCommitsOnceAQuorumHasDiskSpaceAgain) {
   three.step(3, {StorageFull{true}});
   three.propose(1, "a");
   three.run(20s);
-  EXPECT_EQ(three.commit(1), 1u);
+  EXPECT_EQ(three.commit_index(1), 1u);
   EXPECT_TRUE(three.raft(1).is_quorum_disk_full());
   three.step(2, {StorageFull{false}});
   three.run(200ms);
-  EXPECT_EQ(three.commit(1), 2u);
+  EXPECT_EQ(three.commit_index(1), 2u);
 }
 
 TEST_F(RaftPaper, ASilentOrDamagedFollowerCountsAsHavingNoDiskSpace) {
@@ -703,9 +703,9 @@ TEST_F(RaftPaper, AFollowerThatHasForgottenItsVotesMustRestoreTheWholeLog) {
     cluster.deliver(1, 2);
     cluster.deliver(2, 1);
     cluster.advance(1, 100ms);
-    const auto told = newest<AppendRequest>(cluster, 1, 3);
-    EXPECT_EQ(told.repair, 7u);
-    EXPECT_EQ(told.repair_index, LogIndex(votes_lost ? 2 : 1));
+    const auto append = newest_in_flight<AppendRequest>(cluster, 1, 3);
+    EXPECT_EQ(append.repair, 7u);
+    EXPECT_EQ(append.repair_index, LogIndex(votes_lost ? 2 : 1));
   }
 }
 
@@ -715,7 +715,7 @@ TEST_F(RaftPaper, ALeaderIgnoresAnOutdatedReportOfAFullDisk) {
   three.isolate(3);
   three.advance(1, 100ms);
   three.deliver(1, 2);
-  const AppendReply full = newest<AppendReply>(three, 2, 1);
+  const AppendReply full = newest_in_flight<AppendReply>(three, 2, 1);
   ASSERT_TRUE(full.full);
   three.deliver(2, 1);
   three.step(2, {StorageFull{false}});
@@ -773,7 +773,7 @@ TEST_F(RaftPaper, AReadIsNotConfirmedByHeartbeatsOfAnEarlierTerm) {
   three.read(1);
   three.read(1);
   // Keep a copy of a heartbeat from term 1.
-  const auto late = newest<AppendRequest>(three, 1, 2);
+  const auto late = newest_in_flight<AppendRequest>(three, 1, 2);
   three.deliver_all();
   three.elect(2);
   three.elect(1);
@@ -822,7 +822,7 @@ TEST_F(RaftPaper, GrantingAPreVoteChangesNeitherTermNorVote) {
   three.timeout(2);
   three.deliver(1, 3);
   three.deliver(2, 3);
-  EXPECT_EQ(three.noted(3, NoteKind::pre_vote_granted), 2u);
+  EXPECT_EQ(three.note_count(3, NoteKind::pre_vote_granted), 2u);
   EXPECT_EQ(three.raft(3).hard_state(), HardState{});
 }
 
@@ -831,7 +831,7 @@ TEST_F(RaftPaper, APreVoteIsRefusedIfTheCandidatesLogIsBehind) {
   three.boot(2, at_term(1), {1});
   three.timeout(1);
   three.deliver(1, 2);
-  EXPECT_EQ(three.noted(2, NoteKind::pre_vote_refused_log_behind), 1u);
+  EXPECT_EQ(three.note_count(2, NoteKind::pre_vote_refused_log_behind), 1u);
 }
 
 // A follower that has recently heard from its leader normally refuses pre-votes. But if that leader
@@ -845,7 +845,7 @@ TEST_F(RaftPaper, FollowersGrantThePreVoteOfTheirOwnLeader) {
   three.heal();
   three.timeout(1);
   three.deliver(1, 2);
-  EXPECT_EQ(three.noted(2, NoteKind::pre_vote_granted), 2u);
+  EXPECT_EQ(three.note_count(2, NoteKind::pre_vote_granted), 2u);
 }
 
 // A node that is asking for pre-votes must stop doing so when it votes for another node. Otherwise,
@@ -864,12 +864,12 @@ TEST_F(RaftPaper, AppendsAreSentBeforeTheLeadersOwnWriteIsDurable) {
   three.elect(1);
   three.hold_syncs(1);
   three.propose(1, "a");
-  EXPECT_EQ(newest<AppendRequest>(three, 1, 2).entries.size(), 1u);
+  EXPECT_EQ(newest_in_flight<AppendRequest>(three, 1, 2).entries.size(), 1u);
   three.deliver(1, 2);
   three.deliver(2, 1);
-  EXPECT_EQ(three.commit(1), 1u);
+  EXPECT_EQ(three.commit_index(1), 1u);
   three.sync(1);
-  EXPECT_EQ(three.commit(1), 2u);
+  EXPECT_EQ(three.commit_index(1), 2u);
 }
 
 TEST_F(RaftPaper, AnEntryCommitsWithoutTheLeadersDisk) {
@@ -877,7 +877,7 @@ TEST_F(RaftPaper, AnEntryCommitsWithoutTheLeadersDisk) {
   three.hold_syncs(1);
   three.propose(1, "a");
   three.deliver_all();
-  EXPECT_EQ(three.commit(1), 2u);
+  EXPECT_EQ(three.commit_index(1), 2u);
 }
 
 TEST_F(RaftPaper, AppendsDoNotWaitForAnswers) {
@@ -885,7 +885,7 @@ TEST_F(RaftPaper, AppendsDoNotWaitForAnswers) {
   for (int i = 0; i < 5; ++i) three.propose(1, "x");
   EXPECT_EQ(three.in_flight(1, 2).size(), 5u);
   three.deliver_all();
-  EXPECT_EQ(three.commit(1), 6u);
+  EXPECT_EQ(three.commit_index(1), 6u);
 }
 
 TEST_F(RaftPaper, AFollowerWithASlowDiskStillKeepsTheLeaderInOffice) {
@@ -895,7 +895,7 @@ TEST_F(RaftPaper, AFollowerWithASlowDiskStillKeepsTheLeaderInOffice) {
   three.propose(1, "a");
   three.run(5s);
   EXPECT_EQ(three.leader(), 1u);
-  EXPECT_EQ(three.commit(1), 1u);
+  EXPECT_EQ(three.commit_index(1), 1u);
 }
 
 // A leader with a slow disk steps down, so that a faster node can take over. This rule is not in
@@ -954,7 +954,7 @@ TEST_F(RaftPaper, AFalseReportThatTheLeaderIsGoneChangesNothing) {
   five.run(1s);
   EXPECT_EQ(five.leader(), 1u);
   EXPECT_EQ(five.term(1), term);
-  EXPECT_EQ(five.noted(5, NoteKind::election_timeout), 0u);
+  EXPECT_EQ(five.note_count(5, NoteKind::election_timeout), 0u);
 }
 
 // ---- Not in Ongaro's thesis: leases, which let a leader answer reads without asking other nodes
@@ -985,10 +985,10 @@ TEST_F(RaftPaper, ANewLeaderCommitsNothingDuringTheLeaseOfTheOldOne) {
   ASSERT_EQ(cluster.role(2), Role::kLeader);
   EXPECT_EQ(cluster.read_ready(cluster.read(1)), LogIndex(2));
   cluster.run(900ms);
-  EXPECT_GT(cluster.noted(2, NoteKind::commit_waits_for_lease), 0u);
-  EXPECT_LT(cluster.commit(2), 3u);
+  EXPECT_GT(cluster.note_count(2, NoteKind::commit_waits_for_lease), 0u);
+  EXPECT_LT(cluster.commit_index(2), 3u);
   cluster.run(100ms);
-  EXPECT_EQ(cluster.commit(2), 3u);
+  EXPECT_EQ(cluster.commit_index(2), 3u);
   EXPECT_EQ(cluster.violation(), "");
 }
 
@@ -1009,7 +1009,7 @@ TEST_F(RaftPaper, ARestartedNodeLearnsOfTheLeaseAgain) {
   EXPECT_EQ(cluster.read_ready(cluster.read(1)), LogIndex(1));
   // The new leader, node 2, must not commit anything until the old leader's lease has ended.
   // Otherwise, the reads that the old leader still answers would miss the new writes.
-  EXPECT_LT(cluster.commit(2), 2u);
+  EXPECT_LT(cluster.commit_index(2), 2u);
   EXPECT_EQ(cluster.violation(), "");
 }
 
@@ -1017,11 +1017,11 @@ TEST_F(RaftPaper, AfterATransferTheNewLeaderNeedNotWaitForALease) {
   RaftCluster cluster({.lease = 1000ms});
   cluster.elect(1);
   cluster.step(1, {Transfer{NodeId(2)}});
-  ASSERT_EQ(cluster.noted(1, NoteKind::transfer_sent), 1u);
+  ASSERT_EQ(cluster.note_count(1, NoteKind::transfer_sent), 1u);
   EXPECT_FALSE(cluster.read_ready(cluster.read(1)).has_value()) << "the lease is given up";
   cluster.deliver_all();
   EXPECT_EQ(cluster.leader(), 2u);
-  EXPECT_EQ(cluster.commit(2), 2u);
+  EXPECT_EQ(cluster.commit_index(2), 2u);
   EXPECT_EQ(cluster.violation(), "");
 }
 

@@ -59,10 +59,10 @@ constexpr std::array<int, 23> kWeights = {30, 20, 4, 12, 4, 4, 1, 10, 2, 4, 14, 
                                           6,  3,  8, 10, 4, 1, 3, 3,  3, 2, 4};
 // The kinds of actions that disturb the group. In each run, each kind is switched off with a
 // probability of 1/2. So some runs are calm and make much progress, while others have many faults.
-constexpr Kind kTroubles[] = {Kind::kDeliverAny, Kind::kDeliverTwice, Kind::kReplay,
-                              Kind::kDrop,       Kind::kDropMany,     Kind::kAdvanceLong,
-                              Kind::kTimeout,    Kind::kCrash,        Kind::kCut,
-                              Kind::kTransfer,   Kind::kChangeMembers};
+constexpr Kind kFaultKinds[] = {Kind::kDeliverAny, Kind::kDeliverTwice, Kind::kReplay,
+                                Kind::kDrop,       Kind::kDropMany,     Kind::kAdvanceLong,
+                                Kind::kTimeout,    Kind::kCrash,        Kind::kCut,
+                                Kind::kTransfer,   Kind::kChangeMembers};
 
 constexpr std::array<const char*, 23> kKindNames = {"deliver the oldest message",
                                                     "deliver any message",
@@ -114,7 +114,7 @@ void showValue(const Actions& actions, std::ostream& out) {
 
 // Returns shorter versions of a failing list of actions, for rapidcheck to try. Each version leaves
 // out one part: first a half, then a quarter, and so on down to a single action.
-rc::Seq<Actions> smaller(const Actions& actions) {
+rc::Seq<Actions> shrink_actions(const Actions& actions) {
   std::vector<std::pair<size_t, size_t>> cuts;  // size and position of the part to remove
   const size_t size = actions.list.size();
   // Continue shortening the failing test at the position where we last removed actions from it. We
@@ -128,11 +128,11 @@ rc::Seq<Actions> smaller(const Actions& actions) {
   return rc::seq::map(rc::seq::fromContainer(std::move(cuts)),
                       [list = actions.list](const std::pair<size_t, size_t>& cut) {
                         const auto [chunk, begin] = cut;
-                        Actions less{{}, chunk, begin};
+                        Actions shorter{{}, chunk, begin};
                         for (size_t i = 0; i < list.size(); ++i) {
-                          if (i < begin || i >= begin + chunk) less.list.push_back(list[i]);
+                          if (i < begin || i >= begin + chunk) shorter.list.push_back(list[i]);
                         }
-                        return less;
+                        return shorter;
                       });
 }
 
@@ -140,8 +140,8 @@ rc::Seq<Actions> smaller(const Actions& actions) {
 // of actions can occur at all.
 Action action_of(uint64_t seed, uint64_t bits) {
   std::array<int, 23> weights = kWeights;
-  for (Kind trouble : kTroubles) {
-    const auto i = static_cast<size_t>(trouble);
+  for (Kind fault : kFaultKinds) {
+    const auto i = static_cast<size_t>(fault);
     if (scale(draw(seed, 5, i), 2) == 0) weights[i] = 0;
   }
   const int total = std::accumulate(weights.begin(), weights.end(), 0);
@@ -164,9 +164,9 @@ struct Totals {
 
 // A simulated Raft cluster that the test drives with random actions, such as delivering a message
 // or crashing a node.
-class World {
+class RandomCluster {
  public:
-  explicit World(const RaftCluster::Options& options) : cluster_(options) {
+  explicit RandomCluster(const RaftCluster::Options& options) : cluster_(options) {
     // From now on, disk writes stay pending until one of the test's random actions completes them.
     for (NodeNumber i = 1; i <= cluster_.node_count(); ++i) cluster_.hold_syncs(i);
   }
@@ -174,17 +174,19 @@ class World {
   // Carries out an action. Returns a description of what happened, line by line.
   std::vector<std::string> apply(const Action& action) {
     const NodeNumber node = action.a % cluster_.node_count() + 1;
-    if (!move_message(action) && !move_time(action, node)) move_node(action, node);
+    if (!run_network_action(action) && !run_time_action(action, node)) {
+      run_node_action(action, node);
+    }
     // If too many messages are in flight, drop the oldest ones. Otherwise, messages would pile up
     // whenever the random test happens not to deliver any for a long time.
-    while (cluster_.flights().size() > 200) cluster_.flights().pop_front();
+    while (cluster_.pending_messages().size() > 200) cluster_.pending_messages().pop_front();
     return cluster_.take_narration();
   }
 
   // Ends all faults: restarts all nodes, restores all links, and makes the disks fast. Returns ""
   // if the group then elects a leader and agrees on its log. Otherwise returns a description of the
   // problem.
-  std::string heal_and_serve() {
+  std::string heal_and_check() {
     cluster_.heal();
     for (NodeNumber i = 1; i <= cluster_.node_count(); ++i) {
       cluster_.start(i);
@@ -194,7 +196,7 @@ class World {
     // may not be enough: the vote can split, or a late candidate can unseat the new leader.
     cluster_.run(24s);
     if (!cluster_.violation().empty()) return cluster_.violation();
-    if (!serves()) return "no leader long after all is well again";
+    if (!is_all_committed()) return "no leader long after all is well again";
     const NodeNumber leader = cluster_.leader();
     const uint64_t term = cluster_.term(leader);
     const uint64_t read = cluster_.read(leader);
@@ -206,7 +208,7 @@ class World {
     for (const Member& member : cluster_.raft(leader).members().list()) {
       const NodeNumber i = member.id.value();
       if (cluster_.log_terms(i) != cluster_.log_terms(leader)) return "logs differ in the end";
-      if (cluster_.commit(i) != cluster_.log_terms(i).size()) return "not all is committed";
+      if (cluster_.commit_index(i) != cluster_.log_terms(i).size()) return "not all is committed";
     }
     return cluster_.read_ready(read).has_value() ? "" : "a read got no answer";
   }
@@ -216,43 +218,44 @@ class World {
     totals.committed += cluster_.invariants().committed().size();
     totals.elections += cluster_.invariants().election_count();
     for (NodeNumber i = 1; i <= cluster_.node_count(); ++i) {
-      totals.truncations += cluster_.noted(i, NoteKind::log_truncated);
-      totals.reads_confirmed += cluster_.noted(i, NoteKind::read_confirmed);
-      totals.transfers += cluster_.noted(i, NoteKind::transfer_received);
-      totals.voter_changes += cluster_.noted(i, NoteKind::members_change_begun);
+      totals.truncations += cluster_.note_count(i, NoteKind::log_truncated);
+      totals.reads_confirmed += cluster_.note_count(i, NoteKind::read_confirmed);
+      totals.transfers += cluster_.note_count(i, NoteKind::transfer_received);
+      totals.voter_changes += cluster_.note_count(i, NoteKind::members_change_begun);
     }
   }
 
  private:
   // Returns true if there is a leader and all entries of its log are committed.
-  bool serves() const {
+  bool is_all_committed() const {
     const NodeNumber leader = cluster_.leader();
-    return leader != 0 && cluster_.commit(leader) == cluster_.log_terms(leader).size();
+    return leader != 0 && cluster_.commit_index(leader) == cluster_.log_terms(leader).size();
   }
 
   // Handles the network actions, such as delivering or dropping a message. Returns false if
   // `action` is not one of them.
-  bool move_message(const Action& action) {
-    std::deque<Flight>& flights = cluster_.flights();
+  bool run_network_action(const Action& action) {
+    std::deque<InFlightMessage>& pending_messages = cluster_.pending_messages();
     if (action.kind > Kind::kDropMany) return false;
     if (action.kind == Kind::kReplay) {
       const auto& history = cluster_.history();
       if (!history.empty()) cluster_.inject(Envelope(history[action.a % history.size()]));
       return true;
     }
-    if (flights.empty()) return true;
-    const size_t any = action.kind == Kind::kDeliverOldest ? 0 : action.a % flights.size();
-    const Envelope envelope = flights[any].envelope;
+    if (pending_messages.empty()) return true;
+    const size_t chosen =
+        action.kind == Kind::kDeliverOldest ? 0 : action.a % pending_messages.size();
+    const Envelope envelope = pending_messages[chosen].envelope;
     if (action.kind == Kind::kDeliverBatch) {
       deliver_batch(node_of(envelope.to), action.b % 8 + 1);
       return true;
     }
     if (action.kind == Kind::kDropMany) {
-      flights.clear();
+      pending_messages.clear();
       return true;
     }
     if (action.kind != Kind::kDeliverTwice) {
-      flights.erase(flights.begin() + static_cast<ptrdiff_t>(any));
+      pending_messages.erase(pending_messages.begin() + static_cast<ptrdiff_t>(chosen));
     }
     if (action.kind != Kind::kDrop) cluster_.inject(envelope);
     return true;
@@ -261,28 +264,30 @@ class World {
   // Delivers several messages to a node in a single step. Sometimes the step also contains a
   // proposal and a read.
   void deliver_batch(NodeId to, size_t count) {
-    std::deque<Flight>& flights = cluster_.flights();
+    std::deque<InFlightMessage>& pending_messages = cluster_.pending_messages();
     std::vector<Input> inputs;
-    for (size_t i = 0; i < flights.size() && inputs.size() < count;) {
-      if (node_of(flights[i].envelope.to) != to) {
+    for (size_t i = 0; i < pending_messages.size() && inputs.size() < count;) {
+      if (node_of(pending_messages[i].envelope.to) != to) {
         ++i;
         continue;
       }
-      Envelope envelope = std::move(flights[i].envelope);
-      flights.erase(flights.begin() + static_cast<ptrdiff_t>(i));
+      Envelope envelope = std::move(pending_messages[i].envelope);
+      pending_messages.erase(pending_messages.begin() + static_cast<ptrdiff_t>(i));
       inputs.push_back(Received{node_of(envelope.from), std::move(envelope.message)});
     }
     if (!cluster_.is_up(to.value())) return;
-    if (count % 2 == 0) inputs.insert(inputs.begin() + 1, Propose{++proposed_, Bytes("batch")});
+    if (count % 2 == 0) {
+      inputs.insert(inputs.begin() + 1, Propose{++last_request_id_, Bytes("batch")});
+    }
     if (count % 3 == 0) {
-      inputs.insert(inputs.begin(), ReadRequest{(uint64_t{1} << 40) + ++proposed_});
+      inputs.insert(inputs.begin(), ReadRequest{(uint64_t{1} << 40) + ++last_request_id_});
     }
     cluster_.step(to.value(), std::move(inputs));
   }
 
   // If `action` is one that advances the clock, performs it and returns true. Otherwise, returns
   // false.
-  bool move_time(const Action& action, NodeNumber node) {
+  bool run_time_action(const Action& action, NodeNumber node) {
     if (action.kind == Kind::kAdvanceShort) {
       cluster_.advance(node, Duration(static_cast<int64_t>(action.b % 150'000'000)));
     } else if (action.kind == Kind::kAdvanceLong) {
@@ -297,7 +302,7 @@ class World {
     return true;
   }
 
-  void move_node(const Action& action, NodeNumber node) {
+  void run_node_action(const Action& action, NodeNumber node) {
     const bool up = cluster_.is_up(node);
     if (action.kind == Kind::kSyncOne) {
       cluster_.sync(node, 1);
@@ -306,11 +311,11 @@ class World {
     } else if (action.kind == Kind::kSyncInBatch) {
       cluster_.sync(node, action.b % 4);
     } else if (action.kind == Kind::kCrash) {
-      cluster_.crash(node, action.b % (cluster_.unfinished_writes(node) + 1));
+      cluster_.crash(node, action.b % (cluster_.pending_write_count(node) + 1));
     } else if (action.kind == Kind::kStart) {
       cluster_.start(node);
     } else if (action.kind == Kind::kPropose && up) {
-      cluster_.propose(node, std::to_string(++proposed_));
+      cluster_.propose(node, std::to_string(++last_request_id_));
     } else if (action.kind == Kind::kRead && up) {
       cluster_.read(node);
     } else if (action.kind == Kind::kCut) {
@@ -346,7 +351,7 @@ class World {
   // rarely get a leader.
   void campaign(NodeNumber node) {
     for (NodeNumber i = 1; i <= cluster_.node_count(); ++i) {
-      if (i != node) cluster_.lapse(i);
+      if (i != node) cluster_.expire_leader_contact(i);
     }
     cluster_.timeout(node);
     for (int round = 0; round < 4; ++round) {
@@ -358,7 +363,7 @@ class World {
   RaftCluster cluster_;
   // Each proposal or read needs a unique id. cluster_ uses the low ids for its own requests, so
   // this class counts up from 1000.
-  uint64_t proposed_ = 1000;
+  uint64_t last_request_id_ = 1000;
 };
 
 RaftCluster::Options options_from(uint64_t seed) {
@@ -395,7 +400,7 @@ rc::Gen<Actions> actions_of(uint64_t seed) {
     for (const uint32_t number : numbers(random, size).value()) {
       actions.list.push_back(action_of(seed, draw(seed, 6, number)));
     }
-    return rc::shrinkable::shrinkRecur(std::move(actions), &smaller);
+    return rc::shrinkable::shrinkRecur(std::move(actions), &shrink_actions);
   });
 }
 
@@ -405,19 +410,19 @@ RC_GTEST_PROP(RaftProperty, InvariantsHoldUnderRandomActions, ()) {
   const auto seed =
       *rc::gen::noShrink(rc::gen::resize(rc::kNominalSize, rc::gen::arbitrary<uint32_t>()));
   const Actions actions = *actions_of(seed);
-  World world(options_from(seed));
-  std::vector<std::string> told;
+  RandomCluster cluster(options_from(seed));
+  std::vector<std::string> narration;
   const auto fail = [&](const std::string& what) {
     std::string text = what + ", after";
-    for (const std::string& line : told) text += "\n  " + line;
+    for (const std::string& line : narration) text += "\n  " + line;
     RC_FAIL(text);
   };
   for (const Action& action : actions.list) {
-    for (std::string& line : world.apply(action)) told.push_back(std::move(line));
-    if (!world.violation().empty()) fail(world.violation());
+    for (std::string& line : cluster.apply(action)) narration.push_back(std::move(line));
+    if (!cluster.violation().empty()) fail(cluster.violation());
   }
-  const std::string wrong = world.heal_and_serve();
-  if (!wrong.empty()) fail(wrong);
+  const std::string error = cluster.heal_and_check();
+  if (!error.empty()) fail(error);
 }
 
 // Shrinking a failing list of 400 actions must take only a few attempts. Each attempt is a whole
@@ -431,7 +436,7 @@ TEST(RaftProperty, ALongListOfActionsShrinksInFewRuns) {
                          [](const Action& action) { return action.kind == Kind::kCrash; }) == 4;
   };
   int runs = 0;
-  rc::Shrinkable<Actions> best = rc::shrinkable::shrinkRecur(actions, &smaller);
+  rc::Shrinkable<Actions> best = rc::shrinkable::shrinkRecur(actions, &shrink_actions);
   for (bool found = true; found;) {
     found = false;
     rc::Seq<rc::Shrinkable<Actions>> shrinks = best.shrinks();
@@ -451,13 +456,13 @@ TEST(RaftProperty, NoInvariantBreaksOverFixedSeeds) {
   constexpr uint64_t kActions = 600;
   Totals totals;
   for (uint64_t seed = 1; seed <= seed_count(); ++seed) {
-    World world(options_from(seed));
+    RandomCluster cluster(options_from(seed));
     for (uint64_t i = 0; i < kActions; ++i) {
-      world.apply(action_of(seed, draw(seed, 7, i)));
-      ASSERT_EQ(world.violation(), "") << "seed " << seed << ", action " << i;
+      cluster.apply(action_of(seed, draw(seed, 7, i)));
+      ASSERT_EQ(cluster.violation(), "") << "seed " << seed << ", action " << i;
     }
-    ASSERT_EQ(world.heal_and_serve(), "") << "seed " << seed;
-    world.add_to(totals);
+    ASSERT_EQ(cluster.heal_and_check(), "") << "seed " << seed;
+    cluster.add_to(totals);
   }
   // Check that the runs were not idle: entries were committed, leaders were elected, and so on.
   EXPECT_GT(totals.committed, effort(3000));

@@ -86,7 +86,7 @@ class Interpreter {
   bool broken() const { return cluster_ != nullptr && !cluster_->violation().empty(); }
 
  private:
-  struct Pair {
+  struct Link {
     NodeNumber from = 0;
     NodeNumber to = 0;
   };
@@ -99,13 +99,13 @@ class Interpreter {
     }
     return words;
   }
-  static NodeNumber node_in(const std::string& word) {
+  static NodeNumber parse_node(const std::string& word) {
     return std::strtoull(word.c_str() + (word.starts_with("n") ? 1 : 0), nullptr, 10);
   }
-  static Pair pair_in(const std::string& word) {
+  static Link parse_link(const std::string& word) {
     const size_t arrow = word.find("->");
     if (arrow == std::string::npos) return {};
-    return {node_in(word.substr(0, arrow)), node_in(word.substr(arrow + 2))};
+    return {parse_node(word.substr(0, arrow)), parse_node(word.substr(arrow + 2))};
   }
   // Returns the value of an option that is written as `key=value` in the command, or "" if the
   // command does not have this option.
@@ -115,7 +115,7 @@ class Interpreter {
     }
     return "";
   }
-  static uint64_t number(const Words& words, const std::string& key, uint64_t otherwise) {
+  static uint64_t number_option(const Words& words, const std::string& key, uint64_t otherwise) {
     const std::string text = option(words, key);
     return text.empty() ? otherwise : std::strtoull(text.c_str(), nullptr, 10);
   }
@@ -124,19 +124,21 @@ class Interpreter {
     if (words.empty()) return {"nothing to do"};
     if (words[0] == "cluster") return make_cluster(words);
     if (cluster_ == nullptr) return {"there is no cluster yet"};
-    if (words[0] == "state" || words[0] == "log" || words[0] == "inflight") return look(words);
-    const bool known = move_node(words) || move_message(words);
+    if (words[0] == "state" || words[0] == "log" || words[0] == "inflight") {
+      return run_show_command(words);
+    }
+    const bool known = run_node_command(words) || run_time_or_message_command(words);
     if (!known) return {fmt::format("unknown command {}; there are:{}", words[0], kCommands)};
     return cluster_->take_narration();
   }
 
   Words make_cluster(const Words& words) {
     RaftCluster::Options options;
-    options.node_count = number(words, "n", 3);
-    options.seed = number(words, "seed", 1);
-    options.append_entry_count_max = number(words, "entries_max", 256);
-    options.inflight_append_count_max = number(words, "inflight_max", 16);
-    options.deferral = std::chrono::milliseconds(number(words, "deferral_ms", 0));
+    options.node_count = number_option(words, "n", 3);
+    options.seed = number_option(words, "seed", 1);
+    options.append_entry_count_max = number_option(words, "entries_max", 256);
+    options.inflight_append_count_max = number_option(words, "inflight_max", 16);
+    options.deferral = std::chrono::milliseconds(number_option(words, "deferral_ms", 0));
     cluster_ = std::make_unique<RaftCluster>(options);
     if (option(words, "sync") == "hand") {
       for (NodeNumber i = 1; i <= options.node_count; ++i) cluster_->hold_syncs(i);
@@ -146,18 +148,19 @@ class Interpreter {
 
   // Runs the command in `words` if it is one that affects a node, such as "crash". Returns false
   // for any other command.
-  bool move_node(const Words& words) {
+  bool run_node_command(const Words& words) {
     const std::string& verb = words[0];
-    const NodeNumber node = words.size() > 1 ? node_in(words[1]) : 0;
+    const NodeNumber node = words.size() > 1 ? parse_node(words[1]) : 0;
     if (verb == "boot") {
       std::vector<uint64_t> terms;
       for (const std::string& term : split(option(words, "log"), ',')) {
         terms.push_back(std::strtoull(term.c_str(), nullptr, 10));
       }
-      const HardState hard_state{Term(number(words, "term", 0)), NodeId(number(words, "vote", 0))};
+      const HardState hard_state{Term(number_option(words, "term", 0)),
+                                 NodeId(number_option(words, "vote", 0))};
       cluster_->boot(node, hard_state, terms);
     } else if (verb == "crash") {
-      cluster_->crash(node, number(words, "kept", 0));
+      cluster_->crash(node, number_option(words, "kept", 0));
     } else if (verb == "start") {
       cluster_->start(node);
     } else if (verb == "restart") {
@@ -166,11 +169,11 @@ class Interpreter {
     } else if (verb == "disk") {
       words.back() == "slow" ? cluster_->hold_syncs(node) : cluster_->sync_at_once(node);
     } else if (verb == "sync") {
-      cluster_->sync(node, words.size() > 2 ? node_in(words[2]) : SIZE_MAX);
+      cluster_->sync(node, words.size() > 2 ? parse_node(words[2]) : SIZE_MAX);
     } else if (verb == "timeout") {
       cluster_->timeout(node);
     } else if (verb == "lapse") {
-      cluster_->lapse(node);
+      cluster_->expire_leader_contact(node);
     } else if (verb == "elect") {
       cluster_->elect(node);
     } else if (verb == "propose") {
@@ -187,11 +190,11 @@ class Interpreter {
 
   // Runs the test script's command in `words` if it affects time or messages, such as "advance" or
   // "drop". Returns false for any other command.
-  bool move_message(const Words& words) {
+  bool run_time_or_message_command(const Words& words) {
     const std::string& verb = words[0];
-    const Pair pair = words.size() > 1 ? pair_in(words[1]) : Pair{};
+    const Link link = words.size() > 1 ? parse_link(words[1]) : Link{};
     if (verb == "advance" && words.size() > 2) {
-      cluster_->advance(node_in(words[2]), parse_duration(words[1]));
+      cluster_->advance(parse_node(words[2]), parse_duration(words[1]));
     } else if (verb == "advance") {
       cluster_->advance_all(parse_duration(words[1]));
     } else if (verb == "run") {
@@ -199,15 +202,15 @@ class Interpreter {
     } else if (verb == "deliver" && words.size() == 1) {
       cluster_->deliver_all();
     } else if (verb == "deliver") {
-      cluster_->deliver(pair.from, pair.to);
+      cluster_->deliver(link.from, link.to);
     } else if (verb == "drop") {
-      cluster_->drop(pair.from, pair.to);
+      cluster_->drop(link.from, link.to);
     } else if (verb == "cut") {
-      cluster_->cut(pair.from, pair.to);
+      cluster_->cut(link.from, link.to);
     } else if (verb == "heal") {
       cluster_->heal();
     } else if (verb == "copy") {
-      copies_[words.at(2)] = cluster_->in_flight(pair.from, pair.to);
+      copies_[words.at(2)] = cluster_->in_flight(link.from, link.to);
     } else if (verb == "replay") {
       for (const Envelope& envelope : copies_[words.at(1)]) cluster_->inject(envelope);
     } else {
@@ -217,14 +220,15 @@ class Interpreter {
   }
 
   // Runs a command that shows something and changes nothing.
-  Words look(const Words& words) {
+  Words run_show_command(const Words& words) {
     Words lines;
     if (words[0] == "log") {
-      return describe_log(cluster_->raft(node_in(words.at(1))));
+      return describe_log(cluster_->raft(parse_node(words.at(1))));
     } else if (words[0] == "inflight") {
-      for (const Flight& flight : cluster_->flights()) {
-        lines.push_back(fmt::format("n{} -> n{}: {}", flight.envelope.from.value(),
-                                    flight.envelope.to.value(), describe(flight.envelope.message)));
+      for (const InFlightMessage& pending : cluster_->pending_messages()) {
+        lines.push_back(fmt::format("n{} -> n{}: {}", pending.envelope.from.value(),
+                                    pending.envelope.to.value(),
+                                    describe(pending.envelope.message)));
       }
       return lines.empty() ? Words{"nothing"} : lines;
     }
@@ -251,18 +255,18 @@ std::vector<Block> read_blocks(const std::filesystem::path& path) {
   std::vector<Block> blocks;
   std::ifstream file(path);
   Block block;
-  bool expects = false;
+  bool in_expected_output = false;
   const auto end_block = [&] {
     if (!block.comments.empty() || !block.commands.empty()) blocks.push_back(block);
     block = {};
-    expects = false;
+    in_expected_output = false;
   };
   for (std::string line; std::getline(file, line);) {
     if (line == "----") {
-      expects = true;
+      in_expected_output = true;
     } else if (line.empty()) {
       end_block();
-    } else if (expects) {
+    } else if (in_expected_output) {
       block.expected.push_back(line);
     } else if (line.starts_with("#")) {
       block.comments.push_back(line);

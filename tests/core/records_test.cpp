@@ -31,7 +31,7 @@ std::string read(const Records& records, const std::string& query) {
 }
 
 // Returns the items of a snapshot.
-std::vector<std::string> rest_of(SnapshotSource& source) {
+std::vector<std::string> read_remaining_items(SnapshotSource& source) {
   std::vector<std::string> items;
   for (std::string item; source.read(item); item.clear()) {
     if (!item.empty()) items.push_back(item);
@@ -203,7 +203,7 @@ TEST(Records, SnapshotsContainTheStateAtTheirBeginning) {
   Records records;
   for (int i = 0; i < 100; ++i) execute(records, fmt::format("put t{} r{} n={}", i % 3, i, i % 5));
   const uint64_t hash = records.hash();
-  const std::vector<std::string> expected = rest_of(*records.begin_snapshot());
+  const std::vector<std::string> expected = read_remaining_items(*records.begin_snapshot());
   EXPECT_EQ(expected.size(), 101u);
   std::vector<std::string> items;
   {
@@ -212,7 +212,7 @@ TEST(Records, SnapshotsContainTheStateAtTheirBeginning) {
     execute(records, "delete t0 {n in (1,2)}");
     execute(records, "merge t1 {n=3} n=4");
     execute(records, "put t2 new");
-    const std::vector<std::string> rest = rest_of(*source);
+    const std::vector<std::string> rest = read_remaining_items(*source);
     items.insert(items.end(), rest.begin(), rest.end());
   }
   EXPECT_EQ(items, expected);

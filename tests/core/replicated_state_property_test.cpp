@@ -36,7 +36,7 @@ void showValue(const Step& step, std::ostream& out) {
       "upper {} "
       "session {} sequence {} first {}}}",
       static_cast<int>(step.kind), step.advance, step.timeout_ns, step.count_max, step.key,
-      step.origin, step.request.asks, step.request.name, step.request.delta,
+      step.origin, step.request.is_outcome_query, step.request.name, step.request.delta,
       step.request.lower.value_or(kLowest), step.request.upper.value_or(kHighest),
       step.request.session.number, step.request.sequence, step.request.first_outstanding);
 }
@@ -94,7 +94,7 @@ class Model {
 
  private:
   // A request that was answered, and its result. A repeated request must get the same result.
-  struct Done {
+  struct StoredResult {
     Result result;
     Bytes command;
     uint64_t index = 0;  // the log entry whose command determined the result
@@ -103,16 +103,16 @@ class Model {
     uint64_t expires_at = 0;
     uint64_t delete_at = 0;
     uint64_t origin = 0;
-    Done done;
+    StoredResult done;
   };
   struct Session {
     uint64_t first = 1;
     uint64_t last_use = 0;
     uint64_t timeout = 0;
-    std::map<uint64_t, Done> done;  // by sequence number
+    std::map<uint64_t, StoredResult> done;  // by sequence number
   };
 
-  static std::string text_of(uint64_t number, const Done& done) {
+  static std::string text_of(uint64_t number, const StoredResult& done) {
     return fmt::format("  {} -> {} {} {} {} at {} for {}\n", number, to_string(done.result.outcome),
                        to_string(done.result.reason), to_string(done.result.answer.error),
                        done.result.answer.value, done.index, done.command.view());
@@ -121,9 +121,9 @@ class Model {
   Result add_once(const Step& step, uint64_t index) {
     const auto found = keys_.find(step.key);
     if (found != keys_.end() && now_ <= found->second.expires_at) {
-      return answer_again(found->second.done, step.request);
+      return answer_repeated_request(found->second.done, step.request);
     }
-    if (found != keys_.end() && step.request.asks) return rejected(Reason::kExpired);
+    if (found != keys_.end() && step.request.is_outcome_query) return rejected(Reason::kExpired);
     if (found == keys_.end() && !has_room_for_key(step)) {
       return {.outcome = Outcome::kNotApplied, .reason = Reason::kKeysFull};
     }
@@ -131,7 +131,7 @@ class Model {
     key.origin = step.origin;
     key.expires_at = now_ + static_cast<uint64_t>(step.timeout_ns);
     key.delete_at = key.expires_at + static_cast<uint64_t>(step.timeout_ns);
-    return answer_first(key.done, step.request, index);
+    return answer_new_request(key.done, step.request, index);
   }
 
   // Returns true if the table of idempotency keys has room for the key of `step`.
@@ -142,7 +142,7 @@ class Model {
     // applied?" queries.
     const auto held = static_cast<uint64_t>(std::ranges::count_if(keys_, [&](const auto& each) {
       const bool was_question = each.second.done.result.reason == Reason::kNeverApplied;
-      return each.second.origin == step.origin && was_question == step.request.asks;
+      return each.second.origin == step.origin && was_question == step.request.is_outcome_query;
     }));
     // A client address may store another idempotency key only while it holds fewer keys than there
     // are free slots. So it gets about half of the room, and never more than kOriginKeyCountMax.
@@ -151,14 +151,14 @@ class Model {
            held < std::min<uint64_t>(step.count_max - keys_.size(), kOriginKeyCountMax);
   }
 
-  Result answer_first(Done& done, const SessionIncrement& request, uint64_t index) {
-    done = {request.asks ? rejected(Reason::kNeverApplied) : execute(request), request.command(),
-            index};
+  Result answer_new_request(StoredResult& done, const SessionIncrement& request, uint64_t index) {
+    done = {request.is_outcome_query ? rejected(Reason::kNeverApplied) : execute(request),
+            request.command(), index};
     return done.result;
   }
-  static Result answer_again(const Done& done, const SessionIncrement& request) {
+  static Result answer_repeated_request(const StoredResult& done, const SessionIncrement& request) {
     const bool was_question = done.result.reason == Reason::kNeverApplied;
-    if (request.asks || was_question || done.command == request.command()) {
+    if (request.is_outcome_query || was_question || done.command == request.command()) {
       return repeated(done.result);
     }
     return rejected(Reason::kOtherCommand);
@@ -176,8 +176,8 @@ class Model {
     if (request.sequence < session.first) return rejected(Reason::kStaleSequence);
     if (request.sequence > session.first + kSessionWindow - 1) return rejected(Reason::kWindow);
     const auto done = session.done.find(request.sequence);
-    if (done != session.done.end()) return answer_again(done->second, request);
-    return answer_first(session.done[request.sequence], request, index);
+    if (done != session.done.end()) return answer_repeated_request(done->second, request);
+    return answer_new_request(session.done[request.sequence], request, index);
   }
 
   Result execute(const SessionIncrement& request) {
@@ -222,7 +222,7 @@ rc::Gen<SessionIncrement> requests() {
                                 [](uint64_t bits) {
                                   return SessionId(bits % 3, {0, bits / 3 == 0 ? 1u : 0u});
                                 })),
-      rc::gen::set(&SessionIncrement::asks,
+      rc::gen::set(&SessionIncrement::is_outcome_query,
                    rc::gen::weightedElement<bool>({{9, false}, {1, true}})),
       rc::gen::set(&SessionIncrement::sequence,
                    rc::gen::weightedOneOf<uint64_t>({{9, rc::gen::inRange<uint64_t>(0, 8)},
@@ -253,11 +253,11 @@ Bytes encode(const Step& step) {
   if (step.kind == Step::Kind::kNoop) return {};
   if (step.kind == Step::Kind::kAdd) return increment_data(step.request);
   if (step.kind == Step::Kind::kAddOnce) {
-    return once_data({0, step.key}, step.request, static_cast<uint64_t>(step.timeout_ns),
-                     step.count_max, Origin(step.origin), kOriginKeyCountMax);
+    return keyed_increment_data({0, step.key}, step.request, static_cast<uint64_t>(step.timeout_ns),
+                                step.count_max, Origin(step.origin), kOriginKeyCountMax);
   }
-  if (step.kind == Step::Kind::kClose) return close_data(step.request.session);
-  return open_data(static_cast<uint64_t>(step.timeout_ns), step.count_max);
+  if (step.kind == Step::Kind::kClose) return close_session_data(step.request.session);
+  return open_session_data(static_cast<uint64_t>(step.timeout_ns), step.count_max);
 }
 
 RC_GTEST_PROP(ReplicatedStateProperty, AgreesWithTheModel, ()) {
@@ -323,8 +323,8 @@ RC_GTEST_PROP(ReplicatedStateProperty, IncrementsGiveTheSameResultsInOneEntryAsI
                  std::move(data)};
   };
   for (int i = 0; i < 3; ++i) {
-    apart.apply(entry_of(apart, open_data()));
-    together.apply(entry_of(together, open_data()));
+    apart.apply(entry_of(apart, open_session_data()));
+    together.apply(entry_of(together, open_session_data()));
   }
   std::vector<Result> wanted;
   std::string data;

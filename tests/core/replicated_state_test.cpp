@@ -31,13 +31,15 @@ class ReplicatedStateTest : public ::testing::Test {
   }
   void noop() { apply(EntryType::kNoop, {}); }
   Result open(uint64_t timeout_ns = 1000, uint64_t count_max = 10) {
-    return apply(EntryType::kCommand, open_data(timeout_ns, count_max));
+    return apply(EntryType::kCommand, open_session_data(timeout_ns, count_max));
   }
-  SessionId opened(uint64_t timeout_ns = 1000) {
+  SessionId open_session(uint64_t timeout_ns = 1000) {
     EXPECT_EQ(open(timeout_ns), ok());
     return SessionId(state_.applied_index().value());
   }
-  Result close(SessionId session) { return apply(EntryType::kCommand, close_data(session)); }
+  Result close(SessionId session) {
+    return apply(EntryType::kCommand, close_session_data(session));
+  }
   Result add(const SessionIncrement& increment) {
     return apply(EntryType::kCommand, increment_data(increment));
   }
@@ -60,7 +62,8 @@ class ReplicatedStateTest : public ::testing::Test {
   }
   Result add_once(Bits128 key, const SessionIncrement& increment, uint64_t lifetime_ns = 1000,
                   uint64_t key_count_max = 10) {
-    return apply(EntryType::kCommand, once_data(key, increment, lifetime_ns, key_count_max));
+    return apply(EntryType::kCommand,
+                 keyed_increment_data(key, increment, lifetime_ns, key_count_max));
   }
   int64_t value(std::string_view name) const { return counters_in(state_).value(name); }
   int64_t hits() const { return value("hits"); }
@@ -70,7 +73,7 @@ class ReplicatedStateTest : public ::testing::Test {
 };
 
 TEST_F(ReplicatedStateTest, CountsFromZero) {
-  const SessionId session = opened();
+  const SessionId session = open_session();
   EXPECT_EQ(add(session, 1, 5), ok(5));
   EXPECT_EQ(add(session, 2, -7), ok(-2));
   EXPECT_EQ(hits(), -2);
@@ -100,7 +103,7 @@ class CounterListTest : public ReplicatedStateTest {
 };
 
 TEST_F(CounterListTest, OnlyCountersWithThePrefixAreListedInTheirOrder) {
-  const SessionId session = opened();
+  const SessionId session = open_session();
   uint64_t sequence = 1;
   for (const char* name : {"b", "ab", "a", "\xC3\xA4", "ac", "aba", "gone"}) {
     add(session, sequence, -5, sequence, name);
@@ -124,7 +127,7 @@ TEST_F(CounterListTest, OnlyCountersWithThePrefixAreListedInTheirOrder) {
 // Any client may ask for the list of counters, which can be very long. So the list must be returned
 // in pages of limited size.
 TEST_F(CounterListTest, APageHasALimitAndTheNextOneContinues) {
-  const SessionId session = opened();
+  const SessionId session = open_session();
   constexpr uint64_t kCount = 1000;
   for (const std::string& tail : {std::string(), std::string(200, 'x')}) {
     const std::string prefix = tail.empty() ? "short" : "long";
@@ -158,7 +161,7 @@ TEST_F(CounterListTest, AQueryThatIsNotCompleteIsRefused) {
 // A correct leader never writes an entry that opens two sessions. If there is such an entry
 // nevertheless, the second session must not replace the first one.
 TEST_F(ReplicatedStateTest, AnEntryOpensAtMostOneSession) {
-  const std::string open(open_data().view());
+  const std::string open(open_session_data().view());
   const std::span<const Answer> answers =
       state_.apply({LogIndex(1), Term(1), LogTime(0), EntryType::kCommand, Bytes(open + open)});
   ASSERT_EQ(answers.size(), 2u);
@@ -168,7 +171,7 @@ TEST_F(ReplicatedStateTest, AnEntryOpensAtMostOneSession) {
 }
 
 TEST_F(ReplicatedStateTest, AnAnswerCarriesTheLogIndexOfTheFirstAttempt) {
-  const SessionId session = opened();
+  const SessionId session = open_session();
   const auto index_of = [&](const Bytes& data) {
     return state_
         .apply({state_.applied_index() + 1, Term(1), LogTime(0), EntryType::kCommand, data})
@@ -183,7 +186,7 @@ TEST_F(ReplicatedStateTest, AnAnswerCarriesTheLogIndexOfTheFirstAttempt) {
 }
 
 TEST_F(ReplicatedStateTest, RepeatedSequenceIsAnsweredNotExecuted) {
-  const SessionId session = opened();
+  const SessionId session = open_session();
   const Result first = add(session, 1, 5);
   EXPECT_EQ(add(session, 2, 1), ok(6));
   EXPECT_EQ(add(session, 1, 5), repeated(first));
@@ -193,7 +196,7 @@ TEST_F(ReplicatedStateTest, RepeatedSequenceIsAnsweredNotExecuted) {
 // If a different command reuses a sequence number, it must be rejected. It must not get the answer
 // that is stored for that number.
 TEST_F(ReplicatedStateTest, ReusingASequenceNumberForAnotherCommandIsRejected) {
-  const SessionId session = opened();
+  const SessionId session = open_session();
   // An attacker sends a command with the client's next sequence number.
   const Result first = add(session, 1, 0, 1, "junk");
   // Sequence number 1 was already used for a different command. Reject this increment, because
@@ -208,7 +211,7 @@ TEST_F(ReplicatedStateTest, ReusingASequenceNumberForAnotherCommandIsRejected) {
 }
 
 TEST_F(ReplicatedStateTest, SequencesMayComeInAnyOrder) {
-  const SessionId session = opened();
+  const SessionId session = open_session();
   const Result third = add(session, 3, 1);
   const Result first = add(session, 1, 10);
   const Result second = add(session, 2, 100);
@@ -219,8 +222,8 @@ TEST_F(ReplicatedStateTest, SequencesMayComeInAnyOrder) {
 }
 
 TEST_F(ReplicatedStateTest, SessionsDoNotShareSequences) {
-  const SessionId one = opened();
-  const SessionId two = opened();
+  const SessionId one = open_session();
+  const SessionId two = open_session();
   EXPECT_EQ(add(one, 1, 5), ok(5));
   EXPECT_EQ(add(two, 1, 5), ok(10));
 }
@@ -253,7 +256,7 @@ TEST_F(ReplicatedStateTest, AKeyPreventsDuplicatesUntilItsLifetimeEnds) {
 }
 
 TEST_F(ReplicatedStateTest, AnOutcomeQueryReportsARecentlyExpiredKeyAsExpired) {
-  const SessionIncrement question{.asks = true};
+  const SessionIncrement question{.is_outcome_query = true};
   EXPECT_EQ(add_once({0, 1}, {.delta = 5}), ok(5));
   now_ = 1001;
   EXPECT_EQ(add_once({0, 1}, question), rejected(Reason::kExpired));
@@ -275,9 +278,9 @@ TEST_F(ReplicatedStateTest, NoKeyIsForgottenToMakeRoom) {
 
 TEST_F(ReplicatedStateTest, TheNumberOfKeysPerClientAddressIsLimited) {
   const auto add = [&](uint64_t key, uint64_t origin) {
-    return apply(EntryType::kCommand,
-                 once_data({0, key}, {.delta = 1}, 10, /*key_count_max=*/4, Origin(origin),
-                           /*origin_key_count_max=*/2));
+    return apply(EntryType::kCommand, keyed_increment_data({0, key}, {.delta = 1}, 10,
+                                                           /*key_count_max=*/4, Origin(origin),
+                                                           /*origin_key_count_max=*/2));
   };
   const Result full{.outcome = Outcome::kNotApplied, .reason = Reason::kKeysFull};
   EXPECT_EQ(add(1, 7), ok(1));
@@ -301,8 +304,8 @@ TEST_F(ReplicatedStateTest, AFewAddressesCannotFillTheTableOfKeys) {
     int count = 0;
     const auto add = [&] {
       return apply(EntryType::kCommand,
-                   once_data({0, ++last_key}, {.delta = 1}, 1000, /*key_count_max=*/16,
-                             Origin(origin), /*origin_key_count_max=*/100));
+                   keyed_increment_data({0, ++last_key}, {.delta = 1}, 1000, /*key_count_max=*/16,
+                                        Origin(origin), /*origin_key_count_max=*/100));
     };
     while (add().outcome == Outcome::kOk) ++count;
     return count;
@@ -316,11 +319,12 @@ TEST_F(ReplicatedStateTest, AFewAddressesCannotFillTheTableOfKeys) {
 
 TEST_F(ReplicatedStateTest, AnAddressWithoutRoomForKeysCanStillAskForAnOutcome) {
   const auto send = [&](uint64_t key, const SessionIncrement& increment) {
-    return apply(EntryType::kCommand, once_data({0, key}, increment, 10, /*key_count_max=*/10,
-                                                Origin(7), /*origin_key_count_max=*/1));
+    return apply(EntryType::kCommand,
+                 keyed_increment_data({0, key}, increment, 10, /*key_count_max=*/10, Origin(7),
+                                      /*origin_key_count_max=*/1));
   };
   const Result full{.outcome = Outcome::kNotApplied, .reason = Reason::kKeysFull};
-  const SessionIncrement question{.asks = true};
+  const SessionIncrement question{.is_outcome_query = true};
   EXPECT_EQ(send(1, {.delta = 1}), ok(1));
   EXPECT_EQ(send(2, {.delta = 1}), full);
   EXPECT_EQ(send(2, question), rejected(Reason::kNeverApplied));
@@ -346,17 +350,17 @@ TEST_F(ReplicatedStateTest, AnExpiredKeyCanBeUsedAgainInAFullTable) {
 }
 
 TEST_F(ReplicatedStateTest, AskingForAnOutcomePreventsALateExecution) {
-  const SessionIncrement question{.asks = true};
+  const SessionIncrement question{.is_outcome_query = true};
   const Result never = rejected(Reason::kNeverApplied);
   EXPECT_EQ(add_once({0, 1}, question), never);
   EXPECT_EQ(add_once({0, 1}, {.delta = 5}), repeated(never)) << "the increment arrives late";
   EXPECT_EQ(add_once({0, 2}, {.delta = 5}), ok(5));
   EXPECT_EQ(add_once({0, 2}, question), repeated(ok(5)));
 
-  const SessionId session = opened();
+  const SessionId session = open_session();
   add(session, 1, 5);
-  EXPECT_EQ(add({.session = session, .sequence = 1, .asks = true}), repeated(ok(10)));
-  EXPECT_EQ(add({.session = session, .sequence = 2, .asks = true}), never);
+  EXPECT_EQ(add({.session = session, .sequence = 1, .is_outcome_query = true}), repeated(ok(10)));
+  EXPECT_EQ(add({.session = session, .sequence = 2, .is_outcome_query = true}), never);
   EXPECT_EQ(add(session, 2, 5), repeated(never));
   EXPECT_EQ(hits(), 10);
 }
@@ -369,7 +373,7 @@ TEST_F(ReplicatedStateTest, UnknownSessionIsExpiredAndExecutesNothing) {
 
 TEST_F(ReplicatedStateTest, SessionEndsOnceIdleLongerThanItsTimeout) {
   now_ = 50;
-  const SessionId session = opened(1000);
+  const SessionId session = open_session(1000);
   now_ = 1050;
   EXPECT_EQ(add(session, 1, 5), ok(5)) << "idle for exactly the timeout";
   now_ = 2050;
@@ -382,7 +386,7 @@ TEST_F(ReplicatedStateTest, SessionEndsOnceIdleLongerThanItsTimeout) {
 }
 
 TEST_F(ReplicatedStateTest, EveryRequestRenewsItsSession) {
-  const SessionId session = opened(1000);
+  const SessionId session = open_session(1000);
   add(session, 1, 5);
   now_ = 900;
   add(session, 1, 5);  // repeats the first request
@@ -396,7 +400,7 @@ TEST_F(ReplicatedStateTest, EveryRequestRenewsItsSession) {
 
 TEST_F(ReplicatedStateTest, LogTimeNeverGoesBack) {
   now_ = 5000;
-  const SessionId session = opened(1000);
+  const SessionId session = open_session(1000);
   now_ = 10;
   EXPECT_EQ(add(session, 1, 1), ok(1));
   EXPECT_EQ(state_.log_time(), LogTime(5000));
@@ -405,21 +409,21 @@ TEST_F(ReplicatedStateTest, LogTimeNeverGoesBack) {
 }
 
 TEST_F(ReplicatedStateTest, EachSessionHasItsOwnTimeout) {
-  const SessionId quick = opened(10);
-  const SessionId slow = opened(1000);
-  const SessionId eternal = opened(kHighest);
+  const SessionId quick = open_session(10);
+  const SessionId slow = open_session(1000);
+  const SessionId eternal = open_session(kHighest);
   now_ = 500;
   EXPECT_EQ(add(quick, 1, 1), rejected(Reason::kExpired));
   EXPECT_EQ(add(slow, 1, 1), ok(1));
   now_ = std::numeric_limits<uint64_t>::max();
   EXPECT_EQ(add(slow, 2, 1), rejected(Reason::kExpired));
   EXPECT_EQ(add(eternal, 1, 1), rejected(Reason::kExpired)) << "2^63 - 1 ns are over as well";
-  const SessionId last = opened(1);
+  const SessionId last = open_session(1);
   EXPECT_EQ(add(last, 1, 1), ok(2)) << "a deadline beyond 64 bits is never reached";
 }
 
 TEST_F(ReplicatedStateTest, AFullSessionTableRefusesNewSessionsAndEvictsNone) {
-  const SessionId first = opened();
+  const SessionId first = open_session();
   EXPECT_EQ(open(1000, 2).outcome, Outcome::kOk);
   EXPECT_EQ(open(1000, 2), rejected(Reason::kSessionsFull));
   EXPECT_EQ(open(1000, 0), rejected(Reason::kSessionsFull));
@@ -429,7 +433,7 @@ TEST_F(ReplicatedStateTest, AFullSessionTableRefusesNewSessionsAndEvictsNone) {
 }
 
 TEST_F(ReplicatedStateTest, AClosedSessionIsExpiredAndMakesRoom) {
-  const SessionId session = opened();
+  const SessionId session = open_session();
   EXPECT_EQ(add(session, 1, 5), ok(5));
   EXPECT_EQ(open(1000, 1), rejected(Reason::kSessionsFull));
   EXPECT_EQ(close(session), ok(0));
@@ -445,9 +449,9 @@ TEST_F(ReplicatedStateTest, AClosedSessionIsExpiredAndMakesRoom) {
 // closed sessions. This test closes enough sessions to cause a rebuild. The open sessions must
 // still expire at the right time.
 TEST_F(ReplicatedStateTest, SessionsExpireOnTimeAfterManyOthersWereClosed) {
-  const SessionId quick = opened(10);
-  const SessionId slow = opened(1000);
-  for (int i = 0; i < 300; ++i) close(opened(500));
+  const SessionId quick = open_session(10);
+  const SessionId slow = open_session(1000);
+  for (int i = 0; i < 300; ++i) close(open_session(500));
   EXPECT_EQ(state_.session_count(), 2u);
   now_ = 11;
   EXPECT_EQ(add(quick, 1, 1), rejected(Reason::kExpired));
@@ -459,7 +463,7 @@ TEST_F(ReplicatedStateTest, SessionsExpireOnTimeAfterManyOthersWereClosed) {
 }
 
 TEST_F(ReplicatedStateTest, FirstOutstandingOnlyRises) {
-  const SessionId session = opened();
+  const SessionId session = open_session();
   add(session, 1, 1);
   add(session, 2, 1);
   EXPECT_EQ(add(session, 3, 1, 3), ok(3));
@@ -471,7 +475,7 @@ TEST_F(ReplicatedStateTest, FirstOutstandingOnlyRises) {
 }
 
 TEST_F(ReplicatedStateTest, SequenceBelowFirstOutstandingIsNeverExecuted) {
-  const SessionId session = opened();
+  const SessionId session = open_session();
   EXPECT_EQ(add(session, 5, 1, 5), ok(1));
   for (uint64_t sequence = 0; sequence < 5; ++sequence) {
     EXPECT_EQ(add(session, sequence, 1), rejected(Reason::kStaleSequence)) << sequence;
@@ -479,7 +483,7 @@ TEST_F(ReplicatedStateTest, SequenceBelowFirstOutstandingIsNeverExecuted) {
 }
 
 TEST_F(ReplicatedStateTest, ASequenceNumberBeyondTheWindowIsRejected) {
-  const SessionId session = opened();
+  const SessionId session = open_session();
   EXPECT_EQ(add(session, kSessionWindow, 1), ok(1));
   EXPECT_EQ(add(session, kSessionWindow + 1, 1), rejected(Reason::kWindow));
   EXPECT_EQ(add(session, kSessionWindow + 1, 1, 2), ok(2));
@@ -490,7 +494,7 @@ TEST_F(ReplicatedStateTest, ASequenceNumberBeyondTheWindowIsRejected) {
 }
 
 TEST_F(ReplicatedStateTest, BoundsAreInclusive) {
-  const SessionId session = opened();
+  const SessionId session = open_session();
   EXPECT_EQ(add_within(session, 1, 10, std::nullopt, 10), ok(10));
   EXPECT_EQ(add_within(session, 2, 1, std::nullopt, 10), kOutOfBounds);
   EXPECT_EQ(add_within(session, 3, -15, -5, std::nullopt), ok(-5));
@@ -500,7 +504,7 @@ TEST_F(ReplicatedStateTest, BoundsAreInclusive) {
 }
 
 TEST_F(ReplicatedStateTest, OverflowIsRefusedAtBothEnds) {
-  const SessionId session = opened();
+  const SessionId session = open_session();
   EXPECT_EQ(add(session, 1, kHighest), ok(kHighest));
   EXPECT_EQ(add(session, 2, 1), kOverflows);
   EXPECT_EQ(add(session, 3, kLowest), ok(-1));
@@ -510,7 +514,7 @@ TEST_F(ReplicatedStateTest, OverflowIsRefusedAtBothEnds) {
 }
 
 TEST_F(ReplicatedStateTest, ARetryOfARefusedCommandGetsTheSameRefusal) {
-  const SessionId session = opened();
+  const SessionId session = open_session();
   EXPECT_EQ(add_within(session, 1, 5, std::nullopt, 3), kOutOfBounds);
   EXPECT_EQ(add(session, 2, -3), ok(-3)) << "5 would fit under 3 now";
   EXPECT_EQ(add_within(session, 1, 5, std::nullopt, 3), repeated(kOutOfBounds));
@@ -518,7 +522,7 @@ TEST_F(ReplicatedStateTest, ARetryOfARefusedCommandGetsTheSameRefusal) {
 }
 
 TEST_F(ReplicatedStateTest, ACounterWithValueZeroIsNotStored) {
-  const SessionId session = opened();
+  const SessionId session = open_session();
   EXPECT_EQ(add(session, 1, 0), ok(0));
   EXPECT_EQ(counters_in(state_).counter_count(), 0u);
   add(session, 2, 5);
@@ -533,9 +537,9 @@ TEST_F(ReplicatedStateTest, ACounterWithValueZeroIsNotStored) {
 class StateHashTest : public ReplicatedStateTest {
  protected:
   void SetUp() override {
-    opened();
+    open_session();
     swap();
-    opened();
+    open_session();
   }
   // The test helpers send all commands to `state_`. Swapping it with `other_` lets a test send
   // commands to the second state machine.
@@ -592,7 +596,7 @@ TEST_F(StateHashTest, TheHashChangesWhenLogTimeAdvances) {
 TEST_F(StateHashTest, AnExpiredSessionLeavesNoTraceInTheHash) {
   ReplicatedState fresh = counter_state();
   ReplicatedState used = counter_state();
-  used.apply({LogIndex(1), Term(1), LogTime(7), EntryType::kCommand, open_data(0)});
+  used.apply({LogIndex(1), Term(1), LogTime(7), EntryType::kCommand, open_session_data(0)});
   used.apply({LogIndex(2), Term(1), LogTime(8), EntryType::kNoop, {}});
   fresh.apply({LogIndex(1), Term(1), LogTime(8), EntryType::kNoop, {}});
   EXPECT_EQ(used.state_hash(), fresh.state_hash());
@@ -615,7 +619,7 @@ TEST(StateHash, DoesNotDependOnWhenItIsComputed) {
   // Use more than 64 sessions, because the state hash is updated by a different code path once that
   // many sessions have changed.
   constexpr uint64_t kSessionCount = 100;
-  for (uint64_t i = 0; i < kSessionCount; ++i) apply(open_data(1000, kSessionCount));
+  for (uint64_t i = 0; i < kSessionCount; ++i) apply(open_session_data(1000, kSessionCount));
   for (uint64_t number = 1; number <= kSessionCount; ++number) {
     for (uint64_t sequence = 1; sequence <= 9; ++sequence) {
       apply(increment_data({.delta = 0,
@@ -623,7 +627,7 @@ TEST(StateHash, DoesNotDependOnWhenItIsComputed) {
                             .sequence = sequence,
                             .first_outstanding = sequence / 2 + 1}));
     }
-    if (number % 80 == 0) apply(close_data(SessionId(number)));
+    if (number % 80 == 0) apply(close_session_data(SessionId(number)));
   }
   EXPECT_EQ(asked_once.state_hash(), asked_often.state_hash());
 }
@@ -659,7 +663,7 @@ TEST_F(ReplicatedStateDeathTest, ApplyingAnUndecodableCommandAborts) {
   const std::string increment(increment_data({}).view());
   dies(increment.substr(0, increment.size() - 1), "command 1 does not decode");
   dies(increment + "\x01", "command 2 does not decode");
-  const SessionId session = opened();
+  const SessionId session = open_session();
   const auto execute = [&](std::string_view command) {
     return std::string(data_of({.session = session, .sequence = 1, .command = command}).view());
   };

@@ -31,11 +31,11 @@ std::vector<Entry> random_log(uint64_t seed, uint64_t count) {
     const uint64_t kind = pick(2, 10);
     if (kind == 0 || (kind > 1 && sessions.empty())) {
       entry.type = EntryType::kCommand;
-      entry.data = open_data(50, 6);
+      entry.data = open_session_data(50, 6);
       sessions.push_back(index);
     } else if (kind == 2 && pick(9, 3) == 0) {
       entry.type = EntryType::kCommand;
-      entry.data = close_data(SessionId(sessions[pick(5, sessions.size())]));
+      entry.data = close_session_data(SessionId(sessions[pick(5, sessions.size())]));
     } else if (kind > 1) {
       SessionIncrement request;
       request.name = "c" + std::to_string(pick(3, 7));
@@ -45,7 +45,7 @@ std::vector<Entry> random_log(uint64_t seed, uint64_t count) {
       request.first_outstanding = 1 + pick(7, request.sequence);
       if (pick(8, 4) == 0) request.upper = 3;
       entry.type = EntryType::kCommand;
-      entry.data = kind == 3 ? once_data({pick(10, 3), pick(11, 9)}, request, 50, 6)
+      entry.data = kind == 3 ? keyed_increment_data({pick(10, 3), pick(11, 9)}, request, 50, 6)
                              : increment_data(request);
     }
     entries.push_back(std::move(entry));
@@ -53,7 +53,7 @@ std::vector<Entry> random_log(uint64_t seed, uint64_t count) {
   return entries;
 }
 
-ReplicatedState applied(const std::vector<Entry>& entries, size_t count) {
+ReplicatedState state_after(const std::vector<Entry>& entries, size_t count) {
   ReplicatedState state = counter_state();
   for (size_t i = 0; i < count; ++i) state.apply(entries[i]);
   return state;
@@ -77,7 +77,7 @@ std::vector<std::string> read_all(ReplicatedState& state, size_t piece_bytes) {
   return pieces;
 }
 
-ReplicatedState loaded(const std::vector<std::string>& pieces) {
+ReplicatedState load_snapshot(const std::vector<std::string>& pieces) {
   SnapshotLoader loader{Counters()};
   for (const std::string& piece : pieces) {
     EXPECT_FALSE(loader.is_complete());
@@ -97,12 +97,12 @@ RC_GTEST_PROP(Snapshot, SnapshotPlusRemainingLogEqualsTheWholeLog, ()) {
   const auto work_bytes = *rc::gen::element<size_t>(1, 30, 1000);
   const std::vector<Entry> entries = random_log(seed, count);
 
-  ReplicatedState quiet = applied(entries, cut);
-  const std::vector<std::string> wanted = read_all(quiet, piece_bytes);
+  ReplicatedState reference = state_after(entries, cut);
+  const std::vector<std::string> wanted = read_all(reference, piece_bytes);
 
   // Take the same snapshot again, but now apply the rest of the log while the snapshot is being
   // read. Its content must not change.
-  ReplicatedState state = applied(entries, cut);
+  ReplicatedState state = state_after(entries, cut);
   std::vector<std::string> pieces;
   size_t next = cut;
   {
@@ -121,14 +121,14 @@ RC_GTEST_PROP(Snapshot, SnapshotPlusRemainingLogEqualsTheWholeLog, ()) {
   }
   RC_ASSERT(pieces == wanted);
 
-  ReplicatedState restored = loaded(pieces);
-  expect_equal(restored, applied(entries, cut));
+  ReplicatedState restored = load_snapshot(pieces);
+  expect_equal(restored, state_after(entries, cut));
   for (size_t i = cut; i < count; ++i) {
-    RC_ASSERT(std::ranges::equal(restored.apply(entries[i]), quiet.apply(entries[i])));
+    RC_ASSERT(std::ranges::equal(restored.apply(entries[i]), reference.apply(entries[i])));
   }
-  expect_equal(restored, quiet);
+  expect_equal(restored, reference);
   while (next < count) state.apply(entries[next++]);
-  expect_equal(state, quiet);
+  expect_equal(state, reference);
 }
 
 // Two nodes must create identical snapshots of the same log index, even if one of the nodes started
@@ -136,8 +136,8 @@ RC_GTEST_PROP(Snapshot, SnapshotPlusRemainingLogEqualsTheWholeLog, ()) {
 RC_GTEST_PROP(Snapshot, ARestoredStateProducesIdenticalSnapshots, ()) {
   const auto seed = *rc::gen::arbitrary<uint32_t>();
   const std::vector<Entry> entries = random_log(seed, 200);
-  ReplicatedState first = applied(entries, 90);
-  ReplicatedState second = loaded(read_all(first, 60));
+  ReplicatedState first = state_after(entries, 90);
+  ReplicatedState second = load_snapshot(read_all(first, 60));
   for (size_t i = 90; i < 200; ++i) {
     first.apply(entries[i]);
     second.apply(entries[i]);
@@ -146,7 +146,7 @@ RC_GTEST_PROP(Snapshot, ARestoredStateProducesIdenticalSnapshots, ()) {
 }
 
 // Returns true if a complete state can be loaded from the pieces.
-bool loads(const std::vector<std::string>& pieces) {
+bool can_load(const std::vector<std::string>& pieces) {
   SnapshotLoader loader{Counters()};
   for (const std::string& piece : pieces) {
     if (!loader.add(piece).empty()) return false;
@@ -156,10 +156,10 @@ bool loads(const std::vector<std::string>& pieces) {
 
 RC_GTEST_PROP(Snapshot, ADamagedListOfPiecesNeverLoads, ()) {
   const auto seed = *rc::gen::arbitrary<uint32_t>();
-  ReplicatedState state = applied(random_log(seed, 200), 200);
+  ReplicatedState state = state_after(random_log(seed, 200), 200);
   std::vector<std::string> pieces = read_all(state, 20);
   RC_ASSERT(pieces.size() >= 2u);
-  RC_ASSERT(loads(pieces));
+  RC_ASSERT(can_load(pieces));
   const auto at = *rc::gen::inRange<size_t>(0, pieces.size());
   const auto damage = *rc::gen::inRange(0, 4);
   if (damage == 0) {
@@ -171,11 +171,11 @@ RC_GTEST_PROP(Snapshot, ADamagedListOfPiecesNeverLoads, ()) {
   } else {
     pieces[at][*rc::gen::inRange<size_t>(0, pieces[at].size())] ^= 1;
   }
-  RC_ASSERT(!loads(pieces));
+  RC_ASSERT(!can_load(pieces));
 }
 
 RC_GTEST_PROP(Snapshot, RandomBytesAreRejectedSafely, (const std::string& bytes)) {
-  RC_ASSERT(!loads({bytes}));
+  RC_ASSERT(!can_load({bytes}));
 }
 
 TEST(Snapshot, ANewerFormatIsRefusedWithItsNumber) {
@@ -192,7 +192,7 @@ TEST(Snapshot, ANewerFormatIsRefusedWithItsNumber) {
 // less.
 TEST(Snapshot, APieceHoldsAtLeastOneWholeItem) {
   ReplicatedState state = counter_state();
-  state.apply({LogIndex(1), Term(1), LogTime(1), EntryType::kCommand, open_data()});
+  state.apply({LogIndex(1), Term(1), LogTime(1), EntryType::kCommand, open_session_data()});
   // Ask for pieces of a single byte.
   EXPECT_EQ(read_all(state, 1).size(), 3u) << "the start, the session and the end";
 }
@@ -201,7 +201,7 @@ TEST(Snapshot, AnEmptyStateIsOnePiece) {
   ReplicatedState state = counter_state();
   const std::vector<std::string> pieces = read_all(state, 100);
   EXPECT_EQ(pieces.size(), 1u);
-  EXPECT_EQ(loaded(pieces).state_hash(), state.state_hash());
+  EXPECT_EQ(load_snapshot(pieces).state_hash(), state.state_hash());
 }
 
 // A state machine whose state is a single text. Each command replaces this text.
@@ -236,7 +236,7 @@ TEST(Snapshot, ASmallStateMachineIsSavedAsItWasWhenTheSnapshotBegan) {
     const uint64_t next = state.applied_index().value() + 1;
     state.apply({LogIndex(next), Term(1), LogTime(1), EntryType::kCommand,
                  next == 1
-                     ? open_data()
+                     ? open_session_data()
                      : data_of({.session = SessionId(1), .sequence = next, .command = text})});
   };
   write("");

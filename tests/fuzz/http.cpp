@@ -16,8 +16,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   tally::Records records;
   tally::HttpRequest http;
   size_t request_bytes = 0;
-  bool keeps = true;
-  while (tally::parse_http_request(bytes, http, request_bytes, keeps) == 200) {
+  bool keep_alive = true;
+  while (tally::parse_http_request(bytes, http, request_bytes, keep_alive) == 200) {
     CHECK(request_bytes > 0 && request_bytes <= bytes.size());
     std::string text;
     std::string reply;

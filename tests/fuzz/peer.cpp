@@ -51,10 +51,10 @@ class PeerFuzz {
   }
 
   void run() {
-    pass(std::chrono::seconds(3));
+    advance_time(std::chrono::seconds(3));
     target_ = members_[forger_.choose(kMemberCount)].get();
     while (!forger_.is_done()) act();
-    expect_service();
+    expect_recovery();
   }
 
  private:
@@ -135,7 +135,7 @@ class PeerFuzz {
     }
   }
 
-  void pass(Duration duration) {
+  void advance_time(Duration duration) {
     const Time until = now_ + duration;
     while (true) {
       deliver_all();
@@ -151,10 +151,10 @@ class PeerFuzz {
   // Carries out the next action, which the input chooses.
   void act() {
     switch (forger_.choose(16)) {
-      case 0: return pass(std::chrono::milliseconds(10 * forger_.choose(256)));
+      case 0: return advance_time(std::chrono::milliseconds(10 * forger_.choose(256)));
       case 1: return deliver_all();
       case 2: return target_->start();  // restarts the node if it has crashed
-      case 3: return ask(1 + forger_.choose(kMemberCount));
+      case 3: return send_probe(1 + forger_.choose(kMemberCount));
       default: break;
     }
     const uint64_t from = (target_->id() + forger_.choose(kMemberCount - 1)) % kMemberCount + 1;
@@ -252,7 +252,7 @@ class PeerFuzz {
   // Sends `node` a client request, to see whether the group still works. The request closes a
   // session that does not exist. This is harmless and can be repeated, but the group must commit a
   // log entry to answer it.
-  void ask(uint64_t node) {
+  void send_probe(uint64_t node) {
     members_[node - 1]->receive(
         {kFirstClient, endpoint_of(NodeId(node)),
          ClientRequest{.request_id = ++request_count_,
@@ -260,7 +260,7 @@ class PeerFuzz {
   }
 
   // Checks that the group serves requests again once the forged messages have stopped.
-  void expect_service() {
+  void expect_recovery() {
     served_ = false;
     // Give the group as much time to recover as the attack lasted, plus a minute. The attack may
     // have been raising one node's term all that time. The other nodes must catch up with this
@@ -269,9 +269,9 @@ class PeerFuzz {
     while (!served_) {
       CHECK(now_ < until, "the group does not serve any more");
       for (const auto& member : members_) {
-        if (member.get() != target_) ask(member->id());
+        if (member.get() != target_) send_probe(member->id());
       }
-      pass(std::chrono::milliseconds(500));
+      advance_time(std::chrono::milliseconds(500));
     }
   }
 

@@ -50,7 +50,7 @@ void take_commands(std::string& bytes, bool& failed, std::string& seen) {
 }
 
 // Parses all bytes at once, and then again byte by byte. Both ways must find the same commands.
-void parse_split(std::string_view bytes) {
+void parse_whole_and_bytewise(std::string_view bytes) {
   std::string whole(bytes);
   std::string whole_seen;
   bool whole_failed = false;
@@ -123,7 +123,7 @@ void serve(std::string_view bytes) {
   Time now = monotonic_now();
   const size_t half = bytes.size() / 2;
   static_cast<void>(send(ends[0], bytes.data(), half, MSG_NOSIGNAL));
-  std::vector<char> room(size_t{1} << 16);
+  std::vector<char> buffer(size_t{1} << 16);
   for (int turn = 0; turn < 20; ++turn) {
     if (turn == 3) {
       static_cast<void>(send(ends[0], bytes.data() + half, bytes.size() - half, MSG_NOSIGNAL));
@@ -133,7 +133,7 @@ void serve(std::string_view bytes) {
     server.submit(now);
     owner.answer(server);
     server.reply(now);
-    static_cast<void>(recv(ends[0], room.data(), room.size(), 0));
+    static_cast<void>(recv(ends[0], buffer.data(), buffer.size(), 0));
   }
   close(ends[0]);
   loop.turn(Time::min());
@@ -147,7 +147,7 @@ void serve(std::string_view bytes) {
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   if (bytes.empty()) return 0;
-  tally::parse_split(bytes);
+  tally::parse_whole_and_bytewise(bytes);
   tally::serve(bytes);
   return 0;
 }

@@ -29,16 +29,16 @@ class BatchingTest : public testing::Test {
                        .committed = LogIndex(committed),
                        .applied_count = committed});
   }
-  // Simulates committing a batch of `count` requests in 500 microseconds. `back` is how many
-  // clients send another request right afterwards.
-  void batch(uint64_t count, uint64_t back) {
+  // Simulates committing a batch of `count` requests in 500 microseconds. `next_request_count` is
+  // how many clients send another request right afterwards.
+  void commit_batch(uint64_t count, uint64_t next_request_count) {
     now_ += microseconds(10);
     turn(now_, last_ + count, last_);
     last_ += count;
     now_ += microseconds(500);
     turn(now_, last_, last_);
     waited_ = batching_.is_holding();
-    if (waited_) batching_.release(back);
+    if (waited_) batching_.release(next_request_count);
   }
 
   Batching batching_;
@@ -167,21 +167,21 @@ TEST_F(BatchingTest, HeldRequestsAreReleasedWhenLeadershipIsLost) {
 TEST_F(BatchingTest, WaitingBecomesRareUntilItPaysOffAgain) {
   // In eight batches in a row, the leader waits for 10 new requests in vain, because only 9 arrive.
   for (int i = 0; i < 8; ++i) {
-    batch(10, 9);
+    commit_batch(10, 9);
     EXPECT_TRUE(waited_) << i;
   }
   // After eight such batches, the leader almost stops waiting.
   int waited = 0;
   for (int i = 0; i < 640; ++i) {
-    batch(10, 9);
+    commit_batch(10, 9);
     waited += waited_ ? 1 : 0;
   }
   EXPECT_EQ(waited, 10);
   // From now on, all expected requests arrive. The leader tries waiting once in 64 batches, finds
   // that it works again, and must then wait after every batch.
-  for (int i = 0; i < 64; ++i) batch(10, 10);
+  for (int i = 0; i < 64; ++i) commit_batch(10, 10);
   EXPECT_TRUE(waited_);
-  batch(10, 10);
+  commit_batch(10, 10);
   EXPECT_TRUE(waited_);
 }
 

@@ -18,9 +18,9 @@ class Certificates {
   Certificates() {
     std::string pattern = std::filesystem::temp_directory_path() / "tally-certs-XXXXXX";
     EXPECT_NE(mkdtemp(pattern.data()), nullptr);
-    home_ = pattern;
+    root_directory_ = pattern;
   }
-  ~Certificates() { std::filesystem::remove_all(home_); }
+  ~Certificates() { std::filesystem::remove_all(root_directory_); }
 
   // Returns the path of the directory that holds the certificate `name`. A name has the form
   // "AUTHORITY/OWNER", such as "good/node1" or "foreign/client". Each certificate authority has
@@ -34,13 +34,13 @@ class Certificates {
     };
     const std::string authority = name.substr(0, name.find('/'));
     const auto arguments = kArguments.find(authority);
-    const std::string home = home_ + "/" + authority;
+    const std::string home = root_directory_ + "/" + authority;
     if (arguments != kArguments.end() && !std::filesystem::exists(home)) {
       const std::string command = "python3 -B " TALLY_SOURCE_DIR "/tools/dev/certs.py " + home +
                                   " " + arguments->second + " > /dev/null";
       EXPECT_EQ(std::system(command.c_str()), 0) << command;
     }
-    return home_ + "/" + name;
+    return root_directory_ + "/" + name;
   }
   // Copies a directory with a certificate, so that a test can change the copy.
   void copy(const std::string& from, const std::string& to) const {
@@ -48,7 +48,7 @@ class Certificates {
   }
 
  private:
-  std::string home_;
+  std::string root_directory_;
 };
 
 inline const Certificates& certificates() {

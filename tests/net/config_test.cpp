@@ -100,10 +100,12 @@ TEST(Config, ErrorsNameTheFlag) {
 }
 
 TEST(Config, AReloadAppliesOnlyReloadableOptions) {
-  const ServerOptions was = options_of("");
-  const ServerOptions is = options_of("sessions_max: 5 segment_bytes: 100000");
-  EXPECT_THAT(changed_options(was, options_after_reload(was, is)), ElementsAre("sessions_max"));
-  EXPECT_THAT(changed_options(options_after_reload(was, is), is), ElementsAre("segment_bytes"));
+  const ServerOptions old_options = options_of("");
+  const ServerOptions new_options = options_of("sessions_max: 5 segment_bytes: 100000");
+  EXPECT_THAT(changed_options(old_options, options_after_reload(old_options, new_options)),
+              ElementsAre("sessions_max"));
+  EXPECT_THAT(changed_options(options_after_reload(old_options, new_options), new_options),
+              ElementsAre("segment_bytes"));
 }
 
 TEST(Config, EveryOptionRoundTripsThroughText) {

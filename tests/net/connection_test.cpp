@@ -35,13 +35,13 @@ class ConnectionTest : public testing::Test, protected ConnectionOwner {
   void on_connected(Connection&) override { ++connected_count_; }
   void on_frame(Connection&, Envelope& envelope) override { frames_.push_back(envelope); }
   void on_net_message(Connection&, const net::NetMessage&) override {}
-  void on_broken(Connection&, const std::string& why) override { broken_ = why; }
+  void on_broken(Connection&, const std::string& why) override { close_reason_ = why; }
 
-  void say(std::string_view bytes) {
+  void send_from_other_end(std::string_view bytes) {
     ASSERT_EQ(send(other_end_, bytes.data(), bytes.size(), 0), static_cast<ssize_t>(bytes.size()));
     loop_.turn(monotonic_now());
   }
-  static std::string append_of(size_t bytes) {
+  static std::string make_append_frame(size_t bytes) {
     AppendRequest append;
     Entry entry;
     entry.index = LogIndex(1);
@@ -57,7 +57,7 @@ class ConnectionTest : public testing::Test, protected ConnectionOwner {
   int other_end_ = -1;
   std::optional<Connection> connection_;
   std::vector<Envelope> frames_;
-  std::string broken_;
+  std::string close_reason_;
   int connected_count_ = 0;
 };
 
@@ -90,8 +90,10 @@ TEST_F(ConnectionTest, ConnectResolvesAHostNameInTheBackground) {
   ASSERT_EQ(named.connect("localhost" + address.substr(address.rfind(':'))), "");
   EXPECT_FALSE(named.is_connected());  // another thread is still looking up the name
   const Time until = monotonic_now() + std::chrono::seconds(60);
-  while (connected_count_ == 0 && broken_.empty() && monotonic_now() < until) loop_.turn(until);
-  EXPECT_EQ(connected_count_, 1) << broken_;
+  while (connected_count_ == 0 && close_reason_.empty() && monotonic_now() < until) {
+    loop_.turn(until);
+  }
+  EXPECT_EQ(connected_count_, 1) << close_reason_;
   EXPECT_TRUE(named.is_connected());
   close(listening);
 }
@@ -118,8 +120,8 @@ TEST_F(ConnectionTest, AnInvalidHostNameFailsAsynchronously) {
   Connection named(loop_, *this, kGroup, 2);
   ASSERT_EQ(named.connect("a..b:80"), "");
   const Time until = monotonic_now() + std::chrono::seconds(60);
-  while (broken_.empty() && monotonic_now() < until) loop_.turn(until);
-  EXPECT_EQ(broken_.find("cannot look up a..b:80: "), 0u) << broken_;
+  while (close_reason_.empty() && monotonic_now() < until) loop_.turn(until);
+  EXPECT_EQ(close_reason_.find("cannot look up a..b:80: "), 0u) << close_reason_;
   EXPECT_FALSE(named.is_open());
 
   // It must be safe to close the connection while another thread is still looking up the host name.
@@ -129,25 +131,25 @@ TEST_F(ConnectionTest, AnInvalidHostNameFailsAsynchronously) {
 }
 
 TEST_F(ConnectionTest, AFrameMayComeInPieces) {
-  const std::string frame = append_of(3000);
-  for (size_t at = 0; at < frame.size(); at += 100) say(frame.substr(at, 100));
+  const std::string frame = make_append_frame(3000);
+  for (size_t at = 0; at < frame.size(); at += 100) send_from_other_end(frame.substr(at, 100));
   ASSERT_EQ(frames_.size(), 1u);
   EXPECT_EQ(std::get<AppendRequest>(frames_[0].message).entries.at(0).data.size(), 3000u);
 }
 
 TEST_F(ConnectionTest, AnOversizedFrameIsRejectedBeforeItIsComplete) {
   connection_->set_frame_bytes_max(1000);
-  const std::string frame = append_of(3000);
-  say(frame.substr(0, 900));
-  EXPECT_EQ(broken_, "");
-  say(frame.substr(900, 200));
-  EXPECT_EQ(broken_, "received a frame of more than 1000 bytes, which is the limit");
+  const std::string frame = make_append_frame(3000);
+  send_from_other_end(frame.substr(0, 900));
+  EXPECT_EQ(close_reason_, "");
+  send_from_other_end(frame.substr(900, 200));
+  EXPECT_EQ(close_reason_, "received a frame of more than 1000 bytes, which is the limit");
 }
 
 TEST_F(ConnectionTest, AnOversizedFrameIsRejectedIfItArrivesWhole) {
   connection_->set_frame_bytes_max(1000);
-  say(append_of(3000));
-  EXPECT_NE(broken_, "");
+  send_from_other_end(make_append_frame(3000));
+  EXPECT_NE(close_reason_, "");
   EXPECT_TRUE(frames_.empty());
 }
 

@@ -20,9 +20,9 @@ namespace tally {
 namespace {
 
 // While an object of this class exists, this process cannot open any more files or sockets.
-class NoDescriptors {
+class ScopedFdExhaustion {
  public:
-  NoDescriptors() {
+  ScopedFdExhaustion() {
     getrlimit(RLIMIT_NOFILE, &before_);
     const int lowest = open("/dev/null", O_RDONLY | O_CLOEXEC);
     close(lowest);
@@ -30,7 +30,7 @@ class NoDescriptors {
     limit.rlim_cur = static_cast<rlim_t>(lowest);
     setrlimit(RLIMIT_NOFILE, &limit);
   }
-  ~NoDescriptors() { setrlimit(RLIMIT_NOFILE, &before_); }
+  ~ScopedFdExhaustion() { setrlimit(RLIMIT_NOFILE, &before_); }
 
  private:
   rlimit before_{};
@@ -69,10 +69,10 @@ class HttpServerTest : public ::testing::Test {
     const Time until = monotonic_now() + std::chrono::seconds(10);
     while (!(answer.ends_with(end) && !end.empty()) && monotonic_now() < until) {
       loop_.turn(monotonic_now() + std::chrono::milliseconds(1));
-      char room[1000];
-      const ssize_t bytes = recv(client, room, sizeof(room), 0);
+      char buffer[1000];
+      const ssize_t bytes = recv(client, buffer, sizeof(buffer), 0);
       if (bytes == 0) return answer + "closed";
-      if (bytes > 0) answer.append(room, static_cast<size_t>(bytes));
+      if (bytes > 0) answer.append(buffer, static_cast<size_t>(bytes));
     }
     return answer;
   }
@@ -101,7 +101,7 @@ TEST_F(HttpServerTest, DoesNotSpinWhenOutOfFileDescriptors) {
 #endif
   const int client = connect();
   {
-    const NoDescriptors none;
+    const ScopedFdExhaustion none;
     const Time until = monotonic_now() + std::chrono::milliseconds(50);
     int turn_count = 0;
     while (monotonic_now() < until) {

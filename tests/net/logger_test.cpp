@@ -16,16 +16,16 @@ using testing::EndsWith;
 using testing::HasSubstr;
 
 // Redirects stderr to a pipe for as long as this object exists.
-class Pipe {
+class StderrCapture {
  public:
-  Pipe() : stderr_(dup(STDERR_FILENO)) {
+  StderrCapture() : stderr_(dup(STDERR_FILENO)) {
     int ends[2];
     EXPECT_EQ(pipe2(ends, O_CLOEXEC | O_NONBLOCK), 0);
     dup2(ends[1], STDERR_FILENO);
     close(ends[1]);
     reader_ = ends[0];
   }
-  ~Pipe() {
+  ~StderrCapture() {
     dup2(stderr_, STDERR_FILENO);
     close(stderr_);
     close(reader_);
@@ -47,7 +47,7 @@ class Pipe {
 };
 
 TEST(Logger, ReportsHowManyLinesWereLost) {
-  const Pipe pipe;
+  const StderrCapture pipe;
   Logger logger(NodeId(3));
   constexpr int kLineCount = 100;
   for (int i = 0; i < kLineCount; ++i) logger.line("info", std::string(2000, 'x'));

@@ -18,10 +18,10 @@ using std::chrono::milliseconds;
 
 TEST(LoopThreads, TheLoopStaysOnOneThreadDuringShortBlockingCalls) {
   LoopThreads threads(std::chrono::seconds(10));
-  std::set<std::thread::id> drivers;
+  std::set<std::thread::id> loop_thread_ids;
   int turns = 0;
   threads.run([&] {
-    drivers.insert(std::this_thread::get_id());
+    loop_thread_ids.insert(std::this_thread::get_id());
     if (threads.may_block()) {
       EXPECT_TRUE(threads.block([] { std::this_thread::sleep_for(milliseconds(1)); }));
       ++turns;
@@ -29,60 +29,60 @@ TEST(LoopThreads, TheLoopStaysOnOneThreadDuringShortBlockingCalls) {
     return turns < 20;
   });
   EXPECT_EQ(turns, 20);
-  EXPECT_EQ(drivers.size(), 1U);
+  EXPECT_EQ(loop_thread_ids.size(), 1U);
 }
 
 // If the thread that runs the event loop blocks, a second thread must take over. Otherwise, this
 // test hangs.
 TEST(LoopThreads, TheOtherThreadTakesOverDuringALongBlockingCall) {
-  constexpr milliseconds kPatience(5);
-  LoopThreads threads(kPatience);
+  constexpr milliseconds kTakeoverDelay(5);
+  LoopThreads threads(kTakeoverDelay);
   // When the first thread blocks, a second thread takes over the event loop. This counts the
   // iterations that the second thread runs.
-  std::atomic<int> others = 0;
-  std::atomic<bool> back = false;
-  bool went = false;
-  bool inside = false;
-  Time left;
-  Time taken_over;
-  std::thread::id stuck;
+  std::atomic<int> second_thread_turns = 0;
+  std::atomic<bool> has_unblocked = false;
+  bool has_blocked = false;
+  bool is_in_loop = false;
+  Time blocked_at;
+  Time taken_over_at;
+  std::thread::id blocked_thread;
   threads.run([&] {
-    EXPECT_FALSE(std::exchange(inside, true));
-    if (!went) {
+    EXPECT_FALSE(std::exchange(is_in_loop, true));
+    if (!has_blocked) {
       if (threads.may_block()) {
-        went = true;
-        stuck = std::this_thread::get_id();
-        left = monotonic_now();
-        inside = false;
-        const bool kept = threads.block([&] {
+        has_blocked = true;
+        blocked_thread = std::this_thread::get_id();
+        blocked_at = monotonic_now();
+        is_in_loop = false;
+        const bool still_runs_loop = threads.block([&] {
           // Stay blocked until the other thread has run the event loop three times.
-          while (others < 3) std::this_thread::sleep_for(milliseconds(1));
+          while (second_thread_turns < 3) std::this_thread::sleep_for(milliseconds(1));
         });
-        EXPECT_FALSE(kept);
-        back = true;
+        EXPECT_FALSE(still_runs_loop);
+        has_unblocked = true;
         // It does not matter what we return here, because another thread now runs the event loop
         // and decides when to stop.
         return false;
       }
     } else {
-      EXPECT_NE(std::this_thread::get_id(), stuck);
-      if (others == 0) taken_over = monotonic_now();
+      EXPECT_NE(std::this_thread::get_id(), blocked_thread);
+      if (second_thread_turns == 0) taken_over_at = monotonic_now();
       // The thread that started the event loop stays blocked until the second thread has run three
       // iterations.
-      const bool first_thread_is_blocked = others < 3;
+      const bool first_thread_is_blocked = second_thread_turns < 3;
       if (first_thread_is_blocked) {
         // While one thread is blocked, the other must not be allowed to block too, or no thread
         // would run the event loop.
         EXPECT_FALSE(threads.may_block());
       }
-      ++others;
+      ++second_thread_turns;
     }
-    inside = false;
-    return !back || !threads.may_block();  // end when the blocked thread is back
+    is_in_loop = false;
+    return !has_unblocked || !threads.may_block();  // end when the blocked thread is back
   });
-  EXPECT_GE(others, 3);
-  EXPECT_GE(taken_over - left, kPatience);
-  EXPECT_LT(taken_over - left, milliseconds(1000));
+  EXPECT_GE(second_thread_turns, 3);
+  EXPECT_GE(taken_over_at - blocked_at, kTakeoverDelay);
+  EXPECT_LT(taken_over_at - blocked_at, milliseconds(1000));
 }
 
 // Lets a thread sleep until another thread sets `flag`.
@@ -98,10 +98,10 @@ TEST(LoopThreads, RunWaitsForABlockedThreadBeforeReturning) {
   std::atomic<bool> taken_over = false;  // the second thread runs the loop
   std::atomic<bool> given_back = false;  // after that, the first thread runs it again
   std::atomic<bool> returned = false;
-  bool second_went = false;
+  bool second_has_blocked = false;
   threads.run([&] {
     const bool is_first = std::this_thread::get_id() == first;
-    if (second_went) {
+    if (second_has_blocked) {
       EXPECT_TRUE(is_first);
       given_back = true;
       // The first thread ends the event loop while the second is still blocked.
@@ -114,7 +114,7 @@ TEST(LoopThreads, RunWaitsForABlockedThreadBeforeReturning) {
       EXPECT_FALSE(threads.block([&] { wait_for(taken_over); }));
     } else {
       // Now block the second thread, so that the first thread has to run the event loop again.
-      second_went = true;
+      second_has_blocked = true;
       EXPECT_FALSE(threads.block([&] {
         wait_for(given_back);
         std::this_thread::sleep_for(milliseconds(50));

@@ -50,7 +50,7 @@ class NodeFileTest : public ::testing::Test {
     EXPECT_EQ(file.exists(), error.empty()) << "nothing of a damaged file is believed";
     return error;
   }
-  static bool tells(const std::string& error, const std::string& what) {
+  static bool contains(const std::string& error, const std::string& what) {
     return error.find(what) != std::string::npos;
   }
 
@@ -74,29 +74,29 @@ TEST_F(NodeFileTest, RejectsADifferentNodeClusterOrPeerList) {
   NodeFile file;
   ASSERT_EQ(file.load(directory_), "");
   EXPECT_EQ(file.check(identity(), {1, 2, 3}), "");
-  EXPECT_TRUE(tells(file.check(identity("tally", 2), {1, 2, 3}), "belongs to node 1"));
-  EXPECT_TRUE(tells(file.check(identity("other"), {1, 2, 3}), "cluster 'tally'"));
-  EXPECT_TRUE(
-      tells(file.check(identity(), {1, 2}), "the nodes 1, 2, 3, but --peers lists the nodes 1, 2"));
+  EXPECT_TRUE(contains(file.check(identity("tally", 2), {1, 2, 3}), "belongs to node 1"));
+  EXPECT_TRUE(contains(file.check(identity("other"), {1, 2, 3}), "cluster 'tally'"));
+  EXPECT_TRUE(contains(file.check(identity(), {1, 2}),
+                       "the nodes 1, 2, 3, but --peers lists the nodes 1, 2"));
 }
 
 TEST_F(NodeFileTest, AnyChangedByteOrTruncationIsDetected) {
-  const std::string whole = read();
-  ASSERT_EQ(load(whole), "");
-  for (size_t at = 0; at < whole.size(); ++at) {
-    for (const char changed : {static_cast<char>(whole[at] ^ 1), ' ', '\n', '7'}) {
-      if (changed == whole[at]) continue;
-      std::string text = whole;
+  const std::string original = read();
+  ASSERT_EQ(load(original), "");
+  for (size_t at = 0; at < original.size(); ++at) {
+    for (const char changed : {static_cast<char>(original[at] ^ 1), ' ', '\n', '7'}) {
+      if (changed == original[at]) continue;
+      std::string text = original;
       text[at] = changed;
       const std::string error = load(text);
-      ASSERT_TRUE(tells(error, directory_ + "/NODE: ")) << at << ": " << error;
+      ASSERT_TRUE(contains(error, directory_ + "/NODE: ")) << at << ": " << error;
     }
-    ASSERT_NE(load(whole.substr(0, at)), "") << at;
+    ASSERT_NE(load(original.substr(0, at)), "") << at;
   }
-  EXPECT_NE(load(whole + "\n"), "");
-  const std::string error = load(whole.substr(0, whole.size() - 2) + "\n");
-  EXPECT_TRUE(tells(error, "its checksum does not match). This file says which node")) << error;
-  EXPECT_TRUE(tells(error, "Restore it from any copy of this directory")) << error;
+  EXPECT_NE(load(original + "\n"), "");
+  const std::string error = load(original.substr(0, original.size() - 2) + "\n");
+  EXPECT_TRUE(contains(error, "its checksum does not match). This file says which node")) << error;
+  EXPECT_TRUE(contains(error, "Restore it from any copy of this directory")) << error;
 }
 
 TEST_F(NodeFileTest, BatchCountsAreSavedOnlyOnRequest) {
@@ -192,9 +192,9 @@ TEST_F(NodeFileTest, ANewNodeAcceptsEveryPeerUntilItIsAMember) {
 TEST_F(NodeFileTest, LoadingFailsIfTheBatchCountLineIsDeleted) {
   std::string text = read();
   // This line says that the node has written at least 5 batches to its log.
-  const std::string began = "batch: 5\n";
-  ASSERT_NE(text.find(began), std::string::npos);
-  EXPECT_NE(load(text.replace(text.find(began), began.size(), "")), "");
+  const std::string batch_line = "batch: 5\n";
+  ASSERT_NE(text.find(batch_line), std::string::npos);
+  EXPECT_NE(load(text.replace(text.find(batch_line), batch_line.size(), "")), "");
 }
 
 // `tallyctl unsafe-recover` removes all members of a group except one survivor. The survivor must
@@ -220,10 +220,11 @@ TEST_F(NodeFileTest, ANodeRemovedByUnsafeRecoverIsRefusedByDirectoryId) {
 
 TEST_F(NodeFileTest, AnUnsupportedFormatVersionIsReported) {
   const std::string error = load("version: 2 cluster: \"tally\" node_id: 1");
-  EXPECT_TRUE(
-      tells(error, "format 2, but this program reads only format 4; run the release that wrote it"))
+  EXPECT_TRUE(contains(
+      error, "format 2, but this program reads only format 4; run the release that wrote it"))
       << error;
-  EXPECT_TRUE(tells(load("version: 4 cluster: \"tally\" node_id: 1"), "its checksum is missing"));
+  EXPECT_TRUE(
+      contains(load("version: 4 cluster: \"tally\" node_id: 1"), "its checksum is missing"));
 }
 
 }  // namespace

@@ -77,7 +77,7 @@ class RedisTest : public testing::Test, protected RedisOwner {
     requests_.pop_front();
     const auto& message = std::get<ClientRequest>(request.message);
     if (is_read(message)) {
-      const LogIndex index = state_.applied_index() + index_ahead_;
+      const LogIndex index = state_.applied_index() + apply_lag_;
       answer(request, {.index = index});
     } else {
       answer(request, apply(message));
@@ -91,12 +91,12 @@ class RedisTest : public testing::Test, protected RedisOwner {
     step();
   }
 
-  // ---- Running the event loop. The server sees the real time plus `skipped_`, so a test can skip
-  // ahead in time.
+  // ---- Running the event loop. The server sees the real time plus `clock_offset_`, so a test can
+  // skip ahead in time.
 
   void step() {
     for (int i = 0; i < 4; ++i) loop_.turn(Time::min());
-    const Time now = monotonic_now() + skipped_;
+    const Time now = monotonic_now() + clock_offset_;
     server_->submit(now);
     server_->reply(now);
     server_->submit(now);
@@ -120,19 +120,19 @@ class RedisTest : public testing::Test, protected RedisOwner {
     fds_.push_back(ends[0]);
     return ends[0];
   }
-  static void say(int fd, std::string_view bytes) {
+  static void send_bytes(int fd, std::string_view bytes) {
     ASSERT_EQ(::send(fd, bytes.data(), bytes.size(), MSG_NOSIGNAL),
               static_cast<ssize_t>(bytes.size()));
   }
   // Sends all `bytes` without reading any answers. Waits when the server reads slowly.
-  void say_all(int fd, std::string_view bytes) {
+  void send_all(int fd, std::string_view bytes) {
     while (!bytes.empty()) {
       const ssize_t sent = ::send(fd, bytes.data(), bytes.size(), MSG_NOSIGNAL);
       if (sent > 0) bytes.remove_prefix(static_cast<size_t>(sent));
       serve();
     }
   }
-  static std::string heard(int fd) {
+  static std::string receive(int fd) {
     std::string bytes(1 << 20, '\0');
     const ssize_t count = recv(fd, bytes.data(), bytes.size(), 0);
     bytes.resize(static_cast<size_t>(std::max<ssize_t>(count, 0)));
@@ -143,29 +143,29 @@ class RedisTest : public testing::Test, protected RedisOwner {
     return recv(fd, &byte, 1, MSG_PEEK) == 0;
   }
   // Connects `count` new clients, each of which sends `bytes`. Returns their sockets.
-  std::vector<int> crowd_says(size_t count, std::string_view bytes) {
+  std::vector<int> connect_and_send(size_t count, std::string_view bytes) {
     std::vector<int> crowd;
-    for (size_t i = 0; i < count; ++i) say(crowd.emplace_back(connect()), bytes);
+    for (size_t i = 0; i < count; ++i) send_bytes(crowd.emplace_back(connect()), bytes);
     return crowd;
   }
   // Sends one command and returns the complete answer.
   std::string ask(const std::string& line) {
     if (fds_.empty()) connect();
-    say(fds_.front(), line + "\r\n");
+    send_bytes(fds_.front(), line + "\r\n");
     serve();
-    return heard(fds_.front());
+    return receive(fds_.front());
   }
 
   Loop loop_;
   RedisConfig config_;
   NodeLimits limits_;
   ReplicatedState state_ = counter_state();
-  Duration skipped_{0};  // how far the server's clock is ahead of the real time
+  Duration clock_offset_{0};  // how far the server's clock is ahead of the real time
   bool leads_ = true;
   std::string leader_address_;
   // How many log entries the node pretends to be behind the leader. A read is answered only after
   // that many more entries are applied.
-  uint64_t index_ahead_ = 0;
+  uint64_t apply_lag_ = 0;
   size_t shared_answer_count_ = 0;
   std::deque<Envelope> requests_;
   std::unique_ptr<RedisServer> server_;
@@ -220,9 +220,9 @@ TEST_F(RedisTest, EmptyNonUtf8OrOverlongCounterNamesAreRefused) {
       put_array(command, 2);
       put_bulk(command, verb);
       put_bulk(command, name);
-      say(fd, command);
+      send_bytes(fd, command);
       serve();
-      EXPECT_EQ(heard(fd).substr(0, 5), "-ERR ") << verb;
+      EXPECT_EQ(receive(fd).substr(0, 5), "-ERR ") << verb;
     }
   }
   EXPECT_EQ(state_.applied_index(), LogIndex(0));
@@ -254,23 +254,23 @@ TEST_F(RedisTest, CommandInfoAndPingGiveWellFormedReplies) {
 
 TEST_F(RedisTest, PipelinedIncrementsShareOneRequest) {
   const int fd = connect();
-  say(fd, "INCR a\r\nINCR a\r\nINCR b\r\nMGET a\r\nINCR a\r\nPING\r\n");
+  send_bytes(fd, "INCR a\r\nINCR a\r\nINCR b\r\nMGET a\r\nINCR a\r\nPING\r\n");
   step();
   ASSERT_EQ(requests_.size(), 1u) << "the session is opened first";
   serve_one();
   EXPECT_EQ(requests_.size(), 1u) << "all but PING go through the log together";
   serve();
-  EXPECT_EQ(heard(fd), ":1\r\n:2\r\n:1\r\n*1\r\n$1\r\n2\r\n:3\r\n+PONG\r\n");
+  EXPECT_EQ(receive(fd), ":1\r\n:2\r\n:1\r\n*1\r\n$1\r\n2\r\n:3\r\n+PONG\r\n");
 }
 
 TEST_F(RedisTest, AReadBetweenIncrementsSeesThoseBeforeIt) {
   ask("INCR a");
   const int fd = connect();
-  say(fd, "INCR a\r\nGET a\r\nINCR a\r\nMGET a b\r\nEXISTS a b\r\nINCRBY a -3\r\nGET a\r\n");
+  send_bytes(fd, "INCR a\r\nGET a\r\nINCR a\r\nMGET a b\r\nEXISTS a b\r\nINCRBY a -3\r\nGET a\r\n");
   step();
   EXPECT_EQ(requests_.size(), 1u);
   serve();
-  EXPECT_EQ(heard(fd), ":2\r\n$1\r\n2\r\n:3\r\n*2\r\n$1\r\n3\r\n$-1\r\n:1\r\n:0\r\n$-1\r\n");
+  EXPECT_EQ(receive(fd), ":2\r\n$1\r\n2\r\n:3\r\n*2\r\n$1\r\n3\r\n$-1\r\n:1\r\n:0\r\n$-1\r\n");
   EXPECT_EQ(server_->counts().commands[static_cast<size_t>(RedisCommandKind::kRead)], 4u);
 }
 
@@ -284,9 +284,9 @@ TEST_F(RedisTest, ALongSeriesOfReadsDoesNotGoThroughTheLog) {
     bytes += "GET a\r\n";
     wanted += "$1\r\n2\r\n";
   }
-  say(fd, bytes);
+  send_bytes(fd, bytes);
   serve();
-  EXPECT_EQ(heard(fd), wanted);
+  EXPECT_EQ(receive(fd), wanted);
   EXPECT_EQ(state_.applied_index(), before + 1);
 }
 
@@ -302,11 +302,12 @@ TEST_F(RedisTest, TheNumberOfCountersIncludesEarlierIncrements) {
 TEST_F(RedisTest, ATransactionIsOneRequest) {
   ask("INCR a");
   const int fd = connect();
-  say(fd, "MULTI\r\nINCR a\r\nGET a\r\nMGET a b\r\nDECRBY a 2\r\nEXISTS a b\r\nEXEC\r\nPING\r\n");
+  send_bytes(
+      fd, "MULTI\r\nINCR a\r\nGET a\r\nMGET a b\r\nDECRBY a 2\r\nEXISTS a b\r\nEXEC\r\nPING\r\n");
   step();
   EXPECT_EQ(requests_.size(), 1u);
   serve();
-  EXPECT_EQ(heard(fd),
+  EXPECT_EQ(receive(fd),
             "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n"
             "*5\r\n:2\r\n$1\r\n2\r\n*2\r\n$1\r\n2\r\n$-1\r\n:0\r\n:0\r\n+PONG\r\n");
   EXPECT_EQ(ask("EXEC"), "-ERR EXEC without MULTI\r\n");
@@ -334,9 +335,9 @@ TEST_F(RedisTest, ACommandThatCannotBeQueuedAbortsTheTransaction) {
 // error. The transaction must fail too, or it would run without the protection of WATCH.
 TEST_F(RedisTest, ATransactionAfterWatchIsNotExecuted) {
   const int fd = connect();
-  say(fd, "WATCH a\r\nGET a\r\nMULTI\r\nINCR a\r\nEXEC\r\nGET a\r\n");
+  send_bytes(fd, "WATCH a\r\nGET a\r\nMULTI\r\nINCR a\r\nEXEC\r\nGET a\r\n");
   serve();
-  const std::string replies = heard(fd);
+  const std::string replies = receive(fd);
   EXPECT_EQ(replies.substr(0, 29), "-ERR WATCH is not supported: ");
   EXPECT_NE(replies.find("\r\n$-1\r\n+OK\r\n+QUEUED\r\n-EXECABORT NOT_APPLIED "),
             std::string::npos);
@@ -353,48 +354,49 @@ TEST_F(RedisTest, ATransactionAfterWatchIsNotExecuted) {
 
 TEST_F(RedisTest, ATransactionMayContainPingAndEcho) {
   const int fd = connect();
-  say(fd, "MULTI\r\nPING\r\nINCR a\r\nECHO hey\r\nPING you\r\nGET a\r\nEXEC\r\n");
+  send_bytes(fd, "MULTI\r\nPING\r\nINCR a\r\nECHO hey\r\nPING you\r\nGET a\r\nEXEC\r\n");
   serve();
-  EXPECT_EQ(heard(fd),
+  EXPECT_EQ(receive(fd),
             "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n"
             "*5\r\n+PONG\r\n:1\r\n$3\r\nhey\r\n$3\r\nyou\r\n$1\r\n1\r\n");
-  say(fd, "MULTI\r\nPING\r\nEXEC\r\nGET a\r\n");
+  send_bytes(fd, "MULTI\r\nPING\r\nEXEC\r\nGET a\r\n");
   serve();
-  EXPECT_EQ(heard(fd), "+OK\r\n+QUEUED\r\n*1\r\n+PONG\r\n$1\r\n1\r\n");
+  EXPECT_EQ(receive(fd), "+OK\r\n+QUEUED\r\n*1\r\n+PONG\r\n$1\r\n1\r\n");
 }
 
 TEST_F(RedisTest, ACommandThatFailsInATransactionDoesNotUndoTheOthers) {
   ask("INCRBY full 9223372036854775807");
   const int fd = fds_.front();
-  say(fd, "MULTI\r\nINCR a\r\nINCR full\r\nINCR a\r\nEXEC\r\n");
+  send_bytes(fd, "MULTI\r\nINCR a\r\nINCR full\r\nINCR a\r\nEXEC\r\n");
   serve();
-  EXPECT_EQ(heard(fd),
+  EXPECT_EQ(receive(fd),
             "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n"
             "*3\r\n:1\r\n-ERR increment or decrement would overflow\r\n:2\r\n");
-  say(fd, "MULTI\r\nINCR full\r\nEXEC\r\n");
+  send_bytes(fd, "MULTI\r\nINCR full\r\nEXEC\r\n");
   serve();
-  EXPECT_EQ(heard(fd), "+OK\r\n+QUEUED\r\n*1\r\n-ERR increment or decrement would overflow\r\n");
+  EXPECT_EQ(receive(fd), "+OK\r\n+QUEUED\r\n*1\r\n-ERR increment or decrement would overflow\r\n");
 }
 
 TEST_F(RedisTest, AWrongArgumentInATransactionDoesNotUndoTheOthers) {
   const int fd = connect();
-  say(fd, "MULTI\r\nINCRBY a x\r\nMULTI\r\nINCR b\r\nPING a b\r\nEXEC\r\n");
+  send_bytes(fd, "MULTI\r\nINCRBY a x\r\nMULTI\r\nINCR b\r\nPING a b\r\nEXEC\r\n");
   serve();
-  EXPECT_EQ(heard(fd),
+  EXPECT_EQ(receive(fd),
             "+OK\r\n+QUEUED\r\n-ERR MULTI calls can not be nested\r\n+QUEUED\r\n+QUEUED\r\n"
             "*3\r\n-ERR value is not an integer or out of range\r\n:1\r\n"
             "-ERR wrong number of arguments for 'ping' command\r\n");
-  say(fd, "MULTI\r\nINCRBY a x\r\nEXEC\r\n");
+  send_bytes(fd, "MULTI\r\nINCRBY a x\r\nEXEC\r\n");
   serve();
-  EXPECT_EQ(heard(fd), "+OK\r\n+QUEUED\r\n*1\r\n-ERR value is not an integer or out of range\r\n");
+  EXPECT_EQ(receive(fd),
+            "+OK\r\n+QUEUED\r\n*1\r\n-ERR value is not an integer or out of range\r\n");
 }
 
 TEST_F(RedisTest, ATransactionThatIsTooLongIsRefusedAsAWhole) {
   std::string commands = "MULTI\r\n";
   for (int i = 0; i < 4097; ++i) commands += "INCR a\r\n";
   const int fd = connect();
-  say_all(fd, commands + "EXEC\r\nINCR b\r\n");
-  const std::string replies = heard(fd);
+  send_all(fd, commands + "EXEC\r\nINCR b\r\n");
+  const std::string replies = receive(fd);
   EXPECT_NE(replies.find("-ERR the transaction is too long: "), std::string::npos);
   EXPECT_NE(replies.find("-EXECABORT NOT_APPLIED "), std::string::npos);
   EXPECT_EQ(replies.substr(replies.size() - 4), ":1\r\n");
@@ -404,13 +406,13 @@ TEST_F(RedisTest, ATransactionThatIsTooLongIsRefusedAsAWhole) {
 TEST_F(RedisTest, AnUnknownOutcomeAppliesToAllIncrementsOfARequest) {
   ask("INCR a");
   const int fd = fds_.front();
-  say(fd, "INCR a\r\nGET a\r\nINCR a\r\n");
+  send_bytes(fd, "INCR a\r\nGET a\r\nINCR a\r\n");
   step();
   ASSERT_EQ(requests_.size(), 1u);
   refuse_one(Outcome::kUnknown, Reason::kTimedOut);
-  skipped_ += config_.limits.request_timeout + seconds(1);
+  clock_offset_ += config_.limits.request_timeout + seconds(1);
   step();
-  const std::string replies = heard(fd);
+  const std::string replies = receive(fd);
   EXPECT_EQ(replies.substr(0, 9), "-UNKNOWN ");
   EXPECT_NE(replies.find("\r\n-CLUSTERDOWN NOT_APPLIED "), std::string::npos);
   EXPECT_EQ(server_->counts().unknown, 2u);
@@ -421,22 +423,22 @@ TEST_F(RedisTest, ManyClientsShareOneRequestAndEachGetsItsOwnReplies) {
   ask("INCR gone");
   ask("INCR t");
   for (int i = 1; i <= 30; ++i) ask(fmt::format("INCR c{}", i));
-  const int overflows = crowd_says(1, "INCR full\r\n").front();
-  const int leaves = crowd_says(1, "INCRBY gone 1000\r\nGET gone\r\n").front();
-  const int transacts = crowd_says(1, "MULTI\r\nPING\r\nINCRBY t 7\r\nEXEC\r\n").front();
+  const int overflow_fd = connect_and_send(1, "INCR full\r\n").front();
+  const int disconnecting_fd = connect_and_send(1, "INCRBY gone 1000\r\nGET gone\r\n").front();
+  const int transaction_fd = connect_and_send(1, "MULTI\r\nPING\r\nINCRBY t 7\r\nEXEC\r\n").front();
   std::vector<int> others;
   for (int i = 1; i <= 30; ++i) {
-    say(others.emplace_back(connect()), fmt::format("INCRBY c{0} {0}\r\nDECR c{0}\r\n", i));
+    send_bytes(others.emplace_back(connect()), fmt::format("INCRBY c{0} {0}\r\nDECR c{0}\r\n", i));
   }
   step();
   ASSERT_EQ(requests_.size(), 1u);
-  close(leaves);
-  std::erase(fds_, leaves);
+  close(disconnecting_fd);
+  std::erase(fds_, disconnecting_fd);
   serve();
-  EXPECT_EQ(heard(overflows), "-ERR increment or decrement would overflow\r\n");
-  EXPECT_EQ(heard(transacts), "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+PONG\r\n:8\r\n");
+  EXPECT_EQ(receive(overflow_fd), "-ERR increment or decrement would overflow\r\n");
+  EXPECT_EQ(receive(transaction_fd), "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+PONG\r\n:8\r\n");
   for (size_t i = 0; i < others.size(); ++i) {
-    EXPECT_EQ(heard(others[i]), fmt::format(":{}\r\n:{}\r\n", i + 2, i + 1));
+    EXPECT_EQ(receive(others[i]), fmt::format(":{}\r\n:{}\r\n", i + 2, i + 1));
   }
   EXPECT_EQ(counters_in(state_).value("gone"), 1001);
   EXPECT_EQ(shared_answer_count_, 32u);
@@ -444,30 +446,30 @@ TEST_F(RedisTest, ManyClientsShareOneRequestAndEachGetsItsOwnReplies) {
 
 TEST_F(RedisTest, AllClientsOfASharedRequestLearnThatItsOutcomeIsUnknown) {
   ask("INCR a");
-  const std::vector<int> crowd = crowd_says(30, "INCR a\r\n");
+  const std::vector<int> crowd = connect_and_send(30, "INCR a\r\n");
   step();
   ASSERT_EQ(requests_.size(), 1u);
-  skipped_ += config_.limits.request_timeout + seconds(1);
+  clock_offset_ += config_.limits.request_timeout + seconds(1);
   step();
-  for (const int fd : crowd) EXPECT_EQ(heard(fd).substr(0, 9), "-UNKNOWN ");
+  for (const int fd : crowd) EXPECT_EQ(receive(fd).substr(0, 9), "-UNKNOWN ");
   EXPECT_EQ(server_->counts().unknown, 30u);
   // The clients have shared one request, which has timed out. Now each sends a request of its own,
   // and must get only its own answer.
   requests_.clear();
   for (const int fd : crowd) {
-    say(fd, "INCR a\r\n");
+    send_bytes(fd, "INCR a\r\n");
     step();
   }
   for (const int fd : crowd) {
     serve_one();
-    EXPECT_EQ(heard(fd), fmt::format(":{}\r\n", counters_in(state_).value("a")));
+    EXPECT_EQ(receive(fd), fmt::format(":{}\r\n", counters_in(state_).value("a")));
   }
 }
 
 TEST_F(RedisTest, ASharedRequestHasALimitedSize) {
   const std::string name(250, 'x');
   ask("INCR " + name);
-  crowd_says(100, "INCR " + name + "\r\n");
+  connect_and_send(100, "INCR " + name + "\r\n");
   loop_.turn(Time::min());
   EXPECT_EQ(server_->submit(monotonic_now()), 98u) << "the number of saved requests";
   EXPECT_EQ(requests_.size(), 2u);
@@ -477,14 +479,14 @@ TEST_F(RedisTest, ASharedRequestHasALimitedSize) {
 
 TEST_F(RedisTest, ARefusedNewCounterDoesNotAffectOtherClients) {
   ask("INCR a");
-  const int creates = crowd_says(1, "INCR a\r\nINCR new\r\n").front();
-  const std::vector<int> crowd = crowd_says(30, "INCR a\r\n");
+  const int new_counter_fd = connect_and_send(1, "INCR a\r\nINCR new\r\n").front();
+  const std::vector<int> crowd = connect_and_send(30, "INCR a\r\n");
   step();
   ASSERT_EQ(requests_.size(), 2u);
   serve_one();
   refuse_one(Outcome::kRejected, Reason::kRecordsFull);
-  EXPECT_EQ(heard(creates).substr(0, 17), "-ERR NOT_APPLIED ");
-  for (const int fd : crowd) EXPECT_EQ(heard(fd).substr(0, 1), ":");
+  EXPECT_EQ(receive(new_counter_fd).substr(0, 17), "-ERR NOT_APPLIED ");
+  for (const int fd : crowd) EXPECT_EQ(receive(fd).substr(0, 1), ":");
 }
 
 TEST_F(RedisTest, AFollowerDoesNotMergeRequestsAndShedsTheExcess) {
@@ -492,12 +494,12 @@ TEST_F(RedisTest, AFollowerDoesNotMergeRequestsAndShedsTheExcess) {
   leads_ = false;
   start();
   ask("INCR a");
-  const std::vector<int> crowd = crowd_says(63, "INCR a\r\n");
+  const std::vector<int> crowd = connect_and_send(63, "INCR a\r\n");
   step();
   EXPECT_EQ(requests_.size(), 63u);
-  const int late = crowd_says(1, "INCR a\r\nINCR a\r\n").front();
+  const int late = connect_and_send(1, "INCR a\r\nINCR a\r\n").front();
   serve();
-  EXPECT_EQ(heard(late).substr(0, 22), "-TRYAGAIN NOT_APPLIED ");
+  EXPECT_EQ(receive(late).substr(0, 22), "-TRYAGAIN NOT_APPLIED ");
   EXPECT_EQ(server_->counts().shed, 2u);
   EXPECT_EQ(counters_in(state_).value("a"), 64);
 }
@@ -509,8 +511,8 @@ TEST_F(RedisTest, ManyCountersAreReadAtOnce) {
   put_bulk(command, "MGET");
   for (int i = 0; i < 10'000; ++i) put_bulk(command, "name" + std::to_string(i));
   const int fd = connect();
-  say_all(fd, command);
-  const std::string answer = heard(fd);
+  send_all(fd, command);
+  const std::string answer = receive(fd);
   EXPECT_EQ(answer.substr(0, 13), "*10000\r\n$-1\r\n");
   EXPECT_EQ(answer.substr(answer.size() - 12), "$-1\r\n$1\r\n5\r\n");
 }
@@ -519,33 +521,34 @@ TEST_F(RedisTest, RepliesKeepTheOrderOfCommands) {
   const std::string session = open_session();
   ask("INCR a");
   const int fd = connect();
-  say(fd, "TALLY.INCRBY a 1 SESSION " + session + " SEQ 1 FIRST 1\r\nTALLY.INCRBY b 1 SESSION " +
-              session + " SEQ 2 FIRST 1\r\n");
+  send_bytes(fd, "TALLY.INCRBY a 1 SESSION " + session +
+                     " SEQ 1 FIRST 1\r\nTALLY.INCRBY b 1 SESSION " + session +
+                     " SEQ 2 FIRST 1\r\n");
   step();
   ASSERT_EQ(requests_.size(), 2u);
   std::swap(requests_[0], requests_[1]);
   serve_one();
-  EXPECT_EQ(heard(fd), "") << "b is answered, a is not";
+  EXPECT_EQ(receive(fd), "") << "b is answered, a is not";
   serve_one();
-  EXPECT_EQ(heard(fd), ":2\r\n:1\r\n");
+  EXPECT_EQ(receive(fd), ":2\r\n:1\r\n");
 }
 
 TEST_F(RedisTest, ACommandMayArriveOneByteAtATime) {
   const int fd = connect();
   const std::string bytes = "*2\r\n$4\r\nINCR\r\n$4\r\nhits\r\nPING\r\n";
   for (const char byte : bytes) {
-    say(fd, {&byte, 1});
+    send_bytes(fd, {&byte, 1});
     step();
   }
   serve();
-  EXPECT_EQ(heard(fd), ":1\r\n+PONG\r\n");
+  EXPECT_EQ(receive(fd), ":1\r\n+PONG\r\n");
 }
 
 TEST_F(RedisTest, AProtocolErrorClosesTheConnectionAfterEarlierReplies) {
   const int fd = connect();
-  say(fd, "INCR a\r\n*1\r\n:5\r\nINCR a\r\n");
+  send_bytes(fd, "INCR a\r\n*1\r\n:5\r\nINCR a\r\n");
   serve();
-  EXPECT_EQ(heard(fd), ":1\r\n-ERR Protocol error: expected '$', got ':'\r\n");
+  EXPECT_EQ(receive(fd), ":1\r\n-ERR Protocol error: expected '$', got ':'\r\n");
   EXPECT_TRUE(is_closed(fd));
   EXPECT_EQ(server_->counts().connections, 0u);
 }
@@ -554,107 +557,107 @@ TEST_F(RedisTest, WaitingReadsShareOneReadIndexRequest) {
   ask("INCR a");
   const int first = connect();
   const int second = connect();
-  say(first, "GET a\r\nMGET a b\r\n");
-  say(second, "GET a\r\n");
+  send_bytes(first, "GET a\r\nMGET a b\r\n");
+  send_bytes(second, "GET a\r\n");
   step();
   ASSERT_EQ(requests_.size(), 1u);
   EXPECT_TRUE(is_read(std::get<ClientRequest>(requests_.front().message)));
   serve_one();
-  EXPECT_EQ(heard(first), "$1\r\n1\r\n*2\r\n$1\r\n1\r\n$-1\r\n");
-  EXPECT_EQ(heard(second), "$1\r\n1\r\n");
+  EXPECT_EQ(receive(first), "$1\r\n1\r\n*2\r\n$1\r\n1\r\n$-1\r\n");
+  EXPECT_EQ(receive(second), "$1\r\n1\r\n");
 }
 
 TEST_F(RedisTest, AReadDoesNotReuseAnEarlierReadIndexRequest) {
   ask("INCR a");
   const int fd = connect();
-  say(fd, "GET a\r\n");
+  send_bytes(fd, "GET a\r\n");
   step();
-  say(fd, "GET a\r\n");
+  send_bytes(fd, "GET a\r\n");
   step();
   ASSERT_EQ(requests_.size(), 1u);
   serve_one();
-  EXPECT_EQ(heard(fd), "$1\r\n1\r\n") << "the second came after the question";
+  EXPECT_EQ(receive(fd), "$1\r\n1\r\n") << "the second came after the question";
   serve();
-  EXPECT_EQ(heard(fd), "$1\r\n1\r\n");
+  EXPECT_EQ(receive(fd), "$1\r\n1\r\n");
 }
 
 TEST_F(RedisTest, AReadWaitsUntilItsReadIndexIsApplied) {
   ask("INCR a");
   const int fd = connect();
-  say(fd, "GET a\r\n");
+  send_bytes(fd, "GET a\r\n");
   step();
-  index_ahead_ = 1;
+  apply_lag_ = 1;
   serve_one();
-  EXPECT_EQ(heard(fd), "");
-  index_ahead_ = 0;
+  EXPECT_EQ(receive(fd), "");
+  apply_lag_ = 0;
   apply({.operation = OpenSessionRequest{}});
   step();
-  EXPECT_EQ(heard(fd), "$1\r\n1\r\n");
+  EXPECT_EQ(receive(fd), "$1\r\n1\r\n");
 }
 
 TEST_F(RedisTest, AReadWithoutALeaderFailsAfterTheTimeout) {
   const int fd = connect();
-  say(fd, "GET a\r\nPING\r\n");
+  send_bytes(fd, "GET a\r\nPING\r\n");
   step();
   refuse_one(Outcome::kNotApplied, Reason::kNotLeader);
-  EXPECT_EQ(heard(fd), "");
-  skipped_ += config_.limits.request_timeout + seconds(1);
+  EXPECT_EQ(receive(fd), "");
+  clock_offset_ += config_.limits.request_timeout + seconds(1);
   step();
-  const std::string answer = heard(fd);
+  const std::string answer = receive(fd);
   EXPECT_EQ(answer.substr(0, 25), "-CLUSTERDOWN NOT_APPLIED ");
   EXPECT_EQ(answer.substr(answer.size() - 7), "+PONG\r\n");
 }
 
 TEST_F(RedisTest, AReadWithoutAMajorityFailsAtOnce) {
   const int fd = connect();
-  say(fd, "GET a\r\n");
+  send_bytes(fd, "GET a\r\n");
   step();
   refuse_one(Outcome::kNotApplied, Reason::kNoMajority);
-  EXPECT_EQ(heard(fd).substr(0, 25), "-CLUSTERDOWN NOT_APPLIED ");
+  EXPECT_EQ(receive(fd).substr(0, 25), "-CLUSTERDOWN NOT_APPLIED ");
 }
 
 TEST_F(RedisTest, ARequestWithUnknownOutcomeIsRetriedAndAppliedOnce) {
   ask("INCR a");
   const int fd = fds_.front();
-  say(fd, "INCR a\r\n");
+  send_bytes(fd, "INCR a\r\n");
   step();
   apply(std::get<ClientRequest>(requests_.front().message));
   refuse_one(Outcome::kUnknown, Reason::kLeadershipLost);
-  EXPECT_EQ(heard(fd), "");
-  skipped_ += seconds(1);
+  EXPECT_EQ(receive(fd), "");
+  clock_offset_ += seconds(1);
   serve();
-  EXPECT_EQ(heard(fd), ":2\r\n");
+  EXPECT_EQ(receive(fd), ":2\r\n");
   EXPECT_EQ(counters_in(state_).value("a"), 2);
 }
 
 TEST_F(RedisTest, AFullSessionTableIsReportedAfterTheTimeout) {
   const int fd = connect();
-  say(fd, "INCR a\r\n");
+  send_bytes(fd, "INCR a\r\n");
   step();
   refuse_one(Outcome::kRejected, Reason::kSessionsFull);
-  EXPECT_EQ(heard(fd), "");
-  skipped_ += config_.limits.request_timeout + seconds(1);
+  EXPECT_EQ(receive(fd), "");
+  clock_offset_ += config_.limits.request_timeout + seconds(1);
   step();
-  EXPECT_EQ(heard(fd).find("-TRYAGAIN NOT_APPLIED there are too many sessions"), 0u);
+  EXPECT_EQ(receive(fd).find("-TRYAGAIN NOT_APPLIED there are too many sessions"), 0u);
 }
 
 TEST_F(RedisTest, TimeoutErrorsDistinguishNotAppliedFromUnknown) {
   ask("INCR a");
   const int fd = fds_.front();
-  say(fd, "INCR a\r\n");
+  send_bytes(fd, "INCR a\r\n");
   step();
   refuse_one(Outcome::kNotApplied, Reason::kNotLeader);
-  skipped_ += config_.limits.request_timeout + seconds(1);
+  clock_offset_ += config_.limits.request_timeout + seconds(1);
   step();
-  EXPECT_EQ(heard(fd).substr(0, 25), "-CLUSTERDOWN NOT_APPLIED ");
+  EXPECT_EQ(receive(fd).substr(0, 25), "-CLUSTERDOWN NOT_APPLIED ");
 
   requests_.clear();
-  say(fd, "INCR a\r\n");
+  send_bytes(fd, "INCR a\r\n");
   step();
   refuse_one(Outcome::kUnknown, Reason::kTimedOut);
-  skipped_ += config_.limits.request_timeout + seconds(1);
+  clock_offset_ += config_.limits.request_timeout + seconds(1);
   step();
-  EXPECT_EQ(heard(fd).substr(0, 9), "-UNKNOWN ");
+  EXPECT_EQ(receive(fd).substr(0, 9), "-UNKNOWN ");
   EXPECT_FALSE(is_closed(fd));
 }
 
@@ -663,22 +666,22 @@ TEST_F(RedisTest, ChangedLimitsApplyToNewRequests) {
   server_->set_limits({.request_timeout = std::chrono::milliseconds(200), .waiting_count_max = 1});
   const int fd = fds_.front();
   const int other = connect();
-  say(fd, "INCR a\r\n");
+  send_bytes(fd, "INCR a\r\n");
   step();
-  say(other, "INCR a\r\n");
+  send_bytes(other, "INCR a\r\n");
   step();
-  EXPECT_EQ(heard(other).substr(0, 10), "-TRYAGAIN ");
+  EXPECT_EQ(receive(other).substr(0, 10), "-TRYAGAIN ");
   refuse_one(Outcome::kNotApplied, Reason::kNotLeader);
-  EXPECT_EQ(heard(fd), "");
-  skipped_ += std::chrono::milliseconds(300);
+  EXPECT_EQ(receive(fd), "");
+  clock_offset_ += std::chrono::milliseconds(300);
   step();
-  EXPECT_EQ(heard(fd).substr(0, 25), "-CLUSTERDOWN NOT_APPLIED ");
+  EXPECT_EQ(receive(fd).substr(0, 25), "-CLUSTERDOWN NOT_APPLIED ");
 
-  say(other, "GET a\r\n");
+  send_bytes(other, "GET a\r\n");
   step();
-  skipped_ += std::chrono::milliseconds(300);
+  clock_offset_ += std::chrono::milliseconds(300);
   step();
-  EXPECT_EQ(heard(other).substr(0, 25), "-CLUSTERDOWN NOT_APPLIED ");
+  EXPECT_EQ(receive(other).substr(0, 25), "-CLUSTERDOWN NOT_APPLIED ");
 }
 
 TEST_F(RedisTest, WithoutForwardingClientsAreSentToTheLeader) {
@@ -700,17 +703,17 @@ TEST_F(RedisTest, ARequestInAnExplicitSessionIsExecutedOnce) {
   EXPECT_EQ(ask(once), ":5\r\n");
   EXPECT_EQ(ask(once), ":5\r\n");
   EXPECT_EQ(counters_in(state_).value("a"), 5);
-  const auto tell = [&](const std::string& before, const std::string& after) {
+  const auto ask_in_session = [&](const std::string& before, const std::string& after) {
     return ask(before + " SESSION " + session + " " + after);
   };
-  EXPECT_EQ(tell("tally.incrby a 5 first 2 seq 2", "max 9").substr(0, 8), "-BOUNDS ");
-  EXPECT_EQ(tell("TALLY.INCRBY a 5", "SEQ 3 FIRST 2 MIN 0 MAX 10"), ":10\r\n");
+  EXPECT_EQ(ask_in_session("tally.incrby a 5 first 2 seq 2", "max 9").substr(0, 8), "-BOUNDS ");
+  EXPECT_EQ(ask_in_session("TALLY.INCRBY a 5", "SEQ 3 FIRST 2 MIN 0 MAX 10"), ":10\r\n");
   EXPECT_EQ(ask(once).substr(0, 7), "-STALE ");
-  EXPECT_EQ(tell("TALLY.INCRBY a 1", "SEQ 66 FIRST 2").substr(0, 8), "-WINDOW ");
-  EXPECT_EQ(tell("TALLY.INCRBY a 1", "SEQ 3 FIRST 2").substr(0, 8), "-REUSED ");
+  EXPECT_EQ(ask_in_session("TALLY.INCRBY a 1", "SEQ 66 FIRST 2").substr(0, 8), "-WINDOW ");
+  EXPECT_EQ(ask_in_session("TALLY.INCRBY a 1", "SEQ 3 FIRST 2").substr(0, 8), "-REUSED ");
   for (const char* wrong : {"SEQ 1", "SEQ 1 FIRST 1 MIN", "SEQ 1 SEQ 1", "SEQ 1 OTHER 1",
                             "SEQ 1 FIRST 2", "SEQ 1 FIRST 1 FOR 1h", "SEQ 1 FIRST 1 ONCE k"}) {
-    EXPECT_EQ(tell("TALLY.INCRBY a 1", wrong).substr(0, 5), "-ERR ") << wrong;
+    EXPECT_EQ(ask_in_session("TALLY.INCRBY a 1", wrong).substr(0, 5), "-ERR ") << wrong;
   }
   EXPECT_EQ(counters_in(state_).value("a"), 10);
 }
@@ -753,12 +756,12 @@ TEST_F(RedisTest, AFollowerSaysWhyASequenceNumberIsWrong) {
         std::pair{Reason::kExpired, "-UNKNOWN this attempt was not executed, because SESSION"s},
         std::pair{Reason::kStaleSequence, "-UNKNOWN SEQ is below the FIRST"s}}) {
     const int fd = connect();
-    say(fd, "TALLY.INCRBY a 1 SESSION " + session + " SEQ 1 FIRST 1\r\n");
+    send_bytes(fd, "TALLY.INCRBY a 1 SESSION " + session + " SEQ 1 FIRST 1\r\n");
     step();
     // The network can duplicate a request on its way to the leader. So even if the leader refuses
     // the request now, it may have executed it earlier. That is why the refusal says kUnknown.
     refuse_one(Outcome::kUnknown, reason);
-    EXPECT_EQ(heard(fd).substr(0, words.size()), words);
+    EXPECT_EQ(receive(fd).substr(0, words.size()), words);
   }
 }
 
@@ -767,15 +770,15 @@ TEST_F(RedisTest, ARefusedNewCounterDoesNotFailTheRestOfAPipeline) {
   start();
   for (int i = 0; i < 9; ++i) ask("INCR c" + std::to_string(i));
   const int fd = connect();
-  say(fd, "INCR c0\r\nINCR new\r\nINCR c1\r\nGET c0\r\n");
+  send_bytes(fd, "INCR c0\r\nINCR new\r\nINCR c1\r\nGET c0\r\n");
   step();
   serve_one();
-  EXPECT_EQ(heard(fd), ":2\r\n");
+  EXPECT_EQ(receive(fd), ":2\r\n");
   step();
   refuse_one(Outcome::kRejected, Reason::kRecordsFull);
-  EXPECT_EQ(heard(fd).substr(0, 1), "-");
+  EXPECT_EQ(receive(fd).substr(0, 1), "-");
   serve();
-  EXPECT_EQ(heard(fd), ":2\r\n$1\r\n2\r\n");
+  EXPECT_EQ(receive(fd), ":2\r\n$1\r\n2\r\n");
 }
 
 TEST_F(RedisTest, AnIncrementWithAnIdempotencyKeyIsAppliedOnce) {
@@ -849,23 +852,23 @@ TEST_F(RedisTest, TheOutcomeCommandReportsARequestsFinalResult) {
 TEST_F(RedisTest, AFailedOutcomeCommandRepliesUnknown) {
   ask("INCR a");
   const int fd = connect();
-  say(fd, "TALLY.OUTCOME a ONCE k\r\n");
+  send_bytes(fd, "TALLY.OUTCOME a ONCE k\r\n");
   step();
   refuse_one(Outcome::kNotApplied, Reason::kNotLeader);
-  skipped_ += config_.limits.request_timeout + seconds(1);
+  clock_offset_ += config_.limits.request_timeout + seconds(1);
   step();
-  EXPECT_EQ(heard(fd).substr(0, 9), "-UNKNOWN ");
+  EXPECT_EQ(receive(fd).substr(0, 9), "-UNKNOWN ");
 }
 
 TEST_F(RedisTest, RequestsBeyondTheWaitingLimitAreShed) {
   config_.limits.waiting_count_max = 100;
   start();
   ask("INCR a");
-  const std::vector<int> busy = crowd_says(150, "INCR a\r\n");
+  const std::vector<int> busy = connect_and_send(150, "INCR a\r\n");
   step();
   int shed = 0;
   for (const int fd : busy) {
-    const std::string answer = heard(fd);
+    const std::string answer = receive(fd);
     shed += !answer.empty();
     if (!answer.empty()) {
       EXPECT_EQ(answer.substr(0, 22), "-TRYAGAIN NOT_APPLIED ");
@@ -875,7 +878,7 @@ TEST_F(RedisTest, RequestsBeyondTheWaitingLimitAreShed) {
   EXPECT_LT(shed, 150);
   EXPECT_EQ(server_->counts().shed, static_cast<uint64_t>(shed));
   serve();
-  for (const int fd : busy) heard(fd);
+  for (const int fd : busy) receive(fd);
   EXPECT_EQ(counters_in(state_).value("a"), 1 + 150 - shed);
 }
 
@@ -885,7 +888,7 @@ TEST_F(RedisTest, LongTransactionsOfManyClientsAreNotShed) {
   ask("INCR a");
   std::string transaction = "MULTI\r\n";
   for (int i = 0; i < 100; ++i) transaction += "INCR a\r\n";
-  for (int i = 0; i < 64; ++i) say(connect(), transaction + "EXEC\r\n");
+  for (int i = 0; i < 64; ++i) send_bytes(connect(), transaction + "EXEC\r\n");
   for (int i = 0; i < 100; ++i) serve();
   EXPECT_EQ(server_->counts().shed, 0u);
   EXPECT_EQ(counters_in(state_).value("a"), 1 + 64 * 100);
@@ -899,11 +902,11 @@ TEST_F(RedisTest, ALongPipelineIsServedInParts) {
     bytes += "INCR a\r\n";
     wanted += ":" + std::to_string(i) + "\r\n";
   }
-  say(fd, bytes);
+  send_bytes(fd, bytes);
   std::string replies;
   for (int i = 0; i < 100 && replies.size() < wanted.size(); ++i) {
     serve();
-    replies += heard(fd);
+    replies += receive(fd);
   }
   EXPECT_EQ(replies, wanted);
 }
@@ -911,7 +914,7 @@ TEST_F(RedisTest, ALongPipelineIsServedInParts) {
 TEST_F(RedisTest, ADisconnectDoesNotCancelIncrementsInFlight) {
   ask("INCR a");
   const int fd = connect();
-  say(fd, "INCR a\r\nINCR a\r\n");
+  send_bytes(fd, "INCR a\r\nINCR a\r\n");
   step();
   EXPECT_EQ(requests_.size(), 1u);
   close(fd);
@@ -925,25 +928,25 @@ TEST_F(RedisTest, ADisconnectDoesNotCancelIncrementsInFlight) {
 
 TEST_F(RedisTest, AHalfClosedConnectionStillGetsItsReplies) {
   const int fd = connect();
-  say(fd, "INCR a\r\nGET a\r\n");
+  send_bytes(fd, "INCR a\r\nGET a\r\n");
   shutdown(fd, SHUT_WR);
   serve();
-  EXPECT_EQ(heard(fd), ":1\r\n$1\r\n1\r\n");
+  EXPECT_EQ(receive(fd), ":1\r\n$1\r\n1\r\n");
   EXPECT_TRUE(is_closed(fd));
 }
 
 TEST_F(RedisTest, InputThatIsTooLongForOneReadIsExecutedCompletely) {
   const int fd = connect();
-  say(fd, std::string(100'000, '\n') + "INCR a\r\n");
+  send_bytes(fd, std::string(100'000, '\n') + "INCR a\r\n");
   serve();
-  EXPECT_EQ(heard(fd), ":1\r\n");
+  EXPECT_EQ(receive(fd), ":1\r\n");
 }
 
 TEST_F(RedisTest, QuitIsAnsweredAndLaterCommandsAreIgnored) {
   const int fd = connect();
-  say(fd, "QUIT\r\nINCR a\r\n");
+  send_bytes(fd, "QUIT\r\nINCR a\r\n");
   serve();
-  EXPECT_EQ(heard(fd), "+OK\r\n");
+  EXPECT_EQ(receive(fd), "+OK\r\n");
   EXPECT_TRUE(is_closed(fd));
   EXPECT_EQ(counters_in(state_).value("a"), 0);
 }
@@ -956,10 +959,10 @@ TEST_F(RedisTest, AClientMaySendAHugePipelineBeforeReadingReplies) {
     bytes += "INCR a\r\n";
     wanted += ":" + std::to_string(i) + "\r\n";
   }
-  say_all(fd, bytes);
+  send_all(fd, bytes);
   std::string replies;
   for (int i = 0; i < 1000 && replies.size() < wanted.size(); ++i) {
-    replies += heard(fd);
+    replies += receive(fd);
     serve();
   }
   EXPECT_TRUE(replies == wanted) << replies.size() << " of " << wanted.size() << " bytes";
@@ -969,12 +972,12 @@ TEST_F(RedisTest, AClientWithTooManyUnreadRepliesIsCutOff) {
   config_.unread_bytes_max = size_t{1} << 20;
   start();
   const int fd = connect(/*buffer_bytes=*/4096);
-  for (int i = 0; i < 3000; ++i) say_all(fd, "ECHO " + std::string(1000, 'x') + "\r\n");
-  say_all(fd, "INCR a\r\n");
+  for (int i = 0; i < 3000; ++i) send_all(fd, "ECHO " + std::string(1000, 'x') + "\r\n");
+  send_all(fd, "INCR a\r\n");
   EXPECT_EQ(counters_in(state_).value("a"), 0);
   std::string replies;
   for (int i = 0; i < 3000 && !is_closed(fd); ++i) {
-    replies += heard(fd);
+    replies += receive(fd);
     serve();
   }
   EXPECT_TRUE(is_closed(fd));
@@ -992,12 +995,12 @@ TEST_F(RedisTest, TheClientUsingTheMostMemoryIsCutOffFirst) {
   std::string half;
   put_array(half, 10);
   for (int i = 0; i < 3; ++i) put_bulk(half, std::string(16'000, 'x'));
-  say(large, half);
+  send_bytes(large, half);
   step();
   EXPECT_FALSE(is_closed(large));
-  say(small, half.substr(0, 30'000));
+  send_bytes(small, half.substr(0, 30'000));
   step();
-  say(large, half.substr(5, 32'000));
+  send_bytes(large, half.substr(5, 32'000));
   step();
   EXPECT_TRUE(is_closed(large));
   EXPECT_FALSE(is_closed(small));
@@ -1005,11 +1008,11 @@ TEST_F(RedisTest, TheClientUsingTheMostMemoryIsCutOffFirst) {
 
 TEST_F(RedisTest, AnIdleClientWithUnreadRepliesTimesOut) {
   const int fd = connect(/*buffer_bytes=*/4096);
-  for (int i = 0; i < 1000; ++i) say_all(fd, "ECHO " + std::string(1000, 'x') + "\r\n");
-  skipped_ += config_.unread_timeout / 2;
+  for (int i = 0; i < 1000; ++i) send_all(fd, "ECHO " + std::string(1000, 'x') + "\r\n");
+  clock_offset_ += config_.unread_timeout / 2;
   step();
   EXPECT_EQ(server_->counts().connections, 1u);
-  skipped_ += config_.unread_timeout;
+  clock_offset_ += config_.unread_timeout;
   step();
   EXPECT_EQ(server_->counts().connections, 0u);
   EXPECT_EQ(server_->counts().cut_off, 1u);
@@ -1029,7 +1032,7 @@ TEST_F(RedisTest, ASlowReaderReceivesAllReplies) {
     const ssize_t sent = ::send(fd, pending.data(), pending.size(), MSG_NOSIGNAL);
     if (sent > 0) pending.erase(0, static_cast<size_t>(sent));
     step();
-    received += heard(fd).size();
+    received += receive(fd).size();
   }
   EXPECT_EQ(received, kCount * (8 + 10'000 + 2));
 }
@@ -1040,7 +1043,7 @@ TEST_F(RedisTest, ConnectionsAreLimited) {
   connect();
   connect();
   const int third = connect();
-  EXPECT_EQ(heard(third), "-ERR max number of clients reached\r\n");
+  EXPECT_EQ(receive(third), "-ERR max number of clients reached\r\n");
   EXPECT_TRUE(is_closed(third));
   EXPECT_EQ(server_->counts().refused_connections, 1u);
 }
@@ -1085,7 +1088,7 @@ TEST_F(RedisTest, AUsersFileEnforcesAuthenticationAndPermissions) {
 
 TEST_F(RedisTest, AnHttpRequestClosesTheConnection) {
   const int fd = connect();
-  say(fd, "POST / HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\nINCR a\r\n");
+  send_bytes(fd, "POST / HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\nINCR a\r\n");
   serve();
   EXPECT_TRUE(is_closed(fd));
   EXPECT_EQ(state_.applied_index(), LogIndex(0));

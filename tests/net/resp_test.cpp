@@ -21,44 +21,44 @@ using Words = std::vector<std::string>;
 constexpr RespLimits kLimits{};
 
 // The result of parsing some bytes: the commands, and the error that came after them, if any.
-struct Seen {
+struct ParsedInput {
   std::vector<Words> commands;
   std::string error;
-  size_t left = 0;  // the size of the incomplete command at the end, in bytes
+  size_t incomplete_bytes = 0;  // the size of the incomplete command at the end, in bytes
 };
 
-void take(std::string& bytes, const RespLimits& limits, Seen& seen) {
+void consume_commands(std::string& bytes, const RespLimits& limits, ParsedInput& parsed) {
   RespCommand command;
-  while (!bytes.empty() && seen.error.empty()) {
+  while (!bytes.empty() && parsed.error.empty()) {
     switch (parse_command(bytes, limits, command)) {
       case RespStatus::kOk:
-        seen.commands.emplace_back(command.arguments.begin(), command.arguments.end());
+        parsed.commands.emplace_back(command.arguments.begin(), command.arguments.end());
         bytes.erase(0, command.consumed);
         break;
       case RespStatus::kNeedMore: EXPECT_GT(command.bytes_needed, bytes.size()); return;
-      case RespStatus::kError: seen.error = command.error; break;
+      case RespStatus::kError: parsed.error = command.error; break;
     }
   }
 }
 
-Seen see(std::string bytes, const RespLimits& limits = kLimits) {
-  Seen seen;
-  take(bytes, limits, seen);
-  seen.left = bytes.size();
-  return seen;
+ParsedInput parse_all(std::string bytes, const RespLimits& limits = kLimits) {
+  ParsedInput parsed;
+  consume_commands(bytes, limits, parsed);
+  parsed.incomplete_bytes = bytes.size();
+  return parsed;
 }
 
 std::string error_of(const std::string& bytes, const RespLimits& limits = kLimits) {
-  const Seen seen = see(bytes, limits);
-  EXPECT_THAT(seen.commands, IsEmpty());
-  return seen.error;
+  const ParsedInput parsed = parse_all(bytes, limits);
+  EXPECT_THAT(parsed.commands, IsEmpty());
+  return parsed.error;
 }
 
 Words words_of(const std::string& bytes) {
-  const Seen seen = see(bytes);
-  EXPECT_EQ(seen.error, "");
-  EXPECT_EQ(seen.commands.size(), 1u);
-  return seen.commands.empty() ? Words{} : seen.commands.front();
+  const ParsedInput parsed = parse_all(bytes);
+  EXPECT_EQ(parsed.error, "");
+  EXPECT_EQ(parsed.commands.size(), 1u);
+  return parsed.commands.empty() ? Words{} : parsed.commands.front();
 }
 
 std::string encoded(const Words& words) {
@@ -99,7 +99,7 @@ TEST(Resp, ErrorMessagesMatchThoseOfRedis) {
   EXPECT_EQ(error_of("echo \"a\n"), "Protocol error: unbalanced quotes in request");
   EXPECT_EQ(error_of("echo 'a'b\n"), "Protocol error: unbalanced quotes in request");
   EXPECT_EQ(error_of(std::string(4096, 'a')), "Protocol error: too big inline request");
-  EXPECT_EQ(see(std::string(4095, 'a')).left, 4095u);
+  EXPECT_EQ(parse_all(std::string(4095, 'a')).incomplete_bytes, 4095u);
 }
 
 TEST(Resp, LimitsAreEnforcedBeforeThePayloadArrives) {
@@ -108,9 +108,9 @@ TEST(Resp, LimitsAreEnforcedBeforeThePayloadArrives) {
                           .command_bytes_max = 30,
                           .inline_bytes_max = 20};
   EXPECT_EQ(error_of("*4\r\n", limits), "Protocol error: invalid multibulk length");
-  EXPECT_EQ(see("*3\r\n", limits).error, "");
+  EXPECT_EQ(parse_all("*3\r\n", limits).error, "");
   EXPECT_EQ(error_of("*1\r\n$11\r\n", limits), "Protocol error: invalid bulk length");
-  EXPECT_EQ(see("*1\r\n$10\r\n", limits).error, "");
+  EXPECT_EQ(parse_all("*1\r\n$10\r\n", limits).error, "");
   EXPECT_EQ(error_of("*2\r\n$9\r\n123456789\r\n$9\r\n", limits),
             "Protocol error: the command is longer than 30 bytes");
   EXPECT_EQ(error_of("a b c d\n", limits), "Protocol error: too big inline request");
@@ -133,9 +133,9 @@ RC_GTEST_PROP(Resp, AnySplitOfTheBytesGivesTheSameCommands, ()) {
        *rc::gen::scale(0.1, rc::gen::arbitrary<std::vector<std::pair<size_t, char>>>())) {
     if (!bytes.empty()) bytes[at % bytes.size()] = with;
   }
-  const Seen whole = see(bytes);
+  const ParsedInput whole = parse_all(bytes);
 
-  Seen split;
+  ParsedInput split;
   std::string held;
   size_t bytes_needed = 0;
   while (!bytes.empty() && split.error.empty()) {
@@ -145,7 +145,7 @@ RC_GTEST_PROP(Resp, AnySplitOfTheBytesGivesTheSameCommands, ()) {
     // As the real server does, call the parser again only when all the bytes that it has asked for
     // (`bytes_needed`) have arrived.
     if (held.size() < bytes_needed) continue;
-    take(held, kLimits, split);
+    consume_commands(held, kLimits, split);
     RespCommand command;
     const bool more = !held.empty() && split.error.empty();
     bytes_needed = more && parse_command(held, kLimits, command) == RespStatus::kNeedMore
@@ -158,8 +158,8 @@ RC_GTEST_PROP(Resp, AnySplitOfTheBytesGivesTheSameCommands, ()) {
 
 RC_GTEST_PROP(Resp, AnEncodedCommandIsParsedBackUnchanged, (const Words& words)) {
   RC_PRE(words.size() <= kLimits.argument_count_max);
-  const Seen seen = see(encoded(words));
-  RC_ASSERT(seen.commands == std::vector<Words>{words});
+  const ParsedInput parsed = parse_all(encoded(words));
+  RC_ASSERT(parsed.commands == std::vector<Words>{words});
 }
 
 TEST(Resp, IntegersAreStrict) {

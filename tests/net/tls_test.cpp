@@ -29,12 +29,12 @@ constexpr Origin kStranger(1);
 constexpr Origin kOtherNode(2);
 
 // One end of a connection with TLS.
-struct End {
-  explicit End(const std::string& name, NodeId self = kNoNode)
+struct TlsEndpoint {
+  explicit TlsEndpoint(const std::string& name, NodeId self = kNoNode)
       : credentials(certificates().path(name), "tally", self) {
     EXPECT_EQ(credentials.load(), "");
   }
-  ~End() { close(fd); }
+  ~TlsEndpoint() { close(fd); }
 
   // Reads up to `bytes_max` bytes, without waiting. Returns false if the connection is closed or
   // broken.
@@ -56,7 +56,8 @@ struct End {
 
 // Connects `client` and `server`, and begins the TLS handshake. `origin` is the IP address of the
 // client.
-void open(End& client, End& server, uint64_t wanted_node, Origin origin = kStranger) {
+void begin_handshake(TlsEndpoint& client, TlsEndpoint& server, uint64_t wanted_node,
+                     Origin origin = kStranger) {
   int ends[2];
   ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
   client.fd = ends[0];
@@ -65,7 +66,7 @@ void open(End& client, End& server, uint64_t wanted_node, Origin origin = kStran
   client.stream.begin_tls(client.fd, client.credentials, NodeId(wanted_node));
 }
 
-void complete_handshake(End& client, End& server) {
+void complete_handshake(TlsEndpoint& client, TlsEndpoint& server) {
   for (int i = 0; i < 5; ++i) {
     server.credentials.begin_turn();
     server.receive();
@@ -73,14 +74,14 @@ void complete_handshake(End& client, End& server) {
   }
 }
 
-void connect(End& client, End& server, uint64_t wanted_node) {
-  open(client, server, wanted_node);
+void connect(TlsEndpoint& client, TlsEndpoint& server, uint64_t wanted_node) {
+  begin_handshake(client, server, wanted_node);
   complete_handshake(client, server);
 }
 
 TEST(Tls, ALargeTransferArrivesIntactDespiteAFullSocket) {
-  End client("good/client");
-  End server("good/node1", NodeId(1));
+  TlsEndpoint client("good/client");
+  TlsEndpoint server("good/node1", NodeId(1));
   connect(client, server, 1);
   ASSERT_FALSE(client.stream.is_handshaking()) << client.error << server.error;
   ASSERT_FALSE(server.stream.is_handshaking()) << client.error << server.error;
@@ -108,8 +109,8 @@ TEST(Tls, ALargeTransferArrivesIntactDespiteAFullSocket) {
 }
 
 TEST(Tls, DataSentJustBeforeShutdownIsNotLost) {
-  End client("good/client");
-  End server("good/node1");
+  TlsEndpoint client("good/client");
+  TlsEndpoint server("good/node1");
   connect(client, server, 1);
   ASSERT_EQ(client.stream.send(client.fd, "last words"), 10);
   client.stream.end(client.fd);
@@ -128,7 +129,7 @@ TEST(Tls, DataSentJustBeforeShutdownIsNotLost) {
 }
 
 TEST(Tls, TheFirstByteDecidesWhetherTlsIsUsed) {
-  End server("good/node1");
+  TlsEndpoint server("good/node1");
   int ends[2];
   ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
   server.fd = ends[1];
@@ -148,8 +149,8 @@ TEST(Tls, TheFirstByteDecidesWhetherTlsIsUsed) {
 TEST(Tls, ACertificateOfAnotherNodeOrAuthorityIsRefused) {
   const auto error_of = [](const std::string& client_name, const std::string& server_name,
                            uint64_t wanted_node) {
-    End client(client_name);
-    End server(server_name);
+    TlsEndpoint client(client_name);
+    TlsEndpoint server(server_name);
     connect(client, server, wanted_node);
     EXPECT_EQ(client.stream.tls_failure(), TlsFailure::kCertificate) << client.error;
     EXPECT_EQ(server.received, "");
@@ -169,7 +170,7 @@ TEST(Tls, ACertificateOfAnotherNodeOrAuthorityIsRefused) {
 }
 
 TEST(Tls, APeerThatClosesWithoutAHandshakeIsReported) {
-  End client("good/client");
+  TlsEndpoint client("good/client");
   int ends[2];
   ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
   client.fd = ends[0];
@@ -181,9 +182,9 @@ TEST(Tls, APeerThatClosesWithoutAHandshakeIsReported) {
 }
 
 TEST(Tls, HandshakesArePostponedWhenTheTimeBudgetIsUsedUp) {
-  End client("good/client");
-  End server("good/node1");
-  open(client, server, 1);
+  TlsEndpoint client("good/client");
+  TlsEndpoint server("good/node1");
+  begin_handshake(client, server, 1);
   // The server has only a limited time for handshakes in each iteration of the event loop. Use this
   // time up, so that the server postpones the handshake.
   server.credentials.spend_handshake_time(kStranger, std::chrono::seconds(1));
@@ -198,10 +199,10 @@ TEST(Tls, HandshakesArePostponedWhenTheTimeBudgetIsUsedUp) {
 }
 
 TEST(Tls, OtherNodesDoNotWaitForTheHandshakesOfStrangers) {
-  End client("good/node2");
-  End server("good/node1");
+  TlsEndpoint client("good/node2");
+  TlsEndpoint server("good/node1");
   server.credentials.add_node_origin(kOtherNode);
-  open(client, server, 1, kOtherNode);
+  begin_handshake(client, server, 1, kOtherNode);
   // The server has one time budget for handshakes with other nodes, and one for strangers. Use up
   // the budget for strangers.
   server.credentials.spend_handshake_time(kStranger, std::chrono::seconds(1));
@@ -216,8 +217,8 @@ TEST(Tls, OtherNodesDoNotWaitForTheHandshakesOfStrangers) {
 // TLS offers several elliptic curves for the key exchange. This client prefers P-384, which costs
 // the server much processor time. The server must make it use the cheaper P-256.
 TEST(Tls, AClientCannotChooseAnExpensiveKeyExchange) {
-  End client("good/client");
-  End server("good/node1");
+  TlsEndpoint client("good/client");
+  TlsEndpoint server("good/node1");
   int ends[2];
   ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
   server.fd = ends[1];
@@ -237,8 +238,8 @@ TEST(Tls, AClientCannotChooseAnExpensiveKeyExchange) {
 }
 
 TEST(Tls, AClientThatNeverReadsKeyUpdateRepliesIsCutOff) {
-  End client("good/client");
-  End server("good/node1");
+  TlsEndpoint client("good/client");
+  TlsEndpoint server("good/node1");
   int ends[2];
   ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
   server.fd = ends[1];
@@ -291,8 +292,8 @@ TEST(TlsCredentials, LoadExplainsWhyACertificateOrKeyIsUnusable) {
 
 TEST(TlsCredentials, AFailedReloadKeepsTheOldCredentials) {
   certificates().copy("good/node1", "reloaded");
-  End client("good/client");
-  End server("reloaded");
+  TlsEndpoint client("good/client");
+  TlsEndpoint server("reloaded");
   const std::string key = certificates().path("reloaded/tls.key");
   std::filesystem::rename(key, key + ".away");
   EXPECT_THAT(server.credentials.load(), HasSubstr("tls.key: No such file"));

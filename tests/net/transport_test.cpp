@@ -30,7 +30,7 @@ std::string address_of(uint64_t node) {
   return fmt::format("127.{}.{}.{}:8081", 1 + getpid() / 256 % 250, getpid() % 256, node);
 }
 
-std::unique_ptr<TlsCredentials> load(const std::string& name) {
+std::unique_ptr<TlsCredentials> load_credentials(const std::string& name) {
   if (name.empty()) return nullptr;
   auto credentials = std::make_unique<TlsCredentials>(certificates().path(name), "tally", kNoNode);
   EXPECT_EQ(credentials->load(), "");
@@ -103,7 +103,7 @@ class TestNode final {
   // `node_count` is the number of nodes in each group.
   TestNode(Loop& loop, uint64_t id, const TlsSettings& tls, uint16_t version = kWireVersion,
            uint64_t node_count = 2, const std::vector<std::string>& groups = {"counter"})
-      : loop_(loop), credentials_(load(tls.certificate)) {
+      : loop_(loop), credentials_(load_credentials(tls.certificate)) {
     config_.node = NodeId(id);
     config_.listen = address_of(id);
     config_.credentials = credentials_.get();
@@ -152,12 +152,13 @@ class TestNode final {
 
 // A fake node or client that connects to node 1, sends messages, and records the answers.
 // `claimed_node` is its node id, or 0 for a client.
-class Visitor final : private ConnectionOwner {
+class FakeCaller final : private ConnectionOwner {
  public:
-  Visitor(Loop& loop, const std::string& certificate, uint64_t claimed_node)
-      : Visitor(loop, certificate, claimed_node, claimed_node) {}
-  Visitor(Loop& loop, const std::string& certificate, uint64_t claimed_node, uint64_t directory_id)
-      : credentials_(load(certificate)),
+  FakeCaller(Loop& loop, const std::string& certificate, uint64_t claimed_node)
+      : FakeCaller(loop, certificate, claimed_node, claimed_node) {}
+  FakeCaller(Loop& loop, const std::string& certificate, uint64_t claimed_node,
+             uint64_t directory_id)
+      : credentials_(load_credentials(certificate)),
         connection_(loop, *this, {name_id("tally"), name_id("counter")}, 0) {
     net::Hello& hello = *messages_.emplace_back().mutable_hello();
     hello.set_wire_version(kWireVersion);
@@ -176,7 +177,7 @@ class Visitor final : private ConnectionOwner {
   // message, for the test to fill in.
   net::NetMessage& add_message() { return messages_.emplace_back(); }
   // Queues a message that says: "As of log index `index`, the group consists of `members`."
-  void report(uint64_t index, const std::vector<Member>& members) {
+  void add_member_list(uint64_t index, const std::vector<Member>& members) {
     net::LogProgress& progress = *add_message().mutable_log_progress();
     progress.set_members_index(index);
     for (const Member& member : members) *progress.add_members() = to_message(member);
@@ -199,7 +200,7 @@ class Visitor final : private ConnectionOwner {
   }
 
   std::vector<net::NetMessage> answers;
-  std::string broken;
+  std::string close_reason;
 
  private:
   void on_connected(Connection&) override {
@@ -210,7 +211,7 @@ class Visitor final : private ConnectionOwner {
   void on_net_message(Connection&, const net::NetMessage& message) override {
     answers.push_back(message);
   }
-  void on_broken(Connection&, const std::string& why) override { broken = why; }
+  void on_broken(Connection&, const std::string& why) override { close_reason = why; }
 
   std::unique_ptr<TlsCredentials> credentials_;
   std::vector<net::NetMessage> messages_;
@@ -218,9 +219,9 @@ class Visitor final : private ConnectionOwner {
 };
 
 // A malicious node 3. It accepts connections, and answers every handshake with the forged `reply`.
-class TakenOverNode final : private ConnectionOwner {
+class MaliciousNode final : private ConnectionOwner {
  public:
-  TakenOverNode(Loop& loop, net::HelloReply reply)
+  MaliciousNode(Loop& loop, net::HelloReply reply)
       : loop_(loop), reply_(std::move(reply)), listener_(loop, [this](int fd) { accept(fd); }) {
     reply_.set_node_id(3);
     reply_.set_directory_id(3);
@@ -263,21 +264,21 @@ class TransportTest : public testing::Test {
       for (TestNode* node : nodes) node->turn();
     }
   }
-  // Runs `node` until it has received everything that `visitor` has sent. To detect this, the
+  // Runs `node` until it has received everything that `caller` has sent. To detect this, the
   // visitor sends a status request last, and waits for the answer.
-  void hear(TestNode& node, Visitor& visitor) {
-    visitor.add_message().mutable_status_request();
-    run({&node}, [&] { return !visitor.answers.empty() && visitor.answers.back().has_status(); });
+  void run_until_received(TestNode& node, FakeCaller& caller) {
+    caller.add_message().mutable_status_request();
+    run({&node}, [&] { return !caller.answers.empty() && caller.answers.back().has_status(); });
   }
   // Tries to connect to node 1 as `claimed_node`, using `certificate`. Returns why node 1 refused,
   // or "" if it accepted.
-  std::string refusal(const std::string& certificate, uint64_t claimed_node) {
+  std::string refusal_reason(const std::string& certificate, uint64_t claimed_node) {
     TestNode node(loop_, 1, {"good/node1"});
-    Visitor visitor(loop_, certificate, claimed_node);
-    run({&node}, [&] { return !visitor.answers.empty() || !visitor.broken.empty(); });
-    if (visitor.answers.empty()) return visitor.broken;
-    if (visitor.answers[0].hello_reply().refusal() == net::REFUSAL_NONE) return {};
-    EXPECT_EQ(visitor.answers[0].hello_reply().refusal(), net::REFUSAL_CERTIFICATE);
+    FakeCaller caller(loop_, certificate, claimed_node);
+    run({&node}, [&] { return !caller.answers.empty() || !caller.close_reason.empty(); });
+    if (caller.answers.empty()) return caller.close_reason;
+    if (caller.answers[0].hello_reply().refusal() == net::REFUSAL_NONE) return {};
+    EXPECT_EQ(caller.answers[0].hello_reply().refusal(), net::REFUSAL_CERTIFICATE);
     // Get the exact reason for the refusal from node 1's event log, because node 1 does not send it
     // to the visitor.
     return node.last_event();
@@ -315,9 +316,10 @@ TEST_F(TransportTest, NodesOfTwoReleasesAgreeOnTheOlderWireVersion) {
 
 TEST_F(TransportTest, AForgedMemberListDoesNotSeparateHonestNodes) {
   TestNode one(loop_, 1, {}, kWireVersion, 3);
-  Visitor liar(loop_, "", 3);
-  liar.report(UINT64_MAX, {{.id = NodeId(2), .directory_id = 99, .address = address_of(9)}});
-  hear(one, liar);
+  FakeCaller liar(loop_, "", 3);
+  liar.add_member_list(UINT64_MAX,
+                       {{.id = NodeId(2), .directory_id = 99, .address = address_of(9)}});
+  run_until_received(one, liar);
   EXPECT_EQ(one.peer().address(), address_of(2));
   TestNode two(loop_, 2, {}, kWireVersion, 3);
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
@@ -337,13 +339,13 @@ TEST_F(TransportTest, AForgedMemberListCannotLockOutANewMember) {
   for (const bool liar_is_first : {true, false}) {
     SCOPED_TRACE(liar_is_first);
     TestNode one(loop_, 1, {}, kWireVersion, 3);
-    std::vector<std::unique_ptr<Visitor>> reporters;
+    std::vector<std::unique_ptr<FakeCaller>> reporters;
     for (const bool lies : {liar_is_first, !liar_is_first}) {
-      reporters.push_back(std::make_unique<Visitor>(loop_, "", lies ? 3 : 2));
-      reporters.back()->report(lies ? 1000 : 7, lies ? invented : real);
-      hear(one, *reporters.back());
+      reporters.push_back(std::make_unique<FakeCaller>(loop_, "", lies ? 3 : 2));
+      reporters.back()->add_member_list(lies ? 1000 : 7, lies ? invented : real);
+      run_until_received(one, *reporters.back());
     }
-    Visitor newcomer(loop_, "", 4);
+    FakeCaller newcomer(loop_, "", 4);
     run({&one}, [&] { return !newcomer.answers.empty(); });
     EXPECT_EQ(newcomer.answers[0].hello_reply().refusal(), net::REFUSAL_NONE);
     // Node 1's status must still list only two peers. Node 4 does not count until node 1's own log
@@ -362,11 +364,11 @@ TEST_F(TransportTest, ANodeThatHasMovedIsFoundAtItsNewAddress) {
                                    {.id = NodeId(2), .address = address_of(9)},
                                    {.id = NodeId(3), .address = address_of(3)}};
   one.transport().set_members({.index = LogIndex(5), .members = old});
-  Visitor honest(loop_, "good/node3", 3);
+  FakeCaller honest(loop_, "good/node3", 3);
   // Node 3 tells node 1 the new address of node 2. Node 1 can safely try this address, because
   // whoever answers there must show node 2's certificate.
-  honest.report(7, {{.id = NodeId(2), .directory_id = 2, .address = address_of(2)}});
-  hear(one, honest);
+  honest.add_member_list(7, {{.id = NodeId(2), .directory_id = 2, .address = address_of(2)}});
+  run_until_received(one, honest);
   TestNode two(loop_, 2, {"good/node2"}, kWireVersion, 3);
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
 }
@@ -392,7 +394,7 @@ TEST_F(TransportTest, APeerCannotInventABatchNumber) {
     net::HelloReply lie;
     lie.set_known_batch(uint64_t{1} << 40);
     lie.set_known_batch_proof(std::string(proof_bytes, 'x'));
-    TakenOverNode liar(loop_, lie);
+    MaliciousNode liar(loop_, lie);
     run({&one}, [&] { return one.peer(1).connected(); });
     EXPECT_EQ(one.transport().known_batch(), 0u);
   }
@@ -442,16 +444,16 @@ TEST_F(TransportTest, RandomLiesDoNotSeparateHonestNodes) {
     lie_about_members(draw(seed, 1), lie);
     lie.set_known_batch(draw(seed, 2));
     lie.set_known_batch_proof(std::string(draw(seed, 3) % 40, 'x'));
-    TakenOverNode answering(loop_, lie);
+    MaliciousNode answering(loop_, lie);
     TestNode one(loop_, 1, {}, kWireVersion, 3);
-    Visitor calling(loop_, "", 3);
+    FakeCaller calling(loop_, "", 3);
     for (uint64_t i = 0; i < 5; ++i) {
       net::LogProgress& progress = *calling.add_message().mutable_log_progress();
       lie_about_members(draw(seed, 4, i), progress);
       progress.set_batch(draw(seed, 5, i));
       progress.set_batch_proof(std::string(draw(seed, 6, i) % 40, 'x'));
     }
-    hear(one, calling);
+    run_until_received(one, calling);
     TestNode two(loop_, 2, {}, kWireVersion, 3);
     run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
     EXPECT_EQ(one.transport().known_batch(), 0u);
@@ -466,7 +468,7 @@ TEST_F(TransportTest, TheStatusSaysWhyAPeerIsRefused) {
     TestNode two(loop_, 2, {});
     run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
   }
-  Visitor wiped(loop_, "", 2, /*directory_id=*/22);
+  FakeCaller wiped(loop_, "", 2, /*directory_id=*/22);
   run({&one}, [&] { return !wiped.answers.empty() && !one.peer().connected(); });
   EXPECT_EQ(wiped.answers[0].hello_reply().refusal(), net::REFUSAL_OTHER_DIRECTORY);
   EXPECT_THAT(one.peer().refused_because(), HasSubstr("node 2 has a different data directory"));
@@ -499,28 +501,28 @@ TEST_F(TransportTest, ABadCertificateDoesNotSeparateNodesWhileTheyMoveToTls) {
 }
 
 TEST_F(TransportTest, ACertificateProvesWhoConnects) {
-  EXPECT_EQ(refusal("good/node2", 2), "");
-  EXPECT_EQ(refusal("good/client", 0), "");
+  EXPECT_EQ(refusal_reason("good/node2", 2), "");
+  EXPECT_EQ(refusal_reason("good/client", 0), "");
   // A client may connect with a node's certificate. This allows an administrator on a node's
   // computer to use the certificate that is already there.
-  EXPECT_EQ(refusal("good/node2", 0), "");
-  EXPECT_THAT(refusal("good/client", 2),
+  EXPECT_EQ(refusal_reason("good/node2", 0), "");
+  EXPECT_THAT(refusal_reason("good/client", 2),
               HasSubstr("the certificate is for tally://tally/client/count, not for "
                         "tally://tally/node/2"));
-  EXPECT_THAT(refusal("good/node3", 2),
+  EXPECT_THAT(refusal_reason("good/node3", 2),
               HasSubstr("the certificate is for tally://tally/node/3, not for "
                         "tally://tally/node/2"));
-  EXPECT_THAT(refusal("", 0), HasSubstr("only connections with TLS are accepted"));
-  EXPECT_THAT(refusal("", 2), HasSubstr("only connections with TLS are accepted"));
+  EXPECT_THAT(refusal_reason("", 0), HasSubstr("only connections with TLS are accepted"));
+  EXPECT_THAT(refusal_reason("", 2), HasSubstr("only connections with TLS are accepted"));
 }
 
 TEST_F(TransportTest, AnAdminCommandRequiresAnAdminCertificate) {
   TestNode node(loop_, 1, {"good/node1"});
   for (const auto& [certificate, accepted] :
        {std::pair{"good/client", false}, {"good/admin", true}}) {
-    Visitor visitor(loop_, certificate, 0);
-    run({&node}, [&] { return visitor.answers.size() == 2; });
-    EXPECT_EQ(visitor.answers[1].command_reply().accepted(), accepted) << certificate;
+    FakeCaller caller(loop_, certificate, 0);
+    run({&node}, [&] { return caller.answers.size() == 2; });
+    EXPECT_EQ(caller.answers[1].command_reply().accepted(), accepted) << certificate;
   }
 }
 
@@ -570,26 +572,26 @@ TEST_F(TransportTest, APeerThatLeavesOneGroupStaysConnectedInTheOthers) {
 TEST_F(TransportTest, AHandshakeForOneGroupOpensNoOtherGroup) {
   TestNode one(loop_, 1, {}, kWireVersion, 3, {"counter", "other"});
   EXPECT_EQ(one.group(1).file.remember_peer(NodeId(2), 22, false), "");
-  Visitor wiped(loop_, "", 2);
+  FakeCaller wiped(loop_, "", 2);
   wiped.add_hello("other");
   run({&one}, [&] { return wiped.answers.size() == 3; });
   EXPECT_EQ(wiped.answers.at(2).hello_reply().refusal(), net::REFUSAL_OTHER_DIRECTORY);
   for (const char* group : {"other", "unknown", "counter"}) wiped.send(group, heartbeat_to_one());
   run({&one}, [&] { return one.group(0).received_count == 1; });
 
-  Visitor client(loop_, "", 0);
+  FakeCaller client(loop_, "", 0);
   run({&one}, [&] { return client.answers.size() == 2; });
   client.send("other", {kFirstClient, Endpoint(1), ClientRequest()});
-  run({&one}, [&] { return !client.broken.empty(); });
+  run({&one}, [&] { return !client.close_reason.empty(); });
   EXPECT_THAT(one.last_event(), HasSubstr("a message that it is not allowed to send"));
   EXPECT_EQ(one.group(1).received_count, 0u);
 }
 
 TEST_F(TransportTest, AllHandshakesOfAConnectionMustNameTheSameNode) {
   TestNode one(loop_, 1, {}, kWireVersion, 3, {"counter", "other"});
-  Visitor visitor(loop_, "", 2);
-  visitor.add_hello("other").set_node_id(3);
-  run({&one}, [&] { return !visitor.broken.empty(); });
+  FakeCaller caller(loop_, "", 2);
+  caller.add_hello("other").set_node_id(3);
+  run({&one}, [&] { return !caller.close_reason.empty(); });
   EXPECT_THAT(one.last_event(), HasSubstr("its handshakes name different nodes"));
 }
 

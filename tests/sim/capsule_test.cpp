@@ -127,7 +127,7 @@ TEST(Capsule, APassingReplayThatDiffersBeforeAnyFaultHasDiverged) {
 // A saved run (capsule) has a hash for each event, to detect where a replay differs. This function
 // returns a copy with wrong hashes from `event` on. Tests use it to fake a difference at that
 // event.
-Capsule parted_at(Capsule capsule, uint64_t event) {
+Capsule with_divergence_at(Capsule capsule, uint64_t event) {
   for (uint64_t i = event - 1; i < static_cast<uint64_t>(capsule.events()); ++i) {
     std::string& line = *capsule.mutable_marks(static_cast<int>(i / 64));
     line.replace(i % 64 * 4, 4, line.substr(i % 64 * 4, 4) == "0000" ? "ffff" : "0000");
@@ -140,13 +140,13 @@ Capsule parted_at(Capsule capsule, uint64_t event) {
 }
 
 TEST(Capsule, FindsTheExactEventAtWhichAReplayDiverges) {
-  const Capsule whole = capsule_of(spec_of(kFailing));
-  const RunResult result = run_of(whole);
-  ASSERT_EQ(whole.checkpoint_interval(), 64);
-  ASSERT_EQ(whole.marks_size(), (whole.events() + 1 + 63) / 64) << "each event, and the end";
+  const Capsule original = capsule_of(spec_of(kFailing));
+  const RunResult result = run_of(original);
+  ASSERT_EQ(original.checkpoint_interval(), 64);
+  ASSERT_EQ(original.marks_size(), (original.events() + 1 + 63) / 64) << "each event, and the end";
   for (const uint64_t event : {1u, 2u, 64u, 65u, 128u, 1000u, 1999u, 2000u}) {
     Divergence divergence;
-    const Capsule capsule = read_back(parted_at(whole, event));
+    const Capsule capsule = read_back(with_divergence_at(original, event));
     EXPECT_EQ(judge_replay(capsule, result, divergence), ReplayOutcome::kReproduced);
     EXPECT_EQ(divergence.first, event);
     EXPECT_EQ(divergence.last, event);
@@ -154,15 +154,16 @@ TEST(Capsule, FindsTheExactEventAtWhichAReplayDiverges) {
 }
 
 TEST(Capsule, AFailureIsGoneOnlyIfRunsMatchThroughTheFirstFault) {
-  Capsule whole = capsule_of(spec_of(kFailing));
-  whole.mutable_scenario()->mutable_params()->set_event_count_max(1'000'000);
-  const RunResult result = run_of(whole);
-  const auto first_fault = static_cast<uint64_t>(whole.first_fault_event());
+  Capsule original = capsule_of(spec_of(kFailing));
+  original.mutable_scenario()->mutable_params()->set_event_count_max(1'000'000);
+  const RunResult result = run_of(original);
+  const auto first_fault = static_cast<uint64_t>(original.first_fault_event());
   ASSERT_NE(first_fault % 64, 0u) << "the fault's event and the next share a checkpoint";
-  EXPECT_EQ(replay(parted_at(whole, first_fault - 1), result), ReplayOutcome::kDiverged);
-  EXPECT_EQ(replay(parted_at(whole, first_fault), result), ReplayOutcome::kDiverged);
-  EXPECT_EQ(replay(parted_at(whole, first_fault + 1), result), ReplayOutcome::kGone);
-  Capsule old = parted_at(whole, first_fault + 1);
+  EXPECT_EQ(replay(with_divergence_at(original, first_fault - 1), result),
+            ReplayOutcome::kDiverged);
+  EXPECT_EQ(replay(with_divergence_at(original, first_fault), result), ReplayOutcome::kDiverged);
+  EXPECT_EQ(replay(with_divergence_at(original, first_fault + 1), result), ReplayOutcome::kGone);
+  Capsule old = with_divergence_at(original, first_fault + 1);
   // Convert the saved run to the old file format, which has one hash per 64 events instead of one
   // per event.
   old.clear_marks();
@@ -173,7 +174,7 @@ TEST(Capsule, AFailureIsGoneOnlyIfRunsMatchThroughTheFirstFault) {
   // The old format stores a hash after every 64th event. Let the two runs agree up to the first
   // hash after the fault.
   const uint64_t hash_after_fault = (first_fault / 64 + 1) * 64;
-  old = parted_at(whole, hash_after_fault + 1);
+  old = with_divergence_at(original, hash_after_fault + 1);
   old.clear_marks();
   // Now the hashes prove that the replay went through the same fault as the saved run. It has
   // passed nevertheless, so the simulator must report the bug as fixed.

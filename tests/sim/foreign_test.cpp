@@ -39,9 +39,9 @@ struct Puppet final : SystemNode {
     act(*this);
     ++act_count;
   }
-  std::optional<NodeStatus> status() const override { return told; }
-  LogEntry entry(LogIndex) const override { return {told->last_term, content}; }
-  const Counters* counters() const override { return shown; }
+  std::optional<NodeStatus> status() const override { return reported_status; }
+  LogEntry entry(LogIndex) const override { return {reported_status->last_term, content}; }
+  const Counters* counters() const override { return reported_counters; }
   void transfer_leadership(NodeId to) override { successor = to; }
 
   uint64_t id() const { return env.node_id().value(); }
@@ -49,14 +49,15 @@ struct Puppet final : SystemNode {
   // committed entry.
   void follow(uint64_t leader, uint64_t term) {
     const LogIndex one(1);
-    told = {.role = leader == id() ? NodeStatus::Role::kLeader : NodeStatus::Role::kFollower,
-            .term = Term(term),
-            .leader = NodeId(leader),
-            .last_index = one,
-            .last_term = Term(1),
-            .durable_index = one,
-            .commit_index = one,
-            .applied_index = one};
+    reported_status = {
+        .role = leader == id() ? NodeStatus::Role::kLeader : NodeStatus::Role::kFollower,
+        .term = Term(term),
+        .leader = NodeId(leader),
+        .last_index = one,
+        .last_term = Term(1),
+        .durable_index = one,
+        .commit_index = one,
+        .applied_index = one};
   }
 
   NodeEnv& env;
@@ -64,9 +65,9 @@ struct Puppet final : SystemNode {
   const Act act;
   Time next_act = Time::min();
   int act_count = 0;
-  std::optional<NodeStatus> told;
+  std::optional<NodeStatus> reported_status;
   std::string content = "the entry";
-  const Counters* shown = nullptr;
+  const Counters* reported_counters = nullptr;
   SystemAnswer::Result result = SystemAnswer::Result::kDone;
   std::set<std::string> received;
   NodeId successor = kNoNode;
@@ -108,7 +109,7 @@ class ForeignSystem : public testing::Test {
   }
   // Tests whether the simulator catches a bug, by planting `mistake` in one fake node. Returns the
   // name of the broken rule, or a verdict such as "ok" if nothing was caught.
-  std::string verdict_of_mistake(const Puppet::Act& mistake) {
+  std::string verdict_with_bug(const Puppet::Act& mistake) {
     return verdict([=](Puppet& node) {
       // All nodes report n1 as the leader of term 2.
       node.follow(1, 2);
@@ -133,19 +134,19 @@ TEST_F(ForeignSystem, NodesNeedNotReportTheirStatus) {
 }
 
 TEST_F(ForeignSystem, TheGeneralOraclesNoticeBrokenRules) {
-  EXPECT_EQ(verdict_of_mistake([](Puppet& node) { node.follow(3, 2); }), "two leaders in one term");
-  EXPECT_EQ(verdict_of_mistake([](Puppet& node) { node.follow(1, 1); }), "a term went back");
-  EXPECT_EQ(verdict_of_mistake([](Puppet& node) { node.content = "another entry"; }),
+  EXPECT_EQ(verdict_with_bug([](Puppet& node) { node.follow(3, 2); }), "two leaders in one term");
+  EXPECT_EQ(verdict_with_bug([](Puppet& node) { node.follow(1, 1); }), "a term went back");
+  EXPECT_EQ(verdict_with_bug([](Puppet& node) { node.content = "another entry"; }),
             "two entries committed at one index");
-  EXPECT_EQ(verdict_of_mistake([](Puppet& node) { node.told->last_term = Term(2); }),
+  EXPECT_EQ(verdict_with_bug([](Puppet& node) { node.reported_status->last_term = Term(2); }),
             "two entries committed at one index");
-  EXPECT_EQ(verdict_of_mistake([](Puppet& node) { node.told->last_index = {}; }),
+  EXPECT_EQ(verdict_with_bug([](Puppet& node) { node.reported_status->last_index = {}; }),
             "committed beyond the log");
-  EXPECT_EQ(verdict_of_mistake([](Puppet& node) {
-              node.told = {.role = NodeStatus::Role::kLeader, .term = Term(3)};
+  EXPECT_EQ(verdict_with_bug([](Puppet& node) {
+              node.reported_status = {.role = NodeStatus::Role::kLeader, .term = Term(3)};
             }),
             "a leader lacks a committed entry");
-  EXPECT_EQ(verdict_of_mistake([](Puppet& node) { node.told->durable_index = {}; }),
+  EXPECT_EQ(verdict_with_bug([](Puppet& node) { node.reported_status->durable_index = {}; }),
             "the healed nodes have different replicas");
 }
 
@@ -164,13 +165,13 @@ TEST_F(ForeignSystem, DifferentCountersAfterTheSameEntryAreReported) {
   other.apply({}, increment_command({.name = "a", .delta = 1}).view(), reply);
   const auto act = [&](Puppet& node) {
     node.follow(1, 2);
-    node.shown = node.id() == 3 ? &other : &empty;
+    node.reported_counters = node.id() == 3 ? &other : &empty;
   };
   EXPECT_EQ(verdict(act), "two states after the same entries");
 }
 
 TEST_F(ForeignSystem, ASystemCanBringItsOwnRules) {
-  EXPECT_EQ(verdict_of_mistake([](Puppet& node) { node.env.violate("my rule", "details"); }),
+  EXPECT_EQ(verdict_with_bug([](Puppet& node) { node.env.violate("my rule", "details"); }),
             "my rule");
   EXPECT_EQ(result_.violation->oracle, "system");
   EXPECT_EQ(result_.violation->message, "n3: details");
@@ -212,7 +213,7 @@ TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
       const bool is_busy = node.act_count > 10 && node.act_count < end;
       node.result = is_busy ? SystemAnswer::Result::kUnknown : SystemAnswer::Result::kDone;
       node.follow(1, 2);
-      NodeStatus& status = *node.told;
+      NodeStatus& status = *node.reported_status;
       status.commit_index = status.applied_index =
           LogIndex(static_cast<uint64_t>(std::min(node.act_count, end)));
       status.last_index = status.durable_index = status.commit_index + (is_busy ? 1 : 0);
@@ -236,7 +237,7 @@ TEST_F(ForeignSystem, StoringOldEntriesIsProgressButStoringNewOnesIsNot) {
       const bool is_busy = stored > LogIndex(10) && stored < LogIndex(250);
       node.result = is_busy ? SystemAnswer::Result::kUnknown : SystemAnswer::Result::kDone;
       node.follow(1, 2);
-      NodeStatus& status = *node.told;
+      NodeStatus& status = *node.reported_status;
       status.last_index = node.id() == 1 ? std::max(stored, LogIndex(old_count)) : stored;
       status.durable_index = status.last_index;
       if (!is_busy) status.commit_index = status.applied_index = stored;

@@ -39,13 +39,14 @@ class LogWitnessTest : public ::testing::Test {
                                   .key_count_max = 100,
                                   .command = bytes})});
   }
-  void saw(const OperationId& id, const std::string& request, const OperationResult& result) {
+  void record_answer(const OperationId& id, const std::string& request,
+                     const OperationResult& result) {
     const bool get = request.find(' ') == std::string::npos;
     workload_.record(id, operation(request, get), result);
   }
   // Runs the checker on everything that the test has recorded. Returns "" if all is well, or a
   // message such as "a command was executed twice".
-  std::string broken() {
+  std::string violated_rule() {
     RunResult result;
     workload_.judge(nullptr, oracles_, result);
     return oracles_.violation() ? oracles_.violation()->clause : "";
@@ -67,55 +68,55 @@ TEST_F(LogWitnessTest, AcceptsCorrectAnswers) {
   commit(second_, "swap k b c", 2);
   commit(first_, "put k a", 1);  // repeated, so it is not executed again
   commit({3, 1}, "swap k a b", 3);
-  saw(first_, "put k a", {Status::kOk, 10, 30, LogIndex(1), "-"});
-  saw(second_, "swap k b c", {Status::kRejected, 10, 30, LogIndex(2), "a"});
-  saw({3, 1}, "swap k a b", {Status::kUnknown, 10, {}, {}, ""});
-  saw({4, 1}, "put k x", {Status::kFailed, 10, 20, {}, ""});
-  saw({4, 2}, "k", {Status::kOk, 21, 30, LogIndex(3), "a"});
-  saw({4, 3}, "k", {Status::kOk, 31, 40, LogIndex(4), "b"});
-  EXPECT_EQ(broken(), "");
+  record_answer(first_, "put k a", {Status::kOk, 10, 30, LogIndex(1), "-"});
+  record_answer(second_, "swap k b c", {Status::kRejected, 10, 30, LogIndex(2), "a"});
+  record_answer({3, 1}, "swap k a b", {Status::kUnknown, 10, {}, {}, ""});
+  record_answer({4, 1}, "put k x", {Status::kFailed, 10, 20, {}, ""});
+  record_answer({4, 2}, "k", {Status::kOk, 21, 30, LogIndex(3), "a"});
+  record_answer({4, 3}, "k", {Status::kOk, 31, 40, LogIndex(4), "b"});
+  EXPECT_EQ(violated_rule(), "");
 }
 
 TEST_F(LogWitnessTest, NoticesAWrongReply) {
   commit(first_, "put k a", 1);
-  saw(first_, "put k a", {Status::kOk, 10, 30, LogIndex(1), "b"});
-  EXPECT_EQ(broken(), "an answer differs from that of the model");
+  record_answer(first_, "put k a", {Status::kOk, 10, 30, LogIndex(1), "b"});
+  EXPECT_EQ(violated_rule(), "an answer differs from that of the model");
 }
 
 TEST_F(LogWitnessTest, NoticesAStaleRead) {
   commit(first_, "put k a", 1);
-  saw(first_, "put k a", {Status::kOk, 10, 30, LogIndex(1), "-"});
-  saw(second_, "k", {Status::kOk, 31, 40, LogIndex(0), "-"});
-  EXPECT_EQ(broken(), "the log contradicts real time");
+  record_answer(first_, "put k a", {Status::kOk, 10, 30, LogIndex(1), "-"});
+  record_answer(second_, "k", {Status::kOk, 31, 40, LogIndex(0), "-"});
+  EXPECT_EQ(violated_rule(), "the log contradicts real time");
 }
 
 TEST_F(LogWitnessTest, NoticesACommandThatIsExecutedTwice) {
   commit(first_, "put k a", 1);
   commit(first_, "put k a", 2);
-  saw(first_, "put k a", {Status::kOk, 10, 30, LogIndex(1), "-"});
-  EXPECT_EQ(broken(), "a command was executed twice");
+  record_answer(first_, "put k a", {Status::kOk, 10, 30, LogIndex(1), "-"});
+  EXPECT_EQ(violated_rule(), "a command was executed twice");
 }
 
 TEST_F(LogWitnessTest, NoticesAFailedCommandThatIsExecuted) {
   commit(first_, "put k a", 1);
-  saw(first_, "put k a", {Status::kFailed, 10, 30, {}, ""});
-  EXPECT_EQ(broken(), "a failed command was executed");
+  record_answer(first_, "put k a", {Status::kFailed, 10, 30, {}, ""});
+  EXPECT_EQ(violated_rule(), "a failed command was executed");
 }
 
 TEST_F(LogWitnessTest, NoticesACommandThatNobodyHasSent) {
   commit({}, "put k a", 1);
-  EXPECT_EQ(broken(), "a command was executed that no client has sent");
+  EXPECT_EQ(violated_rule(), "a command was executed that no client has sent");
   EXPECT_EQ(oracles_.violation()->entry, LogIndex(1));
 }
 
 TEST_F(LogWitnessTest, NoticesAnAnswerThatTheLogDoesNotContain) {
-  saw(first_, "put k a", {Status::kOk, 10, 30, LogIndex(1), "-"});
-  EXPECT_EQ(broken(), "an answered command is not in the log");
+  record_answer(first_, "put k a", {Status::kOk, 10, 30, LogIndex(1), "-"});
+  EXPECT_EQ(violated_rule(), "an answered command is not in the log");
 }
 
 TEST_F(LogWitnessTest, NoticesAReadOfAnUncommittedEntry) {
-  saw(first_, "k", {Status::kOk, 10, 30, LogIndex(1), "-"});
-  EXPECT_EQ(broken(), "an answer comes from behind the end of the log");
+  record_answer(first_, "k", {Status::kOk, 10, 30, LogIndex(1), "-"});
+  EXPECT_EQ(violated_rule(), "an answer comes from behind the end of the log");
 }
 
 // LogWitness, which checks clients' answers, should work with any state machine. These tests try it

@@ -14,8 +14,8 @@
 //   log entries.
 // - the rules of the oracle `sessions`: a node would have to end its sessions too early or too
 //   late.
-// - `applied out of step with commit`: a node would have to apply entries that are not committed,
-//   or to go back to an older state.
+// - `applied out of step with commit`: a node would have to apply entries that are not
+//   committed, or to go back to an older state.
 // - `recovery calls an undamaged disk damaged` and `recovery reports an intact term and vote as
 //   lost`: the recovery code would have to be wrong.
 #include <gtest/gtest.h>
@@ -61,7 +61,8 @@ class Actor {
   }
   // Delivers an AppendRequest from `leader` with `entries` to this node. The entries must start at
   // log index 1.
-  Actor& takes(uint64_t leader, uint64_t term, std::vector<Entry> entries, uint64_t commit = 0) {
+  Actor& receive_entries(uint64_t leader, uint64_t term, std::vector<Entry> entries,
+                         uint64_t commit = 0) {
     AppendRequest append;
     append.term = Term(term);
     append.commit_index = LogIndex(commit);
@@ -70,7 +71,8 @@ class Actor {
   }
   // Delivers a heartbeat from `leader` to this node. `prev` and `prev_term` are the prevLogIndex
   // and prevLogTerm of the Raft paper.
-  Actor& hears(uint64_t leader, uint64_t term, uint64_t prev, uint64_t prev_term, uint64_t commit) {
+  Actor& receive_heartbeat(uint64_t leader, uint64_t term, uint64_t prev, uint64_t prev_term,
+                           uint64_t commit) {
     AppendRequest heartbeat;
     heartbeat.term = Term(term);
     heartbeat.prev_log_index = LogIndex(prev);
@@ -78,27 +80,27 @@ class Actor {
     heartbeat.commit_index = LogIndex(commit);
     return receive(leader, heartbeat);
   }
-  Actor& votes_for(uint64_t candidate, uint64_t term) {
+  Actor& receive_vote_request(uint64_t candidate, uint64_t term) {
     VoteRequest request;
     request.term = Term(term);
     return receive(candidate, request);
   }
   // Makes the node the leader: it begins an election, and wins with the vote of `voter`.
-  Actor& leads(uint64_t voter) {
-    campaigns(voter);
+  Actor& win_election(uint64_t voter) {
+    start_election(voter);
     receive(voter, VoteReply{.term = raft().term(), .pre_vote = false, .granted = true});
     EXPECT_TRUE(raft().is_leader());
     return *this;
   }
   // Lets time pass until the node has heard from no leader for so long that it asks for pre-votes.
-  Actor& times_out() {
+  Actor& wait_for_election_timeout() {
     while (raft().role() != Raft::Role::kPreCandidate) next_event();
     return *this;
   }
   // Makes the node begin an election: lets its election timeout pass, and then gives it a pre-vote
   // from `voter`.
-  Actor& campaigns(uint64_t voter) {
-    times_out();
+  Actor& start_election(uint64_t voter) {
+    wait_for_election_timeout();
     receive(voter, VoteReply{.term = raft().term() + 1, .pre_vote = true, .granted = true});
     while (host().node().durable_persist_number() < host().node().last_output().persist_number) {
       next_event();
@@ -107,10 +109,10 @@ class Actor {
   }
   // Makes the node run once without changing its state, by sending it a message that it ignores.
   // Tests use this to make the simulator check the node again.
-  Actor& idles() { return receive(2, VoteReply{}); }
+  Actor& run_idle_step() { return receive(2, VoteReply{}); }
   // Flips a bit in this node's log and restarts the node. The node discards the whole damaged log,
   // and waits for a leader to send the entries again. It still knows its term and its vote.
-  Actor& rots() {
+  Actor& corrupt_log_and_restart() {
     while (queue_.now() < VirtualTime(std::chrono::milliseconds(100))) next_event();
     Fault rot;
     rot.set_kind(BIT_ROT);
@@ -123,7 +125,7 @@ class Actor {
   }
   // Replaces this node's disk by an empty one and restarts the node. The node has then lost its
   // log, its term and its vote, and waits for a leader to repair it.
-  Actor& is_wiped() {
+  Actor& wipe_and_restart() {
     while (queue_.now() < VirtualTime(std::chrono::milliseconds(100))) next_event();
     host_->crash();
     Fault wipe;
@@ -135,7 +137,7 @@ class Actor {
   }
   // Repairs this node's lost log, by pretending that the leader (node 2) sends it again. Then
   // restarts the node.
-  Actor& is_repaired_and_restarts() {
+  Actor& repair_and_restart() {
     AppendRequest append;
     append.term = Term(1);
     append.entries = {entry(1, 1)};
@@ -143,7 +145,7 @@ class Actor {
                          host_->start_count()) |
                     1;
     append.repair_index = LogIndex(1);
-    receive(2, append).waits(50);
+    receive(2, append).wait_ms(50);
     host_->crash();
     host_->start();
     EXPECT_FALSE(raft().is_repairing());
@@ -152,7 +154,7 @@ class Actor {
   }
   // Simulates replacing this node's host: the node restarts with the same id and an empty disk,
   // and is then made a voter.
-  Actor& is_replaced() {
+  Actor& replace_with_new_voter() {
     host_->crash();
     Fault loss;
     loss.set_kind(NEW_DISK);
@@ -161,11 +163,11 @@ class Actor {
     // Make the new node a voter, by sending it a membership change that lists it as one.
     const Member self{.id = host_->id(), .directory_id = host_->directory_id()};
     const Members members({{.id = NodeId(1)}, {.id = NodeId(2)}, self});
-    return takes(
+    return receive_entries(
         1, 1, {{LogIndex(1), Term(1), LogTime(7), EntryType::kMembers, Bytes(members.encode())}});
   }
   // Lets time pass. The node may begin an election, but no other node answers.
-  Actor& waits(int64_t for_ms) {
+  Actor& wait_ms(int64_t for_ms) {
     const VirtualTime end = queue_.now() + ms(for_ms);
     // This event does nothing. It only ensures that there is an event at the time `end`.
     queue_.push(end, EventKind::kPhase, 0);
@@ -173,12 +175,12 @@ class Actor {
     return *this;
   }
   // Pretends that a client starts a read on this node.
-  Actor& reads() {
+  Actor& receive_read_request() {
     host_->on_deliver(
         {{kFirstClient, endpoint_of(host_->id()), ClientRequest{.operation = ReadIndexRequest{}}}});
     return *this;
   }
-  Actor& appends_one() {
+  Actor& receive_write_request() {
     host_->on_deliver({{kFirstClient, endpoint_of(host_->id()), ClientRequest{}}});
     return *this;
   }
@@ -210,62 +212,62 @@ class OraclesTest : public ::testing::Test {
  protected:
   // Tells the simulator's checks that `node` has written this term, this vote and these entries to
   // its disk.
-  void media(uint32_t node, HardState hard_state, const std::vector<Entry>& entries = {}) {
+  void mark_durable(uint32_t node, HardState hard_state, const std::vector<Entry>& entries = {}) {
     std::string bytes;
     append_hard_state_record(hard_state, bytes);
     for (const Entry& one : entries) append_entry_record(one, bytes);
-    judge_.on_disk_synced(node - 1, bytes);
+    oracles_.on_disk_synced(node - 1, bytes);
   }
-  void quorum_media(uint64_t term, const std::vector<Entry>& entries) {
-    media(1, {Term(term), kNoNode}, entries);
-    media(2, {Term(term), kNoNode}, entries);
+  void mark_durable_on_quorum(uint64_t term, const std::vector<Entry>& entries) {
+    mark_durable(1, {Term(term), kNoNode}, entries);
+    mark_durable(2, {Term(term), kNoNode}, entries);
   }
   // Makes the simulator check the most recent action of `actor` for bugs. Call this after every
   // action that you want checked.
-  void step(const Actor& actor) { judge_.after_step(actor.host()); }
-  void start(const Actor& actor) { judge_.on_start(actor.host()); }
+  void check_step(const Actor& actor) { oracles_.after_step(actor.host()); }
+  void check_start(const Actor& actor) { oracles_.on_start(actor.host()); }
   // Tells the simulator's checks that `actor` has received `message`, without really delivering it.
-  void shows(const Actor& actor, uint64_t from, Message message) {
-    judge_.on_receive(actor.host(), {endpoint_of(NodeId(from)), endpoint_of(actor.host().id()),
-                                     std::move(message)});
+  void report_received(const Actor& actor, uint64_t from, Message message) {
+    oracles_.on_receive(actor.host(), {endpoint_of(NodeId(from)), endpoint_of(actor.host().id()),
+                                       std::move(message)});
   }
   // Makes `actor` receive a heartbeat from `leader`, and lets the simulator check what happens.
-  void hears(Actor& actor, uint64_t leader, uint64_t term) {
+  void deliver_and_check_heartbeat(Actor& actor, uint64_t leader, uint64_t term) {
     AppendRequest heartbeat;
     heartbeat.term = Term(term);
-    shows(actor, leader, heartbeat);
-    step(actor.hears(leader, term, 0, 0, 0));
+    report_received(actor, leader, heartbeat);
+    check_step(actor.receive_heartbeat(leader, term, 0, 0, 0));
   }
   // Pretends that `voter` grants its pre-vote to `candidate`. Together with the candidate's own
   // pre-vote, this is a majority of the three nodes, so the candidate may begin an election.
-  void grants_pre_vote(uint64_t voter, uint64_t candidate, uint64_t term) {
-    send(Actor(static_cast<uint32_t>(voter)), candidate,
-         VoteReply{.term = Term(term), .pre_vote = true, .granted = true});
+  void report_pre_vote(uint64_t voter, uint64_t candidate, uint64_t term) {
+    report_sent(Actor(static_cast<uint32_t>(voter)), candidate,
+                VoteReply{.term = Term(term), .pre_vote = true, .granted = true});
   }
   // Pretends that `node` wins a pre-vote and then starts an election for `term`.
   void campaign(uint64_t node, uint64_t term) {
-    grants_pre_vote(node == 1 ? 2 : 1, node, term);
+    report_pre_vote(node == 1 ? 2 : 1, node, term);
     VoteRequest request;
     request.term = Term(term);
-    send(Actor(static_cast<uint32_t>(node)), node == 1 ? 2 : 1, request);
+    report_sent(Actor(static_cast<uint32_t>(node)), node == 1 ? 2 : 1, request);
   }
-  void send(const Actor& actor, uint64_t to, Message message) {
-    judge_.on_send(actor.host(),
-                   {endpoint_of(actor.host().id()), endpoint_of(NodeId(to)), std::move(message)});
-  }
-
-  void expect_silent() {
-    EXPECT_FALSE(judge_.violation().has_value())
-        << judge_.violation()->oracle << ": " << judge_.violation()->message;
-  }
-  void expect_fires(const std::string& oracle, const std::string& clause) {
-    ASSERT_TRUE(judge_.violation().has_value()) << "nothing fired; wanted " << clause;
-    EXPECT_EQ(judge_.violation()->oracle, oracle);
-    EXPECT_EQ(judge_.violation()->clause, clause);
-    EXPECT_FALSE(judge_.violation()->message.empty());
+  void report_sent(const Actor& actor, uint64_t to, Message message) {
+    oracles_.on_send(actor.host(),
+                     {endpoint_of(actor.host().id()), endpoint_of(NodeId(to)), std::move(message)});
   }
 
-  TallyOracles judge_{calm_params()};
+  void expect_no_violation() {
+    EXPECT_FALSE(oracles_.violation().has_value())
+        << oracles_.violation()->oracle << ": " << oracles_.violation()->message;
+  }
+  void expect_violation(const std::string& oracle, const std::string& clause) {
+    ASSERT_TRUE(oracles_.violation().has_value()) << "nothing fired; wanted " << clause;
+    EXPECT_EQ(oracles_.violation()->oracle, oracle);
+    EXPECT_EQ(oracles_.violation()->clause, clause);
+    EXPECT_FALSE(oracles_.violation()->message.empty());
+  }
+
+  TallyOracles oracles_{calm_params()};
 };
 
 VoteReply vote(uint64_t term) { return {.term = Term(term), .pre_vote = false, .granted = true}; }
@@ -282,122 +284,122 @@ AppendReply acknowledgement(uint64_t term, uint64_t match) {
 
 TEST_F(OraclesTest, ALeaseReadAfterANewerLeaderCommitsIsReported) {
   Actor leader(1, /*lease_ms=*/200);
-  step(leader.leads(3));
+  check_step(leader.win_election(3));
   const Entry first = leader.raft().log().at(LogIndex(1));
   const Entry second = entry(2, 2, first.log_time.value());
-  quorum_media(2, {first, second});
-  step(leader.waits(5).receive(3, acknowledgement(1, 1)));
-  step(leader.reads());
-  expect_silent();
-  step(Actor(2).takes(3, 2, {first, second}, 2));
-  expect_silent();
-  step(leader.reads());
-  expect_fires("reads", "a lease has not ended when a newer leader commits");
+  mark_durable_on_quorum(2, {first, second});
+  check_step(leader.wait_ms(5).receive(3, acknowledgement(1, 1)));
+  check_step(leader.receive_read_request());
+  expect_no_violation();
+  check_step(Actor(2).receive_entries(3, 2, {first, second}, 2));
+  expect_no_violation();
+  check_step(leader.receive_read_request());
+  expect_violation("reads", "a lease has not ended when a newer leader commits");
 }
 
 // ---- election safety: at most one leader per term, and one vote per node and term
 
 TEST_F(OraclesTest, TwoLeadersInOneTermAreReported) {
-  step(Actor(1).leads(3));
-  expect_silent();
-  step(Actor(2).leads(3));
-  expect_fires("election safety", "two leaders in one term");
+  check_step(Actor(1).win_election(3));
+  expect_no_violation();
+  check_step(Actor(2).win_election(3));
+  expect_violation("election safety", "two leaders in one term");
 }
 
 TEST_F(OraclesTest, LeadersOfDifferentTermsAreFine) {
-  step(Actor(1).leads(3));
-  step(Actor(2).hears(1, 1, 0, 0, 0).leads(3));
-  expect_silent();
+  check_step(Actor(1).win_election(3));
+  check_step(Actor(2).receive_heartbeat(1, 1, 0, 0, 0).win_election(3));
+  expect_no_violation();
 }
 
 TEST_F(OraclesTest, VotingForTwoCandidatesInOneTermIsReported) {
   const Actor voter(1);
-  media(1, {Term(1), NodeId(2)});
-  send(voter, 2, vote(1));
-  send(voter, 2, vote(1));  // a node may repeat its vote for the same candidate
-  expect_silent();
-  send(voter, 3, vote(1));
-  expect_fires("election safety", "two votes of one node in one term");
+  mark_durable(1, {Term(1), NodeId(2)});
+  report_sent(voter, 2, vote(1));
+  report_sent(voter, 2, vote(1));  // a node may repeat its vote for the same candidate
+  expect_no_violation();
+  report_sent(voter, 3, vote(1));
+  expect_violation("election safety", "two votes of one node in one term");
 }
 
 TEST_F(OraclesTest, AWipedCandidateMayVoteAgainIfNoPeerSawItsTerm) {
-  media(1, {Term(3), NodeId(1)});
-  media(3, {Term(2), kNoNode});
+  mark_durable(1, {Term(3), NodeId(1)});
+  mark_durable(3, {Term(2), kNoNode});
   campaign(1, 3);
-  start(Actor(1).is_wiped());
-  media(1, {Term(3), NodeId(2)});
-  send(Actor(1), 2, vote(3));
-  expect_silent();
+  check_start(Actor(1).wipe_and_restart());
+  mark_durable(1, {Term(3), NodeId(2)});
+  report_sent(Actor(1), 2, vote(3));
+  expect_no_violation();
 }
 
 TEST_F(OraclesTest, AWipedCandidateMayNotVoteAgainIfAPeerSawItsTerm) {
-  media(1, {Term(3), NodeId(1)});
-  media(3, {Term(3), kNoNode});
+  mark_durable(1, {Term(3), NodeId(1)});
+  mark_durable(3, {Term(3), kNoNode});
   campaign(1, 3);
-  start(Actor(1).is_wiped());
-  media(1, {Term(3), NodeId(2)});
-  send(Actor(1), 2, vote(3));
-  expect_fires("election safety", "two votes of one node in one term");
+  check_start(Actor(1).wipe_and_restart());
+  mark_durable(1, {Term(3), NodeId(2)});
+  report_sent(Actor(1), 2, vote(3));
+  expect_violation("election safety", "two votes of one node in one term");
 }
 
 TEST_F(OraclesTest, AVoteForAnotherNodeStillCountsAfterADiskWipe) {
-  media(1, {Term(3), NodeId(3)});
-  send(Actor(1), 3, vote(3));
-  start(Actor(1).is_wiped());
-  media(1, {Term(3), NodeId(2)});
-  send(Actor(1), 2, vote(3));
-  expect_fires("election safety", "two votes of one node in one term");
+  mark_durable(1, {Term(3), NodeId(3)});
+  report_sent(Actor(1), 3, vote(3));
+  check_start(Actor(1).wipe_and_restart());
+  mark_durable(1, {Term(3), NodeId(2)});
+  report_sent(Actor(1), 2, vote(3));
+  expect_violation("election safety", "two votes of one node in one term");
 }
 
 TEST_F(OraclesTest, ACandidateMayNotAlsoVoteForAnotherNode) {
   const Actor voter(1);
-  media(1, {Term(1), NodeId(1)});
-  grants_pre_vote(3, 1, 1);
-  send(voter, 2,
-       VoteRequest{.term = Term(1),
-                   .pre_vote = false,
-                   .last_log_index = LogIndex(0),
-                   .last_log_term = Term(0)});
-  expect_silent();
-  send(voter, 2, vote(1));
-  expect_fires("election safety", "two votes of one node in one term");
+  mark_durable(1, {Term(1), NodeId(1)});
+  report_pre_vote(3, 1, 1);
+  report_sent(voter, 2,
+              VoteRequest{.term = Term(1),
+                          .pre_vote = false,
+                          .last_log_index = LogIndex(0),
+                          .last_log_term = Term(0)});
+  expect_no_violation();
+  report_sent(voter, 2, vote(1));
+  expect_violation("election safety", "two votes of one node in one term");
 }
 
 TEST_F(OraclesTest, ASecondVoteInATermIsReportedEvenAfterARestart) {
   const Actor voter(1);
-  media(1, {Term(1), NodeId(2)});
-  send(voter, 2, vote(1));
-  start(Actor(1).votes_for(2, 1));
-  expect_silent();
-  send(voter, 3, vote(1));
-  expect_fires("election safety", "two votes of one node in one term");
+  mark_durable(1, {Term(1), NodeId(2)});
+  report_sent(voter, 2, vote(1));
+  check_start(Actor(1).receive_vote_request(2, 1));
+  expect_no_violation();
+  report_sent(voter, 3, vote(1));
+  expect_violation("election safety", "two votes of one node in one term");
 }
 
 TEST_F(OraclesTest, VotesInDifferentTermsAreFine) {
   const Actor voter(1);
-  media(1, {Term(1), NodeId(2)});
-  send(voter, 2, vote(1));
-  media(1, {Term(2), NodeId(3)});
-  send(voter, 3, vote(2));
-  expect_silent();
+  mark_durable(1, {Term(1), NodeId(2)});
+  report_sent(voter, 2, vote(1));
+  mark_durable(1, {Term(2), NodeId(3)});
+  report_sent(voter, 3, vote(2));
+  expect_no_violation();
 }
 
 TEST_F(OraclesTest, AReplacementNodesVoteDoesNotCountForTheOldNode) {
-  media(1, {Term(1), NodeId(1)});
-  media(3, {Term(1), NodeId(1)});
-  judge_.on_new_disk(Actor(3).host());
-  media(3, {Term(1), NodeId(1)});
-  send(Actor(3), 1, vote(1));
-  step(Actor(1).leads(3));
-  expect_fires("election safety", "a leader without the votes of a quorum");
+  mark_durable(1, {Term(1), NodeId(1)});
+  mark_durable(3, {Term(1), NodeId(1)});
+  oracles_.on_new_disk(Actor(3).host());
+  mark_durable(3, {Term(1), NodeId(1)});
+  report_sent(Actor(3), 1, vote(1));
+  check_step(Actor(1).win_election(3));
+  expect_violation("election safety", "a leader without the votes of a quorum");
 }
 
 TEST_F(OraclesTest, AVoteFromBeforeTheDiskWasLostStillCountsForTheOldNode) {
-  media(3, {Term(1), NodeId(1)});
-  send(Actor(3), 1, vote(1));
-  judge_.on_new_disk(Actor(3).host());
-  step(Actor(1).leads(3));
-  expect_silent();
+  mark_durable(3, {Term(1), NodeId(1)});
+  report_sent(Actor(3), 1, vote(1));
+  oracles_.on_new_disk(Actor(3).host());
+  check_step(Actor(1).win_election(3));
+  expect_no_violation();
 }
 
 // Only members of the group may begin an election. In this test, node 3 begins one before it has
@@ -405,177 +407,179 @@ TEST_F(OraclesTest, AVoteFromBeforeTheDiskWasLostStillCountsForTheOldNode) {
 TEST_F(OraclesTest, AnElectionStartedByANonVoterIsReported) {
   Params params = calm_params();
   params.set_spares(1);
-  judge_ = TallyOracles(params);
-  step(Actor(3).times_out());
-  expect_fires("members", "a node without a vote begins an election");
+  oracles_ = TallyOracles(params);
+  check_step(Actor(3).wait_for_election_timeout());
+  expect_violation("members", "a node without a vote begins an election");
 }
 
 // A replacement node that was properly added as a voter may start an election. The simulator must
 // not report this as a bug.
 TEST_F(OraclesTest, AReplacementNodeMayCampaignOnceItIsAVoter) {
   Actor replaced(3);
-  step(replaced.is_replaced());
-  step(replaced.times_out());
-  expect_silent();
+  check_step(replaced.replace_with_new_voter());
+  check_step(replaced.wait_for_election_timeout());
+  expect_no_violation();
 }
 
 // Checks that the simulator catches this bug: a replacement node starts an election, although it is
 // not a voter yet.
 TEST_F(OraclesTest, AReplacementNodeMayNotCampaignBeforeItIsAVoter) {
   // Replace node 3, and let the new node start an election before it has become a voter.
-  step(Actor(3).is_replaced().times_out());
-  expect_fires("members", "a node without a vote begins an election");
+  check_step(Actor(3).replace_with_new_voter().wait_for_election_timeout());
+  expect_violation("members", "a node without a vote begins an election");
 }
 
 // ---- log matching: if two logs have the same entry, all entries before it are equal, too
 
 TEST_F(OraclesTest, DifferentEntriesWithTheSameIndexAndTermAreReported) {
-  step(Actor(1).takes(3, 1, {entry(1, 1, 10)}));
-  expect_silent();
-  step(Actor(2).takes(3, 1, {entry(1, 1, 20)}));
-  expect_fires("log matching", "same index and term, different past");
+  check_step(Actor(1).receive_entries(3, 1, {entry(1, 1, 10)}));
+  expect_no_violation();
+  check_step(Actor(2).receive_entries(3, 1, {entry(1, 1, 20)}));
+  expect_violation("log matching", "same index and term, different past");
 }
 
 TEST_F(OraclesTest, LogsThatDifferBeforeAMatchingEntryAreReported) {
-  step(Actor(1).takes(3, 3, {entry(1, 1), entry(2, 3)}));
-  expect_silent();
-  step(Actor(2).takes(3, 3, {entry(1, 2), entry(2, 3)}));
-  expect_fires("log matching", "same index and term, different past");
+  check_step(Actor(1).receive_entries(3, 3, {entry(1, 1), entry(2, 3)}));
+  expect_no_violation();
+  check_step(Actor(2).receive_entries(3, 3, {entry(1, 2), entry(2, 3)}));
+  expect_violation("log matching", "same index and term, different past");
 }
 
 TEST_F(OraclesTest, LogsMayDifferAtAnIndexIfTheTermsDiffer) {
-  step(Actor(1).takes(3, 2, {entry(1, 1), entry(2, 1)}));
-  step(Actor(2).takes(3, 2, {entry(1, 1), entry(2, 2)}));
-  step(Actor(3).takes(1, 2, {entry(1, 1), entry(2, 1)}));
-  expect_silent();
+  check_step(Actor(1).receive_entries(3, 2, {entry(1, 1), entry(2, 1)}));
+  check_step(Actor(2).receive_entries(3, 2, {entry(1, 1), entry(2, 2)}));
+  check_step(Actor(3).receive_entries(1, 2, {entry(1, 1), entry(2, 1)}));
+  expect_no_violation();
 }
 
 // ---- leader completeness: a new leader has every committed entry
 
 TEST_F(OraclesTest, ALeaderThatLacksACommittedEntryIsReported) {
-  quorum_media(1, {entry(1, 1)});
-  step(Actor(1).takes(2, 1, {entry(1, 1)}, 1));
-  expect_silent();
-  step(Actor(3).hears(2, 1, 0, 0, 0).leads(2));
-  expect_fires("leader completeness", "a leader lacks a committed entry");
+  mark_durable_on_quorum(1, {entry(1, 1)});
+  check_step(Actor(1).receive_entries(2, 1, {entry(1, 1)}, 1));
+  expect_no_violation();
+  check_step(Actor(3).receive_heartbeat(2, 1, 0, 0, 0).win_election(2));
+  expect_violation("leader completeness", "a leader lacks a committed entry");
 }
 
 TEST_F(OraclesTest, ALeaderWithAllCommittedEntriesIsFine) {
-  quorum_media(1, {entry(1, 1)});
-  step(Actor(1).takes(2, 1, {entry(1, 1)}, 1));
+  mark_durable_on_quorum(1, {entry(1, 1)});
+  check_step(Actor(1).receive_entries(2, 1, {entry(1, 1)}, 1));
   Actor next(3);
-  step(next.takes(2, 1, {entry(1, 1)}));
-  step(next.leads(2));
-  expect_silent();
+  check_step(next.receive_entries(2, 1, {entry(1, 1)}));
+  check_step(next.win_election(2));
+  expect_no_violation();
 }
 
 // ---- leader append-only: a leader never replaces entries in its own log
 
 TEST_F(OraclesTest, ALeaderThatOverwritesItsOwnLogIsReported) {
   Actor first(1);
-  step(first.leads(3));
-  step(first.appends_one());
-  expect_silent();
+  check_step(first.win_election(3));
+  check_step(first.receive_write_request());
+  expect_no_violation();
   // A real leader never overwrites its log, so we have to fake this bug. We create a second copy of
   // node 1 with a different log, and elect it in the same term. To the simulator, node 1's log
   // seems to have changed.
-  step(Actor(1).leads(3));
-  expect_fires("leader append-only", "a leader replaced an entry of its log");
+  check_step(Actor(1).win_election(3));
+  expect_violation("leader append-only", "a leader replaced an entry of its log");
 }
 
 TEST_F(OraclesTest, AFollowerMayReplaceEntries) {
   Actor follower(1);
-  step(follower.takes(2, 1, {entry(1, 1), entry(2, 1)}));
-  step(follower.takes(3, 2, {entry(1, 2)}));
-  expect_silent();
+  check_step(follower.receive_entries(2, 1, {entry(1, 1), entry(2, 1)}));
+  check_step(follower.receive_entries(3, 2, {entry(1, 2)}));
+  expect_no_violation();
   EXPECT_EQ(follower.raft().log().last_index(), LogIndex(1));
 }
 
 // ---- state machine safety: all nodes commit and apply the same entries
 
 TEST_F(OraclesTest, TwoEntriesCommittedAtOneIndexAreReported) {
-  quorum_media(1, {entry(1, 1)});
-  step(Actor(1).takes(2, 1, {entry(1, 1)}, 1));
-  expect_silent();
-  step(Actor(3).takes(2, 2, {entry(1, 2)}, 1));
-  expect_fires("state machine safety", "two entries committed at one index");
+  mark_durable_on_quorum(1, {entry(1, 1)});
+  check_step(Actor(1).receive_entries(2, 1, {entry(1, 1)}, 1));
+  expect_no_violation();
+  check_step(Actor(3).receive_entries(2, 2, {entry(1, 2)}, 1));
+  expect_violation("state machine safety", "two entries committed at one index");
 }
 
 TEST_F(OraclesTest, TheSameEntryCommittedByAllIsFine) {
-  quorum_media(1, {entry(1, 1)});
-  for (const uint32_t node : {1u, 2u, 3u}) step(Actor(node).takes(2, 1, {entry(1, 1)}, 1));
-  expect_silent();
-  EXPECT_EQ(judge_.committed_index(), LogIndex(1));
+  mark_durable_on_quorum(1, {entry(1, 1)});
+  for (const uint32_t node : {1u, 2u, 3u}) {
+    check_step(Actor(node).receive_entries(2, 1, {entry(1, 1)}, 1));
+  }
+  expect_no_violation();
+  EXPECT_EQ(oracles_.committed_index(), LogIndex(1));
 }
 
 TEST_F(OraclesTest, ACommitIndexPastTheEndOfTheLogIsReported) {
   // The oracle must report a node that commits past the end of its log. A real node cannot do that.
   // So let it commit entry 1, but hide from the oracle that it has appended this entry.
-  quorum_media(1, {entry(1, 1)});
-  step(Actor(1).takes(2, 1, {entry(1, 1)}).hears(2, 1, 1, 1, 1));
-  expect_fires("state machine safety", "committed beyond the log");
+  mark_durable_on_quorum(1, {entry(1, 1)});
+  check_step(Actor(1).receive_entries(2, 1, {entry(1, 1)}).receive_heartbeat(2, 1, 1, 1, 1));
+  expect_violation("state machine safety", "committed beyond the log");
 }
 
 // ---- The check named "monotone": terms, commit indexes and applied indexes never decrease
 
 TEST_F(OraclesTest, ADecreasingTermIsReported) {
-  step(Actor(1).hears(2, 5, 0, 0, 0));
-  step(Actor(1).hears(2, 6, 0, 0, 0));
-  expect_silent();
-  step(Actor(1).hears(2, 3, 0, 0, 0));
-  expect_fires("monotone", "a term went back");
+  check_step(Actor(1).receive_heartbeat(2, 5, 0, 0, 0));
+  check_step(Actor(1).receive_heartbeat(2, 6, 0, 0, 0));
+  expect_no_violation();
+  check_step(Actor(1).receive_heartbeat(2, 3, 0, 0, 0));
+  expect_violation("monotone", "a term went back");
 }
 
 TEST_F(OraclesTest, AVoteThatChangesWithinATermIsReported) {
-  step(Actor(1).votes_for(2, 1));
-  step(Actor(1).votes_for(2, 1));
-  expect_silent();
-  step(Actor(1).votes_for(3, 1));
-  expect_fires("monotone", "a vote changed within its term");
+  check_step(Actor(1).receive_vote_request(2, 1));
+  check_step(Actor(1).receive_vote_request(2, 1));
+  expect_no_violation();
+  check_step(Actor(1).receive_vote_request(3, 1));
+  expect_violation("monotone", "a vote changed within its term");
 }
 
 TEST_F(OraclesTest, ADecreasingCommitIndexIsReported) {
   const std::vector<Entry> entries = {entry(1, 1), entry(2, 1)};
-  quorum_media(1, entries);
-  step(Actor(1).takes(2, 1, entries, 1));
-  step(Actor(1).takes(2, 1, entries, 2));
-  expect_silent();
-  step(Actor(1).takes(2, 1, entries, 1));
-  expect_fires("monotone", "a commit index went back");
+  mark_durable_on_quorum(1, entries);
+  check_step(Actor(1).receive_entries(2, 1, entries, 1));
+  check_step(Actor(1).receive_entries(2, 1, entries, 2));
+  expect_no_violation();
+  check_step(Actor(1).receive_entries(2, 1, entries, 1));
+  expect_violation("monotone", "a commit index went back");
 }
 
 // ---- durability: a node stores data durably before it tells other nodes about it
 
 TEST_F(OraclesTest, ACommittedEntryMustBeDurableOnAQuorum) {
-  media(1, {Term(1), kNoNode}, {entry(1, 1)});
-  step(Actor(1).takes(2, 1, {entry(1, 1)}, 1));
-  expect_fires("durability", "a committed entry is not on the media of a quorum");
+  mark_durable(1, {Term(1), kNoNode}, {entry(1, 1)});
+  check_step(Actor(1).receive_entries(2, 1, {entry(1, 1)}, 1));
+  expect_violation("durability", "a committed entry is not on the media of a quorum");
 }
 
 TEST_F(OraclesTest, AStoredEntryOfAnotherTermDoesNotCountForACommit) {
-  media(1, {Term(2), kNoNode}, {entry(1, 2)});
-  media(2, {Term(1), kNoNode}, {entry(1, 1)});
-  step(Actor(1).takes(2, 2, {entry(1, 2)}, 1));
-  expect_fires("durability", "a committed entry is not on the media of a quorum");
+  mark_durable(1, {Term(2), kNoNode}, {entry(1, 2)});
+  mark_durable(2, {Term(1), kNoNode}, {entry(1, 1)});
+  check_step(Actor(1).receive_entries(2, 2, {entry(1, 2)}, 1));
+  expect_violation("durability", "a committed entry is not on the media of a quorum");
 }
 
 TEST_F(OraclesTest, AcknowledgingAnEntryThatIsNotDurableIsReported) {
   Actor follower(1);
-  media(1, {Term(1), kNoNode}, {entry(1, 1)});
-  step(follower.takes(2, 1, {entry(1, 1), entry(2, 1)}));
-  send(follower, 2, acknowledgement(1, 0));
-  send(follower, 2, acknowledgement(1, 1));
-  expect_silent();
-  send(follower, 2, acknowledgement(1, 2));
-  expect_fires("durability", "an acknowledged entry is not durable");
+  mark_durable(1, {Term(1), kNoNode}, {entry(1, 1)});
+  check_step(follower.receive_entries(2, 1, {entry(1, 1), entry(2, 1)}));
+  report_sent(follower, 2, acknowledgement(1, 0));
+  report_sent(follower, 2, acknowledgement(1, 1));
+  expect_no_violation();
+  report_sent(follower, 2, acknowledgement(1, 2));
+  expect_violation("durability", "an acknowledged entry is not durable");
 }
 
 TEST_F(OraclesTest, AnAckIsReportedIfTheStoredEntryHasAnotherTerm) {
   Actor follower(1);
-  media(1, {Term(2), kNoNode}, {entry(1, 1)});
-  step(follower.takes(2, 2, {entry(1, 2)}));
-  send(follower, 2, acknowledgement(2, 1));
-  expect_fires("durability", "an acknowledged entry is not durable");
+  mark_durable(1, {Term(2), kNoNode}, {entry(1, 1)});
+  check_step(follower.receive_entries(2, 2, {entry(1, 2)}));
+  report_sent(follower, 2, acknowledgement(2, 1));
+  expect_violation("durability", "an acknowledged entry is not durable");
 }
 
 // A follower prepares the reply "I have entry 2" for the leader of term 1. Before the reply goes
@@ -583,60 +587,61 @@ TEST_F(OraclesTest, AnAckIsReportedIfTheStoredEntryHasAnotherTerm) {
 // wrong, so the simulator must not report a bug.
 TEST_F(OraclesTest, AnOldTermAckMayCoverAnEntryThatWasJustOverwritten) {
   Actor follower(1);
-  media(1, {Term(1), kNoNode}, {entry(1, 1), entry(2, 1)});
-  step(follower.takes(2, 1, {entry(1, 1), entry(2, 1)}));
+  mark_durable(1, {Term(1), kNoNode}, {entry(1, 1), entry(2, 1)});
+  check_step(follower.receive_entries(2, 1, {entry(1, 1), entry(2, 1)}));
   // The leader of term 2 overwrites entry 2. The simulator does not see this change until the test
-  // calls step(follower) below.
-  follower.takes(3, 2, {entry(1, 1), entry(2, 2)});
-  send(follower, 2, acknowledgement(1, 2));
-  expect_silent();
-  step(follower);
-  media(1, {Term(2), kNoNode});
+  // calls check_step(follower) below.
+  follower.receive_entries(3, 2, {entry(1, 1), entry(2, 2)});
+  report_sent(follower, 2, acknowledgement(1, 2));
+  expect_no_violation();
+  check_step(follower);
+  mark_durable(1, {Term(2), kNoNode});
   // The follower acknowledges the new entry 2, although its disk still contains the old entry 2.
-  send(follower, 3, acknowledgement(2, 2));
-  expect_fires("durability", "an acknowledged entry is not durable");
+  report_sent(follower, 3, acknowledgement(2, 2));
+  expect_violation("durability", "an acknowledged entry is not durable");
 }
 
 TEST_F(OraclesTest, AnOldTermAckOfANeverDurableEntryIsReported) {
   Actor follower(1);
-  media(1, {Term(1), kNoNode}, {entry(1, 1)});
-  step(follower.takes(2, 1, {entry(1, 1), entry(2, 1)}));
-  follower.takes(3, 2, {entry(1, 2)});
-  send(follower, 2, acknowledgement(1, 1));
-  expect_silent();
-  send(follower, 2, acknowledgement(1, 2));  // entry 2 was never written to the disk
-  expect_fires("durability", "an acknowledged entry is not durable");
+  mark_durable(1, {Term(1), kNoNode}, {entry(1, 1)});
+  check_step(follower.receive_entries(2, 1, {entry(1, 1), entry(2, 1)}));
+  follower.receive_entries(3, 2, {entry(1, 2)});
+  report_sent(follower, 2, acknowledgement(1, 1));
+  expect_no_violation();
+  report_sent(follower, 2, acknowledgement(1, 2));  // entry 2 was never written to the disk
+  expect_violation("durability", "an acknowledged entry is not durable");
 }
 
 TEST_F(OraclesTest, AVoteSentBeforeItIsDurableIsReported) {
   const Actor voter(1);
-  media(1, {Term(1), kNoNode});
-  send(voter, 2, vote(1));
-  expect_fires("durability", "a vote leaves before it is durable");
+  mark_durable(1, {Term(1), kNoNode});
+  report_sent(voter, 2, vote(1));
+  expect_violation("durability", "a vote leaves before it is durable");
 }
 
 TEST_F(OraclesTest, ACandidateMustPersistItsVoteBeforeRequestingVotes) {
   VoteRequest request;
   request.term = Term(1);
-  send(Actor(1), 2, request);
-  expect_fires("durability", "a vote leaves before it is durable");
+  report_sent(Actor(1), 2, request);
+  expect_violation("durability", "a vote leaves before it is durable");
 }
 
 TEST_F(OraclesTest, ATermSentBeforeItIsDurableIsReported) {
   AppendRequest append;
   append.term = Term(3);
-  const Message shows_term[] = {append, acknowledgement(3, 0),
-                                VoteReply{.term = Term(3), .pre_vote = false, .granted = false},
-                                VoteReply{.term = Term(3), .pre_vote = true, .granted = false}};
-  for (const Message& message : shows_term) {
-    judge_ = TallyOracles(calm_params());
-    media(1, {Term(3), kNoNode});
-    send(Actor(1), 2, message);
-    expect_silent();
-    judge_ = TallyOracles(calm_params());
-    media(1, {Term(2), kNoNode});
-    send(Actor(1), 2, message);
-    expect_fires("durability", "a message shows a term that is not durable");
+  const Message messages_with_term[] = {
+      append, acknowledgement(3, 0),
+      VoteReply{.term = Term(3), .pre_vote = false, .granted = false},
+      VoteReply{.term = Term(3), .pre_vote = true, .granted = false}};
+  for (const Message& message : messages_with_term) {
+    oracles_ = TallyOracles(calm_params());
+    mark_durable(1, {Term(3), kNoNode});
+    report_sent(Actor(1), 2, message);
+    expect_no_violation();
+    oracles_ = TallyOracles(calm_params());
+    mark_durable(1, {Term(2), kNoNode});
+    report_sent(Actor(1), 2, message);
+    expect_violation("durability", "a message shows a term that is not durable");
   }
 }
 
@@ -644,173 +649,173 @@ TEST_F(OraclesTest, TheProposedTermOfAPreVoteNeedNotBeDurable) {
   VoteRequest request;
   request.term = Term(9);
   request.pre_vote = true;
-  send(Actor(1), 2, request);
-  send(Actor(1), 2, VoteReply{.term = Term(9), .pre_vote = true, .granted = true});
-  expect_silent();
+  report_sent(Actor(1), 2, request);
+  report_sent(Actor(1), 2, VoteReply{.term = Term(9), .pre_vote = true, .granted = true});
+  expect_no_violation();
 }
 
 TEST_F(OraclesTest, ATermLostInARestartIsReported) {
-  media(1, {Term(5), kNoNode});
-  start(Actor(1));
-  expect_fires("durability", "a restart forgot the term or the vote");
+  mark_durable(1, {Term(5), kNoNode});
+  check_start(Actor(1));
+  expect_violation("durability", "a restart forgot the term or the vote");
 }
 
 TEST_F(OraclesTest, AVoteLostInARestartIsReported) {
-  media(1, {Term(1), NodeId(2)});
-  start(Actor(1).votes_for(2, 1));
-  expect_silent();
-  start(Actor(1).hears(2, 1, 0, 0, 0));
-  expect_fires("durability", "a restart forgot the term or the vote");
+  mark_durable(1, {Term(1), NodeId(2)});
+  check_start(Actor(1).receive_vote_request(2, 1));
+  expect_no_violation();
+  check_start(Actor(1).receive_heartbeat(2, 1, 0, 0, 0));
+  expect_violation("durability", "a restart forgot the term or the vote");
 }
 
 TEST_F(OraclesTest, ACommittedEntryLostInARestartIsReported) {
-  quorum_media(0, {entry(1, 1)});
-  step(Actor(3).takes(2, 1, {entry(1, 1)}, 1));
-  start(Actor(2).takes(1, 1, {entry(1, 1)}));
-  expect_silent();
-  start(Actor(1));
-  expect_fires("durability", "a restart lost a committed entry");
+  mark_durable_on_quorum(0, {entry(1, 1)});
+  check_step(Actor(3).receive_entries(2, 1, {entry(1, 1)}, 1));
+  check_start(Actor(2).receive_entries(1, 1, {entry(1, 1)}));
+  expect_no_violation();
+  check_start(Actor(1));
+  expect_violation("durability", "a restart lost a committed entry");
 }
 
 TEST_F(OraclesTest, ARestartMayLoseWhatWasNotCommitted) {
-  quorum_media(0, {entry(1, 1)});
-  start(Actor(1));
-  expect_silent();
+  mark_durable_on_quorum(0, {entry(1, 1)});
+  check_start(Actor(1));
+  expect_no_violation();
 }
 
 TEST_F(OraclesTest, ANodeThatRefusesToStartIsReported) {
-  judge_.on_start_refused(Actor(1).host());
-  expect_fires("durability", "recovery refuses its own directory");
+  oracles_.on_start_refused(Actor(1).host());
+  expect_violation("durability", "recovery refuses its own directory");
 }
 
 TEST_F(OraclesTest, AWipedNodeMayForgetItsVote) {
-  media(1, {Term(5), NodeId(2)});
-  start(Actor(1).takes(2, 1, {entry(1, 1)}).is_wiped());
-  expect_silent();
+  mark_durable(1, {Term(5), NodeId(2)});
+  check_start(Actor(1).receive_entries(2, 1, {entry(1, 1)}).wipe_and_restart());
+  expect_no_violation();
 }
 
 TEST_F(OraclesTest, AWipedNodeMayRegainItsVoteFromAnIntactDiskCopy) {
-  media(1, {Term(1), NodeId(2)});
-  start(Actor(1).votes_for(2, 1).is_wiped());
-  media(1, {Term(1), kForgottenVote});
-  start(Actor(1).votes_for(2, 1));
-  expect_silent();
+  mark_durable(1, {Term(1), NodeId(2)});
+  check_start(Actor(1).receive_vote_request(2, 1).wipe_and_restart());
+  mark_durable(1, {Term(1), kForgottenVote});
+  check_start(Actor(1).receive_vote_request(2, 1));
+  expect_no_violation();
 }
 
 // A node may forget its vote when its disk is wiped. The simulator must not report this as a bug,
 // even after the node restarts.
 TEST_F(OraclesTest, ANodeMayRestartWithAForgottenVoteRightAfterARepair) {
-  media(1, {Term(1), NodeId(2)});
+  mark_durable(1, {Term(1), NodeId(2)});
   Actor actor(1);
   // The node loses its disk, and with it the record of its vote.
-  start(actor.votes_for(2, 1).is_wiped());
+  check_start(actor.receive_vote_request(2, 1).wipe_and_restart());
   // The node is repaired and restarts at once, before the oracle has seen the end of the repair.
   // The oracle must not report this as a bug.
-  start(actor.is_repaired_and_restarts());
-  expect_silent();
+  check_start(actor.repair_and_restart());
+  expect_no_violation();
   // The node may have voted in term 1 before it lost its disk. To be safe, it must refuse to vote
   // in that term.
-  EXPECT_EQ(actor.votes_for(3, 1).raft().hard_state().voted_for, kForgottenVote);
+  EXPECT_EQ(actor.receive_vote_request(3, 1).raft().hard_state().voted_for, kForgottenVote);
 }
 
 TEST_F(OraclesTest, ANodeThatWasNeverDamagedMayNotMarkItsVoteAsForgotten) {
-  media(1, {Term(1), NodeId(2)});
-  start(Actor(1).votes_for(2, 1).is_wiped().is_repaired_and_restarts());
-  expect_fires("durability", "a restart forgot the term or the vote");
+  mark_durable(1, {Term(1), NodeId(2)});
+  check_start(Actor(1).receive_vote_request(2, 1).wipe_and_restart().repair_and_restart());
+  expect_violation("durability", "a restart forgot the term or the vote");
 }
 
 TEST_F(OraclesTest, AVoteLostByRestoringAnOldDiskCopyIsReported) {
-  media(1, {Term(1), NodeId(2)});
-  start(Actor(1).votes_for(2, 1).is_wiped());
-  start(Actor(1).hears(2, 1, 0, 0, 0));
-  expect_fires("durability", "a restart forgot the term or the vote");
+  mark_durable(1, {Term(1), NodeId(2)});
+  check_start(Actor(1).receive_vote_request(2, 1).wipe_and_restart());
+  check_start(Actor(1).receive_heartbeat(2, 1, 0, 0, 0));
+  expect_violation("durability", "a restart forgot the term or the vote");
 }
 
 // ---- repair: a node with a damaged disk must not vote or acknowledge entries until repaired
 
 TEST_F(OraclesTest, ADamagedNodeThatGrantsAPreVoteIsReported) {
   Actor actor(1);
-  start(actor.takes(2, 1, {entry(1, 1)}).rots());
-  send(actor, 2, VoteReply{.term = Term(1), .pre_vote = true, .granted = false});
-  expect_silent();
-  send(actor, 2, VoteReply{.term = Term(1), .pre_vote = true, .granted = true});
-  expect_fires("durability", "a damaged node votes");
+  check_start(actor.receive_entries(2, 1, {entry(1, 1)}).corrupt_log_and_restart());
+  report_sent(actor, 2, VoteReply{.term = Term(1), .pre_vote = true, .granted = false});
+  expect_no_violation();
+  report_sent(actor, 2, VoteReply{.term = Term(1), .pre_vote = true, .granted = true});
+  expect_violation("durability", "a damaged node votes");
 }
 
 TEST_F(OraclesTest, ADamagedNodeThatSendsAnOrdinaryAckIsReported) {
   Actor actor(1);
-  media(1, {Term(1), kNoNode});
-  start(actor.takes(2, 1, {entry(1, 1)}).rots());
+  mark_durable(1, {Term(1), kNoNode});
+  check_start(actor.receive_entries(2, 1, {entry(1, 1)}).corrupt_log_and_restart());
   AppendReply reply = acknowledgement(1, 0);
   reply.repair = 7;
-  send(actor, 2, reply);
-  expect_silent();
-  send(actor, 2, acknowledgement(1, 0));
-  expect_fires("durability", "a damaged node acknowledges");
+  report_sent(actor, 2, reply);
+  expect_no_violation();
+  report_sent(actor, 2, acknowledgement(1, 0));
+  expect_violation("durability", "a damaged node acknowledges");
 }
 
 TEST_F(OraclesTest, ARepairMayNotEndWhileACommittedEntryIsMissing) {
-  quorum_media(0, {entry(1, 1)});
-  step(Actor(3).takes(2, 1, {entry(1, 1)}, 1));
+  mark_durable_on_quorum(0, {entry(1, 1)});
+  check_step(Actor(3).receive_entries(2, 1, {entry(1, 1)}, 1));
   Actor damaged(1);
-  start(damaged.takes(2, 1, {entry(1, 1)}).rots());
-  expect_silent();
-  step(Actor(1).hears(2, 1, 0, 0, 0));
-  expect_fires("durability", "a node ends its repair without a committed entry");
+  check_start(damaged.receive_entries(2, 1, {entry(1, 1)}).corrupt_log_and_restart());
+  expect_no_violation();
+  check_step(Actor(1).receive_heartbeat(2, 1, 0, 0, 0));
+  expect_violation("durability", "a node ends its repair without a committed entry");
 }
 
 TEST_F(OraclesTest, ARestartThatEndsARepairTooEarlyIsReported) {
-  quorum_media(0, {entry(1, 1)});
-  step(Actor(3).takes(2, 1, {entry(1, 1)}, 1));
-  start(Actor(1).takes(2, 1, {entry(1, 1)}).rots());
-  expect_silent();
-  start(Actor(1).hears(2, 1, 0, 0, 0));
-  expect_fires("durability", "a node ends its repair without a committed entry");
+  mark_durable_on_quorum(0, {entry(1, 1)});
+  check_step(Actor(3).receive_entries(2, 1, {entry(1, 1)}, 1));
+  check_start(Actor(1).receive_entries(2, 1, {entry(1, 1)}).corrupt_log_and_restart());
+  expect_no_violation();
+  check_start(Actor(1).receive_heartbeat(2, 1, 0, 0, 0));
+  expect_violation("durability", "a node ends its repair without a committed entry");
 }
 
 TEST_F(OraclesTest, AnUndamagedCopyOfTheDiskEndsARepair) {
-  media(1, {Term(0), kNoNode}, {entry(1, 1)});
-  media(2, {Term(0), kNoNode}, {entry(1, 1), entry(2, 1)});
-  media(3, {Term(0), kNoNode}, {entry(1, 1), entry(2, 1)});
-  step(Actor(3).takes(2, 1, {entry(1, 1), entry(2, 1)}, 2));
-  start(Actor(1).takes(2, 1, {entry(1, 1)}).rots());
-  start(Actor(1).takes(2, 1, {entry(1, 1)}));
-  expect_silent();
+  mark_durable(1, {Term(0), kNoNode}, {entry(1, 1)});
+  mark_durable(2, {Term(0), kNoNode}, {entry(1, 1), entry(2, 1)});
+  mark_durable(3, {Term(0), kNoNode}, {entry(1, 1), entry(2, 1)});
+  check_step(Actor(3).receive_entries(2, 1, {entry(1, 1), entry(2, 1)}, 2));
+  check_start(Actor(1).receive_entries(2, 1, {entry(1, 1)}).corrupt_log_and_restart());
+  check_start(Actor(1).receive_entries(2, 1, {entry(1, 1)}));
+  expect_no_violation();
 }
 
 TEST_F(OraclesTest, ARepairMayEndOnceAllCommittedEntriesAreRestored) {
-  quorum_media(0, {entry(1, 1)});
-  step(Actor(3).takes(2, 1, {entry(1, 1)}, 1));
+  mark_durable_on_quorum(0, {entry(1, 1)});
+  check_step(Actor(3).receive_entries(2, 1, {entry(1, 1)}, 1));
   Actor damaged(1);
-  start(damaged.takes(2, 1, {entry(1, 1)}).rots());
-  step(Actor(1).takes(2, 1, {entry(1, 1)}));
-  expect_silent();
+  check_start(damaged.receive_entries(2, 1, {entry(1, 1)}).corrupt_log_and_restart());
+  check_step(Actor(1).receive_entries(2, 1, {entry(1, 1)}));
+  expect_no_violation();
 }
 
 // ---- leadership: a healthy leader is not replaced, and a leader without a quorum steps down
 
 TEST_F(OraclesTest, AVoteSoonAfterAHeartbeatIsReported) {
   Actor follower(1);
-  hears(follower, 2, 1);
-  expect_silent();
+  deliver_and_check_heartbeat(follower, 2, 1);
+  expect_no_violation();
   // A follower must not vote while it still hears from its leader. Node 1 has just received a
   // heartbeat. We now fake a vote by node 1, so the simulator must report a bug.
-  step(Actor(1).votes_for(3, 2));
-  expect_fires("leadership", "a vote against a leader that was heard lately");
+  check_step(Actor(1).receive_vote_request(3, 2));
+  expect_violation("leadership", "a vote against a leader that was heard lately");
 }
 
 TEST_F(OraclesTest, APreVoteSoonAfterAHeartbeatIsReported) {
   Actor follower(1);
-  hears(follower.waits(150), 2, 1);
-  expect_silent();
+  deliver_and_check_heartbeat(follower.wait_ms(150), 2, 1);
+  expect_no_violation();
   // The follower has just heard from its leader, so granting this pre-vote request would be a bug.
   VoteRequest request;
   request.term = Term(2);
   request.pre_vote = true;
   // Simulate a bug: node 1 overlooks its leader's latest heartbeat (at 150 ms). So at 201 ms, it
   // thinks that the leader is dead and grants the pre-vote.
-  step(Actor(1).hears(2, 1, 0, 0, 0).waits(201).receive(3, request));
-  expect_fires("leadership", "a vote against a leader that was heard lately");
+  check_step(Actor(1).receive_heartbeat(2, 1, 0, 0, 0).wait_ms(201).receive(3, request));
+  expect_violation("leadership", "a vote against a leader that was heard lately");
 }
 
 // A follower that has just heard from its leader must ignore vote requests, even for a newer term,
@@ -818,48 +823,48 @@ TEST_F(OraclesTest, APreVoteSoonAfterAHeartbeatIsReported) {
 // anyway.
 TEST_F(OraclesTest, AVoteSoonAfterAHeartbeatIsReportedEvenIfRequested) {
   Actor follower(1);
-  hears(follower, 2, 1);
+  deliver_and_check_heartbeat(follower, 2, 1);
   VoteRequest request;
   request.term = Term(2);
-  shows(follower, 3, request);
-  step(Actor(1).votes_for(3, 2));
-  expect_fires("leadership", "a vote against a leader that was heard lately");
+  report_received(follower, 3, request);
+  check_step(Actor(1).receive_vote_request(3, 2));
+  expect_violation("leadership", "a vote against a leader that was heard lately");
 }
 
 // A follower that has just heard from its leader must normally refuse a pre-vote. But it may grant
 // one if it knows that the leader has stepped down.
 TEST_F(OraclesTest, APreVoteIsFineAfterTheLeaderItselfHasAskedForVotes) {
   Actor follower(1);
-  hears(follower.waits(150), 2, 1);
+  deliver_and_check_heartbeat(follower.wait_ms(150), 2, 1);
   // The leader, node 2, asks for a vote, so it must have stepped down.
   VoteRequest request;
   request.term = Term(2);
-  shows(follower, 2, request);
+  report_received(follower, 2, request);
   follower.receive(2, request);
   ASSERT_EQ(follower.raft().term(), Term(2));
   // Node 3 asks for a pre-vote right afterwards.
   request.term = Term(3);
   request.pre_vote = true;
-  shows(follower, 3, request);
-  step(follower.receive(3, request));
-  expect_silent();
+  report_received(follower, 3, request);
+  check_step(follower.receive(3, request));
+  expect_no_violation();
 }
 
 TEST_F(OraclesTest, AVoteForTheOldLeaderIsFine) {
   Actor follower(1);
-  hears(follower, 2, 1);
-  step(Actor(1).votes_for(2, 2));
-  expect_silent();
+  deliver_and_check_heartbeat(follower, 2, 1);
+  check_step(Actor(1).receive_vote_request(2, 2));
+  expect_no_violation();
 }
 
 TEST_F(OraclesTest, AVoteAfterALongSilenceIsFine) {
   Actor follower(1);
-  hears(follower, 2, 1);
-  step(follower.waits(199).votes_for(3, 2));
-  expect_silent();
+  deliver_and_check_heartbeat(follower, 2, 1);
+  check_step(follower.wait_ms(199).receive_vote_request(3, 2));
+  expect_no_violation();
   EXPECT_EQ(follower.raft().term(), Term(1)) << "a node that still hears its leader does not vote";
-  step(follower.waits(2).votes_for(3, 2));
-  expect_silent();
+  check_step(follower.wait_ms(2).receive_vote_request(3, 2));
+  expect_no_violation();
   EXPECT_EQ(follower.raft().hard_state().voted_for, NodeId(3));
 }
 
@@ -867,148 +872,148 @@ TEST_F(OraclesTest, AVoteAfterALongSilenceIsFine) {
 // the election timeout.
 TEST_F(OraclesTest, ALeaderCrashHintAllowsVotingUntilTheNextHeartbeat) {
   Actor follower(1);
-  hears(follower, 2, 1);
+  deliver_and_check_heartbeat(follower, 2, 1);
   // Tell the simulator that the follower got "connection refused" from its leader, node 2. The
   // follower may then assume that the leader has crashed.
-  judge_.on_gone(follower.host(), NodeId(2));
-  step(Actor(1).votes_for(3, 2));
-  expect_silent();
+  oracles_.on_gone(follower.host(), NodeId(2));
+  check_step(Actor(1).receive_vote_request(3, 2));
+  expect_no_violation();
   // A follower suspects that its leader has crashed, but then gets another heartbeat. The leader is
   // alive after all, so voting for another node is a bug.
   Actor other(2);
-  hears(other, 1, 1);
-  judge_.on_gone(other.host(), NodeId(1));
-  hears(other, 1, 1);
-  step(Actor(2).votes_for(3, 2));
-  expect_fires("leadership", "a vote against a leader that was heard lately");
+  deliver_and_check_heartbeat(other, 1, 1);
+  oracles_.on_gone(other.host(), NodeId(1));
+  deliver_and_check_heartbeat(other, 1, 1);
+  check_step(Actor(2).receive_vote_request(3, 2));
+  expect_violation("leadership", "a vote against a leader that was heard lately");
 }
 
 TEST_F(OraclesTest, ACrashHintAboutANonLeaderDoesNotAllowAnEarlyVote) {
   Actor follower(1);
-  hears(follower, 2, 1);
-  judge_.on_gone(follower.host(), NodeId(3));
-  step(Actor(1).votes_for(3, 2));
-  expect_fires("leadership", "a vote against a leader that was heard lately");
+  deliver_and_check_heartbeat(follower, 2, 1);
+  oracles_.on_gone(follower.host(), NodeId(3));
+  check_step(Actor(1).receive_vote_request(3, 2));
+  expect_violation("leadership", "a vote against a leader that was heard lately");
 }
 
 TEST_F(OraclesTest, AnElectionWithoutAQuorumOfPreVotesIsReported) {
   const Actor candidate(1);
-  media(1, {Term(1), NodeId(1)});
+  mark_durable(1, {Term(1), NodeId(1)});
   VoteRequest request;
   request.term = Term(1);
-  grants_pre_vote(3, 1, 2);  // a pre-vote for another term
-  grants_pre_vote(3, 2, 1);  // a pre-vote for another candidate
-  send(candidate, 2, request);
-  expect_fires("leadership", "an election without the pre-votes of a quorum");
+  report_pre_vote(3, 1, 2);  // a pre-vote for another term
+  report_pre_vote(3, 2, 1);  // a pre-vote for another candidate
+  report_sent(candidate, 2, request);
+  expect_violation("leadership", "an election without the pre-votes of a quorum");
 }
 
 TEST_F(OraclesTest, ATransferElectionWithoutTimeoutNowIsReported) {
   const Actor candidate(1);
-  media(1, {Term(2), NodeId(1)});
+  mark_durable(1, {Term(2), NodeId(1)});
   VoteRequest request;
   request.term = Term(2);
   request.transfer = true;
-  send(Actor(2), 1, TimeoutNow{Term(1)});
-  send(candidate, 3, request);
-  expect_silent();
-  media(1, {Term(3), NodeId(1)});
+  report_sent(Actor(2), 1, TimeoutNow{Term(1)});
+  report_sent(candidate, 3, request);
+  expect_no_violation();
+  mark_durable(1, {Term(3), NodeId(1)});
   request.term = Term(3);
-  send(candidate, 3, request);
-  expect_fires("leadership", "an election that no leader asked for");
+  report_sent(candidate, 3, request);
+  expect_violation("leadership", "an election that no leader asked for");
 }
 
 TEST_F(OraclesTest, ALeaderThatStepsDownForNoReasonIsReported) {
-  step(Actor(1).leads(3));
-  expect_silent();
+  check_step(Actor(1).win_election(3));
+  expect_no_violation();
   // Simulate a bug: node 1 gives up its leadership for no reason and starts a new election.
-  step(Actor(1).campaigns(3));
-  expect_fires("leadership", "a leader steps down although a quorum answers it");
+  check_step(Actor(1).start_election(3));
+  expect_violation("leadership", "a leader steps down although a quorum answers it");
 }
 
 TEST_F(OraclesTest, ALeaderThatNobodyAnswersMayStepDown) {
   Actor leader(1);
-  step(leader.leads(3));
-  step(leader.waits(300));
+  check_step(leader.win_election(3));
+  check_step(leader.wait_ms(300));
   EXPECT_FALSE(leader.raft().is_leader());
-  expect_silent();
+  expect_no_violation();
 }
 
 // A leader must step down if nobody answers it.
 TEST_F(OraclesTest, ALeaderThatNobodyAnswersMustStepDown) {
-  step(Actor(1).leads(3));
-  expect_silent();
+  check_step(Actor(1).win_election(3));
+  expect_no_violation();
   // Fake a leader that stays in office although no follower has answered it for 1000 ms. The
   // simulator must report this as a bug.
-  step(Actor(1).waits(1000).leads(3).idles());
-  expect_fires("leadership", "a leader leads on although no quorum answers it");
+  check_step(Actor(1).wait_ms(1000).win_election(3).run_idle_step());
+  expect_violation("leadership", "a leader leads on although no quorum answers it");
 }
 
 TEST_F(OraclesTest, ALeaderWhoseDiskHangsMustStepDown) {
-  step(Actor(1).leads(3).appends_one());
+  check_step(Actor(1).win_election(3).receive_write_request());
   Actor later(1);
-  later.waits(1000).leads(3).idles();
+  later.wait_ms(1000).win_election(3).run_idle_step();
   AppendReply reply = acknowledgement(1, 0);
   reply.sent_at = later.host().clock();
-  judge_.on_receive(later.host(), {endpoint_of(NodeId(2)), endpoint_of(NodeId(1)), reply});
-  step(later);
-  expect_fires("leadership", "a leader leads on although its disk hangs");
+  oracles_.on_receive(later.host(), {endpoint_of(NodeId(2)), endpoint_of(NodeId(1)), reply});
+  check_step(later);
+  expect_violation("leadership", "a leader leads on although its disk hangs");
 }
 
 TEST_F(OraclesTest, ATransferToANodeThatLacksEntriesIsReported) {
   Actor leader(1);
-  leader.leads(3);
-  media(1, {Term(1), NodeId(1)}, {entry(1, 1)});
-  media(2, {Term(1), kNoNode}, {entry(1, 1)});
-  send(leader, 2, TimeoutNow{Term(1)});
-  expect_silent();
-  send(leader, 3, TimeoutNow{Term(1)});
-  expect_fires("leadership", "a leader hands over to a node that lacks entries");
+  leader.win_election(3);
+  mark_durable(1, {Term(1), NodeId(1)}, {entry(1, 1)});
+  mark_durable(2, {Term(1), kNoNode}, {entry(1, 1)});
+  report_sent(leader, 2, TimeoutNow{Term(1)});
+  expect_no_violation();
+  report_sent(leader, 3, TimeoutNow{Term(1)});
+  expect_violation("leadership", "a leader hands over to a node that lacks entries");
 }
 
 TEST_F(OraclesTest, ALeaderMustRefuseWritesIfAQuorumOfDisksIsFull) {
   Actor leader(1);
-  step(leader.leads(3));
+  check_step(leader.win_election(3));
   AppendReply full = acknowledgement(1, 0);
   full.full = true;
   full.sent_at = leader.host().clock();
-  judge_.on_receive(leader.host(), {endpoint_of(NodeId(2)), endpoint_of(NodeId(1)), full});
-  step(leader.idles());
-  step(leader.appends_one());
-  expect_silent();
-  judge_.on_receive(leader.host(), {endpoint_of(NodeId(3)), endpoint_of(NodeId(1)), full});
-  step(leader.idles());
-  step(leader.appends_one());
-  expect_fires("leadership", "a leader takes writes that no quorum has room for");
+  oracles_.on_receive(leader.host(), {endpoint_of(NodeId(2)), endpoint_of(NodeId(1)), full});
+  check_step(leader.run_idle_step());
+  check_step(leader.receive_write_request());
+  expect_no_violation();
+  oracles_.on_receive(leader.host(), {endpoint_of(NodeId(3)), endpoint_of(NodeId(1)), full});
+  check_step(leader.run_idle_step());
+  check_step(leader.receive_write_request());
+  expect_violation("leadership", "a leader takes writes that no quorum has room for");
 }
 
 // ---- log time: the timestamps in log entries must advance as fast as the leader's clock
 
 TEST_F(OraclesTest, LogTimeThatRunsAheadOfTheClocksIsReported) {
-  step(Actor(1).takes(2, 1, {entry(1, 1, 0)}));
-  judge_.begin_event(2, VirtualTime(ms(1000)));
-  step(Actor(2).takes(3, 1, {entry(1, 1, 0), entry(2, 1, 1'000'000'000)}));
-  expect_silent();
-  step(Actor(3).takes(2, 2, {entry(1, 1, 0), entry(2, 2, 1'010'000'000)}));
-  expect_fires("log time", "log time runs ahead of the clocks");
+  check_step(Actor(1).receive_entries(2, 1, {entry(1, 1, 0)}));
+  oracles_.begin_event(2, VirtualTime(ms(1000)));
+  check_step(Actor(2).receive_entries(3, 1, {entry(1, 1, 0), entry(2, 1, 1'000'000'000)}));
+  expect_no_violation();
+  check_step(Actor(3).receive_entries(2, 2, {entry(1, 1, 0), entry(2, 2, 1'010'000'000)}));
+  expect_violation("log time", "log time runs ahead of the clocks");
 }
 
 TEST_F(OraclesTest, LogTimeThatFallsBehindTheClocksIsReported) {
   Actor leader(1);
-  step(leader.leads(3));
-  judge_.begin_event(2, VirtualTime(ms(1000)));
-  step(leader.appends_one());
-  expect_fires("log time", "log time falls behind the clocks");
+  check_step(leader.win_election(3));
+  oracles_.begin_event(2, VirtualTime(ms(1000)));
+  check_step(leader.receive_write_request());
+  expect_violation("log time", "log time falls behind the clocks");
 }
 
 // ---- how violations are reported
 
 TEST_F(OraclesTest, TheFirstViolationIsKeptWithItsEvent) {
-  judge_.begin_event(41, VirtualTime());
-  judge_.violate("hang", "first", "a");
-  judge_.begin_event(42, VirtualTime());
-  judge_.violate("codec", "second", "b");
-  EXPECT_EQ(judge_.violation()->clause, "first");
-  EXPECT_EQ(judge_.violation()->event, 41u);
+  oracles_.begin_event(41, VirtualTime());
+  oracles_.violate("hang", "first", "a");
+  oracles_.begin_event(42, VirtualTime());
+  oracles_.violate("codec", "second", "b");
+  EXPECT_EQ(oracles_.violation()->clause, "first");
+  EXPECT_EQ(oracles_.violation()->event, 41u);
 }
 
 }  // namespace

@@ -34,23 +34,23 @@ constexpr int64_t kDurationMs = 3000;
 // numbers, so large ones would rarely be tested. The call of resize() makes it use the whole range
 // from the start.
 template <class Number>
-Number within(Number low, Number end) {
+Number random_in_range(Number low, Number end) {
   return *rc::gen::resize(rc::kNominalSize, rc::gen::inRange<Number>(low, end));
 }
 
 void set_condition(Condition& when, int64_t nodes) {
-  switch (within(0, 5)) {
-    case 0: when.set_node_leads(within<int64_t>(1, nodes + 1)); break;
-    case 1: when.set_committed(within<int64_t>(1, 60)); break;
-    case 2: when.set_uncommitted_tail(within<int64_t>(1, 4)); break;
+  switch (random_in_range(0, 5)) {
+    case 0: when.set_node_leads(random_in_range<int64_t>(1, nodes + 1)); break;
+    case 1: when.set_committed(random_in_range<int64_t>(1, 60)); break;
+    case 2: when.set_uncommitted_tail(random_in_range<int64_t>(1, 4)); break;
     case 3:
-      when.mutable_appended()->set_index(within<int64_t>(1, 60));
-      when.mutable_appended()->set_node(within<int64_t>(1, nodes + 1));
+      when.mutable_appended()->set_index(random_in_range<int64_t>(1, 60));
+      when.mutable_appended()->set_node(random_in_range<int64_t>(1, nodes + 1));
       break;
     default: {
-      const auto kind = within<size_t>(0, kNoteCount);
+      const auto kind = random_in_range<size_t>(0, kNoteCount);
       when.mutable_note()->set_name(std::string(kNoteNames[kind]));
-      when.mutable_note()->set_count(within<int64_t>(1, 5));
+      when.mutable_note()->set_count(random_in_range<int64_t>(1, 5));
       break;
     }
   }
@@ -58,10 +58,11 @@ void set_condition(Condition& when, int64_t nodes) {
 
 void set_messages(Fault& fault) {
   fault.set_effect(*rc::gen::element(NoiseEvent::LOSE, NoiseEvent::DELAY, NoiseEvent::DUPLICATE));
-  if (fault.effect() != NoiseEvent::LOSE) fault.set_by_ms(within<int64_t>(1, 2000));
-  if (*rc::gen::arbitrary<bool>()) fault.set_count(within<int64_t>(1, 20));
+  if (fault.effect() != NoiseEvent::LOSE) fault.set_by_ms(random_in_range<int64_t>(1, 2000));
+  if (*rc::gen::arbitrary<bool>()) fault.set_count(random_in_range<int64_t>(1, 20));
   if (*rc::gen::arbitrary<bool>()) {
-    fault.add_message(static_cast<MessageType>(within<int>(MessageType_MIN, MessageType_MAX + 1)));
+    fault.add_message(
+        static_cast<MessageType>(random_in_range<int>(MessageType_MIN, MessageType_MAX + 1)));
   }
   if (*rc::gen::arbitrary<bool>()) fault.add_message_name("HEARTBEAT");
 }
@@ -74,19 +75,19 @@ Role any_role(bool has_subject) {
 
 Target any_target(int64_t nodes, bool has_subject) {
   Target target;
-  const auto node = within<int64_t>(0, nodes + 1);
+  const auto node = random_in_range<int64_t>(0, nodes + 1);
   if (node > 0) {
     target.set_node(node);
     return target;
   }
   target.set_role(any_role(has_subject));
   if (target.role() == RANDOM_FOLLOWER && *rc::gen::arbitrary<bool>()) {
-    target.set_pick(within<int64_t>(0, nodes));
+    target.set_pick(random_in_range<int64_t>(0, nodes));
   }
   return target;
 }
 
-bool fits(const Fault& fault, const Params& params) {
+bool is_valid_fault(const Fault& fault, const Params& params) {
   Scenario scenario;
   *scenario.mutable_params() = params;
   *scenario.add_fault() = fault;
@@ -96,7 +97,7 @@ bool fits(const Fault& fault, const Params& params) {
 
 // Adds random optional fields to the fault. A field is added only if the fault is still valid with
 // it. The rules for this are in sim/plan/plan_check.cpp.
-void decorate(Fault& fault, const Params& params) {
+void add_optional_fields(Fault& fault, const Params& params) {
   const bool has_subject = fault.trigger().has_when() && !fault.trigger().when().has_committed();
   const auto another = [&] { return any_target(params.nodes(), has_subject); };
   const std::function<void(Fault&)> all[] = {
@@ -106,57 +107,62 @@ void decorate(Fault& fault, const Params& params) {
       [&](Fault& one) { *one.add_peer() = another(); },
       [](Fault& one) { one.set_clients(true); },
       [](Fault& one) { one.set_restart(true); },
-      [](Fault& one) { one.set_place(within<int64_t>(0, 1000)); },
+      [](Fault& one) { one.set_place(random_in_range<int64_t>(0, 1000)); },
       [](Fault& one) { one.set_file(*rc::gen::element<std::string>("wal-", "snapshot-")); },
-      [](Fault& one) { one.set_ordinal(within<int64_t>(1, 50)); },
-      [](Fault& one) { one.set_room_bytes(within<int64_t>(0, 20000)); },
+      [](Fault& one) { one.set_ordinal(random_in_range<int64_t>(1, 50)); },
+      [](Fault& one) { one.set_room_bytes(random_in_range<int64_t>(0, 20000)); },
       [](Fault& one) { one.set_sent_arrive(true); },
-      [](Fault& one) { one.mutable_trigger()->set_from_ms(within<int64_t>(0, kDurationMs)); },
-      [](Fault& one) { one.mutable_trigger()->set_deadline_ms(within<int64_t>(0, kDurationMs)); },
       [](Fault& one) {
-        one.set_times(within<int64_t>(1, 6));
-        one.set_every_ms(within<int64_t>(1, 400));
+        one.mutable_trigger()->set_from_ms(random_in_range<int64_t>(0, kDurationMs));
+      },
+      [](Fault& one) {
+        one.mutable_trigger()->set_deadline_ms(random_in_range<int64_t>(0, kDurationMs));
+      },
+      [](Fault& one) {
+        one.set_times(random_in_range<int64_t>(1, 6));
+        one.set_every_ms(random_in_range<int64_t>(1, 400));
       },
   };
   for (const auto& add : all) {
-    if (within(0, 3) < 2) continue;
+    if (random_in_range(0, 3) < 2) continue;
     Fault more = fault;
     add(more);
-    if (fits(more, params)) fault = std::move(more);
+    if (is_valid_fault(more, params)) fault = std::move(more);
   }
 }
 
 rc::Gen<Fault> fault_of(const Params& params) {
   return rc::gen::exec([params] {
     Fault fault;
-    fault.set_kind(static_cast<FaultKind>(within<int>(FaultKind_MIN, FaultKind_MAX + 1)));
+    fault.set_kind(static_cast<FaultKind>(random_in_range<int>(FaultKind_MIN, FaultKind_MAX + 1)));
     Trigger& trigger = *fault.mutable_trigger();
-    if (within(0, 3) > 0) {
-      trigger.set_at_ms(within<int64_t>(0, kDurationMs));
+    if (random_in_range(0, 3) > 0) {
+      trigger.set_at_ms(random_in_range<int64_t>(0, kDurationMs));
     } else {
       set_condition(*trigger.mutable_when(), params.nodes());
-      trigger.set_after_ms(within<int64_t>(0, 300));
+      trigger.set_after_ms(random_in_range<int64_t>(0, 300));
     }
-    fault.set_duration_ms(within<int64_t>(0, 1500));
+    fault.set_duration_ms(random_in_range<int64_t>(0, 1500));
     const bool has_subject = trigger.has_when() && !trigger.when().has_committed();
     if (fault.kind() != RING && fault.kind() != CRASH_ALL) {
       *fault.add_target() = any_target(params.nodes(), has_subject);
     }
     if (fault.kind() == FLAP || fault.kind() == CHANGE_MEMBERS || fault.kind() == NEW_DISK) {
-      fault.set_period_ms(within<int64_t>(1, 300));
+      fault.set_period_ms(random_in_range<int64_t>(1, 300));
     }
     if (fault.kind() == BRIDGE && params.nodes() > 2) {
       fault.add_peer()->set_node(fault.target(0).node() % params.nodes() + 1);
     }
     if (fault.kind() == MESSAGES) set_messages(fault);
-    if (fault.kind() == SLOW_DISK) fault.set_factor(within<int64_t>(1, 100));
+    if (fault.kind() == SLOW_DISK) fault.set_factor(random_in_range<int64_t>(1, 100));
     if (fault.kind() == CLOCK_JUMP || fault.kind() == SLOW_LINK) {
-      fault.set_by_ms(within<int64_t>(1, 500));
+      fault.set_by_ms(random_in_range<int64_t>(1, 500));
     }
     if (fault.kind() == CRASH_POINT) {
-      fault.set_point(static_cast<CrashPoint>(within<int>(CrashPoint_MIN, CrashPoint_MAX + 1)));
+      fault.set_point(
+          static_cast<CrashPoint>(random_in_range<int>(CrashPoint_MIN, CrashPoint_MAX + 1)));
     }
-    decorate(fault, params);
+    add_optional_fields(fault, params);
     return fault;
   });
 }
@@ -166,22 +172,22 @@ Params any_params() {
   Params params;
   params.set_nodes(*rc::gen::element<int64_t>(2, 3, 4, 5));
   params.set_duration_ms(kDurationMs);
-  const Params drawn = draw_params(within<uint64_t>(1, 1'000'000));
+  const Params drawn = draw_params(random_in_range<uint64_t>(1, 1'000'000));
   // Flips a coin to decide whether a group of parameters, such as the clock settings, gets random
   // values or keeps its defaults. This lets rapidcheck simplify a failing test case by resetting
   // one group at a time.
-  const auto takes = [] { return *rc::gen::arbitrary<bool>(); };
-  if (takes()) {
+  const auto coin_flip = [] { return *rc::gen::arbitrary<bool>(); };
+  if (coin_flip()) {
     *params.mutable_raft() = drawn.raft();
     // Use random network, disk and workload settings only together with the random Raft settings.
     // They were chosen to fit that election timeout, and might not work with the default.
-    if (takes()) *params.mutable_network() = drawn.network();
-    if (takes()) *params.mutable_disk() = drawn.disk();
-    if (takes()) *params.mutable_workload() = drawn.workload();
+    if (coin_flip()) *params.mutable_network() = drawn.network();
+    if (coin_flip()) *params.mutable_disk() = drawn.disk();
+    if (coin_flip()) *params.mutable_workload() = drawn.workload();
   }
-  if (takes()) *params.mutable_clock() = drawn.clock();
-  if (takes()) params.set_steady_ms(*rc::gen::element<int64_t>(1, 10, 500));
-  if (takes()) params.set_spares(1);
+  if (coin_flip()) *params.mutable_clock() = drawn.clock();
+  if (coin_flip()) params.set_steady_ms(*rc::gen::element<int64_t>(1, 10, 500));
+  if (coin_flip()) params.set_spares(1);
   // This test generates operations for three different clients. The random workload might have
   // fewer clients than that. So raise the number to at least three.
   if (params.has_workload()) {
@@ -193,17 +199,17 @@ Params any_params() {
 rc::Gen<NoiseEvent> noise_of(int64_t nodes) {
   return rc::gen::exec([nodes] {
     NoiseEvent noise;
-    noise.set_from(within<int64_t>(1, nodes + 1));
+    noise.set_from(random_in_range<int64_t>(1, nodes + 1));
     noise.set_to(noise.from() % nodes + 1);
-    noise.set_ordinal(within<int64_t>(1, 400));
+    noise.set_ordinal(random_in_range<int64_t>(1, 400));
     if (*rc::gen::arbitrary<bool>()) {
-      noise.set_at_us(within<int64_t>(0, kDurationMs * 1000));
+      noise.set_at_us(random_in_range<int64_t>(0, kDurationMs * 1000));
       noise.set_message(
-          static_cast<MessageType>(within<int>(MessageType_MIN, MessageType_MAX + 1)));
+          static_cast<MessageType>(random_in_range<int>(MessageType_MIN, MessageType_MAX + 1)));
       noise.set_ordinal(1);
     }
     noise.set_effect(static_cast<NoiseEvent::Effect>(
-        within<int>(NoiseEvent::Effect_MIN, NoiseEvent::Effect_MAX + 1)));
+        random_in_range<int>(NoiseEvent::Effect_MIN, NoiseEvent::Effect_MAX + 1)));
     return noise;
   });
 }
@@ -211,14 +217,14 @@ rc::Gen<NoiseEvent> noise_of(int64_t nodes) {
 rc::Gen<ClientOperation> any_operation() {
   return rc::gen::exec([] {
     ClientOperation operation;
-    operation.set_client(within<int64_t>(0, 3));
-    operation.set_at_us(within<int64_t>(0, kDurationMs * 1000));
+    operation.set_client(random_in_range<int64_t>(0, 3));
+    operation.set_at_us(random_in_range<int64_t>(0, kDurationMs * 1000));
     operation.set_counter(*rc::gen::element<std::string>("a", "b"));
     if (*rc::gen::arbitrary<bool>()) {
       operation.set_get(true);
     } else {
       operation.set_add(*rc::gen::element<int64_t>(1, 10, 100));
-      if (within(0, 4) == 0) operation.set_upper(50);
+      if (random_in_range(0, 4) == 0) operation.set_upper(50);
     }
     return operation;
   });
@@ -228,7 +234,7 @@ rc::Gen<Scenario> any_scenario() {
   return rc::gen::exec([] {
     Scenario scenario;
     scenario.set_name("random-plan");
-    scenario.set_seed(within<int64_t>(1, 1'000'000));
+    scenario.set_seed(random_in_range<int64_t>(1, 1'000'000));
     const Params params = any_params();
     *scenario.mutable_params() = params;
     for (const Fault& fault : *rc::gen::container<std::vector<Fault>>(fault_of(params))) {
@@ -249,7 +255,7 @@ rc::Gen<Scenario> any_scenario() {
 // Saves a failing scenario in a file, and returns the command with which a developer can run it.
 // Each call in this process overwrites the same file, so the file ends up with the smallest
 // scenario that rapidcheck has found.
-std::string keep(const Scenario& scenario) {
+std::string save_scenario(const Scenario& scenario) {
   const std::string path =
       ::testing::TempDir() + "tally-random-plan-" + std::to_string(getpid()) + ".txtpb";
   std::ofstream(path, std::ios::binary) << scenario_text(scenario);
@@ -260,7 +266,7 @@ void throw_check_failure(const std::string& message) { throw std::runtime_error(
 
 // Carries out a run. If a CHECK fails, reports this as a violation, so that rapidcheck can search
 // for a smaller case. Otherwise, the failed CHECK would end the test program.
-RunResult run_to_an_end(const RunSpec& spec) {
+RunResult run_catching_failed_checks(const RunSpec& spec) {
   const CheckHandler before = set_check_handler(throw_check_failure);
   RunResult result;
   try {
@@ -276,12 +282,14 @@ RC_GTEST_PROP(RandomPlan, NeverViolatesAnOracleAndRunsTheSameTwice, ()) {
   const Scenario scenario = *any_scenario();
   RunSpec spec;
   RC_ASSERT(make_run_spec(scenario, static_cast<uint64_t>(scenario.seed()), {}, spec) == "");
-  const RunResult result = run_to_an_end(spec);
+  const RunResult result = run_catching_failed_checks(spec);
   if (result.violation) {
-    RC_FAIL(result.violation->oracle + ": " + result.violation->message + keep(scenario));
+    RC_FAIL(result.violation->oracle + ": " + result.violation->message + save_scenario(scenario));
   }
   RC_CLASSIFY(result.verdict == RunResult::Verdict::kOk, "something was at stake");
-  if (run(spec).digest != result.digest) RC_FAIL("the second run is another one" + keep(scenario));
+  if (run(spec).digest != result.digest) {
+    RC_FAIL("the second run is another one" + save_scenario(scenario));
+  }
 }
 
 RC_GTEST_PROP(RandomPlan, ReadsBackFromItsText, ()) {
@@ -300,11 +308,11 @@ TEST(RandomPlan, IsShownAsTheTextOfAScenario) {
 // Checks that the random scenarios use every field that can describe a fault or a run's parameters.
 // A field that is never used would go untested.
 TEST(RandomPlan, TheGeneratorCoversTheFaultAndParameterFields) {
-  std::set<std::string> said;
-  const auto add = [&said](const google::protobuf::Message& message) {
+  std::set<std::string> used_fields;
+  const auto add = [&used_fields](const google::protobuf::Message& message) {
     std::vector<const google::protobuf::FieldDescriptor*> fields;
     message.GetReflection()->ListFields(message, &fields);
-    for (const auto* field : fields) said.insert(field->full_name());
+    for (const auto* field : fields) used_fields.insert(field->full_name());
   };
   const rc::Gen<Scenario> gen = any_scenario();
   for (uint64_t seed = 1; seed <= 200; ++seed) {
@@ -329,7 +337,7 @@ TEST(RandomPlan, TheGeneratorCoversTheFaultAndParameterFields) {
           name == "tally.sim.Params.faults" || name == "tally.sim.Params.groups") {
         continue;
       }
-      EXPECT_EQ(said.count(name), 1u) << name << " is in no plan";
+      EXPECT_EQ(used_fields.count(name), 1u) << name << " is in no plan";
     }
   }
 }

@@ -45,7 +45,7 @@ Scenario load(const std::string& name) {
   return scenario;
 }
 
-RunResult run_as_told(const Scenario& scenario, uint64_t seed) {
+RunResult run_scenario(const Scenario& scenario, uint64_t seed) {
   RunSpec spec;
   const std::string error = make_run_spec(scenario, seed, {}, spec);
   EXPECT_EQ(error, "");
@@ -55,7 +55,7 @@ RunResult run_as_told(const Scenario& scenario, uint64_t seed) {
   return result;
 }
 
-std::string why(const RunResult& result) {
+std::string describe_result(const RunResult& result) {
   if (!result.violation) return to_string(result.verdict) + " " + result.reason;
   return result.violation->oracle + ": " + result.violation->message;
 }
@@ -78,12 +78,12 @@ TEST_P(ScenarioFile, HasAMatchingNameAStoryASeedAndExpectations) {
 TEST_P(ScenarioFile, PassesAndGivesTheSameDigestTwice) {
   const Scenario scenario = load(GetParam());
   const auto seed = static_cast<uint64_t>(scenario.seed());
-  const RunResult first = run_as_told(scenario, seed);
+  const RunResult first = run_scenario(scenario, seed);
   EXPECT_EQ(first.faults_without_effect, 0u)
       << "a fault of the scenario does nothing (--trace text says which)";
-  EXPECT_EQ(first.verdict, RunVerdict::kOk) << why(first);
+  EXPECT_EQ(first.verdict, RunVerdict::kOk) << describe_result(first);
   if (kSanitized) return;  // the comparison of two runs is left to the other builds
-  const RunResult second = run_as_told(scenario, seed);
+  const RunResult second = run_scenario(scenario, seed);
   EXPECT_EQ(first.digest, second.digest);
   EXPECT_EQ(first.checkpoints, second.checkpoints);
 }
@@ -97,7 +97,7 @@ TEST_P(ScenarioFile, CausesNoViolationWithAnotherSeed) {
   RunSpec spec;
   ASSERT_EQ(make_run_spec(scenario, static_cast<uint64_t>(scenario.seed()) + 1000, {}, spec), "");
   const RunResult result = run(spec);
-  EXPECT_EQ(result.verdict, RunVerdict::kOk) << why(result);
+  EXPECT_EQ(result.verdict, RunVerdict::kOk) << describe_result(result);
 }
 
 std::string test_name(const ::testing::TestParamInfo<std::string>& file) {
@@ -116,11 +116,11 @@ TEST(Scenarios, EachCatchesABugOrShowsAUniqueNoteOrAViolation) {
   if (kSanitized) GTEST_SKIP() << "runs what ScenarioFile runs; release sees what it is about";
   std::vector<std::vector<uint64_t>> notes;
   // lit[i] is the number of scenarios in which some node reports an event of kind i.
-  std::vector<uint64_t> lit(kNoteCount, 0);
+  std::vector<uint64_t> scenario_counts(kNoteCount, 0);
   for (const std::string& name : scenario_names()) {
     const Scenario scenario = load(name);
-    notes.push_back(run_as_told(scenario, static_cast<uint64_t>(scenario.seed())).notes);
-    for (size_t i = 0; i < kNoteCount; ++i) lit[i] += notes.back()[i] > 0 ? 1 : 0;
+    notes.push_back(run_scenario(scenario, static_cast<uint64_t>(scenario.seed())).notes);
+    for (size_t i = 0; i < kNoteCount; ++i) scenario_counts[i] += notes.back()[i] > 0 ? 1 : 0;
   }
   size_t position = 0;
   for (const std::string& name : scenario_names()) {
@@ -130,9 +130,11 @@ TEST(Scenarios, EachCatchesABugOrShowsAUniqueNoteOrAViolation) {
       EXPECT_TRUE(fs::exists(fs::path(TALLY_SOURCE_DIR) / "tests" / "bugs" / (bug + ".patch")))
           << name << " catches " << bug;
     }
-    bool only_one = false;
-    for (size_t i = 0; i < kNoteCount; ++i) only_one |= notes[position][i] > 0 && lit[i] == 1;
-    EXPECT_TRUE(scenario.catches_size() > 0 || only_one || expects_violation(scenario))
+    bool has_unique_note = false;
+    for (size_t i = 0; i < kNoteCount; ++i) {
+      has_unique_note |= notes[position][i] > 0 && scenario_counts[i] == 1;
+    }
+    EXPECT_TRUE(scenario.catches_size() > 0 || has_unique_note || expects_violation(scenario))
         << name << " shows nothing of its own";
     ++position;
   }
@@ -142,7 +144,7 @@ TEST(Scenarios, EachCatchesABugOrShowsAUniqueNoteOrAViolation) {
 // the other would overflow 64 bits.
 TEST(Scenarios, OutOfBoundsAndOverflowingIncrementsAreRejected) {
   const Scenario scenario = load("refused-by-bounds-and-64-bits");
-  const RunResult result = run_as_told(scenario, static_cast<uint64_t>(scenario.seed()));
+  const RunResult result = run_scenario(scenario, static_cast<uint64_t>(scenario.seed()));
   for (const auto reason : {Operation::RejectReason::kBounds, Operation::RejectReason::kOverflow}) {
     // At least one increment must have been refused for this `reason`. We look in the clients'
     // history, because only the answers to clients contain the reason.
@@ -159,8 +161,8 @@ TEST(Scenarios, OutOfBoundsAndOverflowingIncrementsAreRejected) {
 // violation was.
 TEST(Scenarios, AnExpectedViolationIsDescribed) {
   const Scenario scenario = load("lease-with-wrong-clocks");
-  const RunResult result = run_as_told(scenario, static_cast<uint64_t>(scenario.seed()));
-  EXPECT_EQ(result.verdict, RunVerdict::kOk) << why(result);
+  const RunResult result = run_scenario(scenario, static_cast<uint64_t>(scenario.seed()));
+  EXPECT_EQ(result.verdict, RunVerdict::kOk) << describe_result(result);
   EXPECT_EQ(result.reason.rfind("violation, as expected: reads: ", 0), 0u) << result.reason;
   EXPECT_GE(result.committed_count, 60u) << "the faults begin after 60 committed entries";
 }
@@ -171,8 +173,8 @@ TEST(Scenarios, WithoutLeasesWrongClocksDoNoHarm) {
   Scenario scenario = load("lease-with-wrong-clocks");
   scenario.mutable_params()->mutable_raft()->set_lease_ms(0);
   scenario.clear_expect();
-  const RunResult result = run_as_told(scenario, static_cast<uint64_t>(scenario.seed()));
-  EXPECT_EQ(result.verdict, RunVerdict::kOk) << why(result);
+  const RunResult result = run_scenario(scenario, static_cast<uint64_t>(scenario.seed()));
+  EXPECT_EQ(result.verdict, RunVerdict::kOk) << describe_result(result);
 }
 
 TEST(Scenarios, FilesExistForTheCommonFailures) {
@@ -217,14 +219,14 @@ std::string spec_error(const std::string& text, std::vector<std::string> assignm
   return make_run_spec(scenario, 1, assignments, spec);
 }
 
-struct Misfit {
+struct ErrorCase {
   const char* text;
-  const char* named;  // what the error message must mention
+  const char* error_part;  // what the error message must mention
 };
 
 constexpr const char* kAt = "trigger { at_ms: 5 }";
 
-const Misfit kMisfits[] = {
+const ErrorCase kErrorCases[] = {
     {"fault { kind: CRASH target { node: 4 } trigger { at_ms: 5 } }", "node 4"},
     {"fault { kind: CRASH target { node: 0 } trigger { at_ms: 5 } }", "node 0"},
     {"fault { kind: CRASH target { node: 1 } target { node: 1 } trigger { at_ms: 5 } }", "twice"},
@@ -374,10 +376,10 @@ const Misfit kMisfits[] = {
 };
 
 TEST(ScenarioText, InvalidSettingsGiveAnErrorThatNamesTheProblem) {
-  for (const Misfit& misfit : kMisfits) {
-    const std::string error = spec_error(misfit.text);
-    EXPECT_NE(error.find(misfit.named), std::string::npos)
-        << misfit.text << "\n  gives: '" << error << "'";
+  for (const ErrorCase& error_case : kErrorCases) {
+    const std::string error = spec_error(error_case.text);
+    EXPECT_NE(error.find(error_case.error_part), std::string::npos)
+        << error_case.text << "\n  gives: '" << error << "'";
   }
 }
 
@@ -402,13 +404,13 @@ TEST(ScenarioText, BoundaryValuesAreAccepted) {
 // converted to nanoseconds. For each field, the limit itself must be accepted, and the next larger
 // value must be rejected.
 TEST(ScenarioText, TimeFieldsRejectValuesOutOfRange) {
-  struct Timed {
+  struct TimeFieldCase {
     const char* before;
     const char* field;
     const char* after;
     int64_t max;
   };
-  const Timed all[] = {
+  const TimeFieldCase all[] = {
       {"fault { kind: CRASH target { node: 1 } trigger { at_ms: 5 } ", "duration_ms", "}",
        kPlanMsMax},
       {"fault { kind: FLAP target { node: 1 } trigger { at_ms: 5 } ", "period_ms", "}", kPlanMsMax},
@@ -421,15 +423,16 @@ TEST(ScenarioText, TimeFieldsRejectValuesOutOfRange) {
       {"noise { from: 1 to: 2 ordinal: 1 effect: LOSE ", "at_us", "}", kPlanMsMax * 1000},
       {"operation { client: 0 counter: 'a' add: 1 ", "at_us", "}", kPlanMsMax * 1000},
   };
-  for (const Timed& timed : all) {
+  for (const TimeFieldCase& field_case : all) {
     const auto error_at = [&](int64_t value) {
-      return spec_error(fmt::format("{} {}: {} {}", timed.before, timed.field, value, timed.after));
+      return spec_error(fmt::format("{} {}: {} {}", field_case.before, field_case.field, value,
+                                    field_case.after));
     };
-    EXPECT_EQ(error_at(timed.max), "");
-    for (const int64_t beyond : {int64_t{-1}, timed.max + 1, 9'000'000'000'000'000}) {
-      EXPECT_NE(error_at(beyond).find(std::string("needs ") + timed.field + " within"),
+    EXPECT_EQ(error_at(field_case.max), "");
+    for (const int64_t beyond : {int64_t{-1}, field_case.max + 1, 9'000'000'000'000'000}) {
+      EXPECT_NE(error_at(beyond).find(std::string("needs ") + field_case.field + " within"),
                 std::string::npos)
-          << timed.before << error_at(beyond);
+          << field_case.before << error_at(beyond);
     }
   }
   // A fault may be delayed by at most one billion ms (after_ms). This fault is just below the
@@ -565,7 +568,7 @@ TEST(SetParam, SetsByPath) {
 }
 
 TEST(SetParam, NamesWhatDoesNotFit) {
-  const Misfit cases[] = {
+  const ErrorCase cases[] = {
       {"nodes", "the form path=value"},
       {"nodes=", "nodes must be an integer"},
       {"nodes=three", "'three'"},
@@ -579,10 +582,11 @@ TEST(SetParam, NamesWhatDoesNotFit) {
       {"network.fifo.x=1", "'network.fifo'"},
       {"=3", "''"},
   };
-  for (const Misfit& misfit : cases) {
+  for (const ErrorCase& error_case : cases) {
     Params params = calm_params();
-    const std::string error = set_param(params, misfit.text);
-    EXPECT_NE(error.find(misfit.named), std::string::npos) << misfit.text << ": " << error;
+    const std::string error = set_param(params, error_case.text);
+    EXPECT_NE(error.find(error_case.error_part), std::string::npos)
+        << error_case.text << ": " << error;
   }
 }
 
@@ -598,26 +602,27 @@ TEST(SetParam, OverridesTheScenariosParameters) {
 
 // ---- checking that the result of a run is what its scenario expects
 
-RunResult outcome(const std::string& text) {
+RunResult run_scenario_text(const std::string& text) {
   Scenario scenario;
   EXPECT_EQ(parse_scenario(text, "test", scenario), "");
   scenario.mutable_params()->set_duration_ms(1000);
-  return run_as_told(scenario, 1);
+  return run_scenario(scenario, 1);
 }
 
-void expect_unmet(const std::string& text, const std::string& named) {
-  const RunResult result = outcome(text);
+void expect_unmet(const std::string& text, const std::string& error_part) {
+  const RunResult result = run_scenario_text(text);
   ASSERT_EQ(result.verdict, RunVerdict::kViolation) << text;
   EXPECT_EQ(result.violation->oracle, "expectation");
-  EXPECT_NE(result.violation->message.find(named), std::string::npos) << result.violation->message;
+  EXPECT_NE(result.violation->message.find(error_part), std::string::npos)
+      << result.violation->message;
 }
 
 TEST(Expectations, ARunPassesIfItMeetsAllExpectations) {
-  const RunResult result = outcome(
+  const RunResult result = run_scenario_text(
       "expect { seen: 'became_leader' never_seen: 'log_truncated' "
       "leader_within_ms: 900 "
       "leader_among: 1 leader_among: 2 leader_among: 3 committed_min: 1 }");
-  EXPECT_EQ(result.verdict, RunVerdict::kOk) << why(result);
+  EXPECT_EQ(result.verdict, RunVerdict::kOk) << describe_result(result);
 }
 
 TEST(Expectations, AnUnmetExpectationIsAViolation) {
@@ -632,16 +637,16 @@ TEST(Expectations, AnUnmetExpectationIsAViolation) {
 TEST(Expectations, TheFinalValueOfACounterIsChecked) {
   const std::string operations =
       "operation { client: 0 counter: 'a' add: 3 } operation { client: 1 counter: 'a' add: 4 } ";
-  const RunResult result = outcome(operations +
-                                   "expect { value { counter: 'a' equals: 7 } "
-                                   "value { counter: 'unused' equals: 0 } }");
-  EXPECT_EQ(result.verdict, RunVerdict::kOk) << why(result);
+  const RunResult result = run_scenario_text(operations +
+                                             "expect { value { counter: 'a' equals: 7 } "
+                                             "value { counter: 'unused' equals: 0 } }");
+  EXPECT_EQ(result.verdict, RunVerdict::kOk) << describe_result(result);
   expect_unmet(operations + "expect { value { counter: 'a' equals: 8 } }",
                "counter a is 7 at the end, not 8");
 }
 
 TEST(Expectations, AnUnmetLeaderExpectationNamesTheActualLeader) {
-  const uint64_t leader = outcome("").leader_at_safety_end.value();
+  const uint64_t leader = run_scenario_text("").leader_at_safety_end.value();
   const uint64_t other = leader % 3 + 1;
   expect_unmet("expect { leader_among: " + std::to_string(other) + " }",
                "n" + std::to_string(leader) + " led");
@@ -650,8 +655,8 @@ TEST(Expectations, AnUnmetLeaderExpectationNamesTheActualLeader) {
 constexpr const char* kHangs = "params { event_count_max: 1000 } ";
 
 TEST(Expectations, AnExpectedViolationIsOk) {
-  const RunResult result = outcome(std::string(kHangs) + "expect { violation: 'hang' }");
-  EXPECT_EQ(result.verdict, RunVerdict::kOk) << why(result);
+  const RunResult result = run_scenario_text(std::string(kHangs) + "expect { violation: 'hang' }");
+  EXPECT_EQ(result.verdict, RunVerdict::kOk) << describe_result(result);
   EXPECT_FALSE(result.violation.has_value());
 }
 
@@ -660,7 +665,8 @@ TEST(Expectations, ARunFailsIfTheExpectedViolationDoesNotOccur) {
 }
 
 TEST(Expectations, AViolationOtherThanTheExpectedOneIsStillReported) {
-  const RunResult result = outcome(std::string(kHangs) + "expect { violation: 'durability' }");
+  const RunResult result =
+      run_scenario_text(std::string(kHangs) + "expect { violation: 'durability' }");
   ASSERT_EQ(result.verdict, RunVerdict::kViolation);
   EXPECT_EQ(result.violation->oracle, "hang");
 }
@@ -684,10 +690,10 @@ TEST(SpelledOut, ARandomRunSavedAsAScenarioReplaysIdentically) {
 
 // Converts a random simulation into a script, by running it once and recording its network errors
 // and client operations.
-RunSpec recorded(const RunSpec& drawn) {
-  RunSpec asking = drawn;
-  asking.record = true;
-  const RunResult result = run(asking);
+RunSpec to_scripted_run(const RunSpec& drawn) {
+  RunSpec recording_spec = drawn;
+  recording_spec.record = true;
+  const RunResult result = run(recording_spec);
   RunSpec spec = drawn;
   auto& network = *spec.params.mutable_network();
   for (const auto set : {&Params::Network::set_heavy_tail_ppm, &Params::Network::set_loss_ppm,
@@ -706,7 +712,7 @@ TEST(Recorded, ReplayingRecordedNoiseGivesTheSameRun) {
   for (uint64_t seed = 1; seed <= effort(12); ++seed) {
     RunSpec drawn;
     ASSERT_EQ(make_run_spec(swarm_scenario(), seed, {}, drawn), "");
-    RunSpec listed = recorded(drawn);
+    RunSpec listed = to_scripted_run(drawn);
     compared += listed.noise.size();
     listed.operations.clear();
     EXPECT_EQ(run(listed).digest, run(drawn).digest) << "seed " << seed;
@@ -720,7 +726,7 @@ TEST(Recorded, ReplayingOperationsGivesTheSameRunExceptNearTheEnd) {
     ASSERT_EQ(make_run_spec(swarm_scenario(), seed, {}, drawn), "");
     drawn.record = true;
     const RunResult as_drawn = run(drawn);
-    RunSpec listed = recorded(drawn);
+    RunSpec listed = to_scripted_run(drawn);
     listed.record = true;
     const RunResult as_listed = run(listed);
     EXPECT_EQ(as_listed.record.SerializeAsString(), as_drawn.record.SerializeAsString()) << seed;
@@ -737,7 +743,7 @@ TEST(Recorded, ReplayingOperationsGivesTheSameRunExceptNearTheEnd) {
 }
 
 // Returns how many operations end at exactly the same simulated time in run `a` as in run `b`.
-size_t same_ends(const RunResult& a, const RunResult& b) {
+size_t count_equal_end_times(const RunResult& a, const RunResult& b) {
   std::set<std::pair<uint64_t, int64_t>> ends;
   for (const Operation& operation : a.history) {
     if (operation.return_ns) ends.emplace(operation.client, *operation.return_ns);
@@ -755,10 +761,10 @@ TEST(Recorded, SteadyDelaysLimitTheEffectOfRemovingAnOperation) {
     EXPECT_EQ(
         make_run_spec(Scenario(), 1, {"raft.grouping_us=500", "steady_ms=" + steady_ms}, drawn),
         "");
-    RunSpec all = recorded(drawn);
+    RunSpec all = to_scripted_run(drawn);
     RunSpec fewer = all;
     fewer.operations.erase(fewer.operations.begin());
-    return same_ends(run(all), run(fewer)) * 100 / all.operations.size();
+    return count_equal_end_times(run(all), run(fewer)) * 100 / all.operations.size();
   };
   EXPECT_GT(same_without_the_first("1"), 40u);  // per cent of all operations
   EXPECT_LT(same_without_the_first("0"), 10u);

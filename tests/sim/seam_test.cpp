@@ -107,9 +107,9 @@ class PosixWorld final : public World {
 
 // A test environment with a real disk. It performs short disk syncs on the main event loop instead
 // of a worker thread, just as the server does.
-class HeldWorld final : public World {
+class LoopSyncWorld final : public World {
  public:
-  HeldWorld() {
+  LoopSyncWorld() {
     std::string error;
     disk_ = PosixDisk::open(loop_, directory_.path() + "/data", error);
     CHECK(disk_ != nullptr, "{}", error);
@@ -181,7 +181,7 @@ class DiskConformance : public testing::Test, public DiskClient {
   std::vector<std::pair<DiskToken, DiskStatus>> done_;
 };
 
-using Worlds = testing::Types<SimWorld, PosixWorld, HeldWorld>;
+using Worlds = testing::Types<SimWorld, PosixWorld, LoopSyncWorld>;
 TYPED_TEST_SUITE(DiskConformance, Worlds);
 
 TYPED_TEST(DiskConformance, AFileIsCreatedWrittenReadAndMeasured) {

@@ -68,7 +68,7 @@ TEST(ReduceList, AnEmptyListNeverCallsThePredicate) {
 RC_GTEST_PROP(ReduceList, NoSingleItemCanBeRemovedFromTheResult, (std::vector<uint8_t> wanted)) {
   // Returns true if `items` still reproduce our imaginary bug. reduce_list() calls this to find out
   // which items it can remove.
-  const auto serves = [&](const std::vector<int>& items) {
+  const auto reproduces_bug = [&](const std::vector<int>& items) {
     size_t found = 0;
     for (const uint8_t item : wanted) found += contains(items, {item});
     // The list reproduces the bug in two cases:
@@ -79,12 +79,12 @@ RC_GTEST_PROP(ReduceList, NoSingleItemCanBeRemovedFromTheResult, (std::vector<ui
     return found == wanted.size() || (found * 2 >= wanted.size() && items.size() % 2 == 0);
   };
   std::vector<int> items = numbers(256);
-  reduce_list(items, serves);
-  RC_ASSERT(serves(items));
+  reduce_list(items, reproduces_bug);
+  RC_ASSERT(reproduces_bug(items));
   for (size_t i = 0; i < items.size(); ++i) {
     std::vector<int> rest = items;
     rest.erase(rest.begin() + static_cast<ptrdiff_t>(i));
-    RC_ASSERT(!serves(rest));
+    RC_ASSERT(!reproduces_bug(rest));
   }
 }
 
@@ -168,7 +168,7 @@ SeedReport report(const std::string& verdict, const std::string& clause) {
 // - a crash of node 1
 // - the loss of one specific message, or random message loss
 // - one specific client operation, or random operations
-SeedReport pretend(const RunSpec& spec) {
+SeedReport fake_run(const RunSpec& spec) {
   const bool crash = std::any_of(spec.plan.begin(), spec.plan.end(), [](const Fault& fault) {
     return fault.kind() == CRASH && fault.target(0).node() == 1;
   });
@@ -201,7 +201,7 @@ SeedReport pretend(const RunSpec& spec) {
   return made;
 }
 
-constexpr const char* kPretended =
+constexpr const char* kFakeBugScenario =
     "seed: 9 params { nodes: 5 raft { heartbeat_ms: 7 } network { loss_ppm: 5000 } } "
     "fault { kind: RING trigger { at_ms: 50 } } "
     "fault { kind: CRASH trigger { when { committed: 7 } } target { node: 1 } duration_ms: 333 } "
@@ -209,8 +209,8 @@ constexpr const char* kPretended =
 
 TEST(Shrink, KeepsOnlyWhatIsNeededToReproduceTheFailure) {
   ShrinkHooks hooks;
-  hooks.run = pretend;
-  const ShrinkResult result = shrink(spec_of(kPretended), "", hooks);
+  hooks.run = fake_run;
+  const ShrinkResult result = shrink(spec_of(kFakeBugScenario), "", hooks);
   EXPECT_EQ(result.error, "");
   EXPECT_TRUE(result.minimal);
   EXPECT_EQ(fingerprint(result.after), "gravity: things fall up");
@@ -230,8 +230,8 @@ TEST(Shrink, KeepsOnlyWhatIsNeededToReproduceTheFailure) {
 
 TEST(Shrink, WritesAScenarioThatReadsBackAsTheSameRun) {
   ShrinkHooks hooks;
-  hooks.run = pretend;
-  const ShrinkResult result = shrink(spec_of(kPretended), "", hooks);
+  hooks.run = fake_run;
+  const ShrinkResult result = shrink(spec_of(kFakeBugScenario), "", hooks);
   const std::string text = shrunken_scenario_text(result, "things-fall-up", "seed 9");
   Scenario scenario;
   ASSERT_EQ(parse_scenario(text, "scenario", scenario), "") << text;
@@ -255,11 +255,11 @@ TEST(Shrink, WritesAScenarioThatReadsBackAsTheSameRun) {
 
 // A fake simulator that reports a bug whenever node 1 crashes and message 77 is lost, no matter
 // what the clients do.
-SeedReport pretend_without_operations(const RunSpec& spec) {
+SeedReport fake_run_ignoring_clients(const RunSpec& spec) {
   RunSpec any = spec;
   any.operations.clear();
   any.params.mutable_workload()->set_clients(1);
-  return pretend(any);
+  return fake_run(any);
 }
 
 // Joins the lines of the comments in a scenario, so that a search also finds words that were
@@ -273,8 +273,8 @@ std::string unwrapped(std::string text) {
 
 TEST(Shrink, RemovesAllClientsIfTheFailureNeedsNoOperations) {
   ShrinkHooks hooks;
-  hooks.run = pretend_without_operations;
-  const ShrinkResult result = shrink(spec_of(kPretended), "", hooks);
+  hooks.run = fake_run_ignoring_clients;
+  const ShrinkResult result = shrink(spec_of(kFakeBugScenario), "", hooks);
   EXPECT_EQ(result.error, "");
   EXPECT_TRUE(result.spec.operations.empty());
   EXPECT_EQ(result.spec.params.workload().clients(), 0);
@@ -287,9 +287,9 @@ TEST(Shrink, RemovesAllClientsIfTheFailureNeedsNoOperations) {
 TEST(Shrink, TheScenarioSaysSoIfOperationsRemainRandom) {
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
-    return spec.operations.empty() ? pretend(spec) : report("ok", "");
+    return spec.operations.empty() ? fake_run(spec) : report("ok", "");
   };
-  const ShrinkResult result = shrink(spec_of(kPretended), "", hooks);
+  const ShrinkResult result = shrink(spec_of(kFakeBugScenario), "", hooks);
   EXPECT_EQ(result.error, "");
   EXPECT_GT(result.spec.params.workload().clients(), 0);
   const std::string text = shrunken_scenario_text(result, "x", "y");
@@ -310,18 +310,18 @@ TEST(Shrink, TheSummaryListsOperationsNamedInTheViolation) {
     if (i != 25) operation.set_add(1);
     result.spec.operations.push_back(operation);
   }
-  const auto told = [&] {
+  const auto summary = [&] {
     const std::string text = shrunken_scenario_text(result, "x", "y");
     return unwrapped(text.substr(0, text.find("\nname:")));
   };
-  EXPECT_NE(told().find("client 0 reads c25"), std::string::npos) << told();
-  EXPECT_NE(told().find("And 5 more operations."), std::string::npos) << told();
+  EXPECT_NE(summary().find("client 0 reads c25"), std::string::npos) << summary();
+  EXPECT_NE(summary().find("And 5 more operations."), std::string::npos) << summary();
   result.spec.operations.resize(22);
   result.after.set_message("client 0's increment of c22 by 1 came first");
-  EXPECT_NE(told().find("And 1 more operation."), std::string::npos) << told();
+  EXPECT_NE(summary().find("And 1 more operation."), std::string::npos) << summary();
   result.spec.operations.resize(20);
-  EXPECT_NE(told().find("client 0 increments c20 by 1"), std::string::npos) << told();
-  EXPECT_EQ(told().find("more operation"), std::string::npos) << told();
+  EXPECT_NE(summary().find("client 0 increments c20 by 1"), std::string::npos) << summary();
+  EXPECT_EQ(summary().find("more operation"), std::string::npos) << summary();
 }
 
 TEST(FaultText, DescribesEveryFaultKindInPlainWords) {
@@ -448,9 +448,9 @@ TEST(Shrink, TriesSeveralSeedsWhenReplayingRecordedOperations) {
   // that only seed 3 gives the timing that triggers the bug. So shrink() has to try several seeds.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
-    return spec.operations.empty() || spec.seed == 3 ? pretend(spec) : report("ok", "");
+    return spec.operations.empty() || spec.seed == 3 ? fake_run(spec) : report("ok", "");
   };
-  const ShrinkResult result = shrink(spec_of(kPretended), "", hooks);
+  const ShrinkResult result = shrink(spec_of(kFakeBugScenario), "", hooks);
   ASSERT_EQ(result.spec.operations.size(), 1u);
   EXPECT_EQ(result.spec.operations[0].add(), 42);
 }
@@ -479,12 +479,12 @@ TEST(Shrink, LowersTheLogIndexThatAFaultWaitsFor) {
 }
 
 TEST(Shrink, GivesTheFullEventBudgetOnlyToTheFirstAndTheLastRunOfAHang) {
-  const RunSpec spec = spec_of(kPretended);
+  const RunSpec spec = spec_of(kFakeBugScenario);
   const int64_t budget = spec.params.event_count_max();
   int long_runs = 0;
   ShrinkHooks hooks;
   hooks.run = [&](const RunSpec& candidate) {
-    SeedReport made = pretend(candidate);
+    SeedReport made = fake_run(candidate);
     if (made.verdict() != "violation") return made;
     made.set_oracle("hang");
     made.set_events(candidate.params.event_count_max());
@@ -510,7 +510,7 @@ TEST(Shrink, WarnsIfTheShrunkenRunIsLongButDoesNotHang) {
     made.set_events(hangs ? budget : 300'000);
     return made;
   };
-  const ShrinkResult result = shrink(spec_of(kPretended), "", hooks);
+  const ShrinkResult result = shrink(spec_of(kFakeBugScenario), "", hooks);
   EXPECT_NE(result.warning.find("may not really hang"), std::string::npos);
   EXPECT_NE(shrunken_scenario_text(result, "x", "y").find("needs more than 200000 events"),
             std::string::npos);
@@ -518,10 +518,10 @@ TEST(Shrink, WarnsIfTheShrunkenRunIsLongButDoesNotHang) {
 
 TEST(Shrink, RejectsARunThatPassesOrFailsDifferently) {
   ShrinkHooks hooks;
-  hooks.run = pretend;
+  hooks.run = fake_run;
   EXPECT_NE(shrink(spec_of("seed: 1"), "", hooks).error.find("the verdict of the run is ok"),
             std::string::npos);
-  EXPECT_NE(shrink(spec_of(kPretended), "gravity: off", hooks)
+  EXPECT_NE(shrink(spec_of(kFakeBugScenario), "gravity: off", hooks)
                 .error.find("not with the expected 'gravity: off'"),
             std::string::npos);
 }
@@ -531,13 +531,13 @@ TEST(Shrink, KeepsAFaultIfRemovingItChangesTheFailure) {
   // differently without the PAUSE fault, so this fault must stay.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
-    SeedReport made = pretend(spec);
+    SeedReport made = fake_run(spec);
     const bool pause = std::any_of(spec.plan.begin(), spec.plan.end(),
                                    [](const Fault& fault) { return fault.kind() == PAUSE; });
     if (made.verdict() == "violation" && !pause) made.set_clause("things fall sideways");
     return made;
   };
-  const ShrinkResult result = shrink(spec_of(kPretended), "", hooks);
+  const ShrinkResult result = shrink(spec_of(kFakeBugScenario), "", hooks);
   EXPECT_EQ(result.spec.plan.size(), 2u);
   ASSERT_GE(result.without.size(), 2u);
   EXPECT_EQ(result.without[1].outcome, "ends differently: gravity: things fall sideways");
@@ -546,9 +546,9 @@ TEST(Shrink, KeepsAFaultIfRemovingItChangesTheFailure) {
 TEST(Shrink, ATimeoutReturnsAPartialResultMarkedNotMinimal) {
   ShrinkHooks hooks;
   int left = 5;
-  hooks.run = pretend;
+  hooks.run = fake_run;
   hooks.out_of_time = [&] { return left-- <= 0; };
-  const ShrinkResult result = shrink(spec_of(kPretended), "", hooks);
+  const ShrinkResult result = shrink(spec_of(kFakeBugScenario), "", hooks);
   EXPECT_FALSE(result.minimal);
   EXPECT_EQ(fingerprint(result.after), "gravity: things fall up");
   EXPECT_NE(shrunken_scenario_text(result, "x", "y").find("Not minimal"), std::string::npos);

@@ -14,7 +14,7 @@
 namespace tally::sim {
 namespace {
 
-struct Heard final : DiskClient {
+struct CompletionRecorder final : DiskClient {
   void on_disk_done(DiskToken token, DiskStatus status) override {
     done.emplace_back(token, status);
   }
@@ -23,7 +23,7 @@ struct Heard final : DiskClient {
 
 class SimDiskTest : public testing::Test {
  protected:
-  SimDiskTest() { disk.set_client(&heard); }
+  SimDiskTest() { disk.set_client(&recorder); }
 
   void write(std::string_view file, uint64_t offset, std::string_view bytes, DiskToken token = 1) {
     disk.write(file, offset, std::as_bytes(std::span(bytes.data(), bytes.size())), token);
@@ -48,7 +48,7 @@ class SimDiskTest : public testing::Test {
 
   DiskWorld world{1};
   SimDisk& disk = world.disk;
-  Heard heard;
+  CompletionRecorder recorder;
 };
 
 using Names = std::vector<std::string>;
@@ -88,14 +88,14 @@ TEST_F(SimDiskTest, ReadsSeeUnsyncedWrites) {
 TEST_F(SimDiskTest, CallbacksComeLaterAndInOrderPerFile) {
   disk.set_latency({Duration(1), Duration(100), Duration(1), Duration(100)});
   create_durable("a");
-  heard.done.clear();
+  recorder.done.clear();
   for (DiskToken token = 10; token < 30; ++token) {
     token % 3 == 0 ? disk.sync("a", token) : write("a", token, "x", token);
   }
-  EXPECT_TRUE(heard.done.empty());
+  EXPECT_TRUE(recorder.done.empty());
   world.run();
-  ASSERT_EQ(heard.done.size(), 20u);
-  for (size_t i = 0; i < 20; ++i) EXPECT_EQ(heard.done[i].first, 10 + i);
+  ASSERT_EQ(recorder.done.size(), 20u);
+  for (size_t i = 0; i < 20; ++i) EXPECT_EQ(recorder.done[i].first, 10 + i);
 }
 
 TEST_F(SimDiskTest, ErrorsAreReportedThroughTheCallback) {
@@ -109,7 +109,7 @@ TEST_F(SimDiskTest, ErrorsAreReportedThroughTheCallback) {
   const auto wanted = std::vector<std::pair<DiskToken, DiskStatus>>{
       {1, DiskStatus::kOk},       {2, DiskStatus::kExists},   {3, DiskStatus::kNotFound},
       {4, DiskStatus::kNotFound}, {5, DiskStatus::kNotFound}, {6, DiskStatus::kNotFound}};
-  EXPECT_EQ(heard.done, wanted);
+  EXPECT_EQ(recorder.done, wanted);
 }
 
 // A sync makes only those writes durable that were complete when the sync began.
@@ -251,13 +251,13 @@ TEST_F(SimDiskTest, ACrashMayUndoAnUnsyncedRename) {
 
 TEST_F(SimDiskTest, ACrashCancelsPendingCallbacks) {
   create_durable("a");
-  heard.done.clear();
+  recorder.done.clear();
   write("a", 0, "x");
   disk.crash();
-  Heard next;
+  CompletionRecorder next;
   disk.set_client(&next);
   world.run();
-  EXPECT_TRUE(heard.done.empty());
+  EXPECT_TRUE(recorder.done.empty());
   EXPECT_TRUE(next.done.empty());
 }
 
@@ -266,9 +266,9 @@ TEST_F(SimDiskTest, ACrashCancelsPendingCallbacks) {
 TEST_F(SimDiskTest, StopsExactlyAtTheChosenCrashPoint) {
   const auto freeze_at = [](uint64_t point) {
     DiskWorld each(3);
-    Heard each_heard;
+    CompletionRecorder each_recorder;
     each.poke_new("a", std::string(512, '-'));
-    each.disk.set_client(&each_heard);
+    each.disk.set_client(&each_recorder);
     each.points.clear();
     each.freeze_at = point;
     const std::string data(512, 'x');
@@ -278,7 +278,7 @@ TEST_F(SimDiskTest, StopsExactlyAtTheChosenCrashPoint) {
     each.run();
     EXPECT_EQ(each.points.size(), point);
     const bool durable = each.disk.media("a") == data;
-    return std::pair(each_heard.done.size(), durable);
+    return std::pair(each_recorder.done.size(), durable);
   };
   // The disk can crash at four points: before and after the write, and before and after the sync.
   // For each point, check how many of the two calls were reported as done, and whether the data is
@@ -306,9 +306,9 @@ TEST_F(SimDiskTest, AFailedSyncMayHaveDroppedThePages) {
   std::set<std::string> seen;
   for (uint64_t seed = 0; seed < 50; ++seed) {
     DiskWorld each(seed);
-    Heard each_heard;
+    CompletionRecorder each_recorder;
     each.poke_new("a", "-");
-    each.disk.set_client(&each_heard);
+    each.disk.set_client(&each_recorder);
     each.disk.set_faults_enabled(true);
     each.fault_call = DiskCall::kSync;
     each.fault_after = 1;
@@ -317,8 +317,8 @@ TEST_F(SimDiskTest, AFailedSyncMayHaveDroppedThePages) {
     each.disk.sync("a", 2);
     each.disk.sync("a", 3);  // succeeds, although data may be lost
     each.run();
-    EXPECT_EQ(each_heard.done[1].second, DiskStatus::kIoError);
-    EXPECT_EQ(each_heard.done[2].second, DiskStatus::kOk);
+    EXPECT_EQ(each_recorder.done[1].second, DiskStatus::kIoError);
+    EXPECT_EQ(each_recorder.done[2].second, DiskStatus::kOk);
     seen.insert(std::string(*each.disk.media("a")));
   }
   EXPECT_EQ(seen, (std::set<std::string>{"-", "x"}));
@@ -329,7 +329,7 @@ TEST_F(SimDiskTest, AFullDiskRefusesGrowthOnly) {
   write_synced("a", 0, std::string(1000, 'x'));
   disk.set_capacity(1500);
   EXPECT_EQ(disk.free_bytes(), 500u);
-  heard.done.clear();
+  recorder.done.clear();
   write("a", 0, std::string(1501, 'y'), 1);
   write("a", 0, std::string(1000, 'z'), 2);
   write("a", 1000, std::string(500, 'z'), 3);
@@ -339,7 +339,7 @@ TEST_F(SimDiskTest, AFullDiskRefusesGrowthOnly) {
                                                                     {2, DiskStatus::kOk},
                                                                     {3, DiskStatus::kOk},
                                                                     {4, DiskStatus::kNoSpace}};
-  EXPECT_EQ(heard.done, wanted);
+  EXPECT_EQ(recorder.done, wanted);
   disk.remove("a", 5);
   world.run();
   // The removal is not synced yet, so the file still takes space on the disk.
@@ -353,10 +353,11 @@ TEST_F(SimDiskTest, AFullDiskWritesWhatFits) {
   create_durable("a");
   write_synced("a", 0, "0123456789");
   disk.set_capacity(16);
-  heard.done.clear();
+  recorder.done.clear();
   write("a", 8, "abcdefghijkl", 1);
   world.run();
-  EXPECT_EQ(heard.done, (std::vector<std::pair<DiskToken, DiskStatus>>{{1, DiskStatus::kNoSpace}}));
+  EXPECT_EQ(recorder.done,
+            (std::vector<std::pair<DiskToken, DiskStatus>>{{1, DiskStatus::kNoSpace}}));
   EXPECT_EQ(content("a"), "01234567abcdefgh");
   disk.set_capacity(20);
   write_synced("a", 8, "abcdefghijkl");
@@ -365,47 +366,47 @@ TEST_F(SimDiskTest, AFullDiskWritesWhatFits) {
 
 TEST_F(SimDiskTest, AStallDelaysAllCallsButLosesNone) {
   create_durable("a");
-  heard.done.clear();
+  recorder.done.clear();
   disk.set_stalled(true);
   write("a", 0, "x", 1);
   disk.sync("a", 2);
   disk.create("b", 3);
   world.run();
-  EXPECT_TRUE(heard.done.empty());
+  EXPECT_TRUE(recorder.done.empty());
   disk.set_stalled(false);
   world.run();
   write_synced("a", 0, "y");
-  EXPECT_EQ(heard.done.size(), 5u);
+  EXPECT_EQ(recorder.done.size(), 5u);
   EXPECT_EQ(disk.media("a"), "y");
 }
 
 TEST_F(SimDiskTest, ACrashDiscardsStalledCalls) {
   create_durable("a");
-  heard.done.clear();
+  recorder.done.clear();
   disk.set_stalled(true);
   write("a", 0, "x", 1);
   world.run();
   disk.crash();
   disk.set_stalled(false);
   world.run();
-  EXPECT_TRUE(heard.done.empty());
+  EXPECT_TRUE(recorder.done.empty());
 }
 
 TEST_F(SimDiskTest, FailNextSyncFailsOnlyOneSyncAndCanBeCancelled) {
   create_durable("a");
-  heard.done.clear();
+  recorder.done.clear();
   disk.fail_next_sync(true);
   disk.sync("a", 1);
   disk.sync("a", 2);
   world.run();
-  EXPECT_EQ(heard.done, (std::vector<std::pair<DiskToken, DiskStatus>>{{1, DiskStatus::kIoError},
-                                                                       {2, DiskStatus::kOk}}));
+  EXPECT_EQ(recorder.done, (std::vector<std::pair<DiskToken, DiskStatus>>{{1, DiskStatus::kIoError},
+                                                                          {2, DiskStatus::kOk}}));
   EXPECT_FALSE(disk.sync_fails());
   disk.fail_next_sync(true);
   disk.fail_next_sync(false);
   disk.sync_directory(3);
   world.run();
-  EXPECT_EQ(heard.done.back().second, DiskStatus::kOk);
+  EXPECT_EQ(recorder.done.back().second, DiskStatus::kOk);
 }
 
 // ---- damage to stored data, such as flipped bits
@@ -415,11 +416,11 @@ TEST_F(SimDiskTest, BitRotChangesOneByteAndSparesTheNewestWrite) {
     DiskWorld each(1);
     each.poke_new("a", std::string(600, 'a'));
     each.poke("a", 600, std::string(100, 'b'));
-    const std::string said = each.disk.flip_bit(place << 20 | place, "");
+    const std::string description = each.disk.flip_bit(place << 20 | place, "");
     const std::string media(*each.disk.media("a"));
     int changed = 0;
     for (size_t i = 0; i < 600; ++i) changed += media[i] != 'a';
-    EXPECT_EQ(changed, 1) << said;
+    EXPECT_EQ(changed, 1) << description;
     EXPECT_EQ(media.substr(600), std::string(100, 'b'));
     EXPECT_EQ(each.draw_count, 0u);
   }
@@ -459,10 +460,11 @@ TEST_F(SimDiskTest, ABadSectorIsUnreadableUntilItIsRewritten) {
   EXPECT_EQ(disk.read("a", 500, 100, out), DiskStatus::kIoError);
   EXPECT_EQ(disk.read("a", 0, 2001, out), DiskStatus::kIoError);
   EXPECT_EQ(disk.read("a", 1024, 976, out), DiskStatus::kOk);
-  heard.done.clear();
+  recorder.done.clear();
   disk.start_read("a", 512, 10, &out, 7);
   world.run();
-  EXPECT_EQ(heard.done, (std::vector<std::pair<DiskToken, DiskStatus>>{{7, DiskStatus::kIoError}}));
+  EXPECT_EQ(recorder.done,
+            (std::vector<std::pair<DiskToken, DiskStatus>>{{7, DiskStatus::kIoError}}));
   write_synced("a", 512, std::string(512, 'c'));
   EXPECT_EQ(disk.read("a", 0, 2001, out), DiskStatus::kOk);
 }

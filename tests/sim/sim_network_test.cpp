@@ -21,7 +21,7 @@ using std::chrono::milliseconds;
 constexpr GroupId kGroup{.cluster_id = 1, .group_id = 1};
 // 90 %, in parts per million. This is the highest probability that the simulator allows for a
 // network fault, so tests use it to mean "almost always".
-constexpr int64_t kAlways = 900'000;
+constexpr int64_t kAlmostAlwaysPpm = 900'000;
 
 struct Arrival {
   VirtualTime at;
@@ -36,10 +36,10 @@ class Net {
  public:
   explicit Net(const std::function<void(Params::Network&)>& set = {}, uint64_t seed = 1,
                int64_t steady_ms = 0)
-      : network(seed, with(set), steady_ms, 3, 1, kGroup, queue) {}
+      : network(seed, make_params(set), steady_ms, 3, 1, kGroup, queue) {}
 
   // Lets this much time pass. Messages that arrive in this time are ignored.
-  void pass(milliseconds time) {
+  void advance_time(milliseconds time) {
     queue.push(queue.now() + time, EventKind::kPhase, 0);
     while (queue.pop().kind != EventKind::kPhase) {
     }
@@ -82,7 +82,7 @@ class Net {
   SimNetwork network;
 
  private:
-  static Params::Network with(const std::function<void(Params::Network&)>& set) {
+  static Params::Network make_params(const std::function<void(Params::Network&)>& set) {
     Params::Network params = calm_params().network();
     params.set_codec_ppm(0);
     if (set) set(params);
@@ -134,9 +134,9 @@ TEST(SimNetworkTest, ReordersMessagesUnlessFifoIsSet) {
 
 TEST(SimNetworkTest, AnswersToClientsAreNeverLostDuplicatedOrReordered) {
   Net net([](Params::Network& params) {
-    params.set_loss_ppm(kAlways);
-    params.set_duplicate_ppm(kAlways);
-    params.set_replay_ppm(kAlways);
+    params.set_loss_ppm(kAlmostAlwaysPpm);
+    params.set_duplicate_ppm(kAlmostAlwaysPpm);
+    params.set_replay_ppm(kAlmostAlwaysPpm);
   });
   for (uint64_t id = 1; id <= 100; ++id) net.answer_client(1, id);
   const std::vector<uint64_t> answers = net.client_answers();
@@ -195,7 +195,7 @@ TEST(SimNetworkTest, ScriptedNoiseAffectsOnlyTheSpecifiedMessage) {
   Net net;
   net.network.force_noise({noise});
   net.send(1, 2, 1, 1);  // sent too early to be affected
-  net.pass(milliseconds(5));
+  net.advance_time(milliseconds(5));
   net.send(1, 3, 2, 1);  // on another link
   net.send(1, 2, 3, 1);  // the first append request with entries
   net.send(1, 2, 4);     // a heartbeat, which is not counted
@@ -210,7 +210,7 @@ TEST(SimNetworkTest, ScriptedNoiseAffectsOnlyTheSpecifiedMessage) {
 }
 
 TEST(SimNetworkTest, NoiseOnAClientLinkIsRecordedWithTheClientsNumber) {
-  Net net([](Params::Network& params) { params.set_heavy_tail_ppm(kAlways); });
+  Net net([](Params::Network& params) { params.set_heavy_tail_ppm(kAlmostAlwaysPpm); });
   for (uint64_t id = 1; id <= 20; ++id) net.answer_client(2, id);
   ASSERT_FALSE(net.network.noise().empty());
   const NoiseEvent named = net.network.noise_event(net.network.noise()[0]);
@@ -224,7 +224,7 @@ TEST(SimNetworkTest, SteadyDelaysDoNotDependOnEarlierMessages) {
   const auto last_arrival = [](int64_t steady_ms, uint64_t sent_before) {
     Net net([](Params::Network& params) { params.set_latency_us_max(100'000); }, 1, steady_ms);
     net.send_many(1, 2, sent_before);
-    net.pass(milliseconds(200));
+    net.advance_time(milliseconds(200));
     net.send(1, 2, 99);
     return net.arrivals().back();
   };
@@ -337,9 +337,9 @@ TEST(SimNetworkTest, ASlowLinkIsSlowInOneDirection) {
 
 TEST(SimNetworkTest, HealingPermanentlyDisablesFaultsAndNoise) {
   Net net([](Params::Network& params) {
-    params.set_loss_ppm(kAlways);
-    params.set_duplicate_ppm(kAlways);
-    params.set_heavy_tail_ppm(kAlways);
+    params.set_loss_ppm(kAlmostAlwaysPpm);
+    params.set_duplicate_ppm(kAlmostAlwaysPpm);
+    params.set_heavy_tail_ppm(kAlmostAlwaysPpm);
   });
   net.send_many(1, 2, 50);
   net.network.cut(0, 1, +1);
@@ -419,21 +419,21 @@ TEST(SimNetworkTest, EachLinkMakesItsOwnRandomChoices) {
 // The simulated network numbers the messages on each link, and derives their random delays from
 // these numbers. Dropped messages must be numbered too, or all later delays would change.
 TEST(SimNetworkTest, MessagesDroppedByACutDoNotChangeLaterDelays) {
-  Net whole(noisy);
+  Net reset_net(noisy);
   Net cut(noisy);
   // Lose ten messages by sending them while the link is cut. +1 starts the cut, and -1 ends it.
   cut.network.cut(0, 1, +1);
   cut.send_many(1, 2, 10);
   cut.network.cut(0, 1, -1);
   // Lose ten messages by resetting the connection while they are in flight.
-  whole.send_many(1, 2, 10);
-  whole.network.reset(0, 1);
+  reset_net.send_many(1, 2, 10);
+  reset_net.network.reset(0, 1);
   // All later messages must arrive at the same times in both networks.
   for (uint64_t term = 11; term <= 100; ++term) {
-    whole.send(1, 2, term);
+    reset_net.send(1, 2, term);
     cut.send(1, 2, term);
   }
-  EXPECT_EQ(whole.arrivals(), cut.arrivals());
+  EXPECT_EQ(reset_net.arrivals(), cut.arrivals());
 }
 
 TEST(SimNetworkTest, RandomLossDoesNotChangeTheDelaysOfOtherMessages) {

@@ -119,7 +119,7 @@ TEST(Story, AShortenedExplanationKeepsTheLatestFaults) {
 
 // ---- the explanation of each kind of failure
 
-RunSpec explained(const std::string& text) {
+RunSpec spec_with_explain(const std::string& text) {
   Scenario scenario;
   EXPECT_EQ(parse_scenario(text, "test", scenario), "");
   RunSpec spec;
@@ -129,7 +129,7 @@ RunSpec explained(const std::string& text) {
   return spec;
 }
 
-std::string explained_as(const RunSpec& spec, Violation violation) {
+std::string explain_with_violation(const RunSpec& spec, Violation violation) {
   World world(spec);
   RunResult result = world.run();
   violation.event = result.event_count;
@@ -137,7 +137,7 @@ std::string explained_as(const RunSpec& spec, Violation violation) {
   return explain_text(spec, result, world.story(), 60);
 }
 
-void expect_all(const std::string& text, const std::vector<std::string>& parts) {
+void expect_contains_all(const std::string& text, const std::vector<std::string>& parts) {
   for (const std::string& part : parts) {
     EXPECT_NE(text.find(part), std::string::npos) << part << "\n" << text;
   }
@@ -153,7 +153,7 @@ std::map<MessageFate, int> fates_in(const Story& story) {
 }
 
 TEST(Story, RecordsLostCorruptedAndDuplicatedMessages) {
-  RunSpec spec = explained(
+  RunSpec spec = spec_with_explain(
       "seed: 1 params { duration_ms: 1000 workload { clients: 1 } network { loss_ppm: 50000 "
       "duplicate_ppm: 100000 codec_ppm: 1000000 corrupt_ppm: 50000 } }");
   spec.record = true;
@@ -173,7 +173,7 @@ TEST(Story, RecordsLostCorruptedAndDuplicatedMessages) {
 }
 
 TEST(Story, KnowsWhatFaultsDidToMessages) {
-  const RunSpec spec = explained(
+  const RunSpec spec = spec_with_explain(
       "seed: 1 params { duration_ms: 1000 workload { clients: 1 } } "
       "fault { trigger { at_ms: 500 } kind: CRASH target { role: FOLLOWER } duration_ms: 100 } "
       "fault { trigger { at_ms: 700 } kind: PARTITION target { role: LEADER } duration_ms: 100 }");
@@ -188,7 +188,8 @@ TEST(Story, KnowsWhatFaultsDidToMessages) {
 }
 
 TEST(Story, KnowsTheStatesOfAllNodes) {
-  const RunSpec spec = explained("seed: 1 params { duration_ms: 1000 workload { clients: 1 } }");
+  const RunSpec spec =
+      spec_with_explain("seed: 1 params { duration_ms: 1000 workload { clients: 1 } }");
   World world(spec);
   world.run();
   std::map<uint32_t, Story::NodeState> latest;
@@ -209,7 +210,8 @@ TEST(Story, KnowsTheStatesOfAllNodes) {
 }
 
 TEST(Story, KnowsTheLogsOfAllNodes) {
-  const RunSpec spec = explained("seed: 1 params { duration_ms: 1000 workload { clients: 1 } }");
+  const RunSpec spec =
+      spec_with_explain("seed: 1 params { duration_ms: 1000 workload { clients: 1 } }");
   World world(spec);
   world.run();
   // No node fails in this run, so all nodes must have the same log. Only the newest entries may be
@@ -233,7 +235,7 @@ TEST(Story, KnowsTheLogsOfAllNodes) {
 
 TEST(Story, RecordsRequestsToAStateMachineOtherThanCounters) {
   const RunSpec spec =
-      explained("seed: 1 params { duration_ms: 1000 workload { clients: 1 map: true } }");
+      spec_with_explain("seed: 1 params { duration_ms: 1000 workload { clients: 1 map: true } }");
   World world(spec);
   const RunResult result = world.run();
   uint64_t ok_count = 0;
@@ -255,7 +257,8 @@ TEST(Story, RecordsRequestsToAStateMachineOtherThanCounters) {
 }
 
 TEST(Report, HtmlTagsInTheTitleAndCommandAreEscaped) {
-  const RunSpec spec = explained("seed: 1 params { duration_ms: 300 workload { clients: 0 } }");
+  const RunSpec spec =
+      spec_with_explain("seed: 1 params { duration_ms: 300 workload { clients: 0 } }");
   World world(spec);
   const RunResult result = world.run();
   const std::string page =
@@ -266,7 +269,8 @@ TEST(Report, HtmlTagsInTheTitleAndCommandAreEscaped) {
 }
 
 TEST(Report, OnlyTheDebuggerPageMayConnectToAServer) {
-  const RunSpec spec = explained("seed: 1 params { duration_ms: 300 workload { clients: 0 } }");
+  const RunSpec spec =
+      spec_with_explain("seed: 1 params { duration_ms: 300 workload { clients: 0 } }");
   World world(spec);
   const RunResult result = world.run();
   const std::string page = report_html(spec, result, world.story(), "a run", "a command");
@@ -278,7 +282,7 @@ TEST(Report, OnlyTheDebuggerPageMayConnectToAServer) {
 World* checked_world = nullptr;
 
 TEST(Explain, EndsWithTheStepInWhichACheckFailed) {
-  RunSpec spec = explained("seed: 1 params { duration_ms: 1000 }");
+  RunSpec spec = spec_with_explain("seed: 1 params { duration_ms: 1000 }");
   // Make a CHECK fail by using an invalid parameter. It is set directly, because a scenario with
   // this value would be rejected.
   spec.params.mutable_raft()->set_append_entries(0);
@@ -298,7 +302,8 @@ TEST(Explain, EndsWithTheStepInWhichACheckFailed) {
 }
 
 TEST(Explain, FindsTheTimeAtWhichAViolationBecomesVisible) {
-  const RunSpec spec = explained("seed: 1 params { duration_ms: 1000 workload { clients: 1 } }");
+  const RunSpec spec =
+      spec_with_explain("seed: 1 params { duration_ms: 1000 workload { clients: 1 } }");
   World world(spec);
   RunResult result = world.run();
   const auto seen_at = [&](const Violation& violation) {
@@ -322,7 +327,7 @@ TEST(Explain, FindsTheTimeAtWhichAViolationBecomesVisible) {
 }
 
 TEST(Explain, ALivenessFailureIsShownWithRepeatedLinesCollapsed) {
-  RunSpec spec = explained("seed: 1 params { duration_ms: 300 workload { clients: 0 } }");
+  RunSpec spec = spec_with_explain("seed: 1 params { duration_ms: 300 workload { clients: 0 } }");
   // Messages take three seconds, so each candidate starts a new election before it gets an answer.
   // No node can become leader.
   spec.params.mutable_network()->set_latency_us_min(3'000'000);
@@ -332,8 +337,8 @@ TEST(Explain, ALivenessFailureIsShownWithRepeatedLinesCollapsed) {
   ASSERT_TRUE(result.violation.has_value());
   EXPECT_EQ(result.violation->oracle, "liveness");
   const std::string text = explain_text(spec, result, world.story(), 60);
-  expect_all(text, {"the liveness phase begins", "asks for pre-votes for term 1", "pre-vote for n",
-                    "more like those above"});
+  expect_contains_all(text, {"the liveness phase begins", "asks for pre-votes for term 1",
+                             "pre-vote for n", "more like those above"});
   EXPECT_EQ(text.find("lines in between"), std::string::npos) << "few enough lines\n" << text;
   EXPECT_NE(explain_text(spec, result, world.story(), 20).find("lines in between"),
             std::string::npos);
@@ -350,31 +355,32 @@ constexpr const char* kLostAnswer =
     "operation { client: 0 at_us: 500000 counter: 'c0' add: 10 } ";
 
 TEST(Explain, FollowsARequestThroughLossAndRetry) {
-  const std::string text =
-      explained_as(explained(kLostAnswer), {"exactly-once", "a clause", "a message", 0, {0, 2}});
+  const std::string text = explain_with_violation(
+      spec_with_explain(kLostAnswer), {"exactly-once", "a clause", "a message", 0, {0, 2}});
   // The explanation must show what happened to both requests involved in the failure: the increment
   // by 100 and the increment by 10.
-  expect_all(text, {"asks n2: increment c0 by 100 (session 2, sequence 1)",
-                    "'increment c0 by 100 (session 2, sequence 1)' from n2 -> proposes entry 3",
-                    "answers n2: 100", "for 'increment c0 by 100 (session 2, sequence 1)",
-                    "asks n2: increment c0 by 10 (session 2, sequence 3)",
-                    "lost on the way to n2: answer: 110",
-                    "asks n3 again: increment c0 by 10 (session 2, sequence 3)",
-                    "retry answered from its session", "answer: 110 for 'increment c0 by 10 ("});
+  expect_contains_all(
+      text,
+      {"asks n2: increment c0 by 100 (session 2, sequence 1)",
+       "'increment c0 by 100 (session 2, sequence 1)' from n2 -> proposes entry 3",
+       "answers n2: 100", "for 'increment c0 by 100 (session 2, sequence 1)",
+       "asks n2: increment c0 by 10 (session 2, sequence 3)", "lost on the way to n2: answer: 110",
+       "asks n3 again: increment c0 by 10 (session 2, sequence 3)",
+       "retry answered from its session", "answer: 110 for 'increment c0 by 10 ("});
   EXPECT_EQ(text.find("increment c1"), std::string::npos) << text;
   EXPECT_EQ(text.find("increment liveness"), std::string::npos) << text;
 }
 
 TEST(Explain, ShowsAReadsAnswerAndTheLogIndexItWasReadAt) {
-  const RunSpec spec = explained(
+  const RunSpec spec = spec_with_explain(
       "seed: 1 params { duration_ms: 1000 workload { clients: 1 } } "
       "operation { client: 0 at_us: 500000 counter: 'c0' add: 1 } "
       "operation { client: 0 at_us: 600000 counter: 'c0' get: true } "
       "fault { trigger { at_ms: 550 } kind: CLOCK_JUMP target { node: 1 } by_ms: 1 }");
   const std::string text =
-      explained_as(spec, {"linearizability", "a clause", "a message", 0, {0, 1}});
-  expect_all(text, {"asks n", ": increment c0 by 1 (session 2, sequence 1)", "fault 1", ": get c0",
-                    "from its state after entry 3", "answer: 1 for 'get c0'"});
+      explain_with_violation(spec, {"linearizability", "a clause", "a message", 0, {0, 1}});
+  expect_contains_all(text, {"asks n", ": increment c0 by 1 (session 2, sequence 1)", "fault 1",
+                             ": get c0", "from its state after entry 3", "answer: 1 for 'get c0'"});
 }
 
 TEST(Explain, DescribesOperationsInWordsNotBySequenceNumber) {
@@ -395,8 +401,9 @@ TEST(Explain, DescribesOperationsInWordsNotBySequenceNumber) {
   const CheckResult checked = check_history(history, CheckOptions{});
   ASSERT_EQ(checked.verdict, CheckResult::Verdict::kViolation);
   const std::string text = spell_out_operations(checked.reason, history, checked.culprits);
-  expect_all(text, {"client 0's read of c0 (answered 0, 885.000 to 902.033 ms)",
-                    "client 1's increment of c0 by 1, not above 50 (answered 1, 502.528 to "});
+  expect_contains_all(text,
+                      {"client 0's read of c0 (answered 0, 885.000 to 902.033 ms)",
+                       "client 1's increment of c0 by 1, not above 50 (answered 1, 502.528 to "});
   EXPECT_EQ(text.find("seq"), std::string::npos) << text;
 }
 

@@ -16,7 +16,7 @@ namespace {
 
 // Runs the simulation that all tests in this file share. To add a crash, pass it as "fault { ... }"
 // in `crash`. Otherwise, pass "".
-RunResult life(const std::string& crash) {
+RunResult run_with_crash(const std::string& crash) {
   // The scenario makes node 1 perform every kind of disk write, so that the tests can crash it
   // during each one.
   Scenario scenario;
@@ -39,20 +39,20 @@ fault { id: 2 kind: PARTITION target { node: 1 } trigger { at_ms: 1000 } duratio
 }
 
 // Returns how often the nodes have reported an event of this kind during the run.
-uint64_t seen(const RunResult& result, NoteKind kind) {
+uint64_t note_count(const RunResult& result, NoteKind kind) {
   return result.notes[static_cast<size_t>(kind)];
 }
 
 TEST(CrashPoints, TheScenarioCoversRepairAndSnapshots) {
-  const RunResult result = life("");
+  const RunResult result = run_with_crash("");
   EXPECT_EQ(result.verdict, RunResult::Verdict::kOk);
-  EXPECT_EQ(seen(result, NoteKind::repair_complete), 1u);
-  EXPECT_GT(seen(result, NoteKind::snapshot_begun), 5u);
-  EXPECT_GT(seen(result, NoteKind::snapshot_installed), 0u);
+  EXPECT_EQ(note_count(result, NoteKind::repair_complete), 1u);
+  EXPECT_GT(note_count(result, NoteKind::snapshot_begun), 5u);
+  EXPECT_GT(note_count(result, NoteKind::snapshot_installed), 0u);
 }
 
-// Runs the scenario in life() many times. Node 1 crashes at its first disk call, then at its
-// second, and so on, until every call has been tried. Sanitizer builds try only every fortieth
+// Runs the scenario in run_with_crash() many times. Node 1 crashes at its first disk call, then at
+// its second, and so on, until every call has been tried. Sanitizer builds try only every fortieth
 // call, to save time.
 class EveryDiskCall : public ::testing::TestWithParam<const char*> {};
 
@@ -60,7 +60,7 @@ TEST_P(EveryDiskCall, ANodeRecoversFromACrashAtThisPoint) {
   constexpr uint64_t kStep = kSanitized ? 40 : 1;
   uint64_t count = 0;
   for (uint64_t ordinal = 1;; ordinal += kStep) {
-    const RunResult result = life(
+    const RunResult result = run_with_crash(
         fmt::format("fault {{ id: 3 kind: CRASH_POINT point: {} ordinal: {} target {{ node: 1 }} "
                     "trigger {{ at_ms: 0 }} }}",
                     GetParam(), ordinal));

@@ -18,11 +18,11 @@ namespace {
 
 const Identity kIdentity{0x1111, 0x22, NodeId(3), 0x123456789abcdef};
 
-std::string dump(std::string_view name, std::string_view bytes, size_t* wrong = nullptr) {
+std::string dump(std::string_view name, std::string_view bytes, size_t* problem_count = nullptr) {
   size_t count = 0;
   Identity owner;
   const std::string text = dump_file(name, bytes, owner, count);
-  if (wrong != nullptr) *wrong = count;
+  if (problem_count != nullptr) *problem_count = count;
   return text;
 }
 
@@ -84,9 +84,9 @@ std::string snapshot() {
 }
 
 TEST(Dump, PrintsEveryRecordOfASegment) {
-  size_t wrong = 0;
+  size_t problem_count = 0;
   EXPECT_EQ(
-      dump("wal-0000000000000001", segment(), &wrong),
+      dump("wal-0000000000000001", segment(), &problem_count),
       "        0  segment 1: cluster 0x1111, group 0x22, node 3, directory 0x123456789abcdef; "
       "continues from segment 0 offset 0; term 0, vote for 0; last entry 0 of term 0; 1024 bytes\n"
       "      152  batch 1 at segment 1 offset 152: 104 bytes follow; synced before: segment 0 "
@@ -94,7 +94,7 @@ TEST(Dump, PrintsEveryRecordOfASegment) {
       "      240    hard state: term 5, vote for 3\n"
       "      280    entry 1: term 5, log time 1000, session 7 request 2: 2 bytes \"hi\"\n"
       "      344  680 zeros\n");
-  EXPECT_EQ(wrong, 0u);
+  EXPECT_EQ(problem_count, 0u);
 }
 
 // People share the output of dump_file() when they ask for help. So it must not contain the secret
@@ -121,34 +121,35 @@ TEST(Dump, CommandsAreDescribedWithoutSecrets) {
 }
 
 TEST(Dump, PrintsEveryRecordOfASnapshot) {
-  size_t wrong = 0;
+  size_t problem_count = 0;
   EXPECT_EQ(
-      dump("snapshot-0000000000000001", snapshot(), &wrong),
+      dump("snapshot-0000000000000001", snapshot(), &problem_count),
       "        0  snapshot up to 1 of term 5, log time 1000: cluster 0x11, group 0x22, node 3, "
       "directory 0x44\n"
       "       80  piece 0: 5 bytes\n"
       "      128  end of 1 pieces with hash 6ddef6a542f52cb4\n");
-  EXPECT_EQ(wrong, 0u);
+  EXPECT_EQ(problem_count, 0u);
 }
 
 TEST(Dump, MarksEveryFlippedByteOfARecord) {
   for (size_t at = 0; at < 344; ++at) {
     std::string bytes = segment();
     bytes[at] = static_cast<char>(bytes[at] ^ 4);
-    size_t wrong = 0;
-    EXPECT_NE(dump("wal-0000000000000001", bytes, &wrong).find("!!"), std::string::npos) << at;
-    EXPECT_EQ(wrong, 1u) << at;
+    size_t problem_count = 0;
+    EXPECT_NE(dump("wal-0000000000000001", bytes, &problem_count).find("!!"), std::string::npos)
+        << at;
+    EXPECT_EQ(problem_count, 1u) << at;
   }
 }
 
 TEST(Dump, MarksContentThatDoesNotMatchTheFileName) {
-  size_t wrong = 0;
-  EXPECT_NE(dump("wal-0000000000000002", segment(), &wrong).find("!!      0  segment 1"),
+  size_t problem_count = 0;
+  EXPECT_NE(dump("wal-0000000000000002", segment(), &problem_count).find("!!      0  segment 1"),
             std::string::npos);
-  EXPECT_EQ(wrong, 2u);
-  dump("snapshot-0000000000000002", snapshot(), &wrong);
-  EXPECT_EQ(wrong, 1u);
-  EXPECT_EQ(dump("snapshot-0000000000000002", std::string(16, '\0'), &wrong),
+  EXPECT_EQ(problem_count, 2u);
+  dump("snapshot-0000000000000002", snapshot(), &problem_count);
+  EXPECT_EQ(problem_count, 1u);
+  EXPECT_EQ(dump("snapshot-0000000000000002", std::string(16, '\0'), &problem_count),
             "!!      0  16 zeros where a record should be\n"
             "!!     16  the file ends here, before the snapshot's end record\n");
 }
@@ -163,13 +164,13 @@ TEST(Dump, ReportsAnUnknownFormatVersion) {
       {.type = RecordType::kSegment, .index = 1, .term = 0, .log_time_ns = 0, .payload = payload},
       bytes);
   bytes.resize(1024);
-  size_t wrong = 0;
-  const std::string text = dump("wal-0000000000000001", bytes, &wrong);
+  size_t problem_count = 0;
+  const std::string text = dump("wal-0000000000000001", bytes, &problem_count);
   const std::string expected =
       fmt::format("!!      0  segment 1: has log format {}, but this program reads format {}; ",
                   kLogFormatVersion + 1, kLogFormatVersion);
   EXPECT_EQ(text.find(expected), 0u) << text;
-  EXPECT_EQ(wrong, 1u) << text;
+  EXPECT_EQ(problem_count, 1u) << text;
 
   std::string newer = snapshot();
   RecordView header;
@@ -188,40 +189,42 @@ TEST(Dump, ReportsAnUnknownFormatVersion) {
 }
 
 TEST(Dump, MarksATruncatedFile) {
-  const auto marks = [](std::string_view name, const std::string& bytes, std::string_view what) {
-    size_t wrong = 0;
-    const std::string text = dump(name, bytes, &wrong);
-    EXPECT_EQ(wrong > 0, !what.empty()) << text;
+  const auto expect_marked = [](std::string_view name, const std::string& bytes,
+                                std::string_view what) {
+    size_t problem_count = 0;
+    const std::string text = dump(name, bytes, &problem_count);
+    EXPECT_EQ(problem_count > 0, !what.empty()) << text;
     EXPECT_NE(text.find(what), std::string::npos) << text;
   };
   std::string grown = segment();
   grown.resize(2048);
-  marks("wal-0000000000000001", grown, "");
-  marks("wal-0000000000000001", segment().substr(0, 1023), "it had 1024 bytes and now has 1023");
-  marks("wal-0000000000000001", "",
-        "!!      0  the file ends here, and is too short for a segment");
-  marks("wal-0000000000000001", std::string(1024, '\0'), "");
+  expect_marked("wal-0000000000000001", grown, "");
+  expect_marked("wal-0000000000000001", segment().substr(0, 1023),
+                "it had 1024 bytes and now has 1023");
+  expect_marked("wal-0000000000000001", "",
+                "!!      0  the file ends here, and is too short for a segment");
+  expect_marked("wal-0000000000000001", std::string(1024, '\0'), "");
   const std::string whole = snapshot();
-  marks("snapshot-0000000000000001", whole.substr(0, whole.size() - record_bytes(0)),
-        "the file ends here, before the snapshot's end record");
-  marks("snapshot-0000000000000001", "", "!!      0  the file ends here");
+  expect_marked("snapshot-0000000000000001", whole.substr(0, whole.size() - record_bytes(0)),
+                "the file ends here, before the snapshot's end record");
+  expect_marked("snapshot-0000000000000001", "", "!!      0  the file ends here");
 }
 
 TEST(Dump, MarksFilesOfAnotherClusterOrDataDirectory) {
   Identity owner;
-  size_t wrong = 0;
-  dump_file("wal-0000000000000001", segment(), owner, wrong);
+  size_t problem_count = 0;
+  dump_file("wal-0000000000000001", segment(), owner, problem_count);
   EXPECT_EQ(owner, kIdentity);
-  EXPECT_EQ(wrong, 0u);
-  const std::string text = dump_file("snapshot-0000000000000001", snapshot(), owner, wrong);
-  EXPECT_EQ(wrong, 1u);
+  EXPECT_EQ(problem_count, 0u);
+  const std::string text = dump_file("snapshot-0000000000000001", snapshot(), owner, problem_count);
+  EXPECT_EQ(problem_count, 1u);
   EXPECT_NE(text.find("!!      0  snapshot up to 1"), std::string::npos);
   EXPECT_NE(text.find("belongs to a different cluster than the previous files"), std::string::npos)
       << text;
 
   owner = {0x1111, 0x22, NodeId(3), 7};
-  const std::string moved = dump_file("wal-0000000000000001", segment(), owner, wrong);
-  EXPECT_EQ(wrong, 1u) << "said once for each file";
+  const std::string moved = dump_file("wal-0000000000000001", segment(), owner, problem_count);
+  EXPECT_EQ(problem_count, 1u) << "said once for each file";
   EXPECT_NE(moved.find("belongs to a different data directory than the previous files"),
             std::string::npos);
 
@@ -229,7 +232,7 @@ TEST(Dump, MarksFilesOfAnotherClusterOrDataDirectory) {
   // place, the file header. dump_file() must still find and print the id.
   std::string broken = segment();
   broken[8] ^= 1;
-  const std::string batches = dump_file("wal-0000000000000001", broken, owner, wrong);
+  const std::string batches = dump_file("wal-0000000000000001", broken, owner, problem_count);
   EXPECT_NE(batches.find("belongs to the data directory 0x123456789abcdef"), std::string::npos)
       << batches;
 }
@@ -241,8 +244,8 @@ TEST(Dump, DoesNotCrashOnRandomlyCorruptedFiles) {
       bytes[draw(seed, 3, i) % bytes.size()] = static_cast<char>(draw(seed, 4, i));
     }
     bytes.resize(draw(seed, 5) % (bytes.size() + 1));
-    size_t wrong = 0;
-    const std::string text = dump("wal-0000000000000001", bytes, &wrong);
+    size_t problem_count = 0;
+    const std::string text = dump("wal-0000000000000001", bytes, &problem_count);
     EXPECT_FALSE(text.empty());
   }
 }

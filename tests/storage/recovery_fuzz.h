@@ -54,7 +54,7 @@ class RecoveryFuzz final : private StorageClient {
   // REQUIRES: run() was not called on this object before.
   void run(std::string_view bytes) {
     FuzzInput input(bytes);
-    live(input.byte());
+    populate_directory(input.byte());
     // Damage the directory in at most 40 steps. Longer inputs would take more time, but would not
     // find more errors.
     for (int i = 0; i < 40 && !input.ended(); ++i) damage(input);
@@ -85,7 +85,7 @@ class RecoveryFuzz final : private StorageClient {
   // Runs `call`, which starts an operation on the log, such as a write. Then waits until the
   // operation is complete. Returns true if it succeeded.
   template <class Call>
-  bool settle(Call call) {
+  bool run_and_wait(Call call) {
     answered_ = false;
     durable_ = false;
     call();
@@ -94,13 +94,13 @@ class RecoveryFuzz final : private StorageClient {
   }
   bool write(const StorageWrite& write) {
     for (const Entry& entry : write.entries) written_.push_back(entry);
-    return settle([&] { wal_->write(write); });
+    return run_and_wait([&] { wal_->write(write); });
   }
 
   // Imitates the normal life of a node, to create the files that the fuzzer will then damage. The
   // number of log entries depends on `seed`. With some seeds, the node also replaces an entry,
   // takes a snapshot or compacts its log.
-  void live(uint64_t seed) {
+  void populate_directory(uint64_t seed) {
     CHECK(start().outcome == Recovered::Outcome::kEmpty);
     for (uint64_t i = 1; i <= 4 + seed % 12; ++i) {
       StorageWrite next;
@@ -114,19 +114,19 @@ class RecoveryFuzz final : private StorageClient {
       if (i != 3 + seed % 7 || seed % 3 == 0) continue;
       wal_->begin_snapshot({LogIndex(index), Term(i), LogTime(i)});
       for (const char* piece : {"first piece", "second piece"}) {
-        CHECK(settle([&] { wal_->write_piece(piece); }));
+        CHECK(run_and_wait([&] { wal_->write_piece(piece); }));
       }
-      CHECK(settle([&] { wal_->finish_snapshot(); }));
+      CHECK(run_and_wait([&] { wal_->finish_snapshot(); }));
       if (seed % 3 == 1) wal_->compact(LogIndex(index));
       world_.run();
     }
   }
 
-  std::string file(uint64_t choice) {
+  std::string choose_existing_file(uint64_t choice) {
     const std::vector<std::string> files = world_.disk.list();
     return files.empty() ? std::string() : files[choice % files.size()];
   }
-  std::string any_name(uint64_t choice) {
+  std::string choose_file_name(uint64_t choice) {
     return choice % 2 == 0 ? segment_name(1 + choice / 2 % 16)
                            : snapshot_name(LogIndex(choice / 2));
   }
@@ -136,7 +136,7 @@ class RecoveryFuzz final : private StorageClient {
   void damage(FuzzInput& input) {
     world_.disk.set_client(nullptr);
     const uint8_t kind = input.byte() % 9;
-    const std::string name = file(input.byte());
+    const std::string name = choose_existing_file(input.byte());
     const uint64_t at = input.word() % 8192;
     switch (kind) {
       case 0: {
@@ -151,29 +151,31 @@ class RecoveryFuzz final : private StorageClient {
       case 2: world_.disk.truncate(name, at, 0); break;
       case 3: world_.disk.remove(name, 0); break;
       case 4: {
-        const std::string target = any_name(input.byte());
+        const std::string target = choose_file_name(input.byte());
         if (target != name) world_.disk.rename(name, target, 0);
         break;
       }
       case 5: {
         std::string bytes;
-        world_.disk.read(file(input.byte()), input.word() % 8192 / 8 * 8, input.word() % 2048,
-                         bytes);
+        world_.disk.read(choose_existing_file(input.byte()), input.word() % 8192 / 8 * 8,
+                         input.word() % 2048, bytes);
         world_.poke(name, at / 8 * 8, bytes);
         break;
       }
-      case 6: world_.poke_new(any_name(input.byte()), input.take(input.word() % 2048)); break;
+      case 6:
+        world_.poke_new(choose_file_name(input.byte()), input.take(input.word() % 2048));
+        break;
       case 7: world_.disk.make_unreadable(at, name); break;
-      default: go_on(); break;
+      default: restart_and_write(); break;
     }
     world_.run();
   }
 
   // Starts the node on the damaged files. If recovery accepts them, checks that the log is still
   // usable, by writing a new term and a new entry.
-  void go_on() {
+  void restart_and_write() {
     const Recovered recovered = start();
-    judge(recovered);
+    check_recovered(recovered);
     if (recovered.outcome == Recovered::Outcome::kRefused) return;
     CHECK(write({HardState{recovered.hard_state.term + 1, NodeId(1)}, {}}));
     const LogIndex last = recovered.base.index + recovered.entries.size();
@@ -186,7 +188,7 @@ class RecoveryFuzz final : private StorageClient {
 
   // Checks the result of recovery. It must contain only entries that were really written. If
   // recovery has found a problem, `recovered.message` must explain it.
-  void judge(const Recovered& recovered) {
+  void check_recovered(const Recovered& recovered) {
     for (const Entry& entry : recovered.entries) {
       CHECK(std::find(written_.begin(), written_.end(), entry) != written_.end(),
             "entry {} of term {} was never written", entry.index.value(), entry.term.value());
@@ -194,22 +196,22 @@ class RecoveryFuzz final : private StorageClient {
     for (const std::string& piece : recovered.pieces) {
       CHECK(piece == "first piece" || piece == "second piece", "a piece that was never written");
     }
-    const bool sound = recovered.outcome == Recovered::Outcome::kIntact ||
-                       recovered.outcome == Recovered::Outcome::kEmpty;
-    CHECK(sound || !recovered.message.empty(), "a refusal without a reason");
-    CHECK(!sound || recovered.hard_state.voted_for != kForgottenVote);
+    const bool is_undamaged = recovered.outcome == Recovered::Outcome::kIntact ||
+                              recovered.outcome == Recovered::Outcome::kEmpty;
+    CHECK(is_undamaged || !recovered.message.empty(), "a refusal without a reason");
+    CHECK(!is_undamaged || recovered.hard_state.voted_for != kForgottenVote);
   }
 
   void check_recovery() {
     const Recovered recovered = start();
-    judge(recovered);
+    check_recovered(recovered);
     if (recovered.outcome == Recovered::Outcome::kRefused) return;
     // After recovery, the node must be able to write. If it then restarts, recovery must find the
     // same data again.
     const HardState hard_state{recovered.hard_state.term + 1000, NodeId(2)};
     CHECK(write({hard_state, {}}));
     const Recovered again = start();
-    judge(again);
+    check_recovered(again);
     const bool damaged = recovered.outcome == Recovered::Outcome::kDamaged;
     const bool still_damaged = again.outcome == Recovered::Outcome::kDamaged;
     CHECK(still_damaged == damaged && again.hard_state == hard_state,

@@ -70,15 +70,16 @@ class Node : public StorageClient {
     world.disk.crash();
     return start();
   }
-  // Makes a write and waits for it. Returns true if it was acknowledged as durable. If `settle` is
-  // true, also waits for background work, such as the preparation of the next log file.
-  bool write(const StorageWrite& write, bool settle = true) {
+  // Makes a write and waits for it. Returns true if it was acknowledged as durable. If
+  // `wait_for_background` is true, also waits for background work, such as the preparation of the
+  // next log file.
+  bool write(const StorageWrite& write, bool wait_for_background = true) {
     answered_ = false;
     wal->write(write);
     EXPECT_FALSE(answered_) << "answered inside the call";
     while (!answered_ && world.step()) {
     }
-    if (settle) world.run();
+    if (wait_for_background) world.run();
     return answered_ && durable;
   }
   bool write(std::vector<Entry> entries) { return write({std::nullopt, std::move(entries)}); }
@@ -105,7 +106,7 @@ class Node : public StorageClient {
     }
     return snapshot_call([&] { wal->finish_snapshot(); });
   }
-  std::string media(uint64_t segment) {
+  std::string segment_content(uint64_t segment) {
     return std::string(world.disk.media(segment_name(segment)).value_or(std::string_view{}));
   }
 
@@ -283,7 +284,7 @@ TEST(Wal, ALeftoverTemporaryFileIsIgnored) {
   const Recovered recovered = node.restart();
   EXPECT_EQ(recovered.message, "");
   EXPECT_EQ(recovered.entries.size(), 1u);
-  EXPECT_EQ(node.media(1).size(), 1024u);
+  EXPECT_EQ(node.segment_content(1).size(), 1024u);
 }
 
 RC_GTEST_PROP(WalProperty, RandomWritesSurviveARestart, ()) {
@@ -366,9 +367,9 @@ class CrashRun {
     const bool empty = acknowledged == State{} && recovered.outcome == Outcome::kEmpty;
     ASSERT_TRUE(empty || recovered.outcome == Outcome::kIntact) << recovered.message;
     ASSERT_EQ(recovered.torn_bytes > 0, !recovered.message.empty());
-    torn += recovered.torn_bytes > 0;
-    ASSERT_TRUE(allowed(state_of(recovered))) << recovered.message;
-    kept += in_flight.has_value() && state_of(recovered) != acknowledged;
+    torn_count += recovered.torn_bytes > 0;
+    ASSERT_TRUE(is_valid_recovery(state_of(recovered))) << recovered.message;
+    unacked_kept_count += in_flight.has_value() && state_of(recovered) != acknowledged;
     // Recovery may have kept a write that was never acknowledged. The node may now rely on that
     // write. So from now on, losing it counts as an error.
     acknowledged = state_of(recovered);
@@ -377,13 +378,13 @@ class CrashRun {
   Node node;
   State acknowledged;
   std::optional<StorageWrite> in_flight;
-  uint64_t torn = 0;
-  uint64_t kept = 0;
+  uint64_t torn_count = 0;
+  uint64_t unacked_kept_count = 0;
 
  private:
   // Returns true if `found` is a correct result of recovery. It must contain all acknowledged
   // writes.
-  bool allowed(const State& found) const {
+  bool is_valid_recovery(const State& found) const {
     // Only acknowledged writes have to survive a crash, so the unfinished last write may be lost.
     if (found == acknowledged) return true;
     if (!in_flight) return false;
@@ -415,8 +416,8 @@ WalConfig random_config(uint64_t seed) {
 // The log must survive a crash at any moment. So run the same writes again and again, and crash one
 // step later each time. After each recovery, keep writing and crash three more times at random.
 TEST(WalCrash, AcknowledgedWritesSurviveACrashAtAnyDiskCall) {
-  uint64_t torn = 0;
-  uint64_t kept = 0;
+  uint64_t torn_count = 0;
+  uint64_t unacked_kept_count = 0;
   uint64_t runs = 0;
   for (uint64_t seed = 0; seed < effort(40); ++seed) {
     const WalConfig config = random_config(seed);
@@ -435,14 +436,14 @@ TEST(WalCrash, AcknowledgedWritesSurviveACrashAtAnyDiskCall) {
         run.crash_and_check(draw(seed, 42, point, again) % 4 != 0);
         if (testing::Test::HasFatalFailure()) return;
       }
-      torn += run.torn;
-      kept += run.kept;
+      torn_count += run.torn_count;
+      unacked_kept_count += run.unacked_kept_count;
       ++runs;
     }
   }
   RecordProperty("runs", std::to_string(runs));
-  EXPECT_GT(torn, runs / 20);
-  EXPECT_GT(kept, runs / 20);
+  EXPECT_GT(torn_count, runs / 20);
+  EXPECT_GT(unacked_kept_count, runs / 20);
 }
 
 // Checks that the log preallocates its next file a little at a time, so that appends are not
@@ -474,7 +475,7 @@ TEST(Wal, TheNextSegmentIsPreparedAsTheLogGrows) {
   while (prepared() || !node.world.disk.size(segment_name(2))) ASSERT_TRUE(write());
   EXPECT_EQ(node.wal->end().segment, 1u);
   EXPECT_LT(node.wal->end().offset, kSegmentBytes - kSegmentBytes / 8);
-  EXPECT_EQ(node.media(2), std::string(kSegmentBytes, '\0'));
+  EXPECT_EQ(node.segment_content(2), std::string(kSegmentBytes, '\0'));
   while (node.wal->end().segment == 1) ASSERT_TRUE(write());
   EXPECT_EQ(node.restart().entries.size(), index);
 }
@@ -508,14 +509,14 @@ struct WalDamage : testing::Test {
     ASSERT_EQ(ends.back().segment, 3u);
     ASSERT_EQ(ends[ends.size() - 3].segment, 3u) << "want proven batches in the last segment";
   }
-  void SetUpAgain() {
+  void reset_log() {
     node.world.disk.wipe();
     ends.clear();
     SetUp();
   }
   // A segment file contains several batches, one for each write. This function returns the end
   // offset of every batch in the given file.
-  std::vector<uint64_t> ends_in(uint64_t segment) const {
+  std::vector<uint64_t> batch_ends_in(uint64_t segment) const {
     std::vector<uint64_t> result;
     for (const LogPosition& end : ends) {
       if (end.segment == segment) result.push_back(end.offset);
@@ -530,7 +531,7 @@ struct WalDamage : testing::Test {
 
 TEST_F(WalDamage, AnyFlippedByteBeforeTheLastBatchIsReported) {
   for (uint64_t segment = 1; segment <= 3; ++segment) {
-    const std::vector<uint64_t> batch_ends = ends_in(segment);
+    const std::vector<uint64_t> batch_ends = batch_ends_in(segment);
     const uint64_t proven = segment < 3 ? batch_ends.back() : batch_ends[batch_ends.size() - 2];
     const std::string name = segment_name(segment);
     for (uint64_t offset = 0; offset < proven; ++offset) {
@@ -549,7 +550,7 @@ TEST_F(WalDamage, AnyFlippedByteBeforeTheLastBatchIsReported) {
 }
 
 TEST_F(WalDamage, TheMessageNamesFileOffsetAndIndex) {
-  const uint64_t offset = ends_in(1)[1];  // where the third batch begins
+  const uint64_t offset = batch_ends_in(1)[1];  // where the third batch begins
   node.world.flip(segment_name(1), offset + 20, 1);
   const Recovered recovered = node.start();
   EXPECT_EQ(recovered.outcome, Outcome::kDamaged);
@@ -574,8 +575,8 @@ TEST_F(WalDamage, TheMessageNamesTheIndexEvenIfAHeaderIsDamaged) {
     EXPECT_EQ(recovered.outcome, Outcome::kDamaged);
     return recovered.message;
   };
-  const uint64_t in_first = ends_in(1).size();
-  const uint64_t last_index_of_second = in_first + ends_in(2).size();
+  const uint64_t in_first = batch_ends_in(1).size();
+  const uint64_t last_index_of_second = in_first + batch_ends_in(2).size();
   EXPECT_TRUE(message_with(1, 0).starts_with("wal-0000000000000001 offset 0, at index 1: "));
   EXPECT_TRUE(message_with(2, 0).starts_with(
       fmt::format("wal-0000000000000002 offset 0, at index {}: ", in_first + 1)))
@@ -682,7 +683,7 @@ TEST(WalRepair, AMissingLogIsReportedAsDamage) {
 // another write follows, even an empty one, a crash cannot be the cause. Recovery must then report
 // damage.
 TEST_F(WalDamage, CorruptionBeforeAnEmptyWriteIsDamageNotATornWrite) {
-  const std::vector<uint64_t> batch_ends = ends_in(3);
+  const std::vector<uint64_t> batch_ends = batch_ends_in(3);
   // Append a write with no entries. It still puts a header on disk, which tells recovery that the
   // previous write was complete.
   ASSERT_TRUE(node.write(StorageWrite{}));
@@ -699,7 +700,7 @@ TEST_F(WalDamage, CorruptionBeforeAnEmptyWriteIsDamageNotATornWrite) {
 // leader again. When it has them all, it writes a "repair complete" mark to the log. Until then,
 // recovery must report the log as damaged at every restart.
 TEST_F(WalDamage, ALogCountsAsDamagedUntilItsRepairIsMarkedComplete) {
-  node.world.flip(segment_name(1), ends_in(1)[1] + 20, 1);
+  node.world.flip(segment_name(1), batch_ends_in(1)[1] + 20, 1);
   ASSERT_EQ(node.start().outcome, Outcome::kDamaged);
   const HardState last{Term(kEntryCount), kNoNode};
   ASSERT_TRUE(node.write(last));
@@ -715,14 +716,14 @@ TEST_F(WalDamage, ALogCountsAsDamagedUntilItsRepairIsMarkedComplete) {
       recovered.message.starts_with("the log was damaged earlier, and its repair is not complete "
                                     "yet; the node will be repaired as"))
       << recovered.message;
-  EXPECT_NE(node.media(1), "") << "what is left of the old log stays until then";
+  EXPECT_NE(node.segment_content(1), "") << "what is left of the old log stays until then";
 
   // Mark the repair as complete, as a node does once the leader has resent all lost entries.
   StorageWrite completes_repair;
   completes_repair.completes_repair = true;
   ASSERT_TRUE(node.write(completes_repair));
-  EXPECT_EQ(node.media(1), "");
-  EXPECT_EQ(node.media(4), "");
+  EXPECT_EQ(node.segment_content(1), "");
+  EXPECT_EQ(node.segment_content(4), "");
   recovered = node.restart();
   EXPECT_EQ(recovered.outcome, Outcome::kIntact) << recovered.message;
   EXPECT_EQ(recovered.entries.size(), 20u);
@@ -737,7 +738,7 @@ TEST_F(WalDamage, RecoveryIgnoresFilesOfAReplacedLog) {
   // Damage two log files: overwrite the header of file 1 with that of file 2, and truncate file 2.
   // The node must notice this and start a new log. The damaged files stay on disk for a while, but
   // later restarts must not complain about them again.
-  const std::string other = node.media(2).substr(0, kSegmentRecordBytes);
+  const std::string other = node.segment_content(2).substr(0, kSegmentRecordBytes);
   node.world.poke(segment_name(1), 0, other);
   node.world.disk.truncate(segment_name(2), 0, 0);
   Recovered recovered = node.start();
@@ -757,12 +758,12 @@ TEST_F(WalDamage, RecoveryIgnoresFilesOfAReplacedLog) {
   StorageWrite completes_repair;
   completes_repair.completes_repair = true;
   ASSERT_TRUE(node.write(completes_repair));
-  EXPECT_EQ(node.media(1), "");
+  EXPECT_EQ(node.segment_content(1), "");
   EXPECT_EQ(node.restart().outcome, Outcome::kIntact);
 }
 
 TEST_F(WalDamage, DamageDuringARepairRestartsTheRepair) {
-  node.world.flip(segment_name(1), ends_in(1)[1] + 20, 1);
+  node.world.flip(segment_name(1), batch_ends_in(1)[1] + 20, 1);
   ASSERT_EQ(node.start().outcome, Outcome::kDamaged);
   ASSERT_TRUE(node.write(HardState{Term(20), NodeId(2)}));
   ASSERT_TRUE(node.write({entry(1, 20, "fetched")}));
@@ -782,7 +783,7 @@ TEST_F(WalDamage, TermAndVoteAreLostWithTheEndOfTheLog) {
   EXPECT_EQ(recovered.outcome, Outcome::kDamaged);
   EXPECT_TRUE(has_lost_votes(recovered));
   EXPECT_NE(recovered.message.find("the term and the vote are also lost"), std::string::npos);
-  SetUpAgain();
+  reset_log();
   node.world.disk.rename(segment_name(3), "elsewhere", 0);
   EXPECT_TRUE(has_lost_votes(node.start()));
 }
@@ -814,8 +815,8 @@ void crash_at_every_point_of_a_repair(const std::function<void(Node& node)>& dam
     node.world.freeze_at = before + freeze_at;
     HardState hard_state{Term(9), kNoNode};
     uint64_t entries = 0;
-    bool whole = false;
-    const auto live = [&] {
+    bool repair_completed = false;
+    const auto run_repair = [&] {
       if (!node.write(HardState{Term(11), NodeId(2)})) return;
       hard_state = {Term(11), NodeId(2)};
       for (uint64_t i = 1; i <= 8; ++i) {
@@ -825,10 +826,10 @@ void crash_at_every_point_of_a_repair(const std::function<void(Node& node)>& dam
       StorageWrite mark;
       mark.completes_repair = true;
       if (!node.write(mark)) return;
-      whole = true;
+      repair_completed = true;
       if (node.write({entry(9, 11, "new")})) entries = 9;
     };
-    live();
+    run_repair();
     points = node.world.points.size() - before;
     const bool ended = points < freeze_at;
     node.world.freeze_at = 0;
@@ -841,7 +842,7 @@ void crash_at_every_point_of_a_repair(const std::function<void(Node& node)>& dam
     // The node must know its term and vote.
     ASSERT_FALSE(has_lost_votes(recovered)) << freeze_at << ": " << recovered.message;
     // All acknowledged writes must still be there.
-    ASSERT_TRUE(!whole || recovered.outcome == Outcome::kIntact) << freeze_at;
+    ASSERT_TRUE(!repair_completed || recovered.outcome == Outcome::kIntact) << freeze_at;
     ASSERT_GE(recovered.hard_state.term, hard_state.term) << freeze_at;
     ASSERT_GE(recovered.entries.size(), entries) << freeze_at;
     ASSERT_TRUE(!damaged || node.write(HardState{Term(12), NodeId(2)}));
@@ -859,7 +860,7 @@ TEST(WalRepair, CrashAtEveryDiskPoint) {
 TEST(WalRepair, CrashAtEveryDiskPointWithAStrayHeader) {
   crash_at_every_point_of_a_repair([](Node& node) {
     // Damage the log by copying the header of its first file into its second file.
-    node.world.poke(segment_name(2), 0, node.media(1).substr(0, kSegmentRecordBytes));
+    node.world.poke(segment_name(2), 0, node.segment_content(1).substr(0, kSegmentRecordBytes));
   });
 }
 
@@ -871,7 +872,7 @@ TEST(WalRepair, CrashAtEveryDiskPointWithAShortFile) {
 }
 
 TEST_F(WalDamage, ACorruptLastBatchIsDiscardedAndReportedAsTorn) {
-  const std::vector<uint64_t> batch_ends = ends_in(3);
+  const std::vector<uint64_t> batch_ends = batch_ends_in(3);
   const std::string name = segment_name(3);
   for (uint64_t offset = batch_ends[batch_ends.size() - 2]; offset < batch_ends.back(); ++offset) {
     node.world.flip(name, offset, 4);
@@ -885,7 +886,7 @@ TEST_F(WalDamage, ACorruptLastBatchIsDiscardedAndReportedAsTorn) {
 }
 
 TEST_F(WalDamage, StrayBytesAfterASegmentsLastBatchLoseNoEntries) {
-  const std::vector<uint64_t> all[] = {ends_in(1), ends_in(2), ends_in(3), {0}};
+  const std::vector<uint64_t> all[] = {batch_ends_in(1), batch_ends_in(2), batch_ends_in(3), {0}};
   for (uint64_t segment = 1; segment <= 4; ++segment) {
     for (uint64_t offset = all[segment - 1].back(); offset < 1024; offset += 3) {
       node.world.flip(segment_name(segment), offset, 8);
@@ -901,13 +902,13 @@ TEST_F(WalDamage, StrayBytesAfterASegmentsLastBatchLoseNoEntries) {
 // The file of segment 3 contains damaged bytes after its last valid batch of entries. The log must
 // not write new batches after these bytes, but must continue in a new segment.
 TEST_F(WalDamage, WritesContinueInANewSegmentAfterATornTail) {
-  const std::string before = node.media(3);
+  const std::string before = node.segment_content(3);
   node.world.flip(segment_name(3), 1000, 8);
   node.world.flip(segment_name(4), 700, 8);
   ASSERT_EQ(node.start().outcome, Outcome::kIntact);
-  const std::string torn = node.media(3);
+  const std::string torn = node.segment_content(3);
   ASSERT_TRUE(node.write({entry(kEntryCount + 1, 99, "next")}));
-  EXPECT_EQ(node.media(3), torn);
+  EXPECT_EQ(node.segment_content(3), torn);
   EXPECT_EQ(node.wal->end().segment, 5u);
   const Recovered recovered = node.restart();
   EXPECT_EQ(recovered.outcome, Outcome::kIntact);
@@ -928,10 +929,10 @@ TEST_F(WalDamage, AMissingSegmentIsReportedAsDamage) {
 TEST_F(WalDamage, ATruncatedSegmentIsReportedAsDamage) {
   for (const uint64_t bytes : {0u, 300u, 1023u}) {
     for (uint64_t segment = 1; segment <= 3; ++segment) {
-      const std::string whole = node.media(segment);
+      const std::string original = node.segment_content(segment);
       node.world.disk.truncate(segment_name(segment), bytes, 0);
       EXPECT_EQ(node.start().outcome, Outcome::kDamaged) << segment << " to " << bytes;
-      node.world.poke(segment_name(segment), 0, whole);
+      node.world.poke(segment_name(segment), 0, original);
     }
   }
 }
@@ -950,7 +951,7 @@ TEST(WalDamageOfLargeSegments, ATruncatedLargeSegmentIsReportedAsDamage) {
 TEST_F(WalDamage, AHeaderThatContradictsTheLogIsReportedAsDamage) {
   const auto poke_header = [&](auto change) {
     SegmentHeader header;
-    for_each_record(node.media(2), [&](size_t, const RecordView& record) {
+    for_each_record(node.segment_content(2), [&](size_t, const RecordView& record) {
       return to_segment_header(record, header);
     });
     change(header);
@@ -959,28 +960,29 @@ TEST_F(WalDamage, AHeaderThatContradictsTheLogIsReportedAsDamage) {
     node.world.poke(segment_name(2), 0, bytes);
     return node.start().outcome;
   };
-  const std::string header = node.media(2).substr(0, kSegmentRecordBytes);
-  const auto damages = [&](auto change) {
+  const std::string header = node.segment_content(2).substr(0, kSegmentRecordBytes);
+  const auto is_reported_as_damage = [&](auto change) {
     const Outcome outcome = poke_header(change);
     node.world.poke(segment_name(2), 0, header);
     return outcome == Outcome::kDamaged;
   };
-  EXPECT_TRUE(damages([](SegmentHeader& h) { ++h.hard_state.term; }));
-  EXPECT_TRUE(damages([](SegmentHeader& h) { h.hard_state.voted_for = NodeId(2); }));
-  EXPECT_TRUE(damages([](SegmentHeader& h) { ++h.last.index; }));
-  EXPECT_TRUE(damages([](SegmentHeader& h) { h.previous_end.offset -= 8; }));
-  EXPECT_TRUE(damages([](SegmentHeader& h) { h.previous_end.offset += 8; }));
-  EXPECT_TRUE(damages([](SegmentHeader& h) { h.previous_end.offset = 0; }));
-  EXPECT_TRUE(damages([](SegmentHeader& h) { h.previous_end.offset = 1 << 20; }));
-  EXPECT_TRUE(damages([](SegmentHeader& h) { h.previous_end.segment = 2; }));
-  EXPECT_TRUE(damages([](SegmentHeader& h) { h.previous_end.segment = 0; }));
-  EXPECT_FALSE(damages([](SegmentHeader&) {}));
+  EXPECT_TRUE(is_reported_as_damage([](SegmentHeader& h) { ++h.hard_state.term; }));
+  EXPECT_TRUE(is_reported_as_damage([](SegmentHeader& h) { h.hard_state.voted_for = NodeId(2); }));
+  EXPECT_TRUE(is_reported_as_damage([](SegmentHeader& h) { ++h.last.index; }));
+  EXPECT_TRUE(is_reported_as_damage([](SegmentHeader& h) { h.previous_end.offset -= 8; }));
+  EXPECT_TRUE(is_reported_as_damage([](SegmentHeader& h) { h.previous_end.offset += 8; }));
+  EXPECT_TRUE(is_reported_as_damage([](SegmentHeader& h) { h.previous_end.offset = 0; }));
+  EXPECT_TRUE(is_reported_as_damage([](SegmentHeader& h) { h.previous_end.offset = 1 << 20; }));
+  EXPECT_TRUE(is_reported_as_damage([](SegmentHeader& h) { h.previous_end.segment = 2; }));
+  EXPECT_TRUE(is_reported_as_damage([](SegmentHeader& h) { h.previous_end.segment = 0; }));
+  EXPECT_FALSE(is_reported_as_damage([](SegmentHeader&) {}));
 }
 
 TEST_F(WalDamage, AMisplacedBatchOrSegmentIsReportedAsDamage) {
-  const std::string first = node.media(1);
-  const uint64_t end = ends_in(3).back();
-  const std::string batch = first.substr(ends_in(1)[0], ends_in(1)[1] - ends_in(1)[0]);
+  const std::string first = node.segment_content(1);
+  const uint64_t end = batch_ends_in(3).back();
+  const std::string batch =
+      first.substr(batch_ends_in(1)[0], batch_ends_in(1)[1] - batch_ends_in(1)[0]);
   node.world.poke(segment_name(3), end, batch);
   Recovered recovered = node.start();
   EXPECT_EQ(recovered.outcome, Outcome::kDamaged);
@@ -1004,7 +1006,7 @@ TEST_F(WalDamage, ASegmentFromAnotherDataDirectoryIsRefused) {
     ASSERT_TRUE(
         other.write({HardState{Term(i), kNoNode}, {entry(i, i, "a command of some length")}}));
   }
-  node.world.poke(segment_name(2), 0, other.media(2));
+  node.world.poke(segment_name(2), 0, other.segment_content(2));
   const Recovered recovered = node.start();
   EXPECT_EQ(recovered.outcome, Outcome::kRefused);
   EXPECT_NE(recovered.message.find(
@@ -1131,7 +1133,7 @@ TEST(WalRefusal, ASnapshotOfAnotherFormat) {
 
 // ---- Snapshots and compaction ----
 
-std::vector<Entry> run_of(uint64_t first, uint64_t last, uint64_t term = 1) {
+std::vector<Entry> make_entries(uint64_t first, uint64_t last, uint64_t term = 1) {
   std::vector<Entry> entries;
   for (uint64_t i = first; i <= last; ++i) entries.push_back(entry(i, term, "some command"));
   return entries;
@@ -1150,14 +1152,14 @@ size_t segment_count(Node& node) {
 TEST(WalSnapshot, ASnapshotAndItsPiecesSurviveARestart) {
   Node node(1);
   node.start();
-  node.write(run_of(1, 5));
+  node.write(make_entries(1, 5));
   ASSERT_TRUE(node.write_snapshot(mark(3), {"one", "two", std::string(3000, 'x')}));
   const Recovered recovered = node.restart();
   ASSERT_EQ(recovered.outcome, Outcome::kIntact);
   ASSERT_TRUE(recovered.snapshot);
   EXPECT_EQ(recovered.snapshot->last, mark(3));
   EXPECT_EQ(recovered.pieces, (std::vector<std::string>{"one", "two", std::string(3000, 'x')}));
-  EXPECT_EQ(recovered.entries, run_of(1, 5)) << "nothing was compacted";
+  EXPECT_EQ(recovered.entries, make_entries(1, 5)) << "nothing was compacted";
   EXPECT_EQ(recovered.base, EntryMark{});
   node.wal->read_piece(*recovered.snapshot, 1);
   node.wal->read_piece(SnapshotId{mark(4), 1, 1}, 0);
@@ -1168,7 +1170,7 @@ TEST(WalSnapshot, ASnapshotAndItsPiecesSurviveARestart) {
 TEST(WalSnapshot, APieceOfAnotherSnapshotIsUnreadable) {
   Node node(1);
   node.start();
-  node.write(run_of(1, 5));
+  node.write(make_entries(1, 5));
   ASSERT_TRUE(node.write_snapshot(mark(3), {"old"}));
   const std::string old_file(node.world.disk.media(snapshot_name(LogIndex(3))).value());
   ASSERT_TRUE(node.write_snapshot(mark(4), {"new"}));
@@ -1190,7 +1192,7 @@ TEST(WalSnapshot, APieceOfAnotherSnapshotIsUnreadable) {
 TEST(WalSnapshot, CompactionRemovesWholeSegmentsAndKeepsTheRest) {
   Node node(1);
   node.start();
-  for (uint64_t i = 1; i <= 60; ++i) node.write(run_of(i, i));
+  for (uint64_t i = 1; i <= 60; ++i) node.write(make_entries(i, i));
   const size_t before = segment_count(node);
   ASSERT_TRUE(node.write_snapshot(mark(50), {"state"}));
   node.wal->compact(LogIndex(40));
@@ -1201,13 +1203,13 @@ TEST(WalSnapshot, CompactionRemovesWholeSegmentsAndKeepsTheRest) {
   EXPECT_GT(recovered.base.index, LogIndex(20));
   EXPECT_LE(recovered.base.index, LogIndex(40));
   EXPECT_EQ(recovered.base, mark(recovered.base.index.value()));
-  EXPECT_EQ(recovered.entries, run_of(recovered.base.index.value() + 1, 60));
+  EXPECT_EQ(recovered.entries, make_entries(recovered.base.index.value() + 1, 60));
 }
 
 TEST(WalSnapshot, ALogThatEndsBeforeTheSnapshotIsReset) {
   Node node(1);
   node.start();
-  node.write({HardState{Term(2), NodeId(1)}, run_of(1, 5)});
+  node.write({HardState{Term(2), NodeId(1)}, make_entries(1, 5)});
   // This snapshot covers more entries than the log contains, as if it had just come from the
   // leader.
   ASSERT_TRUE(node.write_snapshot(mark(9, 2), {"state"}));
@@ -1216,29 +1218,29 @@ TEST(WalSnapshot, ALogThatEndsBeforeTheSnapshotIsReset) {
   EXPECT_EQ(recovered.base, mark(9, 2));
   EXPECT_TRUE(recovered.entries.empty());
   EXPECT_EQ(recovered.hard_state, (HardState{Term(2), NodeId(1)}));
-  ASSERT_TRUE(node.write(run_of(10, 12, 3)));
+  ASSERT_TRUE(node.write(make_entries(10, 12, 3)));
   recovered = node.restart();
   ASSERT_EQ(recovered.outcome, Outcome::kIntact) << recovered.message;
   EXPECT_EQ(recovered.base, mark(9, 2));
-  EXPECT_EQ(recovered.entries, run_of(10, 12, 3));
+  EXPECT_EQ(recovered.entries, make_entries(10, 12, 3));
 }
 
 TEST(WalSnapshot, ALogThatConflictsWithTheSnapshotIsDiscarded) {
   Node node(1);
   node.start();
-  node.write(run_of(1, 9, 1));
+  node.write(make_entries(1, 9, 1));
   ASSERT_TRUE(node.write_snapshot(mark(5, 2), {"state"}));
-  ASSERT_TRUE(node.write({std::nullopt, run_of(6, 7, 2), mark(5, 2)}));
+  ASSERT_TRUE(node.write({std::nullopt, make_entries(6, 7, 2), mark(5, 2)}));
   const Recovered recovered = node.restart();
   ASSERT_EQ(recovered.outcome, Outcome::kIntact);
   EXPECT_EQ(recovered.base, mark(5, 2));
-  EXPECT_EQ(recovered.entries, run_of(6, 7, 2));
+  EXPECT_EQ(recovered.entries, make_entries(6, 7, 2));
 }
 
 TEST(WalSnapshot, ACorruptSnapshotIsReportedAndTheLogIsUsedInstead) {
   Node node(1);
   node.start();
-  node.write(run_of(1, 5));
+  node.write(make_entries(1, 5));
   ASSERT_TRUE(node.write_snapshot(mark(3), {"state"}));
   const std::string name = snapshot_name(LogIndex(3));
   std::string bytes(*node.world.disk.media(name));
@@ -1250,14 +1252,14 @@ TEST(WalSnapshot, ACorruptSnapshotIsReportedAndTheLogIsUsedInstead) {
     ASSERT_EQ(recovered.outcome, Outcome::kIntact);
     EXPECT_FALSE(recovered.snapshot) << at;
     EXPECT_NE(recovered.message.find(name), std::string::npos);
-    EXPECT_EQ(recovered.entries, run_of(1, 5));
+    EXPECT_EQ(recovered.entries, make_entries(1, 5));
   }
 }
 
 TEST(WalSnapshot, ACorruptSnapshotIsDamageIfTheLogWasCompacted) {
   Node node(1);
   node.start();
-  for (uint64_t i = 1; i <= 60; ++i) node.write(run_of(i, i));
+  for (uint64_t i = 1; i <= 60; ++i) node.write(make_entries(i, i));
   ASSERT_TRUE(node.write_snapshot(mark(50), {"state"}));
   node.wal->compact(LogIndex(50));
   node.world.run();
@@ -1274,7 +1276,7 @@ TEST(WalSnapshot, ACorruptSnapshotIsDamageIfTheLogWasCompacted) {
 TEST(WalSnapshot, AnOldPieceInANewSnapshotIsNoticed) {
   Node node(1);
   node.start();
-  node.write(run_of(1, 5));
+  node.write(make_entries(1, 5));
   node.wal->begin_snapshot(mark(3));
   for (const std::string_view piece : {"first", "new", "last"}) {
     node.wal->write_piece(piece);
@@ -1308,7 +1310,7 @@ TEST(WalSnapshot, AnOldPieceInANewSnapshotIsNoticed) {
 TEST(WalSnapshot, AnAbandonedSnapshotDoesNotAffectTheNextSnapshot) {
   Node node(1);
   node.start();
-  node.write(run_of(1, 5));
+  node.write(make_entries(1, 5));
   node.wal->begin_snapshot(mark(2));
   node.wal->write_piece("of the first");
   // Begin the second snapshot while a disk call for the first snapshot is still in flight.
@@ -1329,7 +1331,7 @@ TEST(WalSnapshot, AnAbandonedSnapshotDoesNotAffectTheNextSnapshot) {
 TEST(WalSnapshot, DiskCallsOfAbandonedSnapshotsMayFinishOutOfOrder) {
   Node node(1);
   node.start();
-  node.write(run_of(1, 9));
+  node.write(make_entries(1, 9));
   node.wal->begin_snapshot(mark(2));
   node.wal->write_piece(std::string(200, 'a'));
   node.world.run();
@@ -1373,7 +1375,7 @@ TEST(WalSnapshot, CrashAtEveryDiskPoint) {
       uint64_t acknowledged = 0;
       uint64_t saved = 0;
       for (uint64_t i = 1; i <= 40 && !node.world.disk.frozen(); ++i) {
-        if (node.write({std::nullopt, run_of(i, i)}, i % 3 == 0)) acknowledged = i;
+        if (node.write({std::nullopt, make_entries(i, i)}, i % 3 == 0)) acknowledged = i;
         if (i % 9 != 0 || node.world.disk.frozen()) continue;
         if (!node.write_snapshot(mark(i), {"up to", std::to_string(i)})) continue;
         saved = i;
@@ -1397,13 +1399,13 @@ TEST(WalSnapshot, CrashAtEveryDiskPoint) {
       const uint64_t base = recovered.base.index.value();
       ASSERT_LE(base, covered);
       ASSERT_GE(base + recovered.entries.size(), acknowledged);
-      ASSERT_EQ(recovered.entries, run_of(base + 1, base + recovered.entries.size()));
+      ASSERT_EQ(recovered.entries, make_entries(base + 1, base + recovered.entries.size()));
       if (base > 0) {
         ASSERT_EQ(recovered.base, mark(base));
       }
       // After recovery, the node must be able to write entries and a snapshot.
       const uint64_t next = base + recovered.entries.size() + 1;
-      ASSERT_TRUE(node.write(run_of(next, next)));
+      ASSERT_TRUE(node.write(make_entries(next, next)));
       ASSERT_TRUE(node.write_snapshot(mark(next), {"up to", std::to_string(next)}));
       node.wal->compact(LogIndex(next));
       node.world.run();
@@ -1481,7 +1483,7 @@ TEST(WalFailure, AFailedSyncInTheBackgroundStopsTheLog) {
 TEST(WalFailure, AFailedRemovalNamesTheFile) {
   Node node(1);
   node.start();
-  for (uint64_t i = 1; i <= 60; ++i) node.write(run_of(i, i));
+  for (uint64_t i = 1; i <= 60; ++i) node.write(make_entries(i, i));
   ASSERT_TRUE(node.write_snapshot(mark(50), {"state"}));
   node.world.disk.set_faults_enabled(true);
   node.world.fault_call = DiskCall::kRemove;
@@ -1633,7 +1635,7 @@ TEST(WalFullDisk, CompactionKeepsASegmentUntilTheNextOneIsDurable) {
       ASSERT_TRUE(node.durable || node.world.disk.size(segment_name(1))) << seed;
     }
     node.world.run();
-    EXPECT_EQ(node.media(1), "") << "now it goes";
+    EXPECT_EQ(node.segment_content(1), "") << "now it goes";
     EXPECT_EQ(node.restart().outcome, Outcome::kIntact);
   }
 }
@@ -1655,8 +1657,8 @@ RC_GTEST_PROP(WalProperty, RecoveryFromRandomDamageNeverInventsEntries, ()) {
     written.insert(written.end(), write.entries.begin(), write.entries.end());
   }
   const std::vector<std::string> files = node.world.disk.list();
-  const auto wound_count = *rc::gen::inRange<uint64_t>(1, 6);
-  for (uint64_t i = 0; i < wound_count; ++i) {
+  const auto damage_count = *rc::gen::inRange<uint64_t>(1, 6);
+  for (uint64_t i = 0; i < damage_count; ++i) {
     const std::string& file = files[draw(seed, 60, i) % files.size()];
     const std::string& source = files[draw(seed, 61, i) % files.size()];
     std::string bytes;
@@ -1675,12 +1677,13 @@ RC_GTEST_PROP(WalProperty, RecoveryFromRandomDamageNeverInventsEntries, ()) {
   for (const Entry& each : recovered.entries) {
     RC_ASSERT(std::find(written.begin(), written.end(), each) != written.end());
   }
-  const bool sound = recovered.outcome == Outcome::kIntact || recovered.outcome == Outcome::kEmpty;
-  RC_ASSERT(sound || !recovered.message.empty());
+  const bool is_undamaged =
+      recovered.outcome == Outcome::kIntact || recovered.outcome == Outcome::kEmpty;
+  RC_ASSERT(is_undamaged || !recovered.message.empty());
   if (recovered.outcome == Outcome::kRefused) return;
   RC_ASSERT(node.write(HardState{Term(100), kNoNode}));
   const Recovered again = node.restart();
-  RC_ASSERT(again.outcome == (sound ? Outcome::kIntact : Outcome::kDamaged));
+  RC_ASSERT(again.outcome == (is_undamaged ? Outcome::kIntact : Outcome::kDamaged));
   RC_ASSERT(again.hard_state.term == Term(100));
 }
 
@@ -1730,9 +1733,9 @@ TEST(WalFormat, ASegmentMatchesTheHexDumpInTheReadme) {
   node.start({0x1111, 0x22, NodeId(3), 0x0123456789abcdef});
   ASSERT_TRUE(node.write({HardState{Term(5), NodeId(3)}, {entry(1, 5, "hi")}}));
   const std::string wanted = readme_example("hex");
-  const std::string media = node.media(1);
-  EXPECT_EQ(media.substr(0, wanted.size()), wanted);
-  EXPECT_EQ(media.find_first_not_of('\0', wanted.size()), std::string::npos);
+  const std::string segment_content = node.segment_content(1);
+  EXPECT_EQ(segment_content.substr(0, wanted.size()), wanted);
+  EXPECT_EQ(segment_content.find_first_not_of('\0', wanted.size()), std::string::npos);
 }
 
 TEST(WalFormat, ASnapshotMatchesTheHexDumpInTheReadme) {

@@ -95,7 +95,7 @@ class BenchRandom {
   int64_t below(int64_t count) {
     return static_cast<int64_t>(next() % static_cast<uint64_t>(count));
   }
-  bool per_mille(int64_t share) { return below(1000) < share; }
+  bool chance_per_mille(int64_t share) { return below(1000) < share; }
 
  private:
   uint64_t state_;
@@ -106,13 +106,13 @@ class BenchRandom {
 struct Family {
   std::string name;
   // Each increment adds one of these values, chosen with equal probability. If the list is empty,
-  // each increment adds a random number from 1 to `domain`.
+  // each increment adds a random number from 1 to `delta_max`.
   std::vector<int64_t> deltas;
-  int64_t domain = 0;
+  int64_t delta_max = 0;
   bool mixed_signs = false;
   int64_t client_count = 20;
   // The number of increments with an unknown outcome, out of every 1000 increments.
-  int64_t ambiguous_per_mille = 0;
+  int64_t unknown_per_mille = 0;
   int64_t get_per_mille = 200;
   // The upper bound of each counter, as a percentage of the sum of all its increments. An increment
   // that would exceed the bound is rejected. 0 means no bound.
@@ -125,13 +125,13 @@ struct Family {
 };
 
 // The time at which an operation takes effect, between its invocation and its return.
-struct Point {
+struct LinearizationPoint {
   int64_t time;
   uint32_t index;
 };
 
 int64_t draw_delta(BenchRandom& random, const Family& family) {
-  int64_t delta = family.deltas.empty() ? 1 + random.below(family.domain)
+  int64_t delta = family.deltas.empty() ? 1 + random.below(family.delta_max)
                                         : family.deltas[static_cast<size_t>(random.below(
                                               static_cast<int64_t>(family.deltas.size())))];
   if (family.mixed_signs && random.below(2) == 0) delta = -delta;
@@ -143,7 +143,7 @@ History make_history(const Family& family, size_t op_count, uint64_t seed) {
   BenchRandom random(seed);
   History history;
   history.reserve(op_count);
-  std::vector<Point> points;
+  std::vector<LinearizationPoint> points;
   points.reserve(op_count);
   struct Lane {
     int64_t free_at;
@@ -164,7 +164,7 @@ History make_history(const Family& family, size_t op_count, uint64_t seed) {
     op.counter = family.name_count == 1
                      ? std::string("hits")
                      : fmt::format("counter-{}", random.below(family.name_count));
-    if (random.per_mille(family.get_per_mille)) {
+    if (random.chance_per_mille(family.get_per_mille)) {
       op.kind = Operation::Kind::kGet;
     } else {
       op.delta = draw_delta(random, family);
@@ -174,7 +174,7 @@ History make_history(const Family& family, size_t op_count, uint64_t seed) {
     int64_t point = op.invoke_ns + 1 + random.below(1000);
     const int64_t ret = point + 1 + random.below(1000);
     lane.free_at = ret + 1;
-    if (op.kind == Operation::Kind::kAdd && random.per_mille(family.ambiguous_per_mille)) {
+    if (op.kind == Operation::Kind::kAdd && random.chance_per_mille(family.unknown_per_mille)) {
       op.status = Operation::Status::kUnknown;
       // Continue under a new client id. The old client's increment may still be running, and a
       // client may run only one operation at a time.
@@ -188,11 +188,12 @@ History make_history(const Family& family, size_t op_count, uint64_t seed) {
     points.push_back({point, static_cast<uint32_t>(i)});
     history.push_back(std::move(op));
   }
-  std::sort(points.begin(), points.end(), [](const Point& a, const Point& b) {
-    return a.time != b.time ? a.time < b.time : a.index < b.index;
-  });
+  std::sort(points.begin(), points.end(),
+            [](const LinearizationPoint& a, const LinearizationPoint& b) {
+              return a.time != b.time ? a.time < b.time : a.index < b.index;
+            });
   std::vector<std::pair<std::string, int64_t>> values;
-  for (const Point& point : points) {
+  for (const LinearizationPoint& point : points) {
     Operation& op = history[point.index];
     auto it = std::find_if(values.begin(), values.end(),
                            [&](const auto& entry) { return entry.first == op.counter; });
@@ -291,7 +292,7 @@ void print_header() {
 
 void print_line(const Family& family, size_t op_count, const Measured& measured) {
   fmt::print("{:<34} {:>8} {:>7} {:>4}% {:>9} {:>9.1f} {:>8.1f} {:>11} {:>6}\n", family.name,
-             op_count, family.client_count, static_cast<double>(family.ambiguous_per_mille) / 10,
+             op_count, family.client_count, static_cast<double>(family.unknown_per_mille) / 10,
              name_of(measured.result.verdict), measured.ms, measured.megabytes,
              measured.result.states_visited, measured.result.unknown_used_count);
   std::fflush(stdout);
@@ -302,17 +303,17 @@ constexpr int64_t kPerMilles[] = {0, 10, 50};
 
 // Returns the workloads to benchmark, such as "increments of 1 to 10". If `broken` is true, each
 // workload deliberately applies one increment twice.
-std::vector<Family> kinds(bool broken) {
+std::vector<Family> base_families(bool broken) {
   const std::vector<int64_t> chain = {1, 10, 100};
   std::vector<Family> families = {
       {.name = "up 1,10,100", .deltas = chain},
       {.name = "up 1,10,100 bounded", .deltas = chain, .upper_share_percent = 50},
-      {.name = "up 1..10", .deltas = {}, .domain = 10},
-      {.name = "up 1..10^6", .deltas = {}, .domain = 1'000'000},
+      {.name = "up 1..10", .deltas = {}, .delta_max = 10},
+      {.name = "up 1..10^6", .deltas = {}, .delta_max = 1'000'000},
       {.name = "both 1", .deltas = {1}, .mixed_signs = true},
       {.name = "both 1,10,100", .deltas = chain, .mixed_signs = true},
-      {.name = "both 1..10", .deltas = {}, .domain = 10, .mixed_signs = true},
-      {.name = "both 1..1000", .deltas = {}, .domain = 1000, .mixed_signs = true},
+      {.name = "both 1..10", .deltas = {}, .delta_max = 10, .mixed_signs = true},
+      {.name = "both 1..1000", .deltas = {}, .delta_max = 1000, .mixed_signs = true},
   };
   for (Family& family : families) {
     family.broken = broken;
@@ -326,14 +327,14 @@ std::vector<Family> kinds(bool broken) {
 std::vector<Family> selected(const BenchOptions& options) {
   std::vector<Family> families;
   for (const bool broken : {false, true}) {
-    for (Family family : kinds(broken)) {
+    for (Family family : base_families(broken)) {
       if (family.name.rfind(options.only, 0) != 0) continue;
       for (int64_t client_count : kClientCounts) {
         if (options.client_count > 0 && client_count != options.client_count) continue;
         for (int64_t per_mille : kPerMilles) {
           if (options.per_mille >= 0 && per_mille != options.per_mille) continue;
           family.client_count = client_count;
-          family.ambiguous_per_mille = per_mille;
+          family.unknown_per_mille = per_mille;
           family.name_count = options.name_count;
           families.push_back(family);
         }
@@ -386,12 +387,12 @@ void print_table(const BenchOptions& options, bool broken) {
     }
   }
   fmt::print("{}\n{}\n", head, rule);
-  for (Family family : kinds(broken)) {
+  for (Family family : base_families(broken)) {
     fmt::print("| {} |", family.name);
     for (int64_t client_count : kClientCounts) {
       for (int64_t per_mille : kPerMilles) {
         family.client_count = client_count;
-        family.ambiguous_per_mille = per_mille;
+        family.unknown_per_mille = per_mille;
         const History history = make_history(family, options.op_count, options.seed);
         const Measured measured = measure(history, options.budget, 1);
         fmt::print(" {} |", cell(measured, broken ? Verdict::kViolation : Verdict::kOk));
@@ -410,11 +411,11 @@ void print_growth(const BenchOptions& options) {
   fmt::print("| deltas | clients | unknown |");
   for (size_t op_count : op_counts) fmt::print(" {} operations |", op_count);
   fmt::print("\n|---|---:|---:|---:|---:|---:|\n");
-  for (Family family : kinds(false)) {
+  for (Family family : base_families(false)) {
     family.client_count = family.mixed_signs ? 20 : 100;
-    family.ambiguous_per_mille = family.mixed_signs ? 0 : 50;
+    family.unknown_per_mille = family.mixed_signs ? 0 : 50;
     fmt::print("| {} | {} | {}% |", family.name, family.client_count,
-               family.ambiguous_per_mille / 10);
+               family.unknown_per_mille / 10);
     for (size_t op_count : op_counts) {
       const History history = make_history(family, op_count, options.seed);
       const uint64_t budget = options.budget * (op_count / op_counts[0]);
@@ -428,9 +429,9 @@ void print_growth(const BenchOptions& options) {
 
 // Returns true if a history can be parsed and validated at a rate of at least a million operations
 // per second.
-bool read_fast_enough() {
+bool check_parse_speed() {
   constexpr double kLinesPerSecondMin = 1e6;
-  const Family family{.name = "", .deltas = {1, 10, 100}, .ambiguous_per_mille = 10};
+  const Family family{.name = "", .deltas = {1, 10, 100}, .unknown_per_mille = 10};
   const size_t line_count = 1'000'000;
   std::string text;
   for (const Operation& op : make_history(family, line_count, 1)) write_history_line(op, text);
@@ -454,7 +455,7 @@ bool read_fast_enough() {
 
 // Tests whether the checker stays within its limits for time and memory on a fixed set of
 // histories. Returns the exit code: 0 if it does, and otherwise 1.
-int print_limits() {
+int check_limits() {
   struct Limit {
     Family family;
     size_t op_count;
@@ -465,35 +466,39 @@ int print_limits() {
       {{.name = "up 1,10,100",
         .deltas = {1, 10, 100},
         .client_count = 100,
-        .ambiguous_per_mille = 50},
+        .unknown_per_mille = 50},
        1'000'000,
        300,
        150},
       {{.name = "both 1..1000",
         .deltas = {},
-        .domain = 1000,
+        .delta_max = 1000,
         .mixed_signs = true,
         .client_count = 20},
        1'000'000,
        1000,
        1e9},
-      {{.name = "both 1..10", .deltas = {}, .domain = 10, .mixed_signs = true, .client_count = 20},
+      {{.name = "both 1..10",
+        .deltas = {},
+        .delta_max = 10,
+        .mixed_signs = true,
+        .client_count = 20},
        1'000'000,
        1000,
        1e9},
       {{.name = "both 1..10",
         .deltas = {},
-        .domain = 10,
+        .delta_max = 10,
         .mixed_signs = true,
         .client_count = 20,
-        .ambiguous_per_mille = 10},
+        .unknown_per_mille = 10},
        10'000,
        500,
        1e9},
       {{.name = "up, 8 names, bounded",
         .deltas = {1, 10, 100},
         .client_count = 20,
-        .ambiguous_per_mille = 20,
+        .unknown_per_mille = 20,
         .upper_share_percent = 50,
         .name_count = 8},
        1000,
@@ -503,7 +508,7 @@ int print_limits() {
         .deltas = {1, 10, 100},
         .mixed_signs = true,
         .client_count = 20,
-        .ambiguous_per_mille = 0,
+        .unknown_per_mille = 0,
         .name_count = 8},
        1000,
        0.5,
@@ -522,7 +527,7 @@ int print_limits() {
       fmt::print("  missed: {} ms, {} MB, {}\n", limit.ms, limit.megabytes, measured.result.reason);
     }
   }
-  missed_count += !read_fast_enough();
+  missed_count += !check_parse_speed();
   return missed_count == 0 ? 0 : 1;
 }
 
@@ -573,7 +578,7 @@ int run(int argc, char** argv) {
     print_table(options, true);
   }
   if (part.empty() || part == "--growth") print_growth(options);
-  return part.empty() || part == "--limits" ? print_limits() : 0;
+  return part.empty() || part == "--limits" ? check_limits() : 0;
 }
 
 }  // namespace

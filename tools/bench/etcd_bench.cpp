@@ -64,8 +64,8 @@ class EtcdBench {
  private:
   // Asks etcd for the version of the key, which is the number of puts that have written it. If the
   // node does not answer, prints an error and returns -1.
-  int64_t version();
-  void begin(Slot& slot);
+  int64_t read_key_version();
+  void send_put(Slot& slot);
   int report(int64_t put_count, double elapsed_s);
 
   const Options& options_;
@@ -76,7 +76,7 @@ class EtcdBench {
   std::vector<double> latencies_us_;
 };
 
-int64_t EtcdBench::version() {
+int64_t EtcdBench::read_key_version() {
   grpc::ClientContext context;
   context.set_deadline(std::chrono::system_clock::now() + std::chrono::seconds(10));
   etcdserverpb::RangeRequest request;
@@ -91,7 +91,7 @@ int64_t EtcdBench::version() {
   return response.kvs_size() == 0 ? 0 : response.kvs(0).version();
 }
 
-void EtcdBench::begin(Slot& slot) {
+void EtcdBench::send_put(Slot& slot) {
   slot.context = std::make_unique<grpc::ClientContext>();
   slot.began_at = monotonic_now();
   slot.reader = slot.stub->AsyncPut(slot.context.get(), request_, &queue_);
@@ -105,7 +105,7 @@ int EtcdBench::run() {
       return kExitEnvironment;
     }
   }
-  const int64_t version_before = version();
+  const int64_t version_before = read_key_version();
   if (version_before < 0) return kExitEnvironment;
 
   std::vector<Slot> slots(options_.outstanding);
@@ -113,7 +113,7 @@ int EtcdBench::run() {
   const Time ends_at = began_at + std::chrono::seconds(options_.seconds);
   for (size_t i = 0; i < slots.size(); ++i) {
     slots[i].stub = stubs_[i % stubs_.size()].get();
-    begin(slots[i]);
+    send_put(slots[i]);
   }
   Time now = began_at;
   // The error message of the first put that has failed, or empty. After an error, the loop sends no
@@ -121,7 +121,8 @@ int EtcdBench::run() {
   std::string error;
   void* tag = nullptr;
   bool event_ok = false;
-  for (size_t open = slots.size(); open > 0 && queue_.Next(&tag, &event_ok);) {
+  for (size_t in_flight_count = slots.size();
+       in_flight_count > 0 && queue_.Next(&tag, &event_ok);) {
     Slot& slot = *static_cast<Slot*>(tag);
     now = monotonic_now();
     if (slot.status.ok()) {
@@ -131,16 +132,16 @@ int EtcdBench::run() {
       error = slot.status.error_message();
     }
     if (now < ends_at && error.empty()) {
-      begin(slot);
+      send_put(slot);
     } else {
-      --open;
+      --in_flight_count;
     }
   }
   if (!error.empty()) {
     fmt::print(stderr, "etcd_bench: a put failed: {}\n", error);
     return kExitEnvironment;
   }
-  const int64_t version_after = version();
+  const int64_t version_after = read_key_version();
   if (version_after < 0) return kExitEnvironment;
   return report(version_after - version_before,
                 std::chrono::duration<double>(now - began_at).count());

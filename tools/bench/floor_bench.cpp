@@ -71,7 +71,7 @@ std::vector<double> sync_blocks(const std::string& path, Duration time) {
 
 // Measures the latency of a write and sync when `writer_count` threads do this at the same time,
 // each with its own file.
-LatencyStats syncs(const std::string& directory, size_t writer_count, Duration time) {
+LatencyStats measure_syncs(const std::string& directory, size_t writer_count, Duration time) {
   std::vector<std::vector<double>> each(writer_count);
   std::vector<std::thread> writers;
   for (size_t i = 0; i < writer_count; ++i) {
@@ -87,7 +87,7 @@ LatencyStats syncs(const std::string& directory, size_t writer_count, Duration t
 }
 
 // Measures the time between sending 64 bytes to a server on this computer and receiving the answer.
-LatencyStats round_trips(Duration time) {
+LatencyStats measure_round_trips(Duration time) {
   const int listener = socket(AF_INET, SOCK_STREAM, 0);
   sockaddr_in address{};
   address.sin_family = AF_INET;
@@ -153,8 +153,8 @@ int run(int argc, char** argv) {
   }
   const Duration time = std::chrono::milliseconds(time_ms);
   fmt::print("{{\"sync_one\":{},\"sync_three\":{},\"round_trip\":{}}}\n",
-             json(syncs(directory, 1, time)), json(syncs(directory, 3, time)),
-             json(round_trips(time)));
+             json(measure_syncs(directory, 1, time)), json(measure_syncs(directory, 3, time)),
+             json(measure_round_trips(time)));
   return 0;
 }
 

@@ -43,9 +43,9 @@
 namespace tally::tools {
 namespace {
 
-constexpr uint64_t kNames = 1'000'000;
+constexpr uint64_t kCounterCount = 1'000'000;
 constexpr int kTurns = 11;
-constexpr int kStepApplies = 16;
+constexpr int kIncrementsPerStep = 16;
 constexpr int64_t kTurnNsMin = 1'000'000'000;
 // The maximum number of snapshot bytes that are copied in one step. It is the same as in a real
 // node (core/node/snapshots.cpp).
@@ -134,7 +134,7 @@ class SnapshotFile {
 };
 
 // The timings that one benchmark run has measured.
-struct Gaps {
+struct TurnTimings {
   // The duration of the run, in nanoseconds.
   int64_t turn_ns = 0;
   // The longest pause between two increments, measured in both wall time and CPU time. Both values
@@ -157,7 +157,7 @@ class Bench {
     open.session_count_max = 10;
     apply(open);
     session_ = SessionId(index_);
-    for (uint64_t i = 0; i < kNames; ++i) increment(i);
+    for (uint64_t i = 0; i < kCounterCount; ++i) increment(i);
   }
 
   // Increments counters for at least `turn_ns` nanoseconds, and returns the longest pause between
@@ -166,8 +166,8 @@ class Bench {
   // In between, it calls `step` to do background work, such as writing a snapshot. `step` gets
   // false once the time is up, and must return true when it has finished.
   template <class Step>
-  Gaps turn(int64_t turn_ns, Step step) {
-    Gaps gaps;
+  TurnTimings turn(int64_t turn_ns, Step step) {
+    TurnTimings timings;
     int64_t wall = 0;
     int64_t cpu = 0;
     const int64_t begin = clock_ns(CLOCK_MONOTONIC);
@@ -176,8 +176,8 @@ class Bench {
     int64_t cpu_before = clock_ns(CLOCK_THREAD_CPUTIME_ID);
     // Keep going until the time is up, but never stop in the middle of a snapshot.
     for (bool done = true; wall_before < end || !done; done = step(wall_before < end)) {
-      for (int i = 0; i < kStepApplies; ++i) {
-        increment(draw(7, index_) % kNames);
+      for (int i = 0; i < kIncrementsPerStep; ++i) {
+        increment(draw(7, index_) % kCounterCount);
         const int64_t wall_now = clock_ns(CLOCK_MONOTONIC);
         const int64_t cpu_now = clock_ns(CLOCK_THREAD_CPUTIME_ID);
         wall = std::max(wall, wall_now - wall_before);
@@ -186,10 +186,10 @@ class Bench {
         cpu_before = cpu_now;
       }
     }
-    gaps.turn_ns = wall_before - begin;
-    gaps.wall_longest = static_cast<double>(wall) / 1000;
-    gaps.cpu_longest = static_cast<double>(cpu) / 1000;
-    return gaps;
+    timings.turn_ns = wall_before - begin;
+    timings.wall_longest = static_cast<double>(wall) / 1000;
+    timings.cpu_longest = static_cast<double>(cpu) / 1000;
+    return timings;
   }
 
   ReplicatedState& state() { return state_; }
@@ -227,9 +227,9 @@ class Bench {
 
 // Keeps a snapshot in progress throughout a measurement, so that we can see how much snapshots
 // delay increments.
-class Snapshots {
+class SnapshotWriter {
  public:
-  Snapshots(ReplicatedState& state, SnapshotFile& file, uint64_t piece_bytes)
+  SnapshotWriter(ReplicatedState& state, SnapshotFile& file, uint64_t piece_bytes)
       : state_(state), file_(file), piece_bytes_(piece_bytes) {}
 
   // Writes a little more of the current snapshot. After finishing one, starts another if
@@ -293,12 +293,13 @@ int main(int argc, char** argv) {
   const uint64_t piece_bytes = NodeConfig().snapshot_piece_bytes;
   std::vector<double> wall_without, wall_with, cpu_without, cpu_with;
   SnapshotFile file(path);
-  Snapshots snapshots(bench.state(), file, piece_bytes);
+  SnapshotWriter snapshots(bench.state(), file, piece_bytes);
   fmt::print("longest gap in us   without a snapshot       with snapshots\n");
   fmt::print("turn                wall       cpu         wall       cpu\n");
   for (int turn = 1; turn <= kTurns; ++turn) {
-    const Gaps with = bench.turn(kTurnNsMin, [&](bool time) { return snapshots.step(time); });
-    const Gaps without = bench.turn(with.turn_ns, [](bool) { return true; });
+    const TurnTimings with =
+        bench.turn(kTurnNsMin, [&](bool keep_going) { return snapshots.step(keep_going); });
+    const TurnTimings without = bench.turn(with.turn_ns, [](bool) { return true; });
     wall_without.push_back(without.wall_longest);
     wall_with.push_back(with.wall_longest);
     cpu_without.push_back(without.cpu_longest);
