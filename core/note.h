@@ -77,7 +77,8 @@
   X(append_reply_ignored_stale,                                                                   \
     "ignores a reply from n{p} for term {a}: no longer its leader (own term is {b})")             \
   X(refusal_ignored_stale,                                                                        \
-    "ignores an outdated refusal from n{p} at entry {a}: n{p} is known to have entry {b}")        \
+    "ignores a refusal from n{p} at entry {a}: has learned more about n{p}'s log since sending "  \
+    "that append (the logs match up to {b})")                                                     \
   X(probing, "n{p} lacks an entry: retries from index {a}")                                       \
   X(pipelining, "n{p} matches up to {a}: starts pipelining entries")                              \
   X(pipeline_full, "n{p} has {a} unanswered append{s}: waits before sending more")                \

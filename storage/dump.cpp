@@ -227,7 +227,7 @@ std::string Dump::describe(size_t at, const RecordView& record) {
     } else if (entry.type == EntryType::kCommand) {
       content = commands_text(record.index, record.payload);
     }
-    return fmt::format("entry {}: term {}, log time {}, {}", record.index, record.term,
+    return fmt::format("entry {}: term {}, log time {} ns, {}", record.index, record.term,
                        record.log_time_ns, content);
   }
   return describe_snapshot(at, record);
@@ -294,7 +294,7 @@ std::string Dump::describe_snapshot(size_t at, const RecordView& record) {
 }
 
 std::string Dump::describe_snapshot_header(size_t at, const RecordView& record) {
-  const std::string text = fmt::format("snapshot up to {} of term {}, log time {}", record.index,
+  const std::string text = fmt::format("snapshot up to {} of term {}, log time {} ns", record.index,
                                        record.term, record.log_time_ns);
   SnapshotContent content;
   const std::string error = parse_snapshot_header(record, content);

@@ -137,8 +137,9 @@ bool is_repair_complete_record(const RecordView& record) {
 }
 
 std::string hard_state_text(const HardState& hard_state) {
-  const std::string vote = hard_state.voted_for == kForgottenVote
-                               ? "vote forgotten"
+  const std::string vote = hard_state.voted_for == kForgottenVote ? "vote forgotten"
+                           : hard_state.voted_for == kNoNode
+                               ? "no vote"
                                : fmt::format("vote for {}", hard_state.voted_for.value());
   return fmt::format("term {}, {}", hard_state.term.value(), vote);
 }

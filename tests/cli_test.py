@@ -156,7 +156,8 @@ class CliTest(unittest.TestCase):
         self.expect_usage(Ran("run", "--sed", "1"), "--sed")
         self.expect_usage(Ran("fly"), "fly")
         self.expect_usage(Ran(), "subcommand")
-        self.expect_usage(Ran("run", "--trace", "loud"), "--trace")
+        self.expect_usage(Ran("run", "--trace", "loud"),
+                          "--trace: 'loud': give one of these: text, off")
 
     def test_seeds_out_of_range(self):
         for seed in ("-1", "9007199254740992", "18446744073709551616", "x", "1.5", ""):
@@ -338,6 +339,9 @@ class CliTest(unittest.TestCase):
         self.expect_usage(Ran("run", "--grep", "(", *SMALL), "--grep '('")
         self.expect_usage(Ran("run", "--from", "5", "--to", "4", *SMALL),
                           "--from 5 is after --to 4")
+        for flag, time_ms in (("--from", "x"), ("--to", "-1")):
+            self.expect_usage(Ran("run", flag, time_ms),
+                              f"{flag}: '{time_ms}': give a time in milliseconds, 0 or more")
 
     def test_only_a_terminal_gets_colours(self):
         command = [TALLYSIM, "run", "--seed", "3", "--grep", "elected leader"]
@@ -458,7 +462,7 @@ class CliTest(unittest.TestCase):
         self.assertEqual(lines[0], "6 seeds: 6 ok, 0 violations, 0 vacuous, 0 undecided")
         self.assertRegex(lines[1], r"^\d+ events \(median \d+ per seed\)")
         for line in lines[2:]:
-            self.assertTrue(line.startswith("never seen: "), line)
+            self.assertTrue(line.startswith("faults and events that occurred in no run: "), line)
 
     def test_sweep_json(self):
         ran = Ran("sweep", "--seeds", "1..6", "--jobs", "2", "--json", *SMALL)
@@ -987,6 +991,16 @@ class MistakesTest(unittest.TestCase):
         self.expect("tallyd", "--id is missing")
         self.expect("tallyd --id 1", "--data is missing")
         self.expect("tallyd --id 1 --data x", "--peers is missing", "1=HOST:PORT")
+        # The messages refer to --help, so the help must be readable too.
+        for command, line in (("tallyctl", r"--group NAME +The name of the group \[counter\]"),
+                              ("tallyctl", r"--no-forward +Connect"),
+                              ("tallyctl bench", r"--no-retry +Do not"),
+                              ("tallysim sweep", r"--jobs N +How many .* \[\d+\]"),
+                              ("tallysim dump", r"path FILE \.\.\. REQUIRED")):
+            program, *arguments = command.split()
+            done = subprocess.run([str(BIN / program), *arguments, "--help"], capture_output=True,
+                                  text=True, timeout=20)
+            self.assertRegex(done.stdout, line)
 
     def test_tallyctl_asks_for_peers_if_no_local_cluster_runs(self):
         default_ports = (8081, 8082, 8083)

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -131,9 +132,43 @@ std::string explain(const CLI::App& app, const InnermostCommand& at, const CLI::
   return text + ".";
 }
 
+// Formats the options for --help. CLI11 by itself prints "--group NAME=counter" and
+// "--no-retry{false}". This class puts a default value in brackets after the description instead,
+// and leaves out the value that a flag stores.
+class HelpFormatter final : public CLI::Formatter {
+ public:
+  std::string make_option_name(const CLI::Option* option, bool is_positional) const override {
+    const std::string name = Formatter::make_option_name(option, is_positional);
+    return name.substr(0, name.find('{'));
+  }
+  std::string make_option_opts(const CLI::Option* option) const override {
+    std::string text = Formatter::make_option_opts(option);
+    if (!has_default(*option)) return text;
+    const std::string assignment = "=" + option->get_default_str();
+    const size_t at = text.rfind(assignment);
+    return at == std::string::npos ? text : text.erase(at, assignment.size());
+  }
+  std::string make_option_desc(const CLI::Option* option) const override {
+    const std::string text = Formatter::make_option_desc(option);
+    return has_default(*option) ? fmt::format("{} [{}]", text, option->get_default_str()) : text;
+  }
+
+ private:
+  static bool has_default(const CLI::Option& option) {
+    return option.get_items_expected_max() > 0 && !option.get_default_str().empty();
+  }
+};
+
+// Makes `command` and all its subcommands print their help with HelpFormatter.
+void use_help_formatter(CLI::App& command) {
+  command.formatter(std::make_shared<HelpFormatter>());
+  for (CLI::App* subcommand : command.get_subcommands({})) use_help_formatter(*subcommand);
+}
+
 }  // namespace
 
 std::optional<int> parse_command_line(CLI::App& app, int argc, char** argv, int exit_usage) {
+  use_help_formatter(app);
   std::vector<std::string> words = protect_negative_numbers(
       app, std::vector<std::string>(argv + std::min(argc, 1), argv + argc));
   std::reverse(words.begin(), words.end());  // CLI11 reads the words from the end of the vector

@@ -1,7 +1,7 @@
 // Parses the command lines of all Tally programs.
 //
 // The library CLI11 does the parsing. This file improves its error messages: they name the wrong
-// flag or subcommand, and suggest the most similar valid one.
+// flag or subcommand, and suggest the most similar valid one. It also makes --help easier to read.
 #pragma once
 
 #include <CLI/CLI.hpp>

@@ -1,11 +1,13 @@
 #include "tools/simulate.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <CLI/CLI.hpp>
 #include <chrono>
 #include <cstdio>
 #include <filesystem>
+#include <limits>
 #include <map>
 #include <string>
 #include <system_error>
@@ -63,11 +65,31 @@ const CLI::Validator is_seed(
       if (parse_seed(text, seed) && !is_padded) return {};
       return fmt::format("'{}': a seed is a decimal number from 0 to {}", text, kSeedMax);
     },
-    "SEED");
+    "");
+
+// Returns a check that accepts the same values as `check`, but prints `advice` instead of CLI11's
+// error message, and adds nothing to --help.
+CLI::Validator with_advice(const CLI::Validator& check, const std::string& advice) {
+  return CLI::Validator(
+      [check, advice](std::string& text) -> std::string {
+        return check(text).empty() ? "" : fmt::format("'{}': {}", text, advice);
+      },
+      "");
+}
+
+CLI::Validator is_one_of(const std::vector<std::string>& words) {
+  return with_advice(CLI::IsMember(words),
+                     fmt::format("give one of these: {}", fmt::join(words, ", ")));
+}
+
+CLI::Validator is_time_ms() {
+  return with_advice(CLI::Range(int64_t{0}, std::numeric_limits<int64_t>::max()),
+                     "give a time in milliseconds, 0 or more, as a whole number");
+}
 
 // Adds the option --seed, which several subcommands have.
 CLI::Option* add_seed(CLI::App& command, uint64_t& seed, const std::string& help) {
-  return command.add_option("--seed", seed, help)->check(is_seed);
+  return command.add_option("--seed", seed, help)->type_name("SEED")->check(is_seed);
 }
 // Adds the option --scenario, which several subcommands have.
 CLI::Option* add_scenario(CLI::App& command, std::string& scenario, const std::string& help) {
@@ -158,18 +180,19 @@ void add_run_flags(CLI::App& command, RunOptions& options) {
           "Set a parameter, for example network.loss_ppm=1000. Can be given several times");
   command
       .add_option("--trace", options.trace, "With 'text': print everything that happens in the run")
-      ->check(CLI::IsMember({"text", "off"}))
+      ->type_name("text|off")
+      ->check(is_one_of({"text", "off"}))
       ->capture_default_str();
   command
       .add_option("--from", options.trace_filter.from_ms,
                   "Print what happens from this simulated time onwards, in milliseconds")
       ->type_name("MS")
-      ->check(CLI::NonNegativeNumber);
+      ->check(is_time_ms());
   command
       .add_option("--to", options.trace_filter.to_ms,
                   "Print what happens until this simulated time, in milliseconds")
       ->type_name("MS")
-      ->check(CLI::NonNegativeNumber);
+      ->check(is_time_ms());
   command
       .add_option("--node", options.trace_filter.nodes,
                   "Print what happens at this node, and the faults. Can be given several times")
@@ -257,7 +280,8 @@ int run_program(int argc, char** argv, bool simulates_counters) {
                "Use this scenario for all runs, instead of random ones");
   add_set(sweep_app, sweep_options.assignments, "Set a parameter for all runs");
   sweep_app.add_option("--jobs", sweep_options.jobs, "How many runs to simulate in parallel")
-      ->check(CLI::Range(1u, 256u))
+      ->type_name("N")
+      ->check(with_advice(CLI::Range(1u, 256u), "give a number from 1 to 256"))
       ->capture_default_str();
   sweep_app
       .add_option("--for", sweep_flags.duration, "Stop after this time, for example 60s or 10m")
@@ -334,7 +358,8 @@ int run_program(int argc, char** argv, bool simulates_counters) {
               "--format", report_format,
               "What to write: a web page (html), one JSON object per line (jsonl), a file "
               "for Perfetto (chrome) or ShiViz (shiviz), or a diagram for Markdown (mermaid)")
-          ->check(CLI::IsMember({"html", "jsonl", "chrome", "shiviz", "mermaid"}))
+          ->type_name("FORMAT")
+          ->check(is_one_of({"html", "jsonl", "chrome", "shiviz", "mermaid"}))
           ->capture_default_str();
   report_app
       .add_option(
@@ -393,7 +418,7 @@ int run_program(int argc, char** argv, bool simulates_counters) {
       "dump", "Print the log and the snapshots of a node as text. Errors are marked with !!");
   dump_app.add_option("path", dumped, "Data directories, or files in them")
       ->required()
-      ->type_name("FILE...");
+      ->type_name("FILE");
 
   CheckFlags check;
   // Offer the `check` subcommand only if the simulated state machine is Tally's counter service.

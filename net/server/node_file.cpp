@@ -236,10 +236,13 @@ std::string NodeFile::check(const Identity& identity, const std::vector<uint64_t
         "{}. To change the members of a running group, use 'tallyctl members'",
         directory_, fmt::join(own, ", "), fmt::join(voters, ", "));
   }
+  const std::string given_id = identity.node_id == stored.node_id
+                                   ? ""
+                                   : fmt::format(", but --id is {}", identity.node_id.value());
   return fmt::format(
-      "the data directory {} belongs to node {} of cluster '{}', group '{}'; check --data, --id, "
+      "the data directory {} belongs to node {} of cluster '{}', group '{}'{}; check --data, --id, "
       "--cluster and --group",
-      directory_, content_.node_id(), content_.cluster(), content_.group());
+      directory_, content_.node_id(), content_.cluster(), content_.group(), given_id);
 }
 
 std::string NodeFile::record_batch_count(uint64_t batch) {

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "core/text.h"
+
 namespace tally::sim::checker {
 
 namespace {
@@ -83,6 +85,17 @@ std::string describe_list(const History& history, const std::vector<uint32_t>& i
   }
   if (indexes.size() > kShownMax) out += fmt::format(" and {} more", indexes.size() - kShownMax);
   return out;
+}
+
+std::string describe_unknown_outcomes(const CheckResult& result) {
+  const uint64_t count = result.unknown_used_count + result.unknown_unused_count;
+  if (count == 0) return {};
+  const std::string text =
+      fmt::format(", including {} with an unknown outcome", counted(count, "increment"));
+  if (result.verdict != CheckResult::Verdict::kOk) return text;
+  return fmt::format("{}. The answers can be explained if {} took effect and {} did not", text,
+                     with_commas(result.unknown_used_count),
+                     with_commas(result.unknown_unused_count));
 }
 
 }  // namespace tally::sim::checker

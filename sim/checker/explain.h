@@ -25,4 +25,8 @@ std::string describe_bounds(const Operation& op);
 // contains the positions of the operations in the history. Returns "none" if it is empty.
 std::string describe_list(const History& history, const std::vector<uint32_t>& indexes);
 
+// Returns the text that follows the number of operations in a verdict, such as ", including 3
+// increments with an unknown outcome". Returns an empty string if there are no such increments.
+std::string describe_unknown_outcomes(const CheckResult& result);
+
 }  // namespace tally::sim::checker

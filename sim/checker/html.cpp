@@ -127,11 +127,7 @@ class VerdictPage {
     append("<header><span class=\"badge\">{}</span><h1>{}</h1></header>\n", verdict_name(),
            escaped(title));
     append("<p class=\"counts\">{}", counted(result_.op_count, "operation"));
-    if (result_.verdict == Verdict::kOk) {
-      append(
-          "; increments with an unknown outcome: {} needed to explain the answers, {} not needed",
-          with_commas(result_.unknown_used_count), with_commas(result_.unknown_unused_count));
-    }
+    if (result_.verdict == Verdict::kOk) out_ += checker::describe_unknown_outcomes(result_);
     out_ += "</p>\n";
     if (!result_.reason.empty()) append("<p class=\"reason\">{}</p>\n", escaped(result_.reason));
     if (segment_.shown.empty()) {

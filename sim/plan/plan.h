@@ -91,6 +91,8 @@ std::string trigger_text(const Trigger& trigger);
 // Returns a text that describes a fault, such as "fault 3: crash n2 for 400 ms". Used in traces and
 // reports.
 std::string fault_text(const Fault& fault);
+// Describes the targets or the peers of a fault, such as "the leader, 2 random followers".
+std::string targets_text(const google::protobuf::RepeatedPtrField<Target>& targets);
 
 // Returns a sentence that says what the network does to one particular message. For example, it may
 // say that the first append message from n1 to n2 after 1204 ms is lost.

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 
 #include "sim/plan/plan.h"
 
@@ -21,14 +22,6 @@ std::string target_text(const Target& target) {
     case SUBJECT: return "the node that triggers the fault";
   }
   return "?";
-}
-
-std::string targets_text(const google::protobuf::RepeatedPtrField<Target>& targets) {
-  std::string text;
-  for (const Target& target : targets) {
-    text += (text.empty() ? "" : ", ") + target_text(target);
-  }
-  return text;
 }
 
 std::string lower_case(std::string name) {
@@ -146,6 +139,15 @@ std::string duration_text(const Fault& fault) {
   }
 }
 
+// Says how often the simulated administrator asks for the next step of a change of members. The
+// administrator asks for the first step as soon as the fault begins.
+std::string steps_text(const Fault& fault) {
+  if (has_end(fault) && fault.duration_ms() < fault.period_ms()) {
+    return ", asking for only one step";
+  }
+  return fmt::format(", asking for the next step every {} ms", fault.period_ms());
+}
+
 // Describes what the fault does and for how long, in the form of a command such as "crash n2 for
 // 400 ms".
 std::string action_text(const Fault& fault) {
@@ -194,12 +196,10 @@ std::string action_text(const Fault& fault) {
     case LOST_WRITE: return fmt::format("crash {}{} and lose its newest write", target, duration);
     case OLD_COPY: return "copy the disk of " + target + duration;
     case CHANGE_MEMBERS:
-      return fmt::format("try to change the voters to {}, with one step every {} ms{}", target,
-                         fault.period_ms(), duration);
+      return fmt::format("try{} to change the voters to {}{}", duration, target, steps_text(fault));
     case NEW_DISK:
-      return fmt::format(
-          "erase all data of {} and try to replace it with a new node, with one step every {} ms{}",
-          target, fault.period_ms(), duration);
+      return fmt::format("erase all data of {} and try{} to replace it with a new node{}", target,
+                         duration, steps_text(fault));
     case FALSE_ALARM:
       return fmt::format("make {} believe that the process of {} has ended", peer, target);
     case TRANSFER:
@@ -214,6 +214,28 @@ std::string action_text(const Fault& fault) {
 }
 
 }  // namespace
+
+std::string targets_text(const google::protobuf::RepeatedPtrField<Target>& targets) {
+  std::string text;
+  std::set<Role> described;
+  for (const Target& target : targets) {
+    std::string words = target_text(target);
+    const Role role = target.role();
+    if (target.has_role() && (role == FOLLOWER || role == RANDOM_FOLLOWER)) {
+      if (!described.insert(role).second) continue;
+      // Targets with the same `pick` are the same follower, so count them only once.
+      std::set<int64_t> picks;
+      for (const Target& other : targets) {
+        if (other.has_role() && other.role() == role) picks.insert(other.pick());
+      }
+      if (picks.size() > 1) {
+        words = fmt::format("{} {}followers", picks.size(), role == FOLLOWER ? "" : "random ");
+      }
+    }
+    text += (text.empty() ? "" : ", ") + words;
+  }
+  return text;
+}
 
 std::string trigger_text(const Trigger& trigger) {
   if (trigger.has_at_ms()) return fmt::format("at {} ms", trigger.at_ms());

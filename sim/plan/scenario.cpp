@@ -537,7 +537,7 @@ void apply_expectations(const Scenario& scenario, RunResult& result) {
     // `reason`.
     if (fired) {
       result.verdict = RunResult::Verdict::kOk;
-      result.reason = fmt::format("violation, as expected: {}: {}. {}", result.violation->oracle,
+      result.reason = fmt::format("violation, as expected: {}: {}: {}", result.violation->oracle,
                                   result.violation->clause, result.violation->message);
       result.violation.reset();
     } else if (!result.violation) {

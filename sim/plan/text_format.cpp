@@ -1,10 +1,14 @@
 #include "sim/plan/text_format.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/io/tokenizer.h>
 
 #include <charconv>
+#include <vector>
+
+#include "core/text.h"
 
 namespace tally::sim {
 namespace {
@@ -19,6 +23,27 @@ std::string location_text(std::string_view name, int line, int column) {
   return fmt::format("{}:{}:{}: ", name, line + 1, column + 1);
 }
 
+// Rewords protobuf's error about an unknown field, which looks like this:
+//   Message type "tally.sim.Scenario" has no field named "sead".
+// Returns all other errors unchanged.
+std::string plain_error(const std::string& message) {
+  constexpr std::string_view kBeforeType = "Message type \"";
+  constexpr std::string_view kBeforeField = "\" has no field named \"";
+  const size_t type_end = message.find(kBeforeField);
+  if (!message.starts_with(kBeforeType) || type_end == std::string::npos) return message;
+  const auto* type = google::protobuf::DescriptorPool::generated_pool()->FindMessageTypeByName(
+      message.substr(kBeforeType.size(), type_end - kBeforeType.size()));
+  if (type == nullptr) return message;
+  const size_t begin = type_end + kBeforeField.size();
+  const std::string field = message.substr(begin, message.find('"', begin) - begin);
+  std::vector<std::string> names;
+  for (int i = 0; i < type->field_count(); ++i) names.push_back(type->field(i)->name());
+  const std::string closest = closest_word(field, names);
+  return fmt::format("there is no field '{}' here. {}", field,
+                     closest.empty() ? fmt::format("Use one of these: {}", fmt::join(names, ", "))
+                                     : fmt::format("Did you mean '{}'?", closest));
+}
+
 // Stores the first error that protobuf's parser reports, as a message with the file name, line and
 // column. Protobuf counts lines and columns from 0, but the message counts them from 1. If
 // `warnings_are_errors` is true, warnings are treated as errors.
@@ -28,8 +53,8 @@ class FirstError final : public google::protobuf::io::ErrorCollector {
       : name_(name), warnings_are_errors_(warnings_are_errors) {}
   void AddError(int line, int column, const std::string& message) override {
     if (!text_.empty()) return;
-    text_ = line < 0 ? fmt::format("{}: {}", name_, message)
-                     : location_text(name_, line, column) + message;
+    text_ = line < 0 ? fmt::format("{}: {}", name_, plain_error(message))
+                     : location_text(name_, line, column) + plain_error(message);
   }
   void AddWarning(int line, int column, const std::string& message) override {
     if (warnings_are_errors_) AddError(line, column, message);

@@ -463,6 +463,12 @@ std::string explain_text(const RunSpec& spec, const RunResult& result, const Sto
         "except for the last election and the requests that are involved in the violation.";
   }
   text += "\n";
+  if (outline.lines.size() < outline.relevant_count) {
+    text += fmt::format(
+        "These {} lines are folded into {}: \"...\" stands for repeated or less important lines. "
+        "--all unfolds them.\n",
+        outline.relevant_count, outline.lines.size());
+  }
   for (const NoiseEvent& noise : spec.noise) text += "noise: " + noise_text(noise) + "\n";
   for (const Story::Line& line : outline.lines) text += line_text(line);
   text += fmt::format("\noracle     {}\npromised   {}\nbroken     {}\nhappened   {}\n",

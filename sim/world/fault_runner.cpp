@@ -18,23 +18,24 @@ bool contains(const std::vector<Value>& values, Value value) {
 }
 
 // If the fault names nodes by role, such as "the leader", returns the actual nodes as text for the
-// trace. Otherwise returns an empty string.
+// trace, such as " (n1)". If the fault has peers as well, the text says which nodes have which
+// role, as in " (the leader = n1; a follower = n2)". Returns an empty string if there are no roles.
 std::string roles_text(const Fault& fault, const std::vector<uint32_t>& targets,
                        const std::vector<uint32_t>& peers) {
   std::string text;
-  bool any_role = false;
-  for (const auto* side : {&fault.target(), &fault.peer()}) {
-    for (const Target& target : *side) any_role |= target.has_role();
-  }
-  if (!any_role) return {};
-  // A slash separates the two sides of a network fault, as in " (n1 / n2, n3)".
-  for (const auto* side : {&targets, &peers}) {
-    if (side == &peers && !peers.empty()) text += " / ";
-    for (const uint32_t number : *side) {
-      if (!text.empty() && !text.ends_with(" / ")) text += ", ";
-      text += fmt::format("n{}", number + 1);
+  const auto add_side = [&](const google::protobuf::RepeatedPtrField<Target>& side,
+                            const std::vector<uint32_t>& numbers) {
+    const bool has_role = std::any_of(side.begin(), side.end(),
+                                      [](const Target& target) { return target.has_role(); });
+    if (!has_role || numbers.empty()) return;
+    if (!text.empty()) text += "; ";
+    if (fault.peer_size() > 0) text += targets_text(side) + " = ";
+    for (size_t i = 0; i < numbers.size(); ++i) {
+      text += fmt::format("{}n{}", i == 0 ? "" : ", ", numbers[i] + 1);
     }
-  }
+  };
+  add_side(fault.target(), targets);
+  add_side(fault.peer(), peers);
   return text.empty() ? text : " (" + text + ")";
 }
 

@@ -255,15 +255,15 @@ class Output(unittest.TestCase):
 
     def test_explain_names_the_operations_of_a_violation(self):
         said = run(FINE + [get(7, 3, 20, 30, 0)], "--explain").stdout
-        self.assertIn('  client 1 seq 1 added +1 to "hits" and got 1, between 0 and 10\n', said)
-        self.assertIn('  client 7 seq 3 read 0 from "hits", between 20 and 30\n', said)
+        self.assertIn('  client 1 seq 1 added +1 to "hits" and got 1, between 0 and 10 ns\n', said)
+        self.assertIn('  client 7 seq 3 read 0 from "hits", between 20 and 30 ns\n', said)
         self.assertNotIn("  client 2 seq 1", said)
 
     def test_explain_shows_an_order_and_counts_unused_increments(self):
         said = run(UNANSWERED, "--explain").stdout.splitlines()
         order = [line for line in said if line.startswith("  client")]
         self.assertEqual([line.split()[1] for line in order], ["1", "2", "4"])
-        self.assertIn("never learned the outcome, from 5 on", order[1])
+        self.assertIn("never learned the outcome, from 5 ns on", order[1])
         self.assertTrue(said[-1].startswith("1 operation"), said)
         self.assertIn("none can hide an error", run(FINE, "--explain").stdout)
 

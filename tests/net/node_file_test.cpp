@@ -75,6 +75,7 @@ TEST_F(NodeFileTest, RejectsADifferentNodeClusterOrPeerList) {
   ASSERT_EQ(file.load(directory_), "");
   EXPECT_EQ(file.check(identity(), {1, 2, 3}), "");
   EXPECT_TRUE(contains(file.check(identity("tally", 2), {1, 2, 3}), "belongs to node 1"));
+  EXPECT_TRUE(contains(file.check(identity("tally", 2), {1, 2, 3}), "but --id is 2"));
   EXPECT_TRUE(contains(file.check(identity("other"), {1, 2, 3}), "cluster 'tally'"));
   EXPECT_TRUE(contains(file.check(identity(), {1, 2}),
                        "the nodes 1, 2, 3, but --peers lists the nodes 1, 2"));

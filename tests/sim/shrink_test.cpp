@@ -335,6 +335,16 @@ TEST(FaultText, DescribesEveryFaultKindInPlainWords) {
     EXPECT_EQ(text.find('_'), std::string::npos) << text;
     EXPECT_NE(text.find(' ', sizeof "fault 1:"), std::string::npos) << text;
   }
+  // The two targets with the same `pick` are the same follower.
+  Fault pause;
+  pause.set_id(1);
+  pause.set_kind(PAUSE);
+  for (const int pick : {0, 1, 1}) {
+    Target& target = *pause.add_target();
+    target.set_role(RANDOM_FOLLOWER);
+    target.set_pick(pick);
+  }
+  EXPECT_EQ(fault_text(pause), "fault 1: pause 2 random followers");
 }
 
 TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {

@@ -186,6 +186,13 @@ TEST(Role, MajorityMinorityAndFollowerSelectTheRightNodes) {
   EXPECT_FALSE(run_and_trace(partition_scenario("role: FOLLOWER"))
                    .line_with({"a follower", "(n2)"})
                    .empty());
+  const TracedRun two_sides = run_and_trace(
+      kMakeN1Leader +
+      "fault { kind: MESSAGES trigger { at_ms: 900 } peer { role: LEADER } effect: LOSE count: 1 } "
+      "fault { kind: PARTITION trigger { at_ms: 900 } target { role: LEADER } "
+      "peer { role: FOLLOWER } duration_ms: 100 }");
+  EXPECT_FALSE(two_sides.line_with({"from any node", " (the leader = n1)"}).empty());
+  EXPECT_FALSE(two_sides.line_with({" (the leader = n1; a follower = n2)"}).empty());
 }
 
 TEST(Role, RandomFollowersAreDrawnBeforeTheRun) {

@@ -88,11 +88,11 @@ TEST(Dump, PrintsEveryRecordOfASegment) {
   EXPECT_EQ(
       dump("wal-0000000000000001", segment(), &problem_count),
       "        0  segment 1: cluster 0x1111, group 0x22, node 3, directory 0x123456789abcdef; "
-      "continues from segment 0 offset 0; term 0, vote for 0; last entry 0 of term 0; 1024 bytes\n"
+      "continues from segment 0 offset 0; term 0, no vote; last entry 0 of term 0; 1024 bytes\n"
       "      152  batch 1 at segment 1 offset 152: 104 bytes follow; synced before: segment 0 "
       "offset 0; term 5, vote for 3\n"
       "      240    hard state: term 5, vote for 3\n"
-      "      280    entry 1: term 5, log time 1000, session 7 request 2: 2 bytes \"hi\"\n"
+      "      280    entry 1: term 5, log time 1000 ns, session 7 request 2: 2 bytes \"hi\"\n"
       "      344  680 zeros\n");
   EXPECT_EQ(problem_count, 0u);
 }
@@ -102,7 +102,7 @@ TEST(Dump, PrintsEveryRecordOfASegment) {
 TEST(Dump, CommandsAreDescribedWithoutSecrets) {
   const auto describe = [](const std::vector<LogCommand>& commands) {
     const std::string text = dump("wal-0000000000000001", segment(commands));
-    const std::string before = "log time 1000, ";
+    const std::string before = "log time 1000 ns, ";
     const size_t begin = text.find(before) + before.size();
     return text.substr(begin, text.find('\n', begin) - begin);
   };
@@ -124,7 +124,7 @@ TEST(Dump, PrintsEveryRecordOfASnapshot) {
   size_t problem_count = 0;
   EXPECT_EQ(
       dump("snapshot-0000000000000001", snapshot(), &problem_count),
-      "        0  snapshot up to 1 of term 5, log time 1000: cluster 0x11, group 0x22, node 3, "
+      "        0  snapshot up to 1 of term 5, log time 1000 ns: cluster 0x11, group 0x22, node 3, "
       "directory 0x44\n"
       "       80  piece 0: 5 bytes\n"
       "      128  end of 1 pieces with hash 6ddef6a542f52cb4\n");

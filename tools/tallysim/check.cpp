@@ -254,21 +254,14 @@ std::string result_json(const CheckResult& result) {
 
 std::string result_text(const CheckResult& result) {
   std::string text =
-      fmt::format("{}: {}", to_string(result.verdict), counted(result.op_count, "operation"));
-  if (result.verdict == Verdict::kOk) {
-    text += fmt::format(
-        "; increments with an unknown outcome: {} needed to explain the answers, {} not needed\n",
-        result.unknown_used_count, result.unknown_unused_count);
-  } else {
-    text += fmt::format(", including {} with an unknown outcome\n",
-                        counted(result.unknown_unused_count, "increment"));
-  }
+      fmt::format("{}: {}{}\n", to_string(result.verdict), counted(result.op_count, "operation"),
+                  sim::checker::describe_unknown_outcomes(result));
   if (!result.reason.empty()) text += result.reason + "\n";
   return text;
 }
 
 // Describes an operation in words, for example: client 3 seq 7 added +5 to "hits" and got 17,
-// between 1200 and 1890
+// between 1200 and 1890 ns
 std::string describe_operation(const Operation& op) {
   const std::string counter = sim::checker::quoted(op.counter);
   const std::string bounds =
@@ -294,8 +287,8 @@ std::string describe_operation(const Operation& op) {
   }
   const bool open_ended = op.status == Operation::Status::kUnknown || !op.return_ns;
   const std::string when = open_ended
-                               ? fmt::format("from {} on", op.invoke_ns)
-                               : fmt::format("between {} and {}", op.invoke_ns, *op.return_ns);
+                               ? fmt::format("from {} ns on", op.invoke_ns)
+                               : fmt::format("between {} and {} ns", op.invoke_ns, *op.return_ns);
   return fmt::format("  client {} seq {} {}, {}\n", op.client, op.sequence, act, when);
 }
 

@@ -445,7 +445,9 @@ class Sweep {
       fmt::print("{}, first with seed {}: {}\n", counted(seeds.size(), "time"),
                  *std::min_element(seeds.begin(), seeds.end()), kind);
     }
-    if (!never_text.empty()) fmt::print("never seen: {}\n", never_text);
+    if (!never_text.empty()) {
+      fmt::print("faults and events that occurred in no run: {}\n", never_text);
+    }
   }
 
   const SweepOptions& options_;
