@@ -140,9 +140,9 @@ bool Client::should_give_up(const Request& request, const ClientResponse& respon
     // the table can stay full for days.
     return keys_full || !config_.retry;
   }
-  // If an earlier attempt had been applied, the leader would already have its idempotency key, and
-  // would need no room for it. So "no room for the key" proves that the command was never applied,
-  // and we can safely give up.
+  // The leader's table of idempotency keys is full, so it could not add this command's key. If an
+  // earlier attempt had been applied, the key would be in the table already. So the command was
+  // never applied, and we can safely give up.
   if (!keys_full) return false;
   // Only the leader's answers have a nonzero index. Do not rely on a follower's answer, because its
   // data may be out of date.

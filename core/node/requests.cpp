@@ -183,10 +183,9 @@ void Requests::ask_for_read_index() {
   ClientRequest index_request;
   index_request.request_id = context;
   index_request.forwarded = true;
-  // The term in this request has one of two meanings:
-  // - Our current term: "I promise that I have not voted in any later term". If a quorum says so,
-  //   the leader knows that it has not been replaced. This may save it a round of heartbeats.
-  // - 0: "I cannot promise that".
+  // Our term tells the leader that we have not voted for anybody newer. If a quorum says so, the
+  // leader knows that it has not been replaced, which may save it a round of heartbeats. If we are
+  // not sure (see above), we send 0 instead.
   index_request.operation = ReadIndexRequest{can_vouch_for_term ? raft.term() : Term(0)};
   node_.send(endpoint_of(raft.leader()), std::move(index_request));
 }

@@ -167,8 +167,8 @@ class Requests {
   // the last log entry that its answer must include. It then waits until this node has applied that
   // entry.
   std::deque<WaitingRead> reads_;
-  // The id of the batch that newly arrived reads join, or 0 if no batch has been started. Batching
-  // lets the node check with the leader once for many reads.
+  // The node asks the leader for one read index for a whole batch of reads. This is the id of the
+  // batch that is being collected now, or 0 if there is none.
   uint64_t new_reads_context_ = 0;
   // The time of the next dummy read. When no clients are reading, the node does such a read from
   // time to time, to confirm that it has not fallen behind the leader (see ask_for_read_index()).

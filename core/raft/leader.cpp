@@ -474,9 +474,9 @@ void Raft::confirm_repairs() {
     // that none of them is still running an election with that vote.
     const uint64_t confirmed =
         progress.votes_lost ? round_confirmed_by_all_except(progress) : round_confirmed();
-    // The follower must get back all entries up to our commit index. If we had been replaced as the
-    // leader, this index could be too low. So wait until the other nodes confirm that we still
-    // lead.
+    // The follower has lost entries through disk damage, and must fetch all committed ones again. A
+    // newer leader that we do not know of may have committed more than we have. So wait until the
+    // other nodes confirm that we still lead.
     if (progress.repair_round > confirmed) continue;
     progress.repair_index = progress.unconfirmed_repair_index;
     note(NoteKind::follower_repair_index, progress.id, progress.repair_index.value());

@@ -30,8 +30,8 @@ class FrontEnd {
   // time. A front end may combine the requests of several clients into one. Returns how many
   // requests this has made unnecessary: 2 if it has turned three into one.
   virtual size_t submit(Time now) = 0;
-  // A front end sends its requests to the node from addresses (endpoints) that nobody else uses.
-  // Returns true if `endpoint` is one of them.
+  // Each front end talks to the node like a client, with client ids (endpoints) of its own. Returns
+  // true if `endpoint` belongs to this front end.
   virtual bool owns(Endpoint endpoint) const = 0;
   // Stores the node's response to one of this front end's requests, until reply() handles it.
   // Returns true if the request was a client's, and false if the front end made it for itself.

@@ -133,8 +133,9 @@ class Search {
 
   bool spend(uint64_t state_count = 1) { return budget_.spend(state_count); }
 
-  // Estimates the cost, in search steps, of trying combinations of unanswered increments. For
-  // example, the search may try +2 and +3 together to explain why the counter rose by 5.
+  // Suppose that the counter rose by 5, and that a +2 and a +3 never got an answer. The checker may
+  // then try both together. This function estimates how many steps it costs to try all such
+  // combinations.
   uint64_t combination_cost(const State& state) const {
     constexpr uint64_t kPairsPerState = 256;
     // Each operation that may come next is checked against each kind of unanswered increment. The

@@ -339,8 +339,8 @@ void StateSpace::load_scratch(const Layer& layer, size_t s, size_t skip) {
   trail_begin_ = static_cast<uint32_t>(trail_ops_.size());
 }
 
-// Returns true if, in state `s`, an unanswered increment from classes_[c] can take effect next.
-// `value` is the counter's value just before this increment.
+// Returns true if one of the unanswered increments in classes_[c] can take effect next, starting
+// from layer.states[s]. `value` is the counter's value just before this increment.
 bool StateSpace::can_apply_unanswered(const Layer& layer, size_t s, size_t c, int64_t value) const {
   const UnansweredClass& cls = classes_[c];
   const uint32_t used = layer.used[s * classes_.size() + c];

@@ -68,8 +68,9 @@ struct UnansweredClass {
   int64_t delta;
   int64_t lower;
   int64_t upper;
-  // Both vectors are sorted by invocation time. The increments are interchangeable, so the search
-  // always uses them in this order, and only remembers how many it has used.
+  // Both vectors are sorted by invocation time. All these increments add the same amount and have
+  // the same bounds. So the checker can assume that the oldest take effect first, and only has to
+  // count them.
   std::vector<int64_t> invokes;   // the invocation time of each increment
   std::vector<uint32_t> indexes;  // the position of each increment in the history
 

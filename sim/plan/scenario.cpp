@@ -356,8 +356,8 @@ std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
   Scenario plain = scenario;
   plain.clear_varied();
   // Check the scenario for errors twice: as it is in the file, and with the user's --set options.
-  // vary() computes with the values in the file, so these must be valid even if an option overrides
-  // them.
+  // The random changes below start from the values in the file, so these must be valid even if an
+  // option overrides them.
   std::string error = make_run_spec(plain, seed, {}, spec, culprit);
   if (error.empty()) error = make_run_spec(plain, seed, assignments, spec, culprit);
   if (!error.empty()) return error;

@@ -157,8 +157,8 @@ void add_random_faults(const VariationDrawer& drawer, const Params& drawn, Param
   // How long the random faults go on.
   const int64_t faults_duration_ms = election_ms * drawer.between(Aspect::kFaultsDuration, 5, 40);
   const int64_t interval_ms = election_ms * drawer.between(Aspect::kInterval, 1, 6);
-  // Keep the faults close enough together that even a short run gets several of them. A gap is at
-  // most twice the average interval, so the first fault always comes in the first half of
+  // Limit the average time between faults, so that even a short run gets several of them. No single
+  // wait is longer than twice the average, so the first fault comes in the first half of
   // `faults_duration_ms`.
   faults.set_interval_ms(std::min(interval_ms, faults_duration_ms / 4));
   faults.set_length_ms_max(election_ms * drawer.between(Aspect::kLength, 1, 6));

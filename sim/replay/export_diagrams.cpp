@@ -45,8 +45,8 @@ VectorClock clock_at(const ClockHistory& history, VirtualTime at) {
   return next == history.begin() ? VectorClock() : std::prev(next)->second;
 }
 
-// Returns the last entry of `history`, which maps times to vector clocks. If that entry's time is
-// before `at`, the function first copies it to a new entry for `at`, and returns the copy.
+// Returns the newest vector clock in `history`, for the caller to change at the time `at`. Clocks
+// from earlier times stay as they are.
 VectorClock& newest_clock(ClockHistory& history, VirtualTime at) {
   if (history.empty()) return history[at];
   const auto newest = std::prev(history.end());

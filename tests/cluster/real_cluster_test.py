@@ -1255,8 +1255,8 @@ def test_an_outdated_directory_is_noticed_after_a_peer_crash():
         # entries.
         shutil.rmtree(cluster.data(3))
         shutil.copytree(cluster.home / "copy", cluster.data(3))
-        # Node 1 stays down, so only node 2 can tell node 3 "your log used to be longer". Node 2
-        # must have saved that length to disk before its crash.
+        # Node 2 remembers how long node 3's log was, and must have saved this to disk before node 2
+        # was killed. Node 1 stays down, so nobody else can tell node 3 that it has lost entries.
         cluster.start(2)
         wait_for(lambda: cluster.status()[1]["role"] in ("follower", "candidate"), "node 2 runs")
         cluster.start(3)

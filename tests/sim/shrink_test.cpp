@@ -335,7 +335,8 @@ TEST(FaultText, DescribesEveryFaultKindInPlainWords) {
     EXPECT_EQ(text.find('_'), std::string::npos) << text;
     EXPECT_NE(text.find(' ', sizeof "fault 1:"), std::string::npos) << text;
   }
-  // The two targets with the same `pick` are the same follower.
+  // A fault hits three random followers, but two of them have the same `pick`, and so are the same
+  // node. The text must count that node only once.
   Fault pause;
   pause.set_id(1);
   pause.set_kind(PAUSE);

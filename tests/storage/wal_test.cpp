@@ -1296,8 +1296,8 @@ TEST(WalSnapshot, AnOldPieceInANewSnapshotIsNoticed) {
                  .log_time_ns = 0,
                  .payload = "old"},
                 old);
-  // The snapshot store is told when the test's own write completes, and gets the write's id
-  // (token). Pick a token that the store is not using, so that the store ignores this write.
+  // The disk reports every completed write to the snapshot store, even this test's own. Give our
+  // write an id (token) that the store is not using, so that the store ignores the report.
   constexpr DiskToken kUnusedToken = SnapshotStore::kFirstToken + (99 << 8);
   // Simulate a faulty disk: overwrite one piece of the snapshot file with old data. The snapshot
   // store must detect this.
