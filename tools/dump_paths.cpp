@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <system_error>
 
+#include "core/text.h"
 #include "storage/dump.h"
 #include "storage/log_format.h"
 
@@ -94,7 +95,7 @@ std::string dump_paths(const std::vector<std::string>& paths, size_t& problem_co
     }
     size_t marked = 0;
     const std::string text = dump_file(path.filename().string(), bytes, owner, marked);
-    const std::string marks = fmt::format(", {} place{} marked !!", marked, marked == 1 ? "" : "s");
+    const std::string marks = fmt::format(", {} marked !!", counted(marked, "place"));
     fmt::print("{}: {} bytes{}\n{}", path.string(), bytes.size(), marked == 0 ? "" : marks, text);
     problem_count += marked;
   }

@@ -9,6 +9,7 @@
 #include <ctime>
 #include <string>
 
+#include "core/text.h"
 #include "net/system/loop.h"
 
 namespace tally {
@@ -72,8 +73,8 @@ void Logger::event(std::string_view text) {
   }
   allowance_ -= 1;
   if (suppressed_count_ > 0) {
-    line("info", fmt::format("left out {} line{} because too many events happened at once",
-                             suppressed_count_, suppressed_count_ == 1 ? "" : "s"));
+    line("info", fmt::format("left out {} because too many events happened at once",
+                             counted(suppressed_count_, "line")));
   }
   suppressed_count_ = 0;
   line("info", text);

@@ -2,15 +2,16 @@
 
 #include <fmt/format.h>
 
+#include "core/text.h"
+
 namespace tally::sim::checker {
 
 std::string Budget::describe_limit_reached() const {
   if (out_of_memory_) {
-    return fmt::format("the search reached its memory limit ({} MB) after {} state{}",
-                       options_.memory_bytes >> 20, spent_count_, spent_count_ == 1 ? "" : "s");
+    return fmt::format("the search reached its memory limit ({} MB) after {}",
+                       options_.memory_bytes >> 20, counted(spent_count_, "state"));
   }
-  return fmt::format("the search used up its budget of {} state{}", options_.budget,
-                     options_.budget == 1 ? "" : "s");
+  return fmt::format("the search used up its budget of {}", counted(options_.budget, "state"));
 }
 
 void Budget::report() {

@@ -3,6 +3,7 @@
 // explanation.
 #include <fmt/format.h>
 
+#include "core/text.h"
 #include "sim/checker/monotone_solver.h"
 
 namespace tally::sim::checker {
@@ -260,9 +261,9 @@ void MonotoneSolver::explain_undecided(const FillFailure& failure) {
       "Counter {}: undecided, because {}. It stopped at this point: {}, but before that, the "
       "answered "
       "increments bring the counter only to {} ({}). The checker could not tell whether the {} "
-      "unanswered increment{} sent by then can fill this gap and all earlier gaps.",
+      "sent by then can fill this gap and all earlier gaps.",
       quoted(ops_.name), budget_.describe_limit_reached(), goal, value_at(stage.from), from,
-      sent_count, sent_count == 1 ? "" : "s");
+      counted(sent_count, "unanswered increment"));
 }
 
 void MonotoneSolver::explain_out_of_reach(const Refusal& refusal) {

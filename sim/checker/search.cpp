@@ -37,6 +37,7 @@
 
 #include <algorithm>
 
+#include "core/text.h"
 #include "sim/checker/contradiction.h"
 #include "sim/checker/explain.h"
 #include "sim/checker/states.h"
@@ -470,11 +471,9 @@ class Search {
       why_->blame(space_.ops()[layer_.pending[state.pending_begin + i]].index);
     }
     why_->text = fmt::format(
-        "Counter {}: undecided, because {}. It stopped around time {}, with {} operation{} in "
-        "progress and {} possible state{}.",
+        "Counter {}: undecided, because {}. It stopped around time {}, with {} in progress and {}.",
         quoted(input_.name), budget_.describe_limit_reached(), state.earliest_return,
-        state.pending_count, state.pending_count == 1 ? "" : "s", layer_.states.size(),
-        layer_.states.size() == 1 ? "" : "s");
+        counted(state.pending_count, "operation"), counted(layer_.states.size(), "possible state"));
   }
 
   const CounterOps& input_;

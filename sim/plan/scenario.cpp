@@ -7,6 +7,7 @@
 #include <set>
 
 #include "core/counter/operations.h"
+#include "core/text.h"
 #include "sim/foreign/fit_plan.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
@@ -300,9 +301,8 @@ std::string expectation_failure(const Expect& expect, const RunResult& result) {
   }
   for (const std::string& name : expect.never_seen()) {
     if (note_count(result, name) > 0) {
-      const uint64_t count = note_count(result, name);
-      return fmt::format("note {} was reported {} time{}, but is listed in never_seen", name, count,
-                         count == 1 ? "" : "s");
+      return fmt::format("note {} was reported {}, but is listed in never_seen", name,
+                         counted(note_count(result, name), "time"));
     }
   }
   if (expect.has_leader_within_ms() &&

@@ -326,9 +326,8 @@ std::string warnings_text(const net::Status& status) {
                         count == 1 ? "node or client is" : "nodes or clients are");
   }
   if (status.has_last_plain_seconds()) {
-    text += fmt::format("node {}: the last unencrypted connection was opened {} second{} ago\n",
-                        status.id(), status.last_plain_seconds(),
-                        status.last_plain_seconds() == 1 ? "" : "s");
+    text += fmt::format("node {}: the last unencrypted connection was opened {} ago\n", status.id(),
+                        counted(status.last_plain_seconds(), "second"));
   }
   if (status.role() == "leader" && status.group_wire_version() < status.wire_version()) {
     text += fmt::format(
