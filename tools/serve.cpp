@@ -64,9 +64,9 @@ void add_flags(CLI::App& app, Flags& flags) {
           flag, [take] { take("true"); }, option.help);
     } else {
       const std::string value = option.name == "id" ? "" : option_text(option, defaults);
-      const std::string help =
-          value.empty() ? option.help : fmt::format("{} [{}]", option.help, value);
-      app.add_option_function<std::string>(flag, take, help)->type_name(option.value);
+      app.add_option_function<std::string>(flag, take, option.help)
+          ->type_name(option.value)
+          ->default_str(value);
     }
   }
 }
