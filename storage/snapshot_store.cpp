@@ -21,8 +21,8 @@ constexpr size_t kEndRecordBytes = record_bytes(0);
 // A new snapshot file is synced each time it has grown by this many bytes. Otherwise, a lot of
 // unsynced data could pile up and delay the syncs of the log, which uses the same disk.
 constexpr uint64_t kSyncIntervalBytes = uint64_t{1} << 20;
-// Each disk call has a numeric id (a token). Only read_piece() uses ids from this value upwards, so
-// that we can recognise its calls when they complete.
+// When a disk call completes, the disk reports the call's id (its token). Ids from this value
+// upwards are reserved for the reads that read_piece() starts.
 constexpr DiskToken kFirstReadToken = DiskToken{1} << 62;
 
 void append_header(const Identity& identity, const EntryMark& last, std::string& out) {

@@ -10,12 +10,12 @@ namespace {
 // the upper limit; most waits are much shorter. We tried 0.5 ms, but that was too short under high
 // CPU load.
 constexpr Duration kBatchWaitMax = std::chrono::milliseconds(2);
-// After answering its clients, the leader waits for their next requests, to write them to disk
-// together. With more than this many clients, it does not wait, because collecting all their
-// requests would take too long.
+// After the leader has answered its clients, it waits for their next requests, so that one disk
+// write covers all these requests. It skips this wait if it has answered more than this many
+// clients, because waiting for so many would take too long.
 constexpr size_t kAnsweredClientsMax = 24;
-// The leader waits for extra requests to fill a batch. If too few arrive this many times in a row,
-// it skips most future waits.
+// A wait fails if too few requests arrive. After this many failed waits in a row, the leader
+// almost stops waiting.
 constexpr uint64_t kFailedWaitsMax = 8;
 // The leader stops waiting for larger batches if that does not help. But it tries again on every
 // 64th batch, because the load may have changed.

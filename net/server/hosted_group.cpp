@@ -747,8 +747,8 @@ void HostedGroup::on_status_request(net::Status& status) {
   // Just after a restart, Raft may not know yet that this node is already a member of the group. So
   // also ask `node_file_`, which has the member list on disk.
   const bool is_joining = !raft.has_joined() && node_file_.is_waiting_to_join();
-  // Reveal the data directory's id only while this node waits to join, because the operator needs
-  // it to add the node. Later, an attacker could use it to impersonate the node.
+  // The operator needs the id of our data directory to add this node to the group. After the node
+  // has joined, keep the id secret, because an attacker could use it to impersonate the node.
   if (is_joining) status.set_new_directory_id(identity_.directory_id);
   status.set_priority(raft.priority());
   status.set_transfer_to(raft.transfer_to().value());

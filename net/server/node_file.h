@@ -121,9 +121,9 @@ class NodeFile {
   // running. If a write fails, the next call returns the error.
   std::string store_batch_counts_async();
 
-  // Signs the statement "I have made `batch` writes to my log". After a restart, our peers show us
-  // our last statement, so that we notice if our log has lost writes. The signature keeps a
-  // malicious peer from making us believe in such a loss.
+  // Returns a signature for `batch`, the number of writes to our log. We send both to our peers.
+  // After a restart, they send both back, and we compare the number with our log to detect lost
+  // writes. The signature proves that a peer has not made the number up.
   // REQUIRES: exists()
   std::string sign_batch_count(uint64_t batch) const;
   // Returns true if `proof` is what sign_batch_count(batch) returns. Use this when a peer claims

@@ -219,8 +219,8 @@ std::string Server::create_groups() {
     groups_.push_back(std::make_unique<HostedGroup>(process, option.name, directory,
                                                     make_machine(option.kind, machine_)));
     HostedGroup* group = groups_.back().get();
-    // Select the Raft group for Redis or HTTP clients by name, not by position. Otherwise,
-    // reordering the list of groups could silently send writes to the wrong group.
+    // Redis and HTTP clients use the Raft group that the options name. We do not simply take the
+    // first group, because reordering --groups would then silently send writes to another one.
     const auto is_chosen = [&](const std::string& name) {
       return options_.groups.empty() || option.name == name;
     };

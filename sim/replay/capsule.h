@@ -82,8 +82,8 @@ enum class ReplayOutcome : uint8_t {
   // that the bug is fixed.
   kDiverged,
 };
-// Compares `result`, which comes from repeating a failed run, with `capsule`, the saved record of
-// the original failure. Sets `divergence` to the point at which the two runs begin to differ.
+// Compares a replay (`result`) with the original failing run (`capsule`). Sets `divergence` to the
+// point at which the two runs begin to differ.
 ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result, Divergence& divergence);
 
 }  // namespace tally::sim

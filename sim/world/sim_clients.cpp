@@ -413,8 +413,8 @@ void SimClients::check_expired(SimClient& client, const SessionId& own_session, 
   // A node has told the client that its session has expired. Report a bug if the session is in fact
   // still open.
   if (was_told_expired) oracles_.on_session_expired(own_session, index);
-  // Some commands use a second session, which the client keeps across restarts. If such a command
-  // failed with "session expired", check that its session has really expired.
+  // The client may also have a second session, which it keeps when it restarts. Make the same check
+  // for that session: if a node has called it expired, it must really have expired.
   for (const Client::Done& done : client.client->results()) {
     if (done.reason != Reason::kExpired) continue;
     const SessionId& session = client.lanes[done.operation_id].numbered.session;

@@ -281,8 +281,7 @@ void Bench::on_done(BenchClient& bench_client, const Client::Done& done, Time no
   }
 }
 
-// Keeps one client (`bench_client`) fully busy by starting as many operations as it can take. Not
-// used when the benchmark has a fixed rate.
+// Starts new operations on `bench_client` until it has no room for more. Not used with --rate.
 void Bench::fill_free_slots(BenchClient& bench_client, Time now) {
   // has_room() can be false even if few requests are in flight. For example, while request 1 is
   // unanswered, the client may send requests up to number 64 (kSessionWindow). Request 65 must wait
