@@ -1,7 +1,8 @@
 // NodeLimits: the limits of a node that can be changed while it is running.
 //
 // To add a limit:
-// 1. Declare it here.
+// 1. Declare it here. If some values are invalid, refuse them in config_error()
+//    (core/node/config.cpp).
 // 2. Add a row to the table of tallyd's options in net/server/config.cpp.
 // 3. If simulated runs should vary the limit, add a parameter to sim/plan/scenario.proto, and copy
 //    its value in node_config_of() (sim/tally/tally_host.cpp).

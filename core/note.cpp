@@ -14,9 +14,11 @@ constexpr std::string_view kNoteTexts[] = {
 }  // namespace
 
 std::string note_text(const Note& note) {
+  const std::string entries = note.a == note.b ? fmt::format("entry {}", note.a)
+                                               : fmt::format("entries {} to {}", note.a, note.b);
   return fmt::format(fmt::runtime(kNoteTexts[static_cast<size_t>(note.kind)]),
                      fmt::arg("p", note.peer.value()), fmt::arg("a", note.a), fmt::arg("b", note.b),
-                     fmt::arg("s", note.a == 1 ? "" : "s"));
+                     fmt::arg("s", note.a == 1 ? "" : "s"), fmt::arg("entries", entries));
 }
 
 }  // namespace tally

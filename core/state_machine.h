@@ -6,7 +6,8 @@
 // Nodes, messages, clients and the storage treat commands, queries and replies as plain bytes. Only
 // the state machine, and the programs that send commands and queries, know what these bytes mean.
 // A command or a query can have up to 64 KiB, and a reply up to 128 KiB. Instead of a longer reply,
-// the client gets an error.
+// the client gets an error. Keep the replies to commands short, because every node stores them in
+// case a client retries.
 //
 // A state machine must be deterministic. All nodes apply the same commands in the same order, and
 // must end up with the same state and the same replies. So apply() may only use the state, the
@@ -45,8 +46,15 @@ class StateMachine {
  public:
   virtual ~StateMachine() = default;
 
+  // Returns a plural noun that says what this state machine stores, such as "counters". Never
+  // change it: a node refuses data directories and peers that have another name.
+  virtual std::string name() const = 0;
+
   // Returns what is wrong with `command`, or an empty string if it is valid. The result must
   // depend only on `command`, because the state may change before the command is applied.
+  //
+  // Nodes also check the commands in their logs. So a new version of your program must accept every
+  // command that an earlier version has accepted.
   virtual std::string command_error(std::string_view command) const = 0;
 
   // Returns how many records the state contains, for example how many counters. Nodes use this

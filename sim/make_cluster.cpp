@@ -4,10 +4,27 @@
 #include <utility>
 
 #include "sim/foreign/foreign_cluster.h"
+#include "sim/tally/groups_system.h"
 #include "sim/tally/tally_cluster.h"
 #include "sim/world/cluster.h"
 
 namespace tally::sim {
+namespace {
+
+// A user can call set_system() to test another system instead of Tally. This variable then holds
+// the function that creates that system. Otherwise, it is null.
+MakeSystem custom_system_factory;
+
+}  // namespace
+
+void set_system(MakeSystem make) { custom_system_factory = std::move(make); }
+
+bool has_own_system() { return custom_system_factory != nullptr; }
+
+std::unique_ptr<System> make_system(const Params& params) {
+  if (custom_system_factory) return custom_system_factory();
+  return params.groups() > 1 ? make_groups_system(params) : nullptr;
+}
 
 std::unique_ptr<Cluster> make_cluster(const HostEnv& env, Workload& workload, bool is_traced) {
   std::unique_ptr<System> system = make_system(env.params);

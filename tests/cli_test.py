@@ -29,7 +29,7 @@ import unittest
 import unittest.mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent / "cluster"))
-from cluster import Cluster  # noqa: E402
+from cluster import Cluster, wait_for  # noqa: E402
 
 BIN = pathlib.Path(os.environ.get("TALLY_BIN_DIR", "build/release/bin"))
 TALLYSIM = str(BIN / "tallysim")
@@ -460,9 +460,9 @@ class CliTest(unittest.TestCase):
         self.assertEqual((ran.code, ran.err), (OK, ""))
         lines = ran.out.splitlines()
         self.assertEqual(lines[0], "6 seeds: 6 ok, 0 violations, 0 vacuous, 0 undecided")
-        self.assertRegex(lines[1], r"^\d+ events \(median \d+ per seed\)")
+        self.assertRegex(lines[1], r"^[\d,]+ events \(median [\d,]+ per seed\)")
         for line in lines[2:]:
-            self.assertTrue(line.startswith("faults and events that occurred in no run: "), line)
+            self.assertTrue(line.startswith("not tested, because it happened in no run: "), line)
 
     def test_sweep_json(self):
         ran = Ran("sweep", "--seeds", "1..6", "--jobs", "2", "--json", *SMALL)
@@ -707,7 +707,7 @@ class CliTest(unittest.TestCase):
         self.assertEqual((merged.returncode, merged.stderr), (VIOLATION, ""))
         kind, total = (json.loads(line) for line in merged.stdout.splitlines())
         self.assertEqual((kind["fingerprint"], kind["count"]),
-                         ("hang: the event budget is spent", 11))
+                         ("hang: the run has too many events", 11))
         whole = Ran("sweep", "--seeds", "10..20", "--json", *HANGS).json()
         for name in ("seeds", "violations", "events", "seen", "never_seen", "coincided"):
             self.assertEqual(total[name], whole[name], name)
@@ -761,7 +761,7 @@ class CliTest(unittest.TestCase):
     def test_replay_says_reproduced(self):
         ran = Ran("replay", self.write("a.capsule", self.capsule()))
         self.assertEqual(ran.code, 1)
-        self.assertIn("reproduced: hang: the event budget is spent, event for event", ran.out)
+        self.assertIn("reproduced: hang: the run has too many events; every event matches", ran.out)
 
     def test_replay_says_gone_if_the_run_no_longer_fails(self):
         text = self.capsule().replace("event_count_max: 1000", "event_count_max: 2000000")
@@ -770,7 +770,7 @@ class CliTest(unittest.TestCase):
         self.assertIn("gone: the run no longer fails with 'hang", ran.out)
 
     def test_replay_says_diverged_if_the_failure_is_different(self):
-        text = self.capsule().replace('clause: "the event', 'clause: "another')
+        text = self.capsule().replace('clause: "the run', 'clause: "another')
         ran = Ran("replay", self.write("a.capsule", text))
         self.assertEqual(ran.code, 4)
         self.assertIn("diverged: this run ends with 'hang", ran.out)
@@ -813,12 +813,12 @@ class CliTest(unittest.TestCase):
         value = ran.json()
         self.expect_fields({name: value[name] for name in value if name != "minimal"},
                            SHRINK_FIELDS)
-        self.assertEqual(value["fingerprint"], "hang: the event budget is spent")
+        self.assertEqual(value["fingerprint"], "hang: the run has too many events")
         self.assertLess(value["after"]["faults"], value["before"]["faults"])
         self.assertLessEqual(value["after"]["ops"], value["before"]["ops"])
         text = pathlib.Path(scenario).read_text()
         self.assertIn('name: "short-scenario"', text)
-        self.assertIn('expect { violation: "hang" clause: "the event budget is spent" }', text)
+        self.assertIn('expect { violation: "hang" clause: "the run has too many events" }', text)
         ran = Ran("run", "--scenario", scenario, "--json")
         self.assertEqual((ran.code, ran.json()["verdict"]), (OK, "ok"))
 
@@ -836,8 +836,8 @@ class CliTest(unittest.TestCase):
         for ran in (Ran("explain", "--seed", "21", *HANGS),
                     Ran("explain", self.write("a.capsule", self.capsule()))):
             self.assertEqual((ran.code, ran.err), (VIOLATION, ""))
-            self.assertIn("promised   a run ends within its event budget", ran.out)
-            self.assertIn("happened   the run has not ended after 1000 events", ran.out)
+            self.assertIn("rule:      a run ends within its event budget", ran.out)
+            self.assertIn("details:   the run has not ended after 1000 events", ran.out)
             self.assertIn("For a much shorter story, run: tallysim shrink ", ran.out)
             self.assertLess(len(ran.out.splitlines()), 100)
         ran = Ran("explain", "--seed", "1", *SMALL)
@@ -857,7 +857,7 @@ class CliTest(unittest.TestCase):
         ran = Ran("shrink", "--seed", "1", *SMALL, "--out", scenario)
         self.assertEqual((ran.code, ran.out), (UNDECIDED, ""))
         self.assertIn("the verdict of the run is ok", ran.err)
-        text = self.capsule().replace('clause: "the event', 'clause: "another')
+        text = self.capsule().replace('clause: "the run', 'clause: "another')
         ran = Ran("shrink", self.write("d.capsule", text), "--out", scenario)
         self.assertEqual(ran.code, UNDECIDED)
         self.assertIn("not with the expected 'hang: another", ran.err)
@@ -1002,17 +1002,38 @@ class MistakesTest(unittest.TestCase):
                                   text=True, timeout=20)
             self.assertRegex(done.stdout, line)
 
-    def test_tallyctl_asks_for_peers_if_no_local_cluster_runs(self):
+    def use_default_addresses(self):
+        """Makes tallyctl use its default addresses, and returns their ports. Skips the test if
+        they are in use.
+        """
         default_ports = (8081, 8082, 8083)
         for port in default_ports:
             with socket.socket() as probe:
                 if probe.connect_ex(("127.0.0.1", port)) == 0:
                     self.skipTest(f"a program listens on port {port}")
-        with unittest.mock.patch.dict(os.environ):
-            os.environ.pop("TALLY_PEERS", None)
-            for words in ("inc hits", "get hits", "counters", "members", "snapshot", "transfer",
-                          "bench"):
-                self.expect(f"tallyctl {words}", "--peers is missing", "TALLY_PEERS")
+        self.enterContext(unittest.mock.patch.dict(os.environ))
+        os.environ.pop("TALLY_PEERS", None)
+        return default_ports
+
+    def test_tallyctl_asks_for_peers_if_no_local_cluster_runs(self):
+        self.use_default_addresses()
+        for words in ("inc hits", "get hits", "counters", "members", "snapshot", "transfer",
+                      "bench"):
+            self.expect(f"tallyctl {words}", "--peers is missing", "TALLY_PEERS")
+
+    def test_the_outcome_is_unknown_if_the_local_cluster_dies_during_an_increment(self):
+        ports = self.use_default_addresses()
+        cluster = Cluster(BIN, flags=("--election-timeout-ms", "2000"))
+        cluster.ports = dict(zip(cluster.ids, ports))
+        with cluster:
+            leader = cluster.wait_leader()
+            for node in set(cluster.ids) - {leader}:
+                cluster.kill(node)
+            with subprocess.Popen([BIN / "tallyctl", "--timeout-ms", "3000", "inc", "hits"],
+                                  stderr=subprocess.PIPE, text=True) as increment:
+                wait_for(lambda: cluster.status()[leader - 1]["waiting"] > 0, "a waiting request")
+                cluster.kill(leader)
+                self.assertIn("outcome unknown", increment.stderr.read())
 
     def test_tallyctl_fails_early_on_unresolvable_host_names(self):
         for words in ("inc hits", "get hits", "counters"):

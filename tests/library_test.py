@@ -45,11 +45,23 @@ LISTENING_SERVER = """
 #include <cstdlib>
 #include "locks.h"
 struct Listener : tally::LeaderListener {
-  void on_leader(tally::NodeId leader, tally::Term) override {
-    if (leader == tally::NodeId(1)) std::_Exit(42);
+  void on_leader(const Leader& leader) override {
+    if (leader.is_this_node) std::_Exit(42);
   }
 } listener;
 int main(int argc, char** argv) { return tally::serve(argc, argv, Locks(), &listener); }
+"""
+# A client that reads one command or query from each line of its input, and prints the result.
+INTERACTIVE_CLIENT = """
+#include <tally/client.h>
+#include <iostream>
+int main(int, char** argv) {
+  tally::BlockingClient client({.peers = argv[1], .timeout = std::chrono::seconds(3)});
+  for (std::string line; std::getline(std::cin, line);) {
+    const auto result = line.find(' ') == line.npos ? client.query(line) : client.execute(line);
+    std::cout << to_string(result.outcome) << ' ' << result.reply << std::endl;
+  }
+}
 """
 # C++ code for a function crash(), which a test inserts into singlesim.cpp. The environment variable
 # CRASH selects how the function crashes.
@@ -153,9 +165,89 @@ class LibraryTest(unittest.TestCase):
             run(*tallyctl, "execute", "open door", code=2)
             answer = json.loads(run(*tallyctl, "--json", "query", "gate"))
             self.assertEqual((answer["outcome"], answer["reply"]), ("ok", "nobody"))
+            self.check_keys_and_tokens(tallyctl)
+            self.check_the_example_client(address)
         finally:
             node.terminate()
             self.assertEqual(node.wait(), 0)
+        refused = subprocess.run([self.prefix / "bin" / "tallyd", "--id", "1", "--data",
+                                  self.home / "data", "--peers", address], text=True,
+                                 capture_output=True, check=False, timeout=30)
+        self.assertIn("contains locks, but this node was started to store counters", refused.stderr)
+
+    def check_keys_and_tokens(self, tallyctl):
+        take = [*tallyctl, "--json", "execute", "--once", "k", "take safe eve 60000"]
+        run(*take)
+        token = json.loads(run(*tallyctl, "--json", "execute", "free safe eve"))["token"]
+        self.assertEqual(json.loads(run(*take))["reply"], "eve")
+        self.assertEqual(run(*tallyctl, "query", "--at-least", token, "safe"), "nobody\n",
+                         "the repeated command must not take the lock again")
+        run(*tallyctl, "execute", "--once", "k", "take safe bob 1", code=5)
+
+    def check_the_example_client(self, address):
+        lockctl = self.example / "build" / "lockctl"
+        self.assertRegex(run(lockctl, address, "gate", "bob"), r"^taken at log index \d+\n$")
+        self.assertEqual(run(lockctl, address, "gate", "eve", code=1), "the lock belongs to bob\n")
+        for peers, lock, error in ((address, "two words", "write 'take LOCK OWNER MS'"),
+                                   ("nonsense", "gate", "peers")):
+            failed = subprocess.run([lockctl, peers, lock, "eve"], text=True, capture_output=True,
+                                    check=False)
+            self.assertIn(error, failed.stderr)
+
+    def test_a_blocking_client_survives_a_restart_of_the_node(self):
+        source = self.example / "lockctl.cpp"
+        self.addCleanup(source.write_text, source.read_text(encoding="utf-8"), encoding="utf-8")
+        source.write_text(INTERACTIVE_CLIENT, encoding="utf-8")
+        self.build()
+        address = f"1=127.0.0.1:{free_ports(1)[0]}"
+
+        def start(program, *arguments, **streams):
+            process = self.enterContext(subprocess.Popen(
+                [self.example / "build" / program, *arguments], text=True, **streams))
+            self.addCleanup(process.kill)
+            return process
+
+        def start_node():
+            return start("lockd", "--id", "1", "--data", self.home / "restart", "--peers", address,
+                         "--bootstrap", stderr=subprocess.DEVNULL)
+
+        client = start("lockctl", address, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+
+        def ask(request):
+            print(request, file=client.stdin, flush=True)
+            return client.stdout.readline().strip()
+
+        def wait_for_node():
+            run(self.prefix / "bin" / "tallyctl", "--peers", address, "--timeout-ms", "30000",
+                "query", "door")
+
+        node = start_node()
+        wait_for_node()
+        self.assertEqual(ask("take door ann 60000"), "ok ann")
+        node.kill()
+        node.wait()
+        self.assertEqual(ask("free door ann"), "not_applied")
+        start_node()
+        wait_for_node()
+        self.assertEqual(ask("door"), "ok ann")
+        self.assertEqual(ask("free door ann"), "ok nobody")
+
+    def test_the_simulator_compares_refused_queries_with_the_model(self):
+        # Make the state machine refuse queries about free locks. The sweep must fail until the
+        # model refuses them, too.
+        header, source = self.example / "locks.h", self.example / "locksim.cpp"
+        for path in header, source:
+            self.addCleanup(path.write_text, path.read_text(encoding="utf-8"), encoding="utf-8")
+
+        def replace(path, old, new):
+            path.write_text(path.read_text(encoding="utf-8").replace(old, new), encoding="utf-8")
+            self.build()
+
+        sweep = (self.example / "build" / "locksim", "sweep", "--seeds", "1..20")
+        replace(header, "owner;\n    return true;", "owner;\n    return lease != leases_.end();")
+        self.assertRegex(run(*sweep, code=1), r"refused at entry \d+.*model answered 'nobody'")
+        replace(source, "owner;\n    return true;", 'owner;\n    return reply != "nobody";')
+        run(*sweep)
 
     def test_a_leader_listener_is_notified_of_the_new_leader(self):
         source = self.example / "lockd.cpp"

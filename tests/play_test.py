@@ -87,7 +87,7 @@ class Server(DebuggerTest):
         saved.write_text(self.debugger.ask("/run/0.txtpb")[1], encoding="utf-8")
         self.assertEqual(digest(saved), digest(self.scenario))
         saved.write_text(self.debugger.ask("/run/0.capsule")[1], encoding="utf-8")
-        self.assertIn("reproduced: vacuous, event for event", tallysim("replay", saved).stdout)
+        self.assertIn("reproduced: vacuous; every event matches", tallysim("replay", saved).stdout)
 
     def test_repeats_a_run_with_other_random_numbers(self):
         code, text = self.debugger.ask("/run/0/odds", {"at_us": 500000, "first": 0})

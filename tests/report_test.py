@@ -248,7 +248,7 @@ class Formats(unittest.TestCase):
             self.assertEqual(clock[host], counts[host], "the clock of a process counts its events")
             for other, count in clock.items():
                 self.assertLessEqual(count, counts[other], "nobody knows the future")
-            voter = re.match(r"vote granted: term \d+ from (n\d) -> elected leader",
+            voter = re.match(r"from (n\d): vote granted: term \d+ -> elected leader",
                              event["event"])
             if voter:
                 learned = True
@@ -305,7 +305,7 @@ class Sweep(unittest.TestCase):
                      "--set", "event_count_max=1000")
         page = self.report(failures)
         self.assertIn("5 violations", page)
-        self.assertIn("hang: the event budget is spent", page)
+        self.assertIn("hang: the run has too many events", page)
         links = re.findall(r'<a href="([^"]+)">(\d)</a>', page)
         self.assertEqual(sorted(seed for _, seed in links), list("12345"))
         for link, _ in links:
@@ -499,8 +499,8 @@ class Page(unittest.TestCase):
     def test_shows_the_logs(self):
         # Find the first log entry in the trace that contains a single increment and nothing else.
         command, index = re.search(
-            r"n\d +'(increment c\d by \d+) \([^+\n]*-> proposes entry (\d+)$", self.trace,
-            re.M).groups()
+            r"n\d +from [\w ]+: (increment c\d by \d+) \([^+\n]*-> proposes entry (\d+)$",
+            self.trace, re.M).groups()
         self.browser.open(self.page)
         self.browser.click("#show-logs")
         proposed = f"textIn(row, 2).endsWith('proposes entry {index}')"

@@ -32,6 +32,15 @@ LAYERS = {
 DETERMINISTIC = {"core", "storage", "sim"}
 # The simulated world must work for any system, so it may not include these files.
 SYSTEMS_UNDER_TEST = ("sim/tally/", "sim/foreign/", "core/node/", "core/raft/raft.h")
+# The subfolders of sim/ that the simulator's lower layers must not include.
+ABOVE_IN_SIM = {
+    "sim/checker": ("plan", "world", "workload", "foreign", "tally", "replay"),
+    "sim/plan": ("tally", "replay"),
+    "sim/world": ("checker", "replay"),
+    "sim/workload": ("foreign", "tally", "replay"),
+    "sim/foreign": ("tally", "replay"),
+    "sim/tally": ("replay",),
+}
 GENERATED_HEADERS = {"tally_commit.h"}
 LINE_COLUMNS_MAX = 100
 MUTANTS = "tests/checker/mutants.txt"
@@ -156,6 +165,8 @@ class Checker:
                 report("include-direction", f"{source.folder}/ may include only {allowed}")
             if source.directory == "sim/world" and name.startswith(SYSTEMS_UNDER_TEST):
                 report("include-direction", "sim/world/ reaches nodes only through its cluster.h")
+            if folder == "sim" and name.split("/")[1] in ABOVE_IN_SIM.get(source.directory, ()):
+                report("include-direction", f"{name} is in a layer above {source.directory}/")
             if quoted or source.folder not in DETERMINISTIC:
                 continue
             if OS_HEADERS.search(name):

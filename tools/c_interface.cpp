@@ -4,6 +4,7 @@
 #include <string_view>
 #include <utility>
 
+#include "core/check.h"
 #include "core/small_state_machine.h"
 #include "tools/serve.h"
 #include "tools/simulate.h"
@@ -35,6 +36,7 @@ class ForeignMachine final : public SmallStateMachine {
   ForeignMachine(const ForeignMachine&) = delete;
   ForeignMachine& operator=(const ForeignMachine&) = delete;
 
+  std::string name() const override { return functions_.name; }
   std::string command_error(std::string_view command) const override {
     return bytes_from(functions_.check, command.data(), command.size());
   }
@@ -64,6 +66,22 @@ class ForeignMachine final : public SmallStateMachine {
   void* const state_;
 };
 
+// Lets a state machine that is written in another language serve as the simulator's model.
+class ForeignModel final : public sim::Model {
+ public:
+  explicit ForeignModel(const tally_machine& functions) : machine_(functions) {}
+
+  bool apply(LogTime time, std::string_view command, std::string& reply) override {
+    return machine_.apply(time, command, reply);
+  }
+  bool read(std::string_view query, std::string& reply) const override {
+    return machine_.read(query, reply);
+  }
+
+ private:
+  ForeignMachine machine_;
+};
+
 }  // namespace
 }  // namespace tally
 
@@ -72,6 +90,7 @@ void tally_append(tally_bytes* bytes, const char* data, size_t size) {
 }
 
 int tally_serve(int argc, char** argv, const tally_machine* machine) {
+  CHECK(machine->name != nullptr, "tally_machine needs a name");
   return tally::serve(argc, argv, tally::ForeignMachine(*machine));
 }
 
@@ -81,7 +100,7 @@ int tally_simulate(int argc, char** argv, const tally_machine* machine,
   requests.command = [=](uint64_t random) { return tally::bytes_from(workload->command, random); };
   requests.query = [=](uint64_t random) { return tally::bytes_from(workload->query, random); };
   if (workload->model != nullptr) {
-    requests.model = std::make_unique<tally::ForeignMachine>(*workload->model);
+    requests.make_model = [=] { return std::make_unique<tally::ForeignModel>(*workload->model); };
   }
   return tally::simulate(argc, argv, tally::ForeignMachine(*machine), requests);
 }

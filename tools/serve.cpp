@@ -150,6 +150,10 @@ int run(int argc, char** argv, const StateMachine& machine, LeaderListener* list
   std::signal(SIGPIPE, SIG_IGN);
   CLI::App app{program + ": one node of a Tally cluster", program};
   app.set_version_flag("--version", version_text(program));
+  app.footer(fmt::format(
+      "--id, --data and --peers are required. For example, this starts a new cluster of one node:\n"
+      "  {} --id 1 --data data --peers 1=127.0.0.1:8081 --bootstrap",
+      program));
   Flags flags;
   add_flags(app, flags);
   if (const auto exit = parse_command_line(app, argc, argv, kExitUsage)) return *exit;

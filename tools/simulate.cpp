@@ -101,9 +101,11 @@ CLI::Option* add_scenario(CLI::App& command, std::string& scenario, const std::s
       ->check(non_empty_name);
 }
 // Adds the option --set, which several subcommands have.
-CLI::Option* add_set(CLI::App& command, std::vector<std::string>& assignments,
-                     const std::string& help) {
-  return command.add_option("--set", assignments, help)
+CLI::Option* add_set(CLI::App& command, std::vector<std::string>& assignments) {
+  return command
+      .add_option("--set", assignments,
+                  "Set a parameter, for example network.loss_ppm=1000. sim/plan/scenario.proto "
+                  "describes all parameters. Can be given several times")
       ->type_name("path=value")
       ->allow_extra_args(false);
 }
@@ -176,8 +178,7 @@ int list_command(bool json) {
 }
 
 void add_run_flags(CLI::App& command, RunOptions& options) {
-  add_set(command, options.assignments,
-          "Set a parameter, for example network.loss_ppm=1000. Can be given several times");
+  add_set(command, options.assignments);
   command
       .add_option("--trace", options.trace, "With 'text': print everything that happens in the run")
       ->type_name("text|off")
@@ -243,6 +244,8 @@ int run_program(int argc, char** argv, bool simulates_counters) {
       program_name());
   app.set_version_flag("--version", version_text(program_name()));
   app.require_subcommand(1);
+  app.footer(fmt::format("Start with '{0} run --seed 4', or with '{0} sweep --seeds 1..1000'.",
+                         program_name()));
 
   RunOptions run;
   CLI::App& run_app =
@@ -278,7 +281,7 @@ int run_program(int argc, char** argv, bool simulates_counters) {
       ->type_name("I/N");
   add_scenario(sweep_app, sweep_flags.scenario,
                "Use this scenario for all runs, instead of random ones");
-  add_set(sweep_app, sweep_options.assignments, "Set a parameter for all runs");
+  add_set(sweep_app, sweep_options.assignments);
   sweep_app.add_option("--jobs", sweep_options.jobs, "How many runs to simulate in parallel")
       ->type_name("N")
       ->check(with_advice(CLI::Range(1u, 256u), "give a number from 1 to 256"))
@@ -314,7 +317,7 @@ int run_program(int argc, char** argv, bool simulates_counters) {
       ->type_name("CAPSULE");
   auto* shrink_seed = add_seed(shrink_app, shrink.seed, "Use this seed, instead of a file");
   add_scenario(shrink_app, shrink.scenario, "The scenario to run with --seed");
-  add_set(shrink_app, shrink.assignments, "Set a parameter before shrinking begins");
+  add_set(shrink_app, shrink.assignments);
   shrink_app.add_option("--out", shrink.out, "The scenario file to write")
       ->type_name("FILE")
       ->required();
@@ -333,8 +336,10 @@ int run_program(int argc, char** argv, bool simulates_counters) {
       .add_option("capsule", explain.scenario, "A file that a sweep has written, or a scenario")
       ->type_name("CAPSULE");
   auto* explain_seed = add_seed(explain_app, explain.seed, "Use this seed, instead of a file");
-  add_set(explain_app, explain.assignments, "Set a parameter");
-  explain_app.add_flag("--all", explain_all, "Print all events, even if there are many");
+  add_set(explain_app, explain.assignments);
+  explain_app.add_flag(
+      "--all", explain_all,
+      "Do not fold repeated or less important lines. For the whole trace, use 'run --trace text'");
 
   RunOptions report;
   std::string report_out;
@@ -351,7 +356,7 @@ int run_program(int argc, char** argv, bool simulates_counters) {
   auto* report_scenario =
       add_scenario(report_app, report.scenario, "A scenario: a file, or a name that 'list' prints");
   report_scenario->excludes(report_capsule);
-  auto* report_set = add_set(report_app, report.assignments, "Set a parameter");
+  auto* report_set = add_set(report_app, report.assignments);
   auto* report_format_option =
       report_app
           .add_option(
@@ -388,7 +393,7 @@ int run_program(int argc, char** argv, bool simulates_counters) {
                        ->check(non_empty_name);
   add_scenario(play_app, play.scenario, "A scenario: a file, or a name that 'list' prints")
       ->excludes(play_run);
-  add_set(play_app, play.assignments, "Set a parameter");
+  add_set(play_app, play.assignments);
   play_app.add_option("--port", play_port, "The local port to listen on [default: any free port]")
       ->type_name("PORT");
 
@@ -407,7 +412,7 @@ int run_program(int argc, char** argv, bool simulates_counters) {
   RunOptions diverge_run;
   auto* diverge_seed = add_seed(diverge_app, diverge_run.seed, "The seed that both programs run");
   add_scenario(diverge_app, diverge_run.scenario, "The scenario that both programs run");
-  add_set(diverge_app, diverge_run.assignments, "Set a parameter");
+  add_set(diverge_app, diverge_run.assignments);
 
   bool list_json = false;
   CLI::App& list_app = *app.add_subcommand("list", "List the scenarios");

@@ -21,6 +21,9 @@ void tally_append(tally_bytes* bytes, const char* data, size_t size);
 // answers on all nodes. So they must not use clocks, random numbers or the order of a hash table.
 // The whole state should be small, up to a few megabytes.
 typedef struct tally_machine {
+  // A plural noun that says what the state machine stores, such as "locks". Never change it: a node
+  // refuses data directories and peers that have another name.
+  const char* name;
   // Allocates the data of a new state machine, and returns a pointer to it. The other functions get
   // this pointer as their argument `state`.
   void* (*create)(void);
@@ -54,7 +57,8 @@ typedef struct tally_workload {
   void (*command)(uint64_t random, tally_bytes* command);
   void (*query)(uint64_t random, tally_bytes* query);
   // To find bugs in your state machine, you can write a second, simpler version independently. The
-  // simulator then checks that both versions give the same replies. NULL if you have none.
+  // simulator then checks that both versions give the same replies. Only the functions
+  // `create`, `destroy`, `apply` and `read` of this version are called. NULL if you have none.
   const tally_machine* model;
 } tally_workload;
 

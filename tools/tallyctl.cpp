@@ -56,14 +56,6 @@ constexpr std::string_view kExpiredKeyMessage =
     "tallyctl: the key has expired, so the cluster can no longer tell whether the increment was "
     "applied. Check the counter's value\n";
 
-// If tallyctl has found no leader after this time, it asks the nodes for the current members of the
-// group. The leader may be a new node that is not listed in --peers.
-constexpr Duration kMemberLookupDelay = std::chrono::milliseconds(500);
-
-// How long `get` keeps trying when most nodes are down. This is enough time for nodes that have
-// just restarted to elect a leader.
-constexpr Duration kNoMajorityTimeout = std::chrono::seconds(1);
-
 struct IncFlags {
   std::string name;
   std::string key;       // the value of --once; empty: tallyctl generates a key
@@ -271,12 +263,12 @@ int print_outcome(const ClusterFlags& flags, const CtlClient& client, const Clie
     fmt::print("not applied, and it never will be\n");
   } else {
     fmt::print(
-        "unknown: the cluster does not know this key. The increment may have been applied so long "
-        "ago that the cluster has forgotten its key. Keys are forgotten after 2 days, or after "
-        "twice the time that was given with --for. If you sent the increment more recently, it was "
-        "not applied, and never will be. Otherwise, check the counter's value. For the next 24 "
-        "hours, the cluster rejects all increments with this key. To send the increment again, use "
-        "a new key\n");
+        "unknown: the cluster does not know this key.\n"
+        "- If you sent the increment in the last 2 days (with --for: within twice that time), it "
+        "was not applied.\n"
+        "- If you sent it earlier, the cluster may have forgotten its key. Check the counter's "
+        "value.\n"
+        "The key is now blocked for 24 hours. To send the increment again, use a new key\n");
   }
   return exit;
 }
@@ -305,6 +297,7 @@ int print_reply(const ClusterFlags& flags, const CtlClient& client, const Client
   switch (done.outcome) {
     case Outcome::kOk:
       if (!flags.json) fmt::print("{}\n", printable(done.reply));
+      if (done.age > Duration(0)) warn_of_age(done, client.last_node());
       return kExitDone;
     case Outcome::kNotApplied:
       fmt::print(stderr, "tallyctl: not executed {}. It is safe to try again\n",
@@ -317,7 +310,9 @@ int print_reply(const ClusterFlags& flags, const CtlClient& client, const Client
     case Outcome::kRejected: break;
   }
   fmt::print(stderr, "tallyctl: rejected: {}\n",
-             reason == Reason::kRefused ? printable(done.reply) : node_errors);
+             reason == Reason::kRefused        ? printable(done.reply)
+             : reason == Reason::kOtherCommand ? "this key was already used for a different command"
+                                               : node_errors);
   return kExitRejected;
 }
 
@@ -330,35 +325,13 @@ using ResultPrinter =
 // exit code.
 int run_operation(const ClusterFlags& flags, const Cluster& cluster, Client::Operation operation,
                   const ResultPrinter& print_result) {
-  const bool reads = std::holds_alternative<Client::Query>(operation);
-  Loop loop;
-  std::optional<Client::Done> result;
-  CtlClient client(loop, cluster, client_config(flags, cluster, random_word()),
-                   [&](const Client::Done& done, Time /*now*/) { result = done; });
-  const Time begun = monotonic_now();
-  bool may_look_up = flags.finds_members;
-  client.start(begun, 1, std::move(operation));
-  for (client.process_pending(); !result; client.process_pending()) {
-    if (client.is_refused_by_all()) break;
-    const std::string error = client.peers_error(flags.has_peers);
-    if (!error.empty()) return usage_error(error);
-    loop.turn(client.next_wake_at());
-    // If we cannot find the leader, our list of nodes may be outdated. Ask the nodes for the
-    // current members.
-    if (may_look_up && client.finds_no_leader() && monotonic_now() - begun >= kMemberLookupDelay) {
-      // Ask for the member list only once. Otherwise, a faulty node could keep us busy by returning
-      // new, false addresses each time.
-      may_look_up = false;
-      client.learn_nodes(with_current_members(cluster).nodes);
-    }
-    const bool is_late = monotonic_now() - begun >= kNoMajorityTimeout;
-    if (reads && is_late && client.finds_no_majority()) break;
-  }
-  if (!result) result = {1, Outcome::kNotApplied, Reason::kTimedOut};
-  const bool refused = result->outcome == Outcome::kNotApplied && client.is_refused_by_most();
-  const int exit = print_result(client, *result, refused);
-  client.close_session();
-  return exit;
+  OperationRunner runner(flags, cluster);
+  const Client::Done done = runner.run(std::move(operation));
+  const CtlClient& client = runner.client();
+  const std::string error = client.peers_error(flags.has_peers);
+  if (!error.empty()) return usage_error(error);
+  return print_result(client, done,
+                      done.outcome == Outcome::kNotApplied && client.is_refused_by_most());
 }
 
 // Returns advice for a user who has sent a request about records to a group of counters. Such a
@@ -466,7 +439,7 @@ std::string parse_token(const std::string& text, Token& token) {
       !parse_number(text.substr(colon + 1), 1, highest, index).empty()) {
     return fmt::format(
         "--at-least {}: give the token from the output of an earlier 'tallyctl --json inc' or "
-        "'tallyctl --json get', such as 2:17",
+        "'tallyctl --json execute', such as 2:17",
         text);
   }
   token = {Term(static_cast<uint64_t>(term)), LogIndex(static_cast<uint64_t>(index))};
@@ -477,7 +450,7 @@ std::string parse_token(const std::string& text, Token& token) {
 // key (--for). Returns an empty string on success, and otherwise an error message.
 std::string parse_key(const IncFlags& flags, Client::Execute::Keyed& keyed) {
   if (flags.key.empty()) {
-    return "--once is empty: give a key that is unique to this increment";
+    return "--once is empty: give a key that is unique to this request";
   }
   keyed = {idempotency_key_for(flags.name, flags.key), kDefaultKeyLifetime};
   if (flags.lifetime.empty()) return {};
@@ -515,6 +488,33 @@ void add_cluster_flags(CLI::App& app, ClusterFlags& flags) {
   app.add_flag("!--no-forward", flags.forward,
                "Connect to the leader, instead of letting other nodes forward requests to it");
   app.add_flag("--json", flags.json, "Print JSON, one object per line");
+}
+
+// Adds the flags for an idempotency key. `what` is the word for the request in the help text.
+void add_key_flags(CLI::App& app, IncFlags& flags, const std::string& what) {
+  app.add_option(
+         "--once", flags.key,
+         "An idempotency key, such as an order number. If you repeat the " + what +
+             " with the same key before the key expires (see --for), it is applied only once")
+      ->type_name("KEY");
+  app.add_option("--for", flags.lifetime,
+                 "How long the key is valid, such as 90s, 24h or 7d, and at most 30d. After this "
+                 "time, a repetition can count again [24h]")
+      ->type_name("TIME")
+      ->needs("--once");
+}
+
+void add_read_flags(CLI::App& app, GetFlags& flags) {
+  app.add_option(
+         "--at-least", flags.at_least,
+         "Accept an answer that may be out of date, as long as it is at least as new as the "
+         "earlier answer that contained this token. Any node can answer such a read quickly")
+      ->type_name("TOKEN");
+  app.add_flag("--stale", flags.stale,
+               "Print the answer even if the nodes cannot confirm that it is up to date");
+  add_count(app, "--node", flags.node, "Ask this node, even if it is not the leader [any node]", 1,
+            std::numeric_limits<int64_t>::max())
+      ->default_str("");
 }
 
 void add_bench_flags(CLI::App& app, BenchOptions& options) {
@@ -564,19 +564,12 @@ int run(int argc, char** argv) {
   add_number(*inc, "delta", inc_flags.delta, "How much to add. It can be 0 or negative");
   add_number(*inc, "--min", inc_flags.lower, "Change nothing if the new value would be below this");
   add_number(*inc, "--max", inc_flags.upper, "Change nothing if the new value would be above this");
-  inc->add_option("--once", inc_flags.key,
-                  "An idempotency key, such as an order number. If you repeat the increment with "
-                  "the same key before the key expires (see --for), it is applied only once")
-      ->type_name("KEY");
-  inc->add_option("--for", inc_flags.lifetime,
-                  "How long the cluster remembers the key, such as 90s, 24h or 7d [24h]")
-      ->type_name("TIME")
-      ->needs("--once");
+  add_key_flags(*inc, inc_flags, "increment");
   IncFlags asked;
   CLI::App* outcome = app.add_subcommand(
       "outcome",
-      "Find out whether an increment was applied. If it has not been applied yet, it never will "
-      "be, because the cluster then rejects its key for 24 hours");
+      "Find out whether an increment was applied, and cancel it if it was not: the cluster then "
+      "rejects all increments with this key for 24 hours");
   outcome->add_option("name", asked.name, "The counter")->required();
   outcome->add_option("--once", asked.key, "The idempotency key of the increment")
       ->type_name("KEY")
@@ -585,38 +578,36 @@ int run(int argc, char** argv) {
   CLI::App* get =
       app.add_subcommand("get", "Print the value of a counter, or 0 if the counter does not exist");
   get->add_option("name", get_flags.name, "The counter")->required();
-  get->add_option(
-         "--at-least", get_flags.at_least,
-         "Accept a value that may be out of date, as long as it is at least as new as the "
-         "increment or read that returned this token. Any node can answer such a read quickly")
-      ->type_name("TOKEN");
-  get->add_flag("--stale", get_flags.stale,
-                "Print the value even if the nodes cannot confirm that it is up to date");
-  add_count(*get, "--node", get_flags.node,
-            "Ask this node, even if it is not the leader [any node]", 1,
-            std::numeric_limits<int64_t>::max())
-      ->default_str("");
+  add_read_flags(*get, get_flags);
   std::vector<std::string> words;
   CLI::App* execute = app.add_subcommand(
       "execute", "Send a command to a state machine other than the counters, such as your own");
   execute->add_option("command", words, "The command. Its words are joined by spaces")->required();
+  add_key_flags(*execute, inc_flags, "command");
   CLI::App* ask = app.add_subcommand(
       "query", "Send a query to a state machine other than the counters, such as your own");
   ask->add_option("query", words, "The query. Its words are joined by spaces")->required();
+  add_read_flags(*ask, get_flags);
   std::vector<std::string> record_words;
   const auto add_record_verb = [&](const std::string& verb, const std::string& arguments,
-                                   const std::string& help) {
+                                   const std::string& example, const std::string& help) {
     CLI::App* added = app.add_subcommand(verb, help);
-    added->add_option("arguments", record_words, arguments)->required();
+    added->add_option("table", record_words, arguments)->type_name("")->required();
+    added->footer(fmt::format("Example: tallyctl --group metadata {} {}", verb, example));
     return added;
   };
   const std::vector<const CLI::App*> record_verbs = {
-      add_record_verb("put", "TABLE ID KEY=VALUE...",
+      add_record_verb("put", "The table, the id of the record, and its labels as KEY=VALUE",
+                      "hosts web-1 env=prod rack=7",
                       "Store a labelled record, or replace its labels"),
-      add_record_verb("merge", "TABLE ID KEY=VALUE... KEY-... (KEY- removes the label KEY)",
-                      "Change or remove some labels of a record"),
-      add_record_verb("delete", "TABLE ID, or TABLE '{SELECTOR}'", "Delete labelled records"),
-      add_record_verb("select", "TABLE [SELECTOR], such as hosts 'env in (prod)'",
+      add_record_verb("merge",
+                      "The table, the id of the record, and the changes: KEY=VALUE sets a label, "
+                      "and KEY- removes it",
+                      "hosts web-1 env=test rack-", "Change or remove some labels of a record"),
+      add_record_verb("delete", "The table, and the id of a record or a selector in braces",
+                      "hosts '{env=test}'", "Delete labelled records"),
+      add_record_verb("select", "The table, and optionally a selector",
+                      "hosts 'env in (prod, test)'",
                       "List the labelled records that match a selector"),
   };
   CountersFlags counters_flags;
@@ -642,6 +633,13 @@ int run(int argc, char** argv) {
       ->needs(remove);
   file->needs(remove);
   CLI::App* status = app.add_subcommand("status", "Show the state of all nodes");
+  status->footer(
+      "Some of the columns:\n"
+      "  durable, committed, applied   log indexes\n"
+      "  lag                           how many entries the node has not applied yet\n"
+      "  replication                   how the leader sends entries to the node\n"
+      "  waiting                       how many requests wait for an answer\n"
+      "  version                       the newest message format that the node supports");
   CLI::App* watch = app.add_subcommand(
       "watch",
       "Show a live, full-screen view of all nodes and recent events. Press Ctrl-C to quit");
@@ -680,6 +678,10 @@ int run(int argc, char** argv) {
   CLI::App* bench_verb =
       app.add_subcommand("bench", "Send many operations, and measure throughput and latency");
   add_bench_flags(*bench_verb, bench_options);
+  // Set the footer last, because subcommands inherit it when they are added.
+  app.footer(
+      "Example: tallyctl inc hits 5\n"
+      "Exit codes: 0 done, 2 wrong command line, 3 not applied, 4 outcome unknown, 5 rejected");
   if (const auto exit = parse_command_line(app, argc, argv, kExitUsage)) return *exit;
   if (*log) {
     size_t problem_count = 0;
@@ -701,18 +703,22 @@ int run(int argc, char** argv) {
   for (const CLI::App* verb : record_verbs) {
     if (*verb) return records_command(flags, cluster, verb->get_name(), record_words);
   }
-  if (*execute || *ask) {
-    const std::string text = fmt::format("{}", fmt::join(words, " "));
-    if (text.size() > kCommandBytesMax) {
-      return usage_error(fmt::format("the request is {} bytes long, but the limit is {} bytes",
-                                     text.size(), kCommandBytesMax));
+  const std::string text = fmt::format("{}", fmt::join(words, " "));
+  if (const std::string wrong = request_size_error(text); !wrong.empty()) return usage_error(wrong);
+  const ResultPrinter print_text = [&](const CtlClient& client, const Client::Done& done,
+                                       bool refused) {
+    return print_reply(flags, client, done, refused);
+  };
+  if (*execute) {
+    // To the nodes, an empty command is a question about an earlier command.
+    if (text.empty()) return usage_error("the command is empty");
+    Client::Execute operation{Bytes::short_lived(text)};
+    if (execute->count("--once") > 0) {
+      const std::string wrong =
+          parse_key(inc_flags, operation.identity.emplace<Client::Execute::Keyed>());
+      if (!wrong.empty()) return usage_error(wrong);
     }
-    const auto operation = *execute ? Client::Operation(Client::Execute{Bytes::short_lived(text)})
-                                    : Client::Operation(Client::Query{.query = text});
-    return run_operation(flags, cluster, operation,
-                         [&](const CtlClient& client, const Client::Done& done, bool refused) {
-                           return print_reply(flags, client, done, refused);
-                         });
+    return run_operation(flags, cluster, std::move(operation), print_text);
   }
   if (*counters) {
     if (counters_flags.prefix.size() > kCounterNameBytesMax) {
@@ -767,12 +773,13 @@ int run(int argc, char** argv) {
     flags.has_peers = true;
     flags.finds_members = false;
   }
-  if (*get) {
-    Client::Query query{.query = value_query(name), .stale = get_flags.stale};
-    if (get->count("--at-least") > 0) {
+  if (*get || *ask) {
+    Client::Query query{.query = *get ? value_query(name) : text, .stale = get_flags.stale};
+    if (get->count("--at-least") + ask->count("--at-least") > 0) {
       const std::string wrong = parse_token(get_flags.at_least, query.at_least);
       if (!wrong.empty()) return usage_error(wrong);
     }
+    if (*ask) return run_operation(flags, cluster, std::move(query), print_text);
     return run_operation(flags, cluster, std::move(query),
                          [&](const CtlClient& client, const Client::Done& done, bool refused) {
                            return print_counter_result(flags, client, done, nullptr, refused);

@@ -110,7 +110,7 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
       }
       if (request.operation && should_give_up(request, response)) {
         request.in_flight = false;
-        give_up(request, response.reason);
+        give_up(request, response.reason, response);
         break;
       }
       schedule_retry(now, request, /*at_once=*/false);
@@ -181,12 +181,12 @@ void Client::on_rejection(Time now, Request& request, const ClientResponse& resp
       return;
     default:
       request.in_flight = false;
-      if (request.operation) return give_up(request, reason);
+      if (request.operation) return give_up(request, reason, response);
       // The request to open a session was refused, for example because this client has no
       // permission to change anything. So the commands that wait for the session cannot be
       // executed.
       for (const auto& each : requests_) {
-        if (!each->finished && waits_for_session(*each)) give_up(*each, reason);
+        if (!each->finished && waits_for_session(*each)) give_up(*each, reason, response);
       }
       return;
   }
@@ -404,14 +404,15 @@ void Client::finish(Request& request, Outcome outcome, Reason reason,
   }
   --open_count_;
   results_.push_back({request.operation_id, outcome, reason, response.index, response.term,
-                      response.age, response.by_lease, response.reply, request.first_sent_at});
+                      response.age, response.by_lease, response.reply, request.first_sent_at,
+                      response.error_msg});
 }
 
 // Gives up on a request, for example after a timeout. Reports kNotApplied if we are sure that it
 // was not applied and never will be, and kUnknown otherwise.
-void Client::give_up(Request& request, Reason reason) {
+void Client::give_up(Request& request, Reason reason, const ClientResponse& response) {
   const bool unknown = is_write(request) && (request.in_flight || request.maybe_applied);
-  finish(request, unknown ? Outcome::kUnknown : Outcome::kNotApplied, reason);
+  finish(request, unknown ? Outcome::kUnknown : Outcome::kNotApplied, reason, response);
 }
 
 // Returns the lowest sequence number for which the client has no answer yet. Each command contains

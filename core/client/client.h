@@ -134,7 +134,7 @@ class Client {
     Outcome outcome;
     Reason reason;
     // The fields from here to `reply` are copied from the node's response. They keep their default
-    // values if the operation ended without a result.
+    // values if the operation ended without a response.
     LogIndex index = {};
     Term term = {};
     Duration age = {};
@@ -142,6 +142,9 @@ class Client {
     std::string reply = {};
     // When the first request of this operation was sent. Empty if no request was ever sent.
     std::optional<Time> first_sent_at = {};
+    // If a node has said why the request failed, this is its message. For an invalid command or
+    // query, the message comes from the state machine.
+    std::string error = {};
   };
 
   explicit Client(const ClientConfig& config);
@@ -262,7 +265,7 @@ class Client {
   void drop_expired_session();
   void finish(Request& request, Outcome outcome, Reason reason,
               const ClientResponse& response = {});
-  void give_up(Request& request, Reason reason);
+  void give_up(Request& request, Reason reason, const ClientResponse& response = {});
   uint64_t first_outstanding() const;
   static bool is_write(const Request& request);
   static bool needs_session(const Request& request);

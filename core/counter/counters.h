@@ -30,6 +30,7 @@ class Counters final : public StateMachine {
   size_t counter_count() const { return counters_.size(); }
 
   // ---- StateMachine. core/counter/operations.h creates the commands and queries.
+  std::string name() const override { return "counters"; }
 
   std::string command_error(std::string_view command) const override;
   uint64_t record_count() const override { return counters_.size(); }

@@ -31,6 +31,8 @@ Node::Node(const NodeConfig& config, Clock& clock, Network& network, Storage& st
   CHECK(error.empty(), "{}", error);
 }
 
+Node::~Node() { report_leader(kNoNode); }
+
 Recovered::Outcome Node::start() {
   CHECK(!parts_.raft.has_value());
   Recovered recovered = parts_.storage.recover(parts_.config.identity, this);
@@ -60,8 +62,8 @@ Recovered::Outcome Node::start() {
         entry.index > parts_.state.applied_index() ? parts_.state.entry_error(entry) : "";
     if (apply_error.empty()) continue;
     parts_.message = fmt::format(
-        "this release cannot apply entry {} of the log: {}. The entry was written by a newer "
-        "release. Start that release again",
+        "this release cannot apply entry {} of the log: {}. The entry was written by an older or "
+        "newer release that accepts other commands. Start that release again",
         entry.index.value(), apply_error);
     return Recovered::Outcome::kRefused;
   }
@@ -73,7 +75,7 @@ Recovered::Outcome Node::start() {
   if (damaged && raft.members().all().size() == 1) {
     parts_.message +=
         ". But this group has no other nodes. The only way to recover is to restore a backup of "
-        "the whole data directory, which loses all increments since that backup";
+        "the whole data directory, which loses all changes since that backup";
   }
   wake();
   parts_.note(NoteKind::recovered, kNoNode, raft.term().value(), raft.log().last_index().value());
@@ -109,7 +111,9 @@ void Node::receive(Envelope&& envelope) {
 
 void Node::on_storage_done(bool durable, const std::string& error) {
   log_writer_.on_storage_done(durable, error);
-  if (!running()) clock_.set_deadline(kNever);
+  if (running()) return;
+  clock_.set_deadline(kNever);
+  report_leader(kNoNode);
 }
 
 void Node::on_snapshot_written(bool ok, const std::string& error) {
@@ -159,7 +163,7 @@ void Node::wake() {
   }
   requests_.fail_stuck_requests();
   update_deadline(now);
-  notify_leader_listener();
+  report_leader(parts_.raft->leader());
 }
 
 void Node::process_inbox() {
@@ -237,14 +241,15 @@ void Node::update_deadline(Time now) {
   clock_.set_deadline(deadline);
 }
 
-void Node::notify_leader_listener() {
-  const NodeId leader = parts_.raft->leader();
+// Tells the listener who leads, unless it already knows.
+void Node::report_leader(NodeId leader) {
   if (leader == reported_leader_ && (leader == kNoNode || parts_.raft->term() == reported_term_)) {
     return;
   }
   reported_leader_ = leader;
   reported_term_ = parts_.raft->term();
-  if (leader_listener_ != nullptr) leader_listener_->on_leader(reported_leader_, reported_term_);
+  if (leader_listener_ == nullptr) return;
+  leader_listener_->on_leader({leader, reported_term_, leader == parts_.raft->id()});
 }
 
 }  // namespace tally

@@ -38,13 +38,17 @@ namespace tally {
 class LeaderListener {
  public:
   virtual ~LeaderListener() = default;
-  // Called when this node learns that the leader or its term has changed. `leader` is the node that
-  // leads now, which can be this node itself. It is kNoNode if this node knows no leader at the
-  // moment.
+
+  struct Leader {
+    NodeId id;  // kNoNode: this node knows no leader at the moment, or has stopped
+    Term term;
+    bool is_this_node = false;
+  };
+  // Called whenever the leader or its term changes, as far as this node knows.
   //
-  // This information can already be outdated: another node may lead a newer term. So a call with
-  // this node as the leader does not prove that there is no other leader.
-  virtual void on_leader(NodeId leader, Term term) = 0;
+  // The information can already be outdated: another node may lead a newer term. So two nodes can
+  // believe for a short time that they lead.
+  virtual void on_leader(const Leader& leader) = 0;
 };
 
 // One member of a Raft group. The comment at the top of this file explains how it processes
@@ -55,6 +59,7 @@ class Node final : public StorageClient {
   // REQUIRES: `clock`, `network` and `storage` outlive the node, and config_error(config) is empty.
   Node(const NodeConfig& config, Clock& clock, Network& network, Storage& storage,
        std::unique_ptr<StateMachine> machine);
+  ~Node() override;
 
   // Reads the stored state and starts the node. Blocks until everything is read.
   // - If the log is damaged, the node starts, but does not vote until the others have repaired it.
@@ -63,7 +68,7 @@ class Node final : public StorageClient {
   Recovered::Outcome start();
 
   // Sets the listener that is told which node is the leader. Pass null to remove the listener. It
-  // is called from inside Node::wake(), so it must not call back into this node.
+  // is called from inside the functions of this node, so it must not call back into this node.
   // REQUIRES: `listener` outlives the node.
   void set_leader_listener(LeaderListener* listener) { leader_listener_ = listener; }
 
@@ -148,7 +153,7 @@ class Node final : public StorageClient {
   bool should_postpone_apply(Time now, bool synced);
   void apply_committed();
   void update_deadline(Time now);
-  void notify_leader_listener();
+  void report_leader(NodeId leader);
 
   Clock& clock_;
   NodeParts parts_;

@@ -417,11 +417,16 @@ void Requests::answer_read(const WaitingRead& read) {
            read.by_lease);
     return;
   }
-  const std::string error =
-      valid ? fmt::format("the reply has {} bytes; at most {} are allowed, so ask for less at once",
-                          found.reply.size(), kReplyBytesMax)
-            : found.reply;
-  answer_failure(read.client, read.request_id, Outcome::kRejected, Reason::kBadRequest, error);
+  if (!valid) {
+    // Whether a query is valid can depend on the state, so say which state has refused it.
+    answer_failure(read.client, read.request_id, Outcome::kRejected, Reason::kBadRequest,
+                   found.reply, applied);
+    return;
+  }
+  answer_failure(
+      read.client, read.request_id, Outcome::kRejected, Reason::kBadRequest,
+      fmt::format("the reply has {} bytes; at most {} are allowed, so ask for less at once",
+                  found.reply.size(), kReplyBytesMax));
 }
 
 // Answers a read from this node's current state, which may be out of date, provided that the client
@@ -519,9 +524,10 @@ Term Requests::term_of(LogIndex index) const {
 // Sends a client an answer that reports a failure or an unknown outcome. `error` is a message for
 // people. If it is empty, the name of `reason` is sent instead.
 void Requests::answer_failure(Endpoint client, uint64_t request_id, Outcome outcome, Reason reason,
-                              const std::string& error) {
+                              const std::string& error, LogIndex index) {
   ClientResponse response;
   response.request_id = request_id;
+  response.index = index;
   response.outcome = outcome;
   response.reason = reason;
   response.leader_hint = node_.raft->leader();

@@ -141,7 +141,7 @@ class Requests {
   void answer(Endpoint client, uint64_t request_id, const Answer& answer, Duration age = {},
               bool by_lease = false);
   void answer_failure(Endpoint client, uint64_t request_id, Outcome outcome, Reason reason,
-                      const std::string& error = {});
+                      const std::string& error = {}, LogIndex index = {});
   void answer_refused(Endpoint client, uint64_t request_id);
   Term term_of(LogIndex index) const;
 

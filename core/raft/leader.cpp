@@ -196,7 +196,7 @@ std::string Raft::members_change_error(const std::vector<Member>& next) const {
           member.id.value(), lag, log_.last_index().value());
     }
   }
-  const size_t tolerated_failure_count = (voter_count - 1) / 2;
+  const size_t tolerated_failure_count = tolerated_failures(voter_count);
   if (silent.size() + unanswered_count <= tolerated_failure_count) return {};
   if (silent.size() <= tolerated_failure_count) {
     return "the leader is new, and has not heard from enough voters yet: try again in a moment";

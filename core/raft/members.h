@@ -21,6 +21,11 @@
 
 namespace tally {
 
+// Returns how many of `voter_count` voters are a majority, for example 3 of 5.
+constexpr size_t majority_of(size_t voter_count) { return voter_count / 2 + 1; }
+// Returns how many of `voter_count` voters can fail while the others are still a majority.
+constexpr size_t tolerated_failures(size_t voter_count) { return (voter_count - 1) / 2; }
+
 struct Member {
   NodeId id;
   // False: this member is a learner. It receives the log, but does not vote, and does not count
@@ -75,7 +80,7 @@ class Members {
   // Returns how many of the members in list() vote. The others are learners.
   size_t voter_count() const;
   // Returns how many of these voters are a majority.
-  size_t majority_count() const { return voter_count() / 2 + 1; }
+  size_t majority_count() const { return majority_of(voter_count()); }
   // Returns true if a change of the voters has begun and has not ended.
   bool is_changing() const { return !previous_.empty(); }
   // Returns the members that belong to the group now, sorted by id. While the voters are changing,

@@ -25,6 +25,7 @@ namespace tally {
 
 class Records final : public StateMachine {
  public:
+  std::string name() const override { return "records"; }
   std::string command_error(std::string_view command) const override;
   uint64_t record_count() const override { return records_.size(); }
   uint64_t added_record_count(std::string_view command, uint64_t room) const override;

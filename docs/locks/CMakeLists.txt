@@ -8,5 +8,8 @@ find_package(Tally REQUIRED)
 add_executable(lockd lockd.cpp)
 target_link_libraries(lockd PRIVATE Tally::server)
 
+add_executable(lockctl lockctl.cpp)
+target_link_libraries(lockctl PRIVATE Tally::server)
+
 add_executable(locksim locksim.cpp)
 target_link_libraries(locksim PRIVATE Tally::simulator)

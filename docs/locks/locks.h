@@ -22,6 +22,8 @@
 
 class Locks : public tally::SmallStateMachine {
  public:
+  std::string name() const override { return "locks"; }
+
   std::string command_error(std::string_view command) const override {
     return Command(command).is_valid ? "" : "write 'take LOCK OWNER MS' or 'free LOCK OWNER'";
   }

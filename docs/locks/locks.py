@@ -69,6 +69,7 @@ def draw_query(random):
 
 class Machine(ctypes.Structure):
     _fields_ = [
+        ("name", c_char_p),
         ("create", CFUNCTYPE(c_void_p)),
         ("destroy", CFUNCTYPE(None, c_void_p)),
         ("check", CFUNCTYPE(None, c_void_p, c_size_t, c_void_p)),
@@ -155,6 +156,7 @@ def main():
             answer(error, Locks.command_error(text_at(command, size))),
         save=lambda state, saved: answer(saved, states[state].save()),
         load=lambda state, saved, size, _: states[state].load(text_at(saved, size)))
+    machine.name = b"locks"
     workload = callbacks(
         Workload,
         command=lambda random, command: answer(command, draw_command(random)),

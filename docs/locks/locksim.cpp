@@ -23,7 +23,7 @@ std::string draw_query(uint64_t random) { return random % 2 == 0 ? "door" : "gat
 // A second, independent implementation of Locks. The simulator checks that the clients got the same
 // replies as this model gives. The model simply keeps a list of all events, which is slow, but
 // leaves little room for bugs.
-class LockModel : public Locks {
+class LockModel : public tally::sim::Model {
  public:
   bool apply(tally::LogTime now, std::string_view command, std::string& reply) override {
     std::istringstream words{std::string(command)};
@@ -40,9 +40,6 @@ class LockModel : public Locks {
   bool read(std::string_view lock, std::string& reply) const override {
     reply += last_event(lock).owner;
     return true;
-  }
-  std::unique_ptr<tally::StateMachine> make_new() const override {
-    return std::make_unique<LockModel>();
   }
 
  private:
@@ -64,7 +61,7 @@ class LockModel : public Locks {
 }  // namespace
 
 int main(int argc, char** argv) {
-  return tally::simulate(
-      argc, argv, Locks(),
-      {.command = draw_command, .query = draw_query, .model = std::make_unique<LockModel>()});
+  const auto make_model = [] { return std::make_unique<LockModel>(); };
+  return tally::simulate(argc, argv, Locks(),
+                         {.command = draw_command, .query = draw_query, .make_model = make_model});
 }

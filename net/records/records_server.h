@@ -48,7 +48,7 @@ class RecordsServer final : public FrontEnd {
   size_t reply(Time now) override;
 
   // Changes the limits. The new timeout applies to commands that start after this call.
-  void set_limits(const NodeLimits& limits) {
+  void set_limits(const NodeLimits& limits) override {
     sessions_.set_limits(limits.request_timeout, limits.waiting_count_max);
   }
 

@@ -160,7 +160,7 @@ class RedisServer final : public FrontEnd {
 
   // Changes the limits while the server is running. Commands that are already in progress keep
   // their old timeout.
-  void set_limits(const NodeLimits& limits);
+  void set_limits(const NodeLimits& limits) override;
 
   const RedisCounts& counts() const { return counts_; }
 

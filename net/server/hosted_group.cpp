@@ -212,6 +212,12 @@ std::string HostedGroup::open_directory() {
   if (node_file_.exists()) {
     error = node_file_.check(identity_, voters_of(options_));
     if (!error.empty()) return error;
+    if (!node_file_.kind().empty() && node_file_.kind() != machine_->name()) {
+      return fmt::format(
+          "the data directory {} contains {}, but this node was started to store {} in the group "
+          "'{}'. Check --data and --groups, and whether this is the right program",
+          directory_, node_file_.kind(), machine_->name(), name_);
+    }
     first_start_ = node_file_.batch() == 0;
     identity_.directory_id = node_file_.directory_id();
     if (options_.bootstrap || options_.join) {
@@ -237,11 +243,12 @@ std::string HostedGroup::open_directory() {
   }
   if (!options_.bootstrap && !options_.join) {
     return fmt::format(
-        "{0} is empty. If this node has run before, check --data and whether the disk is mounted, "
-        "or restore the data directory (at least the file NODE) from any copy; the other nodes "
-        "will then repair it. If its data is lost, or if you are adding it to a running cluster, "
-        "start it with --join, and then use '{1} replace' or '{1} add'. Use --bootstrap only if "
-        "the whole group is new, for the first start of each node",
+        "{0} is empty. If the whole group is new, start each node with --bootstrap. "
+        "If this node has run before, do not use --bootstrap. Check --data and whether the disk "
+        "is mounted, or restore the data directory (at least the file NODE) from any copy. The "
+        "other nodes will then repair it. "
+        "If its data is lost, or if you are adding it to a running cluster, start it with "
+        "--join, and then use '{1} replace' or '{1} add'",
         directory_, members_command_text(name_));
   }
   if (!files.empty()) {
@@ -257,7 +264,7 @@ std::string HostedGroup::open_directory() {
 void HostedGroup::start_transport(bool serves_redis) {
   TransportConfig config;
   config.group = name_;
-  config.kind = has_counters_ ? "counters" : has_records() ? "records" : "the data of this program";
+  config.kind = machine_->name();
   config.identity = identity_;
   config.members = options_.members;
   if (serves_redis) {
@@ -294,12 +301,13 @@ std::string HostedGroup::start_node() {
   node_->start();
   disk_->deliver();
   if (!node_->running()) {
-    // The node could not start. A wrong --groups option is one possible cause, but the node's error
-    // message would not mention it. So remind the operator to check that option.
+    // If the file NODE does not say which state machine has written the log, it may have been
+    // another one. The node's error message would not mention this cause.
+    const bool may_be_other_kind = node_file_.kind().empty() && !options_.groups.empty();
     return fmt::format("{}: {}{}", directory_, node_->message(),
-                       options_.groups.empty() ? ""
-                                               : ". Also check that --groups still gives the right "
-                                                 "kind (counters or records) for this group");
+                       may_be_other_kind ? ". Also check that --groups still gives the right "
+                                           "kind (counters or records) for this group"
+                                         : "");
   }
   if (!node_->message().empty()) log("warning", node_->message());
   started_ = true;
@@ -494,6 +502,12 @@ std::string HostedGroup::after_step() {
   if (transport_->take_peer_change()) {
     store_batch_counts_at_ = std::min(store_batch_counts_at_, at + kStoreBatchCountsDelay);
   }
+  // Record the name of the state machine only when there is a leader, which shows that the group
+  // agrees with it. Until then, the operator can still correct a wrong --groups.
+  if (node_file_.kind().empty() && node_->raft().leader() != kNoNode) {
+    node_file_.set_kind(machine_->name());
+    store_batch_counts_at_ = at;
+  }
   error = node_file_.record_batch_count(batch);
   if (!error.empty() || at < store_batch_counts_at_) return error;
   store_batch_counts_at_ = at + kStoreBatchCountsInterval;
@@ -518,10 +532,10 @@ std::string HostedGroup::update_members() {
 void HostedGroup::send(Envelope&& envelope) {
   auto* answer = std::get_if<ClientResponse>(&envelope.message);
   if (answer != nullptr && answer->reason == Reason::kRecordsFull) {
-    log_event(
-        fmt::format("a new counter was refused: there are {} counters, and --counters-max "
-                    "allows {}",
-                    node_->state().machine().record_count(), options_.record_count_max));
+    log_event(fmt::format(
+        "a command was refused, because it would add more {}: there are {}, and --counters-max "
+        "allows {}",
+        machine_->name(), node_->state().machine().record_count(), options_.record_count_max));
   }
   if (answer != nullptr) {
     const Outcome outcome = answer->outcome;
@@ -716,8 +730,7 @@ void HostedGroup::apply_options() {
     node_->set_priority(options_.priority);
   }
   sessions_.set_limit(options_.address_session_count_max);
-  if (redis_ != nullptr) redis_->set_limits(options_);
-  if (records_ != nullptr) records_->set_limits(options_);
+  for (FrontEnd* front_end : front_ends_) front_end->set_limits(options_);
 }
 
 // ---- Information about this node ----

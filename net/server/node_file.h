@@ -77,6 +77,11 @@ class NodeFile {
   // REQUIRES: exists().
   const std::string& cluster() const { return content_.cluster(); }
   const std::string& group() const { return content_.group(); }
+  // Returns the name of the state machine whose data the directory contains, or an empty string if
+  // none was recorded yet.
+  const std::string& kind() const { return content_.kind(); }
+  // Records the name of the state machine. It is written to disk with the next change of the file.
+  void set_kind(const std::string& kind) { content_.set_kind(kind); }
   // Returns the voters with which the group began. The result is empty if this node joined the
   // group later.
   std::vector<NodeId> voters() const;

@@ -5,8 +5,9 @@
 // new data from a client. Then it calls submit(), lets the node execute a step, and calls reply().
 // If the node has nothing to do, Server calls only reply().
 //
-// To support another protocol, write a class that implements this interface, and add it to
-// HostedGroup::front_ends_.
+// To support another protocol, write a class that implements this interface, and start it
+// the way HostedGroup::start_records() does. Its port also needs an option in
+// net/server/config.cpp, and a share of the file descriptors in tools/serve.cpp.
 //
 // Tally's own protocol has no front end, because the class Transport (net/tcp/transport.h) serves
 // its clients and the connections to the other nodes on the same port.
@@ -14,6 +15,7 @@
 
 #include <cstddef>
 
+#include "core/limits.h"
 #include "core/types.h"
 #include "core/wire/message.h"
 
@@ -40,6 +42,8 @@ class FrontEnd {
   // Sends the node's new answers to the clients. Returns the number of connections that had
   // something to send.
   virtual size_t reply(Time now) = 0;
+  // Called when the operator has changed the limits of the running node.
+  virtual void set_limits(const NodeLimits& limits) = 0;
 };
 
 }  // namespace tally

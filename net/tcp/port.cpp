@@ -446,8 +446,8 @@ void Port::accept_handshake(Inbound& inbound, uint64_t group_id) {
 // Refuses a handshake. The answer contains only the general reason, because the sender may be an
 // attacker. This node's text log contains the details.
 void Port::refuse(Inbound& inbound, uint64_t group_id, const Verdict& verdict) {
-  on_event_(fmt::format("connection refused address={} error=\"{}\"", inbound.connection->address(),
-                        verdict.error));
+  on_event_(fmt::format("refused an incoming connection address={} error=\"{}\"",
+                        inbound.connection->address(), verdict.error));
   net::NetMessage message;
   message.mutable_hello_reply()->set_refusal(verdict.refusal);
   message.mutable_hello_reply()->set_directory_id(verdict.directory_id);

@@ -24,7 +24,7 @@
 #include <string>
 #include <vector>
 
-#include "core/client/history.h"
+#include "core/counter/history.h"
 
 namespace tally::sim {
 

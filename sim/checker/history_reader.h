@@ -1,5 +1,5 @@
 // Reads a history file, which lists the clients' requests and answers as lines of JSON
-// (core/client/history.h). The checker trusts everything in a history, so the parser is strict: a
+// (core/counter/history.h). The checker trusts everything in a history, so the parser is strict: a
 // missing, unknown or repeated field is an error. The parser does not judge whether the answers are
 // correct; checker.h does that.
 #pragma once
@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/client/history.h"
+#include "core/counter/history.h"
 
 namespace tally::sim {
 

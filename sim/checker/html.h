@@ -16,7 +16,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/client/history.h"
+#include "core/counter/history.h"
 #include "sim/checker/checker.h"
 
 namespace tally::sim {

@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "core/client/history.h"
+#include "core/counter/history.h"
 
 namespace tally::sim::checker_html {
 

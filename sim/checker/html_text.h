@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/client/history.h"
+#include "core/counter/history.h"
 
 namespace tally::sim::checker_html {
 

@@ -14,7 +14,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/client/history.h"
+#include "core/counter/history.h"
 #include "sim/checker/checker.h"
 
 namespace tally::sim::checker {

@@ -34,7 +34,7 @@ void ForeignHost::create_node() {
   }
   const NodeStatus now = status();
   note(NoteKind::recovered,
-       node_->status() ? "starts from disk: term {}, log ends at {}" : "starts from disk",
+       node_->status() ? "has read its disk: term {}, log ends at {}" : "has read its disk",
        now.term.value(), now.last_index.value());
   previous_status_ = now;
   previous_status_.role = NodeStatus::Role::kFollower;

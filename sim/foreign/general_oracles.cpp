@@ -31,7 +31,7 @@ void GeneralOracles::after_step(const RunningNode& running) {
   if (previous.start_count != running.start_count) previous = {running.start_count, {}};
   const NodeStatus before = std::exchange(previous.status, now);
   if (now.term < before.term) {
-    violate("monotone", "a term went back",
+    violate("monotone", "a term decreases",
             fmt::format("n{} goes from term {} to {}", running.id.value(), before.term.value(),
                         now.term.value()));
   }
@@ -79,7 +79,7 @@ void GeneralOracles::check_committed(const RunningNode& running, const NodeStatu
                                      LogIndex checked) {
   if (status.commit_index > status.last_index) {
     return violate(
-        "state machine safety", "committed beyond the log",
+        "state machine safety", "a commit index is beyond the end of the log",
         fmt::format("n{} commits entry {}, but its log ends at entry {}", running.id.value(),
                     status.commit_index.value(), status.last_index.value()));
   }
@@ -94,7 +94,7 @@ void GeneralOracles::check_committed(const RunningNode& running, const NodeStatu
       committed = {running.id, status.term, entry.term, hash_of(entry)};
     }
     if (!differs_from_committed(running, index)) continue;
-    return violate("state machine safety", "two entries committed at one index",
+    return violate("state machine safety", "different entries are committed at one index",
                    fmt::format("n{} commits entry {} of term {}, but n{} has committed a different "
                                "entry, of term {}, at that index",
                                running.id.value(), index.value(), entry.term.value(),
@@ -108,7 +108,7 @@ void GeneralOracles::check_state(const RunningNode& running, LogIndex applied) {
   const uint64_t hash = counters == nullptr ? 0 : counters->hash();
   const State& first = states_.try_emplace(applied, State{running.id, hash}).first->second;
   if (first.hash == hash) return;
-  violate("state machine safety", "two states after the same entries",
+  violate("state machine safety", "the same entries lead to different states",
           fmt::format("after entry {}, the counters of n{} differ from those that n{} had",
                       applied.value(), running.id.value(), first.node.value()),
           {}, {}, applied);

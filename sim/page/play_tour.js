@@ -94,7 +94,7 @@ const STORIES = [
           "The network works again. The old leader hears of term 2, follows the new leader, and " +
           "gets all entries that it has missed. Look at the curve below its row: it catches up " +
           "at once.",
-        find: [/ends: fault/, /appended entries/],
+        find: [/ends: fault/, /appended entr/],
         ms: 200,
       },
     ],
@@ -155,7 +155,7 @@ const STORIES = [
         text:
           "The power is back, and each computer reads its log from its disk. Every change that " +
           "was confirmed to a client is there, because the leader had waited for the disks.",
-        find: [/ends: fault/, /starts from disk/],
+        find: [/ends: fault/, /has read its disk/],
         ms: 600,
       },
       {

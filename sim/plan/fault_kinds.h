@@ -1,10 +1,11 @@
 // A table with the properties of each kind of fault, such as a crash or a network partition.
 //
 // To add a kind of fault:
-// 1. Add it to FaultKind in sim/plan/scenario.proto. If random runs should use it, also add its
-//    weight to Params.Faults.
+// 1. Add it to FaultKind in sim/plan/scenario.proto. If random runs should use it, put it no
+//    later than kLastRandomFaultKind (sim/plan/plan.h), and add its weight to Params.Faults.
 // 2. Add its row to the table in sim/plan/fault_kinds.cpp.
-// 3. Describe it in sim/plan/plan_text.cpp.
+// 3. Describe it in sim/plan/plan_text.cpp. If it has fields of its own, check their values in
+//    sim/plan/plan_check.cpp.
 // 4. Implement it in sim/world/fault_runner.cpp, and choose its random fields in sim/plan/plan.cpp.
 #pragma once
 

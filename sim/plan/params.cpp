@@ -436,8 +436,12 @@ std::string params_error(const Params& params) {
   const auto& disk = params.disk();
   const std::string errors[] = {
       order_error("spares + 1", params.spares() + 1, "nodes", params.nodes()),
-      order_error("twice raft.heartbeat_ms", 2 * raft.heartbeat_ms(), "raft.election_timeout_ms",
-                  raft.election_timeout_ms()),
+      order_error("raft.heartbeat_ms", raft.heartbeat_ms(), "half of raft.election_timeout_ms",
+                  raft.election_timeout_ms() / 2),
+      params.workload().map() && params.workload().records()
+          ? "workload.map and workload.records choose different state machines; set only one of "
+            "them"
+          : "",
       order_error("raft.deferral_us", raft.deferral_us(), "1000 times raft.heartbeat_ms",
                   1000 * raft.heartbeat_ms()),
       order_error("raft.lease_ms", raft.lease_ms(), "raft.election_timeout_ms",

@@ -5,6 +5,7 @@
 #include <span>
 
 #include "core/draw.h"
+#include "core/raft/members.h"
 #include "sim/plan/fault_kinds.h"
 #include "sim/plan/streams.h"
 
@@ -376,7 +377,7 @@ std::vector<int64_t> draw_healed(uint64_t seed, const Params& params) {
   // random. If the run can change the members, bring back all, because we do not know yet which
   // nodes will form a majority.
   const bool all = bits(kAllHealedKey) % 2 == 0 || params.spares() > 0;
-  const size_t count = all ? drawn.size() : drawn.size() / 2 + 1;
+  const size_t count = all ? drawn.size() : majority_of(drawn.size());
   std::vector<int64_t> healed;
   for (size_t i = 0; i < count; ++i) healed.push_back(drawn[i].second);
   std::sort(healed.begin(), healed.end());

@@ -143,7 +143,7 @@ std::string duration_text(const Fault& fault) {
 // administrator asks for the first step as soon as the fault begins.
 std::string steps_text(const Fault& fault) {
   if (has_end(fault) && fault.duration_ms() < fault.period_ms()) {
-    return ", asking for only one step";
+    return ", but ask only for the first step of this change";
   }
   return fmt::format(", asking for the next step every {} ms", fault.period_ms());
 }

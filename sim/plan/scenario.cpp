@@ -7,8 +7,10 @@
 #include <set>
 
 #include "core/counter/operations.h"
+#include "core/raft/members.h"
 #include "core/text.h"
 #include "sim/foreign/fit_plan.h"
+#include "sim/plan/oracle_list.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "sim/plan/variations.h"
@@ -25,7 +27,7 @@ std::string healed_error(const std::vector<int64_t>& healed, int64_t nodes) {
     }
     if (!seen.insert(node).second) return fmt::format("healed names node {} twice", node);
   }
-  const auto quorum = static_cast<size_t>(nodes / 2 + 1);
+  const size_t quorum = majority_of(static_cast<size_t>(nodes));
   if (!healed.empty() && healed.size() < quorum) {
     return fmt::format("healed lists only {} of the {} nodes, but a quorum needs {}", healed.size(),
                        nodes, quorum);
@@ -33,86 +35,13 @@ std::string healed_error(const std::vector<int64_t>& healed, int64_t nodes) {
   return {};
 }
 
-// An oracle is a part of the simulator that checks one rule. Its clauses are the fixed texts with
-// which it reports a broken rule. A scenario can expect such a report, and kOracles lists the
-// oracles and clauses that it may name. A test searches the source code for oracles and clauses
-// that are missing here.
-//
-// The oracle "check" has no fixed clauses, because it reports the condition of the failed CHECK.
-// The oracle "system" has none either: it reports the rules that a system other than Tally brings.
-// The oracles "crash" (the process of a run has died) and "expectation" are missing, because
-// scenarios cannot expect them.
-struct Oracle {
-  std::string_view name;
-  std::vector<std::string_view> clauses;
-};
-const Oracle kOracles[] = {
-    {"election safety",
-     {"two votes of one node in one term", "two leaders in one term",
-      "a leader without the votes of a quorum"}},
-    {"members",
-     {"a node goes by other members than its log says",
-      "a change begins before the last one is committed",
-      "old and new voters can decide without each other",
-      "a node without a vote begins an election"}},
-    {"log matching", {"same index and term, different past"}},
-    {"leader completeness", {"a leader lacks a committed entry"}},
-    {"leader append-only", {"a leader replaced an entry of its log"}},
-    {"monotone",
-     {"a term went back", "a vote changed within its term", "a commit index went back",
-      "applied out of step with commit"}},
-    {"durability",
-     {"a restart forgot the term or the vote", "a restart lost a committed entry",
-      "a node ends its repair without a committed entry",
-      "recovery calls an undamaged disk damaged", "recovery refuses its own directory",
-      "recovery reports an intact term and vote as lost",
-      "a message shows a term that is not durable", "a damaged node votes",
-      "a damaged node acknowledges", "a vote leaves before it is durable",
-      "an acknowledged snapshot is not durable", "an acknowledged entry is not durable",
-      "a committed entry is not on the media of a quorum"}},
-    {"state machine safety",
-     {"a log begins behind what was never committed", "committed beyond the log",
-      "two entries committed at one index", "two states after the same entries"}},
-    {"linearizability", {"no order explains what clients saw"}},
-    {"exactly-once", {"a counter is not the sum of its increments"}},
-    {"reads",
-     {"a read is rejected", "a token is ignored", "an old answer that nobody has asked for",
-      "an answer is older than it says", "a lease has not ended when a newer leader commits"}},
-    {"witness",
-     {"a command was executed that no client has sent", "a command was executed twice",
-      "a failed command was executed", "an answer differs from that of the model",
-      "an answered command is not in the log", "an answer comes from behind the end of the log",
-      "the log contradicts real time"}},
-    {"sessions",
-     {"a session ended although it was used in time",
-      "a session stays open although it has expired", "an open session is refused as expired",
-      "a key is remembered for too long, or not long enough"}},
-    {"leadership",
-     {"a vote against a leader that was heard lately",
-      "an election without the pre-votes of a quorum", "an election that no leader asked for",
-      "a leader steps down although a quorum answers it",
-      "a leader leads on although no quorum answers it",
-      "a leader leads on although its disk hangs",
-      "a leader hands over to a node that lacks entries",
-      "a leader takes writes that no quorum has room for",
-      "a voter with a higher priority does not take over",
-      "the healed nodes replaced their leader"}},
-    {"log time", {"log time runs ahead of the clocks", "log time falls behind the clocks"}},
-    {"liveness", {"the healed nodes elect nobody", "the healed nodes do not serve"}},
-    {"convergence", {"the healed nodes have different replicas"}},
-    {"hang", {"the event budget is spent"}},
-    {"codec", {"the wire codec failed"}},
-    {"system", {}},
-    {"crash", {}},
-    {"check", {}}};
-
 std::string violation_error(const Expect& expect) {
   if (!expect.has_violation()) {
     return expect.has_clause() ? "expect.clause can be used only together with expect.violation"
                                : "";
   }
   std::vector<std::string_view> names;
-  for (const Oracle& oracle : kOracles) {
+  for (const OracleDescription& oracle : all_oracles()) {
     names.push_back(oracle.name);
     if (oracle.name != expect.violation()) continue;
     const auto& clauses = oracle.clauses;

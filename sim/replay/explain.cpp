@@ -9,57 +9,13 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/checker/explain.h"
+#include "core/counter/operations.h"
+#include "sim/plan/oracle_list.h"
 #include "sim/plan/plan.h"
 #include "sim/world/sim_clients.h"
 
 namespace tally::sim {
 namespace {
-
-// The name of one of the simulator's checks, and a sentence for users that says what this check
-// guarantees.
-struct Promise {
-  std::string_view oracle;
-  std::string_view text;
-};
-constexpr Promise kPromises[] = {
-    {"election safety",
-     "each term has at most one leader, and each node votes at most once per term"},
-    {"log matching",
-     "if two logs have an entry with the same index and term, they are identical up to that entry"},
-    {"leader completeness", "a new leader holds every entry committed in an earlier term"},
-    {"leader append-only", "a leader never replaces an entry of its log"},
-    {"state machine safety",
-     "all nodes commit the same entries, and have the same state after applying each of them"},
-    {"monotone",
-     "a node's term, commit index and applied index never decrease, and its vote never changes "
-     "within a term"},
-    {"durability",
-     "terms and votes are on disk before they are sent, and entries before they are acknowledged "
-     "or committed"},
-    {"linearizability",
-     "all operations can be put into one order that explains every answer that the clients got"},
-    {"exactly-once", "a counter is the sum of its increments, each counted once"},
-    {"reads", "a read is up to date, unless its client allows an older answer"},
-    {"witness", "a model that executes the log again gives the same answers that the clients got"},
-    {"leadership",
-     "a leader stays in charge while it can do its job, unless it hands over, and steps down when "
-     "it cannot"},
-    {"sessions",
-     "a session expires once it has been idle for longer than its timeout, and not before"},
-    {"log time", "the time in the log entries advances at the same rate as the leaders' clocks"},
-    {"members",
-     "while the members change, neither the old nor the new voters can decide on their own"},
-    {"liveness",
-     "once a quorum is healed, it elects a leader and answers clients within a time limit"},
-    {"convergence", "once a quorum is healed, all its nodes reach the same state"},
-    {"hang", "a run ends within its event budget"},
-    {"codec",
-     "a corrupted message is never accepted, and encoding and decoding never change a message"},
-    {"system", "the rules that the adapter of this system checks are never broken"},
-    {"crash", "the process that simulates a run ends with a verdict"},
-    {"check", "the code's own assertions, such as its CHECKs, never fail"},
-};
 
 // Most checks fail because of one particular event or request. A few instead look at the state at
 // the end of the run. Returns true if `oracle` names one of those.
@@ -71,9 +27,10 @@ bool checks_final_state(const std::string& oracle) {
 // function builds that text. With `any_delta`, it leaves out the 5, so that all increments of c0
 // match.
 std::string request_search_text(const Operation& operation, bool any_delta) {
-  if (operation.kind == Operation::Kind::kGet) return "get " + operation.counter;
-  const std::string increment = "increment " + operation.counter + " by ";
-  return any_delta ? increment : fmt::format("{}{} (", increment, operation.delta);
+  if (operation.kind == Operation::Kind::kGet) return query_text(value_query(operation.counter));
+  const Bytes command = increment_command({.name = operation.counter, .delta = operation.delta});
+  const std::string text = command_text(command.view());
+  return any_delta ? text.substr(0, text.rfind(' ') + 1) : text + " (";
 }
 
 // Returns the requests that are involved in the violation.
@@ -353,52 +310,7 @@ std::vector<Story::Line> last_lines(const std::vector<RequestMatcher>& matchers,
   return kept;
 }
 
-// Converts an operation to the format of scenario files.
-ClientOperation to_client_operation(const Operation& operation) {
-  ClientOperation data;
-  data.set_client(client_of_lane(operation.client));
-  data.set_counter(operation.counter);
-  if (operation.kind == Operation::Kind::kGet) {
-    data.set_get(true);
-    return data;
-  }
-  data.set_add(operation.delta);
-  if (operation.lower) data.set_lower(*operation.lower);
-  if (operation.upper) data.set_upper(*operation.upper);
-  return data;
-}
-
-// Returns a readable description of a client's operation: who did what, the result, and the start
-// and end times.
-std::string describe_operation(const Operation& operation) {
-  std::string outcome;
-  switch (operation.status) {
-    case Operation::Status::kOk: outcome = fmt::format("answered {}", operation.value); break;
-    case Operation::Status::kRejected: outcome = "refused"; break;
-    case Operation::Status::kUnknown: outcome = "unanswered"; break;
-    case Operation::Status::kFailed: outcome = "failed"; break;
-  }
-  const std::string begin = ms_text(operation.invoke_ns);
-  const bool open = !operation.return_ns || operation.status == Operation::Status::kUnknown;
-  return fmt::format("{} ({}, {})", operation_name(to_client_operation(operation)), outcome,
-                     open ? fmt::format("started at {} ms", begin)
-                          : fmt::format("{} to {} ms", begin, ms_text(*operation.return_ns)));
-}
-
 }  // namespace
-
-std::string spell_out_operations(std::string reason, const History& history,
-                                 const std::vector<size_t>& culprits) {
-  for (const size_t index : culprits) {
-    const std::string told = checker::describe(history[index]);
-    const std::string words = describe_operation(history[index]);
-    for (size_t at = reason.find(told); at != std::string::npos; at = reason.find(told, at)) {
-      reason.replace(at, told.size(), words);
-      at += words.size();
-    }
-  }
-  return reason;
-}
 
 int64_t violation_ns(const RunResult& result, const Story& story) {
   // The "witness" check finds bad log entries only after the run has ended. The violation really
@@ -417,13 +329,6 @@ int64_t violation_ns(const RunResult& result, const Story& story) {
     at_ns = std::max(at_ns, request.return_ns.value_or(request.invoke_ns));
   }
   return at_ns;
-}
-
-std::string_view promise_of(const std::string& oracle) {
-  for (const Promise& promise : kPromises) {
-    if (promise.oracle == oracle) return promise.text;
-  }
-  return "(no such oracle)";
 }
 
 Outline outline_of(const RunResult& result, const Story& story, size_t line_count_max) {
@@ -471,9 +376,9 @@ std::string explain_text(const RunSpec& spec, const RunResult& result, const Sto
   }
   for (const NoiseEvent& noise : spec.noise) text += "noise: " + noise_text(noise) + "\n";
   for (const Story::Line& line : outline.lines) text += line_text(line);
-  text += fmt::format("\noracle     {}\npromised   {}\nbroken     {}\nhappened   {}\n",
-                      violation.oracle, promise_of(violation.oracle), violation.clause,
-                      violation.message);
+  text +=
+      fmt::format("\noracle:    {}\nrule:      {}\nviolation: {}\ndetails:   {}\n",
+                  violation.oracle, rule_of(violation.oracle), violation.clause, violation.message);
   return text;
 }
 

@@ -9,15 +9,10 @@
 #include <string_view>
 #include <vector>
 
-#include "core/client/history.h"
 #include "sim/world/story.h"
 #include "sim/world/world.h"
 
 namespace tally::sim {
-
-// Returns a sentence for users that says what the check `oracle` guarantees. For example, the text
-// for "leader append-only" is "a leader never replaces an entry of its log".
-std::string_view promise_of(const std::string& oracle);
 
 // Returns when the violation happened, in nanoseconds. This can be earlier than the time at which
 // the simulator noticed it.
@@ -55,11 +50,5 @@ Outline outline_of(const RunResult& result, const Story& story, size_t line_coun
 // REQUIRES: `result` contains a violation, and `story` is from the same run.
 std::string explain_text(const RunSpec& spec, const RunResult& result, const Story& story,
                          size_t line_count_max);
-
-// Makes `reason`, an error message from the linearizability checker, easier to read. The message
-// mentions client operations in a terse notation, and this function spells them out in words.
-// `culprits` holds the indexes of these operations in `history`.
-std::string spell_out_operations(std::string reason, const History& history,
-                                 const std::vector<size_t>& culprits);
 
 }  // namespace tally::sim

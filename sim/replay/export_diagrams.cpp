@@ -132,7 +132,7 @@ std::string without_losses(std::string_view effects) {
   while (!effects.empty()) {
     const size_t end = std::min(effects.find("; "), effects.size());
     const std::string_view effect = effects.substr(0, end);
-    if (!effect.starts_with("lost on the way")) {
+    if (!effect.starts_with(kLostText)) {
       kept += (kept.empty() ? "" : "; ") + std::string(effect);
     }
     effects.remove_prefix(std::min(end + 2, effects.size()));

@@ -45,6 +45,7 @@
 #include "core/text.h"
 #include "sim/checker/html_text.h"
 #include "sim/page/page.h"
+#include "sim/plan/oracle_list.h"
 #include "sim/replay/explain.h"
 #include "sim/tally/local_reads.h"
 #include "sim/world/sim_clients.h"
@@ -300,7 +301,7 @@ class Report {
     }
     const Violation& violation = *result_.violation;
     out_ += "\"violation\":{";
-    field("promise", promise_of(violation.oracle));
+    field("promise", rule_of(violation.oracle));
     field("message", violation.message);
     append(R"("at":{},"entry":{},"is_stall":{}}},)", violation_ns(result_, story_) / 1000,
            violation.entry.value(),

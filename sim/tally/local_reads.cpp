@@ -44,6 +44,7 @@ LocalReads::LocalReads(uint64_t seed, const Params& params, EventQueue& queue, W
                        Oracles& oracles)
     : seed_(seed),
       params_(params.workload()),
+      has_counters_(has_counters(params)),
       clock_rate_ppm_max_(params.clock().rate_ppm_max()),
       queue_(queue),
       workload_(workload),
@@ -105,13 +106,12 @@ bool LocalReads::take_answer(uint32_t host, const Envelope& envelope) {
     return true;
   }
   reader.is_pending = false;
-  if (answer.outcome == Outcome::kRejected) {
-    oracles_.violate("reads", "a read is rejected",
-                     fmt::format("n{} rejects a read: {}", host + 1, answer.error_msg));
-  }
+  if (answer.outcome == Outcome::kRejected) check_rejection(host, answer);
   if (answer.outcome != Outcome::kOk) return true;
   check_answer(reader, answer.index, answer.age);
-  if (answer.age == Duration(0)) record_answer(reader, answer.index, answer.reply);
+  if (answer.age == Duration(0))
+    record_answer(reader,
+                  {.status = Operation::Status::kOk, .index = answer.index, .reply = answer.reply});
   if (answer.index > newest_token_.index) newest_token_ = {answer.term, answer.index};
   return true;
 }
@@ -128,9 +128,30 @@ void LocalReads::after_step(const TallyHost& host) {
   if (state.applied_index() < *reader.index) return;
   reader.is_pending = false;
   check_answer(reader, *reader.index, Duration(0));
-  std::string reply;
-  state.machine().read(workload_.request(reader.id, reader.read), reply);
-  record_answer(reader, state.applied_index(), std::move(reply));
+  OperationResult result{.status = Operation::Status::kOk, .index = state.applied_index()};
+  if (!state.machine().read(workload_.request(reader.id, reader.read), result.reply)) {
+    result = {.status = Operation::Status::kRejected, .index = result.index};
+  }
+  record_answer(reader, std::move(result));
+}
+
+// A node may reject a read only if the state machine has refused the query, which the counters
+// never do. For other state machines, the workload later checks that the model refuses it too.
+void LocalReads::check_rejection(uint32_t host, const ClientResponse& answer) {
+  Reader& reader = readers_[host];
+  // Only a refusal by the state machine has an index. But the index of the initial state is 0, too.
+  std::string ignored;
+  const bool may_be_refusal =
+      answer.index != LogIndex(0) ||
+      !workload_.make_machine()->read(workload_.request(reader.id, reader.read), ignored);
+  if (has_counters_ || !may_be_refusal) {
+    oracles_.violate("reads", "a read is rejected",
+                     fmt::format("n{} rejects a read: {}", host + 1, answer.error_msg));
+    return;
+  }
+  // A read that allows old data may have seen any state since the start of the run.
+  if (allows_old_data(reader)) reader.invoke_ns = 0;
+  record_answer(reader, {.status = Operation::Status::kRejected, .index = answer.index});
 }
 
 // A node has answered a read, and says: "My data includes log entry `index`, and is at most `age`
@@ -143,10 +164,9 @@ void LocalReads::check_answer(const Reader& reader, LogIndex index, Duration age
                      fmt::format("{}, but the client's token requires at least entry {}", who,
                                  reader.token.index.value()));
   }
-  const bool may_be_old = reader.read_kind == ReadKind::kStale || reader.token.index != LogIndex(0);
-  if (age != Duration(0) && !may_be_old) {
+  if (age != Duration(0) && !allows_old_data(reader)) {
     oracles_.violate(
-        "reads", "an old answer that nobody has asked for",
+        "reads", "a read is stale although its client did not allow this",
         fmt::format("{} and says that it may be stale, but the client needs an up-to-date answer",
                     who));
   }
@@ -155,7 +175,7 @@ void LocalReads::check_answer(const Reader& reader, LogIndex index, Duration age
   const LogIndex needed = age == Duration(0) ? reader.committed : committed_before(age);
   if (index < needed) {
     oracles_.violate(
-        "reads", "an answer is older than it says",
+        "reads", "a read returns older data than it promises",
         fmt::format("{}, but the answer must include entry {}, which was committed {}", who,
                     needed.value(),
                     age == Duration(0) ? "before the read began"
@@ -179,16 +199,11 @@ LogIndex LocalReads::committed_before(Duration age) const {
   return later == commit_history_.begin() ? LogIndex(0) : std::prev(later)->index;
 }
 
-// Stores the answer to a linearizable read. `index` is the last log entry that had been applied
-// when the answer was computed.
-void LocalReads::record_answer(Reader& reader, LogIndex index, std::string reply) {
-  completed_reads_.push_back({reader.id,
-                              reader.read,
-                              {.status = Operation::Status::kOk,
-                               .invoke_ns = reader.invoke_ns,
-                               .return_ns = queue_.now().time_since_epoch().count(),
-                               .index = index,
-                               .reply = std::move(reply)}});
+// Stores the result of a read together with its times, for the workload to judge after the run.
+void LocalReads::record_answer(const Reader& reader, OperationResult result) {
+  result.invoke_ns = reader.invoke_ns;
+  result.return_ns = queue_.now().time_since_epoch().count();
+  completed_reads_.push_back({reader.id, reader.read, std::move(result)});
 }
 
 void LocalReads::finish() {

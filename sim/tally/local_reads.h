@@ -107,10 +107,15 @@ class LocalReads {
   void schedule_next(uint32_t host);
   void check_answer(const Reader& reader, LogIndex index, Duration age);
   LogIndex committed_before(Duration age) const;
-  void record_answer(Reader& reader, LogIndex index, std::string reply);
+  void check_rejection(uint32_t host, const ClientResponse& answer);
+  void record_answer(const Reader& reader, OperationResult result);
+  static bool allows_old_data(const Reader& reader) {
+    return reader.read_kind == ReadKind::kStale || reader.token.index != LogIndex(0);
+  }
 
   const uint64_t seed_;
   const Params::Workload params_;
+  const bool has_counters_;
   const int64_t clock_rate_ppm_max_;
   EventQueue& queue_;
   Workload& workload_;

@@ -365,7 +365,7 @@ std::string TallyHost::step_text(const std::string& causes) const {
     // check that the candidate's log is at least as new.
     if (note.kind == NoteKind::vote_granted || note.kind == NoteKind::pre_vote_granted) {
       const Log& log = node_->raft().log();
-      effects += fmt::format(" (own log ends at {}, term {})", log.last_index().value(),
+      effects += fmt::format(" (this node's log ends at {}, term {})", log.last_index().value(),
                              log.last_term().value());
     }
   }

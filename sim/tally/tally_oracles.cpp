@@ -221,7 +221,7 @@ void TallyOracles::reset_log_to_snapshot(const TallyHost& host, ObservedNode& ob
   }
   if (count > committed_entries_.size() ||
       (count > 0 && committed_entries_[count - 1].term != base.term)) {
-    violate("state machine safety", "a log begins behind what was never committed",
+    violate("state machine safety", "a log begins after an entry that was never committed",
             fmt::format("{} has a log that begins after entry {} of term {}, but that entry was "
                         "never committed",
                         name_of(host), count, base.term.value()));
@@ -376,7 +376,7 @@ void TallyOracles::on_send(const TallyHost& host, const Envelope& envelope) {
   }
   if (sent_term > observed.on_disk.hard_state.term) {
     violate(
-        "durability", "a message shows a term that is not durable",
+        "durability", "a message contains a term that is not durable",
         fmt::format("{} sends a message with term {}, but the term on its disk is still {}",
                     name_of(host), sent_term.value(), observed.on_disk.hard_state.term.value()));
   }
@@ -406,13 +406,13 @@ void TallyOracles::check_sent_vote(const TallyHost& host, ObservedNode& observed
                                    NodeId candidate) {
   const auto [vote, added] = observed.votes.emplace(term, candidate);
   if (!added && vote->second != candidate) {
-    violate("election safety", "two votes of one node in one term",
+    violate("election safety", "a node votes twice in one term",
             fmt::format("{} votes for n{} in term {}, but has already voted for n{} in that term",
                         name_of(host), candidate.value(), term.value(), vote->second.value()));
   }
   const HardState& durable = observed.on_disk.hard_state;
   if (durable.term < term || (durable.term == term && durable.voted_for != candidate)) {
-    violate("durability", "a vote leaves before it is durable",
+    violate("durability", "a vote is sent before it is durable",
             fmt::format("{} votes for n{} in term {}, but its disk still has {}", name_of(host),
                         candidate.value(), term.value(), hard_state_text(durable)));
   }
@@ -503,7 +503,7 @@ void TallyOracles::after_step(const TallyHost& host) {
   // report a bug only if the node was a non-voter both before and after.
   if (!could_campaign && !may_campaign(host, observed)) {
     violate(
-        "members", "a node without a vote begins an election",
+        "members", "a node that is not a voter begins an election",
         fmt::format("{} asks for votes in term {}, but according to its own log it is not a voter",
                     name_of(host), node.raft().term().value()));
   }
@@ -524,7 +524,7 @@ void TallyOracles::after_step(const TallyHost& host) {
 void TallyOracles::check_term_and_vote(const TallyHost& host, ObservedNode& observed) {
   const HardState& now = host.node().raft().hard_state();
   if (now.term < observed.hard_state.term) {
-    violate("monotone", "a term went back",
+    violate("monotone", "a term decreases",
             fmt::format("{} goes from term {} to {}", name_of(host),
                         observed.hard_state.term.value(), now.term.value()));
   }
@@ -571,7 +571,7 @@ void TallyOracles::check_log(const TallyHost& host, ObservedNode& observed, LogI
       same_index.push_back({term, prefix_hash, entry.log_time, event_time(), clock_jump_total_});
       if (i > LogIndex(1)) check_log_time(host, i, same_index.back());
     } else if (known->prefix_hash != prefix_hash) {
-      violate("log matching", "same index and term, different past",
+      violate("log matching", "two logs share an index and a term, but differ up to that entry",
               fmt::format("{} has entry {} of term {}, but this entry or an earlier one differs "
                           "from a log in which the same index and term were seen before",
                           name_of(host), i.value(), term.value()),
@@ -650,7 +650,7 @@ bool TallyOracles::may_campaign(const TallyHost& host, const ObservedNode& obser
 void TallyOracles::check_members(const TallyHost& host, const ObservedNode& observed) {
   if (host.node().raft().members() == observed.member_lists.back().members) return;
   const LogIndex index = observed.member_lists.back().index;
-  violate("members", "a node goes by other members than its log says",
+  violate("members", "a node uses a list of members that differs from its log",
           fmt::format("{} uses a list of members that differs from {}", name_of(host),
                       index == LogIndex(0)
                           ? "the initial one, although its log contains no newer list"
@@ -796,20 +796,20 @@ void TallyOracles::check_commit(const TallyHost& host, ObservedNode& observed) {
   const Raft& raft = host.node().raft();
   const LogIndex commit = raft.commit_index();
   if (commit < observed.commit_index) {
-    violate("monotone", "a commit index went back",
+    violate("monotone", "a commit index decreases",
             fmt::format("{} goes from commit index {} to {}", name_of(host),
                         observed.commit_index.value(), commit.value()));
     return;
   }
   if (commit.value() > observed.prefix_hashes.size()) {
-    violate("state machine safety", "committed beyond the log",
+    violate("state machine safety", "a commit index is beyond the end of the log",
             fmt::format("{} commits entry {}, but its log ends at entry {}", name_of(host),
                         commit.value(), observed.prefix_hashes.size()));
     return;
   }
   const uint64_t known = std::min<uint64_t>(commit.value(), committed_entries_.size());
   if (known > 0 && observed.prefix_hashes[known - 1] != committed_entries_[known - 1].prefix_hash) {
-    violate("state machine safety", "two entries committed at one index",
+    violate("state machine safety", "different entries are committed at one index",
             fmt::format("{} commits an entry at or before index {} that differs from the entry "
                         "that was first committed there",
                         name_of(host), known),
@@ -824,7 +824,7 @@ void TallyOracles::check_commit(const TallyHost& host, ObservedNode& observed) {
     }
     if (Change* change = find_change(LogIndex(i), term)) change->is_committed = true;
     if (!is_durable_on_quorum(observed, LogIndex(i), term)) {
-      violate("durability", "a committed entry is not on the media of a quorum",
+      violate("durability", "a committed entry is not on the disks of a quorum",
               fmt::format("{} commits entry {} of term {}, which is on disk on only {} of {} nodes",
                           name_of(host), i, term.value(),
                           nodes_storing_entry(LogIndex(i), term).size(), nodes_.size()),
@@ -858,7 +858,7 @@ void TallyOracles::check_applied(const TallyHost& host, ObservedNode& observed) 
   const ReplicatedState& state = host.node().state();
   const LogIndex applied = state.applied_index();
   if (applied < observed.applied_index || applied > host.node().raft().commit_index()) {
-    violate("monotone", "applied out of step with commit",
+    violate("monotone", "an applied index decreases or passes the commit index",
             fmt::format("the applied index of {} goes from {} to {} while its commit index is {}; "
                         "it must never decrease or exceed the commit index",
                         name_of(host), observed.applied_index.value(), applied.value(),
@@ -877,7 +877,7 @@ void TallyOracles::check_applied(const TallyHost& host, ObservedNode& observed) 
   }
   if (known.state_hash == state_hash && known.history_hash == state.history_hash()) return;
   violate(
-      "state machine safety", "two states after the same entries",
+      "state machine safety", "the same entries lead to different states",
       fmt::format("{}'s state after entry {} differs from n{}'s, although both have applied the "
                   "same entries: {}",
                   name_of(host), applied.value(), known.node.value(), difference_text(host, known)),

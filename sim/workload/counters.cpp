@@ -10,10 +10,12 @@
 #include "core/counter/operations.h"
 #include "core/draw.h"
 #include "sim/checker/checker.h"
+#include "sim/checker/explain.h"
+#include "sim/plan/plan.h"
 #include "sim/plan/streams.h"
-#include "sim/replay/explain.h"
+#include "sim/world/narrator.h"
 #include "sim/world/oracles.h"
-#include "sim/world/world.h"
+#include "sim/world/run.h"
 
 namespace tally::sim {
 namespace {
@@ -46,7 +48,52 @@ Increment increment_of(const ClientOperation& operation) {
   return increment;
 }
 
+// Converts an operation to the format of scenario files.
+ClientOperation to_client_operation(const Operation& operation) {
+  ClientOperation data;
+  data.set_client(client_of_lane(operation.client));
+  data.set_counter(operation.counter);
+  if (operation.kind == Operation::Kind::kGet) {
+    data.set_get(true);
+    return data;
+  }
+  data.set_add(operation.delta);
+  if (operation.lower) data.set_lower(*operation.lower);
+  if (operation.upper) data.set_upper(*operation.upper);
+  return data;
+}
+
+// Returns a readable description of a client's operation: who did what, the result, and the start
+// and end times.
+std::string describe_operation(const Operation& operation) {
+  std::string outcome;
+  switch (operation.status) {
+    case Operation::Status::kOk: outcome = fmt::format("answered {}", operation.value); break;
+    case Operation::Status::kRejected: outcome = "refused"; break;
+    case Operation::Status::kUnknown: outcome = "unanswered"; break;
+    case Operation::Status::kFailed: outcome = "failed"; break;
+  }
+  const std::string begin = ms_text(operation.invoke_ns);
+  const bool open = !operation.return_ns || operation.status == Operation::Status::kUnknown;
+  return fmt::format("{} ({}, {})", operation_name(to_client_operation(operation)), outcome,
+                     open ? fmt::format("started at {} ms", begin)
+                          : fmt::format("{} to {} ms", begin, ms_text(*operation.return_ns)));
+}
+
 }  // namespace
+
+std::string spell_out_operations(std::string reason, const History& history,
+                                 const std::vector<size_t>& culprits) {
+  for (const size_t index : culprits) {
+    const std::string told = checker::describe(history[index]);
+    const std::string words = describe_operation(history[index]);
+    for (size_t at = reason.find(told); at != std::string::npos; at = reason.find(told, at)) {
+      reason.replace(at, told.size(), words);
+      at += words.size();
+    }
+  }
+  return reason;
+}
 
 CounterWorkload::CounterWorkload(uint64_t seed, const Params& params)
     : seed_(seed), params_(params.workload()) {

@@ -17,7 +17,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/client/history.h"
+#include "core/counter/history.h"
 #include "sim/workload/workload.h"
 
 namespace tally::sim {
@@ -66,5 +66,11 @@ class CounterWorkload final : public Workload {
   std::vector<CounterSpec> counter_specs_;
   History history_;
 };
+
+// Makes `reason`, an error message from the linearizability checker, easier to read. The message
+// mentions client operations in a terse notation, and this function spells them out in words.
+// `culprits` holds the indexes of these operations in `history`.
+std::string spell_out_operations(std::string reason, const History& history,
+                                 const std::vector<size_t>& culprits);
 
 }  // namespace tally::sim

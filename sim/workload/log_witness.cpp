@@ -53,11 +53,14 @@ OperationId take_id(std::string_view& command) {
 // and passes the rest of the command on to another state machine.
 class MachineWithIds final : public StateMachine {
  public:
-  // If `executed` is not null, each command that is applied is added to it.
+  // If `executed` is not null, each command that is applied is added to it. If `model` is not null,
+  // it executes the commands and queries instead of `machine`.
   explicit MachineWithIds(std::unique_ptr<StateMachine> machine,
-                          std::vector<Executed>* executed = nullptr)
-      : machine_(std::move(machine)), executed_(executed) {}
+                          std::vector<Executed>* executed = nullptr,
+                          std::unique_ptr<Model> model = nullptr)
+      : machine_(std::move(machine)), executed_(executed), model_(std::move(model)) {}
 
+  std::string name() const override { return machine_->name(); }
   std::string command_error(std::string_view command) const override {
     take_id(command);
     return machine_->command_error(command);
@@ -69,7 +72,8 @@ class MachineWithIds final : public StateMachine {
   }
   bool apply(LogTime time, std::string_view command, std::string& reply) override {
     const OperationId id = take_id(command);
-    const bool accepted = machine_->apply(time, command, reply);
+    const bool accepted = model_ != nullptr ? model_->apply(time, command, reply)
+                                            : machine_->apply(time, command, reply);
     if (executed_ != nullptr) {
       const auto status = accepted ? Operation::Status::kOk : Operation::Status::kRejected;
       executed_->push_back({id, {.status = status, .reply = reply}});
@@ -77,7 +81,7 @@ class MachineWithIds final : public StateMachine {
     return accepted;
   }
   bool read(std::string_view query, std::string& reply) const override {
-    return machine_->read(query, reply);
+    return model_ != nullptr ? model_->read(query, reply) : machine_->read(query, reply);
   }
   uint64_t hash() const override { return machine_->hash(); }
   std::unique_ptr<SnapshotSource> begin_snapshot() override { return machine_->begin_snapshot(); }
@@ -89,6 +93,7 @@ class MachineWithIds final : public StateMachine {
  private:
   const std::unique_ptr<StateMachine> machine_;
   std::vector<Executed>* const executed_;
+  const std::unique_ptr<Model> model_;
 };
 
 // Returns the bytes as text. Bytes that cannot be printed are shown as hexadecimal numbers.
@@ -145,7 +150,7 @@ Operation::Status LogWitness::record(const OperationId& id, const ClientOperatio
   const Operation::Status status = result.status;
   if (!operation.get()) {
     commands_[id] = {id, operation, std::move(result)};
-  } else if (status == Operation::Status::kOk) {
+  } else if (status == Operation::Status::kOk || status == Operation::Status::kRejected) {
     queries_.push_back({id, operation, std::move(result)});
   }
   return status;
@@ -162,6 +167,7 @@ std::string LogWitness::answer_text(const OperationResult& result) const {
       return fmt::format("answered '{}' at entry {}", reply_text(result.reply),
                          result.index.value());
     case Operation::Status::kRejected:
+      if (result.reply.empty()) return fmt::format("refused at entry {}", result.index.value());
       return fmt::format("refused with '{}' at entry {}", reply_text(result.reply),
                          result.index.value());
     case Operation::Status::kUnknown: return "unanswered";
@@ -182,7 +188,7 @@ std::string LogWitness::text_of(const RecordedOperation& seen) const {
 InvolvedRequest LogWitness::to_involved_request(const RecordedOperation& seen) const {
   const std::string text = request_text(seen.operation);
   return {client_of_lane(seen.id.lane), seen.result.invoke_ns, seen.result.return_ns,
-          seen.operation.get() ? "get " + text : text + " ("};
+          seen.operation.get() ? query_text(seen.operation.request()) : text + " ("};
 }
 
 // Compares the answer that the client received (`seen`) with the correct one (`expected`).
@@ -261,7 +267,7 @@ void LogWitness::judge(const StateMachine* /*final_state*/, Oracles& oracles,
             });
   std::vector<Executed> executed;
   ReplicatedState model(std::make_unique<MachineWithIds>(
-      requests_.model == nullptr ? machine_.make_new() : requests_.model->make_new(), &executed));
+      machine_.make_new(), &executed, requests_.make_model ? requests_.make_model() : nullptr));
   auto query = queries_.begin();
   for (LogIndex index(0); index.value() <= log_.size(); ++index) {
     if (index != LogIndex(0)) model.apply(log_[index.value() - 1]);
@@ -271,14 +277,17 @@ void LogWitness::judge(const StateMachine* /*final_state*/, Oracles& oracles,
     }
     for (; query != queries_.end() && query->result.index == index; ++query) {
       OperationResult expected{.status = Operation::Status::kOk, .index = index};
-      model.machine().read(query->operation.request(), expected.reply);
+      if (!model.machine().read(query->operation.request(), expected.reply)) {
+        // The reason for a refusal is meant for people, so the model may word it differently.
+        expected = {.status = Operation::Status::kRejected, .index = index};
+      }
       check_answer(*query, expected, oracles);
       order_.push_back(&*query);
     }
   }
   if (query != queries_.end()) {
     oracles.violate(
-        "witness", "an answer comes from behind the end of the log",
+        "witness", "an answer refers to an entry beyond the end of the log",
         fmt::format("{}, but the committed log ends at entry {}", text_of(*query), log_.size()), {},
         {to_involved_request(*query)});
   }

@@ -19,16 +19,8 @@ namespace {
 // A simple, independently written version of the class Records, against which the simulator checks
 // the real one. It has no search index, no limits and no snapshots. It understands only requests in
 // the form in which draw_command() and draw_query() write them.
-class RecordsModel final : public StateMachine {
+class RecordsModel final : public Model {
  public:
-  std::string command_error(std::string_view /*command*/) const override { return {}; }
-  uint64_t hash() const override { return 0; }
-  std::unique_ptr<SnapshotSource> begin_snapshot() override { return nullptr; }
-  std::string load(std::string_view /*item*/) override { return {}; }
-  std::unique_ptr<StateMachine> make_new() const override {
-    return std::make_unique<RecordsModel>();
-  }
-
   bool apply(LogTime /*time*/, std::string_view command, std::string& reply) override {
     Request request(command);
     const std::vector<std::string> ids = selected(request);
@@ -246,7 +238,9 @@ std::string draw_query(uint64_t random) {
 }  // namespace
 
 SimpleWorkload records_workload() {
-  return {.command = draw_command, .query = draw_query, .model = std::make_unique<RecordsModel>()};
+  return {.command = draw_command, .query = draw_query, .make_model = [] {
+            return std::make_unique<RecordsModel>();
+          }};
 }
 
 }  // namespace tally::sim

@@ -18,6 +18,16 @@
 
 namespace tally::sim {
 
+// A second implementation of your state machine, which the simulator uses to compute the expected
+// replies. Keep it simple: it may be slow, and needs no snapshots. Its two functions work like
+// those of StateMachine.
+class Model {
+ public:
+  virtual ~Model() = default;
+  virtual bool apply(LogTime time, std::string_view command, std::string& reply) = 0;
+  virtual bool read(std::string_view query, std::string& reply) const = 0;
+};
+
 // Generates the commands and queries that the simulator sends to your state machine. The answers
 // are checked for you (see sim/workload/log_witness.h).
 struct SimpleWorkload {
@@ -30,12 +40,11 @@ struct SimpleWorkload {
   // The same for a query.
   std::function<std::string(uint64_t random)> query = {};
 
-  // Optional: a simple, independent implementation of your state machine, used to compute the
-  // expected replies. The simulator calls only make_new(), apply() and read().
+  // Optional: returns a new Model in its initial state.
   //
   // If you leave this empty, your own state machine computes the expected replies. The simulator
   // then notices when nodes disagree, but not when they all make the same mistake.
-  std::unique_ptr<StateMachine> model = {};
+  std::function<std::unique_ptr<Model>()> make_model = {};
 
   // Optional functions that turn a command, a query or a reply into readable text for the trace.
   // You need them only for binary formats. Without them, the trace shows unprintable bytes as

@@ -22,7 +22,7 @@ std::vector<std::string> split_words(std::string_view text) {
 
 // A second implementation of StringMap, against which the simulator checks the nodes' answers. It
 // deliberately works in a different way.
-class StringMapModel final : public StringMap {
+class StringMapModel final : public Model {
  public:
   bool apply(LogTime /*time*/, std::string_view command, std::string& reply) override {
     std::istringstream words{std::string(command)};
@@ -37,9 +37,6 @@ class StringMapModel final : public StringMap {
   bool read(std::string_view key, std::string& reply) const override {
     reply += value_of(key);
     return true;
-  }
-  std::unique_ptr<StateMachine> make_new() const override {
-    return std::make_unique<StringMapModel>();
   }
 
  private:
@@ -107,7 +104,9 @@ SimpleWorkload string_map_workload() {
     return fmt::format("put {} {}", key, value(3));
   };
   const auto query = [](uint64_t random) { return fmt::format("k{}", scale(random, 4)); };
-  return {.command = command, .query = query, .model = std::make_unique<StringMapModel>()};
+  return {.command = command, .query = query, .make_model = [] {
+            return std::make_unique<StringMapModel>();
+          }};
 }
 
 }  // namespace tally::sim

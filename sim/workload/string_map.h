@@ -23,8 +23,9 @@
 
 namespace tally::sim {
 
-class StringMap : public SmallStateMachine {
+class StringMap final : public SmallStateMachine {
  public:
+  std::string name() const override { return "strings"; }
   std::string command_error(std::string_view command) const override;
   bool apply(LogTime time, std::string_view command, std::string& reply) override;
   bool read(std::string_view query, std::string& reply) const override;

@@ -22,7 +22,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/client/history.h"
+#include "core/counter/history.h"
 #include "core/raft/entry.h"
 #include "core/state_machine.h"
 #include "core/types.h"

@@ -61,6 +61,7 @@ void FaultRunner::begin(size_t position) {
   const Fault& fault = env_.plan[position];
   const FaultScope scope = traits_of(fault.kind()).scope;
   FaultState& state = fault_states_[position];
+  const bool lacks_leader = leader_of(env_.hosts) == nullptr;
   bool effective = resolve_targets(position);
   record_affected_hosts(state);
   if (effective) {
@@ -77,6 +78,11 @@ void FaultRunner::begin(size_t position) {
   std::string text;
   if (env_.narrator.is_enabled()) {
     text = fault_text(fault) + roles_text(fault, state.targets, state.peers);
+    const bool is_for_leader = std::ranges::any_of(
+        fault.target(), [](const Target& one) { return one.has_role() && one.role() == LEADER; });
+    if (is_for_leader && lacks_leader && effective) {
+      text += "; no node leads, so the fault hits the node with the highest term";
+    }
   }
   env_.narrator.write_line(env_.queue.now(), "fault", text + (effective ? "" : " (had no effect)"));
   if (!effective) {
@@ -582,7 +588,7 @@ void FaultRunner::handle_node_exit(Host& host, Host::ExitReason reason) {
   env_.narrator.write_line(env_.queue.now(), fmt::format("n{}", host.id().value()),
                            reason == Host::ExitReason::kCrashPoint
                                ? "crashes at the planned point in a disk call"
-                               : "stops by itself");
+                               : "stops itself after an error");
   tell_clients_node_down(host);
   for (size_t position = 0; position < fault_states_.size(); ++position) {
     const Fault& fault = env_.plan[position];

@@ -403,11 +403,11 @@ void LivenessPhase::report_failure() {
       "although all faults were over and they could reach each other",
       election_timeout_max() * kProgressTimeouts / ms(1), kProgressTimeouts);
   if (leader() == nullptr && env_.cluster.has_status()) {
-    env_.oracles.violate("liveness", "the healed nodes elect nobody", within);
+    env_.oracles.violate("liveness", "the healed nodes do not elect a leader", within);
   } else if (goal_ == Goal::kCommitTestCommand) {
-    env_.oracles.violate("liveness", "the healed nodes do not serve", within);
+    env_.oracles.violate("liveness", "the healed nodes do not execute commands", within);
   } else {
-    env_.oracles.violate("convergence", "the healed nodes have different replicas", within);
+    env_.oracles.violate("convergence", "the healed nodes do not reach the same state", within);
   }
 }
 

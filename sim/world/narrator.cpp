@@ -32,10 +32,6 @@ std::string for_request(std::string_view request) {
   return request.empty() ? "" : fmt::format(" for '{}'", request);
 }
 
-std::string late_text(Duration late_by) {
-  return late_by == Duration(0) ? "" : fmt::format(", sent {} ms ago", late_by.count() / 1'000'000);
-}
-
 std::string append_text(const AppendRequest& append) {
   if (append.entries.empty()) {
     return fmt::format("heartbeat: term {}, after {} (term {}), commit {}", append.term.value(),
@@ -156,17 +152,24 @@ std::string message_text(const Packet& packet, const Workload& workload) {
                                                          : std::string(to_string(response.reason)));
 }
 
-std::string Narrator::request_of(const Packet& answer) const {
+Narrator::SentRequest Narrator::request_of(const Packet& answer) const {
   const auto found =
       requests_.find({answer.to.value(), std::get<ClientResponse>(answer.message).request_id});
-  return found == requests_.end() ? "" : found->second;
+  return found == requests_.end() ? SentRequest() : found->second;
 }
 
 std::string Narrator::text_of(const Packet& packet) const {
   if (!std::holds_alternative<ClientResponse>(packet.message)) {
     return message_text(packet, workload_);
   }
-  return message_text(packet, workload_) + for_request(request_of(packet));
+  return message_text(packet, workload_) + for_request(request_of(packet).text);
+}
+
+// Describes a message that has just arrived, such as "from n2: vote granted: term 1".
+std::string Narrator::arrival_text(const Packet& packet, Duration late_by) const {
+  const std::string age =
+      late_by == Duration(0) ? "" : fmt::format(", sent {} ms ago", late_by.count() / 1'000'000);
+  return fmt::format("from {}{}: {}", endpoint_text(packet.from), age, text_of(packet));
 }
 
 Narrator::Pending& Narrator::pending(size_t number) {
@@ -175,13 +178,7 @@ Narrator::Pending& Narrator::pending(size_t number) {
 }
 
 void Narrator::add_message_cause(const Host& host, const Packet& packet, Duration late_by) {
-  std::string text = text_of(packet);
-  // Put a request in quotes, because "get c0 from client 1" would be misread.
-  const bool is_request =
-      packet.foreign == nullptr && std::holds_alternative<ClientRequest>(packet.message);
-  if (is_request) text = fmt::format("'{}'", text);
-  add_cause(host,
-            fmt::format("{} from {}{}", text, endpoint_text(packet.from), late_text(late_by)));
+  add_cause(host, arrival_text(packet, late_by));
 }
 
 void Narrator::add_cause(const Host& host, std::string text) {
@@ -226,7 +223,8 @@ void Narrator::on_sent(VirtualTime at, const Packet& packet) {
   const std::string to = endpoint_text(packet.to);
   if (const auto* request = std::get_if<ClientRequest>(&packet.message)) {
     const std::string text = request_text(*request, workload_);
-    requests_[{packet.from.value(), request->request_id}] = text;
+    requests_[{packet.from.value(), request->request_id}] = {
+        text, std::holds_alternative<QueryRequest>(request->operation)};
     // Print only requests sent by clients. Requests that nodes forward already appear elsewhere in
     // the trace.
     if (!is_client(packet.from)) return;
@@ -242,12 +240,12 @@ void Narrator::on_sent(VirtualTime at, const Packet& packet) {
   // Collect this response instead of printing it now, so that everything the node does in this step
   // appears on one trace line.
   Pending& node = pending(packet.from.value() - 1);
-  const std::string request = request_of(packet);
+  const auto [request, is_query] = request_of(packet);
   std::string text = fmt::format("answers {}: {}", to, result_text(*response, workload_));
   const bool told = node.causes.find(request) != std::string::npos;
   if (!told) text += for_request(request);
   add_to_list(node.effects, "; ", text);
-  if (!request.starts_with("get ")) return;
+  if (!is_query) return;
   // If the node has just received the leader's answer to this request, it is only passing that
   // answer on.
   const bool is_forwarded = node.causes.find(for_request(request)) != std::string::npos;
@@ -270,7 +268,7 @@ void Narrator::record_message_fate(VirtualTime at, const Packet& packet, Message
 void Narrator::on_lost(VirtualTime at, const Packet& packet, bool by_chance) {
   if (!by_chance && !is_client_message(packet.message)) return;
   const std::string text =
-      fmt::format("lost on the way to {}: {}", endpoint_text(packet.to), text_of(packet));
+      fmt::format("{} to {}: {}", kLostText, endpoint_text(packet.to), text_of(packet));
   if (is_client(packet.from)) {
     write_line(at, endpoint_text(packet.from), text, by_chance);
     return;
@@ -296,9 +294,7 @@ void Narrator::on_ignored(VirtualTime at, const Packet& packet) {
 }
 
 void Narrator::on_client_receive(VirtualTime at, const Packet& packet, Duration late_by) {
-  write_line(at, endpoint_text(packet.to),
-             fmt::format("receives {} from {}{}", text_of(packet), endpoint_text(packet.from),
-                         late_text(late_by)));
+  write_line(at, endpoint_text(packet.to), arrival_text(packet, late_by));
 }
 
 void Narrator::write_line(VirtualTime at, std::string_view who, std::string_view text, bool noise,

@@ -30,6 +30,9 @@ std::string ms_text(int64_t ns);
 // "client 0"), and what happened.
 std::string trace_line(VirtualTime at, std::string_view who, std::string_view text);
 
+// In the trace, the report of a lost message begins with these words.
+inline constexpr std::string_view kLostText = "lost on the way";
+
 // Writes the trace: a readable account of what happens in a simulated run. The narrator only
 // observes, and never affects the run. When tracing is off, it costs almost nothing.
 class Narrator {
@@ -90,8 +93,8 @@ class Narrator {
   // Writes to the trace that a message was ignored, because one of the two nodes does not accept
   // the other as a member of the group.
   void on_ignored(VirtualTime at, const Packet& packet);
-  // Adds a trace line for an answer that has reached a client. If `late_by` is not 0, the line ends
-  // with "sent <late_by> ms ago".
+  // Adds a trace line for an answer that has reached a client. If `late_by` is not 0, the line also
+  // says how long ago the answer was sent.
   void on_client_receive(VirtualTime at, const Packet& packet, Duration late_by);
 
   // Adds a line to the trace.
@@ -121,11 +124,17 @@ class Narrator {
     bool read = false;
   };
 
+  struct SentRequest {
+    std::string text;
+    bool is_query = false;
+  };
+
   Pending& pending(size_t number);
   std::string text_of(const Packet& packet) const;
-  // Finds the request that `answer` replies to, and returns its description for the trace. Returns
-  // an empty string if the request is unknown.
-  std::string request_of(const Packet& answer) const;
+  std::string arrival_text(const Packet& packet, Duration late_by) const;
+  // Finds the request that `answer` replies to, with its description for the trace. The
+  // description is empty if the request is unknown.
+  SentRequest request_of(const Packet& answer) const;
 
   TraceReader reader_;
   Story* story_;
@@ -137,7 +146,7 @@ class Narrator {
   size_t running_host_ = kNoHost;
   // The text of every request sent so far, keyed by (sender, request id). Used to print each answer
   // together with its request.
-  std::map<std::pair<uint64_t, uint64_t>, std::string> requests_;
+  std::map<std::pair<uint64_t, uint64_t>, SentRequest> requests_;
 };
 
 // Adds `item` to the end of the text `list`, with `between` as a separator. Ignores empty items.

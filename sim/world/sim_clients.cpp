@@ -554,7 +554,11 @@ Operation::Status SimClients::status_of(const Client::Done& done) {
       return done.reason == Reason::kRefused ? Operation::Status::kRejected
                                              : Operation::Status::kFailed;
     case Outcome::kUnknown: return Operation::Status::kUnknown;
-    case Outcome::kNotApplied: return Operation::Status::kFailed;
+    case Outcome::kNotApplied:
+      // If the state machine has refused a query, the answer names the state that it has read.
+      return done.reason == Reason::kBadRequest && done.index != LogIndex(0)
+                 ? Operation::Status::kRejected
+                 : Operation::Status::kFailed;
   }
   return Operation::Status::kUnknown;
 }

@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "core/client/client.h"
-#include "core/client/history.h"
+#include "core/counter/history.h"
 #include "sim/plan/scenario.pb.h"
 #include "sim/workload/workload.h"
 #include "sim/world/event_queue.h"

@@ -23,7 +23,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/client/history.h"
+#include "core/counter/history.h"
 #include "core/note.h"
 #include "sim/world/event_queue.h"
 #include "sim/world/host.h"

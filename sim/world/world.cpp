@@ -101,7 +101,7 @@ RunResult World::run() {
       if (liveness_.is_over()) phase_ = Phase::kDone;
     }
     if (event_count_ >= limit) {
-      oracles_.violate("hang", "the event budget is spent",
+      oracles_.violate("hang", "the run has too many events",
                        fmt::format("the run has not ended after {} events; if it is just long and "
                                    "not stuck, raise the limit with --set event_count_max=N",
                                    event_count_));
@@ -199,7 +199,7 @@ void World::on_client_receive(const Event& event) {
 void World::begin_local_read(Host& host) {
   std::optional<Envelope> read_request = cluster_->begin_local_read(host);
   if (!read_request || host.state() != Host::State::kUp) return;
-  if (narrator_.is_enabled()) narrator_.add_cause(host, "its local client reads");
+  if (narrator_.is_enabled()) narrator_.add_cause(host, "read from a client on the same host");
   if (host.on_deliver({std::move(*read_request)})) after_step(host);
   faults_.handle_node_exit(host, host.take_exit_reason());
 }

@@ -12,11 +12,8 @@
 #pragma once
 
 #include <cstdint>
-#include <cstdio>
-#include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -32,137 +29,12 @@
 #include "sim/world/liveness.h"
 #include "sim/world/narrator.h"
 #include "sim/world/oracles.h"
+#include "sim/world/run.h"
 #include "sim/world/sim_clients.h"
 #include "sim/world/sim_network.h"
 #include "sim/world/story.h"
 
 namespace tally::sim {
-
-// Everything that determines a simulated run, and the options for recording it.
-struct RunSpec {
-  // If you add a field that affects the simulation, add it to RunRequest in scenario.proto too.
-  // Otherwise, runs in child processes will not get it.
-  uint64_t seed = 0;
-  // The run's settings, such as the number of nodes.
-  // REQUIRES: they are valid, which you can check with params_error().
-  Params params;
-  // The faults to inject, such as crashes and partitions.
-  // REQUIRES: they are valid, which you can check with assign_ids_and_validate().
-  std::vector<Fault> plan;
-  // The ids of the nodes that must make progress at the end of the run, when all faults are over.
-  // The simulator restarts and reconnects them for this test. If the list is empty, it chooses the
-  // nodes at random.
-  // REQUIRES: all these nodes exist, and no id appears twice.
-  std::vector<int64_t> healed;
-  // Particular messages that the network must lose, delay, duplicate or corrupt, in addition to
-  // those that it picks at random.
-  std::vector<NoiseEvent> noise;
-  // The operations that the clients perform. If this is empty, they are chosen at random.
-  std::vector<ClientOperation> operations;
-  // Switches the run to another seed at the time `from`, to see how else it could have continued.
-  struct Redraw {
-    VirtualTime from;
-    // The seed that replaces the run's original seed from the time `from` on. It changes the
-    // delays, message losses and election timeouts, but not the planned faults or the clients'
-    // requests.
-    uint64_t seed = 0;
-  };
-  std::optional<Redraw> redraw;
-
-  // The remaining fields only affect what is reported about the run, and not what happens in it.
-
-  // If this run is a random variation of a scenario, this is the scenario's name. Empty for all
-  // other runs. Scenarios are the files in scenarios/.
-  std::string variation_of;
-  // If true, the run records which event led to which other event, and World::story() returns this
-  // record after the run.
-  bool explain = false;
-  // If true, everything that happens at random is recorded in RunResult::record, so that another
-  // run can repeat it.
-  bool record = false;
-  // This function receives each line of the trace, a readable description of the run. Null if no
-  // trace is wanted.
-  TraceReader trace = nullptr;
-  // If this is not null, the run regularly writes a hash of all its events so far to this file.
-  // Comparing the files of two runs shows where the runs begin to differ.
-  std::FILE* trail = nullptr;
-  // To find the exact event at which two runs begin to differ, set this range of event numbers.
-  // Each event in the range is then written to the file `trail`, with its hash and a description.
-  uint64_t trail_first = 0;
-  uint64_t trail_last = 0;
-};
-
-// The verdict on a run, and what was recorded about it.
-struct RunResult {
-  // How the run ended:
-  // - kOk: the run has passed.
-  // - kViolation: a check has failed.
-  // - kVacuous: the run proves nothing, for example because none of its faults actually happened.
-  // - kUndecided: the checker of the clients' answers used up its budget before it had a result.
-  enum class Verdict : uint8_t { kOk, kViolation, kVacuous, kUndecided };
-  Verdict verdict = Verdict::kOk;
-  // An explanation of the verdict. It is set in three cases, and is otherwise empty:
-  // - The run proved nothing (kVacuous).
-  // - The checker gave up (kUndecided).
-  // - The run passed because its scenario expected a rule to be broken. The text then describes
-  //   that violation.
-  std::string reason;
-  std::optional<Violation> violation;
-  uint64_t seed = 0;
-  uint64_t digest = 0;
-  // The value of the run's hash (`digest`) after every 64th event (Digest::kCheckpointInterval).
-  // Comparing these values shows roughly where two runs begin to differ.
-  std::vector<uint64_t> checkpoints;
-  // One 16-bit checksum per event, plus a final one. If two runs differ, the first mismatch shows
-  // at which event they diverged.
-  std::vector<uint16_t> marks;
-  uint64_t event_count = 0;
-  Duration sim_time{0};
-  SimClients::Counts ops;
-  // How many log entries were committed during the safety phase, the first part of the run, in
-  // which faults happen. If a violation stopped the run early, this is the count up to that point.
-  uint64_t committed_count = 0;
-  // The virtual time in milliseconds at which a node first became leader, or -1 if that never
-  // happened.
-  int64_t first_leader_ms = -1;
-  // The leader at the end of the safety phase, or kNoNode if there was none. The safety phase is
-  // the first part of a run, in which faults happen.
-  NodeId leader_at_safety_end;
-  // For each NoteKind: how many trace events of this kind the nodes have reported.
-  std::vector<uint64_t> notes;
-  // For each FaultKind: how many faults of this kind actually happened.
-  std::vector<uint64_t> faults_fired;
-  // The pairs of fault kinds that were active at the same time. They show which combinations of
-  // faults the run has tested (see FaultRunner::coincided()).
-  std::set<std::pair<FaultKind, FaultKind>> faults_coincided;
-  // How many planned faults had no effect, for example because the node to crash was already down.
-  // The count may be incomplete if the run stopped while faults were still being injected.
-  uint64_t faults_without_effect = 0;
-  // The final values of all counters that the clients have incremented.
-  std::map<std::string, int64_t> values;
-  // How many messages the network has corrupted on purpose. The receivers must reject them.
-  uint64_t frames_corrupted = 0;
-  // How the changes of the members have ended.
-  MemberChanges member_changes;
-  // Statistics on the data that crashes and failed syncs have destroyed, summed over the disks of
-  // all hosts.
-  DiskLosses disk_losses;
-  // A run normally fails if the nodes make no progress after the faults have ended. But the faults
-  // can make an election impossible, for example by damaging so many logs that no majority can
-  // vote. This flag is true if the lack of progress was excused for that reason.
-  bool liveness_excused = false;
-  // The simulator numbers all events of a run 1, 2, 3 and so on. This is the event in which it
-  // injected the first fault of the plan, or 0 if it injected none.
-  uint64_t first_fault_event = 0;
-  // The random choices that this run made, such as which messages were lost, so that another run
-  // can repeat them. Filled only if RunSpec::record is true.
-  RunRecord record;
-  // The requests of the clients, and the answers that they received. Filled only if the run uses
-  // the counter state machine.
-  History history;
-};
-
-std::string to_string(RunResult::Verdict verdict);
 
 class World {
  public:

@@ -1,6 +1,6 @@
 // Tests writing and parsing history files, which record the clients' operations and their results.
 // The parser must reject any line that no client can have produced.
-#include "core/client/history.h"
+#include "core/counter/history.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -2,6 +2,7 @@
 """Tests real nodes that host several groups."""
 
 import collections
+import contextlib
 import json
 import os
 import pathlib
@@ -106,8 +107,23 @@ def test_nodes_must_agree_about_what_a_group_stores():
         cluster.wait_value("other", 3, 0)
         cluster.kill(3)
         cluster.groups = "counter,other=records"
+        said = cluster.refusal(3)
+        expect("contains counters, but this node was started to store records" in said, said)
+
+
+def test_a_new_node_can_correct_what_it_was_told_to_store():
+    with contextlib.ExitStack() as stack:
+        cluster = stack.push(Groups("counter,other"))  # without starting its nodes
+        cluster.start(1)
+        cluster.start(2)
+        cluster.say("other", "inc", "hits", "5")
+        cluster.groups = "counter,other=records"
         cluster.start(3)
         wait_for(lambda: "its group 'other' does not store records" in cluster.log(3), "a refusal")
+        cluster.kill(3)
+        cluster.groups = "counter,other"
+        cluster.start(3)
+        cluster.wait_value("other", 3, 5)
 
 
 def test_one_command_replaces_a_node_in_all_groups():

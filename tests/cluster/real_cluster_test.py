@@ -132,7 +132,7 @@ def test_an_increment_with_an_idempotency_key_applies_once():
         expect(said.startswith("applied: the new value was 9 (log entry "), said)
         said = cluster.ctl(*outcome, "order-4712", code=4).stdout
         expect(said.startswith("unknown: the cluster does not know this key") and
-               "rejects all increments with this key" in said, said)
+               "blocked for 24 hours" in said, said)
         said = json.loads(cluster.ctl("--json", *outcome, "order-4712", code=4).stdout)
         expect(said["outcome"] == "not_found", f"{said}")
 
@@ -142,7 +142,7 @@ def test_an_increment_with_an_idempotency_key_applies_once():
         cluster.ctl("inc", "other", "--once", "short", "--for", "1s")
         time.sleep(2.5)
         said = cluster.ctl("outcome", "other", "--once", "short", code=4).stdout
-        expect(said.startswith("unknown: ") and "check the counter's value" in said, said)
+        expect(said.startswith("unknown: ") and "Check the counter's value" in said, said)
 
         # Every node stores the idempotency keys. So even after the leader is killed, the cluster
         # must recognise a repeated request.

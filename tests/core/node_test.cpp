@@ -901,8 +901,9 @@ TEST_F(NodeTest, AQueryThatIsNotValidIsRejected) {
 // Records each call of on_leader() as a text with the leader and the term.
 class Listener final : public LeaderListener {
  public:
-  void on_leader(NodeId leader, Term term) override {
-    calls_.push_back(fmt::format("{} in {}", leader.value(), term.value()));
+  void on_leader(const Leader& leader) override {
+    calls_.push_back(fmt::format("{} in {}{}", leader.id.value(), leader.term.value(),
+                                 leader.is_this_node ? " (self)" : ""));
   }
   std::vector<std::string> calls_;
 };
@@ -914,16 +915,34 @@ TEST_F(NodeTest, AListenerIsNotifiedOfEachLeaderChange) {
   advance_time(milliseconds(1));
   EXPECT_TRUE(listener.calls_.empty()) << "nobody leads yet";
   become_leader();
-  EXPECT_EQ(listener.calls_, std::vector<std::string>{"1 in 1"});
+  EXPECT_EQ(listener.calls_, std::vector<std::string>{"1 in 1 (self)"});
   AppendRequest heartbeat;
   heartbeat.term = Term(2);
   receive(3, heartbeat);
   heartbeat.term = Term(3);
   receive(3, heartbeat);
   receive(3, heartbeat);
-  EXPECT_EQ(listener.calls_, (std::vector<std::string>{"1 in 1", "3 in 2", "3 in 3"}));
+  EXPECT_EQ(listener.calls_, (std::vector<std::string>{"1 in 1 (self)", "3 in 2", "3 in 3"}));
   advance_time(3 * config_.raft.election_timeout_min);
   EXPECT_EQ(listener.calls_.back(), "0 in 3") << "no leader is heard any more";
+}
+
+TEST_F(NodeTest, AListenerLearnsThatALeaderWithAFailedDiskHasStopped) {
+  Listener listener;
+  start();
+  node_->set_leader_listener(&listener);
+  become_leader();
+  storage_.client_->on_storage_done(false, "sync failed");
+  EXPECT_EQ(listener.calls_, (std::vector<std::string>{"1 in 1 (self)", "0 in 1"}));
+}
+
+TEST_F(NodeTest, AListenerLearnsThatADestroyedLeaderHasStopped) {
+  Listener listener;
+  start();
+  node_->set_leader_listener(&listener);
+  become_leader();
+  node_.reset();
+  EXPECT_EQ(listener.calls_, (std::vector<std::string>{"1 in 1 (self)", "0 in 1"}));
 }
 
 TEST_F(NodeTest, RequestsAreRefusedAsBusyIfTooManyAreWaiting) {

@@ -207,6 +207,7 @@ TEST(Snapshot, AnEmptyStateIsOnePiece) {
 // A state machine whose state is a single text. Each command replaces this text.
 class Text final : public SmallStateMachine {
  public:
+  std::string name() const override { return "texts"; }
   std::string command_error(std::string_view) const override { return {}; }
   bool apply(LogTime, std::string_view command, std::string&) override {
     text_ = command;

@@ -72,7 +72,7 @@ TEST(Capsule, ReproducesEventForEvent) {
   Divergence divergence;
   EXPECT_EQ(judge_replay(capsule, run_of(capsule), divergence), ReplayOutcome::kReproduced);
   EXPECT_TRUE(divergence.same);
-  EXPECT_EQ(fingerprint(capsule), "hang: the event budget is spent");
+  EXPECT_EQ(fingerprint(capsule), "hang: the run has too many events");
   EXPECT_GT(capsule.checkpoint_size(), 10);
 }
 

@@ -101,7 +101,7 @@ class ForeignSystem : public testing::Test {
     return make_run_spec(scenario, 1, {"duration_ms=2000"}, spec_);
   }
   // Runs the scenario `text` and returns the result as a string: for example "ok", or a violation
-  // such as "the healed nodes do not serve".
+  // such as "the healed nodes do not execute commands".
   std::string verdict(const Puppet::Act& act, const std::string& text = "") {
     EXPECT_EQ(prepare(act, text), "");
     result_ = run(spec_);
@@ -135,19 +135,19 @@ TEST_F(ForeignSystem, NodesNeedNotReportTheirStatus) {
 
 TEST_F(ForeignSystem, TheGeneralOraclesNoticeBrokenRules) {
   EXPECT_EQ(verdict_with_bug([](Puppet& node) { node.follow(3, 2); }), "two leaders in one term");
-  EXPECT_EQ(verdict_with_bug([](Puppet& node) { node.follow(1, 1); }), "a term went back");
+  EXPECT_EQ(verdict_with_bug([](Puppet& node) { node.follow(1, 1); }), "a term decreases");
   EXPECT_EQ(verdict_with_bug([](Puppet& node) { node.content = "another entry"; }),
-            "two entries committed at one index");
+            "different entries are committed at one index");
   EXPECT_EQ(verdict_with_bug([](Puppet& node) { node.reported_status->last_term = Term(2); }),
-            "two entries committed at one index");
+            "different entries are committed at one index");
   EXPECT_EQ(verdict_with_bug([](Puppet& node) { node.reported_status->last_index = {}; }),
-            "committed beyond the log");
+            "a commit index is beyond the end of the log");
   EXPECT_EQ(verdict_with_bug([](Puppet& node) {
               node.reported_status = {.role = NodeStatus::Role::kLeader, .term = Term(3)};
             }),
             "a leader lacks a committed entry");
   EXPECT_EQ(verdict_with_bug([](Puppet& node) { node.reported_status->durable_index = {}; }),
-            "the healed nodes have different replicas");
+            "the healed nodes do not reach the same state");
 }
 
 TEST_F(ForeignSystem, ASystemCanNeedAllItsNodes) {
@@ -167,7 +167,7 @@ TEST_F(ForeignSystem, DifferentCountersAfterTheSameEntryAreReported) {
     node.follow(1, 2);
     node.reported_counters = node.id() == 3 ? &other : &empty;
   };
-  EXPECT_EQ(verdict(act), "two states after the same entries");
+  EXPECT_EQ(verdict(act), "the same entries lead to different states");
 }
 
 TEST_F(ForeignSystem, ASystemCanBringItsOwnRules) {
@@ -200,7 +200,7 @@ TEST_F(ForeignSystem, NodesMustServeWhenTheFaultsAreOver) {
     };
   };
   EXPECT_EQ(verdict(is_unsure_until(22)), "ok");
-  EXPECT_EQ(verdict(is_unsure_until(10'000)), "the healed nodes do not serve");
+  EXPECT_EQ(verdict(is_unsure_until(10'000)), "the healed nodes do not execute commands");
 }
 
 // After the faults, the nodes must serve clients again within a deadline. If the leader still has a
@@ -224,7 +224,7 @@ TEST_F(ForeignSystem, NodesWithABacklogGetMoreTimeButOnlyOnce) {
   EXPECT_EQ(verdict(is_busy_until(130)), "ok");
   // The simulator gives up on busy nodes after about 18 s. These nodes are busy until 25 s (250
   // tenths of a second), so it must report a failure.
-  EXPECT_EQ(verdict(is_busy_until(250)), "the healed nodes do not serve");
+  EXPECT_EQ(verdict(is_busy_until(250)), "the healed nodes do not execute commands");
 }
 
 // After a fault, followers may need a long time to copy the leader's log. Meanwhile nothing is
@@ -248,7 +248,7 @@ TEST_F(ForeignSystem, StoringOldEntriesIsProgressButStoringNewOnesIsNot) {
   EXPECT_EQ(verdict(leader_begins_with(250)), "ok");
   // The followers are up to date and keep storing new entries, but commit nothing for about 25 s.
   // The simulator must report the cluster as stuck.
-  EXPECT_EQ(verdict(leader_begins_with(0)), "the healed nodes do not serve");
+  EXPECT_EQ(verdict(leader_begins_with(0)), "the healed nodes do not execute commands");
 }
 
 TEST_F(ForeignSystem, TheLeaderMustStayWhenTheFaultsAreOver) {

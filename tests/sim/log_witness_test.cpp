@@ -83,6 +83,13 @@ TEST_F(LogWitnessTest, NoticesAWrongReply) {
   EXPECT_EQ(violated_rule(), "an answer differs from that of the model");
 }
 
+TEST_F(LogWitnessTest, NoticesThatAValidQueryWasRefused) {
+  commit(first_, "put k a", 1);
+  record_answer(first_, "put k a", {Status::kOk, 10, 30, LogIndex(1), "-"});
+  record_answer(second_, "k", {Status::kRejected, 31, 40, LogIndex(1), ""});
+  EXPECT_EQ(violated_rule(), "an answer differs from that of the model");
+}
+
 TEST_F(LogWitnessTest, NoticesAStaleRead) {
   commit(first_, "put k a", 1);
   record_answer(first_, "put k a", {Status::kOk, 10, 30, LogIndex(1), "-"});
@@ -116,7 +123,7 @@ TEST_F(LogWitnessTest, NoticesAnAnswerThatTheLogDoesNotContain) {
 
 TEST_F(LogWitnessTest, NoticesAReadOfAnUncommittedEntry) {
   record_answer(first_, "k", {Status::kOk, 10, 30, LogIndex(1), "-"});
-  EXPECT_EQ(violated_rule(), "an answer comes from behind the end of the log");
+  EXPECT_EQ(violated_rule(), "an answer refers to an entry beyond the end of the log");
 }
 
 // LogWitness, which checks clients' answers, should work with any state machine. These tests try it

@@ -10,11 +10,13 @@
 // what these Actors do, a rule can seem to be broken.
 //
 // Some rules cannot be broken in this way, but only by the planted bugs in tests/bugs:
-// - `two states after the same entries`: the state would have to depend on something other than the
+// - `the same entries lead to different states`: the state would have to depend on something other
+// than the
 //   log entries.
 // - the rules of the oracle `sessions`: a node would have to end its sessions too early or too
 //   late.
-// - `applied out of step with commit`: a node would have to apply entries that are not
+// - `an applied index decreases or passes the commit index`: a node would have to apply entries
+// that are not
 //   committed, or to go back to an older state.
 // - `recovery calls an undamaged disk damaged` and `recovery reports an intact term and vote as
 //   lost`: the recovery code would have to be wrong.
@@ -319,7 +321,7 @@ TEST_F(OraclesTest, VotingForTwoCandidatesInOneTermIsReported) {
   report_sent(voter, 2, vote(1));  // a node may repeat its vote for the same candidate
   expect_no_violation();
   report_sent(voter, 3, vote(1));
-  expect_violation("election safety", "two votes of one node in one term");
+  expect_violation("election safety", "a node votes twice in one term");
 }
 
 TEST_F(OraclesTest, AWipedCandidateMayVoteAgainIfNoPeerSawItsTerm) {
@@ -339,7 +341,7 @@ TEST_F(OraclesTest, AWipedCandidateMayNotVoteAgainIfAPeerSawItsTerm) {
   check_start(Actor(1).wipe_and_restart());
   mark_durable(1, {Term(3), NodeId(2)});
   report_sent(Actor(1), 2, vote(3));
-  expect_violation("election safety", "two votes of one node in one term");
+  expect_violation("election safety", "a node votes twice in one term");
 }
 
 TEST_F(OraclesTest, AVoteForAnotherNodeStillCountsAfterADiskWipe) {
@@ -348,7 +350,7 @@ TEST_F(OraclesTest, AVoteForAnotherNodeStillCountsAfterADiskWipe) {
   check_start(Actor(1).wipe_and_restart());
   mark_durable(1, {Term(3), NodeId(2)});
   report_sent(Actor(1), 2, vote(3));
-  expect_violation("election safety", "two votes of one node in one term");
+  expect_violation("election safety", "a node votes twice in one term");
 }
 
 TEST_F(OraclesTest, ACandidateMayNotAlsoVoteForAnotherNode) {
@@ -362,7 +364,7 @@ TEST_F(OraclesTest, ACandidateMayNotAlsoVoteForAnotherNode) {
                           .last_log_term = Term(0)});
   expect_no_violation();
   report_sent(voter, 2, vote(1));
-  expect_violation("election safety", "two votes of one node in one term");
+  expect_violation("election safety", "a node votes twice in one term");
 }
 
 TEST_F(OraclesTest, ASecondVoteInATermIsReportedEvenAfterARestart) {
@@ -372,7 +374,7 @@ TEST_F(OraclesTest, ASecondVoteInATermIsReportedEvenAfterARestart) {
   check_start(Actor(1).receive_vote_request(2, 1));
   expect_no_violation();
   report_sent(voter, 3, vote(1));
-  expect_violation("election safety", "two votes of one node in one term");
+  expect_violation("election safety", "a node votes twice in one term");
 }
 
 TEST_F(OraclesTest, VotesInDifferentTermsAreFine) {
@@ -409,7 +411,7 @@ TEST_F(OraclesTest, AnElectionStartedByANonVoterIsReported) {
   params.set_spares(1);
   oracles_ = TallyOracles(params);
   check_step(Actor(3).wait_for_election_timeout());
-  expect_violation("members", "a node without a vote begins an election");
+  expect_violation("members", "a node that is not a voter begins an election");
 }
 
 // A replacement node that was properly added as a voter may start an election. The simulator must
@@ -426,7 +428,7 @@ TEST_F(OraclesTest, AReplacementNodeMayCampaignOnceItIsAVoter) {
 TEST_F(OraclesTest, AReplacementNodeMayNotCampaignBeforeItIsAVoter) {
   // Replace node 3, and let the new node start an election before it has become a voter.
   check_step(Actor(3).replace_with_new_voter().wait_for_election_timeout());
-  expect_violation("members", "a node without a vote begins an election");
+  expect_violation("members", "a node that is not a voter begins an election");
 }
 
 // ---- log matching: if two logs have the same entry, all entries before it are equal, too
@@ -435,14 +437,16 @@ TEST_F(OraclesTest, DifferentEntriesWithTheSameIndexAndTermAreReported) {
   check_step(Actor(1).receive_entries(3, 1, {entry(1, 1, 10)}));
   expect_no_violation();
   check_step(Actor(2).receive_entries(3, 1, {entry(1, 1, 20)}));
-  expect_violation("log matching", "same index and term, different past");
+  expect_violation("log matching",
+                   "two logs share an index and a term, but differ up to that entry");
 }
 
 TEST_F(OraclesTest, LogsThatDifferBeforeAMatchingEntryAreReported) {
   check_step(Actor(1).receive_entries(3, 3, {entry(1, 1), entry(2, 3)}));
   expect_no_violation();
   check_step(Actor(2).receive_entries(3, 3, {entry(1, 2), entry(2, 3)}));
-  expect_violation("log matching", "same index and term, different past");
+  expect_violation("log matching",
+                   "two logs share an index and a term, but differ up to that entry");
 }
 
 TEST_F(OraclesTest, LogsMayDifferAtAnIndexIfTheTermsDiffer) {
@@ -500,7 +504,7 @@ TEST_F(OraclesTest, TwoEntriesCommittedAtOneIndexAreReported) {
   check_step(Actor(1).receive_entries(2, 1, {entry(1, 1)}, 1));
   expect_no_violation();
   check_step(Actor(3).receive_entries(2, 2, {entry(1, 2)}, 1));
-  expect_violation("state machine safety", "two entries committed at one index");
+  expect_violation("state machine safety", "different entries are committed at one index");
 }
 
 TEST_F(OraclesTest, TheSameEntryCommittedByAllIsFine) {
@@ -517,7 +521,7 @@ TEST_F(OraclesTest, ACommitIndexPastTheEndOfTheLogIsReported) {
   // So let it commit entry 1, but hide from the oracle that it has appended this entry.
   mark_durable_on_quorum(1, {entry(1, 1)});
   check_step(Actor(1).receive_entries(2, 1, {entry(1, 1)}).receive_heartbeat(2, 1, 1, 1, 1));
-  expect_violation("state machine safety", "committed beyond the log");
+  expect_violation("state machine safety", "a commit index is beyond the end of the log");
 }
 
 // ---- The check named "monotone": terms, commit indexes and applied indexes never decrease
@@ -527,7 +531,7 @@ TEST_F(OraclesTest, ADecreasingTermIsReported) {
   check_step(Actor(1).receive_heartbeat(2, 6, 0, 0, 0));
   expect_no_violation();
   check_step(Actor(1).receive_heartbeat(2, 3, 0, 0, 0));
-  expect_violation("monotone", "a term went back");
+  expect_violation("monotone", "a term decreases");
 }
 
 TEST_F(OraclesTest, AVoteThatChangesWithinATermIsReported) {
@@ -545,7 +549,7 @@ TEST_F(OraclesTest, ADecreasingCommitIndexIsReported) {
   check_step(Actor(1).receive_entries(2, 1, entries, 2));
   expect_no_violation();
   check_step(Actor(1).receive_entries(2, 1, entries, 1));
-  expect_violation("monotone", "a commit index went back");
+  expect_violation("monotone", "a commit index decreases");
 }
 
 // ---- durability: a node stores data durably before it tells other nodes about it
@@ -553,14 +557,14 @@ TEST_F(OraclesTest, ADecreasingCommitIndexIsReported) {
 TEST_F(OraclesTest, ACommittedEntryMustBeDurableOnAQuorum) {
   mark_durable(1, {Term(1), kNoNode}, {entry(1, 1)});
   check_step(Actor(1).receive_entries(2, 1, {entry(1, 1)}, 1));
-  expect_violation("durability", "a committed entry is not on the media of a quorum");
+  expect_violation("durability", "a committed entry is not on the disks of a quorum");
 }
 
 TEST_F(OraclesTest, AStoredEntryOfAnotherTermDoesNotCountForACommit) {
   mark_durable(1, {Term(2), kNoNode}, {entry(1, 2)});
   mark_durable(2, {Term(1), kNoNode}, {entry(1, 1)});
   check_step(Actor(1).receive_entries(2, 2, {entry(1, 2)}, 1));
-  expect_violation("durability", "a committed entry is not on the media of a quorum");
+  expect_violation("durability", "a committed entry is not on the disks of a quorum");
 }
 
 TEST_F(OraclesTest, AcknowledgingAnEntryThatIsNotDurableIsReported) {
@@ -616,14 +620,14 @@ TEST_F(OraclesTest, AVoteSentBeforeItIsDurableIsReported) {
   const Actor voter(1);
   mark_durable(1, {Term(1), kNoNode});
   report_sent(voter, 2, vote(1));
-  expect_violation("durability", "a vote leaves before it is durable");
+  expect_violation("durability", "a vote is sent before it is durable");
 }
 
 TEST_F(OraclesTest, ACandidateMustPersistItsVoteBeforeRequestingVotes) {
   VoteRequest request;
   request.term = Term(1);
   report_sent(Actor(1), 2, request);
-  expect_violation("durability", "a vote leaves before it is durable");
+  expect_violation("durability", "a vote is sent before it is durable");
 }
 
 TEST_F(OraclesTest, ATermSentBeforeItIsDurableIsReported) {
@@ -641,7 +645,7 @@ TEST_F(OraclesTest, ATermSentBeforeItIsDurableIsReported) {
     oracles_ = TallyOracles(calm_params());
     mark_durable(1, {Term(2), kNoNode});
     report_sent(Actor(1), 2, message);
-    expect_violation("durability", "a message shows a term that is not durable");
+    expect_violation("durability", "a message contains a term that is not durable");
   }
 }
 
@@ -801,7 +805,7 @@ TEST_F(OraclesTest, AVoteSoonAfterAHeartbeatIsReported) {
   // A follower must not vote while it still hears from its leader. Node 1 has just received a
   // heartbeat. We now fake a vote by node 1, so the simulator must report a bug.
   check_step(Actor(1).receive_vote_request(3, 2));
-  expect_violation("leadership", "a vote against a leader that was heard lately");
+  expect_violation("leadership", "a node grants a vote although its leader is still active");
 }
 
 TEST_F(OraclesTest, APreVoteSoonAfterAHeartbeatIsReported) {
@@ -815,7 +819,7 @@ TEST_F(OraclesTest, APreVoteSoonAfterAHeartbeatIsReported) {
   // Simulate a bug: node 1 overlooks its leader's latest heartbeat (at 150 ms). So at 201 ms, it
   // thinks that the leader is dead and grants the pre-vote.
   check_step(Actor(1).receive_heartbeat(2, 1, 0, 0, 0).wait_ms(201).receive(3, request));
-  expect_violation("leadership", "a vote against a leader that was heard lately");
+  expect_violation("leadership", "a node grants a vote although its leader is still active");
 }
 
 // A follower that has just heard from its leader must ignore vote requests, even for a newer term,
@@ -828,7 +832,7 @@ TEST_F(OraclesTest, AVoteSoonAfterAHeartbeatIsReportedEvenIfRequested) {
   request.term = Term(2);
   report_received(follower, 3, request);
   check_step(Actor(1).receive_vote_request(3, 2));
-  expect_violation("leadership", "a vote against a leader that was heard lately");
+  expect_violation("leadership", "a node grants a vote although its leader is still active");
 }
 
 // A follower that has just heard from its leader must normally refuse a pre-vote. But it may grant
@@ -885,7 +889,7 @@ TEST_F(OraclesTest, ALeaderCrashHintAllowsVotingUntilTheNextHeartbeat) {
   oracles_.on_gone(other.host(), NodeId(1));
   deliver_and_check_heartbeat(other, 1, 1);
   check_step(Actor(2).receive_vote_request(3, 2));
-  expect_violation("leadership", "a vote against a leader that was heard lately");
+  expect_violation("leadership", "a node grants a vote although its leader is still active");
 }
 
 TEST_F(OraclesTest, ACrashHintAboutANonLeaderDoesNotAllowAnEarlyVote) {
@@ -893,7 +897,7 @@ TEST_F(OraclesTest, ACrashHintAboutANonLeaderDoesNotAllowAnEarlyVote) {
   deliver_and_check_heartbeat(follower, 2, 1);
   oracles_.on_gone(follower.host(), NodeId(3));
   check_step(Actor(1).receive_vote_request(3, 2));
-  expect_violation("leadership", "a vote against a leader that was heard lately");
+  expect_violation("leadership", "a node grants a vote although its leader is still active");
 }
 
 TEST_F(OraclesTest, AnElectionWithoutAQuorumOfPreVotesIsReported) {
@@ -919,7 +923,7 @@ TEST_F(OraclesTest, ATransferElectionWithoutTimeoutNowIsReported) {
   mark_durable(1, {Term(3), NodeId(1)});
   request.term = Term(3);
   report_sent(candidate, 3, request);
-  expect_violation("leadership", "an election that no leader asked for");
+  expect_violation("leadership", "a node takes over although no leader has asked it to");
 }
 
 TEST_F(OraclesTest, ALeaderThatStepsDownForNoReasonIsReported) {
@@ -945,7 +949,7 @@ TEST_F(OraclesTest, ALeaderThatNobodyAnswersMustStepDown) {
   // Fake a leader that stays in office although no follower has answered it for 1000 ms. The
   // simulator must report this as a bug.
   check_step(Actor(1).wait_ms(1000).win_election(3).run_idle_step());
-  expect_violation("leadership", "a leader leads on although no quorum answers it");
+  expect_violation("leadership", "a leader does not step down although no quorum answers it");
 }
 
 TEST_F(OraclesTest, ALeaderWhoseDiskHangsMustStepDown) {
@@ -956,7 +960,7 @@ TEST_F(OraclesTest, ALeaderWhoseDiskHangsMustStepDown) {
   reply.sent_at = later.host().clock();
   oracles_.on_receive(later.host(), {endpoint_of(NodeId(2)), endpoint_of(NodeId(1)), reply});
   check_step(later);
-  expect_violation("leadership", "a leader leads on although its disk hangs");
+  expect_violation("leadership", "a leader does not step down although its disk hangs");
 }
 
 TEST_F(OraclesTest, ATransferToANodeThatLacksEntriesIsReported) {
@@ -983,7 +987,7 @@ TEST_F(OraclesTest, ALeaderMustRefuseWritesIfAQuorumOfDisksIsFull) {
   oracles_.on_receive(leader.host(), {endpoint_of(NodeId(3)), endpoint_of(NodeId(1)), full});
   check_step(leader.run_idle_step());
   check_step(leader.receive_write_request());
-  expect_violation("leadership", "a leader takes writes that no quorum has room for");
+  expect_violation("leadership", "a leader accepts writes although no quorum has room for them");
 }
 
 // ---- log time: the timestamps in log entries must advance as fast as the leader's clock

@@ -334,7 +334,7 @@ const ErrorCase kErrorCases[] = {
     {"expect { leader_among: 7 }", "node 7"},
     {"expect { leader_within_ms: -1 }", "leader_within_ms"},
     {"expect { clause: \"x\" }", "expect.violation"},
-    {"expect { violation: 'hang' clause: 'the healed nodes elect nobody' }",
+    {"expect { violation: 'hang' clause: 'the healed nodes do not elect a leader' }",
      "is not a clause of oracle hang"},
     {"expect { seen: 'became_leader' never_seen: 'became_leader' }", "both in seen and"},
     {"expect { never_seen: 'became_leader' } expect { seen: 'became_leader' }", "both in seen and"},

@@ -516,7 +516,8 @@ TEST(Shrink, WarnsIfTheShrunkenRunIsLongButDoesNotHang) {
   hooks.run = [](const RunSpec& spec) {
     const int64_t budget = spec.params.event_count_max();
     const bool hangs = spec.plan.size() == 3 || budget < 300'000;
-    SeedReport made = report(hangs ? "violation" : "ok", hangs ? "the event budget is spent" : "");
+    SeedReport made =
+        report(hangs ? "violation" : "ok", hangs ? "the run has too many events" : "");
     if (hangs) made.set_oracle("hang");
     made.set_events(hangs ? budget : 300'000);
     return made;

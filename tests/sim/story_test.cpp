@@ -14,6 +14,7 @@
 #include "sim/plan/scenario.h"
 #include "sim/replay/explain.h"
 #include "sim/replay/report.h"
+#include "sim/workload/counters.h"
 #include "sim/world/sim_clients.h"
 
 namespace tally::sim {
@@ -79,8 +80,8 @@ TEST(Explain, ShowsEventsAndViolationWithoutChangingTheRun) {
   ASSERT_TRUE(result.violation.has_value());
   const std::string text = explain_text(spec, result, world.story(), 10);
   for (const char* told : {"elected leader", "fault 1: crash the leader for 200 ms",
-                           "lines in between", "oracle     hang", "promised   a run ends within",
-                           "happened   the run has not ended after 1500 events"}) {
+                           "lines in between", "oracle:    hang", "rule:      a run ends within",
+                           "details:   the run has not ended after 1500 events"}) {
     EXPECT_NE(text.find(told), std::string::npos) << told << "\n" << text;
   }
   EXPECT_EQ(explain_text(spec, result, world.story(), 0).find("in between"), std::string::npos);
@@ -362,7 +363,7 @@ TEST(Explain, FollowsARequestThroughLossAndRetry) {
   expect_contains_all(
       text,
       {"asks n2: increment c0 by 100 (session 2, sequence 1)",
-       "'increment c0 by 100 (session 2, sequence 1)' from n2 -> proposes entry 3",
+       "from n2: increment c0 by 100 (session 2, sequence 1) -> proposes entry 3",
        "answers n2: 100", "for 'increment c0 by 100 (session 2, sequence 1)",
        "asks n2: increment c0 by 10 (session 2, sequence 3)", "lost on the way to n2: answer: 110",
        "asks n3 again: increment c0 by 10 (session 2, sequence 3)",

@@ -120,7 +120,7 @@ TEST(Trigger, WaitsForAnEntryThatIsAppendedAndNotCommitted) {
   std::string before;
   for (const std::string& line : traced.lines) {
     if (line == fault) break;
-    if (line.find("to 20 from n1") != std::string::npos) before = line;
+    if (line.find(" 20 from n1") != std::string::npos) before = line;
     EXPECT_EQ(line.find("committed up to 20"), std::string::npos) << line;
   }
   EXPECT_NE(before.find("ms  n2 "), std::string::npos) << before;

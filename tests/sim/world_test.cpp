@@ -432,7 +432,7 @@ TEST(Liveness, HealedNodesThatElectNobodyAreAViolation) {
   // not a fault.
   ASSERT_EQ(result.verdict, RunVerdict::kViolation);
   EXPECT_EQ(result.violation->oracle, "liveness");
-  EXPECT_EQ(result.violation->clause, "the healed nodes elect nobody");
+  EXPECT_EQ(result.violation->clause, "the healed nodes do not elect a leader");
 }
 
 // ---- the effect of each kind of fault
@@ -574,7 +574,7 @@ TEST(Faults, AFailedSyncStopsTheNodeExactlyOnce) {
     expect_ok(result);
     EXPECT_EQ(result.faults_fired[SYNC_FAILS], 1u) << role;
     EXPECT_EQ(note_count(result, NoteKind::recovered), 4u) << role;
-    EXPECT_TRUE(contains(run_and_trace(spec), "stops by itself"));
+    EXPECT_TRUE(contains(run_and_trace(spec), "stops itself after an error"));
   }
 }
 
@@ -587,7 +587,7 @@ TEST(Faults, ANodeThatStopsAfterItsFaultHasEndedStartsAgain) {
       short_spec("params { disk { sync_us_min: 30000 sync_us_max: 30000 } }" +
                  fault("kind: SYNC_FAILS target { node: 2 } duration_ms: 29", "at_ms: 800")));
   const size_t end = trace.find("ends: fault 1:");
-  const size_t stop = trace.find("n2        stops by itself");
+  const size_t stop = trace.find("n2        stops itself after an error");
   ASSERT_NE(end, std::string::npos);
   ASSERT_NE(stop, std::string::npos);
   EXPECT_GT(stop, end) << "else it shows nothing";
@@ -708,8 +708,8 @@ TEST(Damage, ACandidateThatLosesItsDiskBeforeAnybodyHearsOfItMayVoteAgain) {
                     "when { note { name: 'follower_whole' } } after_ms: 500")),
           &result);
   expect_ok(result);
-  EXPECT_TRUE(contains(trace, "n3        campaign now: term 1 from n1"));
-  EXPECT_TRUE(contains(trace, "n3        vote request (leadership transfer): term 2"));
+  EXPECT_TRUE(contains(trace, "n3        from n1: campaign now: term 1"));
+  EXPECT_TRUE(contains(trace, "n3        from n2: vote request (leadership transfer): term 2"));
   EXPECT_TRUE(contains(trace, "vote for n2 granted in term 2"));
 }
 
@@ -848,7 +848,7 @@ bool hears_during_fault(const std::string& trace, int to, int from) {
   EXPECT_NE(line, std::string::npos);
   EXPECT_NE(end, std::string::npos);
   const std::string receiver = "ms  n" + std::to_string(to) + " ";
-  const std::string sender = " from n" + std::to_string(from) + " ->";
+  const std::string sender = " from n" + std::to_string(from) + ": ";
   while ((line = trace.find('\n', line)) < end) {
     const std::string text = trace.substr(line + 1, trace.find('\n', line + 1) - line - 1);
     if (contains(text, receiver) && contains(text, sender)) return true;
@@ -937,8 +937,8 @@ TEST(Cuts, ANodeStaysCutOffUntilTheLastPartitionEnds) {
   const size_t second_end = trace.find("ends: fault 2:");
   ASSERT_LT(first_end, second_end);
   const std::string between = trace.substr(first_end, second_end - first_end);
-  EXPECT_FALSE(contains(between, " from n3 -> "));
-  EXPECT_TRUE(contains(trace.substr(second_end), " from n3 -> "));
+  EXPECT_FALSE(contains(between, " from n3: "));
+  EXPECT_TRUE(contains(trace.substr(second_end), " from n3: "));
 }
 
 TEST(LocalReads, EveryNodeAnswersFromItsOwnState) {
@@ -1107,8 +1107,7 @@ TEST(Liveness, SilentEndKeepsClientsAwayUntilTheNodesConverge) {
   ASSERT_NE(phase, std::string::npos);
   ASSERT_LT(phase, equal);
   ASSERT_LT(equal, serve);
-  EXPECT_FALSE(contains(trace.substr(phase, equal - phase), "receives answer"));
-  EXPECT_FALSE(contains(trace.substr(phase, equal - phase), ": answer"));  // one that was lost
+  EXPECT_FALSE(contains(trace.substr(phase, equal - phase), ": answer"));  // received or lost
 }
 
 TEST(Liveness, TheHealedNodesServeWhileTheRestIsFrozen) {

@@ -1,7 +1,7 @@
 # CMake reads this file when a project says `find_package(Tally)`. It offers these libraries:
 #
-#     Tally::core       the Raft implementation, state machines, the storage and the client
-#     Tally::server     serve(), a server program for a state machine
+#     Tally::core       the Raft implementation, state machines and the storage
+#     Tally::server     serve(), a server program for a state machine, and BlockingClient
 #     Tally::simulator  simulate(), a simulator program for a state machine
 #
 # `find_package(Tally COMPONENTS server)` looks only for the packages that this library needs.

@@ -13,7 +13,7 @@ foreach(from IN ITEMS "${SOURCE_DIR}" "${GENERATED_DIR}")
   file(GLOB_RECURSE headers RELATIVE "${from}"
     "${from}/core/*.h" "${from}/storage/*.h" "${from}/net/*.h" "${from}/sim/*.h")
   if(from STREQUAL SOURCE_DIR)
-    list(APPEND headers tools/serve.h tools/simulate.h tools/tally.h)
+    list(APPEND headers tools/client.h tools/serve.h tools/simulate.h tools/tally.h)
   endif()
   foreach(header IN LISTS headers)
     file(READ "${from}/${header}" text)

@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/client/history.h"
+#include "core/counter/history.h"
 #include "core/counter/operations.h"
 #include "core/draw.h"
 #include "net/system/random.h"

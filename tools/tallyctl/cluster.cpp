@@ -47,6 +47,14 @@ std::string printable(std::string_view text) {
 
 namespace {
 
+// If a client has found no leader after this time, it asks the nodes for the current members of the
+// group. The leader may be a new node that is not listed in --peers.
+constexpr Duration kMemberLookupDelay = std::chrono::milliseconds(500);
+
+// How long a read keeps trying when most nodes are down. This is enough time for nodes that have
+// just restarted to elect a leader.
+constexpr Duration kNoMajorityTimeout = std::chrono::seconds(1);
+
 // One node and what is wrong with it, for use in an error message.
 struct NodeError {
   std::string node;  // the name and the address of the node, such as "node 2 at HOST:PORT"
@@ -189,6 +197,7 @@ void CtlClient::on_node_broken(NodeId node, const std::string& why, bool maybe_a
   state.unreached = !maybe_arrived;
   if (!why.empty()) state.text = printable(why);
   if (maybe_arrived) {
+    has_lost_request_ = true;
     client_.on_connection_lost(cached_now(), node);
   } else {
     client_.on_connect_failed(cached_now(), node);
@@ -207,7 +216,9 @@ bool CtlClient::has_reached_nobody() const {
 }
 
 std::string CtlClient::peers_error(bool has_peers) const {
-  if (!has_reached_nobody()) return {};
+  // A node that has received a request before it died may have executed it. The user must then
+  // learn that the outcome is unknown, and not that the addresses are wrong.
+  if (!has_reached_nobody() || has_lost_request_) return {};
   if (!has_peers) return std::string(kPeersMissing);
   return network_.are_all_hosts_unknown() ? "--peers: " + node_errors() : std::string();
 }
@@ -234,6 +245,44 @@ std::string CtlClient::node_errors() const {
   return join_errors(std::move(errors));
 }
 
+OperationRunner::OperationRunner(const ClusterFlags& flags, const Cluster& cluster)
+    : flags_(flags),
+      cluster_(cluster),
+      client_(loop_, cluster, client_config(flags, cluster, random_word()),
+              [this](const Client::Done& done, Time /*now*/) { result_ = done; }) {}
+
+Client::Done OperationRunner::run(Client::Operation operation) {
+  const bool reads = std::holds_alternative<Client::Query>(operation);
+  const Time begun = monotonic_now();
+  // A node may have closed its connection since the last operation. Notice this before sending,
+  // because a command that is sent into a broken connection can get an unknown outcome.
+  loop_.turn(begun);
+  bool may_look_up = flags_.finds_members;
+  result_.reset();
+  client_.start(begun, 1, std::move(operation));
+  for (client_.process_pending(); !result_; client_.process_pending()) {
+    if (client_.is_refused_by_all() || !client_.peers_error(flags_.has_peers).empty()) break;
+    loop_.turn(client_.next_wake_at());
+    // If we cannot find the leader, our list of nodes may be outdated. Ask the nodes for the
+    // current members.
+    if (may_look_up && client_.finds_no_leader() && monotonic_now() - begun >= kMemberLookupDelay) {
+      // Ask for the member list only once. Otherwise, a faulty node could keep us busy by returning
+      // new, false addresses each time.
+      may_look_up = false;
+      client_.learn_nodes(with_current_members(cluster_).nodes);
+    }
+    const bool is_late = monotonic_now() - begun >= kNoMajorityTimeout;
+    if (reads && is_late && client_.finds_no_majority()) break;
+  }
+  return result_.value_or(Client::Done{1, Outcome::kNotApplied, Reason::kTimedOut});
+}
+
+std::string request_size_error(std::string_view request) {
+  if (request.size() <= kCommandBytesMax) return {};
+  return fmt::format("the request is {} bytes long, but the limit is {} bytes", request.size(),
+                     kCommandBytesMax);
+}
+
 std::string_view explanation(Reason reason) {
   switch (reason) {
     case Reason::kNotLeader: return "the cluster has no leader at the moment";
@@ -252,9 +301,10 @@ std::string_view explanation(Reason reason) {
       return "no new keys can be stored at the moment. tallyd limits them with --keys-max and "
              "--keys-per-address-max";
     case Reason::kRecordsFull:
-      return "the number of counters has reached tallyd's limit, --counters-max. Existing ones can "
-             "still change. 'tallyctl counters' lists all counters, and can remove the ones you no "
-             "longer need";
+      return "the group has as many counters or records as the node's option --counters-max "
+             "allows. "
+             "Existing ones can still change. To make room for counters, list and remove old ones "
+             "with 'tallyctl counters'";
     case Reason::kOtherCommand:
       return "this key was already used for an increment with a different amount or different "
              "limits. To repeat that increment, use the same amount and limits. For a different "
@@ -442,7 +492,7 @@ std::string explain_missing_leader(const std::vector<NodeAnswer>& answers) {
         });
     if (is_silent) silent.push_back(member.id());
   }
-  const size_t majority = voters / 2 + 1;
+  const size_t majority = majority_of(voters);
   const size_t running = voters - silent.size();
   if (running >= majority) return std::string(kElecting);
   return fmt::format(

@@ -153,7 +153,33 @@ class CtlClient final : private ClientNetworkOwner {
   // reported one.
   Reason last_reason_ = Reason::kTimedOut;
   NodeId last_node_ = kNoNode;
+  bool has_lost_request_ = false;  // a connection broke after a request may have reached its node
 };
+
+// Executes one operation at a time, and waits for its outcome.
+class OperationRunner {
+ public:
+  // REQUIRES: `flags` and `cluster` outlive this object.
+  OperationRunner(const ClusterFlags& flags, const Cluster& cluster);
+  ~OperationRunner() { client_.close_session(); }
+
+  // Gives up before the timeout if waiting is useless, for example because all nodes refuse this
+  // client. The result then has the reason kTimedOut.
+  // REQUIRES: no earlier call has ended with the reason kTimedOut.
+  Client::Done run(Client::Operation operation);
+  // Returns the client, which knows what went wrong at each node.
+  const CtlClient& client() const { return client_; }
+
+ private:
+  const ClusterFlags& flags_;
+  const Cluster& cluster_;
+  Loop loop_;
+  std::optional<Client::Done> result_;
+  CtlClient client_;
+};
+
+// Returns an error message if a command or a query is too long, and otherwise an empty string.
+std::string request_size_error(std::string_view request);
 
 // Returns a human-readable explanation of `reason`, or an empty string if the name of the reason is
 // clear enough.

@@ -52,7 +52,7 @@ std::vector<uint64_t> voters_in(const MemberMap& members) {
 
 // Returns how many more voters may fail before the majority is lost (negative if it is already
 // lost). `silent` lists the unavailable members.
-int64_t tolerated_failures(const MemberMap& members, const MemberMap& silent) {
+int64_t further_failures_allowed(const MemberMap& members, const MemberMap& silent) {
   const std::vector<uint64_t> voters = voters_in(members);
   // Returns true if voter `id` will be up once the membership change is complete.
   const auto is_running = [&](uint64_t id) {
@@ -67,14 +67,15 @@ int64_t tolerated_failures(const MemberMap& members, const MemberMap& silent) {
     return members.at(id).address() != silent.at(id).address();
   };
   return std::count_if(voters.begin(), voters.end(), is_running) -
-         static_cast<int64_t>(voters.size() / 2 + 1);
+         static_cast<int64_t>(majority_of(voters.size()));
 }
 
 // Returns how many more voters may fail during a membership change. The group then needs a majority
 // of both the old voters (`before`) and the new voters (`after`).
-int64_t tolerated_failures_during(const MemberMap& before, const MemberMap& after,
-                                  const MemberMap& silent) {
-  return std::min(tolerated_failures(before, silent), tolerated_failures(after, silent));
+int64_t further_failures_allowed_during(const MemberMap& before, const MemberMap& after,
+                                        const MemberMap& silent) {
+  return std::min(further_failures_allowed(before, silent),
+                  further_failures_allowed(after, silent));
 }
 
 // Returns the members whose address in `after` differs from their address in `before`.
@@ -107,9 +108,10 @@ std::string count_or_none(size_t count) { return count == 0 ? "none" : std::to_s
 // Describes the voters, for example "voters 1, 2, 3: a majority is 2, so 1 of them may fail".
 std::string describe(const MemberMap& members) {
   const std::vector<uint64_t> voters = voters_in(members);
-  std::string text = fmt::format("voter{} {}: a majority is {}, so {} of them may fail",
-                                 voters.size() == 1 ? "" : "s", fmt::join(voters, ", "),
-                                 voters.size() / 2 + 1, count_or_none((voters.size() - 1) / 2));
+  std::string text =
+      fmt::format("voter{} {}: a majority is {}, so {} of them may fail",
+                  voters.size() == 1 ? "" : "s", fmt::join(voters, ", "),
+                  majority_of(voters.size()), count_or_none(tolerated_failures(voters.size())));
   for (const auto& [id, member] : members) {
     if (!member.votes()) text += fmt::format("; node {} is a learner", id);
   }
@@ -511,16 +513,16 @@ void MembersChanger::print_plan() const {
       text += fmt::format(
           ". During this step, a quorum needs {} of the old voters ({}) and {} of the new voters "
           "({}), so {}",
-          before.size() / 2 + 1, fmt::join(before, ", "), after.size() / 2 + 1,
+          majority_of(before.size()), fmt::join(before, ", "), majority_of(after.size()),
           fmt::join(after, ", "),
-          may_fail(tolerated_failures_during(all[step - 1], all[step], unavailable)));
+          may_fail(further_failures_allowed_during(all[step - 1], all[step], unavailable)));
     }
     for (const net::Member& member : moved(all[step - 1], all[step])) {
       text += fmt::format("; node {} gets the address {}", member.id(), member.address());
     }
     fmt::print("step {}: {}\n", step, text);
   }
-  const int64_t tolerated = tolerated_failures(all.back(), unavailable);
+  const int64_t tolerated = further_failures_allowed(all.back(), unavailable);
   fmt::print("after:  {}{}\n", describe(all.back()),
              unavailable.empty() || tolerated < 0
                  ? ""
@@ -549,8 +551,8 @@ void MembersChanger::print_plan_json() const {
       if (!member.votes()) learners.push_back(id);
     }
     return fmt::format("\"voters\":[{}],\"learners\":[{}],\"majority\":{},\"may_fail\":{}",
-                       fmt::join(voters, ","), fmt::join(learners, ","), voters.size() / 2 + 1,
-                       tolerated_failures(members, unavailable));
+                       fmt::join(voters, ","), fmt::join(learners, ","), majority_of(voters.size()),
+                       further_failures_allowed(members, unavailable));
   };
   std::string steps_json;
   for (size_t step = 1; step < all.size(); ++step) {
@@ -559,10 +561,10 @@ void MembersChanger::print_plan_json() const {
       moved_json += fmt::format("{}{{\"id\":{},\"address\":{}}}", moved_json.empty() ? "" : ",",
                                 member.id(), json_string(member.address()));
     }
-    steps_json +=
-        fmt::format("{}{{{},\"may_fail_during\":{},\"moved\":[{}]}}", step == 1 ? "" : ",",
-                    members_json(all[step]),
-                    tolerated_failures_during(all[step - 1], all[step], unavailable), moved_json);
+    steps_json += fmt::format(
+        "{}{{{},\"may_fail_during\":{},\"moved\":[{}]}}", step == 1 ? "" : ",",
+        members_json(all[step]),
+        further_failures_allowed_during(all[step - 1], all[step], unavailable), moved_json);
   }
   std::string behind_json;
   for (const auto& [id, lag] : lags()) {

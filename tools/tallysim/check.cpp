@@ -411,6 +411,7 @@ CLI::App& add_check_command(CLI::App& app, CheckFlags& flags) {
   command
       .add_option("--budget", flags.options.budget,
                   "Give up on a counter after this many search steps")
+      ->type_name("N")
       ->check(whole_number(uint64_t{0}, std::numeric_limits<uint64_t>::max()))
       ->capture_default_str();
   command
@@ -421,6 +422,7 @@ CLI::App& add_check_command(CLI::App& app, CheckFlags& flags) {
       ->capture_default_str();
   flags.job_count = std::max(1U, std::thread::hardware_concurrency());
   command.add_option("--jobs", flags.job_count, "How many counters to check in parallel")
+      ->type_name("N")
       ->check(whole_number(1U, 1024U))
       ->capture_default_str();
   command

@@ -67,8 +67,12 @@ int explain_command(const RunOptions& options, bool all) {
   return run_in_this_process(spec, [&](const sim::World& world, const sim::RunResult& result,
                                        uint64_t) {
     if (!result.violation) {
-      fmt::print(stderr, "{}: the verdict is '{}', so there is nothing to explain\n",
-                 program_name(), sim::to_string(result.verdict));
+      fmt::print(
+          stderr,
+          "{}: no oracle has found a violation (verdict '{}'), so there is nothing to explain{}\n",
+          program_name(), sim::to_string(result.verdict),
+          loaded.scenario.expect_size() > 0 ? ". To check what the scenario expects, use 'run'"
+                                            : "");
       return exit_code(result.verdict);
     }
     fmt::print("{}", explain_text(spec, result, world.story(), all ? 0 : kLineCountMax));

@@ -49,8 +49,9 @@ std::string run_header_text(const RunSpec& spec) {
   }
   const std::string origin =
       spec.variation_of.empty() ? "" : "; begins like the scenario " + spec.variation_of;
-  return fmt::format("seed {}, commit {}, {} planned{}\n  {}\n", spec.seed, commit_id(),
-                     counted(spec.plan.size(), "fault"), origin, params);
+  return fmt::format(
+      "seed {}, commit {}, {} planned{}\nparameters (see sim/plan/scenario.proto):\n  {}\n",
+      spec.seed, commit_id(), counted(spec.plan.size(), "fault"), origin, params);
 }
 
 std::string run_header_json(const RunSpec& spec) {
@@ -64,15 +65,17 @@ std::string result_text(const RunResult& result, const std::string& replay, uint
   uint64_t fired = 0;
   for (const uint64_t count : result.faults_fired) fired += count;
   std::string text = fmt::format(
-      "{} in {} ms of virtual time ({} ms real), {}{}, {} {} committed\n"
-      "operations: {} ok, {} unknown, {} rejected, {} failed\n",
-      counted(result.event_count, "event"), result.sim_time.count() / 1'000'000,
-      wall_ns / 1'000'000, counted(fired, "fault"),
+      "{} in {} ms of simulated time ({} ms real), {}{}, {} {} committed\n"
+      "operations: {} ok, {} with unknown outcome, {} refused by the state machine, {} not "
+      "applied\n",
+      counted(result.event_count, "event"), with_commas(result.sim_time.count() / 1'000'000),
+      with_commas(wall_ns / 1'000'000), counted(fired, "fault"),
       result.faults_without_effect == 0
           ? std::string()
-          : fmt::format(" ({} more did nothing)", result.faults_without_effect),
-      result.committed_count, result.committed_count == 1 ? "entry" : "entries", result.ops.ok,
-      result.ops.unknown, result.ops.rejected, result.ops.failed);
+          : fmt::format(" ({} more had no effect)", result.faults_without_effect),
+      with_commas(result.committed_count), result.committed_count == 1 ? "entry" : "entries",
+      with_commas(result.ops.ok), with_commas(result.ops.unknown), with_commas(result.ops.rejected),
+      with_commas(result.ops.failed));
   if (result.violation) {
     const Violation& violation = *result.violation;
     text += fmt::format("VIOLATION of {} at event {}: {}\n  {}\n", violation.oracle,

@@ -9,7 +9,7 @@
 #include <memory>
 
 #include "core/check.h"
-#include "core/client/history.h"
+#include "core/counter/history.h"
 #include "core/text.h"
 #include "sim/replay/capsule.h"
 #include "tally_commit.h"
@@ -98,6 +98,10 @@ int prepare(const RunOptions& options, LoadedRun& loaded, RunSpec& spec) {
   const uint64_t seed = seed_of(options, loaded.scenario);
   error = spec_of(loaded, seed, options.assignments, spec);
   if (!error.empty()) return usage_error(error);
+  if (!options.history.empty() && !sim::has_counters(spec.params)) {
+    return usage_error(
+        "--history works only with counters. To see the requests of this run, use --trace text");
+  }
   for (const uint64_t node : options.trace_filter.nodes) {
     if (node <= static_cast<uint64_t>(spec.params.nodes())) continue;
     return usage_error(fmt::format("--node {}: this run has only {}", node,
@@ -182,8 +186,9 @@ std::string outcome_text(ReplayOutcome outcome, const sim::Divergence& divergenc
                                                 event_range(divergence));
   switch (outcome) {
     case ReplayOutcome::kReproduced:
-      return fmt::format("reproduced: {}{}", fingerprint(capsule),
-                         differs.empty() ? ", event for event" : "; " + differs);
+      return fmt::format(
+          "reproduced: {}{}", fingerprint(capsule),
+          differs.empty() ? "; every event matches the recorded run" : "; " + differs);
     case ReplayOutcome::kGone:
       return fmt::format(
           "gone: the run no longer fails with '{}'{}", fingerprint(capsule),

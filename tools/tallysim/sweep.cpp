@@ -437,16 +437,16 @@ class Sweep {
     const uint64_t cpu_ms = std::max<uint64_t>(1, cpu_ns_ / 1'000'000);
     fmt::print(
         "{}: {} ok, {}, {} vacuous, {} undecided\n"
-        "{} events (median {} per seed), {} per CPU second, {} ms of CPU in {} ms\n",
+        "{} (median {} per seed) in {} ms, or {} events per CPU second\n",
         counted(seed_count_, "seed"), ok_count_, counted(violation_count_, "violation"),
-        vacuous_count_, undecided_count_, event_count_, median, event_count_ * 1000 / cpu_ms,
-        cpu_ms, elapsed_ns() / 1'000'000);
+        vacuous_count_, undecided_count_, counted(event_count_, "event"), with_commas(median),
+        with_commas(elapsed_ns() / 1'000'000), with_commas(event_count_ * 1000 / cpu_ms));
     for (const auto& [kind, seeds] : failed_seeds_by_kind_) {
       fmt::print("{}, first with seed {}: {}\n", counted(seeds.size(), "time"),
                  *std::min_element(seeds.begin(), seeds.end()), kind);
     }
     if (!never_text.empty()) {
-      fmt::print("faults and events that occurred in no run: {}\n", never_text);
+      fmt::print("not tested, because it happened in no run: {}\n", never_text);
     }
   }
 

@@ -1,4 +1,4 @@
-#include "core/client/history.h"
+#include "core/counter/history.h"
 
 #include <fmt/format.h>
 
