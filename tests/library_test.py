@@ -59,7 +59,8 @@ int main(int, char** argv) {
   tally::BlockingClient client({.peers = argv[1], .timeout = std::chrono::seconds(3)});
   for (std::string line; std::getline(std::cin, line);) {
     const auto result = line.find(' ') == line.npos ? client.query(line) : client.execute(line);
-    std::cout << to_string(result.outcome) << ' ' << result.reply << std::endl;
+    std::cout << to_string(result.outcome) << ' ' << result.reply << '|' << result.error
+              << std::endl;
   }
 }
 """
@@ -183,6 +184,8 @@ class LibraryTest(unittest.TestCase):
         self.assertEqual(run(*tallyctl, "query", "--at-least", token, "safe"), "nobody\n",
                          "the repeated command must not take the lock again")
         run(*tallyctl, "execute", "--once", "k", "take safe bob 1", code=5)
+        run(*tallyctl, "execute", "--once", "long", f"take {600 * 'x'} bob 1", code=2)
+        run(*tallyctl, "get", "door", code=2)
 
     def check_the_example_client(self, address):
         lockctl = self.example / "build" / "lockctl"
@@ -215,7 +218,7 @@ class LibraryTest(unittest.TestCase):
 
         def ask(request):
             print(request, file=client.stdin, flush=True)
-            return client.stdout.readline().strip()
+            return client.stdout.readline().strip().split("|")
 
         def wait_for_node():
             run(self.prefix / "bin" / "tallyctl", "--peers", address, "--timeout-ms", "30000",
@@ -223,30 +226,59 @@ class LibraryTest(unittest.TestCase):
 
         node = start_node()
         wait_for_node()
-        self.assertEqual(ask("take door ann 60000"), "ok ann")
+        self.assertEqual(ask("take door ann 60000"), ["ok ann", ""])
+        self.assertEqual(ask("take door bob 60000"), ["rejected ann", "rejected: ann"])
+        # The error message of a timeout must not repeat the reason of the refusal above.
+        node.send_signal(signal.SIGSTOP)
+        os.waitpid(node.pid, os.WUNTRACED)
+        self.assertRegex(ask("take gate bob 60000")[1], r"^outcome unknown \(timed_out\)")
         node.kill()
         node.wait()
-        self.assertEqual(ask("free door ann"), "not_applied")
+        self.assertEqual(ask("free door ann")[0], "not_applied ")
         start_node()
         wait_for_node()
-        self.assertEqual(ask("door"), "ok ann")
-        self.assertEqual(ask("free door ann"), "ok nobody")
+        self.assertEqual(ask("door"), ["ok ann", ""])
+        self.assertEqual(ask("free door ann"), ["ok nobody", ""])
+
+    def edit_example(self, name, old, new):
+        """Changes a file of the example until the end of the test."""
+        path = self.example / name
+        code = path.read_text(encoding="utf-8")
+        self.assertIn(old, code)
+        self.addCleanup(path.write_text, code, encoding="utf-8")
+        path.write_text(code.replace(old, new), encoding="utf-8")
+
+    def test_long_commands_and_replies_cause_no_false_alarms_in_the_simulator(self):
+        # Make the commands for the gate too long for an idempotency key, and the replies to all
+        # queries about the lock "all" too long to send.
+        self.edit_example("locksim.cpp", 'lock = random % 2 == 0 ? "door" : "gate"',
+                          'lock = random % 2 == 0 ? "door" : std::string(3000, 103)')
+        self.edit_example("locksim.cpp", '"door" : "gate"; }', '"door" : "all"; }')
+        for name in "locks.h", "locksim.cpp":
+            self.edit_example(name, "owner;\n    return true;",
+                              'owner;\n    if (lock == "all") reply.resize(200000);\n'
+                              "    return true;")
+        self.build()
+        run(self.example / "build" / "locksim", "sweep", "--seeds", "1..20", "--set",
+            "workload.keyed_percent=30")
+
+    def test_a_state_machine_needs_a_name(self):
+        self.edit_example("locks.h", 'return "locks";', 'return "";')
+        self.build()
+        run("timeout", 30, self.example / "build" / "lockd", "--id", "1", "--data",
+            self.home / "nameless", "--peers", f"1=127.0.0.1:{free_ports(1)[0]}", "--bootstrap",
+            code=2)
 
     def test_the_simulator_compares_refused_queries_with_the_model(self):
         # Make the state machine refuse queries about free locks. The sweep must fail until the
         # model refuses them, too.
-        header, source = self.example / "locks.h", self.example / "locksim.cpp"
-        for path in header, source:
-            self.addCleanup(path.write_text, path.read_text(encoding="utf-8"), encoding="utf-8")
-
-        def replace(path, old, new):
-            path.write_text(path.read_text(encoding="utf-8").replace(old, new), encoding="utf-8")
-            self.build()
-
         sweep = (self.example / "build" / "locksim", "sweep", "--seeds", "1..20")
-        replace(header, "owner;\n    return true;", "owner;\n    return lease != leases_.end();")
+        end_of_read = "owner;\n    return true;"
+        self.edit_example("locks.h", end_of_read, "owner;\n    return lease != leases_.end();")
+        self.build()
         self.assertRegex(run(*sweep, code=1), r"refused at entry \d+.*model answered 'nobody'")
-        replace(source, "owner;\n    return true;", 'owner;\n    return reply != "nobody";')
+        self.edit_example("locksim.cpp", end_of_read, 'owner;\n    return reply != "nobody";')
+        self.build()
         run(*sweep)
 
     def test_a_leader_listener_is_notified_of_the_new_leader(self):

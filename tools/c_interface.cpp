@@ -4,7 +4,6 @@
 #include <string_view>
 #include <utility>
 
-#include "core/check.h"
 #include "core/small_state_machine.h"
 #include "tools/serve.h"
 #include "tools/simulate.h"
@@ -36,7 +35,7 @@ class ForeignMachine final : public SmallStateMachine {
   ForeignMachine(const ForeignMachine&) = delete;
   ForeignMachine& operator=(const ForeignMachine&) = delete;
 
-  std::string name() const override { return functions_.name; }
+  std::string name() const override { return functions_.name == nullptr ? "" : functions_.name; }
   std::string command_error(std::string_view command) const override {
     return bytes_from(functions_.check, command.data(), command.size());
   }
@@ -90,7 +89,6 @@ void tally_append(tally_bytes* bytes, const char* data, size_t size) {
 }
 
 int tally_serve(int argc, char** argv, const tally_machine* machine) {
-  CHECK(machine->name != nullptr, "tally_machine needs a name");
   return tally::serve(argc, argv, tally::ForeignMachine(*machine));
 }
 

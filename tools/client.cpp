@@ -15,7 +15,7 @@ struct BlockingClient::State {
   tools::ClusterFlags flags;
   tools::Cluster cluster;
   std::string options_error;
-  // Empty before the first operation, and after an operation that got no answer.
+  // Empty before the first operation, and after an operation that has timed out.
   std::optional<tools::OperationRunner> runner;
 };
 
@@ -24,20 +24,28 @@ ClientResult BlockingClient::State::run(std::string_view request, Client::Operat
   if (std::string error = tools::request_size_error(request); !error.empty()) {
     return {.error = std::move(error)};
   }
+  const bool is_query = std::holds_alternative<Client::Query>(operation);
   if (!runner) runner.emplace(flags, cluster);
   Client::Done done = runner->run(std::move(operation));
-  ClientResult result{done.outcome, std::move(done.reply), done.index};
-  if (done.outcome == Outcome::kOk) return result;
-  if (done.reason == Reason::kRefused) {
-    result.error = "the state machine has refused the command: " + result.reply;
-  } else if (done.reason == Reason::kBadRequest) {
-    result.error = std::move(done.error);
-  } else {
-    const tools::CtlClient& client = runner->client();
-    result.error = "the request has failed " + describe_failure(client, client.reason_of(done));
-    runner.reset();
+  if (done.outcome == Outcome::kOk) return {Outcome::kOk, std::move(done.reply), done.index};
+  // A node refuses a query with the reason kBadRequest, and names the state that it has read.
+  const bool is_refused_query =
+      is_query && done.reason == Reason::kBadRequest && done.index != LogIndex(0);
+  if (is_refused_query || done.reason == Reason::kRefused) {
+    const std::string& why = is_query ? done.error : done.reply;
+    return {Outcome::kRejected, why, done.index, "rejected: " + why};
   }
-  return result;
+  const tools::CtlClient& client = runner->client();
+  std::string error = done.outcome == Outcome::kUnknown ? "outcome unknown" : "not executed";
+  if (done.reason == Reason::kBadRequest) {
+    error += ": " + done.error;
+  } else if (client.is_refused_by_most()) {
+    error += ": no node accepts this client: " + client.node_errors();
+  } else {
+    error += " " + describe_failure(client, client.reason_of(done));
+  }
+  if (done.reason == Reason::kTimedOut) runner.reset();
+  return {.outcome = done.outcome, .error = std::move(error)};
 }
 
 BlockingClient::BlockingClient(const ClientOptions& options) : state_(std::make_unique<State>()) {
@@ -46,7 +54,8 @@ BlockingClient::BlockingClient(const ClientOptions& options) : state_(std::make_
                    .cluster = options.cluster,
                    .group = options.group,
                    .tls = options.tls,
-                   .timeout_ms = static_cast<uint64_t>(options.timeout.count())};
+                   .timeout_ms = static_cast<uint64_t>(options.timeout.count()),
+                   .is_impatient = false};
   const bool is_in_range = options.timeout.count() > 0 && options.timeout <= std::chrono::hours(1);
   state_->options_error = is_in_range ? parse_cluster(state_->flags, state_->cluster)
                                       : "the timeout must be between a millisecond and an hour";

@@ -5,8 +5,8 @@
 //     const tally::ClientResult result = client.execute("take door ann 60000");
 //
 // The client finds the leader, and retries if necessary. Even with retries, the cluster executes a
-// command at most once. To have many requests in flight, use the class Client
-// (core/client/client.h) instead.
+// command at most once. For idempotency keys, stale reads or many requests in flight, use the class
+// Client (core/client/client.h) instead.
 #pragma once
 
 #include <chrono>
@@ -33,9 +33,10 @@ struct ClientOptions {
 
 struct ClientResult {
   // - kOk: the command was executed, or the query was answered.
-  // - kRejected: the state machine has refused the command, and `reply` says why.
+  // - kRejected: the state machine has refused the command or the query, and `reply` says why.
   // - kNotApplied: nothing was executed, for example because the command is not valid.
-  // - kUnknown: the command may have been executed, or may still be executed.
+  // - kUnknown: the command may have been executed, or may still be executed. A command also ends
+  //   like this if its reply is longer than 128 KiB.
   Outcome outcome = Outcome::kNotApplied;
   std::string reply = {};
   // The log index of the command, or of the state that the query has read.

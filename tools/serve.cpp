@@ -157,6 +157,11 @@ int run(int argc, char** argv, const StateMachine& machine, LeaderListener* list
   Flags flags;
   add_flags(app, flags);
   if (const auto exit = parse_command_line(app, argc, argv, kExitUsage)) return *exit;
+  const std::string name = machine.name();
+  if (name.empty() || std::ranges::any_of(name, [](char c) { return c < ' ' || c > '~'; })) {
+    print_error(program, "the name of the state machine must be printable ASCII, and not empty");
+    return kExitUsage;
+  }
   ServerOptions options;
   const size_t descriptor_limit = raise_descriptor_limit();
   const std::string error = make_options(flags, descriptor_limit, options);

@@ -274,10 +274,9 @@ int print_outcome(const ClusterFlags& flags, const CtlClient& client, const Clie
 }
 
 // Prints the state machine's reply as plain text, or the reason for the failure, and returns the
-// exit code. Used for all state machines other than counters. If a node says that the request is
-// not valid, `advice` is appended to the error message.
+// exit code. Used for all state machines other than counters.
 int print_reply(const ClusterFlags& flags, const CtlClient& client, const Client::Done& done,
-                bool refused, const std::string& advice = "") {
+                bool refused) {
   const Reason reason = client.reason_of(done);
   const std::string node_errors = client.node_errors();
   const bool ok = done.outcome == Outcome::kOk;
@@ -292,7 +291,7 @@ int print_reply(const ClusterFlags& flags, const CtlClient& client, const Client
   if (refused) return usage_error(fmt::format("no node accepts this client: {}", node_errors));
   // The command or the query is not valid. The node has said what is wrong.
   if (reason == Reason::kBadRequest && done.outcome != Outcome::kUnknown) {
-    return usage_error(node_errors + advice);
+    return usage_error(node_errors.empty() ? done.error : node_errors);
   }
   switch (done.outcome) {
     case Outcome::kOk:
@@ -334,17 +333,6 @@ int run_operation(const ClusterFlags& flags, const Cluster& cluster, Client::Ope
                       done.outcome == Outcome::kNotApplied && client.is_refused_by_most());
 }
 
-// Returns advice for a user who has sent a request about records to a group of counters. Such a
-// group answers "not a command for counters" or "not a query for counters". Returns an empty string
-// for all other errors.
-std::string wrong_group_advice(const ClusterFlags& flags, const CtlClient& client) {
-  if (client.node_errors().find(" for counters)") == std::string::npos) return {};
-  return fmt::format(
-      ". The group '{}' seems to store counters, not records. Choose a group of records with "
-      "--group",
-      flags.group);
-}
-
 // Runs a subcommand that reads or changes stored records. `verb` is "put", "merge", "delete" or
 // "select", and `words` are the arguments after it.
 int records_command(const ClusterFlags& flags, const Cluster& cluster, const std::string& verb,
@@ -362,28 +350,28 @@ int records_command(const ClusterFlags& flags, const Cluster& cluster, const std
     last.clear();
     const auto operation = reads ? Client::Operation(Client::Query{.query = text})
                                  : Client::Operation(Client::Execute{Bytes::short_lived(text)});
-    const int exit = run_operation(
-        flags, cluster, operation,
-        [&](const CtlClient& client, const Client::Done& done, bool refused) {
-          if (done.outcome != Outcome::kOk) {
-            return print_reply(flags, client, done, refused, wrong_group_advice(flags, client));
-          }
-          last = next_page_cursor(done.reply);
-          std::string_view lines = done.reply;
-          if (flags.json) {
-            fmt::print("{}\n", printable(record_reply_json(done.reply, done.index)));
-            return kExitDone;
-          }
-          // The reply to a `select` query lists the matching records, and ends with a
-          // summary line. Print only the records.
-          if (reads) lines = lines.substr(0, lines.rfind('\n') + 1);
-          while (!lines.empty()) {
-            const std::string_view line = lines.substr(0, lines.find('\n'));
-            fmt::print("{}\n", printable(line));
-            lines.remove_prefix(std::min(line.size() + 1, lines.size()));
-          }
-          return kExitDone;
-        });
+    const int exit =
+        run_operation(flags, cluster, operation,
+                      [&](const CtlClient& client, const Client::Done& done, bool refused) {
+                        if (done.outcome != Outcome::kOk) {
+                          return print_reply(flags, client, done, refused);
+                        }
+                        last = next_page_cursor(done.reply);
+                        std::string_view lines = done.reply;
+                        if (flags.json) {
+                          fmt::print("{}\n", printable(record_reply_json(done.reply, done.index)));
+                          return kExitDone;
+                        }
+                        // The reply to a `select` query lists the matching records, and ends with a
+                        // summary line. Print only the records.
+                        if (reads) lines = lines.substr(0, lines.rfind('\n') + 1);
+                        while (!lines.empty()) {
+                          const std::string_view line = lines.substr(0, lines.find('\n'));
+                          fmt::print("{}\n", printable(line));
+                          lines.remove_prefix(std::min(line.size() + 1, lines.size()));
+                        }
+                        return kExitDone;
+                      });
     if (exit != kExitDone || last.empty()) return exit;
   }
 }
@@ -700,8 +688,11 @@ int run(int argc, char** argv) {
     const std::string name_error = counter_name_error(name);
     if (!name_error.empty()) return usage_error(name_error);
   }
+  if (*inc || *get || *outcome || *counters || *bench_verb) cluster.kind = "counters";
   for (const CLI::App* verb : record_verbs) {
-    if (*verb) return records_command(flags, cluster, verb->get_name(), record_words);
+    if (!*verb) continue;
+    cluster.kind = "records";
+    return records_command(flags, cluster, verb->get_name(), record_words);
   }
   const std::string text = fmt::format("{}", fmt::join(words, " "));
   if (const std::string wrong = request_size_error(text); !wrong.empty()) return usage_error(wrong);

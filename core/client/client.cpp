@@ -23,6 +23,18 @@ Client::Client(const ClientConfig& config) : config_(config) {
 
 void Client::start(Time now, uint64_t operation_id, Operation operation) {
   CHECK(open_count_ < config_.operations_max);
+  // A node would close the connection if it got such a request, and the outcome would be unknown.
+  const auto* execute = std::get_if<Execute>(&operation);
+  if (execute != nullptr && std::holds_alternative<Execute::Keyed>(execute->identity) &&
+      execute->command.size() > kKeyedCommandBytesMax) {
+    results_.push_back({.operation_id = operation_id,
+                        .outcome = Outcome::kNotApplied,
+                        .reason = Reason::kBadRequest,
+                        .error = fmt::format("the command is {} bytes long, but a command with an "
+                                             "idempotency key can have at most {} bytes",
+                                             execute->command.size(), kKeyedCommandBytesMax)});
+    return;
+  }
   ++open_count_;
   Request& request = add_request();
   request.operation_id = operation_id;

@@ -417,16 +417,13 @@ void Requests::answer_read(const WaitingRead& read) {
            read.by_lease);
     return;
   }
-  if (!valid) {
-    // Whether a query is valid can depend on the state, so say which state has refused it.
-    answer_failure(read.client, read.request_id, Outcome::kRejected, Reason::kBadRequest,
-                   found.reply, applied);
-    return;
-  }
-  answer_failure(
-      read.client, read.request_id, Outcome::kRejected, Reason::kBadRequest,
-      fmt::format("the reply has {} bytes; at most {} are allowed, so ask for less at once",
-                  found.reply.size(), kReplyBytesMax));
+  const std::string error =
+      valid ? fmt::format("the reply has {} bytes; at most {} are allowed, so ask for less at once",
+                          found.reply.size(), kReplyBytesMax)
+            : found.reply;
+  // The refusal can depend on the state, so say which state the query has read.
+  answer_failure(read.client, read.request_id, Outcome::kRejected, Reason::kBadRequest, error,
+                 applied);
 }
 
 // Answers a read from this node's current state, which may be out of date, provided that the client

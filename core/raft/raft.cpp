@@ -365,9 +365,9 @@ void Raft::forget_members_after(LogIndex last) {
   while (members_history_.back().index > last) members_history_.pop_back();
 }
 
-// The leader has told us that it may answer reads on its own for the duration `lease`. If we win an
-// election, we must not commit before this lease ends, or the old leader's answers would be stale.
-// So remember when it ends.
+// For the duration `lease`, the current leader may answer reads without asking a quorum. If we
+// replace it meanwhile, its answers would miss our commits. So remember how long we must wait
+// before we commit.
 void Raft::record_leader_lease(Duration lease) {
   if (lease <= Duration(0)) return;
   // `lease` may come from a forged message. So cap it at one election timeout, the longest that a

@@ -17,6 +17,8 @@ int main(int argc, char** argv) {
     std::cout << "taken at log index " << result.index.value() << "\n";
   } else if (result.outcome == tally::Outcome::kRejected) {
     std::cout << "the lock belongs to " << result.reply << "\n";
+  } else if (result.outcome == tally::Outcome::kUnknown) {
+    std::cerr << "you may have the lock, or not: " << result.error << "\n";
   } else {
     std::cerr << result.error << "\n";
   }

@@ -230,7 +230,7 @@ void RecordsServer::answer_query(const ClientResponse& response) {
   const uint64_t client = response.request_id & ~kSingleRecord;
   // A query for a single record needs special handling: if the record does not exist, the client
   // must get HTTP status 404.
-  const bool is_single = client != response.request_id;
+  const bool is_single = (response.request_id & kSingleRecord) != 0;
   if (response.outcome == Outcome::kOk) {
     // Without a record, the reply has only one line.
     if (is_single && response.reply.find('\n') == std::string::npos) {

@@ -333,9 +333,8 @@ bool NodeFile::is_valid_proof(uint64_t batch, std::string_view proof) const {
 }
 
 std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added) {
-  // Remember the id of the peer's data directory only when we first meet this peer, and only if it
-  // is a founding member. For a peer that was added later, store_members() takes the id from the
-  // Raft log.
+  // There is nothing to do if we already know the id of the peer's data directory. If the peer was
+  // added to a running group, store_members() takes the id from the Raft log instead.
   if (peer_was_added || peer_directory_id(peer) != 0) return {};
   net::NodeFile content = content_;
   set_directory(content, peer, directory_id);

@@ -27,8 +27,9 @@ class LoopThreads {
   // loop.
   explicit LoopThreads(Duration check_interval) : check_interval_(check_interval) {}
 
-  // Works like `while (turn()) {}`, except that a second thread continues the loop if the first
-  // gets stuck in a blocking call. Returns when both threads have finished.
+  // Runs the event loop: calls `turn` for each iteration, until it returns false. If the thread
+  // gets stuck in a blocking call, a second thread continues the loop. Returns when both have
+  // finished.
   void run(const std::function<bool()>& turn);
 
   // Runs `block`, a function that may block, such as a disk sync. If it takes too long, another

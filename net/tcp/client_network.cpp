@@ -130,6 +130,7 @@ net::Hello ClientNetwork::make_hello(const Link& link) const {
   hello.set_group_id(group_.group_id);
   hello.set_cluster(cluster_);
   hello.set_group(group_name_);
+  hello.set_kind(kind_);
   hello.set_wanted_node_id(link.id.value());
   hello.set_has_requests(!link.waiting.empty());
   return hello;

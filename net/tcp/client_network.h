@@ -54,6 +54,9 @@ class ClientNetwork final : private ConnectionOwner {
   // REQUIRES: not called from a callback of ClientNetworkOwner.
   void set_node(const PeerAddress& node);
 
+  // Makes nodes refuse this client unless their state machine has this name, such as "counters".
+  void require_kind(const std::string& kind) { kind_ = kind; }
+
   void send(NodeId to, ClientRequest&& request);
   void send(NodeId to, const net::NetMessage& message);
   // Sends all queued messages. Must be called once in every iteration of the event loop. Calls
@@ -105,6 +108,7 @@ class ClientNetwork final : private ConnectionOwner {
   const GroupId group_;
   const TlsCredentials* const credentials_;
   ClientNetworkOwner& owner_;
+  std::string kind_;  // see require_kind(); empty: any kind
   std::vector<Link> links_;
   bool any_node_accepted_ = false;  // any node has accepted a handshake since the start
 };

@@ -380,7 +380,6 @@ Port::Verdict Port::check_handshake(const net::Hello& hello) {
     return {net::REFUSAL_WRONG_NODE,
             fmt::format("it asks for node {}, but this is node {}", hello.wanted_node_id(), self)};
   }
-  if (hello.node_id() == 0) return {};
   return users_.at(hello.group_id())->check_handshake(hello);
 }
 

@@ -110,7 +110,7 @@ class PortUser {
 
   virtual ~PortUser() = default;
 
-  // Decides whether to accept the handshake `hello` from another node. The caller has already
+  // Decides whether to accept the handshake `hello` from a peer or client. The caller has already
   // checked the sender's certificate and protocol version. It has also checked that the handshake
   // is addressed to this cluster, this group and this node.
   virtual Verdict check_handshake(const net::Hello& hello) = 0;

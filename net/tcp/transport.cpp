@@ -123,8 +123,10 @@ std::string refusal_text(const net::Hello& hello, net::Refusal refusal) {
           "its group has no node {}; check --id and --peers, or add the node with '{} add'",
           hello.node_id(), members_command_text(hello.group()));
     case net::REFUSAL_OTHER_KIND:
-      return fmt::format("its group '{}' does not store {}; give all nodes the same --groups",
-                         hello.group(), hello.kind());
+      return fmt::format("its group '{}' does not store {}; {}", hello.group(), hello.kind(),
+                         hello.node_id() == 0
+                             ? "check --group and --peers"
+                             : "run the same program with the same --groups on all nodes");
     case net::REFUSAL_OTHER_VOTERS:
       return fmt::format("its group does not consist of nodes {}; give all nodes the same --peers",
                          fmt::join(hello.voters(), ", "));
@@ -721,6 +723,12 @@ net::HelloReply Transport::make_hello_reply(const Sender& sender) const {
 
 Transport::Verdict Transport::check_handshake(const net::Hello& hello) {
   const NodeId id(hello.node_id());
+  if (!hello.kind().empty() && hello.kind() != config_.kind) {
+    return {net::REFUSAL_OTHER_KIND,
+            fmt::format("it asks for {}, but the group stores {} on this node",
+                        hello.kind().substr(0, 100), config_.kind)};
+  }
+  if (id == kNoNode) return {};  // the remaining checks are for peers
   if (node_file_.was_left_behind(hello.directory_id())) {
     return {net::REFUSAL_LEFT_BEHIND,
             fmt::format("node {0} still has its old data, but this group was formed without it "
@@ -752,11 +760,6 @@ Transport::Verdict Transport::check_handshake(const net::Hello& hello) {
                     "start the node with --join, and run '{2} replace {0} {0}=HOST:PORT'",
                     hello.node_id(), group_subdirectory_hint(config_.group),
                     members_command_text(config_.group))};
-  }
-  if (!hello.kind().empty() && hello.kind() != config_.kind) {
-    return {net::REFUSAL_OTHER_KIND, fmt::format("the group stores {} on this node, but not on "
-                                                 "node {}. Give all nodes the same --groups",
-                                                 config_.kind, hello.node_id())};
   }
   const std::string error = node_file_.remember_peer(id, hello.directory_id(), hello.was_added());
   if (!error.empty()) return {net::REFUSAL_TOO_MANY, error};

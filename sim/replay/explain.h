@@ -28,8 +28,8 @@ struct Outline {
   // To explain a violation, we collect all trace lines that led to it, and then shorten the list.
   // This is the number of lines before shortening, or 0 if there was no violation.
   size_t causal_line_count = 0;
-  // How many of the lines that led to the failure are worth showing: all lines from the first fault
-  // on, and a few important earlier ones, such as the last election. 0 if the run did not fail.
+  // Most trace lines before the first fault are dropped, because they rarely matter. This is the
+  // number of lines that remain, or 0 if there was no violation.
   size_t relevant_count = 0;
 };
 

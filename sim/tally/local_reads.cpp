@@ -128,27 +128,26 @@ void LocalReads::after_step(const TallyHost& host) {
   if (state.applied_index() < *reader.index) return;
   reader.is_pending = false;
   check_answer(reader, *reader.index, Duration(0));
-  OperationResult result{.status = Operation::Status::kOk, .index = state.applied_index()};
-  if (!state.machine().read(workload_.request(reader.id, reader.read), result.reply)) {
-    result = {.status = Operation::Status::kRejected, .index = result.index};
-  }
-  record_answer(reader, std::move(result));
+  record_answer(reader, answer_query(state.machine(), workload_.request(reader.id, reader.read),
+                                     state.applied_index()));
 }
 
-// A node may reject a read only if the state machine has refused the query, which the counters
-// never do. For other state machines, the workload later checks that the model refuses it too.
+// A node may reject a read only if the state machine has refused the query or given too long a
+// reply, which the counters never do. For other state machines, the workload later checks that the
+// model refuses it too.
 void LocalReads::check_rejection(uint32_t host, const ClientResponse& answer) {
   Reader& reader = readers_[host];
   // Only a refusal by the state machine has an index. But the index of the initial state is 0, too.
-  std::string ignored;
+  const std::string query = workload_.request(reader.id, reader.read);
   const bool may_be_refusal =
       answer.index != LogIndex(0) ||
-      !workload_.make_machine()->read(workload_.request(reader.id, reader.read), ignored);
+      answer_query(*workload_.make_machine(), query, LogIndex(0)).status != Operation::Status::kOk;
   if (has_counters_ || !may_be_refusal) {
     oracles_.violate("reads", "a read is rejected",
                      fmt::format("n{} rejects a read: {}", host + 1, answer.error_msg));
     return;
   }
+  check_answer(reader, answer.index, allows_old_data(reader) ? kAgeUnknown : Duration(0));
   // A read that allows old data may have seen any state since the start of the run.
   if (allows_old_data(reader)) reader.invoke_ns = 0;
   record_answer(reader, {.status = Operation::Status::kRejected, .index = answer.index});

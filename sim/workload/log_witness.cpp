@@ -96,13 +96,16 @@ class MachineWithIds final : public StateMachine {
   const std::unique_ptr<Model> model_;
 };
 
-// Returns the bytes as text. Bytes that cannot be printed are shown as hexadecimal numbers.
+// Returns the bytes as text. Bytes that cannot be printed are shown as hexadecimal numbers, and
+// very long texts are cut off.
 std::string printable(std::string_view bytes) {
+  constexpr size_t kShownBytesMax = 1000;
   std::string text;
-  for (const char c : bytes) {
+  for (const char c : bytes.substr(0, kShownBytesMax)) {
     const bool prints = c >= ' ' && c <= '~';
     text += prints ? std::string(1, c) : fmt::format("\\x{:02x}", static_cast<uint8_t>(c));
   }
+  if (bytes.size() > kShownBytesMax) text += fmt::format("... ({} bytes)", bytes.size());
   return text;
 }
 
@@ -276,12 +279,8 @@ void LogWitness::judge(const StateMachine* /*final_state*/, Oracles& oracles,
       check_command(one.id, one.answer, oracles);
     }
     for (; query != queries_.end() && query->result.index == index; ++query) {
-      OperationResult expected{.status = Operation::Status::kOk, .index = index};
-      if (!model.machine().read(query->operation.request(), expected.reply)) {
-        // The reason for a refusal is meant for people, so the model may word it differently.
-        expected = {.status = Operation::Status::kRejected, .index = index};
-      }
-      check_answer(*query, expected, oracles);
+      check_answer(*query, answer_query(model.machine(), query->operation.request(), index),
+                   oracles);
       order_.push_back(&*query);
     }
   }

@@ -1,6 +1,7 @@
 #include "sim/workload/workload.h"
 
 #include "core/records/records.h"
+#include "core/wire/message.h"
 #include "sim/workload/counters.h"
 #include "sim/workload/log_witness.h"
 #include "sim/workload/records.h"
@@ -14,6 +15,12 @@ const StateMachine* custom_machine = nullptr;
 const SimpleWorkload* custom_requests = nullptr;
 
 }  // namespace
+
+OperationResult answer_query(const StateMachine& machine, std::string_view query, LogIndex index) {
+  OperationResult result{.status = Operation::Status::kOk, .index = index};
+  if (machine.read(query, result.reply) && result.reply.size() <= kReplyBytesMax) return result;
+  return {.status = Operation::Status::kRejected, .index = index};
+}
 
 void set_state_machine(const StateMachine& machine, const SimpleWorkload& requests) {
   custom_machine = &machine;

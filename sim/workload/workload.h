@@ -64,6 +64,10 @@ struct OperationResult {
   std::string reply = {};
 };
 
+// Returns the result that a client gets if a node answers `query` from `machine`, whose last
+// applied entry is `index`. A refusal has no text, because a model may word its reason differently.
+OperationResult answer_query(const StateMachine& machine, std::string_view query, LogIndex index);
+
 class Workload {
  public:
   virtual ~Workload() = default;

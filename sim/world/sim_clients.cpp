@@ -229,6 +229,9 @@ void SimClients::begin_command(uint32_t number, uint64_t lane_number) {
     client.client->start(now(), lane_number, Client::OpenSession{session_secret(lane)});
     return;
   }
+  const bool wants_key = lane.operation.manner() == ClientOperation::KEYED ||
+                         lane.operation.manner() == ClientOperation::ASKED;
+  if (wants_key && command_of(lane).size() > kKeyedCommandBytesMax) lane.operation.clear_manner();
   if (lane.operation.manner() == ClientOperation::GUESSED) send_forged_command(number, lane);
   Client::Execute request = build_request(client, lane);
   if (lane.operation.manner() == ClientOperation::ASKED) {

@@ -58,7 +58,10 @@ def test_each_group_keeps_its_own_data_through_crashes():
         cluster.say("metadata", "put", "hosts", "web-1", "env=prod")
         for words in (("put", "hosts", "web-1", "env=prod"), ("select", "hosts")):
             said = cluster.ctl("--group", "other", *words, code=2).stderr
-            expect("Choose a group of records with --group" in said, said)
+            expect("does not store records; check --group" in said, said)
+        for words in (("get", "hits"), ("inc", "hits"), ("counters",)):
+            said = cluster.ctl("--group", "metadata", *words, code=2).stderr
+            expect("does not store counters; check --group" in said, said)
         cluster.kill(cluster.wait_leader())
         expect(cluster.say("counter", "inc", "hits") == "6", "the group counter goes on")
         expect(cluster.say("other", "inc", "hits") == "71", "the group other goes on")

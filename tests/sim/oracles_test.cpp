@@ -11,13 +11,11 @@
 //
 // Some rules cannot be broken in this way, but only by the planted bugs in tests/bugs:
 // - `the same entries lead to different states`: the state would have to depend on something other
-// than the
-//   log entries.
+//   than the log entries.
 // - the rules of the oracle `sessions`: a node would have to end its sessions too early or too
 //   late.
 // - `an applied index decreases or passes the commit index`: a node would have to apply entries
-// that are not
-//   committed, or to go back to an older state.
+//   that are not committed, or to go back to an older state.
 // - `recovery calls an undamaged disk damaged` and `recovery reports an intact term and vote as
 //   lost`: the recovery code would have to be wrong.
 #include <gtest/gtest.h>

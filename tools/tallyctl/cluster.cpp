@@ -106,6 +106,7 @@ CtlClient::CtlClient(Loop& loop, const Cluster& cluster, const ClientConfig& con
       network_(loop, cluster.name, cluster.group, cluster.nodes, cluster.credentials.get(),
                static_cast<ClientNetworkOwner&>(*this)),
       on_done_(std::move(on_done)) {
+  network_.require_kind(cluster.kind);
   for (const PeerAddress& node : cluster.nodes) {
     node_states_.push_back({.node = node.id, .address = node.address, .text = {}});
   }
@@ -128,6 +129,14 @@ void CtlClient::learn_nodes(const std::vector<PeerAddress>& nodes) {
       known->address = node.address;
     }
   }
+}
+
+void CtlClient::forget_errors() {
+  for (NodeState& state : node_states_)
+    state = {.node = state.node, .address = state.address, .text = {}};
+  last_reason_ = Reason::kTimedOut;
+  last_node_ = kNoNode;
+  has_lost_request_ = false;
 }
 
 void CtlClient::close_session() {
@@ -257,6 +266,7 @@ Client::Done OperationRunner::run(Client::Operation operation) {
   // A node may have closed its connection since the last operation. Notice this before sending,
   // because a command that is sent into a broken connection can get an unknown outcome.
   loop_.turn(begun);
+  client_.forget_errors();
   bool may_look_up = flags_.finds_members;
   result_.reset();
   client_.start(begun, 1, std::move(operation));
@@ -272,7 +282,7 @@ Client::Done OperationRunner::run(Client::Operation operation) {
       client_.learn_nodes(with_current_members(cluster_).nodes);
     }
     const bool is_late = monotonic_now() - begun >= kNoMajorityTimeout;
-    if (reads && is_late && client_.finds_no_majority()) break;
+    if (reads && flags_.is_impatient && is_late && client_.finds_no_majority()) break;
   }
   return result_.value_or(Client::Done{1, Outcome::kNotApplied, Reason::kTimedOut});
 }

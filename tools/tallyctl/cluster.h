@@ -34,6 +34,8 @@ struct ClusterFlags {
   bool json = false;
   // If true, the client may discover and use group members that are not listed in --peers.
   bool finds_members = true;
+  // If true, a read gives up after a second when most nodes are down, and ignores the timeout.
+  bool is_impatient = true;
 };
 
 struct Cluster {
@@ -41,6 +43,8 @@ struct Cluster {
   std::string group;
   std::vector<PeerAddress> nodes;
   std::shared_ptr<const TlsCredentials> credentials;  // null: no TLS
+  // The name of the state machine that the requests are meant for. Empty if any will do.
+  std::string kind = {};
 };
 
 // Converts the flags into a description of the cluster. Returns an empty string on success, and
@@ -91,6 +95,8 @@ class CtlClient final : private ClientNetworkOwner {
   // Returns the time of the next timeout or retry. The caller must call process_pending() by then,
   // even if no message arrives.
   Time next_wake_at() const { return client_.next_wake_at(); }
+  // Forgets what went wrong so far, so that later error messages are only about later operations.
+  void forget_errors();
   size_t open_count() const { return client_.open_count(); }
   bool has_room() const { return client_.has_room(); }
   // Returns an error message with the last problem of each node, such as "node 2 at HOST:PORT:

@@ -445,7 +445,9 @@ class Sweep {
       fmt::print("{}, first with seed {}: {}\n", counted(seeds.size(), "time"),
                  *std::min_element(seeds.begin(), seeds.end()), kind);
     }
-    if (!never_text.empty()) {
+    // After an early stop, the list would be long, and would only distract from the violation.
+    const bool stopped_early = options_.stop_at_first && violation_count_ > 0;
+    if (!never_text.empty() && !stopped_early) {
       fmt::print("not tested, because it happened in no run: {}\n", never_text);
     }
   }
