@@ -82,8 +82,7 @@ class StateMachine {
   virtual bool read(std::string_view query, std::string& reply) const = 0;
 
   // Returns a hash of the state. Equal states must have equal hashes on all nodes. Nodes use the
-  // hash to verify snapshots, and the simulator uses it to check that all nodes reach the same
-  // state.
+  // hash to verify snapshots, so later versions of your program must compute the same hash.
   virtual uint64_t hash() const = 0;
 
   // ---- Snapshots

@@ -18,6 +18,10 @@ namespace tally {
 // REQUIRES: !text.empty()
 size_t utf8_sequence_bytes(std::string_view text);
 
+// Replaces control characters and invalid UTF-8 in `text` with codes such as \x1b. Use this for
+// text from others, which could otherwise add fake lines to a log, or control the user's terminal.
+std::string printable(std::string_view text);
+
 // Appends `text` to `out` as a JSON string with quotes. JSON must be valid UTF-8, but a text such
 // as a file name may contain any bytes. So each byte that is not part of valid UTF-8 is replaced by
 // U+FFFD.

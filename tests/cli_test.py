@@ -821,6 +821,7 @@ class CliTest(unittest.TestCase):
         self.assertIn('expect { violation: "hang" clause: "the run has too many events" }', text)
         ran = Ran("run", "--scenario", scenario, "--json")
         self.assertEqual((ran.code, ran.json()["verdict"]), (OK, "ok"))
+        self.expect_usage(Ran("replay", scenario), "expects a violation", "run --scenario")
 
     def test_shrink_takes_a_capsule(self):
         path = self.write("a.capsule", self.capsule())

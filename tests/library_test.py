@@ -16,9 +16,11 @@ import sys
 import tempfile
 import time
 import unittest
+import urllib.error
+import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "cluster"))
-from cluster import free_ports  # noqa: E402
+from cluster import free_ports, wait_for  # noqa: E402
 
 TOP = pathlib.Path(__file__).resolve().parent.parent
 EXAMPLE = TOP / "docs" / "locks"
@@ -261,6 +263,51 @@ class LibraryTest(unittest.TestCase):
         self.build()
         run(self.example / "build" / "locksim", "sweep", "--seeds", "1..20", "--set",
             "workload.keyed_percent=30")
+
+    def test_a_run_with_binary_commands_can_be_shrunk_and_explained(self):
+        self.edit_example("locksim.cpp", 'lock = random % 2 == 0 ? "door" : "gate"',
+                          r'lock = std::string("g\0e", 3)')
+        self.assertIn("g\\x00e", self.find_mistake("anybody-can-free")[2])
+
+    def test_the_trace_says_why_a_snapshot_cannot_be_loaded(self):
+        self.edit_example("locks.h", 'lease;\n    return "";', 'lease;\n    return "out of luck";')
+        self.build()
+        trace = subprocess.run([self.example / "build" / "locksim", "run", "--trace", "text",
+                                "--scenario", self.write_lagging_follower()],
+                               text=True, capture_output=True, check=False).stdout
+        self.assertRegex(trace, r"n3 .*snapshot up to entry \d+ cannot be loaded: .*out of luck")
+
+    def write_lagging_follower(self):
+        """Writes a scenario in which n3 needs a snapshot, and returns its path."""
+        path = self.home / "lagging.txtpb"
+        path.write_text("params { raft { snapshot_bytes: 500 kept_log_bytes: 0 } }"
+                        " fault { kind: PARTITION target { node: 3 } trigger { at_ms: 1 }"
+                        " duration_ms: 3000 }", encoding="utf-8")
+        return path
+
+    def test_a_node_says_that_it_does_not_know_a_command(self):
+        old = self.home / "old-lockd"
+        shutil.copy(self.example / "build" / "lockd", old)
+        self.edit_example("locks.h", '(verb == "free" && words)', '(verb != "take" && words)')
+        self.build()
+        *ports, metrics_port = free_ports(4)
+        peers = ",".join(f"{node}=127.0.0.1:{port}" for node, port in enumerate(ports, 1))
+        tallyctl = [self.prefix / "bin" / "tallyctl", "--timeout-ms", "30000", "--peers", peers]
+
+        def start(program, node, *more):
+            process = self.enterContext(subprocess.Popen(
+                [program, "--id", str(node), "--data", self.home / f"mixed{node}", "--peers", peers,
+                 "--bootstrap", *more], stderr=subprocess.DEVNULL))
+            self.addCleanup(process.kill)
+
+        start(self.example / "build" / "lockd", 1)
+        start(self.example / "build" / "lockd", 2)
+        run(*tallyctl, "execute", "drop door ann")
+        start(old, 3, "--metrics-listen", f"127.0.0.1:{metrics_port}")
+        wait_for(lambda: "node 3: cannot catch up" in run(*tallyctl, "status"), "a warning")
+        with self.assertRaises(urllib.error.HTTPError) as answer:
+            urllib.request.urlopen(f"http://127.0.0.1:{metrics_port}/readyz", timeout=20)
+        self.assertIn(b"cannot be applied", answer.exception.read())
 
     def test_a_state_machine_needs_a_name(self):
         self.edit_example("locks.h", 'return "locks";', 'return "";')

@@ -31,9 +31,9 @@ ClientResult BlockingClient::State::run(std::string_view request, Client::Operat
   // A node refuses a query with the reason kBadRequest, and names the state that it has read.
   const bool is_refused_query =
       is_query && done.reason == Reason::kBadRequest && done.index != LogIndex(0);
-  if (is_refused_query || done.reason == Reason::kRefused) {
-    const std::string& why = is_query ? done.error : done.reply;
-    return {Outcome::kRejected, why, done.index, "rejected: " + why};
+  if (is_refused_query) return {Outcome::kRejected, {}, done.index, "rejected: " + done.error};
+  if (done.reason == Reason::kRefused) {
+    return {Outcome::kRejected, done.reply, done.index, "rejected: " + printable(done.reply)};
   }
   const tools::CtlClient& client = runner->client();
   std::string error = done.outcome == Outcome::kUnknown ? "outcome unknown" : "not executed";

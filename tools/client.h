@@ -33,7 +33,8 @@ struct ClientOptions {
 
 struct ClientResult {
   // - kOk: the command was executed, or the query was answered.
-  // - kRejected: the state machine has refused the command or the query, and `reply` says why.
+  // - kRejected: the state machine has refused the command, and `reply` has its answer. A query is
+  //   rejected if the state machine refuses it or gives too long a reply, and `error` says why.
   // - kNotApplied: nothing was executed, for example because the command is not valid.
   // - kUnknown: the command may have been executed, or may still be executed. A command also ends
   //   like this if its reply is longer than 128 KiB.

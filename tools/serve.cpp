@@ -16,6 +16,7 @@
 #include <string>
 #include <variant>
 
+#include "core/text.h"
 #include "net/server/config.h"
 #include "net/server/server.h"
 #include "net/system/logger.h"

@@ -132,6 +132,7 @@ void Node::wake() {
   // Build a fresh list of inputs for Raft: peers that have gone, finished disk writes, and new
   // messages.
   parts_.notes.clear();
+  parts_.obstacle.clear();
   parts_.inputs.clear();
   for (const NodeId node : gone_peers_) parts_.inputs.emplace_back(PeerGone{node});
   gone_peers_.clear();
@@ -191,7 +192,10 @@ bool Node::can_apply_entries(const Envelope& envelope) {
   const auto* append = std::get_if<AppendRequest>(&envelope.message);
   if (append == nullptr) return true;
   for (const Entry& entry : append->entries) {
-    if (parts_.state.entry_error(entry).empty()) continue;
+    const std::string error = parts_.state.entry_error(entry);
+    if (error.empty()) continue;
+    parts_.obstacle =
+        fmt::format("the leader's entry {} cannot be applied: {}", entry.index.value(), error);
     // This node cannot apply the entry, so reject the whole message. If the entry were committed,
     // every node would get stuck trying to apply it.
     parts_.note(NoteKind::impossible_entry, node_of(envelope.from), entry.index.value());

@@ -136,6 +136,9 @@ class Node final : public StorageClient {
   // of its Raft::step(), and last_notes() returns its trace events, in order.
   const Output& last_output() const { return output_; }
   const std::vector<Note>& last_notes() const { return parts_.notes; }
+  // If the most recent wake() could not use an entry or a snapshot from the leader, this message
+  // says why. Otherwise it is empty.
+  const std::string& last_obstacle() const { return parts_.obstacle; }
   // Raft numbers its write requests (see Output::persist_number). Returns the number of the newest
   // request that is on disk. All earlier requests are on disk too.
   uint64_t durable_persist_number() const { return log_writer_.durable_persist_number(); }

@@ -29,6 +29,7 @@ struct NodeParts {
   // Says why the node has stopped, or which problem it found on its disk when it started. Empty if
   // there was no problem.
   std::string message = {};
+  std::string obstacle = {};  // see Node::last_obstacle()
   // The time at which the current call of Node::wake() began.
   Time now = {};
   // The events that the next call of Raft::step() will process, such as received messages and

@@ -256,8 +256,8 @@ void Snapshots::receive_piece(SnapshotRequest&& request) {
   }
   const std::string error = incoming_->loader.add(request.data.view());
   if (!error.empty()) {
-    node_.message = fmt::format("the leader's snapshot up to entry {} cannot be loaded: {}",
-                                request.id.last.index.value(), error);
+    node_.obstacle = fmt::format("the leader's snapshot up to entry {} cannot be loaded: {}",
+                                 request.id.last.index.value(), error);
     drop();
     return;
   }

@@ -695,8 +695,10 @@ std::string parse_groups(const std::string& text, std::vector<GroupOption>& grou
     } else if (kind == "=records") {
       group.kind = GroupOption::Kind::kRecords;
     } else if (!kind.empty()) {
-      return fmt::format("a group cannot store '{0}'. Write {1}=counters or {1}=records",
-                         kind.substr(1), group.name);
+      return fmt::format(
+          "a group cannot store '{0}'. Write {1}=counters or {1}=records, or only {1} for this "
+          "program's own state machine",
+          kind.substr(1), group.name);
     }
     if (group.kind == GroupOption::Kind::kRecords && group.name == ServerOptions().group) {
       return "clients expect counters in the group 'counter'. Choose another name for the group "

@@ -35,6 +35,9 @@ constexpr Duration kLockWaitMax = std::chrono::seconds(1);
 // How long the leader may hold back new entries from a follower that is not needed for a quorum.
 // That follower then gets larger batches and needs fewer disk syncs.
 constexpr Duration kDeferral = std::chrono::milliseconds(5);
+// After a node has failed to use an entry or a snapshot from the leader, it reports the problem for
+// this many election timeouts.
+constexpr int64_t kObstacleTimeouts = 5;
 // The maximum number of connections to the HTTP port. It limits the memory for HTTP requests and
 // answers to about 200 MB.
 constexpr uint64_t kHttpConnectionsMax = 1000;
@@ -478,6 +481,12 @@ std::string HostedGroup::after_step() {
                       wal_->room_needed_bytes(), directory_, disk_->free_bytes()));
     }
   }
+  if (!node_->last_obstacle().empty()) {
+    obstacle_ = node_->last_obstacle().substr(0, kFrameTextBytesMax);
+    if (at >= obstacle_until_) log("warning", obstacle_);
+    // The leader keeps retrying. So if the problem does not come up again soon, it is over.
+    obstacle_until_ = at + kObstacleTimeouts * options_.election_timeout_min;
+  }
   std::string error = update_members();
   if (!error.empty()) return error;
   const uint64_t batch = wal_->durable_batch();
@@ -801,6 +810,7 @@ void HostedGroup::on_status_request(net::Status& status) {
   status.set_disk_needed_bytes(wal_->room_needed_bytes());
   status.set_quorum_full(raft.is_quorum_disk_full());
   status.set_distrusted(raft.distrusted().value());
+  if (now() < obstacle_until_) status.set_obstacle(obstacle_);
   status.set_repairing(raft.is_repairing());
   status.set_repair_index(raft.repair_index().value());
   if (raft.is_repairing()) status.set_damage(node_->message());

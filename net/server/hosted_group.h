@@ -147,6 +147,9 @@ class HostedGroup final : private Clock,
   const Time started_at_ = monotonic_now();
   bool handing_over_ = false;
   std::string failure_;
+  // The last message from Node::last_obstacle(), and the time until which the status includes it.
+  std::string obstacle_;
+  Time obstacle_until_ = Time::min();
   // True if the node has received a message or command that it has not processed yet. This lets the
   // event loop skip idle Raft groups.
   bool has_new_input_ = false;

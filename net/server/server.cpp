@@ -13,6 +13,7 @@
 #include "core/check.h"
 #include "core/counter/counters.h"
 #include "core/records/records.h"
+#include "core/text.h"
 #include "net/system/random.h"
 
 namespace tally {
@@ -44,6 +45,7 @@ std::string listen_address(const ServerOptions& options) {
 // should use another node.
 std::string not_ready_reason(const net::Status& status) {
   if (status.leader() == 0) return "no leader is known";
+  if (!status.obstacle().empty()) return printable(status.obstacle());
   if (status.applied_index() == 0) return "no log entry has been applied yet";
   if (status.disk_full()) {
     return fmt::format(

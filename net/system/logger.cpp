@@ -33,18 +33,6 @@ bool write_all(std::string_view lines) {
 
 }  // namespace
 
-std::string printable(std::string_view text) {
-  std::string out;
-  for (const char c : text) {
-    if (static_cast<unsigned char>(c) < 0x20 || c == 0x7F) {
-      out += fmt::format("\\x{:02x}", static_cast<unsigned char>(c));
-    } else {
-      out += c;
-    }
-  }
-  return out;
-}
-
 void Logger::line(std::string_view level, std::string_view text) {
   // If earlier lines could not be written, begin with a warning that says how many were lost. If
   // this write fails too, the next call tries again with a higher count.

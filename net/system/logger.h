@@ -13,11 +13,6 @@
 
 namespace tally {
 
-// Replaces all control characters in `text` with their codes, for example a line break with \x0a.
-// Without this, an attacker could send text that contains line breaks, and so write fake messages
-// into the log.
-std::string printable(std::string_view text);
-
 class Logger {
  public:
   explicit Logger(NodeId id) : id_(id) {}

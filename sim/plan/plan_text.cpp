@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <set>
 
+#include "core/text.h"
 #include "sim/plan/plan.h"
 
 namespace tally::sim {
@@ -285,7 +286,7 @@ std::string noise_text(const NoiseEvent& noise) {
 std::string operation_text(const ClientOperation& operation) {
   if (operation.has_request()) {
     return fmt::format("client {} {} '{}'{}", operation.client(),
-                       operation.get() ? "reads" : "sends", operation.request(),
+                       operation.get() ? "reads" : "sends", printable(operation.request()),
                        details_text(operation));
   }
   if (operation.get()) {

@@ -60,7 +60,7 @@ std::string as_comment(const std::string& text) {
   while (begin < text.size()) {
     size_t end = text.find_first_of(" \n", begin);
     if (end == std::string::npos) end = text.size();
-    const std::string word = text.substr(begin, end - begin);
+    const std::string word = printable(text.substr(begin, end - begin));
     if (line.size() + 1 + word.size() > kColumnsMax) {
       out += line + "\n";
       line = "#";

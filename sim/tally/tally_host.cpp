@@ -5,6 +5,7 @@
 #include "core/draw.h"
 #include "core/raft/replaced.h"
 #include "core/session/log_command.h"
+#include "core/text.h"
 #include "sim/plan/streams.h"
 #include "sim/tally/local_reads.h"
 #include "sim/tally/tally_oracles.h"
@@ -369,6 +370,7 @@ std::string TallyHost::step_text(const std::string& causes) const {
                              log.last_term().value());
     }
   }
+  add_to_list(effects, "; ", printable(node_->last_obstacle()));
   add_to_list(effects, "; ", proposals_text(causes));
   return effects;
 }

@@ -9,6 +9,7 @@
 #include "core/draw.h"
 #include "core/packed.h"
 #include "core/session/replicated_state.h"
+#include "core/text.h"
 #include "sim/plan/streams.h"
 #include "sim/world/narrator.h"
 #include "sim/world/oracles.h"
@@ -28,6 +29,9 @@ struct Executed {
   OperationId id;
   OperationResult answer;
 };
+
+// How many bytes with_id() adds to a command, at most.
+constexpr size_t kIdBytesMax = 16;
 
 // Returns `command` with `id` in front. This makes every command unique, so that we can detect if
 // one is executed twice.
@@ -96,23 +100,13 @@ class MachineWithIds final : public StateMachine {
   const std::unique_ptr<Model> model_;
 };
 
-// Returns the bytes as text. Bytes that cannot be printed are shown as hexadecimal numbers, and
-// very long texts are cut off.
-std::string printable(std::string_view bytes) {
-  constexpr size_t kShownBytesMax = 1000;
-  std::string text;
-  for (const char c : bytes.substr(0, kShownBytesMax)) {
-    const bool prints = c >= ' ' && c <= '~';
-    text += prints ? std::string(1, c) : fmt::format("\\x{:02x}", static_cast<uint8_t>(c));
-  }
-  if (bytes.size() > kShownBytesMax) text += fmt::format("... ({} bytes)", bytes.size());
-  return text;
-}
-
-// Returns a readable description of `bytes`. Uses the user's function `text` if there is one, and
-// printable() otherwise.
+// Returns a readable description of `bytes`. Uses the user's function `text` if there is one.
+// Otherwise, escapes the bytes, and cuts them off if they are very long.
 std::string readable_text(const SimpleWorkload::Text& text, std::string_view bytes) {
-  return text ? text(bytes) : printable(bytes);
+  if (text) return text(bytes);
+  constexpr size_t kShownBytesMax = 1000;
+  if (bytes.size() <= kShownBytesMax) return printable(bytes);
+  return fmt::format("{}... ({} bytes)", printable(bytes.substr(0, kShownBytesMax)), bytes.size());
 }
 
 }  // namespace
@@ -124,6 +118,9 @@ std::unique_ptr<StateMachine> LogWitness::make_machine() const {
 void LogWitness::draw_command(const OperationId& id, ClientOperation& operation) const {
   const std::string command = requests_.command(
       draw(seed_, static_cast<uint64_t>(Stream::kWorkload), id.lane, id.sequence, kCommandAspect));
+  CHECK(!command.empty() && command.size() <= kCommandBytesMax - kIdBytesMax,
+        "the workload draws a command of {} bytes, but the simulator can send only 1 to {} bytes",
+        command.size(), kCommandBytesMax - kIdBytesMax);
   const std::string error = machine_.command_error(command);
   CHECK(error.empty(),
         "the workload draws a command that the state machine does not accept: {}: {}",

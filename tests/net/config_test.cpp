@@ -73,7 +73,8 @@ TEST(Config, TheListOfGroupsIsChecked) {
   using testing::HasSubstr;
   EXPECT_EQ(error_of("groups: 'counter=counters,metadata=records,own'"), "");
   EXPECT_EQ(error_of("groups: 'a=locks'"),
-            "file:1:1: groups: a group cannot store 'locks'. Write a=counters or a=records");
+            "file:1:1: groups: a group cannot store 'locks'. Write a=counters or a=records, or "
+            "only a for this program's own state machine");
   EXPECT_THAT(error_of("groups: 'a,b,a=records'"), HasSubstr("'a' is listed twice"));
   EXPECT_THAT(error_of("groups: 'counter=records'"), HasSubstr("another name"));
   EXPECT_THAT(error_of("groups: 'a' group: 'b'"), HasSubstr("replaces --group"));

@@ -303,6 +303,11 @@ std::string warnings_text(const net::Status& status) {
                             ? "increments with new keys will be refused when 95 % are in use"
                             : "increments with new keys are refused until some keys expire");
   }
+  if (!status.obstacle().empty()) {
+    text += fmt::format(
+        "node {}: cannot catch up, because {}. Check that it runs the same program as the leader\n",
+        status.id(), printable(status.obstacle()));
+  }
   if (status.distrusted() != 0) {
     text += fmt::format(
         "node {0}: ignores node {1}, because node {1} sent log entries that conflict with entries "

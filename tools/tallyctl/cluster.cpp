@@ -26,25 +26,6 @@ std::string parse_cluster(const ClusterFlags& flags, Cluster& cluster) {
   return wrong.empty() ? "" : "--tls: " + wrong;
 }
 
-std::string printable(std::string_view text) {
-  std::string out;
-  while (!text.empty()) {
-    const size_t size = std::max<size_t>(utf8_sequence_bytes(text), 1);
-    const auto byte = [&](size_t i) { return static_cast<uint8_t>(text[i]); };
-    const bool control = byte(0) < 0x20 || byte(0) == 0x7F || (byte(0) >= 0x80 && size == 1) ||
-                         // Also catch the control characters U+0080 to U+009F. In UTF-8, they are
-                         // 0xC2 followed by a byte below 0xA0.
-                         (byte(0) == 0xC2 && byte(1) < 0xA0);
-    if (control) {
-      for (size_t i = 0; i < size; ++i) out += fmt::format("\\x{:02x}", byte(i));
-    } else {
-      out += text.substr(0, size);
-    }
-    text.remove_prefix(size);
-  }
-  return out;
-}
-
 namespace {
 
 // If a client has found no leader after this time, it asks the nodes for the current members of the

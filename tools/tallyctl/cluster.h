@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "core/client/client.h"
+#include "core/text.h"
 #include "net/system/loop.h"
 #include "net/tcp/client_network.h"
 
@@ -50,10 +51,6 @@ struct Cluster {
 // Converts the flags into a description of the cluster. Returns an empty string on success, and
 // otherwise an error message.
 std::string parse_cluster(const ClusterFlags& flags, Cluster& cluster);
-
-// Replaces control characters and invalid UTF-8 in `text` with codes such as \x1b. Without this, a
-// text from another computer could send control sequences to the user's terminal.
-std::string printable(std::string_view text);
 
 // Returns the value of --timeout-ms.
 // REQUIRES: the value is at most one hour.

@@ -310,6 +310,14 @@ int replay_command(const std::string& what, RunOptions options) {
   LoadedRun loaded;
   const std::string error = load(what, loaded);
   if (!error.empty()) return usage_error(error);
+  const auto expects_violation = [](const sim::Expect& expect) { return expect.has_violation(); };
+  if (!loaded.capsule && std::ranges::any_of(loaded.scenario.expect(), expects_violation)) {
+    // Such a scenario passes if the failure happens, so the exit code would be the wrong way round.
+    return usage_error(
+        fmt::format("{1} is a scenario that expects a violation, not a capsule. Use `{0} run "
+                    "--scenario {1}`, which passes if the violation happens",
+                    program_name(), shell_word(what)));
+  }
   if (!loaded.capsule) return run_command(options);
   if (!options.assignments.empty()) {
     return usage_error(
