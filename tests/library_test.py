@@ -251,8 +251,8 @@ class LibraryTest(unittest.TestCase):
         path.write_text(code.replace(old, new), encoding="utf-8")
 
     def test_long_commands_and_replies_cause_no_false_alarms_in_the_simulator(self):
-        # Make the commands for the gate too long for an idempotency key, and the replies to all
-        # queries about the lock "all" too long to send.
+        # Give one lock a long name, so that its commands cannot have an idempotency key. Also make
+        # the reply to one query too long to send.
         self.edit_example("locksim.cpp", 'lock = random % 2 == 0 ? "door" : "gate"',
                           'lock = random % 2 == 0 ? "door" : std::string(3000, 103)')
         self.edit_example("locksim.cpp", '"door" : "gate"; }', '"door" : "all"; }')
@@ -317,8 +317,8 @@ class LibraryTest(unittest.TestCase):
             code=2)
 
     def test_the_simulator_compares_refused_queries_with_the_model(self):
-        # Make the state machine refuse queries about free locks. The sweep must fail until the
-        # model refuses them, too.
+        # Change the state machine so that it refuses queries about free locks. The simulator must
+        # notice that the reference implementation still answers them.
         sweep = (self.example / "build" / "locksim", "sweep", "--seeds", "1..20")
         end_of_read = "owner;\n    return true;"
         self.edit_example("locks.h", end_of_read, "owner;\n    return lease != leases_.end();")

@@ -28,7 +28,7 @@ ClientResult BlockingClient::State::run(std::string_view request, Client::Operat
   if (!runner) runner.emplace(flags, cluster);
   Client::Done done = runner->run(std::move(operation));
   if (done.outcome == Outcome::kOk) return {Outcome::kOk, std::move(done.reply), done.index};
-  // A node refuses a query with the reason kBadRequest, and names the state that it has read.
+  // If the state machine has refused a query, the answer contains the log index of the read.
   const bool is_refused_query =
       is_query && done.reason == Reason::kBadRequest && done.index != LogIndex(0);
   if (is_refused_query) return {Outcome::kRejected, {}, done.index, "rejected: " + done.error};
@@ -64,7 +64,7 @@ BlockingClient::BlockingClient(const ClientOptions& options) : state_(std::make_
 BlockingClient::~BlockingClient() = default;
 
 ClientResult BlockingClient::execute(std::string_view command) {
-  // To the nodes, an empty command is a question about an earlier command.
+  // Empty commands are reserved: clients send them to look up the result of an earlier command.
   if (command.empty()) return {.error = "the command is empty"};
   return state_->run(command, Client::Execute{Bytes::short_lived(command)});
 }

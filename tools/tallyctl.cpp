@@ -701,7 +701,7 @@ int run(int argc, char** argv) {
     return print_reply(flags, client, done, refused);
   };
   if (*execute) {
-    // To the nodes, an empty command is a question about an earlier command.
+    // Empty commands are reserved: clients send them to look up the result of an earlier command.
     if (text.empty()) return usage_error("the command is empty");
     Client::Execute operation{Bytes::short_lived(text)};
     if (execute->count("--once") > 0) {
@@ -758,9 +758,8 @@ int run(int argc, char** argv) {
     if (!wrong.empty()) return usage_error(wrong);
     // Turn forwarding on, so that the read also works if the requested node is not the leader.
     flags.forward = true;
-    // When no node answers, tallyctl normally suggests adding --peers. But with --node it tries
-    // only one node, and that node may simply be down. So pretend that --peers was given, which
-    // suppresses the suggestion.
+    // If this one node does not answer, it is probably just down. So suppress the error message
+    // that says that the flag --peers is missing.
     flags.has_peers = true;
     flags.finds_members = false;
   }

@@ -23,7 +23,8 @@ Client::Client(const ClientConfig& config) : config_(config) {
 
 void Client::start(Time now, uint64_t operation_id, Operation operation) {
   CHECK(open_count_ < config_.operations_max);
-  // A node would close the connection if it got such a request, and the outcome would be unknown.
+  // Commands with an idempotency key have a low size limit. Enforce it here, because a node would
+  // just close the connection, and leave the outcome unknown.
   const auto* execute = std::get_if<Execute>(&operation);
   if (execute != nullptr && std::holds_alternative<Execute::Keyed>(execute->identity) &&
       execute->command.size() > kKeyedCommandBytesMax) {

@@ -33,8 +33,8 @@ struct Increment {
   bool wants_name_hash = false;
 };
 
-// Returns the command for a single increment. Do not keep the result for long: it shares a memory
-// block with other short-lived data, and keeps this whole block in memory.
+// Returns the command for a single increment. Storing the result for long wastes memory, because it
+// shares a block with other small values, and this whole block cannot be freed.
 Bytes increment_command(const Increment& increment);
 // Appends an operation to `command`. A command consists of one or more operations, which are
 // applied in order. Its reply has one answer for each operation.

@@ -421,7 +421,7 @@ void Requests::answer_read(const WaitingRead& read) {
       valid ? fmt::format("the reply has {} bytes; at most {} are allowed, so ask for less at once",
                           found.reply.size(), kReplyBytesMax)
             : found.reply;
-  // The refusal can depend on the state, so say which state the query has read.
+  // Send the applied index with the error, because the same query may succeed at another index.
   answer_failure(read.client, read.request_id, Outcome::kRejected, Reason::kBadRequest, error,
                  applied);
 }

@@ -90,9 +90,9 @@ struct Leadership {
     // through disk damage. Replies to messages sent before then are ignored, because they may
     // acknowledge lost entries.
     Time loss_known_at = Time::min();
-    // A follower with a damaged log needs to be told which entries to get back. Only the current
-    // leader knows all committed entries, so we first wait until a quorum answers the heartbeat
-    // with this number.
+    // Before we tell a damaged follower which entries it needs, a quorum must answer the heartbeat
+    // with this number. This proves that we are still the leader, and so know all committed
+    // entries.
     uint64_t repair_round = 0;
     // The damaged follower must get back all entries up to this index. The index is at least as
     // high as our commit index was when we learned of the damage. We send it only after a quorum

@@ -365,9 +365,8 @@ void Raft::forget_members_after(LogIndex last) {
   while (members_history_.back().index > last) members_history_.pop_back();
 }
 
-// For the duration `lease`, the current leader may answer reads without asking a quorum. If we
-// replace it meanwhile, its answers would miss our commits. So remember how long we must wait
-// before we commit.
+// The leader has a lease: for this long, it answers reads without asking a quorum. If this node
+// becomes the next leader, it must not commit until then, or these reads would be stale.
 void Raft::record_leader_lease(Duration lease) {
   if (lease <= Duration(0)) return;
   // `lease` may come from a forged message. So cap it at one election timeout, the longest that a

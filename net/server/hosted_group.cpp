@@ -246,7 +246,7 @@ std::string HostedGroup::open_directory() {
   }
   if (!options_.bootstrap && !options_.join) {
     return fmt::format(
-        "{0} is empty. If the whole group is new, start each node with --bootstrap. "
+        "{0} is empty. Only if the whole group is new, start each node with --bootstrap. "
         "If this node has run before, do not use --bootstrap. Check --data and whether the disk "
         "is mounted, or restore the data directory (at least the file NODE) from any copy. The "
         "other nodes will then repair it. "
@@ -304,8 +304,8 @@ std::string HostedGroup::start_node() {
   node_->start();
   disk_->deliver();
   if (!node_->running()) {
-    // If the file NODE does not say which state machine has written the log, it may have been
-    // another one. The node's error message would not mention this cause.
+    // The start may have failed because a different state machine wrote the log. If the file NODE
+    // cannot rule this out, ask the operator to check --groups.
     const bool may_be_other_kind = node_file_.kind().empty() && !options_.groups.empty();
     return fmt::format("{}: {}{}", directory_, node_->message(),
                        may_be_other_kind ? ". Also check that --groups still gives the right "
@@ -484,7 +484,8 @@ std::string HostedGroup::after_step() {
   if (!node_->last_obstacle().empty()) {
     obstacle_ = node_->last_obstacle().substr(0, kFrameTextBytesMax);
     if (at >= obstacle_until_) log("warning", obstacle_);
-    // The leader keeps retrying. So if the problem does not come up again soon, it is over.
+    // The leader keeps sending the data that this node cannot use. So if no new error follows soon,
+    // the problem is solved, and the status should stop showing it.
     obstacle_until_ = at + kObstacleTimeouts * options_.election_timeout_min;
   }
   std::string error = update_members();

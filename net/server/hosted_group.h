@@ -147,7 +147,8 @@ class HostedGroup final : private Clock,
   const Time started_at_ = monotonic_now();
   bool handing_over_ = false;
   std::string failure_;
-  // The last message from Node::last_obstacle(), and the time until which the status includes it.
+  // Why this node last failed to use an entry or a snapshot from the leader. `tallyctl status`
+  // shows this error until obstacle_until_.
   std::string obstacle_;
   Time obstacle_until_ = Time::min();
   // True if the node has received a message or command that it has not processed yet. This lets the

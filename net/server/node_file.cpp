@@ -333,8 +333,8 @@ bool NodeFile::is_valid_proof(uint64_t batch, std::string_view proof) const {
 }
 
 std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added) {
-  // There is nothing to do if we already know the id of the peer's data directory. If the peer was
-  // added to a running group, store_members() takes the id from the Raft log instead.
+  // Skip a peer that was added to a running group, because store_members() gets its directory id
+  // from the Raft log. Also skip a peer whose id we already know.
   if (peer_was_added || peer_directory_id(peer) != 0) return {};
   net::NodeFile content = content_;
   set_directory(content, peer, directory_id);

@@ -297,8 +297,8 @@ void Port::accept(int fd) {
 // number of them. Returns true if it can accept one more.
 bool Port::has_room_for_handshake(Time now) const {
   if (pending_handshakes_.size() < kReservedHandshakeCount + slots_.free_count()) return true;
-  // Too many connections are still in their handshake. Return true if the oldest has had enough
-  // time to finish, because we may then close it to make room.
+  // Too many connections are still in their handshake. We may close the oldest to make room, but
+  // only if its handshake began at least kHandshakeGracePeriod ago.
   return now >= inbound_.at(*pending_handshakes_.begin()).handshake_deadline - kHandshakeTimeout +
                     kHandshakeGracePeriod;
 }

@@ -186,8 +186,8 @@ void Transport::add_peer(NodeId id) {
 }
 
 void Transport::set_members(MemberList list) {
-  // Nodes learn of a membership change at different times, so their lists of voters will differ for
-  // a while. Our handshake check would refuse such peers. Clearing `voters_` disables that check.
+  // The handshake normally refuses a peer whose list of voters differs from `voters_`. Switch this
+  // check off for good, because the nodes learn of membership changes at different times.
   voters_.clear();
   if (list.members.empty()) {
     for (const PeerAddress& node : config_.members) list.members.push_back({.id = node.id});

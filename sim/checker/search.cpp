@@ -139,9 +139,8 @@ class Search {
   // combinations.
   uint64_t combination_cost(const State& state) const {
     constexpr uint64_t kPairsPerState = 256;
-    // Each operation that may come next is checked against each kind of unanswered increment. The
-    // work limit counts visited states, so convert these checks to states: kPairsPerState checks
-    // take about as long as one state.
+    // The checker tries each pending operation with each class of unanswered increments, such as
+    // "all +2". Trying kPairsPerState such pairs costs about as much as one step of the search.
     return state.pending_count * space_.class_count() / kPairsPerState;
   }
 

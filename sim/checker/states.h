@@ -125,8 +125,9 @@ struct Layer {
   // StateSpace::ops(). This vector stores all these lists back to back, to avoid one allocation per
   // state.
   std::vector<uint32_t> pending;
-  // The increments that the search may try next from each state. Each is a position in that state's
-  // list of pending operations. The lists of all states are stored back to back.
+  // Each state also lists which of its pending operations are increments that the search may try
+  // next. An element is an index into the state's part of `pending`. These lists are stored back to
+  // back, too.
   std::vector<uint32_t> candidates;
   // For each element of `states`, how many unanswered increments it has applied. Each state has one
   // row of counts, with one count for each kind of increment, such as "add 10".

@@ -48,8 +48,8 @@ void fit_plan(const System& system, std::vector<Fault>& plan) {
     NoteSeen& note = *fault.mutable_trigger()->mutable_when()->mutable_note();
     const NoteKind drawn = *parse_note_kind(note.name());
     if (std::count(kGeneralNotes.begin(), kGeneralNotes.end(), drawn) > 0) continue;
-    // Replace this Tally-specific trigger with an event that any Raft implementation can have, such
-    // as a node becoming leader.
+    // This fault waits for a note (a reported event) that only Tally has. Let it wait for one that
+    // every Raft implementation has, such as a node becoming leader.
     const NoteKind general = kGeneralNotes[static_cast<size_t>(drawn) % kGeneralNotes.size()];
     note.set_name(std::string(kNoteNames[static_cast<size_t>(general)]));
   }

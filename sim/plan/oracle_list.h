@@ -17,8 +17,8 @@ struct OracleDescription {
   std::vector<std::string_view> clauses;
 };
 
-// Returns all oracles except "expectation", which a scenario cannot expect to fail. A test searches
-// the source code for oracles and clauses that are missing here.
+// Returns the oracles that a scenario may name in its `expect` block. A test searches the source
+// code for any that are missing here.
 std::span<const OracleDescription> all_oracles();
 // Returns the rule that the oracle with this name checks.
 std::string_view rule_of(std::string_view oracle);

@@ -239,8 +239,8 @@ bool is_exact_repeat(const std::vector<RequestMatcher>& matchers, const Story::L
                      ActionCounts& action_counts) {
   if (is_key_event({}, line)) action_counts.clear();
   const bool is_about_failure = mentions_request(matchers, line);
-  // A request that caused the failure may look exactly like earlier, harmless requests. Count it
-  // separately, so that it is not hidden as a duplicate.
+  // Lines that repeat too often are hidden. But a request that caused the failure must be shown
+  // even if it looks like earlier, harmless ones. So it gets a count of its own.
   const std::string key = is_about_failure ? "involved " + line.who : line.who;
   return ++action_counts[{key, line.text}] > kRepeatsShownMax;
 }

@@ -109,9 +109,10 @@ bool LocalReads::take_answer(uint32_t host, const Envelope& envelope) {
   if (answer.outcome == Outcome::kRejected) check_rejection(host, answer);
   if (answer.outcome != Outcome::kOk) return true;
   check_answer(reader, answer.index, answer.age);
-  if (answer.age == Duration(0))
+  if (answer.age == Duration(0)) {
     record_answer(reader,
                   {.status = Operation::Status::kOk, .index = answer.index, .reply = answer.reply});
+  }
   if (answer.index > newest_token_.index) newest_token_ = {answer.term, answer.index};
   return true;
 }
@@ -132,12 +133,13 @@ void LocalReads::after_step(const TallyHost& host) {
                                      state.applied_index()));
 }
 
-// A node may reject a read only if the state machine has refused the query or given too long a
-// reply, which the counters never do. For other state machines, the workload later checks that the
-// model refuses it too.
+// Called when a node rejects a read. This is a bug, unless the state machine has refused the query
+// or given too long a reply. The counters never do either.
 void LocalReads::check_rejection(uint32_t host, const ClientResponse& answer) {
   Reader& reader = readers_[host];
-  // Only a refusal by the state machine has an index. But the index of the initial state is 0, too.
+  // A nonzero index in the answer shows that the query has reached the state machine. With the
+  // index 0, this is still possible if the node has applied nothing yet, so try the query on a new
+  // state machine.
   const std::string query = workload_.request(reader.id, reader.read);
   const bool may_be_refusal =
       answer.index != LogIndex(0) ||

@@ -65,10 +65,11 @@ void NeedlessElections::on_receive(const TallyHost& host, const Envelope& envelo
     // True if the candidate is this node's own leader. For example, the leader may have stepped
     // down and be running for election again.
     const bool is_from_leader = from == node.leader || from == node.pending_leader;
-    // A node that has a leader must ignore other candidates (thesis §4.2.3), unless the leader has
-    // asked the candidate to take over.
-    const bool counts = is_from_leader || handover_candidacies_.contains({from, request->term});
-    if (counts && !request->pre_vote) {
+    // While a node has a leader, it must ignore requests for votes (thesis §4.2.3). The exceptions
+    // are requests from this leader itself, and from a node that was asked to take over.
+    const bool is_exception =
+        is_from_leader || handover_candidacies_.contains({from, request->term});
+    if (is_exception && !request->pre_vote) {
       node.received_term_max = std::max(node.received_term_max, request->term);
     }
   }

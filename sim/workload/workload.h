@@ -64,8 +64,8 @@ struct OperationResult {
   std::string reply = {};
 };
 
-// Returns the result that a client gets if a node answers `query` from `machine`, whose last
-// applied entry is `index`. A refusal has no text, because a model may word its reason differently.
+// Executes `query` on `machine`, whose last applied log entry is `index`, and returns the result as
+// a client would record it. If the query is refused, the reason is left out.
 OperationResult answer_query(const StateMachine& machine, std::string_view query, LogIndex index);
 
 class Workload {

@@ -558,7 +558,7 @@ Operation::Status SimClients::status_of(const Client::Done& done) {
                                              : Operation::Status::kFailed;
     case Outcome::kUnknown: return Operation::Status::kUnknown;
     case Outcome::kNotApplied:
-      // If the state machine has refused a query, the answer names the state that it has read.
+      // If the state machine has refused a query, the answer contains the log index of the read.
       return done.reason == Reason::kBadRequest && done.index != LogIndex(0)
                  ? Operation::Status::kRejected
                  : Operation::Status::kFailed;

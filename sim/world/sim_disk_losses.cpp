@@ -52,8 +52,8 @@ void SimDisk::persist_random_sectors(File& file, uint64_t covered) {
   for (; count < file.dirty.size() && file.dirty[count].ordinal < covered; ++count) {
     const Dirty& dirty = file.dirty[count];
     resized = resized || dirty.size_after != file.media.size();
-    // This write may turn out to be the file's last, so protect it from simulated corruption. A
-    // node could not tell such corruption from a write that a crash has interrupted.
+    // The simulator never corrupts the newest write to a file, because a node could not tell this
+    // from an interrupted write. Extend the protected range so that it includes this write.
     file.newest_write_offset = std::min(file.newest_write_offset, dirty.offset);
     size_max = std::max(size_max, dirty.size_after);
     if (dirty.bytes == 0) continue;

@@ -113,8 +113,9 @@ void CtlClient::learn_nodes(const std::vector<PeerAddress>& nodes) {
 }
 
 void CtlClient::forget_errors() {
-  for (NodeState& state : node_states_)
+  for (NodeState& state : node_states_) {
     state = {.node = state.node, .address = state.address, .text = {}};
+  }
   last_reason_ = Reason::kTimedOut;
   last_node_ = kNoNode;
   has_lost_request_ = false;

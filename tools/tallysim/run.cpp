@@ -134,8 +134,8 @@ class EventTexts {
     CHECK(file_ != nullptr, "no memory for the run's events");
     spec.trail = file_;
     spec.trail_first = 1;
-    // Record only the first 100,000 events of the replay. The original run saves no more than that,
-    // so later events cannot be compared one by one.
+    // The replay is compared with the original run, which has saved hashes only for its first
+    // kMarkCountMax events. So there is no need to record more.
     spec.trail_last = sim::Digest::kMarkCountMax;
   }
   ~EventTexts() {
@@ -312,7 +312,8 @@ int replay_command(const std::string& what, RunOptions options) {
   if (!error.empty()) return usage_error(error);
   const auto expects_violation = [](const sim::Expect& expect) { return expect.has_violation(); };
   if (!loaded.capsule && std::ranges::any_of(loaded.scenario.expect(), expects_violation)) {
-    // Such a scenario passes if the failure happens, so the exit code would be the wrong way round.
+    // `replay` exits with 1 if a failure happens again. But this scenario expects its failure, so
+    // it would exit with 0, and look as if the bug were fixed.
     return usage_error(
         fmt::format("{1} is a scenario that expects a violation, not a capsule. Use `{0} run "
                     "--scenario {1}`, which passes if the violation happens",
