@@ -163,8 +163,9 @@ class ChainFiller {
     // If a successful operation ran between the two stages, they are about different rises of the
     // counter, and each needs its own check.
     if (stages_[s + 1].completed_op != stages_[s].completed_op) return false;
-    // The next stage must not have more increments to choose from than this one. So no increment
-    // may have been sent between their two deadlines.
+    // A stage can use the increments that were sent before its deadline. If one was sent between
+    // the two deadlines, the next stage could succeed with it while this stage fails. So skip this
+    // stage only if there is no such increment.
     return released_ == unanswered_.size() ||
            unanswered_[released_].invoke > stages_[s + 1].deadline;
   }
@@ -243,9 +244,10 @@ class ChainFiller {
   // REQUIRES: all these solutions reach the same counter value.
   bool add_unless_dominated(uint32_t candidate, std::vector<uint32_t>& others,
                             uint64_t* comparison_count) {
-    // The loop below may return while it is rearranging `others`. This is safe, because no solution
-    // in `others` is better than another. So if one of them is as good as `candidate`, then
-    // `candidate` cannot have displaced any.
+    // The loop below removes elements from `others` as it goes, so an early return looks unsafe.
+    // But it never returns after removing one. For that, one element would have to be at least as
+    // good as `candidate`, and another worse than `candidate`. And `others` never contains a
+    // solution that is worse than another.
     size_t kept = 0;
     for (uint32_t other : others) {
       ++*comparison_count;

@@ -385,9 +385,9 @@ void StateSpace::expand_completed(const Layer& layer, size_t s, Layer& next) {
   const State& state = layer.states[s];
   const uint32_t* pending = layer.pending.data() + state.pending_begin;
   const uint32_t* candidates = layer.candidates.data() + state.candidate_begin;
-  // Suppose that two increments could come next, and both returned 8. It is enough to try the one
-  // whose answer arrived earlier. Any valid order that begins with the other one stays valid if the
-  // two are swapped.
+  // If several increments could come next and have the same result, try only the one that was
+  // answered first. This loses no solution: in any valid order, that increment can swap places with
+  // one of the others that comes before it.
   best_.clear();
   for (uint32_t c = 0; c < state.candidate_count; ++c) {
     const uint32_t i = candidates[c];

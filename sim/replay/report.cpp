@@ -325,8 +325,8 @@ class Report {
     });
   }
 
-  // Fills the HTML report's "operations" table, with one row per client request. This is for state
-  // machines other than the counters, which use append_operations() instead.
+  // Fills the HTML report's "operations" table, with one row per client request. Runs with counters
+  // use append_operations() instead.
   void append_requests() {
     append_rows("operations", story_.requests(), [&](const Story::Request& request) {
       append("{},{},{},{},", request.lane, request.begin_ns / 1000,

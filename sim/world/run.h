@@ -57,8 +57,8 @@ struct RunSpec {
   // If this run is a random variation of a scenario, this is the scenario's name. Empty for all
   // other runs. Scenarios are the files in scenarios/.
   std::string variation_of;
-  // If true, the run records which event led to which other event, and World::story() returns this
-  // record after the run.
+  // If true, the simulator records the causes of each event. World::story() returns them after the
+  // run.
   bool explain = false;
   // If true, everything that happens at random is recorded in RunResult::record, so that another
   // run can repeat it.

@@ -285,8 +285,8 @@ void World::after_step(Host& host) {
 bool World::extend_safety_phase() {
   constexpr int64_t kExtraTimeouts = 100;
   const Params& params = spec_.params;
-  // A run with a "calm" period, in which no faults are planned, should give its clients some
-  // answers. If random message loss has prevented that, the run gets extra time.
+  // Extend only runs that have a calm period (a time without planned faults). Their clients should
+  // have got some answers, unless too many messages were lost at random.
   const bool has_calm = params.faults().calm_start_ms() > 0 || params.faults().calm_end_ms() > 0;
   const bool has_random_clients = spec_.operations.empty() && params.workload().clients() > 0;
   const bool has_answers = clients_.counts().ok + clients_.counts().rejected > 1;

@@ -128,8 +128,8 @@ class SlowReaders:
     def __init__(self, port, count, question, greeting=b""):
         self.question = question * max(1, 16_384 // len(question))
         self.taken_at = {}  # when the node last accepted data, by connection
-        # The longest time, in seconds, for which the node has left a connection open without
-        # reading from it. A connection counts only once the node has closed it.
+        # How long the node has taken to close a connection after it last accepted data from it.
+        # This is the maximum over all closed connections, in seconds.
         self.stalled = 0
         for _ in range(count):
             connection = connect(port, small=True)

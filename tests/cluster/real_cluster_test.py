@@ -1234,8 +1234,9 @@ def test_an_outdated_directory_is_noticed_and_repaired():
 
 
 def test_an_outdated_directory_is_noticed_after_a_peer_crash():
-    # A node that was restored from an old backup learns this from its peers, which remember how
-    # long its log used to be. This test checks that a peer still remembers it after a crash.
+    # Each node remembers how long the logs of its peers are. This is how a peer finds out that it
+    # was restored from an old backup. Check that a node still knows these lengths after it has
+    # crashed.
     with Cluster(BIN, flags=FAST) as cluster:
         cluster.wait_leader()
         cluster.wait_equal()

@@ -145,9 +145,9 @@ TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
 TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
   client_->start(now_, 1,
                  Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
-  // The leader has refused the forwarded request, because it cannot store more idempotency keys.
-  // The follower reports the outcome as "unknown", because the network may have duplicated the
-  // request, and the leader might execute the copy.
+  // A follower has forwarded the request, and the leader has refused it because its table of
+  // idempotency keys is full. The follower still answers "unknown", because the leader might
+  // execute a second copy that the network has made.
   answer(take_send(), Outcome::kUnknown, Reason::kKeysFull, 7);
   // The answer contains a log index (7), which shows that the leader itself has refused the
   // request. So the client must stop retrying, and return the error to its caller.

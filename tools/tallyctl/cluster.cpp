@@ -207,8 +207,9 @@ bool CtlClient::has_reached_nobody() const {
 }
 
 std::string CtlClient::peers_error(bool has_peers) const {
-  // A node that has received a request before it died may have executed it. The user must then
-  // learn that the outcome is unknown, and not that the addresses are wrong.
+  // If a connection broke after the request was sent, the node may have executed the request. Do
+  // not blame the addresses in this case, because the user needs to hear that the outcome is
+  // unknown.
   if (!has_reached_nobody() || has_lost_request_) return {};
   if (!has_peers) return std::string(kPeersMissing);
   return network_.are_all_hosts_unknown() ? "--peers: " + node_errors() : std::string();
