@@ -10,7 +10,7 @@
 namespace tally {
 
 struct BlockingClient::State {
-  ClientResult run(std::string_view request, Client::Operation operation);
+  ClientResult run(Client::Operation operation);
 
   tools::ClusterFlags flags;
   tools::Cluster cluster;
@@ -19,11 +19,8 @@ struct BlockingClient::State {
   std::optional<tools::OperationRunner> runner;
 };
 
-ClientResult BlockingClient::State::run(std::string_view request, Client::Operation operation) {
+ClientResult BlockingClient::State::run(Client::Operation operation) {
   if (!options_error.empty()) return {.error = options_error};
-  if (std::string error = tools::request_size_error(request); !error.empty()) {
-    return {.error = std::move(error)};
-  }
   const bool is_query = std::holds_alternative<Client::Query>(operation);
   if (!runner) runner.emplace(flags, cluster);
   Client::Done done = runner->run(std::move(operation));
@@ -66,11 +63,11 @@ BlockingClient::~BlockingClient() = default;
 ClientResult BlockingClient::execute(std::string_view command) {
   // Empty commands are reserved: clients send them to look up the result of an earlier command.
   if (command.empty()) return {.error = "the command is empty"};
-  return state_->run(command, Client::Execute{Bytes::short_lived(command)});
+  return state_->run(Client::Execute{Bytes::short_lived(command)});
 }
 
 ClientResult BlockingClient::query(std::string_view query) {
-  return state_->run(query, Client::Query{.query = std::string(query)});
+  return state_->run(Client::Query{.query = std::string(query)});
 }
 
 }  // namespace tally

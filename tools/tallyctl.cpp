@@ -695,7 +695,6 @@ int run(int argc, char** argv) {
     return records_command(flags, cluster, verb->get_name(), record_words);
   }
   const std::string text = fmt::format("{}", fmt::join(words, " "));
-  if (const std::string wrong = request_size_error(text); !wrong.empty()) return usage_error(wrong);
   const ResultPrinter print_text = [&](const CtlClient& client, const Client::Done& done,
                                        bool refused) {
     return print_reply(flags, client, done, refused);

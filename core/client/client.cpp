@@ -12,6 +12,21 @@ namespace {
 
 constexpr uint64_t kBackoffDoublingsMax = 4;
 
+// The length of a command or a query, and the largest length that the nodes accept for it.
+struct RequestSize {
+  size_t bytes = 0;
+  size_t bytes_max = kCommandBytesMax;
+};
+
+RequestSize size_of(const Client::Operation& operation) {
+  if (const auto* execute = std::get_if<Client::Execute>(&operation)) {
+    const bool has_key = std::holds_alternative<Client::Execute::Keyed>(execute->identity);
+    return {execute->command.size(), has_key ? kKeyedCommandBytesMax : kCommandBytesMax};
+  }
+  const auto* query = std::get_if<Client::Query>(&operation);
+  return {query == nullptr ? 0 : query->query.size()};
+}
+
 }  // namespace
 
 Client::Client(const ClientConfig& config) : config_(config) {
@@ -23,17 +38,17 @@ Client::Client(const ClientConfig& config) : config_(config) {
 
 void Client::start(Time now, uint64_t operation_id, Operation operation) {
   CHECK(open_count_ < config_.operations_max);
-  // Commands with an idempotency key have a low size limit. Enforce it here, because a node would
-  // just close the connection, and leave the outcome unknown.
-  const auto* execute = std::get_if<Execute>(&operation);
-  if (execute != nullptr && std::holds_alternative<Execute::Keyed>(execute->identity) &&
-      execute->command.size() > kKeyedCommandBytesMax) {
-    results_.push_back({.operation_id = operation_id,
-                        .outcome = Outcome::kNotApplied,
-                        .reason = Reason::kBadRequest,
-                        .error = fmt::format("the command is {} bytes long, but a command with an "
-                                             "idempotency key can have at most {} bytes",
-                                             execute->command.size(), kKeyedCommandBytesMax)});
+  // Refuse a request that is too long. A node would just close the connection, and the outcome
+  // would be unknown.
+  if (const RequestSize size = size_of(operation); size.bytes > size.bytes_max) {
+    results_.push_back(
+        {.operation_id = operation_id,
+         .outcome = Outcome::kNotApplied,
+         .reason = Reason::kBadRequest,
+         .error = fmt::format(
+             "the request is {} bytes long, but the limit is {} bytes{}", size.bytes,
+             size.bytes_max,
+             size.bytes_max == kKeyedCommandBytesMax ? " with an idempotency key" : "")});
     return;
   }
   ++open_count_;

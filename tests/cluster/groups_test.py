@@ -59,6 +59,9 @@ def test_each_group_keeps_its_own_data_through_crashes():
         for words in (("put", "hosts", "web-1", "env=prod"), ("select", "hosts")):
             said = cluster.ctl("--group", "other", *words, code=2).stderr
             expect("does not store records; check --group" in said, said)
+        said = cluster.ctl("--group", "metadata", "put", "hosts", "a", "k=" + 70_000 * "x",
+                           code=2).stderr
+        expect("the limit is 65536 bytes" in said, said)
         for words in (("get", "hits"), ("inc", "hits"), ("counters",)):
             said = cluster.ctl("--group", "metadata", *words, code=2).stderr
             expect("does not store counters; check --group" in said, said)

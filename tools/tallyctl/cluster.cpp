@@ -270,12 +270,6 @@ Client::Done OperationRunner::run(Client::Operation operation) {
   return result_.value_or(Client::Done{1, Outcome::kNotApplied, Reason::kTimedOut});
 }
 
-std::string request_size_error(std::string_view request) {
-  if (request.size() <= kCommandBytesMax) return {};
-  return fmt::format("the request is {} bytes long, but the limit is {} bytes", request.size(),
-                     kCommandBytesMax);
-}
-
 std::string_view explanation(Reason reason) {
   switch (reason) {
     case Reason::kNotLeader: return "the cluster has no leader at the moment";

@@ -181,9 +181,6 @@ class OperationRunner {
   CtlClient client_;
 };
 
-// Returns an error message if a command or a query is too long, and otherwise an empty string.
-std::string request_size_error(std::string_view request);
-
 // Returns a human-readable explanation of `reason`, or an empty string if the name of the reason is
 // clear enough.
 std::string_view explanation(Reason reason);
