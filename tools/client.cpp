@@ -21,14 +21,12 @@ struct BlockingClient::State {
 
 ClientResult BlockingClient::State::run(Client::Operation operation) {
   if (!options_error.empty()) return {.error = options_error};
-  const bool is_query = std::holds_alternative<Client::Query>(operation);
   if (!runner) runner.emplace(flags, cluster);
   Client::Done done = runner->run(std::move(operation));
   if (done.outcome == Outcome::kOk) return {Outcome::kOk, std::move(done.reply), done.index};
-  // If the state machine has refused a query, the answer contains the log index of the read.
-  const bool is_refused_query =
-      is_query && done.reason == Reason::kBadRequest && done.index != LogIndex(0);
-  if (is_refused_query) return {Outcome::kRejected, {}, done.index, "rejected: " + done.error};
+  if (done.is_refused_query()) {
+    return {Outcome::kRejected, {}, done.index, "rejected: " + done.error};
+  }
   if (done.reason == Reason::kRefused) {
     return {Outcome::kRejected, done.reply, done.index, "rejected: " + printable(done.reply)};
   }

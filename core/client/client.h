@@ -145,6 +145,13 @@ class Client {
     // If a node has said why the request failed, this is its message. For an invalid command or
     // query, the message comes from the state machine.
     std::string error = {};
+
+    // Returns true if this is a query that the state machine has refused, or has answered with too
+    // long a reply. Unlike other bad requests, such a query has a log index.
+    bool is_refused_query() const {
+      return outcome == Outcome::kNotApplied && reason == Reason::kBadRequest &&
+             index != LogIndex(0);
+    }
   };
 
   explicit Client(const ClientConfig& config);

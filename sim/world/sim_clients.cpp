@@ -558,10 +558,7 @@ Operation::Status SimClients::status_of(const Client::Done& done) {
                                              : Operation::Status::kFailed;
     case Outcome::kUnknown: return Operation::Status::kUnknown;
     case Outcome::kNotApplied:
-      // If the state machine has refused a query, the answer contains the log index of the read.
-      return done.reason == Reason::kBadRequest && done.index != LogIndex(0)
-                 ? Operation::Status::kRejected
-                 : Operation::Status::kFailed;
+      return done.is_refused_query() ? Operation::Status::kRejected : Operation::Status::kFailed;
   }
   return Operation::Status::kUnknown;
 }
