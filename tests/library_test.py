@@ -345,6 +345,18 @@ class LibraryTest(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         self.assertEqual(json.loads(done.stdout.splitlines()[-1])["ok"], 10)
 
+    def test_a_python_state_machine_is_compared_with_its_model(self):
+        # The model is a copy of the state machine whose answer to every query is "wrong".
+        self.edit_example("locks.py", "    # Merge the script name", """\
+    model = Machine.from_buffer_copy(machine)
+    wrong = callbacks(Machine, read=lambda *arguments: answer(arguments[-1], "wrong") or True)
+    model.read = wrong.read
+    workload.model = ctypes.addressof(model)
+    # Merge the script name""")
+        said = run("env", f"TALLY_LIBRARY={self.prefix / 'lib' / 'libtally.so'}", sys.executable,
+                   self.example / "locks.py", "simulate", "run", "--seed", "1", code=1)
+        self.assertIn("the model answered 'wrong'", said)
+
     @contextlib.contextmanager
     def python_node(self, name, old, new):
         """Runs a node with a version of locks.py in which `new` replaces `old`. Yields the process

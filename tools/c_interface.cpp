@@ -26,8 +26,8 @@ std::string bytes_from(Function function, Arguments... arguments) {
 }
 
 // A state machine that forwards each call to C function pointers, so that users can write its logic
-// in languages other than C++.
-class ForeignMachine final : public SmallStateMachine {
+// in languages other than C++. It can also serve as the simulator's model.
+class ForeignMachine final : public SmallStateMachine, public sim::Model {
  public:
   explicit ForeignMachine(const tally_machine& functions)
       : functions_(functions), state_(functions.create()) {}
@@ -65,22 +65,6 @@ class ForeignMachine final : public SmallStateMachine {
   void* const state_;
 };
 
-// Lets a state machine that is written in another language serve as the simulator's model.
-class ForeignModel final : public sim::Model {
- public:
-  explicit ForeignModel(const tally_machine& functions) : machine_(functions) {}
-
-  bool apply(LogTime time, std::string_view command, std::string& reply) override {
-    return machine_.apply(time, command, reply);
-  }
-  bool read(std::string_view query, std::string& reply) const override {
-    return machine_.read(query, reply);
-  }
-
- private:
-  ForeignMachine machine_;
-};
-
 }  // namespace
 }  // namespace tally
 
@@ -98,7 +82,7 @@ int tally_simulate(int argc, char** argv, const tally_machine* machine,
   requests.command = [=](uint64_t random) { return tally::bytes_from(workload->command, random); };
   requests.query = [=](uint64_t random) { return tally::bytes_from(workload->query, random); };
   if (workload->model != nullptr) {
-    requests.make_model = [=] { return std::make_unique<tally::ForeignModel>(*workload->model); };
+    requests.make_model = [=] { return std::make_unique<tally::ForeignMachine>(*workload->model); };
   }
   return tally::simulate(argc, argv, tally::ForeignMachine(*machine), requests);
 }
