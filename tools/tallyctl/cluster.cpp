@@ -289,9 +289,8 @@ std::string_view explanation(Reason reason) {
              "--keys-per-address-max";
     case Reason::kRecordsFull:
       return "the group has as many counters or records as the node's option --counters-max "
-             "allows. "
-             "Existing ones can still change. To make room for counters, list and remove old ones "
-             "with 'tallyctl counters'";
+             "allows. Existing ones can still change. To make room for counters, list and remove "
+             "old ones with 'tallyctl counters'";
     case Reason::kOtherCommand:
       return "this key was already used for an increment with a different amount or different "
              "limits. To repeat that increment, use the same amount and limits. For a different "
