@@ -992,7 +992,8 @@ class MistakesTest(unittest.TestCase):
         self.expect("tallyd", "--id is missing")
         self.expect("tallyd --id 1", "--data is missing")
         self.expect("tallyd --id 1 --data x", "--peers is missing", "1=HOST:PORT")
-        # The messages refer to --help, so the help must be readable too.
+        # Some of the error messages above tell the user to run --help. So check that the help texts
+        # are readable too.
         for command, line in (("tallyctl", r"--group NAME +The name of the group \[counter\]"),
                               ("tallyctl", r"--no-forward +Connect"),
                               ("tallyctl bench", r"--no-retry +Do not"),

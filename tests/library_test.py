@@ -230,7 +230,8 @@ class LibraryTest(unittest.TestCase):
         wait_for_node()
         self.assertEqual(ask("take door ann 60000"), ["ok ann", ""])
         self.assertEqual(ask("take door bob 60000"), ["rejected ann", "rejected: ann"])
-        # The error message of a timeout must not repeat the reason of the refusal above.
+        # Pause the node, so that the next request times out. The client must report the timeout,
+        # and not repeat the previous request's error ("rejected: ann").
         node.send_signal(signal.SIGSTOP)
         os.waitpid(node.pid, os.WUNTRACED)
         self.assertRegex(ask("take gate bob 60000")[1], r"^outcome unknown \(timed_out\)")

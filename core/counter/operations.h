@@ -33,8 +33,9 @@ struct Increment {
   bool wants_name_hash = false;
 };
 
-// Returns the command for a single increment. Storing the result for long wastes memory, because it
-// shares a block with other small values, and this whole block cannot be freed.
+// Returns the command for a single increment. Do not keep the result for long, because that wastes
+// memory. The result shares a memory block with other small values, and the block cannot be freed
+// while any of them is in use.
 Bytes increment_command(const Increment& increment);
 // Appends an operation to `command`. A command consists of one or more operations, which are
 // applied in order. Its reply has one answer for each operation.

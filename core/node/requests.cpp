@@ -183,9 +183,9 @@ void Requests::ask_for_read_index() {
   ClientRequest index_request;
   index_request.request_id = context;
   index_request.forwarded = true;
-  // Our term tells the leader that we have not voted for anybody newer. If a quorum says so, the
-  // leader knows that it has not been replaced, which may save it a round of heartbeats. If we are
-  // not sure (see above), we send 0 instead.
+  // By sending our term, we tell the leader that we have not voted in a later term. If a quorum
+  // tells it the same, the leader knows that it has not been replaced. The leader may then be able
+  // to skip a round of heartbeats. If we cannot vouch for our term, we send 0.
   index_request.operation = ReadIndexRequest{can_vouch_for_term ? raft.term() : Term(0)};
   node_.send(endpoint_of(raft.leader()), std::move(index_request));
 }

@@ -70,10 +70,10 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
 // the old leader steps down.
 void Raft::refuse_stale_term(NodeId from, Term stale) {
   note(NoteKind::append_refused_stale_term, from, stale.value(), term().value());
-  // Reject the request, because its sender is no longer the leader. Unlike other replies, this one
-  // does not repeat the request's heartbeat number (`round`) and send time. If the sender were
-  // re-elected meanwhile, it would take them as proof that we follow it, and could answer reads
-  // without a real quorum.
+  // Reject the request, because its sender is no longer the leader. Other replies repeat the
+  // request's heartbeat number (`round`) and send time, but this reply must not. The sender may be
+  // re-elected before the reply arrives. It would then take these two values as proof that we
+  // follow it, and could answer reads without a real quorum.
   send_when_state_durable(from, AppendReply{.term = term(),
                                             .success = false,
                                             .match_index = LogIndex(0),

@@ -469,9 +469,10 @@ void Raft::on_repair_changed(Progress& progress, const AppendReply& reply) {
 void Raft::confirm_repairs() {
   for (Progress& progress : leadership_->followers) {
     if (progress.repair == 0 || progress.repair_index != LogIndex(0)) continue;
-    // Before we tell a damaged follower what to repair, a quorum must confirm that we still lead.
-    // If the follower has also forgotten its vote, all other voters must confirm it. This proves
-    // that none of them is still running an election with that vote.
+    // Before we tell a damaged follower what to repair, a quorum must confirm that we still lead. A
+    // quorum is not enough if the follower has also forgotten whom it voted for. A candidate might
+    // still be counting on the forgotten vote. To rule that out, all other voters must confirm that
+    // we still lead.
     const uint64_t confirmed =
         progress.votes_lost ? round_confirmed_by_all_except(progress) : round_confirmed();
     // The follower has lost entries through disk damage, and must fetch all committed ones again. A

@@ -154,9 +154,10 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
   for (Input& input : inputs) {
     if (const auto* change = std::get_if<ChangeMembers>(&input)) on_change_members(*change);
   }
-  // Handle proposals only after handle_timeouts(). If the leader's clock has jumped an hour ahead,
-  // that call finds that no follower has answered for an hour, and steps down. Otherwise, new
-  // entries would get the wrong time, and client sessions would expire an hour early.
+  // Handle proposals only after handle_timeouts(), in case the leader's clock has jumped ahead, say
+  // by an hour. handle_timeouts() then finds that no follower has answered for an hour, and makes
+  // the leader step down. If proposals came first, their entries would get the wrong time, and
+  // client sessions would expire an hour early.
   for (Input& input : inputs) {
     if (auto* propose = std::get_if<Propose>(&input)) on_propose(*propose);
   }
@@ -365,8 +366,9 @@ void Raft::forget_members_after(LogIndex last) {
   while (members_history_.back().index > last) members_history_.pop_back();
 }
 
-// The leader has a lease: for this long, it answers reads without asking a quorum. If this node
-// becomes the next leader, it must not commit until then, or these reads would be stale.
+// Records that the leader's lease lasts for the duration `lease`, counted from now. During a lease,
+// the leader answers reads without asking a quorum. If this node becomes the next leader, it must
+// not commit until the lease has ended. An earlier commit would make those reads stale.
 void Raft::record_leader_lease(Duration lease) {
   if (lease <= Duration(0)) return;
   // `lease` may come from a forged message. So cap it at one election timeout, the longest that a

@@ -66,9 +66,9 @@ class Keys {
     // When this idempotency key expires, measured by the timestamps in the log. A command that
     // arrives later with the same key is treated as a new command, and is executed.
     LogTime expires_at;
-    // When this key is deleted, which is some time after it expires. Until then, a client that asks
-    // too late about its command is told "expired". Afterwards, it is told "never applied", which
-    // may be wrong.
+    // The time at which this key is deleted, which is later than `expires_at`. A client that asks
+    // about its command between these two times is told "expired". A client that asks after the
+    // deletion is told "never applied", which may be wrong.
     LogTime delete_at;
     // The IP address of the client that first used this idempotency key.
     Origin origin;

@@ -14,8 +14,8 @@ constexpr Duration kBatchWaitMax = std::chrono::milliseconds(2);
 // write covers all these requests. It skips this wait if it has answered more than this many
 // clients, because waiting for so many would take too long.
 constexpr size_t kAnsweredClientsMax = 24;
-// A wait fails if too few requests arrive. After this many failed waits in a row, the leader
-// almost stops waiting.
+// A wait fails if too few requests arrive. After this many failed waits in a row, the leader skips
+// most waits (see kSkippedWaitsMax).
 constexpr uint64_t kFailedWaitsMax = 8;
 // The leader stops waiting for larger batches if that does not help. But it tries again on every
 // 64th batch, because the load may have changed.

@@ -506,9 +506,9 @@ std::string HostedGroup::after_step() {
     progress_due_at_ = next_multiple(at, kProgressReportInterval);
     transport_->broadcast_log_progress(batch);
   }
-  // A peer that has been stopped may come back with an old backup. We can detect this by the number
-  // of log writes that it last reported. So save these numbers soon after any peer stops or starts,
-  // to keep them even if we restart too.
+  // A stopped peer may be restarted from an old backup. Its log then has fewer writes than the peer
+  // last reported to us, which reveals the loss. The reported counts must survive our own restart
+  // too. So save them to disk soon after any peer stops or starts.
   if (transport_->take_peer_change()) {
     store_batch_counts_at_ = std::min(store_batch_counts_at_, at + kStoreBatchCountsDelay);
   }

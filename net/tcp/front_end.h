@@ -29,8 +29,8 @@ class FrontEnd {
   // must wake up and run the node again, for example because a client's request times out.
   virtual Time deadline() const = 0;
   // Passes the waiting client requests to the node, and checks for timeouts. `now` is the current
-  // time. A front end may combine the requests of several clients into one. Returns how many
-  // requests this has made unnecessary: 2 if it has turned three into one.
+  // time. A front end may combine the requests of several clients into one. Returns the number of
+  // requests saved by combining. For example, combining three requests into one saves 2.
   virtual size_t submit(Time now) = 0;
   // Each front end talks to the node like a client, with client ids (endpoints) of its own. Returns
   // true if `endpoint` belongs to this front end.

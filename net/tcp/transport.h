@@ -151,8 +151,9 @@ class Transport final : public Network, private PortUser {
   // Tells all peers the number of this node's latest log write. If this node is ever restored from
   // an old backup, they can then warn it that writes are missing.
   void broadcast_log_progress(uint64_t batch);
-  // Each node tells its peers how many times it has written to its log. Returns the count that the
-  // peers remember for this node, or 0 if unknown. If the log has fewer writes, it has lost data.
+  // Each node tells its peers how many times it has written to its log. This function returns the
+  // highest count that any peer remembers for this node, or 0 if unknown. If this node's own count
+  // is lower, the node has lost data.
   uint64_t known_batch() const { return known_batch_; }
   // Returns true if a peer has connected to this node or has lost its connection since the last
   // call.

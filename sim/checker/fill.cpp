@@ -160,8 +160,8 @@ class ChainFiller {
   bool is_implied_by_next(uint32_t s) const {
     // The last stage has no next one, so it can never be skipped.
     if (s + 1 == stages_.size()) return false;
-    // If a successful operation ran between the two stages, they are about different rises of the
-    // counter, and each needs its own check.
+    // Two stages belong to different rises of the counter if a successful operation ran between
+    // them. Each rise needs its own check.
     if (stages_[s + 1].completed_op != stages_[s].completed_op) return false;
     // A stage can use the increments that were sent before its deadline. If one was sent between
     // the two deadlines, the next stage could succeed with it while this stage fails. So skip this

@@ -95,8 +95,8 @@ bool is_divisibility_chain(const std::vector<UnansweredIncrement>& unanswered);
 // `failure`. It is fast, but works only if the deltas divide one another. Every alternative that it
 // examines costs one state, which is the unit of the budget.
 //
-// REQUIRES: is_divisibility_chain(pool); `unanswered` is sorted by (invoke, index); the time limits
-// of the stages never decrease.
+// REQUIRES: is_divisibility_chain(unanswered); `unanswered` is sorted by (invoke, index); the time
+// limits of the stages never decrease.
 Answer fill_chain(const std::vector<Stage>& stages,
                   const std::vector<UnansweredIncrement>& unanswered, Budget& budget,
                   Filling& filling, FillFailure& failure);

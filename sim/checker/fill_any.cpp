@@ -442,8 +442,8 @@ class AnyFiller {
   }
 
   // The search needs increments that add up to `amount`. This function fills candidates_ with the
-  // sizes that are worth trying, largest first. It returns an upper limit on the number of
-  // increments in the sum, or 0 if there are no candidates.
+  // increment sizes that are worth trying, largest first. It returns an upper limit on how many
+  // increments the search can combine to reach `amount`. It returns 0 if there are no candidates.
   uint64_t list_candidates(const Pass& pass, uint64_t amount) {
     candidates_.clear();
     // Trying all increments would take too long if there are many, so consider only the latest

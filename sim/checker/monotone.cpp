@@ -136,8 +136,9 @@ bool MonotoneSolver::find_gaps() {
 void MonotoneSolver::add_refusal_stages(const Gap& gap, int64_t deadline, size_t* next_late) {
   // True if `gap` comes after the last successful operation.
   const bool at_end = gap.completed_op == completed_count_;
-  // The caller has already lowered `deadline` for each refusal that shows the counter at `gap.to`
-  // or higher, so skip these refusals. This does not apply after the last successful operation.
+  // Skip the refusals that prove that the counter had reached at least `gap.to`. The caller has
+  // already lowered `deadline` to account for them. The exception is the gap after the last
+  // successful operation: there, the caller has not handled any refusals, so skip none.
   while (!at_end && *next_late > 0 &&
          refusals_[late_refusals_[*next_late - 1]].high + 1 >= gap.to) {
     --*next_late;

@@ -80,8 +80,9 @@ bool MonotoneSolver::explain_baseless_refusal(const Refusal& refusal) {
 bool MonotoneSolver::explain_too_late(uint32_t p, const Refusal& refusal) {
   why_.blame(refusal.index);
   why_.blame(completed_op(p).index);
-  // An increment can also be refused because the counter is too low (below refusal.low). So these
-  // two operations alone prove the violation only if the counter was never that low.
+  // The refusal and operation `p` contradict each other if the refusal means "too high". But the
+  // refusal could also mean "too low" (below refusal.low). So the two operations prove the
+  // violation on their own only if the counter was never below refusal.low.
   why_.contradictory = initial_ >= refusal.low;
   why_.text = fmt::format(
       "Counter {}: {} was refused, so the value had passed {} by then. But {} took effect before "
@@ -98,8 +99,8 @@ void MonotoneSolver::explain_refusal_above_min(const Refusal& refusal, uint32_t 
   why_.blame(refusal.index);
   std::string proof;
   // The server refused an increment as if the counter were too low. For the error message, find an
-  // operation that had already seen a high enough value. The first `too_low_op_count` operations
-  // had not.
+  // operation that had already seen a high enough value. Skip the first `too_low_op_count`
+  // operations, because the counter was still too low after each of them.
   for (uint32_t p = too_low_op_count; p < completed_count_ && proof.empty(); ++p) {
     if (completed_op(p).ret >= refusal.invoke) continue;
     why_.blame(completed_op(p).index);

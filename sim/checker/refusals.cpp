@@ -81,9 +81,9 @@ bool MonotoneSolver::compute_deadlines() {
   int64_t late_deadline = kTimeMax;
   uint32_t late_refusal = 0;
   size_t next = late_refusals_.size();
-  // An increment that was refused as "too high" proves that the counter had passed a certain value
-  // by then. This function finds the earliest such proof for the value `h`, and lowers `deadline`
-  // to its time.
+  // A "too high" refusal proves that the counter was above refusal.high when the refusal returned.
+  // This function finds the earliest refusal that proves that the counter was above `h`. If that
+  // refusal returned before `deadline`, the function lowers `deadline` to the return time.
   auto apply_refusals_above = [&](uint64_t h) {
     while (next > 0 && refusals_[late_refusals_[next - 1]].high >= h) {
       const Refusal& refusal = refusals_[late_refusals_[--next]];

@@ -118,7 +118,8 @@ class Search {
   // A saved position of the search. If the search gets stuck, it can go back to this position.
   struct Snapshot {
     Layer layer;
-    // How many steps the search had taken by then. Each step applies one successful increment.
+    // The number of steps that the search took to reach this position. Each step applies one
+    // successful increment.
     size_t depth;
     // True if the search has taken no shortcuts so far. Only then does a failed search prove that
     // the history is wrong.
@@ -308,9 +309,11 @@ class Search {
     return true;
   }
 
-  // The search keeps only the `width` states that have used the fewest unanswered increments.
-  // Returns the highest count among these states: for the counts 0, 3, 5 and a `width` of 2, it
-  // returns 3. Returns UINT32_MAX if there are fewer than `width` states.
+  // The search keeps only the `width` states that have used the fewest unanswered increments. This
+  // function returns the largest number that any kept state has used. For example, three states
+  // have used 0, 3 and 5 increments, and `width` is 2. The search keeps the first two, so the
+  // result is 3.
+  // Returns UINT32_MAX if there are fewer than `width` states.
   uint32_t used_count_cutoff(const Layer& layer, size_t width) {
     if (layer.states.size() < width) return ~uint32_t{0};
     used_unanswered_counts_.clear();

@@ -201,9 +201,9 @@ bool StateSpace::has_same_progress(const Layer& layer, const State& state) const
                     layer.pending.begin() + static_cast<ptrdiff_t>(state.pending_begin));
 }
 
-// Returns true if the state under construction has used up all the unanswered increments that an
-// older state has used, and perhaps more. `used` has the older state's counts, one for each kind of
-// increment.
+// Compares an older state with the state under construction (scratch_). `used` says how many
+// unanswered increments of each kind the older state has used. Returns true if the state under
+// construction has used at least as many of every kind.
 bool StateSpace::uses_subset_of_scratch(const uint32_t* used) const {
   for (size_t c = 0; c < classes_.size(); ++c) {
     // If the older state has used more increments of kind `c`, the new state still has one that the

@@ -125,9 +125,9 @@ struct Layer {
   // StateSpace::ops(). This vector stores all these lists back to back, to avoid one allocation per
   // state.
   std::vector<uint32_t> pending;
-  // Each state also lists which of its pending operations are increments that the search may try
-  // next. An element is an index into the state's part of `pending`. These lists are stored back to
-  // back, too.
+  // A candidate is a pending increment that the search may try next. Each state has a list of
+  // candidates, and this vector stores all these lists back to back. Each element is an index into
+  // the state's own list in `pending`: for example, 0 means the state's first pending operation.
   std::vector<uint32_t> candidates;
   // For each element of `states`, how many unanswered increments it has applied. Each state has one
   // row of counts, with one count for each kind of increment, such as "add 10".

@@ -239,8 +239,9 @@ bool is_exact_repeat(const std::vector<RequestMatcher>& matchers, const Story::L
                      ActionCounts& action_counts) {
   if (is_key_event({}, line)) action_counts.clear();
   const bool is_about_failure = mentions_request(matchers, line);
-  // Lines that repeat too often are hidden. But a request that caused the failure must be shown
-  // even if it looks like earlier, harmless ones. So it gets a count of its own.
+  // Count the lines about a request that caused the failure separately from all other lines.
+  // Otherwise, such a line could be hidden as a repeat of earlier, harmless lines with the same
+  // text.
   const std::string key = is_about_failure ? "involved " + line.who : line.who;
   return ++action_counts[{key, line.text}] > kRepeatsShownMax;
 }

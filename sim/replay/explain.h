@@ -28,8 +28,8 @@ struct Outline {
   // To explain a violation, we collect all trace lines that led to it, and then shorten the list.
   // This is the number of lines before shortening, or 0 if there was no violation.
   size_t causal_line_count = 0;
-  // The number of trace lines in the explanation, after most lines before the first fault were left
-  // out. 0 if there was no violation.
+  // The first step of shortening drops most lines before the first fault. This is the number of
+  // lines that remain after that step, or 0 if there was no violation.
   size_t relevant_count = 0;
 };
 

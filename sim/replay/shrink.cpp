@@ -630,9 +630,9 @@ class Shrinker {
     }
   }
 
-  // Removes unneeded operations before the one at `position`, and returns true if it removed any.
-  // That operation mentions a log index, `index`. Fewer earlier commands mean fewer log entries, so
-  // the function lowers this index to match.
+  // Removes unneeded operations that come before `position`. Returns true if any were removed. The
+  // request at `position` contains a log index, `index`. Each removed command means one log entry
+  // fewer, so this function also lowers the index in that request by one per removed command.
   bool reduce_operations_before(size_t position, const NumberInText& index) {
     const auto middle = best_.operations.begin() + static_cast<ptrdiff_t>(position);
     std::vector<ClientOperation> earlier(best_.operations.begin(), middle);
@@ -902,8 +902,9 @@ class Shrinker {
   // Tries to shorten the run and its description.
   void shorten_run() {
     step_ = "healed nodes";
-    // The simulator restarts and reconnects some nodes at the end of the run. Try its default
-    // choice of these nodes, so that the scenario file need not list them.
+    // `spec.healed` lists the nodes that the simulator restarts and reconnects at the end of the
+    // run. Try the default list for this seed. If the run still fails, the scenario file can omit
+    // the list.
     accept_change([](RunSpec& spec) { spec.healed = draw_healed(spec.seed, spec.params); });
     step_ = "end earlier";
     // Make the run end earlier.

@@ -29,8 +29,8 @@ class Directories {
   // either node refuses the connection. For example, nodes refuse a peer that has lost its data and
   // restarted with an empty disk.
   bool try_connect(const TallyHost& from, VirtualTime sent_at, const TallyHost& to);
-  // Returns true if `host` may count `peer` towards a quorum. A peer with a new disk is a new node,
-  // so it counts only once `host`'s member list names it instead of the old node.
+  // Returns true if `host` may count `peer` towards a quorum. A peer whose disk was replaced is a
+  // new node. The new node counts only after it has replaced the old node in `host`'s member list.
   bool is_listed(const TallyHost& host, const TallyHost& peer) const;
   // Call this whenever the node on `host` has handled an event. It updates our copy of the node's
   // member list.

@@ -94,8 +94,8 @@ class GroupNode final : public SystemNode, private Clock, private Network {
     if (request.is_read) {
       message.operation = QueryRequest{.query = std::move(request.bytes)};
     } else {
-      // This kind of request needs a key, with which the node would recognise a retry. This request
-      // is never forwarded and arrives only once, so any unused key will do. The key expires
+      // An ExecuteOnceRequest needs a key, which lets the node recognise a retry. Any unused key
+      // will do here, because the request is never forwarded and arrives only once. The key expires
       // quickly, so that stored keys do not make the snapshots large.
       message.operation = ExecuteOnceRequest{.key = {env_.random_bits(), request.number},
                                              .lifetime = ms(1),

@@ -137,9 +137,10 @@ void LocalReads::after_step(const TallyHost& host) {
 // or given too long a reply. The counters never do either.
 void LocalReads::check_rejection(uint32_t host, const ClientResponse& answer) {
   Reader& reader = readers_[host];
-  // A nonzero index in the answer shows that the query has reached the state machine. With the
-  // index 0, this is still possible if the node has applied nothing yet, so try the query on a new
-  // state machine.
+  // Find out whether the rejection may have come from the state machine. A nonzero `answer.index`
+  // shows that the query reached the state machine. An index of 0 is ambiguous: the query may have
+  // reached a state machine that had applied nothing yet. In that case, test whether a new state
+  // machine refuses the query too.
   const std::string query = workload_.request(reader.id, reader.read);
   const bool may_be_refusal =
       answer.index != LogIndex(0) ||

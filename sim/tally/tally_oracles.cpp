@@ -78,9 +78,9 @@ void TallyOracles::on_start(const TallyHost& host) {
   // stopped. It may have recovered more, because a write that was never synced can also survive a
   // crash.
   const DurableState before = std::move(observed.on_disk);
-  // The restarted node must still know the term and the vote that it last saved. If disk damage had
-  // destroyed them, it may have got them back from a backup, so expect the values from before the
-  // damage.
+  // The restarted node must still know the term and the vote that it last saved. If disk damage
+  // destroyed these values earlier, a backup may have restored them since. So in that case, expect
+  // the term and the vote from before the damage.
   const HardState& expected =
       observed.votes_lost ? observed.before_damage.hard_state : before.hard_state;
   // The restarted node must still know for whom it has voted, so that it does not vote twice in one
@@ -261,7 +261,8 @@ void TallyOracles::on_new_disk(const TallyHost& host) {
 const TallyOracles::ObservedNode& TallyOracles::observed_node_of(const Member& member) const {
   const ObservedNode& newest = nodes_[member.id.value() - 1];
   for (const ObservedNode& earlier : newest.earlier) {
-    // A `directory_id` of 0 stands for the founding member, which is the first node in this loop.
+    // A founding member has a `directory_id` of 0. It was the first node to run on its host, so it
+    // is the first element of `newest.earlier`.
     if (member.directory_id == 0 || member.directory_id == earlier.directory_id) return earlier;
   }
   return newest;

@@ -57,8 +57,8 @@ OperationId take_id(std::string_view& command) {
 // and passes the rest of the command on to another state machine.
 class MachineWithIds final : public StateMachine {
  public:
-  // If `executed` is not null, each command that is applied is added to it. If `model` is not null,
-  // it executes the commands and queries instead of `machine`.
+  // If `executed` is not null, apply() appends each command's id and result to `executed`. If
+  // `model` is not null, commands and queries go to `model` instead of `machine`.
   explicit MachineWithIds(std::unique_ptr<StateMachine> machine,
                           std::vector<Executed>* executed = nullptr,
                           std::unique_ptr<Model> model = nullptr)

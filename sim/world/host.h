@@ -253,9 +253,9 @@ class Host : public tally::Clock, private SimDiskHost {
   const HostEnv env_;
   SimDisk disk_;
   std::string refusal_;
-  // Which start of the node will be the first to see the damage on its disk. For example, this is 4
-  // if the node had started three times before the damage. 0 if there is no damage, or the node has
-  // recovered.
+  // The node first sees the damage to its disk when it starts for the Nth time, and this field is
+  // N. For example, N is 4 if the node had started three times before the damage. The field is 0 if
+  // there is no damage, or if the node has recovered.
   uint64_t first_start_after_damage_ = 0;
   // An earlier copy of the disk's files, used to simulate an operator who restores an old backup.
   // Replacing the disk discards the copy.

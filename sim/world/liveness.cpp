@@ -320,8 +320,9 @@ bool LivenessPhase::exclude_stranded_hosts() {
         fmt::format("n{} cannot rejoin: it knows none of the running members", number + 1));
     std::erase(healed_, number);
   }
-  // A node that has lost its term and vote needs the help of all other voters to recover. One of
-  // them will never be back, so do not expect such a node to recover either.
+  // A node that has lost its term and vote needs the help of all other voters to recover. But the
+  // stranded voters will never rejoin. So stop expecting progress from any node that has lost its
+  // term and vote.
   std::erase_if(healed_, [&](uint32_t number) {
     return env_.hosts[number]->has_node() && env_.hosts[number]->status().votes_lost;
   });

@@ -24,9 +24,10 @@ struct Step {
   uint64_t count_max = 0;  // for kOpen and kAddOnce
   uint64_t key = 0;        // only for kAddOnce
   uint64_t origin = 0;     // only for kAddOnce
-  // The arguments of a command that increments a counter (kAdd, kAddOnce) or closes a session
-  // (kClose). In a generated command, `request.session` counts backwards from the newest session,
-  // which is 0. The test replaces it with a real session id before it applies the command.
+  // The arguments for kAdd and kAddOnce, which increment a counter, and for kClose, which closes a
+  // session. In a generated command, `request.session.number` chooses a session by age: 0 is the
+  // newest session, 1 is the one before, and so on. The test replaces this number with a real
+  // session id before it applies the command.
   SessionIncrement request;
 };
 
@@ -144,9 +145,10 @@ class Model {
       const bool was_question = each.second.done.result.reason == Reason::kNeverApplied;
       return each.second.origin == step.origin && was_question == step.request.is_outcome_query;
     }));
-    // A client address may store another idempotency key only while it holds fewer keys than there
-    // are free slots. So it gets about half of the room, and never more than kOriginKeyCountMax.
-    // The special address 0 is exempt.
+    // A client address may store another idempotency key only if `held` is below both the number of
+    // free slots and kOriginKeyCountMax. So one address gets at most about half of the room. For
+    // example, in an empty table with 10 slots, an address can store 5 keys. These limits do not
+    // apply to the special address 0.
     return step.origin == 0 ||
            held < std::min<uint64_t>(step.count_max - keys_.size(), kOriginKeyCountMax);
   }

@@ -177,8 +177,9 @@ TEST_F(BatchingTest, WaitingBecomesRareUntilItPaysOffAgain) {
     waited += waited_ ? 1 : 0;
   }
   EXPECT_EQ(waited, 10);
-  // From now on, all expected requests arrive. The leader tries waiting once in 64 batches, finds
-  // that it works again, and must then wait after every batch.
+  // From now on, all expected requests arrive. The leader still waits after one batch in 64, so it
+  // will notice that waiting pays off again. The leader must then go back to waiting after every
+  // batch.
   for (int i = 0; i < 64; ++i) commit_batch(10, 10);
   EXPECT_TRUE(waited_);
   commit_batch(10, 10);

@@ -167,9 +167,9 @@ TEST(Capsule, AFailureIsGoneOnlyIfRunsMatchThroughTheFirstFault) {
   // Convert the saved run to the old file format, which has one hash per 64 events instead of one
   // per event.
   old.clear_marks();
-  // A replay is compared with the saved run by hashes of its events. The old format has too few of
-  // them to prove that the replay got as far as the fault. So the simulator must not report the bug
-  // as fixed.
+  // The simulator compares the event hashes of the replay with those of the saved run. The old
+  // format has too few hashes to prove that the two runs match up to the fault. So the simulator
+  // must not report the bug as fixed.
   EXPECT_EQ(replay(old, result), ReplayOutcome::kDiverged);
   // The old format stores a hash after every 64th event. Let the two runs agree up to the first
   // hash after the fault.

@@ -179,8 +179,9 @@ Params any_params() {
   const auto coin_flip = [] { return *rc::gen::arbitrary<bool>(); };
   if (coin_flip()) {
     *params.mutable_raft() = drawn.raft();
-    // Use random network, disk and workload settings only together with the random Raft settings.
-    // They were chosen to fit that election timeout, and might not work with the default.
+    // draw_params() chose the network, disk and workload settings to fit the random election
+    // timeout. These settings might not work with the default timeout, so use them only together
+    // with the random Raft settings.
     if (coin_flip()) *params.mutable_network() = drawn.network();
     if (coin_flip()) *params.mutable_disk() = drawn.disk();
     if (coin_flip()) *params.mutable_workload() = drawn.workload();

@@ -389,8 +389,9 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   // "h2@21" means "the record h2, but only if it has version 21". The record has that version
   // because the 21st request wrote it.
   add("delete hosts h2@21");
-  // Use a fake simulator with an invented bug. A run fails if it creates the record h2, and ends by
-  // deleting h2 with a version that is at most the number of the request that created it.
+  // Use a fake simulator with an invented bug. A run fails if its Nth request creates the record
+  // h2, and its last request deletes h2 with a version from 1 to N. For example, if the 3rd request
+  // creates h2, a run that ends with "delete hosts h2@3" fails.
   ShrinkHooks hooks;
   hooks.run = [](const RunSpec& spec) {
     bool fails = false;

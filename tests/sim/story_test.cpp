@@ -110,8 +110,9 @@ TEST(Story, AShortenedExplanationKeepsTheLatestFaults) {
   const std::string all = explain_text(spec, result, world.story(), 0);
   EXPECT_NE(all.find("fault 1: "), std::string::npos);
   const size_t line_count = outline_of(result, world.story(), 0).lines.size();
-  // Set a limit that is one line too low. The text must still be complete, because its oldest line
-  // is an important one, which explain_text() keeps despite the limit.
+  // Allow one line fewer than the full trace has, so that the oldest line falls outside the limit.
+  // The text must still be complete: the oldest line is important, and explain_text() keeps
+  // important lines despite the limit.
   const std::string nearly_all = explain_text(spec, result, world.story(), line_count - 1);
   // The note "... N lines in between" stands for omitted lines, so it must not appear in a complete
   // text.

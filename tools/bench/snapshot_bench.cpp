@@ -163,8 +163,9 @@ class Bench {
   // Increments counters for at least `turn_ns` nanoseconds, and returns the longest pause between
   // two increments.
   //
-  // In between, it calls `step` to do background work, such as writing a snapshot. `step` gets
-  // false once the time is up, and must return true when it has finished.
+  // After every kIncrementsPerStep increments, this function calls `step(keep_going)` to do
+  // background work, such as writing a snapshot. `keep_going` is true until `turn_ns` has passed.
+  // `step` must return true once its work is finished.
   template <class Step>
   TurnTimings turn(int64_t turn_ns, Step step) {
     TurnTimings timings;

@@ -225,8 +225,9 @@ void CounterWalk::on_removed(const Client::Done& done) {
     return;
   }
   // We remove a counter by subtracting the value that we have read. If another client has changed
-  // the counter since, this is refused, and we just skip it. If the counter was deleted,
-  // subtracting would create it anew, which can fail with kRecordsFull.
+  // the counter in the meantime, the cluster refuses the subtraction (kRefused). If another client
+  // has deleted the counter, the subtraction would create it anew, and so can fail with
+  // kRecordsFull. In both cases, we just skip the counter.
   const bool has_changed = done.reason == Reason::kRefused || done.reason == Reason::kRecordsFull;
   if (!has_changed && !failure_) failure_ = done;
 }

@@ -57,8 +57,8 @@ int64_t further_failures_allowed(const MemberMap& members, const MemberMap& sile
   // Returns true if voter `id` will be up once the membership change is complete.
   const auto is_running = [&](uint64_t id) {
     if (!silent.contains(id)) return true;
-    // This voter does not answer. If the change lists it with a directory id, then a new node is
-    // taking its place, because existing members are listed with the directory id 0.
+    // This voter does not answer, but a new node may be taking its place. In `members`, only a new
+    // node has a directory id other than 0.
     const bool is_replaced = members.at(id).directory_id() != 0;
     // tallyctl has already checked that the new node is running.
     if (is_replaced) return true;
@@ -638,9 +638,9 @@ std::string MembersChanger::change_members_to(const MemberMap& target) {
           is_forbidden_ || (refused && monotonic_now() - refused_since > kRefusalRetryTimeout);
       if (is_final) return why;
     }
-    // A new status message (`why`) normally means progress. While we wait for a node to catch up,
-    // it does not: the message can show the length of the leader's log, which may grow even if the
-    // node is stuck.
+    // A new status message (`why`) counts as progress, except while we wait for a node to catch up.
+    // During that wait, the message can include the length of the leader's log. So the message may
+    // keep changing even if the node is stuck.
     const bool made_progress = !waits && why != progress;
     // Restart the timeout, because the command should give up only when it stops making progress.
     if (made_progress) until = monotonic_now() + timeout_of(flags_);

@@ -172,9 +172,9 @@ std::string Survivor::remove_others() {
   const Member self{.id = identity_.node_id,
                     .directory_id = identity_.directory_id,
                     .address = members_.find(identity_.node_id)->address};
-  // Remove the other members from the file NODE first, and from the log last. If we are interrupted
-  // in between, the operator can simply repeat the command. It refuses to run once the log has
-  // changed.
+  // Remove the other members from the file NODE first, and from the log last. The order matters,
+  // because this command refuses to run once the log lists only one member. If the command is
+  // interrupted between the two steps, the log is unchanged, so the operator can simply repeat it.
   std::string error = node_file_.become_sole_member(self, members_.all());
   if (!error.empty()) return error;
 

@@ -312,8 +312,9 @@ int replay_command(const std::string& what, RunOptions options) {
   if (!error.empty()) return usage_error(error);
   const auto expects_violation = [](const sim::Expect& expect) { return expect.has_violation(); };
   if (!loaded.capsule && std::ranges::any_of(loaded.scenario.expect(), expects_violation)) {
-    // `replay` exits with 1 if a failure happens again. But this scenario expects its failure, so
-    // it would exit with 0, and look as if the bug were fixed.
+    // `replay` should exit with 1 if a failure happens again. But a scenario that expects a
+    // violation passes when the violation happens. So `replay` would exit with 0, and the user
+    // would think that the bug is fixed.
     return usage_error(
         fmt::format("{1} is a scenario that expects a violation, not a capsule. Use `{0} run "
                     "--scenario {1}`, which passes if the violation happens",

@@ -375,8 +375,8 @@ class Sweep {
     const std::unique_ptr<sim::System> system = sim::make_system(spec.params);
     if (system == nullptr) return;
     std::erase_if(counts, [](const auto& count) { return count.second == 0; });
-    // Find out whether the simulated system reports Raft events. If it does, we expect it to have
-    // reported at least one commit.
+    // A simulated system that reports Raft events should have reported at least one commit. So if
+    // the sweep has seen no "committed" event, assume that the system does not report Raft events.
     const bool reports_events = counts.contains("committed");
     if (reports_events) {
       // Give each Raft event that never happened a count of 0, so that the summary lists it as
