@@ -134,18 +134,11 @@ void LocalReads::after_step(const TallyHost& host) {
 }
 
 // Called when a node rejects a read. This is a bug, unless the state machine has refused the query
-// or given too long a reply. The counters never do either.
+// or given too long a reply. The counters never do either. For other state machines, the witness
+// later compares the rejection with the model.
 void LocalReads::check_rejection(uint32_t host, const ClientResponse& answer) {
   Reader& reader = readers_[host];
-  // Find out whether the rejection may have come from the state machine. A nonzero `answer.index`
-  // shows that the query reached the state machine. An index of 0 is ambiguous: the query may have
-  // reached a state machine that had applied nothing yet. In that case, test whether a new state
-  // machine refuses the query too.
-  const std::string query = workload_.request(reader.id, reader.read);
-  const bool may_be_refusal =
-      answer.index != LogIndex(0) ||
-      answer_query(*workload_.make_machine(), query, LogIndex(0)).status != Operation::Status::kOk;
-  if (has_counters_ || !may_be_refusal) {
+  if (has_counters_) {
     oracles_.violate("reads", "a read is rejected",
                      fmt::format("n{} rejects a read: {}", host + 1, answer.error_msg));
     return;
