@@ -97,8 +97,9 @@ std::string add_summary(const dom::element& line, SweepRecord& record) {
 
 class SweepPage {
  public:
-  explicit SweepPage(const SweepRecord& record)
+  SweepPage(const SweepRecord& record, std::string_view program)
       : record_(record),
+        program_(program),
         run_count_(record.ok_count + record.violation_count + record.vacuous_count +
                    record.undecided_count) {}
 
@@ -116,7 +117,7 @@ class SweepPage {
            title);
     append("\n<p class=\"counts\">");
     for (const SweepRecord::Part& part : record_.parts) {
-      append("<code>{} sweep --seeds {}..{}{}</code> ", escaped(program()), part.first_seed,
+      append("<code>{} sweep --seeds {}..{}{}</code> ", escaped(program_), part.first_seed,
              part.last_seed, escaped(part.flags));
     }
     append("{} in total</p>\n", counted(record_.event_count, "event"));
@@ -131,13 +132,6 @@ class SweepPage {
   template <class... Arguments>
   void append(fmt::format_string<Arguments...> format, Arguments&&... arguments) {
     fmt::format_to(std::back_inserter(page_), format, std::forward<Arguments>(arguments)...);
-  }
-
-  // Returns the name of the simulator program that produced these runs. It is the first word of the
-  // command that replays the first failed run. If no run has failed, returns "tallysim".
-  std::string program() const {
-    const std::string replay = record_.failures.empty() ? "" : record_.failures.front().replay;
-    return replay.empty() ? "tallysim" : replay.substr(0, replay.find(' '));
   }
 
   // Adds a bar that shows how many runs have had each verdict.
@@ -278,6 +272,7 @@ class SweepPage {
   }
 
   const SweepRecord& record_;
+  const std::string program_;
   const uint64_t run_count_;
   std::string page_;
 };
@@ -315,6 +310,8 @@ std::string read_sweep(std::string_view text, std::string_view name, SweepRecord
                      name);
 }
 
-std::string sweep_html(const SweepRecord& record) { return SweepPage(record).html(); }
+std::string sweep_html(const SweepRecord& record, std::string_view program) {
+  return SweepPage(record, program).html();
+}
 
 }  // namespace tally::sim

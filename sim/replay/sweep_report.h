@@ -57,7 +57,7 @@ struct SweepRecord {
 std::string read_sweep(std::string_view text, std::string_view name, SweepRecord& record);
 
 // Returns an HTML page that shows `record`. The function escapes the texts in `record`, so they may
-// contain any bytes.
-std::string sweep_html(const SweepRecord& record);
+// contain any bytes. `program` is the simulator's name, for the commands on the page.
+std::string sweep_html(const SweepRecord& record, std::string_view program);
 
 }  // namespace tally::sim

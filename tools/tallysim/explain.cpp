@@ -147,7 +147,7 @@ int sweep_report_command(const std::string& source, const std::string& out) {
       add_capsule(file.parent_path(), fs::path(out).parent_path(), record.failures[i]);
     }
   }
-  if (!write_text_file(out, sweep_html(record))) return kExitEnvironment;
+  if (!write_text_file(out, sweep_html(record, program_name()))) return kExitEnvironment;
   fmt::print("{}: {} failed\n", out, counted(record.failures.size(), "run"));
   return kExitOk;
 }
