@@ -380,9 +380,6 @@ std::string refused_nodes_text(const std::vector<NodeAnswer>& answers) {
       }
     }
   }
-  const auto nodes_text = [](const std::vector<uint64_t>& ids) {
-    return fmt::format("node{} {}", ids.size() == 1 ? "" : "s", fmt::join(ids, " and "));
-  };
   std::string text;
   for (const auto& [refused, nodes] : refusing) {
     text += fmt::format("node {}: refused by {}: {}\n", refused.first, nodes_text(nodes),

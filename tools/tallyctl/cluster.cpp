@@ -63,6 +63,10 @@ std::string name_of(NodeId node, const std::string& address) {
 
 }  // namespace
 
+std::string nodes_text(const std::vector<uint64_t>& ids) {
+  return fmt::format("node{} {}", ids.size() == 1 ? "" : "s", fmt::join(ids, ", "));
+}
+
 Duration timeout_of(const ClusterFlags& flags) {
   return std::chrono::milliseconds(static_cast<int64_t>(flags.timeout_ms));
 }

@@ -52,6 +52,9 @@ struct Cluster {
 // otherwise an error message.
 std::string parse_cluster(const ClusterFlags& flags, Cluster& cluster);
 
+// Returns a text such as "node 2" or "nodes 2, 3".
+std::string nodes_text(const std::vector<uint64_t>& ids);
+
 // Returns the value of --timeout-ms.
 // REQUIRES: the value is at most one hour.
 Duration timeout_of(const ClusterFlags& flags);

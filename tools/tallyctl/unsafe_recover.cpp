@@ -242,11 +242,6 @@ std::vector<uint64_t> others(const Survivor& survivor) {
   return ids;
 }
 
-// Returns a text such as "node 2" or "nodes 2, 3".
-std::string nodes_text(const std::vector<uint64_t>& ids) {
-  return fmt::format("node{} {}", ids.size() == 1 ? "" : "s", fmt::join(ids, ", "));
-}
-
 void print_plan(const Survivor& survivor) {
   const uint64_t self = survivor.identity().node_id.value();
   const std::string left = nodes_text(others(survivor));
