@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/text.h"
 #include "sim/plan/fault_kinds.h"
 #include "sim/plan/plan.h"
 
@@ -268,8 +269,9 @@ PlanError fault_error(const Fault& fault, const Params& params) {
         traits.targets_min == traits.targets_max
             ? fmt::format("{}", traits.targets_min)
             : fmt::format("{} to {}", traits.targets_min, traits.targets_max);
-    return {fmt::format("has {} target{}, but {} takes {}", fault.target_size(),
-                        fault.target_size() == 1 ? "" : "s", fault_name(fault.kind()), allowed),
+    return {fmt::format("has {}, but {} takes {}",
+                        counted(static_cast<uint64_t>(fault.target_size()), "target"),
+                        fault_name(fault.kind()), allowed),
             "target"};
   }
   if (!fault.has_trigger()) return {"has no trigger (as in: trigger { at_ms: 500 })", ""};

@@ -186,8 +186,9 @@ std::string action_text(const Fault& fault) {
     case DISK_STALL: return "hang the disk of " + target + duration;
     case SYNC_FAILS: return fmt::format("fail the next sync on {}{}", target, duration);
     case DISK_FULL:
-      return fmt::format("leave only {} byte{} free on the disk of {}{}", fault.room_bytes(),
-                         fault.room_bytes() == 1 ? "" : "s", target, duration);
+      return fmt::format("leave only {} free on the disk of {}{}",
+                         counted(static_cast<uint64_t>(fault.room_bytes()), "byte"), target,
+                         duration);
     case BIT_ROT: return fmt::format("flip a bit on the disk of {}{}", target, and_crash);
     case MISDIRECTED_WRITE:
       return fmt::format("move a sector to the wrong place on the disk of {}{}", target, and_crash);

@@ -7,6 +7,7 @@
 #include <algorithm>
 
 #include "core/draw.h"
+#include "core/text.h"
 #include "core/wire/record.h"
 #include "sim/tally/tally_host.h"
 #include "sim/world/narrator.h"
@@ -906,8 +907,8 @@ std::string TallyOracles::difference_text(const TallyHost& host, const StateAfte
   }
   const auto compare = [&](size_t here, size_t there, std::string_view what) {
     if (here == there) return;
-    add(fmt::format("{} has {} {}{}, but n{} had {}", name, here, what, here == 1 ? "" : "s",
-                    known.node.value(), there));
+    add(fmt::format("{} has {}, but n{} had {}", name, counted(here, what), known.node.value(),
+                    with_commas(uint64_t{there})));
   };
   compare(state.session_count(), known.session_count, "session");
   compare(state.key_count(), known.key_count, "key");
