@@ -2,8 +2,6 @@
 
 #include <fmt/format.h>
 
-#include "core/text.h"
-
 namespace tally::sim::checker_html {
 
 std::string label_of(const Operation& op) {

@@ -13,10 +13,7 @@
 
 #include <cstdint>
 #include <memory>
-#include <optional>
 #include <string>
-#include <utility>
-#include <vector>
 
 #include "core/note.h"
 #include "sim/plan/scenario.pb.h"
