@@ -1,0 +1,149 @@
+#!/usr/bin/env python3
+"""Records a release: lets its own programs write the files that every later version must open.
+
+    tests/releases/record.py COMMIT PROGRAMS SOURCE
+
+PROGRAMS is the folder with the release's tallyd, tallyctl and tallysim, and SOURCE its source tree.
+The files go to tests/releases/COMMIT, where releases_test.py finds them. Never edit them.
+"""
+
+import argparse
+import json
+import pathlib
+import shutil
+import tarfile
+import tempfile
+
+from release import HERE, RecordedCluster, all_flags, expect, run, simulator_json_keys
+
+PATIENT = ("--timeout-ms", "30000")
+# Scenarios that fail with correct nodes, and so give capsules.
+BASE = ("seed: 1 params { nodes: 3 duration_ms: 1500 }\n"
+        "fault { kind: CRASH trigger { at_ms: 700 } target { role: LEADER } duration_ms: 300 }\n")
+FAILING = {"too-few-commits": BASE + "expect { committed_min: 1000000 }\n"}
+
+
+def write_configuration(cluster, node, has_groups):
+    peers = sorted({*cluster.members, node})
+    lines = [f"id: {node}", f'data: "data{node}"',
+             *(f'peers {{ id: {each} address: "{cluster.address(each)}" }}' for each in peers),
+             f'metrics_listen: "127.0.0.1:{cluster.metrics_ports[node]}"',
+             f'redis_listen: "127.0.0.1:{cluster.redis_ports[node]}"',
+             "segment_bytes: 131072", "kept_log_bytes: 0", "session_timeout_ms: 86400000"]
+    if has_groups:
+        lines += ['groups: "counter=counters,metadata=records"',
+                  f'http_listen: "127.0.0.1:{cluster.http_ports[node]}"']
+    (cluster.home / f"node{node}.conf").write_text("\n".join(lines) + "\n", encoding="utf-8")
+
+
+def write_data(cluster, part, flags, facts):
+    """Writes one of everything that the release can store. Notes in `facts` what a later version
+    must answer.
+    """
+    def ctl(*words, code=0):
+        return cluster.ctl(*PATIENT, *words, code=code).stdout.strip()
+
+    ctl("bench", "--operations", "1500", "--clients", "4", "--pipeline", "8", "--names", "5",
+        "--prefix", part)
+    names = [f"{part}-{number}" for number in range(5)]
+    expect(sum(int(ctl("get", name)) for name in names) == 1500, "the counters have other names")
+    for name, delta in ((f"{part} ü", "7"), (f"{part}-low", "-9223372036854775808"), ("both", "5")):
+        ctl("inc", name, "--", delta)
+        names.append(name)
+    ctl("inc", "both", "100", "--max", "50", code=5)
+    session = cluster.redis("TALLY.OPEN")
+    command = f"TALLY.INCRBY {part}-session 3 SESSION {session} SEQ 1 FIRST 1"
+    facts["sessions"][command] = cluster.redis(command)
+    names.append(f"{part}-session")
+    if "--once" in flags["tallyctl inc"]:
+        command = f"TALLY.INCRBY {part}-key 4 ONCE order-1 FOR 30d"
+        facts["keys"][command] = cluster.redis(command)
+        names.append(f"{part}-key")
+    if "--groups" in flags["tallyd"]:
+        ctl("--group", "metadata", "put", "hosts", part, "env=prod", f"in={part}")
+        facts["records"] = ctl("--group", "metadata", "select", "hosts")
+    facts["counters"] |= {name: int(ctl("get", name)) for name in names}
+
+
+def record_cluster(programs, folder, flags):
+    facts = {"counters": {}, "sessions": {}, "keys": {}}
+    has_groups = "--groups" in flags["tallyd"]
+    with RecordedCluster(programs, [1, 2, 3]) as cluster:
+        for node in cluster.ids:
+            write_configuration(cluster, node, has_groups)
+        for node in cluster.members:
+            cluster.start(node)
+        write_data(cluster, "snapshot", flags, facts)
+        facts["json_keys"] = cluster.json_keys()  # takes a snapshot
+        if has_groups:
+            cluster.ctl(*PATIENT, "--group", "metadata", "snapshot")
+        facts["metrics"] = cluster.metric_names()
+        if "tallyctl members replace" in flags:
+            cluster.kill(3)
+            cluster.start(4, "--join")
+            cluster.ctl(*PATIENT, "members", "replace", "3", f"4={cluster.address(4)}",
+                        "--all-groups")
+            cluster.members = [1, 2, 4]
+        write_data(cluster, "log", flags, facts)
+        cluster.ctl(*PATIENT, "bench", "--operations", "40", "--clients", "3", "--get-percent",
+                    "30", "--history", str(folder / "history.jsonl"))
+        cluster.wait_equal()
+        for node in cluster.members:
+            cluster.kill(node)
+        facts["members"] = cluster.members
+        pack(folder / "data.tar.xz", [cluster.data(node) for node in cluster.members])
+        for node in cluster.members:
+            shutil.copy(cluster.home / f"node{node}.conf", folder)
+    return facts
+
+
+def pack(archive, paths):
+    def without_owner(info):
+        if pathlib.Path(info.name).name in ("mistakes", "build", "__pycache__"):
+            return None
+        info.uid = info.gid = info.mtime = 0
+        info.uname = info.gname = ""
+        return info
+    with tarfile.open(archive, "w:xz") as packed:
+        for path in paths:
+            packed.add(path, arcname=path.name, filter=without_owner)
+
+
+def record_simulator(programs, source, folder):
+    pack(folder / "scenarios.tar.xz", sorted((source / "scenarios").glob("*.txtpb")))
+    (folder / "capsules").mkdir()
+    for name, text in FAILING.items():
+        with tempfile.TemporaryDirectory() as scratch:
+            scenario = pathlib.Path(scratch) / f"{name}.txtpb"
+            scenario.write_text(f'name: "{name}"\n{text}', encoding="utf-8")
+            run(programs / "tallysim", "sweep", "--scenario", scenario, "--seeds", "1..1", "--out",
+                scratch, codes=(1,))
+            shutil.copy(scenario.with_name("seed-1.capsule"), folder / f"capsules/{name}.capsule")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__.split("\n\n")[0])
+    parser.add_argument("commit")
+    parser.add_argument("programs", type=pathlib.Path)
+    parser.add_argument("source", type=pathlib.Path)
+    arguments = parser.parse_args()
+    folder = HERE / arguments.commit
+    expect(not folder.exists(), f"{folder} exists: a release is recorded only once")
+    folder.mkdir()
+    flags = all_flags(arguments.programs)
+    facts = {"flags": flags, **record_cluster(arguments.programs, folder, flags)}
+    record_simulator(arguments.programs, arguments.source, folder)
+    with tempfile.TemporaryDirectory() as scratch:
+        # An old tallysim looks for its scenarios in the current directory.
+        shutil.copytree(folder, scratch, dirs_exist_ok=True)
+        shutil.copytree(arguments.source / "scenarios", pathlib.Path(scratch) / "scenarios")
+        facts["json_keys"] |= simulator_json_keys(arguments.programs, scratch)
+    examples = [path for parent in ("docs", "examples") for name in ("locks", "single")
+                if (path := arguments.source / parent / name).is_dir()]
+    if examples:
+        pack(folder / "examples.tar.xz", examples)
+    (folder / "release.json").write_text(json.dumps(facts, indent=1) + "\n", encoding="utf-8")
+
+
+if __name__ == "__main__":
+    main()

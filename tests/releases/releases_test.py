@@ -1,0 +1,150 @@
+#!/usr/bin/env python3
+"""Keeps the two promises to users, for every release that record.py has recorded: what they have
+stored opens, whole, and what they have written against the release keeps working.
+"""
+
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+import tarfile
+import tempfile
+
+from release import (RecordedCluster, all_flags, expect, facts_of, releases, run,
+                     simulator_json_keys)
+from cluster import free_ports, run_tests
+
+BINARIES = pathlib.Path(os.environ["TALLY_BIN_DIR"]).resolve()
+PATIENT = ("--timeout-ms", "60000")
+
+
+def unpack(archive, folder):
+    with tarfile.open(archive) as packed:
+        packed.extractall(folder)
+
+
+def expect_all_kept(release, recorded, present):
+    """Checks that `present` has all the names that `recorded` has, for each command."""
+    for command in recorded.keys() & present.keys():
+        lost = sorted(set(recorded[command]) - set(present[command]))
+        expect(not lost, f"{command} of {release.name} had {lost}")
+
+
+def check_data(cluster, facts):
+    """Checks that the cluster has all that was recorded, and that nothing counts again."""
+    cluster.ctl(*PATIENT, "get", "both")
+    for command, reply in (facts["sessions"] | facts["keys"]).items():
+        repeated = cluster.redis(command)
+        # A session whose id was a number could be guessed, and counts as expired.
+        is_guessable = "SESSION" in command and command.split()[4].isdigit()
+        expect(repeated.startswith("-EXPIRED") if is_guessable else repeated == reply,
+               f"{command} was answered with {reply}, and its repetition with {repeated}")
+    for name, value in facts["counters"].items():
+        found = int(cluster.ctl(*PATIENT, "get", name).stdout)
+        expect(found == value, f"{name} is {found}, and was {value}")
+    if "records" in facts:
+        found = cluster.ctl(*PATIENT, "--group", "metadata", "select", "hosts").stdout.strip()
+        expect(found == facts["records"], f"the records are {found}")
+    members = json.loads(cluster.ctl(*PATIENT, "--json", "members").stdout)["members"]
+    expect([member["id"] for member in members] == facts["members"], f"the members are {members}")
+    cluster.wait_equal()
+
+
+def test_data_directories_and_configurations_open_whole():
+    for release in releases():
+        facts = facts_of(release)
+        with RecordedCluster(BINARIES, facts["members"]) as cluster:
+            unpack(release / "data.tar.xz", cluster.home)
+            for node in cluster.members:
+                shutil.copy(release / f"node{node}.conf", cluster.home)
+                cluster.start(node)
+            check_data(cluster, facts)
+            expect_all_kept(release, facts["json_keys"], cluster.json_keys())
+            expect_all_kept(release, {"/metrics": facts["metrics"]},
+                            {"/metrics": cluster.metric_names()})
+            # What today's programs have made of the directories must open, too.
+            for node in cluster.members:
+                cluster.kill(node)
+                cluster.start(node)
+            check_data(cluster, facts)
+
+
+def test_commands_and_flags_are_kept():
+    present = all_flags(BINARIES)
+    for release in releases():
+        recorded = facts_of(release)["flags"]
+        expect(recorded.keys() <= present.keys(), f"lost: {recorded.keys() - present.keys()}")
+        expect_all_kept(release, recorded, present)
+
+
+def test_json_keys_of_the_simulator_are_kept():
+    for release in releases():
+        expect_all_kept(release, facts_of(release)["json_keys"],
+                        simulator_json_keys(BINARIES, release))
+
+
+def test_scenarios_run():
+    for release in releases():
+        with tempfile.TemporaryDirectory() as folder:
+            unpack(release / "scenarios.tar.xz", folder)
+            scenarios = sorted(pathlib.Path(folder).iterdir())
+            expect(len(scenarios) > 50, f"{release.name} has only {len(scenarios)} scenarios")
+            for scenario in scenarios:
+                done = run(BINARIES / "tallysim", "run", "--scenario", scenario, "--json",
+                           codes=(0, 1, 4))
+                # The run of a seed may change, so a scenario may miss the events that it expects.
+                violation = json.loads(done.stdout.splitlines()[-1])["violation"]
+                expect(not violation or violation["oracle"] == "expectation",
+                       f"{scenario.name} of {release.name}: {violation}")
+
+
+def test_histories_are_checked():
+    for release in releases():
+        result = json.loads(run(BINARIES / "tallysim", "check", release / "history.jsonl",
+                                "--json").stdout)
+        expect((result["verdict"], result["ops"]) == ("ok", 40), f"{release.name}: {result}")
+
+
+def check_lock_server(server, home, *client):
+    """Starts a node of the lock service, and takes a lock."""
+    peers = f"1=127.0.0.1:{free_ports(1)[0]}"
+    with subprocess.Popen([*server, "--id", "1", "--data", home, "--peers", peers, "--bootstrap"],
+                          stderr=subprocess.DEVNULL) as node:
+        try:
+            taken = run(BINARIES / "tallyctl", *PATIENT, "--peers", peers, "execute",
+                        "take door a 600000").stdout
+            expect(taken == "a\n", f"{server} says {taken}")
+            if client:
+                refused = run(*client, peers, "door", "b", codes=(1,)).stdout
+                expect(refused == "the lock belongs to a\n", f"{client} says {refused}")
+        finally:
+            node.kill()
+
+
+def test_examples_build_and_run():
+    if "TALLY_SANITIZE" in os.environ:
+        return  # the examples would have to be built with the same sanitizers
+    with tempfile.TemporaryDirectory() as folder:
+        prefix = pathlib.Path(folder) / "prefix"
+        run("cmake", "--install", BINARIES.parent, "--prefix", prefix)
+        for release in (each for each in releases() if (each / "examples.tar.xz").exists()):
+            home = pathlib.Path(folder) / release.name
+            unpack(release / "examples.tar.xz", home / "source")
+            for example in ("locks", "single"):
+                run("cmake", "-S", home / "source" / example, "-B", home / example,
+                    f"-DCMAKE_PREFIX_PATH={prefix}")
+                run("cmake", "--build", home / example, "--parallel", 2)
+            python = ("env", f"TALLY_LIBRARY={prefix / 'lib' / 'libtally.so'}", sys.executable,
+                      "-B", home / "source/locks/locks.py")
+            for simulator in ([home / "locks/locksim"], [home / "single/singlesim"],
+                              [*python, "simulate"]):
+                summary = run(*simulator, "sweep", "--seeds", "1..3", "--json").stdout
+                expect(json.loads(summary.splitlines()[-1])["ok"] == 3, f"{simulator}: {summary}")
+            check_lock_server([home / "locks/lockd"], home / "data", home / "locks/lockctl")
+            check_lock_server([*python, "serve"], home / "python-data")
+
+
+if __name__ == "__main__":
+    sys.exit(run_tests(BINARIES, globals()))
