@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "core/types.h"
+#include "net/system/socket.h"
 
 namespace tally {
 
@@ -21,15 +22,6 @@ Time monotonic_now();
 // Returns an error message that consists of `what` and the description of errno, such as "bind:
 // Address already in use".
 std::string errno_text(std::string_view what);
-
-// The interface of objects that are notified when a file descriptor is ready.
-class Watcher {
- public:
-  virtual ~Watcher() = default;
-  // Called when the file descriptor is ready. `events` is the epoll event mask. It is safe to call
-  // Loop::unwatch() or destroy the watcher from here.
-  virtual void on_ready(uint32_t events) = 0;
-};
 
 class Loop final : private Watcher {
  public:

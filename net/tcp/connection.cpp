@@ -86,28 +86,6 @@ void set_stream_options(int fd, int unacknowledged_ms) {
   set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, kKeepAliveSeconds);
 }
 
-std::string parse_address(const std::string& address, std::string& host, std::string& port) {
-  const size_t colon = address.rfind(':');
-  const auto make_error = [&](std::string_view what, std::string_view example = "127.0.0.1:8081") {
-    return fmt::format("'{}' {}. Give HOST:PORT, such as {}", address, what, example);
-  };
-  if (colon == std::string::npos) return make_error("has no port");
-  host = address.substr(0, colon);
-  port = address.substr(colon + 1);
-  if (host.size() > 2 && host.front() == '[' && host.back() == ']') {
-    host = host.substr(1, host.size() - 2);
-  } else if (host.find(':') != std::string::npos) {
-    return make_error("has an IPv6 address without brackets", "[::1]:8081");
-  }
-  if (host.empty()) return make_error("has no host");
-  uint32_t number = 0;
-  const auto [end, code] = std::from_chars(port.data(), port.data() + port.size(), number);
-  if (code != std::errc() || end != port.data() + port.size() || number > 65535) {
-    return make_error("has no valid port (a number up to 65535)");
-  }
-  return {};
-}
-
 int connect_to(const std::string& address, std::string& error) {
   const Addresses list = resolve(address, 0, error);
   if (list == nullptr) return -1;

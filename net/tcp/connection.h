@@ -19,6 +19,7 @@
 
 #include "core/wire/codec.h"
 #include "core/wire/message.h"
+#include "net/system/address.h"
 #include "net/system/loop.h"
 #include "net/tcp/client_slots.h"
 #include "net/tcp/frame.h"
@@ -191,10 +192,6 @@ class Connection final : private Watcher {
   Envelope envelope_;        // the last received frame; kept here to reuse its memory
   net::NetMessage message_;  // the last received net frame; kept here to reuse its memory
 };
-
-// Splits an address of the form "host:port" or "[IPv6 address]:port". Returns an empty string on
-// success, and an error message if `address` is not valid.
-std::string parse_address(const std::string& address, std::string& host, std::string& port);
 
 // Starts to connect to `address`, and returns the non-blocking socket. On failure, returns -1 and
 // sets `error`. If `address` contains a host name, this function may block for seconds while the
