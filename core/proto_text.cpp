@@ -1,0 +1,200 @@
+#include "core/proto_text.h"
+
+#include <fmt/format.h>
+#include <google/protobuf/descriptor.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace tally {
+namespace {
+
+using google::protobuf::Descriptor;
+using google::protobuf::FieldDescriptor;
+
+bool is_digit(char c) { return c >= '0' && c <= '9'; }
+bool is_word_character(char c) {
+  return is_digit(c) || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_';
+}
+
+bool is_integer(const FieldDescriptor& field) {
+  const FieldDescriptor::CppType type = field.cpp_type();
+  return type == FieldDescriptor::CPPTYPE_INT32 || type == FieldDescriptor::CPPTYPE_INT64 ||
+         type == FieldDescriptor::CPPTYPE_UINT32 || type == FieldDescriptor::CPPTYPE_UINT64;
+}
+
+// Copies the text token by token, and follows which field each token belongs to.
+class Cleaner {
+ public:
+  Cleaner(std::string_view text, const Descriptor& type, std::span<const FieldAlias> aliases)
+      : text_(text), rest_(text), aliases_(aliases), blocks_{{.type = &type}} {}
+
+  CleanText run() && {
+    result_.text.reserve(text_.size());
+    while (!rest_.empty() && result_.ok()) next_token();
+    return std::move(result_);
+  }
+
+ private:
+  struct Block {
+    const Descriptor* type = nullptr;        // null in a list, and inside an unknown field
+    const FieldDescriptor* field = nullptr;  // the field that was named last, if it is known
+    bool is_list = false;
+  };
+
+  void next_token() {
+    const char c = rest_[0];
+    if (const size_t size = space_bytes(rest_)) return size == 1 ? copy(1) : replace(size, "");
+    if (c == '#') return copy(rest_.find('\n'));
+    if (c == '"' || c == '\'') return string_literal();
+    if (c == '{' || c == '<' || c == '[') return open(c == '[');
+    if (c == '}' || c == '>' || c == ']') {
+      if (blocks_.size() > 1) blocks_.pop_back();
+      expects_value_ = false;
+      return copy(1);
+    }
+    if (c == ':' || c == ',' || c == ';') {
+      expects_value_ = c == ':';
+      return copy(1);
+    }
+    if (static_cast<uint8_t>(c) < ' ' || static_cast<uint8_t>(c) > '~' || c == '`') {
+      return fail(unexpected_character(rest_));
+    }
+    if (c == '=') return fail("write ':' instead of '=' between a name and its value");
+    if (expects_value_ || blocks_.back().is_list) return value();
+    if (rest_.starts_with("//") || rest_.starts_with("/*")) return fail("comments begin with '#'");
+    field_name();
+  }
+
+  void open(bool is_list) {
+    if (blocks_.size() > kNestingMax) {
+      return fail(fmt::format("blocks and lists are nested more than {} deep", kNestingMax));
+    }
+    const FieldDescriptor* field = blocks_.back().field;
+    if (is_list) {
+      blocks_.push_back({.field = field, .is_list = true});
+    } else {
+      blocks_.push_back({.type = field == nullptr ? nullptr : field->message_type()});
+    }
+    expects_value_ = false;
+    copy(1);
+  }
+
+  void string_literal() {
+    size_t end = 1;
+    while (end < rest_.size() && rest_[end] != rest_[0] && rest_[end] != '\n') {
+      end += rest_[end] == '\\' ? 2U : 1U;
+    }
+    if (end >= rest_.size() || rest_[end] == '\n') {
+      return fail("this text has no closing quote on its line");
+    }
+    expects_value_ = false;
+    copy(end + 1);
+  }
+
+  void field_name() {
+    const size_t size = word_bytes(0);
+    if (size == 0) return copy(1);
+    Block& block = blocks_.back();
+    if (block.field != nullptr && is_digit(rest_[0])) {
+      return fail(
+          fmt::format("{}: a second number follows the value. Write a number without spaces",
+                      block.field->name()));
+    }
+    block.field = nullptr;
+    if (block.type == nullptr) return copy(size);
+    const std::string name(rest_.substr(0, size));
+    block.field = block.type->FindFieldByName(name);
+    for (const FieldAlias& each : aliases_) {
+      if (block.field != nullptr || each.alias != name) continue;
+      block.field = block.type->FindFieldByName(std::string(each.name));
+      if (block.field != nullptr) return replace(size, each.name);
+    }
+    copy(size);
+  }
+
+  void value() {
+    const FieldDescriptor* field = blocks_.back().field;
+    const size_t size = value_bytes();
+    const std::string_view word = rest_.substr(0, size);
+    if (word == "-") return copy(1);  // the parser allows a space after the sign
+    expects_value_ = false;
+    if (field == nullptr) return copy(size);
+    if (word.ends_with(':') && !is_digit(word[0])) {
+      return fail(fmt::format("{} has no value before {}", field->name(), excerpt(word)));
+    }
+    if (field->cpp_type() == FieldDescriptor::CPPTYPE_STRING) {
+      return fail(fmt::format("{}: put {} in double quotes", field->name(), excerpt(word)));
+    }
+    const std::string_view digits = word.substr(word[0] == '-' ? 1 : 0);
+    if (!is_integer(*field) || digits.starts_with("0x") || digits.starts_with("0X")) {
+      return copy(size);
+    }
+    const CleanText number = plain_number(field->name(), word);
+    if (!number.ok()) return fail(fmt::format("{}: {}", field->name(), number.error));
+    replace(size, number.text);
+  }
+
+  // Returns the size of the value without quotes with which the rest begins. It is at least 1.
+  size_t value_bytes() const {
+    size_t end = 1;
+    for (; end < rest_.size() && space_bytes(rest_.substr(end)) == 0; ++end) {
+      const char c = rest_[end];
+      const bool groups_digits =
+          !blocks_.back().is_list && end + 1 < rest_.size() && is_digit(rest_[end + 1]);
+      if (c == ',' ? !groups_digits : std::string_view("{}<>[];#\"").find(c) != std::string::npos) {
+        break;
+      }
+    }
+    // A unit may follow after a space, unless it is the name of the next field.
+    if (!is_digit(rest_[end - 1]) || !rest_.substr(end).starts_with(' ')) return end;
+    const size_t unit_bytes = word_bytes(end + 1);
+    const size_t next = rest_.find_first_not_of(" \t", end + 1 + unit_bytes);
+    const bool is_name = next != std::string::npos && (rest_[next] == ':' || rest_[next] == '{');
+    return !is_name && is_unit(rest_.substr(end + 1, unit_bytes)) ? end + 1 + unit_bytes : end;
+  }
+
+  size_t word_bytes(size_t begin) const {
+    size_t end = begin;
+    while (end < rest_.size() && is_word_character(rest_[end])) ++end;
+    return end - begin;
+  }
+
+  void copy(size_t size) {
+    const std::string_view token = rest_.substr(0, size);
+    result_.text += token;
+    rest_.remove_prefix(token.size());
+  }
+
+  // A shorter replacement is filled up, so that the parser's errors have the right columns.
+  void replace(size_t size, std::string_view replacement) {
+    result_.text += replacement;
+    result_.text.append(size - std::min(size, replacement.size()), ' ');
+    rest_.remove_prefix(size);
+  }
+
+  void fail(std::string_view what) {
+    const std::string_view before = text_.substr(0, text_.size() - rest_.size());
+    result_.error = fmt::format("{}:{}: {}", std::ranges::count(before, '\n') + 1,
+                                before.size() - (before.rfind('\n') + 1) + 1, what);
+  }
+
+  std::string_view text_;
+  std::string_view rest_;
+  std::span<const FieldAlias> aliases_;
+  std::vector<Block> blocks_;  // the message itself, and all blocks and lists that are open
+  bool expects_value_ = false;
+  CleanText result_;
+};
+
+}  // namespace
+
+CleanText clean_proto_text(std::string_view text, const Descriptor& type,
+                           std::span<const FieldAlias> aliases) {
+  return Cleaner(text, type, aliases).run();
+}
+
+}  // namespace tally
