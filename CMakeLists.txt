@@ -180,7 +180,8 @@ static constexpr PageFile kFiles[] = {\n${page_contents}};\n\
 return kFiles;\n}\n\n}  // namespace tally::sim\n")
 target_sources(tally_sim PRIVATE ${GENERATED_DIR}/sim/page/page_files.cpp)
 tally_layer(net tally_storage tally_core)
-target_link_libraries(tally_net PUBLIC Threads::Threads OpenSSL::SSL PRIVATE prometheus-cpp::core)
+target_link_libraries(tally_net PUBLIC Threads::Threads OpenSSL::SSL
+  PRIVATE prometheus-cpp::core simdjson::simdjson http_parser)
 
 # ---- The commit a program was built from ---------------------------------------------------------
 
