@@ -141,6 +141,10 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
         give_up(request, response.reason, response);
         break;
       }
+      if (request.found_disks_full && response.reason == Reason::kDiskFull) {
+        fail_commands_without_session(response.reason, response);
+      }
+      request.found_disks_full = response.reason == Reason::kDiskFull;
       schedule_retry(now, request, /*at_once=*/false);
       break;
   }
@@ -162,6 +166,9 @@ bool Client::should_give_up(const Request& request, const ClientResponse& respon
   // This combination means that the command was executed, but its reply was too long to send. Do
   // not retry, because the reply would be too long again.
   if (response.outcome == Outcome::kUnknown && response.reason == Reason::kBadRequest) return true;
+  // A leader whose disk has just become full makes way for another, so ask once more. The same
+  // answer again means that no leader can write.
+  if (response.reason == Reason::kDiskFull && request.found_disks_full) return true;
   const bool keys_full = response.reason == Reason::kKeysFull;
   if (!request.maybe_applied) {
     // Give up if the cluster's table of idempotency keys is full. Retrying is pointless, because
@@ -213,10 +220,13 @@ void Client::on_rejection(Time now, Request& request, const ClientResponse& resp
       // The request to open a session was refused, for example because this client has no
       // permission to change anything. So the commands that wait for the session cannot be
       // executed.
-      for (const auto& each : requests_) {
-        if (!each->finished && waits_for_session(*each)) give_up(*each, reason, response);
-      }
-      return;
+      return fail_commands_without_session(reason, response);
+  }
+}
+
+void Client::fail_commands_without_session(Reason reason, const ClientResponse& response) {
+  for (const auto& each : requests_) {
+    if (!each->finished && waits_for_session(*each)) give_up(*each, reason, response);
   }
 }
 
@@ -284,20 +294,39 @@ void Client::send_due_requests(Time now) {
   for (const auto& each : requests_) {
     Request& request = *each;
     if (request.finished) continue;
-    if (now >= request.wake_at) {
-      if (request.in_flight) {
-        request.maybe_applied = true;
-        if (config_.nodes[target_index_] == request.target) {
-          target_index_ = (target_index_ + 1) % config_.nodes.size();
-        }
-        schedule_retry(now, request, /*at_once=*/true);
-        if (request.finished) continue;
-      }
-      if (!waits_for_session(request)) send(now, request);
-    }
+    if (now >= request.wake_at) send_again(now, request);
+    if (request.finished) continue;
     schedule_wake(request.times_out_at);
     if (!waits_for_session(request)) schedule_wake(request.wake_at);
   }
+}
+
+// Makes the next attempt of a request, if one is allowed.
+void Client::send_again(Time now, Request& request) {
+  if (request.in_flight) {
+    request.maybe_applied = true;
+    if (config_.nodes[target_index_] == request.target) {
+      target_index_ = (target_index_ + 1) % config_.nodes.size();
+    }
+  }
+  if (!key_allows_attempt(now, request)) {
+    // The answer to the attempt that is under way may still come.
+    request.wake_at = kNever;
+    if (!request.in_flight) give_up(request, Reason::kTimedOut);
+    return;
+  }
+  if (request.in_flight) schedule_retry(now, request, /*at_once=*/true);
+  if (!request.finished && !waits_for_session(request)) send(now, request);
+}
+
+// See kRepeatedKeyLifetimeMin.
+bool Client::key_allows_attempt(Time now, const Request& request) {
+  const auto* execute = request.operation ? std::get_if<Execute>(&*request.operation) : nullptr;
+  if (execute == nullptr || execute->command.empty() || !request.first_sent_at) return true;
+  const auto* keyed = std::get_if<Execute::Keyed>(&execute->identity);
+  if (keyed == nullptr) return true;
+  if (request.maybe_applied && keyed->lifetime < kRepeatedKeyLifetimeMin) return false;
+  return now - *request.first_sent_at <= keyed->lifetime / 2;
 }
 
 // Closes the client's session if it has not been used for `session_idle_max`. The session stays

@@ -82,6 +82,12 @@ struct ClientConfig {
 // hold the number of the request. So a request gets a new id each time that it is sent again.
 inline constexpr uint64_t kAttemptBits = 24;
 
+// Only its key keeps two copies of a command from both being executed, and a copy can be delayed,
+// for example in a process that is stopped. So a Client sends a command with a key only during the
+// first half of the key's lifetime. If the lifetime is below this limit, it sends no second copy
+// while the first may still be executed.
+inline constexpr Duration kRepeatedKeyLifetimeMin = std::chrono::minutes(1);
+
 class Client {
  public:
   // Executes a command exactly once.
@@ -247,6 +253,8 @@ class Client {
     // requests.
     bool finished = false;
     std::optional<Time> first_sent_at;
+    // True if the last answer said that the disks are full.
+    bool found_disks_full = false;
   };
 
   using Requests = std::deque<std::unique_ptr<Request>>;
@@ -265,6 +273,9 @@ class Client {
   void maybe_close_idle_session(Time now);
   void maybe_open_session();
   void send(Time now, Request& request);
+  void send_again(Time now, Request& request);
+  void fail_commands_without_session(Reason reason, const ClientResponse& response);
+  static bool key_allows_attempt(Time now, const Request& request);
   void schedule_retry(Time now, Request& request, bool at_once);
   void set_target(NodeId node);
   bool should_give_up(const Request& request, const ClientResponse& response) const;

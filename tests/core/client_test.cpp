@@ -106,12 +106,12 @@ class ClientTest : public ::testing::Test {
 // ---- Commands with a key, which need no session
 
 TEST_F(ClientTest, ACommandWithAKeyNeedsNoSession) {
-  const Client::Execute::Keyed key{{1, 2}, milliseconds(5)};
+  const Client::Execute::Keyed key{{1, 2}, std::chrono::hours(1)};
   client_->start(now_, 1, Client::Execute{Bytes("add 1"), key});
   const Client::Send first = take_send();
   const auto& request = std::get<ExecuteOnceRequest>(first.request.operation);
   EXPECT_EQ(request.key, (Bits128{1, 2}));
-  EXPECT_EQ(request.lifetime, milliseconds(5));
+  EXPECT_EQ(request.lifetime, std::chrono::hours(1));
   EXPECT_EQ(request.command.view(), "add 1");
   answer(first, Outcome::kUnknown, Reason::kLeadershipLost);
   advance_to_deadline();
@@ -123,7 +123,7 @@ TEST_F(ClientTest, ACommandWithAKeyNeedsNoSession) {
 
 TEST_F(ClientTest, AFullTableOfKeysIsReportedAtOnce) {
   client_->start(now_, 1,
-                 Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
+                 Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, std::chrono::hours(1)}});
   answer(take_send(), Outcome::kNotApplied, Reason::kKeysFull);
   expect_done(1, Outcome::kNotApplied, Reason::kKeysFull);
 }
@@ -133,7 +133,7 @@ TEST_F(ClientTest, AFullTableOfKeysIsReportedAtOnce) {
 // because the first attempt may have succeeded.
 TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
   client_->start(now_, 1,
-                 Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
+                 Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, std::chrono::hours(1)}});
   answer(take_send(), Outcome::kUnknown, Reason::kLeadershipLost);
   advance_to_deadline();
   answer(take_send(), Outcome::kNotApplied, Reason::kKeysFull);
@@ -144,7 +144,7 @@ TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
 // because the table may stay full for days.
 TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
   client_->start(now_, 1,
-                 Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, milliseconds(5)}});
+                 Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, std::chrono::hours(1)}});
   // A follower has forwarded the request, and the leader has refused it because its table of
   // idempotency keys is full. The follower still answers "unknown", because the leader might
   // execute a second copy that the network has made.
@@ -152,6 +152,69 @@ TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
   // The answer contains a log index (7), which shows that the leader itself has refused the
   // request. So the client must stop retrying, and return the error to its caller.
   expect_done(1, Outcome::kUnknown, Reason::kKeysFull);
+}
+
+Client::Execute keyed_for(Duration lifetime) {
+  return {Bytes("add 1"), Client::Execute::Keyed{{1, 2}, lifetime}};
+}
+
+TEST_F(ClientTest, AShortLivedKeyGetsNoSecondCopyButWaitsForTheAnswer) {
+  client_->start(now_, 1, keyed_for(kRepeatedKeyLifetimeMin - Duration(1)));
+  const Client::Send only = take_send();
+  advance_time(milliseconds(900));
+  EXPECT_TRUE(client_->sends().empty());
+  expect_no_result();
+  answer(only, Outcome::kOk, Reason::kNone, 9);
+  expect_done(1, Outcome::kOk, Reason::kNone);
+}
+
+TEST_F(ClientTest, AShortLivedKeyEndsAsUnknownIfItsOnlyCopyIsInDoubt) {
+  client_->start(now_, 1, keyed_for(std::chrono::seconds(3)));
+  answer(take_send(), Outcome::kNotApplied, Reason::kNotLeader);
+  advance_to_deadline();
+  client_->on_connection_lost(now_, take_send().to);
+  advance_to_deadline();
+  EXPECT_TRUE(client_->sends().empty());
+  expect_done(1, Outcome::kUnknown, Reason::kTimedOut);
+}
+
+TEST_F(ClientTest, NoAttemptIsMadeInTheSecondHalfOfAKeysLifetime) {
+  client_->set_timeouts(milliseconds(100), std::chrono::hours(1));
+  client_->start(now_, 1, keyed_for(kRepeatedKeyLifetimeMin));
+  take_send();
+  advance_time(kRepeatedKeyLifetimeMin / 2);
+  answer(take_send(), Outcome::kNotApplied, Reason::kNotLeader);
+  advance_to_deadline();
+  EXPECT_TRUE(client_->sends().empty());
+  expect_done(1, Outcome::kUnknown, Reason::kTimedOut);
+}
+
+// ---- Full disks
+
+TEST_F(ClientTest, FullDisksEndACommandAtTheSecondRefusal) {
+  answer(execute_and_take_send(), Outcome::kNotApplied, Reason::kDiskFull);
+  expect_no_result();
+  advance_to_deadline();
+  answer(take_send(), Outcome::kNotApplied, Reason::kDiskFull);
+  expect_done(1, Outcome::kNotApplied, Reason::kDiskFull);
+}
+
+TEST_F(ClientTest, FullDisksEndTheCommandsThatWaitForASession) {
+  execute(1);
+  answer(take_send(), Outcome::kNotApplied, Reason::kDiskFull);
+  advance_to_deadline();
+  answer(take_send(), Outcome::kNotApplied, Reason::kDiskFull);
+  expect_done(1, Outcome::kNotApplied, Reason::kDiskFull);
+  EXPECT_EQ(client_->deadline(), kNever);
+}
+
+TEST_F(ClientTest, FullDisksLeaveACommandThatWasUnderWayUnknown) {
+  answer(execute_and_take_send(), Outcome::kUnknown, Reason::kLeadershipLost);
+  for (int i = 0; i < 2; ++i) {
+    advance_to_deadline();
+    answer(take_send(), Outcome::kNotApplied, Reason::kDiskFull);
+  }
+  expect_done(1, Outcome::kUnknown, Reason::kDiskFull);
 }
 
 // ---- Sessions
