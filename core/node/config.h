@@ -22,6 +22,9 @@ struct NodeConfig : NodeLimits {
   // A number that must be different at every start of every node. It lets the node recognise and
   // ignore late answers to messages that it sent before a restart.
   uint64_t incarnation = 0;
+  // False: the Network delivers each message at most once, as TCP does. A follower can then pass on
+  // the leader's refusal of a forwarded command as certain, because no other copy exists.
+  bool network_may_duplicate = true;
 };
 
 // Returns an empty string if the options are valid. Otherwise returns a message that says what is

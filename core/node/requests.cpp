@@ -246,7 +246,9 @@ void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
   const bool other_copy_may_apply =
       relayed.outcome == Outcome::kNotApplied ||
       (relayed.outcome == Outcome::kRejected && may_have_been_executed(relayed.reason));
-  if (other_copy_may_apply) relayed.outcome = Outcome::kUnknown;
+  if (other_copy_may_apply && node_.config.network_may_duplicate) {
+    relayed.outcome = Outcome::kUnknown;
+  }
   node_.send(forward->client, std::move(relayed));
   forwards_.erase(forward);
 }

@@ -122,8 +122,9 @@ TEST_F(ClientTest, ACommandWithAKeyNeedsNoSession) {
 }
 
 TEST_F(ClientTest, AFullTableOfKeysIsReportedAtOnce) {
-  client_->start(now_, 1,
-                 Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, std::chrono::hours(1)}});
+  client_->start(
+      now_, 1,
+      Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, std::chrono::hours(1)}});
   answer(take_send(), Outcome::kNotApplied, Reason::kKeysFull);
   expect_done(1, Outcome::kNotApplied, Reason::kKeysFull);
 }
@@ -132,8 +133,9 @@ TEST_F(ClientTest, AFullTableOfKeysIsReportedAtOnce) {
 // idempotency keys full, and ends as "not applied". The client must not report "not applied",
 // because the first attempt may have succeeded.
 TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
-  client_->start(now_, 1,
-                 Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, std::chrono::hours(1)}});
+  client_->start(
+      now_, 1,
+      Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, std::chrono::hours(1)}});
   answer(take_send(), Outcome::kUnknown, Reason::kLeadershipLost);
   advance_to_deadline();
   answer(take_send(), Outcome::kNotApplied, Reason::kKeysFull);
@@ -143,8 +145,9 @@ TEST_F(ClientTest, AFullTableOfKeysDoesNotHideAnEarlierAttempt) {
 // The client must not retry when the leader says that its table of idempotency keys is full,
 // because the table may stay full for days.
 TEST_F(ClientTest, ARefusedKeyIsReportedAtOnceEvenIfTheOutcomeIsUnknown) {
-  client_->start(now_, 1,
-                 Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, std::chrono::hours(1)}});
+  client_->start(
+      now_, 1,
+      Client::Execute{Bytes("add 1"), Client::Execute::Keyed{{1, 2}, std::chrono::hours(1)}});
   // A follower has forwarded the request, and the leader has refused it because its table of
   // idempotency keys is full. The follower still answers "unknown", because the leader might
   // execute a second copy that the network has made.

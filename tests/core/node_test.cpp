@@ -1233,6 +1233,20 @@ TEST_F(NodeTest, ARejectedForwardedWriteIsUnknownIfACopyMayHaveRun) {
   }
 }
 
+TEST_F(NodeTest, ARefusalIsPassedOnAsCertainIfTheNetworkNeverDuplicates) {
+  config_.network_may_duplicate = false;
+  start();
+  follow(3);
+  uint64_t id = 0;
+  for (const auto& [outcome, reason] : {std::pair(Outcome::kNotApplied, Reason::kDiskFull),
+                                        std::pair(Outcome::kRejected, Reason::kRecordsFull)}) {
+    increment(++id);
+    const uint64_t forwarded_id = last_sent_to<ClientRequest>(3)->request_id;
+    receive(3, ClientResponse{.request_id = forwarded_id, .outcome = outcome, .reason = reason});
+    expect_answer(id, outcome, reason);
+  }
+}
+
 TEST_F(NodeTest, AnsweredForwardsDoNotCountAsWaiting) {
   config_.waiting_count_max = 3;
   start();
