@@ -367,9 +367,8 @@ class Refusals(unittest.TestCase):
 
 
 class OtherTools(unittest.TestCase):
-    def test_the_conversion_script_in_the_readme_works(self):
-        readme = pathlib.Path(__file__).parents[2] / "sim" / "README.md"
-        script = readme.read_text(encoding="utf-8").split("```python\n")[1].split("```")[0]
+    def test_the_conversion_script_for_jepsen_works(self):
+        script = pathlib.Path(__file__).parents[2] / "tools" / "from_jepsen.py"
         events = [(0, "invoke", "add", 5, 100), (1, "invoke", "read", None, 110),
                   (0, "ok", "add", 5, 120), (1, "ok", "read", 5, 130),
                   (0, "invoke", "add", 3, 140), (0, "info", "add", 3, 150),
@@ -379,7 +378,7 @@ class OtherTools(unittest.TestCase):
                   (1, "invoke", "add", 2, 200)]
         names = ("process", "type", "f", "value", "time")
         text = "".join(json.dumps(dict(zip(names, event))) + "\n" for event in events)
-        lines = subprocess.run([sys.executable, "-c", script], input=text, text=True, check=True,
+        lines = subprocess.run([sys.executable, script], input=text, text=True, check=True,
                                capture_output=True).stdout
         self.assertEqual(len(lines.splitlines()), 6)
         result = run([], "--json", text=lines)

@@ -1709,10 +1709,10 @@ TEST(WalRefusal, MalformedFileNamesAreNotSegments) {
 
 // ---- The format ----
 
-// storage/README.md shows example files as hex dumps, each in a labelled code block. This function
+// docs/storage.md shows example files as hex dumps, each in a labelled code block. This function
 // finds the block with the label `block`, and returns its bytes.
 std::string readme_example(const std::string& block) {
-  std::ifstream readme("storage/README.md");
+  std::ifstream readme("docs/storage.md");
   EXPECT_TRUE(readme.is_open()) << "tests run at the top of the tree";
   std::string line;
   while (std::getline(readme, line) && line != "```" + block) {

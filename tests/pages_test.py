@@ -1,0 +1,188 @@
+#!/usr/bin/env python3
+"""Tests the Markdown pages: their links, and their examples.
+
+A `console` block is run. All such blocks of a page share one shell, in an empty directory. A line
+that begins with `$ ` is a command. It must exit with 0, or with N if it ends in `# exit code N`.
+The lines after it are its stdout, in which `...` stands for any text, and alone for any lines.
+After the comment `<!-- needs a cluster -->`, the three nodes of docs/operations.md are running.
+
+An `sh` block takes too long, or needs the checkout. Its commands and flags must exist.
+
+Arguments select pages, as in `pages_test.py docs/redis.md`.
+"""
+
+import functools
+import os
+import pathlib
+import re
+import shlex
+import signal
+import subprocess
+import sys
+import tempfile
+
+TOP = pathlib.Path(__file__).resolve().parent.parent
+sys.path.insert(0, str(TOP / "tests" / "cluster"))
+from cluster import free_ports  # noqa: E402
+
+FENCE = re.compile(r"^```([^\n]*)\n(.*?)^```$", re.S | re.M)
+# A command goes on after a backslash, and through a here-document.
+STEP = re.compile(r"^\$ ([^\n]*<<END\n.*?^END|(?:[^\n]*\\\n)*[^\n]*)\n(.*?)(?=^\$ |\Z)",
+                  re.S | re.M)
+PORT = re.compile(r"\b(?:808[1-9]|809[0-9]|638[1-9]|910[1-9])\b")
+SOURCE_PATH = re.compile(r"`((?:core|storage|net|sim|tools|tests|lib|bench|examples|scenarios)"
+                         r"/[\w/.-]+)`")
+SEPARATOR = "--- exit code "
+# The verbs of ./dev without their builds. `listening` waits for the nodes that were just started.
+PRELUDE = f"""
+function ./dev() {{
+  case $1 in
+    sim) tallysim run "${{@:2}}" ;;
+    sweep) tallysim "$@" ;;
+    certs) python3 -B {shlex.quote(str(TOP / "tools/dev/certs.py"))} "${{@:2}}" ;;
+    *) return 127 ;;
+  esac
+}}
+listening() {{
+  for _ in $(seq 300); do (: <"/dev/tcp/127.0.0.1/$1") 2>/dev/null && return; sleep 0.1; done
+}}
+"""
+
+
+def all_pages():
+    folders = [path for path in TOP.iterdir() if path.is_dir() and path.name[0] != "."
+               and path.name != "build"]
+    return sorted([*TOP.glob("*.md"), *(page for one in folders for page in one.rglob("*.md"))])
+
+
+def blocks(text, kind):
+    return [body for label, body in FENCE.findall(text) if label == kind]
+
+
+def anchors(page):
+    headings = re.findall(r"^#+ (.*)$", FENCE.sub("", page.read_text("utf-8")), re.M)
+    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def dead_links(page):
+    text = FENCE.sub("", page.read_text("utf-8"))
+    for link in re.findall(r"\]\(([^)\s]+)\)", re.sub(r"`[^`\n]*`", "", text)):
+        if re.match(r"\w+:", link):
+            continue
+        path, _, anchor = link.partition("#")
+        target = page.parent / path if path else page
+        if not target.exists() or (anchor and anchor not in anchors(target)):
+            yield f"dead link: {link}"
+    for path in SOURCE_PATH.findall(text):
+        if not (TOP / path).exists():
+            yield f"no such file: {path}"
+
+
+@functools.cache
+def help_text(*command):
+    return subprocess.run(command, text=True, capture_output=True, check=False, cwd=TOP).stdout
+
+
+def unknown_words(page):
+    for line in "".join(blocks(page.read_text("utf-8"), "sh")).replace("\\\n", "").splitlines():
+        words = shlex.split(line, comments=True)
+        if words[:1] == ["./dev"]:
+            if words[1] != "help" and f"\n  {words[1]} " not in help_text("./dev", "help"):
+                yield f"./dev has no verb {words[1]}"
+        elif words and (program := pathlib.Path(words[0]).name) in (
+                "tallyd", "tallyctl", "tallysim"):
+            known = help_text(program, "--help")
+            for verb in [word for word in words[1:] if f"\n  {word} " in known and word[0] != "-"]:
+                known += help_text(program, verb, "--help")
+            yield from (f"{program} has no flag {word}" for word in words
+                        if word.startswith("--") and not re.search(rf"{word}(?![\w-])", known))
+
+
+def matches(expected, printed):
+    pattern = "".join("(?:.*\n)*" if line == "..." else
+                      ".*".join(map(re.escape, line.split("..."))) + "\n"
+                      for line in expected.splitlines())
+    return re.fullmatch(pattern, "".join(line.rstrip() + "\n" for line in printed.splitlines()))
+
+
+def steps_of(page):
+    """Returns the commands of the page with their expected output. They use free ports."""
+    text = page.read_text("utf-8")
+    session = "".join(blocks(text, "console"))
+    if "<!-- needs a cluster -->" in text:
+        start = blocks((TOP / "docs" / "operations.md").read_text("utf-8"), "console")[0]
+        session = start[:start.rindex("&\n") + 2] + session
+    used = sorted(set(PORT.findall(session)))
+    ports = dict(zip(used, free_ports(len(used)) if used else []))
+    return STEP.findall(PORT.sub(lambda port: str(ports[port[0]]), session))
+
+
+def run_in_one_shell(steps):
+    """Returns the stdout and the exit code of each command, and all of stderr."""
+    script = PRELUDE
+    for command, _ in steps:
+        script += f"{command}\nprintf '\\n{SEPARATOR}%s\\n' $?\n"
+        if command.endswith("&"):
+            script += "".join(f"listening {port}\n"
+                              for port in re.findall(r"-listen (?:\S+:)?(\d+)", command))
+    with tempfile.TemporaryDirectory() as name:
+        directory = pathlib.Path(name)
+        (directory / "work").mkdir()
+        with (open(directory / "out", "wb") as out, open(directory / "err", "wb") as err,
+              subprocess.Popen(["bash", "-c", script + "trap '' TERM; kill 0; wait"], stdout=out,
+                               stderr=err, cwd=directory / "work", stdin=subprocess.DEVNULL,
+                               start_new_session=True) as shell):
+            try:
+                shell.wait(timeout=240)
+            except subprocess.TimeoutExpired:
+                os.killpg(shell.pid, signal.SIGKILL)
+        results = re.findall(rf"(.*?)\n{SEPARATOR}(\d+)\n", (directory / "out").read_text("utf-8"),
+                             re.S)
+        return results, (directory / "err").read_text("utf-8")
+
+
+def failed_examples(page):
+    steps = steps_of(page)
+    if not steps:
+        return
+    results, errors = run_in_one_shell(steps)
+    results += [("", "a timeout")] * (len(steps) - len(results))
+    for (command, expected), (printed, code) in zip(steps, results):
+        wanted = re.search(r"# exit code (\d+)$", command)
+        if code != (wanted[1] if wanted else "0") or not matches(expected, printed):
+            yield (f"$ {command}\nends with {code}, and prints:\n{printed[-2000:]}\n"
+                   f"The page shows:\n{expected}\nstderr:\n{errors[-2000:]}")
+            return
+
+
+def test_the_checks_can_fail():
+    with tempfile.TemporaryDirectory() as directory:
+        page = pathlib.Path(directory) / "page.md"
+        for check, text in ((dead_links, "[a](gone.md)"), (dead_links, "# A b\n[a](#a)"),
+                            (dead_links, "`core/gone.h`"),
+                            (unknown_words, "```sh\n./dev gone\n```"),
+                            (unknown_words, "```sh\ntallysim run --see 1\n```"),
+                            (failed_examples, "```console\n$ echo 12\n1\n```"),
+                            (failed_examples, "```console\n$ false\n```")):
+            page.write_text(text, "utf-8")
+            assert list(check(page)), text
+
+
+def main():
+    os.environ["PATH"] = os.environ["TALLY_BIN_DIR"] + os.pathsep + os.environ["PATH"]
+    for name in "TALLY_PEERS", "TALLY_TLS":
+        os.environ.pop(name, None)
+    test_the_checks_can_fail()
+    pages = [TOP / name for name in sys.argv[1:]] or all_pages()
+    failures = 0
+    for page in pages:
+        for check in dead_links, unknown_words, failed_examples:
+            for failure in check(page):
+                failures += 1
+                print(f"{page.relative_to(TOP)}: {failure}", flush=True)
+    print(f"{len(pages)} pages, {failures} failures")
+    return 1 if failures else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
