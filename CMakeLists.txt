@@ -217,8 +217,8 @@ tally_program_part(tally_tools
 tally_program_part(tally_server SOURCES tools/serve.cpp tools/client.cpp tools/tallyctl/cluster.cpp
   LIBRARIES tally_net tally_tools)
 # libevent is the HTTP server of `tallysim play`.
-file(GLOB sources CONFIGURE_DEPENDS tools/tallysim/*.cpp)
-tally_program_part(tally_simulator SOURCES tools/simulate.cpp ${sources}
+file(GLOB sources CONFIGURE_DEPENDS lib/simulator/*.cpp)
+tally_program_part(tally_simulator SOURCES lib/simulate.cpp ${sources}
   LIBRARIES tally_sim tally_tools Threads::Threads event_core event_extra)
 target_link_libraries(tally_simulator PRIVATE simdjson::simdjson)
 tally_precompile(tally_simulator)
@@ -230,7 +230,7 @@ endfunction()
 # libtally.so has the C interface, for state machines in other languages. Programs that were not
 # built with a sanitizer cannot load a library that was.
 if(NOT TALLY_SANITIZE)
-  add_library(tally_shared SHARED tools/c_interface.cpp)
+  add_library(tally_shared SHARED lib/c_interface.cpp)
   target_link_libraries(tally_shared PRIVATE tally_flags tally_server tally_simulator)
   # Other programs should see only the functions of the C interface.
   target_link_options(tally_shared PRIVATE LINKER:--exclude-libs,ALL)
@@ -268,10 +268,10 @@ file(GLOB sources CONFIGURE_DEPENDS tools/libraft/*.cpp)
 add_executable(libraftsim EXCLUDE_FROM_ALL tools/libraftsim.cpp ${sources})
 target_link_libraries(libraftsim PRIVATE tally_flags tally_simulator raft)
 
-# tally_bench(NAME LIBRARY...) builds a benchmark from tools/bench/NAME.cpp. Only `./dev bench`
+# tally_bench(NAME LIBRARY...) builds a benchmark from bench/NAME.cpp. Only `./dev bench`
 # builds benchmarks.
 function(tally_bench name)
-  add_executable(${name} EXCLUDE_FROM_ALL tools/bench/${name}.cpp)
+  add_executable(${name} EXCLUDE_FROM_ALL bench/${name}.cpp)
   tally_finish_program(${name} ${ARGN})
 endfunction()
 
@@ -286,14 +286,14 @@ tally_bench(floor_bench tally_net)
 find_program(GRPC_PLUGIN grpc_cpp_plugin)
 find_package(gRPC CONFIG QUIET)
 if(GRPC_PLUGIN AND gRPC_FOUND)
-  set(etcd_generated ${GENERATED_DIR}/tools/bench/etcd_kv)
+  set(etcd_generated ${GENERATED_DIR}/bench/etcd_kv)
   add_custom_command(
     OUTPUT ${etcd_generated}.pb.cc ${etcd_generated}.grpc.pb.cc
-    COMMAND ${CMAKE_COMMAND} -E make_directory ${GENERATED_DIR}/tools/bench
+    COMMAND ${CMAKE_COMMAND} -E make_directory ${GENERATED_DIR}/bench
     COMMAND protobuf::protoc --proto_path=. --cpp_out=${GENERATED_DIR}
             --grpc_out=${GENERATED_DIR} --plugin=protoc-gen-grpc=${GRPC_PLUGIN}
-            tools/bench/etcd_kv.proto
-    DEPENDS ${CMAKE_SOURCE_DIR}/tools/bench/etcd_kv.proto
+            bench/etcd_kv.proto
+    DEPENDS ${CMAKE_SOURCE_DIR}/bench/etcd_kv.proto
     WORKING_DIRECTORY ${CMAKE_SOURCE_DIR}
     VERBATIM)
   add_library(etcd_kv STATIC EXCLUDE_FROM_ALL

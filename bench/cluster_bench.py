@@ -23,12 +23,12 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).parent))
-import bench_loads as loads  # noqa: E402  (found beside this file)
-import bench_overload  # noqa: E402
-from bench_systems import Etcd, Redis, Tally  # noqa: E402
-from bench_table import Goal, number, spread, table  # noqa: E402
-from cluster import Failure, expect  # noqa: E402
+import harness  # noqa: F401
+import bench_loads as loads
+import bench_overload
+from bench_systems import Etcd, Redis, Tally
+from bench_table import Goal, number, spread, table
+from cluster import Failure, expect
 
 # The loads for measuring INCR with redis-benchmark. Each pair is (number of connections, commands
 # in flight per connection).
@@ -273,7 +273,7 @@ def file_system(path):
 def parse_arguments():
     parser = argparse.ArgumentParser(prog="./dev bench",
                                      description=__doc__.split("\n\n", 1)[0])
-    build = pathlib.Path(__file__).resolve().parents[2] / "build" / "release"
+    build = pathlib.Path(__file__).resolve().parents[1] / "build" / "release"
     parser.add_argument("--binaries", type=pathlib.Path, metavar="DIR", default=build / "bin",
                         help="the programs [build/release/bin]")
     parser.add_argument("--quick", action="store_true", help="one round, for about a minute")

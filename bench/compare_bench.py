@@ -18,10 +18,10 @@ import subprocess
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).parent))
-import bench_loads as loads  # noqa: E402  (found beside this file)
-from bench_systems import Tally  # noqa: E402
-from cluster import Failure, expect  # noqa: E402
+import harness  # noqa: F401
+import bench_loads as loads
+from bench_systems import Tally
+from cluster import Failure, expect
 
 OLD, NEW = "old", "new"
 SIMULATOR = "simulator: events per CPU second"

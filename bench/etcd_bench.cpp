@@ -17,8 +17,8 @@
 #include <string>
 #include <vector>
 
+#include "bench/etcd_kv.grpc.pb.h"
 #include "net/system/loop.h"
-#include "tools/bench/etcd_kv.grpc.pb.h"
 
 namespace tally::tools {
 namespace {

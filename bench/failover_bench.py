@@ -15,11 +15,12 @@ import subprocess
 import sys
 import time
 
+import harness  # noqa: F401
 import bench_loads as loads
 from bench_table import number, spread
 from cluster import Cluster, Failure, expect, free_ports, wait_for
 
-TOP = pathlib.Path(__file__).resolve().parents[2]
+TOP = pathlib.Path(__file__).resolve().parents[1]
 FLAGS = ("--election-timeout-ms", "1000")
 KILL_COUNT = 50
 BROKEN_COUNT = 1000

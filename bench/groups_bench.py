@@ -8,11 +8,12 @@ import argparse
 import pathlib
 import time
 
+import harness  # noqa: F401
 import bench_loads as loads
 from bench_systems import Tally
 from cluster import wait_for
 
-TOP = pathlib.Path(__file__).resolve().parents[2]
+TOP = pathlib.Path(__file__).resolve().parents[1]
 METRICS = ("tally_sent_messages_total", "tally_socket_writes_total", "tally_syncs_total")
 
 

@@ -19,11 +19,12 @@ import urllib.parse
 
 import grpc
 
+import harness  # noqa: F401
 from bench_systems import Etcd
 from cluster import Cluster, expect, free_ports, wait_for
 from native_client import text
 
-TOP = pathlib.Path(__file__).resolve().parents[2]
+TOP = pathlib.Path(__file__).resolve().parents[1]
 TABLE = "/v1/tables/hosts/records"
 # Racks are numbered 0 to 99, so "rack is 99" and "rack is not in 0..98" find the same records.
 # Tally can use an index for the first condition, but not for the second.

@@ -12,6 +12,7 @@ import pathlib
 import statistics
 import tempfile
 
+import harness  # noqa: F401
 from report_test import Browser, tallysim
 
 # JavaScript that measures how smoothly the page zooms. It zooms in and out for 40 frames, and

@@ -13,11 +13,12 @@ import subprocess
 import sys
 import tempfile
 
+import harness  # noqa: F401
 import bench_loads as loads
 from bench_systems import Tally
 from bench_table import number, spread
 
-TOP = pathlib.Path(__file__).resolve().parents[2]
+TOP = pathlib.Path(__file__).resolve().parents[1]
 LOADS = ((1, 1), (4, 16), (4, 64), (64, 1))  # (clients, unanswered increments per client)
 
 

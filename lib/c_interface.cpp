@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "core/small_state_machine.h"
+#include "lib/simulate.h"
+#include "lib/tally.h"
 #include "tools/serve.h"
-#include "tools/simulate.h"
-#include "tools/tally.h"
 
 struct tally_bytes {
   std::string text;

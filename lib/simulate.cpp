@@ -1,4 +1,4 @@
-#include "tools/simulate.h"
+#include "lib/simulate.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -15,21 +15,21 @@
 #include <vector>
 
 #include "core/text.h"
+#include "lib/simulator/check.h"
+#include "lib/simulator/crash_reports.h"
+#include "lib/simulator/diverge.h"
+#include "lib/simulator/explain.h"
+#include "lib/simulator/load.h"
+#include "lib/simulator/output.h"
+#include "lib/simulator/play.h"
+#include "lib/simulator/run.h"
+#include "lib/simulator/seeds.h"
+#include "lib/simulator/shrink.h"
+#include "lib/simulator/sweep.h"
 #include "sim/plan/plan.h"
 #include "sim/workload/workload.h"
 #include "tools/command_line.h"
 #include "tools/dump_paths.h"
-#include "tools/tallysim/check.h"
-#include "tools/tallysim/crash_reports.h"
-#include "tools/tallysim/diverge.h"
-#include "tools/tallysim/explain.h"
-#include "tools/tallysim/load.h"
-#include "tools/tallysim/output.h"
-#include "tools/tallysim/play.h"
-#include "tools/tallysim/run.h"
-#include "tools/tallysim/seeds.h"
-#include "tools/tallysim/shrink.h"
-#include "tools/tallysim/sweep.h"
 
 namespace tally::tools {
 namespace {

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Tests Tally as a library, as a user would use it: installs Tally into an empty directory, and
-builds and runs the lock service in docs/locks against it. The simulator must find the two mistakes
-in docs/locks/mistakes. The page docs/library.md must show the code as it is in docs/locks.
+builds and runs the lock service in examples/locks against it. The simulator must find the two
+mistakes in its folder mistakes. The page docs/library.md must show the code as it is there.
 """
 
 import contextlib
@@ -23,8 +23,8 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "cluster"))
 from cluster import free_ports, wait_for  # noqa: E402
 
 TOP = pathlib.Path(__file__).resolve().parent.parent
-EXAMPLE = TOP / "docs" / "locks"
-OTHER_SYSTEM = TOP / "docs" / "single"
+EXAMPLE = TOP / "examples" / "locks"
+OTHER_SYSTEM = TOP / "examples" / "single"
 BUILD = pathlib.Path(os.environ["TALLY_BIN_DIR"]).parent
 
 # A program that uses only Tally::core.

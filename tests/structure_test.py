@@ -17,14 +17,16 @@ import re
 import sys
 import tempfile
 
-FOLDERS = ("core", "storage", "net", "sim", "tools", "tests")
+FOLDERS = ("core", "storage", "net", "sim", "lib", "tools", "bench", "tests")
 # For each folder: the folders whose files it may include.
 LAYERS = {
     "core": {"core"},
     "storage": {"core", "storage"},
     "sim": {"core", "storage", "sim"},
     "net": {"core", "storage", "net"},
-    "tools": {"core", "storage", "sim", "net", "tools"},
+    "lib": {"core", "storage", "sim", "net", "lib", "tools"},
+    "tools": {"core", "storage", "sim", "net", "lib", "tools"},
+    "bench": {"core", "storage", "sim", "net", "lib", "bench"},
     "tests": set(FOLDERS),
 }
 # The folders whose code runs in the simulator. This code must be deterministic: the same inputs
@@ -156,7 +158,7 @@ class Checker:
                 self.report(source.path, line, rule, remedy, source.lines)
             folder = name.split("/")[0]
             if quoted and name in GENERATED_HEADERS:
-                if source.folder not in ("tools", "tests"):
+                if source.folder not in ("lib", "tools", "bench", "tests"):
                     report("include-direction", f"{name} is for tools and tests")
             elif quoted and (folder not in LAYERS or "/" not in name or ".." in name):
                 report("include-path", f'include it from the top of the tree: "folder/{name}"')

@@ -6,9 +6,9 @@
 #include <memory_resource>
 
 #include "core/check.h"
+#include "lib/simulate.h"
 #include "tools/libraft/messages.h"
 #include "tools/libraft/node.h"
-#include "tools/simulate.h"
 
 namespace tally::libraft {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/tallysim/check.h"
+#include "lib/simulator/check.h"
 
 #include <fcntl.h>
 #include <fmt/format.h>
@@ -19,11 +19,11 @@
 #include <thread>
 
 #include "core/text.h"
+#include "lib/simulator/output.h"
+#include "lib/simulator/threads.h"
 #include "sim/checker/explain.h"
 #include "sim/checker/history_reader.h"
 #include "sim/checker/html.h"
-#include "tools/tallysim/output.h"
-#include "tools/tallysim/threads.h"
 
 namespace tally::tools {
 namespace {

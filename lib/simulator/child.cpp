@@ -1,4 +1,4 @@
-#include "tools/tallysim/child.h"
+#include "lib/simulator/child.h"
 
 #include <fmt/format.h>
 #include <malloc.h>
@@ -17,7 +17,7 @@
 #include <cstring>
 
 #include "core/check.h"
-#include "tools/tallysim/output.h"
+#include "lib/simulator/output.h"
 
 namespace tally::tools {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/tallysim/crash_reports.h"
+#include "lib/simulator/crash_reports.h"
 
 #include <fmt/format.h>
 

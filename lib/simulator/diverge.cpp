@@ -1,4 +1,4 @@
-#include "tools/tallysim/diverge.h"
+#include "lib/simulator/diverge.h"
 
 #include <fmt/format.h>
 #include <sys/wait.h>
@@ -12,9 +12,9 @@
 #include <filesystem>
 
 #include "core/text.h"
+#include "lib/simulator/load.h"
+#include "lib/simulator/output.h"
 #include "sim/replay/capsule.h"
-#include "tools/tallysim/load.h"
-#include "tools/tallysim/output.h"
 
 namespace tally::tools {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/tallysim/explain.h"
+#include "lib/simulator/explain.h"
 
 #include <fmt/format.h>
 
@@ -13,12 +13,12 @@
 #include <vector>
 
 #include "core/text.h"
+#include "lib/simulator/load.h"
+#include "lib/simulator/output.h"
 #include "sim/replay/explain.h"
 #include "sim/replay/export.h"
 #include "sim/replay/report.h"
 #include "sim/replay/sweep_report.h"
-#include "tools/tallysim/load.h"
-#include "tools/tallysim/output.h"
 
 namespace tally::tools {
 namespace {

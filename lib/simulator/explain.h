@@ -5,7 +5,7 @@
 
 #include <string>
 
-#include "tools/tallysim/run.h"
+#include "lib/simulator/run.h"
 
 namespace tally::tools {
 

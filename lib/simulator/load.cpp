@@ -1,4 +1,4 @@
-#include "tools/tallysim/load.h"
+#include "lib/simulator/load.h"
 
 #include <fmt/format.h>
 
@@ -11,8 +11,8 @@
 #include <map>
 #include <system_error>
 
+#include "lib/simulator/output.h"
 #include "sim/plan/variations.h"
-#include "tools/tallysim/output.h"
 
 namespace tally::tools {
 

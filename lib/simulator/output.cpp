@@ -1,4 +1,4 @@
-#include "tools/tallysim/output.h"
+#include "lib/simulator/output.h"
 
 #include <fmt/format.h>
 

@@ -22,7 +22,7 @@ int exit_code(sim::RunResult::Verdict verdict);
 
 // The name by which this program calls itself in messages and in suggested commands. This is
 // "tallysim", except in programs that users build to simulate their own state machines (see
-// tools/simulate.h).
+// lib/simulate.h).
 std::string& program_name();
 
 // Quotes `text` for use as a single word in a shell command, if quoting is necessary.

@@ -10,7 +10,7 @@
 //
 // Each run is simulated in a child process, so a bug that crashes a simulated node does not end the
 // debugger.
-#include "tools/tallysim/play.h"
+#include "lib/simulator/play.h"
 
 #include <fmt/format.h>
 #include <google/protobuf/util/json_util.h>
@@ -27,6 +27,10 @@
 #include <vector>
 
 #include "core/text.h"
+#include "lib/simulator/child.h"
+#include "lib/simulator/load.h"
+#include "lib/simulator/output.h"
+#include "lib/simulator/web_server.h"
 #include "sim/foreign/system.h"
 #include "sim/plan/plan.h"
 #include "sim/replay/capsule.h"
@@ -34,10 +38,6 @@
 #include "sim/replay/shrink.h"
 #include "sim/workload/workload.h"
 #include "tally_commit.h"
-#include "tools/tallysim/child.h"
-#include "tools/tallysim/load.h"
-#include "tools/tallysim/output.h"
-#include "tools/tallysim/web_server.h"
 
 namespace tally::tools {
 namespace {

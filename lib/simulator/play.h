@@ -7,7 +7,7 @@
 
 #include <cstdint>
 
-#include "tools/tallysim/run.h"
+#include "lib/simulator/run.h"
 
 namespace tally::tools {
 

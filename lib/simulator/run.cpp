@@ -1,4 +1,4 @@
-#include "tools/tallysim/run.h"
+#include "lib/simulator/run.h"
 
 #include <fmt/format.h>
 #include <unistd.h>
@@ -11,10 +11,10 @@
 #include "core/check.h"
 #include "core/counter/history.h"
 #include "core/text.h"
+#include "lib/simulator/load.h"
+#include "lib/simulator/output.h"
 #include "sim/replay/capsule.h"
 #include "tally_commit.h"
-#include "tools/tallysim/load.h"
-#include "tools/tallysim/output.h"
 
 namespace tally::tools {
 namespace {

@@ -7,9 +7,9 @@
 #include <string>
 #include <vector>
 
+#include "lib/simulator/trace.h"
 #include "sim/plan/scenario.h"
 #include "sim/world/world.h"
-#include "tools/tallysim/trace.h"
 
 namespace tally::tools {
 

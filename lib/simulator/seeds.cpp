@@ -1,4 +1,4 @@
-#include "tools/tallysim/seeds.h"
+#include "lib/simulator/seeds.h"
 
 #define XXH_INLINE_ALL
 #include <fmt/format.h>
@@ -10,8 +10,8 @@
 #include <string_view>
 #include <utility>
 
+#include "lib/simulator/load.h"
 #include "tally_commit.h"
-#include "tools/tallysim/load.h"
 
 namespace tally::tools {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/tallysim/shrink.h"
+#include "lib/simulator/shrink.h"
 
 #include <fmt/format.h>
 #include <sys/resource.h>
@@ -9,12 +9,12 @@
 #include <filesystem>
 
 #include "core/text.h"
+#include "lib/simulator/child.h"
+#include "lib/simulator/load.h"
+#include "lib/simulator/output.h"
 #include "sim/replay/capsule.h"
 #include "sim/replay/shrink.h"
 #include "tally_commit.h"
-#include "tools/tallysim/child.h"
-#include "tools/tallysim/load.h"
-#include "tools/tallysim/output.h"
 
 namespace tally::tools {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/tallysim/sweep.h"
+#include "lib/simulator/sweep.h"
 
 #include <fmt/format.h>
 #include <poll.h>
@@ -20,15 +20,15 @@
 
 #include "core/note.h"
 #include "core/text.h"
+#include "lib/simulator/child.h"
+#include "lib/simulator/load.h"
+#include "lib/simulator/output.h"
 #include "sim/foreign/fit_plan.h"
 #include "sim/foreign/foreign_host.h"
 #include "sim/plan/plan.h"
 #include "sim/replay/capsule.h"
 #include "sim/replay/shrink.h"
 #include "tally_commit.h"
-#include "tools/tallysim/child.h"
-#include "tools/tallysim/load.h"
-#include "tools/tallysim/output.h"
 
 namespace tally::tools {
 namespace {

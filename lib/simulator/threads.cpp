@@ -1,4 +1,4 @@
-#include "tools/tallysim/threads.h"
+#include "lib/simulator/threads.h"
 
 #include <algorithm>
 #include <atomic>

@@ -1,4 +1,4 @@
-#include "tools/tallysim/trace.h"
+#include "lib/simulator/trace.h"
 
 #include <fmt/format.h>
 

@@ -1,4 +1,4 @@
-#include "tools/tallysim/web_server.h"
+#include "lib/simulator/web_server.h"
 
 #include <arpa/inet.h>
 #include <event2/buffer.h>

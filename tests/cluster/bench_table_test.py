@@ -6,8 +6,8 @@ results of an overload make it fail.
 import pathlib
 import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).parent))
-from bench_loads import Figures  # noqa: E402  (found beside this file)
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "bench"))
+from bench_loads import Figures  # noqa: E402
 from bench_overload import Crowd, Overload  # noqa: E402
 from bench_table import COLUMNS, Goal, table  # noqa: E402
 from crowd import CutOff  # noqa: E402

@@ -6,8 +6,8 @@ import random
 import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).parent))
-from compare_bench import median_interval  # noqa: E402  (found beside this file)
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "bench"))
+from compare_bench import median_interval  # noqa: E402
 
 
 class MedianInterval(unittest.TestCase):

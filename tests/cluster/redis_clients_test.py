@@ -26,6 +26,7 @@ import threading
 import time
 import urllib.request
 
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "bench"))
 from bench_overload import connections
 from bench_systems import Tally
 from cluster import Cluster, Failure, TooSlow, expect, expect_within, run_tests, wait_for

@@ -19,6 +19,7 @@ import tempfile
 import threading
 import time
 
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "bench"))
 from bench_systems import cpu_seconds
 from cluster import Cluster, expect, expect_within, free_ports, run_tests, wait_for
 

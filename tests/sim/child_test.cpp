@@ -1,5 +1,5 @@
 // Tests ChildRunner, which executes simulated runs in a child process.
-#include "tools/tallysim/child.h"
+#include "lib/simulator/child.h"
 
 #include <gtest/gtest.h>
 
