@@ -26,6 +26,10 @@ TOP = pathlib.Path(__file__).resolve().parent.parent
 EXAMPLE = TOP / "examples" / "locks"
 OTHER_SYSTEM = TOP / "examples" / "single"
 BUILD = pathlib.Path(os.environ["TALLY_BIN_DIR"]).parent
+# Most tests change the example and then restore it. With ccache, the second build costs nothing.
+if shutil.which("ccache"):
+    os.environ.update(CMAKE_CXX_COMPILER_LAUNCHER="ccache",
+                      CCACHE_SLOPPINESS="include_file_mtime,include_file_ctime")
 
 # A program that uses only Tally::core.
 CORE_PROJECT = """

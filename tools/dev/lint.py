@@ -1,0 +1,145 @@
+#!/usr/bin/env python3
+"""Runs clang-tidy, flake8, mypy, eslint and shellcheck.
+
+Without arguments, checks all files except those in tools/dev/lint_exempt.txt. mypy leaves out
+tests/. The exit code is 1 if there are findings.
+"""
+
+import argparse
+import json
+import os
+import pathlib
+import re
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+TOP = pathlib.Path(__file__).resolve().parents[2]
+# clang-tidy spends nearly all its time in the headers of libraries. So it gets this many files as
+# one translation unit.
+BATCH_FILES = 16
+DIAGNOSTIC = re.compile(r"^(\S+?):\d+:\d+: (warning|error|fatal error): .*\n"
+                        r"(?:(?!\S+:\d+:\d+: (?:warning|error|fatal error): ).*\n)*", re.M)
+
+
+def files_below(top: pathlib.Path) -> list[str]:
+    """Does not ask git, because a copy of the sources may have no repository."""
+    found = []
+    for directory, folders, names in os.walk(top):
+        folders[:] = [name for name in folders if name not in (".git", "node_modules")
+                      and pathlib.Path(directory, name) != top / "build"]
+        found += [pathlib.Path(directory, name).relative_to(top).as_posix() for name in names]
+    return sorted(found)
+
+
+def language_of(path: pathlib.Path) -> str | None:
+    if path.suffix:
+        return {".cpp": "c++", ".h": "c++", ".py": "python", ".js": "javascript", ".sh": "shell",
+                ".bash": "shell"}.get(path.suffix)
+    with open(path, "rb") as file:
+        interpreter = re.match(rb"#!.*\b(python|(?:ba)?sh)", file.readline(200))
+    if not interpreter:
+        return None
+    return "python" if interpreter[1] == b"python" else "shell"
+
+
+class Linter:
+    def __init__(self, top: pathlib.Path, jobs: int) -> None:
+        self.top = top
+        self.jobs = jobs
+        self.work = top / "build" / "lint"
+        self.work.mkdir(parents=True, exist_ok=True)
+
+    def run(self, *command: str) -> tuple[int, str]:
+        # Debian's eslint finds its modules only with this path if node comes from elsewhere.
+        done = subprocess.run(command, cwd=self.top, text=True, check=False, errors="replace",
+                              env=dict(os.environ, NODE_PATH="/usr/share/nodejs"),
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        return done.returncode, done.stdout
+
+    def findings(self, command: list[str], files: list[str]) -> list[str]:
+        if not files:
+            return []
+        code, output = self.run(*command, *files)
+        return [output or f"{command[0]} has failed with exit code {code}\n"] if code else []
+
+    def tidy_batch(self, files: list[str]) -> list[str]:
+        """Files may define the same private names, and so fail to compile together. Those are
+        checked again in smaller batches.
+        """
+        unit = self.work / (files[0].replace("/", "-") + ".cpp")
+        unit.write_text("".join(f'#include "{self.top / name}"\n' for name in files), "utf-8")
+        code, output = self.run(
+            "clang-tidy", "--quiet", f"--config-file={TOP / '.clang-tidy'}", "--header-filter=.*",
+            "--line-filter=" + json.dumps([{"name": str(self.top / name)} for name in files]),
+            str(unit), "--", "-std=c++20", "-w", "-ferror-limit=0", f"-I{self.top}",
+            f"-isystem{self.work}", '-DTALLY_SOURCE_DIR="."')
+        found = list(DIAGNOSTIC.finditer(output.replace(f"{self.top}/", "")))
+        broken = {one[1] for one in found if one[2] != "warning"}
+        if len(files) == 1 or not code:
+            return [one[0] for one in found] or ([output] if code else [])
+        again = [name for name in files if name in broken]
+        if not again or again == files or "file not found" in output:
+            half = len(files) // 2
+            return self.tidy_batch(files[:half]) + self.tidy_batch(files[half:])
+        return ([one[0] for one in found if one[1] not in broken] + self.tidy_batch(again))
+
+    def tidy(self, files: list[str]) -> list[str]:
+        if not files:
+            return []
+        protos = [name for name in files_below(self.top) if name.endswith(".proto")]
+        failed = self.findings(["protoc", "--proto_path=.", f"--cpp_out={self.work}"], protos)
+        (self.work / "tally_commit.h").write_bytes(
+            (TOP / "tools/dev/tally_commit.h.in").read_bytes())
+        # A header costs almost nothing beside its source file, so only sources fill a batch.
+        batches: list[list[str]] = [[]]
+        for name in files:
+            if name.endswith(".cpp") and sum(
+                    one.endswith(".cpp") for one in batches[-1]) == BATCH_FILES:
+                batches.append([])
+            batches[-1].append(name)
+        with ThreadPoolExecutor(self.jobs) as pool:
+            return failed + [one for found in pool.map(self.tidy_batch, batches) for one in found]
+
+    def mypy(self, files: list[str]) -> list[str]:
+        return self.findings(
+            ["mypy", "--disallow-untyped-defs", "--ignore-missing-imports", "--no-error-summary",
+             "--follow-imports=silent", "--explicit-package-bases",
+             f"--cache-dir={self.work / 'mypy'}"],
+            [name for name in files if not name.startswith("tests/")])
+
+    def lint(self, files: list[str]) -> list[str]:
+        def written_in(language: str) -> list[str]:
+            return [name for name in files if language_of(self.top / name) == language]
+
+        return (self.findings(["flake8", f"--config={TOP / '.flake8'}"], written_in("python"))
+                + self.mypy(written_in("python"))
+                + self.findings(["eslint", "--no-eslintrc", "--config", str(TOP / ".eslintrc.json"),
+                                 "--format", "unix"], written_in("javascript"))
+                + self.findings(["shellcheck", "--format=gcc"], written_in("shell"))
+                + self.tidy(written_in("c++")))
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="./dev lint", description=__doc__)
+    parser.add_argument("files", metavar="FILE", nargs="*", type=pathlib.Path,
+                        help="check only these files, even if they are exempt")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count())
+    parser.add_argument("--top", type=pathlib.Path, default=TOP, help="the tree to check")
+    arguments = parser.parse_args()
+    top = arguments.top.resolve()
+    for path in arguments.files:
+        if not path.is_file() or not path.resolve().is_relative_to(top):
+            parser.error(f"{path} is no file in {top}")
+    exempt = set((TOP / "tools/dev/lint_exempt.txt").read_text("utf-8").splitlines())
+    files = (sorted({path.resolve().relative_to(top).as_posix() for path in arguments.files})
+             or [name for name in files_below(top) if name not in exempt])
+    files = [name for name in files if language_of(top / name)]
+    findings = Linter(top, arguments.jobs).lint(files)
+    print("".join(findings), end="")
+    print(f"lint: {len(files)} files, {'with' if findings else 'no'} findings", file=sys.stderr)
+    return 1 if findings else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
