@@ -141,6 +141,8 @@
   X(session_table_full, "session refused: the session table is full")                              \
   X(stale_sequence_refused, "request refused: its client already has the answer to it")            \
   X(command_refused, "the state machine refuses a command")                                        \
+  X(rejected_bounds, "the new value would be outside the increment's bounds")                      \
+  X(rejected_overflow, "the new value would not fit into 64 bits")                                 \
   X(sequence_reused,                                                                               \
     "request refused: its sequence number was already used for a different command")               \
   X(forwards_given_up, "gives up on {a} request{s} forwarded to n{p}: n{b} is the leader now")     \
@@ -174,6 +176,9 @@ inline constexpr std::string_view kNoteNames[] = {
 #undef TALLY_NOTE_NAME
 };
 inline constexpr size_t kNoteCount = sizeof(kNoteNames) / sizeof(kNoteNames[0]);
+
+// The name that release a6ac1cb had for commands_share_entry. It works wherever a note is named.
+inline constexpr std::string_view kCommandsShareEntryAlias = "increments_share_entry";
 
 // Returns true for the events that mean "I got a message that no honest node can have sent". They
 // point to an attack or a bug. A false alarm is possible: for example, impossible_term can also

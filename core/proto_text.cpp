@@ -73,6 +73,9 @@ class Cleaner {
     if (blocks_.size() > kNestingMax) {
       return fail(fmt::format("blocks and lists are nested more than {} deep", kNestingMax));
     }
+    if (++block_count_ > kBlockCountMax) {
+      return fail(fmt::format("there are more than {} blocks and lists", kBlockCountMax));
+    }
     const FieldDescriptor* field = blocks_.back().field;
     if (is_list) {
       blocks_.push_back({.field = field, .is_list = true});
@@ -186,6 +189,7 @@ class Cleaner {
   std::string_view rest_;
   std::span<const FieldAlias> aliases_;
   std::vector<Block> blocks_;  // the message itself, and all blocks and lists that are open
+  size_t block_count_ = 0;
   bool expects_value_ = false;
   CleanText result_;
 };

@@ -17,8 +17,10 @@ class Descriptor;
 
 namespace tally {
 
-// How deeply blocks and lists may be nested.
+// How deeply blocks and lists may be nested, and how many a text may have. These limits bound the
+// parser's stack and memory.
 inline constexpr size_t kNestingMax = 32;
+inline constexpr size_t kBlockCountMax = 500'000;
 
 // A name that a field had in an earlier release.
 struct FieldAlias {

@@ -20,12 +20,15 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "core/types.h"
 
 namespace tally {
+
+enum class NoteKind : uint8_t;  // defined in core/note.h
 
 // To take a snapshot, a node reads the state machine's data through this interface. The state
 // machine splits its data into items as it likes, for example one per record. Equal states must
@@ -76,6 +79,9 @@ class StateMachine {
   // `time` is the timestamp of the log entry, and never goes back. `command` is always valid,
   // because the leader logs only commands that pass command_error().
   virtual bool apply(LogTime time, std::string_view command, std::string& reply) = 0;
+
+  // Returns the note that says why apply() has refused a command with this reply, if there is one.
+  virtual std::optional<NoteKind> refusal_note(std::string_view /*reply*/) const { return {}; }
 
   // Answers a query, and appends the answer to `reply`. The query comes directly from a client, so
   // it can be any bytes. If it is not valid, say why in `reply`, and return false.

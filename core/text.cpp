@@ -40,6 +40,14 @@ size_t edit_distance(std::string_view a, std::string_view b) {
   return rows[a.size()][b.size()];
 }
 
+// REQUIRES: `character` is one character of UTF-8.
+bool is_control(std::string_view character) {
+  const auto first = static_cast<uint8_t>(character[0]);
+  // In UTF-8, the control characters U+0080 to U+009F are 0xC2 followed by a byte below 0xA0.
+  return first < 0x20 || first == 0x7F ||
+         (first == 0xC2 && static_cast<uint8_t>(character[1]) < 0xA0);
+}
+
 }  // namespace
 
 size_t utf8_sequence_bytes(std::string_view text) {
@@ -73,11 +81,7 @@ std::string printable(std::string_view text) {
   while (!text.empty()) {
     const size_t size = std::max<size_t>(utf8_sequence_bytes(text), 1);
     const auto byte = [&](size_t i) { return static_cast<uint8_t>(text[i]); };
-    const bool control = byte(0) < 0x20 || byte(0) == 0x7F || (byte(0) >= 0x80 && size == 1) ||
-                         // Also catch the control characters U+0080 to U+009F. In UTF-8, they are
-                         // 0xC2 followed by a byte below 0xA0.
-                         (byte(0) == 0xC2 && byte(1) < 0xA0);
-    if (control) {
+    if ((byte(0) >= 0x80 && size == 1) || is_control(text.substr(0, size))) {
       for (size_t i = 0; i < size; ++i) out += fmt::format("\\x{:02x}", byte(i));
     } else {
       out += text.substr(0, size);
@@ -97,8 +101,9 @@ void append_json_string(std::string_view text, std::string& out) {
     } else if (c == '"' || c == '\\') {
       out += '\\';
       out += c;
-    } else if (static_cast<uint8_t>(c) < 0x20) {
-      fmt::format_to(std::back_inserter(out), "\\u{:04x}", static_cast<unsigned>(c));
+    } else if (is_control(text.substr(0, size))) {
+      // The last byte of a control character is its code point.
+      fmt::format_to(std::back_inserter(out), "\\u{:04x}", static_cast<uint8_t>(text[size - 1]));
     } else {
       out += text.substr(0, size);
     }

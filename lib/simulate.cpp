@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "core/text.h"
+#include "core/user_text.h"
 #include "lib/simulator/check.h"
 #include "lib/simulator/crash_reports.h"
 #include "lib/simulator/diverge.h"
@@ -39,7 +40,7 @@ namespace fs = std::filesystem;
 // Parses the value of the flag --for. Returns an empty string on success, and otherwise an error
 // message.
 std::string parse_duration(const std::string& text, uint64_t& ns) {
-  const auto time = parse_time_span(text);
+  const auto time = parse_time_span(plain_number("seconds", text).text + "s");
   if (!time) return fmt::format("--for {}: give a time such as 60s, 10m or 2h", text);
   ns = static_cast<uint64_t>(std::chrono::nanoseconds(*time).count());
   return {};
@@ -85,6 +86,18 @@ CLI::Validator is_one_of(const std::vector<std::string>& words) {
 CLI::Validator is_time_ms() {
   return with_advice(CLI::Range(int64_t{0}, std::numeric_limits<int64_t>::max()),
                      "give a time in milliseconds, 0 or more, as a whole number");
+}
+
+// Hands CLI11 a number in the only form that it reads as people mean it: it would take 010 for 8.
+// `name` tells the unit (see plain_number()).
+CLI::Validator as_plain_number(const std::string& name = "") {
+  return CLI::Validator(
+      [name](std::string& text) {
+        const CleanText number = plain_number(name, text);
+        if (number.ok()) text = number.text;
+        return number.error;
+      },
+      "");
 }
 
 // Adds the option --seed, which several subcommands have.
@@ -155,26 +168,26 @@ std::string list_json(const std::string& name, const std::string& group,
 }
 
 int list_command(bool json) {
-  int exit = kExitOk;
   // The lines to print for each group of scenarios. The map sorts the groups by their names.
   std::map<std::string, std::vector<std::string>> lines;
   for (const std::string& name : scenario_names()) {
     LoadedRun loaded;
     const std::string error = load(name, loaded);
     if (!error.empty()) {
-      exit = usage_error(error);
+      fmt::print(stderr, "{}: not listed: {}\n", program_name(), printable(error));
       continue;
     }
     const sim::Scenario& scenario = loaded.scenario;
     const std::string group = scenario.has_group() ? sim::group_name(scenario.group()) : "other";
-    lines[group].push_back(json ? list_json(name, group, scenario)
-                                : fmt::format("  {:<40} {}", name, scenario.story()));
+    lines[group].push_back(
+        json ? list_json(name, group, scenario)
+             : fmt::format("  {:<40} {}", printable(name), printable(scenario.story())));
   }
   for (const auto& [group, all] : lines) {
     if (!json) fmt::print("{}\n", group);
     for (const std::string& line : all) fmt::print("{}\n", line);
   }
-  return exit;
+  return kExitOk;
 }
 
 void add_run_flags(CLI::App& command, RunOptions& options) {
@@ -188,11 +201,13 @@ void add_run_flags(CLI::App& command, RunOptions& options) {
       .add_option("--from", options.trace_filter.from_ms,
                   "Print what happens from this simulated time onwards, in milliseconds")
       ->type_name("MS")
+      ->transform(as_plain_number("ms"))
       ->check(is_time_ms());
   command
       .add_option("--to", options.trace_filter.to_ms,
                   "Print what happens until this simulated time, in milliseconds")
       ->type_name("MS")
+      ->transform(as_plain_number("ms"))
       ->check(is_time_ms());
   command
       .add_option("--node", options.trace_filter.nodes,
@@ -284,6 +299,7 @@ int run_program(int argc, char** argv, bool simulates_counters) {
   add_set(sweep_app, sweep_options.assignments);
   sweep_app.add_option("--jobs", sweep_options.jobs, "How many runs to simulate in parallel")
       ->type_name("N")
+      ->transform(as_plain_number())
       ->check(with_advice(CLI::Range(1u, 256u), "give a number from 1 to 256"))
       ->capture_default_str();
   sweep_app
@@ -395,7 +411,8 @@ int run_program(int argc, char** argv, bool simulates_counters) {
       ->excludes(play_run);
   add_set(play_app, play.assignments);
   play_app.add_option("--port", play_port, "The local port to listen on [default: any free port]")
-      ->type_name("PORT");
+      ->type_name("PORT")
+      ->transform(as_plain_number());
 
   DivergeOptions diverge;
   CLI::App& diverge_app = *app.add_subcommand(

@@ -54,7 +54,8 @@ RUN_FIELDS = {
     "reason": (TEXT, OR_NULL), "faults": OBJECT,
 }
 OPS_FIELDS = {"ok": NUMBER, "unknown": NUMBER, "rejected": NUMBER, "failed": NUMBER}
-VIOLATION_FIELDS = {"oracle": TEXT, "message": TEXT, "event": NUMBER, "fingerprint": TEXT}
+VIOLATION_FIELDS = {"oracle": TEXT, "message": TEXT, "event": NUMBER, "fingerprint": TEXT,
+                    "id": TEXT}
 SWEEP_FIELDS = {
     "seeds": NUMBER, "ok": NUMBER, "violations": NUMBER, "vacuous": NUMBER, "undecided": NUMBER,
     "events": NUMBER, "wall_ns": NUMBER, "cpu_ns": NUMBER, "seen": OBJECT, "never_seen": LIST,
@@ -173,7 +174,7 @@ class CliTest(unittest.TestCase):
         self.expect_usage(Ran("sweep"), "--seeds")
 
     def test_invalid_durations_and_job_counts_are_rejected(self):
-        for time in ("0s", "60", "x", "5w", "-1s", "s", "99999999999999999999s"):
+        for time in ("0s", "0", "x", "5w", "-1s", "s", "99999999999999999999s"):
             with self.subTest(time=time):
                 self.expect_usage(Ran("sweep", "--seeds", "1..2", f"--for={time}"), "--for")
         self.expect_usage(Ran("sweep", "--seeds", "1..2", "--jobs", "0"), "--jobs")
@@ -1070,7 +1071,7 @@ class MistakesTest(unittest.TestCase):
         with tempfile.NamedTemporaryFile("w", suffix=".txtpb") as file:
             for text, *words in (
                     ("heartbeat: 5", ":1:10: there is no option 'heartbeat'", "'heartbeat_ms'"),
-                    ("\nheartbeat_ms: x", ":2:15: heartbeat_ms: Expected integer"),
+                    ("\nheartbeat_ms: x", ":2:15: heartbeat_ms: 'x' is not a whole number"),
                     ("\n\nsessions_max: 0", ":3:1: sessions_max: '0' is not a whole number from 1"),
                     ("heartbeat_ms: 100 election_timeout_ms: 50", ":1:19: election_timeout_ms: 50"),
                     ("listen: '80'", ":1:1: listen: '80' has no port")):

@@ -178,8 +178,8 @@ std::optional<int> parse_command_line(CLI::App& app, int argc, char** argv, int 
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return app.exit(error);
     const InnermostCommand at = innermost_command(app);
-    const std::string text =
-        fmt::format("{}: {} See '{} --help'.\n", app.get_name(), explain(app, at, error), at.name);
+    const std::string text = fmt::format("{}: {} See '{} --help'.\n", app.get_name(),
+                                         printable(explain(app, at, error)), at.name);
     std::fputs(text.c_str(), stderr);  // fmt::print would throw an exception if stderr is closed
     return exit_usage;
   }

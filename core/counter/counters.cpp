@@ -7,6 +7,7 @@
 
 #include "core/check.h"
 #include "core/draw.h"
+#include "core/note.h"
 #include "core/packed.h"
 
 namespace tally {
@@ -145,6 +146,11 @@ void Counters::store(std::string_view name, Capture::Map::iterator found, int64_
     Capture::Map::node_type node = counters_.extract(found);
     if (free_nodes_.size() < kFreeNodesMax) free_nodes_.push_back(std::move(node));
   }
+}
+
+std::optional<NoteKind> Counters::refusal_note(std::string_view reply) const {
+  const bool is_bounds = first_answer(reply).error == CounterAnswer::Error::kBounds;
+  return is_bounds ? NoteKind::rejected_bounds : NoteKind::rejected_overflow;
 }
 
 bool Counters::read(std::string_view query, std::string& reply) const {

@@ -40,6 +40,7 @@ class Counters final : public StateMachine {
   // For a single increment, returns whether it succeeded. For several, always returns true, so
   // check the answers.
   bool apply(LogTime time, std::string_view command, std::string& reply) override;
+  std::optional<NoteKind> refusal_note(std::string_view reply) const override;
   bool read(std::string_view query, std::string& reply) const override;
   // Returns a hash of all counters. This is fast, because every change of a counter updates the
   // hash.

@@ -181,7 +181,7 @@ std::string command_text(std::string_view command) {
         take_operation(command, increment) && counter_name_error(increment.name).empty();
     if (!valid) return "an invalid command";
     if (!text.empty()) text += ", ";
-    text += fmt::format("increment {} by {}", increment.name, increment.delta);
+    text += fmt::format("increment {} by {}", printable(increment.name), increment.delta);
   }
   return text;
 }
@@ -190,11 +190,12 @@ std::string query_text(std::string_view query) {
   std::string_view prefix;
   std::string_view after;
   if (read_list_query(query, prefix, after)) {
-    return fmt::format("list the counters that begin with '{}', after '{}'", prefix, after);
+    return fmt::format("list the counters that begin with '{}', after '{}'", printable(prefix),
+                       printable(after));
   }
   std::string text = "get";
   PackedReader reader(query);
-  while (!reader.rest().empty()) text += fmt::format(" {}", reader.text());
+  while (!reader.rest().empty()) text += fmt::format(" {}", printable(reader.text()));
   return reader.ok() ? text : "an invalid query";
 }
 

@@ -373,7 +373,10 @@ void Requests::note_answer(const Answer& answer) {
     case Reason::kExpired: return node_.note(NoteKind::session_unknown);
     case Reason::kSessionsFull: return node_.note(NoteKind::session_table_full);
     case Reason::kStaleSequence: return node_.note(NoteKind::stale_sequence_refused);
-    case Reason::kRefused: return node_.note(NoteKind::command_refused);
+    case Reason::kRefused:
+      node_.note(NoteKind::command_refused);
+      if (const auto why = node_.state.machine().refusal_note(answer.reply)) node_.note(*why);
+      return;
     case Reason::kOtherCommand: return node_.note(NoteKind::sequence_reused);
     default: return;
   }

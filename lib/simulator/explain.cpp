@@ -8,11 +8,13 @@
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
+#include <fstream>
 #include <string>
 #include <system_error>
 #include <vector>
 
 #include "core/text.h"
+#include "core/user_text.h"
 #include "lib/simulator/load.h"
 #include "lib/simulator/output.h"
 #include "sim/replay/explain.h"
@@ -26,6 +28,8 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr size_t kLineCountMax = 60;
+// This is enough for the JSON lines of half a million failed runs.
+constexpr size_t kSweepBytesMax = size_t{256} << 20;
 
 // Turns the command-line options into a `spec` that the simulator can run. Returns an empty string
 // on success, and otherwise an error message.
@@ -136,12 +140,10 @@ int sweep_report_command(const std::string& source, const std::string& out) {
   }
   sim::SweepRecord record;
   for (const fs::path& file : files) {
-    std::string text;
-    if (!read_file(file, text)) {
-      return usage_error(fmt::format("{}: {}", file.string(), std::strerror(errno)));
-    }
+    const CleanText lines = read_clean_text(std::ifstream(file), kSweepBytesMax);
+    if (!lines.ok()) return usage_error(fmt::format("{}: {}", file.string(), lines.error));
     const size_t first = record.failures.size();
-    const std::string wrong = read_sweep(text, file.string(), record);
+    const std::string wrong = read_sweep(lines.text, file.string(), record);
     if (!wrong.empty()) return usage_error(wrong);
     for (size_t i = first; i < record.failures.size(); ++i) {
       add_capsule(file.parent_path(), fs::path(out).parent_path(), record.failures[i]);

@@ -2,15 +2,18 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <charconv>
 #include <cstdio>
 #include <cstring>
 #include <fstream>
-#include <iterator>
 #include <map>
 #include <system_error>
+#include <utility>
 
+#include "core/text.h"
+#include "core/user_text.h"
 #include "lib/simulator/output.h"
 #include "sim/plan/variations.h"
 
@@ -18,16 +21,8 @@ namespace tally::tools {
 
 namespace fs = std::filesystem;
 
-bool read_file(const fs::path& path, std::string& text) {
-  errno = 0;
-  std::ifstream file(path, std::ios::binary);
-  if (!file) return false;
-  text.assign(std::istreambuf_iterator<char>(file), {});
-  return true;
-}
-
 int usage_error(const std::string& message) {
-  fmt::print(stderr, "{}: {}\n", program_name(), message);
+  fmt::print(stderr, "{}: {}\n", program_name(), printable(message));
   return kExitUsage;
 }
 
@@ -38,6 +33,19 @@ bool parse_seed(std::string_view text, uint64_t& seed) {
 }
 
 namespace {
+
+// A capsule has less than 1 MiB, and a scenario with 100,000 operations has about 8.
+constexpr size_t kScenarioBytesMax = size_t{32} << 20;
+
+bool has_only_comments(std::string_view text) {
+  while (!text.empty()) {
+    const std::string_view line = text.substr(0, text.find('\n'));
+    const std::string_view content = trimmed(line);
+    if (!content.empty() && content[0] != '#') return false;
+    text.remove_prefix(std::min(text.size(), line.size() + 1));
+  }
+  return true;
+}
 
 // Returns the texts of the scenarios that were compiled into this program, by their names.
 std::map<std::string, std::string_view> built_in_scenarios() {
@@ -90,12 +98,19 @@ std::string load(const std::string& name_or_file, LoadedRun& loaded) {
   }
   std::string text;
   if (fs::is_regular_file(path, error)) {
-    if (!read_file(path, text)) return fmt::format("{}: {}", path.string(), std::strerror(errno));
+    CleanText file = read_clean_text(std::ifstream(path), kScenarioBytesMax);
+    if (!file.ok()) return fmt::format("{}: {}", path.string(), file.error);
+    text = std::move(file.text);
   } else if (error && error != std::errc::no_such_file_or_directory &&
              error != std::errc::not_a_directory) {
     return fmt::format("{}: {}", path.string(), error.message());
   } else {
+    // Release a6ac1cb had this scenario under another name.
+    if (name_or_file == "wiped-node-stays-out") return load("wiped-node-is-repaired", loaded);
     text = built_in_scenarios()[name_or_file];
+    if (text.empty() && fs::exists(name_or_file, error)) {
+      return fmt::format("{}: this is not a regular file", name_or_file);
+    }
     if (text.empty()) {
       return fmt::format(
           "cannot find '{}': there is no such capsule or scenario file, and `{} list` shows no "
@@ -105,9 +120,9 @@ std::string load(const std::string& name_or_file, LoadedRun& loaded) {
   }
   // An empty file is probably the result of an interrupted save. Report an error, rather than
   // silently running a scenario without faults.
-  if (text.find_first_not_of(" \t\r\n") == std::string::npos) {
-    return fmt::format("{}: the file is empty; it must contain a scenario or a capsule",
-                       path.string());
+  if (has_only_comments(text)) {
+    return fmt::format("{}: the file is empty{}; it must contain a scenario or a capsule",
+                       path.string(), trimmed(text).empty() ? "" : " except for comments");
   }
   if (!sim::looks_like_capsule(text)) {
     return sim::parse_scenario(text, path.string(), loaded.scenario, &loaded.locations);

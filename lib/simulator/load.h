@@ -48,9 +48,6 @@ std::string spec_of(const LoadedRun& loaded, uint64_t seed,
 // such directory, returns the names of the scenarios that were compiled into this program.
 std::set<std::string> scenario_names();
 
-// Reads a file into `text`. Returns false if the file cannot be opened, and leaves the reason in
-// errno.
-bool read_file(const std::filesystem::path& path, std::string& text);
 // Tests whether a file can be written, without leaving a new file behind. If not, prints the reason
 // to stderr and returns false.
 bool may_write_file(const std::string& path);

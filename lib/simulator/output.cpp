@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "core/text.h"
+#include "sim/plan/failure_id.h"
 #include "sim/plan/params.h"
 #include "tally_commit.h"
 
@@ -33,6 +34,13 @@ std::string shell_word(const std::string& text) {
   constexpr std::string_view kPlain =
       "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789@%+=:,./_-";
   if (!text.empty() && text.find_first_not_of(kPlain) == std::string::npos) return text;
+  if (printable(text) != text) {
+    // In $'...', the shell understands the codes that printable() writes.
+    std::string escaped;
+    for (const char c : text)
+      escaped += c == '\'' || c == '\\' ? std::string{'\\', c} : std::string{c};
+    return "$'" + printable(escaped) + "'";
+  }
   std::string quoted = "'";
   for (const char c : text) quoted += c == '\'' ? std::string("'\\''") : std::string(1, c);
   return quoted + "'";
@@ -42,13 +50,20 @@ std::string fingerprint(const Violation& violation) {
   return violation.oracle + ": " + violation.clause;
 }
 
+std::string violation_json(const Violation& violation) {
+  return fmt::format(R"({{"oracle":{},"message":{},"event":{},"fingerprint":{},"id":{}}})",
+                     json_string(violation.oracle), json_string(violation.message), violation.event,
+                     json_string(fingerprint(violation)),
+                     json_string(sim::failure_id(violation.oracle, violation.clause)));
+}
+
 std::string run_header_text(const RunSpec& spec) {
   std::string params = sim::params_text(spec.params);
   for (size_t end = params.find(" } "); end != std::string::npos; end = params.find(" } ", end)) {
     params.replace(end, 3, " }\n  ");  // put each group of parameters on its own line
   }
   const std::string origin =
-      spec.variation_of.empty() ? "" : "; begins like the scenario " + spec.variation_of;
+      spec.variation_of.empty() ? "" : "; begins like the scenario " + printable(spec.variation_of);
   return fmt::format(
       "seed {}, commit {}, {} planned{}\nparameters (see sim/plan/scenario.proto):\n  {}\n",
       spec.seed, commit_id(), counted(spec.plan.size(), "fault"), origin, params);
@@ -93,13 +108,7 @@ std::string result_text(const RunResult& result, const std::string& replay, uint
 }
 
 std::string result_json(const RunResult& result, const std::string& replay, uint64_t wall_ns) {
-  std::string violation = "null";
-  if (result.violation) {
-    violation =
-        fmt::format(R"({{"oracle":{},"message":{},"event":{},"fingerprint":{}}})",
-                    json_string(result.violation->oracle), json_string(result.violation->message),
-                    result.violation->event, json_string(fingerprint(*result.violation)));
-  }
+  const std::string violation = result.violation ? violation_json(*result.violation) : "null";
   uint64_t fired = 0;
   for (const uint64_t count : result.faults_fired) fired += count;
   return fmt::format(

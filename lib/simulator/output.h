@@ -30,6 +30,8 @@ std::string shell_word(const std::string& text);
 // Returns the fingerprint of a violation: the name of the check that found it, and the name of the
 // rule that was broken. Violations with the same fingerprint are assumed to have the same cause.
 std::string fingerprint(const sim::Violation& violation);
+// Returns the violation as a JSON object.
+std::string violation_json(const sim::Violation& violation);
 
 // Returns the first lines of a run's output: its seed, the git commit from which this program was
 // built, and the run's parameters.

@@ -191,7 +191,7 @@ class Debugger {
     if (!status.ok()) {
       return refused("The debugger cannot read the changed run: " + std::string(status.message()));
     }
-    Run run{.spec = {}, .title = scenario.story(), .before = before};
+    Run run{.spec = {}, .title = printable(scenario.story()), .before = before};
     const std::string error =
         make_run_spec(scenario, static_cast<uint64_t>(scenario.seed()), {}, run.spec);
     if (!error.empty()) return refused(error);

@@ -62,9 +62,9 @@ uint64_t seed_of(const RunOptions& options, const sim::Scenario& scenario) {
 }
 
 std::string run_title(const RunOptions& options, const sim::Scenario& scenario) {
-  return scenario.has_story() ? scenario.story()
-         : scenario.swarm()   ? "a random run"
-                              : "a run of " + options.scenario;
+  return printable(scenario.has_story() ? scenario.story()
+                   : scenario.swarm()   ? "a random run"
+                                        : "a run of " + options.scenario);
 }
 
 namespace {
@@ -245,7 +245,7 @@ std::string divergence_text(const sim::Divergence& divergence, const sim::Capsul
   return text + fmt::format(
                     "  to see the event in both runs, build commit {} as OLD, and run: {} diverge "
                     "OLD NEW {}\n",
-                    capsule.commit(), program_name(), run);
+                    printable(capsule.commit()), program_name(), run);
 }
 
 void print_replay(const RunOptions& options, const sim::Capsule& capsule, const RunResult& result,
@@ -253,7 +253,7 @@ void print_replay(const RunOptions& options, const sim::Capsule& capsule, const 
   if (!options.json) {
     if (result.violation) fmt::print("  {}\n", result.violation->message);
     fmt::print("{} events, digest {:016x}; recorded at commit {}, replayed at commit {}\n",
-               result.event_count, result.digest, capsule.commit(), commit_id());
+               result.event_count, result.digest, printable(capsule.commit()), commit_id());
     fmt::print("{}\n", outcome_text(outcome, divergence, capsule, result));
     if (capsule.format_version() == 1 && !divergence.same) {
       fmt::print(
@@ -332,6 +332,7 @@ int replay_command(const std::string& what, RunOptions options) {
   if (prepared != kExitOk) return prepared;
   EventTexts events(spec);
   return run_in_this_process(spec, [&](const sim::World&, RunResult& result, uint64_t) {
+    sim::apply_expectations(loaded.scenario, result);
     sim::Divergence divergence;
     const ReplayOutcome outcome = judge_replay(*loaded.capsule, result, divergence);
     if (!options.history.empty() && !write_history(options.history, result.history)) {

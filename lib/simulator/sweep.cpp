@@ -280,12 +280,7 @@ class Sweep {
     const auto seed = static_cast<uint64_t>(report.seed());
     const sim::Violation violation{report.oracle(), report.clause(), report.message(),
                                    static_cast<uint64_t>(report.violation_event())};
-    const std::string json =
-        report.verdict() == "violation"
-            ? fmt::format(R"({{"oracle":{},"message":{},"event":{},"fingerprint":{}}})",
-                          json_string(violation.oracle), json_string(violation.message),
-                          violation.event, json_string(fingerprint(violation)))
-            : "null";
+    const std::string json = report.verdict() == "violation" ? violation_json(violation) : "null";
     output_json_line(fmt::format(
         R"({{"verdict":"{}","seed":{},"events":{},"violation":{},"reason":{},"replay":{}}})"
         "\n",
@@ -308,7 +303,8 @@ class Sweep {
     sim::RunSpec spec;
     if (!sim::make_run_spec(options_.scenario, seed, options_.assignments, spec).empty()) return;
     const std::string path = fmt::format("{}/seed-{}.capsule", options_.out_directory, seed);
-    write_text_file(path, sim::capsule_text(sim::make_capsule(spec, report, commit_id())));
+    write_text_file(
+        path, sim::capsule_text(sim::make_capsule(spec, report, commit_id(), options_.scenario)));
   }
 
   void show_progress() {

@@ -9,16 +9,16 @@
 
 #include <algorithm>
 #include <charconv>
-#include <filesystem>
 #include <fstream>
-#include <iterator>
 #include <memory>
 #include <system_error>
 #include <type_traits>
 
 #include "core/check.h"
+#include "core/proto_text.h"
 #include "core/raft/raft.h"
 #include "core/text.h"
+#include "core/user_text.h"
 
 namespace tally {
 namespace {
@@ -43,6 +43,8 @@ constexpr uint64_t kLogBytesMax = uint64_t{1} << 50;
 constexpr uint64_t kSegmentBytesMin = uint64_t{64} << 10;
 constexpr uint64_t kSegmentBytesMax = uint64_t{4} << 30;
 constexpr uint64_t kHourMs = 3'600'000;
+constexpr uint64_t kTimerMsMax = UINT32_MAX;  // about 50 days
+constexpr size_t kConfigBytesMax = size_t{1} << 20;
 constexpr uint64_t kYearMs = 366 * 24 * kHourMs;
 
 std::vector<ServerOption> make_table() {
@@ -140,13 +142,13 @@ std::vector<ServerOption> make_table() {
                "this timeout",
        .member = &Options::election_timeout_min,
        .value_min = 1,
-       .value_max = kHourMs},
+       .value_max = kTimerMsMax},
       {.name = "heartbeat_ms",
        .value = "MS",
        .help = "The time between the leader's heartbeats",
        .member = &Options::heartbeat_interval,
        .value_min = 1,
-       .value_max = kHourMs},
+       .value_max = kTimerMsMax},
       {.name = "priority",
        .value = "N",
        .help = "The running node with the highest priority becomes the leader. A node does not "
@@ -267,11 +269,11 @@ std::vector<ServerOption> make_table() {
 }
 
 std::string parse_number(const std::string& text, const ServerOption& option, uint64_t& number) {
-  const char* end = text.data() + text.size();
-  const auto [stop, code] = std::from_chars(text.data(), end, number);
-  const bool is_decimal = stop == end && (text.size() == 1 || text.front() != '0');
-  const bool fits = number >= option.value_min && number <= option.value_max;
-  if (code == std::errc() && is_decimal && fits) return {};
+  const CleanText plain = plain_number(option.name, text);
+  if (!plain.ok()) return plain.error;
+  const char* digits = plain.text.data();
+  const bool parsed = std::from_chars(digits, digits + plain.text.size(), number).ec == std::errc();
+  if (parsed && number >= option.value_min && number <= option.value_max) return {};
   return fmt::format("'{}' is not a whole number from {} to {}", text, option.value_min,
                      option.value_max);
 }
@@ -449,15 +451,30 @@ bool is_group_name(std::string_view name) {
          name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-_") == std::string_view::npos;
 }
 
-// Returns the parts of `text` between its commas.
+// Returns the parts of `text` between its commas, without spaces at their ends.
 std::vector<std::string_view> split_list(std::string_view text) {
   std::vector<std::string_view> parts;
   for (size_t begin = 0; begin <= text.size();) {
     const size_t end = std::min(text.find(',', begin), text.size());
-    parts.push_back(text.substr(begin, end - begin));
+    parts.push_back(trimmed(text.substr(begin, end - begin)));
     begin = end + 1;
   }
   return parts;
+}
+
+// Explains what does not belong into an address, but is often typed or pasted with it. Returns an
+// empty string if `address` has nothing of that.
+std::string stray_text_error(std::string_view address) {
+  if (const size_t at = address.find("://"); at != std::string_view::npos) {
+    return fmt::format("{} is a URL. Give only HOST:PORT, without {}", excerpt(address),
+                       excerpt(address.substr(0, at + 3)));
+  }
+  for (std::string_view rest = address; !rest.empty(); rest.remove_prefix(1)) {
+    if (space_bytes(rest) > 0) return fmt::format("{} contains a space", excerpt(address));
+    if (rest[0] > ' ' && rest[0] <= '~' && rest[0] != '"' && rest[0] != '\'') continue;
+    return fmt::format("{}: {}", excerpt(address), unexpected_character(rest));
+  }
+  return {};
 }
 
 // Returns an error message if `address` is not a valid HOST:PORT, or if its port is 0. Otherwise,
@@ -465,7 +482,8 @@ std::vector<std::string_view> split_list(std::string_view text) {
 std::string address_error(const std::string& address) {
   std::string host;
   std::string port;
-  const std::string error = parse_address(address, host, port);
+  std::string error = stray_text_error(address);
+  if (error.empty()) error = parse_address(address, host, port);
   if (!error.empty()) return error;
   if (std::stoul(port) == 0) {
     return fmt::format("'{}': port 0 cannot be used. Choose another port", address);
@@ -537,7 +555,8 @@ std::string set_option(const ServerOption& option, const std::string& text,
     auto& value = options.*member;
     using Value = std::remove_cvref_t<decltype(value)>;
     if constexpr (std::is_same_v<Value, std::string>) {
-      value = text;
+      const bool is_address = option.value.ends_with("PORT");
+      value = is_address ? trimmed(text) : text;
       return {};
     } else if constexpr (std::is_same_v<Value, bool>) {
       value = text == "true";
@@ -560,37 +579,36 @@ std::string set_option(const ServerOption& option, const std::string& text,
 }
 
 std::string load_config(const std::string& path, ServerOptions& options, OptionPositions& places) {
-  std::error_code code;
-  if (std::filesystem::is_directory(path, code)) {
-    return fmt::format("--config: {} is a directory, not a file", path);
-  }
-  std::ifstream file(path);
-  if (!file) return errno_text(fmt::format("--config: cannot read {}", path));
-  const std::string text((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());
-  if (file.bad()) return errno_text(fmt::format("--config: cannot read {}", path));
-  return parse_config(text, path, options, places);
+  const CleanText file = read_clean_text(std::ifstream(path), kConfigBytesMax);
+  if (!file.ok()) return fmt::format("--config: cannot read {}: {}", path, file.error);
+  return parse_config(file.text, path, options, places);
 }
 
 std::string parse_config(const std::string& text, const std::string& path, ServerOptions& options,
                          OptionPositions& places) {
   const std::unique_ptr<ProtoMessage> config = make_config();
-  FirstErrorCollector error(path, text);
+  const CleanText clean = clean_proto_text(text, *config->GetDescriptor());
+  if (!clean.ok()) return fmt::format("{}:{}", path, clean.error);
+  FirstErrorCollector error(path, clean.text);
   TextFormat::ParseInfoTree locations;
   TextFormat::Parser parser;
   parser.RecordErrorsTo(&error);
   parser.WriteLocationsTo(&locations);
-  if (!parser.ParseFromString(text, config.get())) return error.text;
+  if (!parser.ParseFromString(clean.text, config.get())) return error.text;
 
   std::vector<const FieldDescriptor*> fields;
   config->GetReflection()->ListFields(*config, &fields);
   for (const ServerOption& option : server_options()) {
     const FieldDescriptor* field = config->GetDescriptor()->FindFieldByName(option.name);
     if (std::find(fields.begin(), fields.end(), field) == fields.end()) continue;
+    // Templates leave such values where they have nothing to fill in.
+    const std::string value = field_text(*config, *field);
+    if (value.empty() || (option.name == "id" && value == "0")) continue;
     const TextFormat::ParseLocation at =
         locations.GetLocation(field, field->is_repeated() ? 0 : -1);
     const std::string place = fmt::format("{}:{}:{}", path, at.line + 1, at.column + 1);
     places[option.name] = place;
-    const std::string option_error = set_option(option, field_text(*config, *field), options);
+    const std::string option_error = set_option(option, value, options);
     if (!option_error.empty()) return fmt::format("{}: {}: {}", place, option.name, option_error);
   }
   return {};
@@ -664,18 +682,27 @@ ServerOptions options_after_reload(const ServerOptions& options, const ServerOpt
 
 std::string parse_members(const std::string& text, std::vector<PeerAddress>& members) {
   members.clear();
-  for (const std::string_view part : split_list(text)) {
+  std::vector<std::string_view> parts = split_list(text);
+  if (parts.size() > 1 && parts.back().empty()) parts.pop_back();  // a comma at the end
+  for (const std::string_view part : parts) {
     const size_t equals = part.find('=');
+    const std::string_view digits = trimmed(part.substr(0, equals));
     uint64_t id = 0;
-    const char* id_end = part.data() + std::min(equals, part.size());
-    const auto [stop, code] = std::from_chars(part.data(), id_end, id);
+    const char* id_end = digits.data() + digits.size();
+    const auto [stop, code] = std::from_chars(digits.data(), id_end, id);
     if (equals == std::string_view::npos || code != std::errc() || stop != id_end || id == 0) {
       return fmt::format(
-          "'{}' does not name a node. Write ID=HOST:PORT for each node, with commas "
-          "between them",
-          part);
+          "{} does not name a node. Write ID=HOST:PORT for each node, with commas between them",
+          excerpt(part));
     }
-    members.push_back({NodeId(id), std::string(part.substr(equals + 1))});
+    const std::string_view address = trimmed(part.substr(equals + 1));
+    if (address.find('=') != std::string_view::npos) {
+      return fmt::format("{} names several nodes. Put commas between them", excerpt(part));
+    }
+    if (const std::string error = stray_text_error(address); !error.empty()) {
+      return fmt::format("node {}: {}", id, error);
+    }
+    members.push_back({NodeId(id), std::string(address)});
   }
   return members_error(members);
 }
@@ -683,22 +710,23 @@ std::string parse_members(const std::string& text, std::vector<PeerAddress>& mem
 std::string parse_groups(const std::string& text, std::vector<GroupOption>& groups) {
   groups.clear();
   for (const std::string_view part : split_list(text)) {
-    GroupOption group{.name = std::string(part.substr(0, part.find('=')))};
+    const size_t equals = std::min(part.find('='), part.size());
+    GroupOption group{.name = std::string(trimmed(part.substr(0, equals)))};
     if (!is_group_name(group.name)) {
       return fmt::format(
           "'{}' cannot be the name of a group. Use 1 to {} lowercase letters, digits, '-' and '_'",
           group.name, kGroupNameBytesMax);
     }
-    const std::string_view kind = part.substr(group.name.size());
-    if (kind == "=counters") {
+    const std::string_view kind = trimmed(part.substr(std::min(equals + 1, part.size())));
+    if (kind == "counters") {
       group.kind = GroupOption::Kind::kCounters;
-    } else if (kind == "=records") {
+    } else if (kind == "records") {
       group.kind = GroupOption::Kind::kRecords;
-    } else if (!kind.empty()) {
+    } else if (equals < part.size()) {
       return fmt::format(
           "a group cannot store '{0}'. Write {1}=counters or {1}=records, or only {1} for this "
           "program's own state machine",
-          kind.substr(1), group.name);
+          kind, group.name);
     }
     if (group.kind == GroupOption::Kind::kRecords && group.name == ServerOptions().group) {
       return "clients expect counters in the group 'counter'. Choose another name for the group "

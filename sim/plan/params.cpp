@@ -10,9 +10,11 @@
 #include <initializer_list>
 
 #include "core/draw.h"
+#include "core/user_text.h"
 #include "sim/plan/fault_kinds.h"
 #include "sim/plan/plan.h"
 #include "sim/plan/streams.h"
+#include "sim/plan/text_format.h"
 
 namespace tally::sim {
 namespace {
@@ -395,8 +397,8 @@ std::string set_param(Params& params, std::string_view assignment) {
     return fmt::format("'{}' must have the form path=value, such as network.loss_ppm=1000",
                        assignment);
   }
-  const std::string path(assignment.substr(0, equals));
-  const std::string value(assignment.substr(equals + 1));
+  const std::string path(trimmed(assignment.substr(0, equals)));
+  const std::string value(trimmed(assignment.substr(equals + 1)));
   ProtoMessage* message = &params;
   size_t begin = 0;
   for (size_t dot = path.find('.'); dot != std::string::npos; dot = path.find('.', begin)) {
@@ -407,7 +409,11 @@ std::string set_param(Params& params, std::string_view assignment) {
     message = message->GetReflection()->MutableMessage(message, field);
     begin = dot + 1;
   }
-  const auto* field = message->GetDescriptor()->FindFieldByName(path.substr(begin));
+  std::string name = path.substr(begin);
+  for (const FieldAlias& each : kFieldAliases) {
+    if (name == each.alias) name = each.name;
+  }
+  const auto* field = message->GetDescriptor()->FindFieldByName(name);
   if (field == nullptr || field->cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE) {
     return fmt::format("no parameter is called '{}'; `tallysim run --seed 1` prints all of them",
                        path);
@@ -420,9 +426,11 @@ std::string set_param(Params& params, std::string_view assignment) {
     return {};
   }
   int64_t number = 0;
-  const auto [end, code] = std::from_chars(value.data(), value.data() + value.size(), number);
-  if (code != std::errc() || end != value.data() + value.size() || value.empty()) {
-    return fmt::format("{} must be an integer, not '{}'", path, value);
+  const CleanText plain = plain_number(name, value);
+  if (!plain.ok()) return fmt::format("{} must be an integer, but {}", path, plain.error);
+  const char* digits = plain.text.data();
+  if (std::from_chars(digits, digits + plain.text.size(), number).ec != std::errc()) {
+    return fmt::format("{} must be an integer of 64 bits, not {}", path, excerpt(value));
   }
   message->GetReflection()->SetInt64(message, field, number);
   return field_error(*message, *field, path);

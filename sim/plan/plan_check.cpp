@@ -200,9 +200,6 @@ PlanError targets_error(const Fault& fault, const Params& params) {
       }
     }
   }
-  if (fault.kind() == BRIDGE && fault.peer_size() == 0 && params.nodes() > 2) {
-    return {"needs a peer: a node that can reach only the target (as in: peer { node: 1 })", ""};
-  }
   if (!has_empty_other_side(fault, nodes, params)) return {};
   return {fmt::format("names all nodes as targets, so {} has no other nodes to separate them from",
                       fault_name(fault.kind())),

@@ -10,6 +10,7 @@
 #include "core/raft/members.h"
 #include "core/text.h"
 #include "sim/foreign/fit_plan.h"
+#include "sim/plan/failure_id.h"
 #include "sim/plan/oracle_list.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
@@ -46,7 +47,8 @@ std::string violation_error(const Expect& expect) {
     if (oracle.name != expect.violation()) continue;
     const auto& clauses = oracle.clauses;
     if (!expect.has_clause() || clauses.empty()) return {};
-    if (std::find(clauses.begin(), clauses.end(), expect.clause()) != clauses.end()) return {};
+    const std::string clause = current_clause(oracle.name, expect.clause());
+    if (std::find(clauses.begin(), clauses.end(), clause) != clauses.end()) return {};
     return fmt::format("expect.clause '{}' is not a clause of oracle {} (use one of: {})",
                        expect.clause(), oracle.name, fmt::join(clauses, "; "));
   }
@@ -257,7 +259,7 @@ std::string expectation_failure(const Expect& expect, const RunResult& result) {
     const auto found = result.values.find(value.counter());
     const int64_t counted = found == result.values.end() ? 0 : found->second;
     if (counted == value.equals()) continue;
-    return fmt::format("counter {} is {} at the end, not {}", value.counter(), counted,
+    return fmt::format("counter {} is {} at the end, not {}", printable(value.counter()), counted,
                        value.equals());
   }
   if (expect.has_committed_min() &&
@@ -459,8 +461,10 @@ void apply_expectations(const Scenario& scenario, RunResult& result) {
     expected_clause = expect.clause();
   }
   if (!expected_violation.empty()) {
-    const bool fired = result.violation && result.violation->oracle == expected_violation &&
-                       (expected_clause.empty() || result.violation->clause == expected_clause);
+    const bool fired =
+        result.violation && result.violation->oracle == expected_violation &&
+        (expected_clause.empty() || failure_id(expected_violation, result.violation->clause) ==
+                                        failure_id(expected_violation, expected_clause));
     // Some scenarios break a rule on purpose, and expect the simulator to report this violation. If
     // the simulator did report it, mark the run as ok, and keep the details of the violation in
     // `reason`.

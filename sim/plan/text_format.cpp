@@ -173,7 +173,9 @@ std::string parse_text(std::string_view text, std::string_view name, UnknownFiel
     parser.WriteLocationsTo(locations->root_.get());
   }
   message.Clear();
-  const bool parsed = parser.ParseFromString(std::string(text), &message);
+  const CleanText clean = clean_proto_text(text, *message.GetDescriptor(), kFieldAliases);
+  if (!clean.ok()) return fmt::format("{}:{}", name, clean.error);
+  const bool parsed = parser.ParseFromString(clean.text, &message);
   if (!error.text().empty()) return error.text();
   return parsed ? std::string() : fmt::format("{}: the text could not be parsed", name);
 }
@@ -181,7 +183,15 @@ std::string parse_text(std::string_view text, std::string_view name, UnknownFiel
 std::string print_text(const ProtoMessage& message) {
   std::string out;
   print_fields(message, "", out);
-  return out;
+  // Protobuf leaves the control characters U+0080 to U+009F in strings. Its parser understands the
+  // codes that printable() writes for them.
+  std::string text;
+  for (size_t begin = 0; begin < out.size();) {
+    const size_t end = out.find('\n', begin);
+    text += printable(std::string_view(out).substr(begin, end - begin)) + '\n';
+    begin = end + 1;
+  }
+  return text;
 }
 
 }  // namespace tally::sim

@@ -5,6 +5,11 @@
 #include <algorithm>
 #include <charconv>
 
+#include "core/text.h"
+#include "core/user_text.h"
+#include "sim/plan/failure_id.h"
+#include "sim/replay/lost_expectation.h"
+
 namespace tally::sim {
 namespace {
 
@@ -73,18 +78,22 @@ std::string digests_error(const Capsule& capsule, const FieldLocations& location
 std::string fingerprint(std::string_view verdict, std::string_view oracle,
                         std::string_view clause) {
   if (verdict != "violation") return std::string(verdict);
-  return fmt::format("{}: {}", oracle, clause);
+  return printable(fmt::format("{}: {}", oracle, clause));
+}
+
+bool lacks_its_expectation(const Capsule& capsule) {
+  return capsule.oracle() == "expectation" && capsule.scenario().expect().empty();
 }
 
 }  // namespace
 
 bool looks_like_capsule(std::string_view text) {
   while (!text.empty()) {
-    const std::string_view line = text.substr(0, text.find('\n'));
+    std::string_view line = text.substr(0, text.find('\n'));
     text.remove_prefix(std::min(text.size(), line.size() + 1));
-    const size_t begin = line.find_first_not_of(" \t\r");
-    if (begin == std::string_view::npos || line[begin] == '#') continue;
-    const std::string first(line.substr(begin, line.find_first_of(": {\t", begin) - begin));
+    line = trimmed(line);
+    if (line.empty() || line[0] == '#') continue;
+    const std::string first(trimmed(line.substr(0, line.find_first_of(": {\t"))));
     return Capsule::descriptor()->FindFieldByName(first) != nullptr &&
            Scenario::descriptor()->FindFieldByName(first) == nullptr;
   }
@@ -113,11 +122,17 @@ std::string parse_capsule(std::string_view text, std::string_view name, Capsule&
   }
   if (!capsule.has_scenario()) return fmt::format("{}: the capsule has no scenario", name);
   if (!capsule.has_verdict()) return fmt::format("{}: the capsule has no verdict", name);
+  if (capsule.has_clause()) capsule.set_clause(current_clause(capsule.oracle(), capsule.clause()));
+  if (lacks_its_expectation(capsule)) {
+    if (const auto lost = lost_expectation(capsule))
+      *capsule.mutable_scenario()->add_expect() = *lost;
+  }
   if (scenario_locations != nullptr) *scenario_locations = locations.inside("scenario");
   return digests_error(capsule, locations);
 }
 
-Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_view commit) {
+Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_view commit,
+                     const Scenario& origin) {
   Capsule capsule;
   capsule.set_format_version(kCapsuleVersion);
   capsule.set_commit(std::string(commit));
@@ -135,6 +150,7 @@ Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_
   capsule.set_first_fault_event(report.first_fault_event());
   Scenario& scenario = *capsule.mutable_scenario();
   scenario = explicit_scenario(spec);
+  if (capsule.oracle() == "expectation") *scenario.mutable_expect() = origin.expect();
   scenario.set_name(fmt::format("seed-{}", spec.seed));
   scenario.set_story(fmt::format("Seed {}: {}", spec.seed, fingerprint(capsule)));
   if (!report.has_digest()) return capsule;
@@ -236,6 +252,7 @@ ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result,
   // The replay did not repeat the recorded failure, but it did not pass either. It found a
   // different failure, or it ended without a clear verdict.
   if (result.verdict != RunResult::Verdict::kOk) return ReplayOutcome::kDiverged;
+  if (lacks_its_expectation(capsule)) return ReplayOutcome::kDiverged;  // nothing was checked
   // The event at which the first fault, such as a crash, began in the original run. 0 if that run
   // had no faults.
   const auto first_fault = static_cast<uint64_t>(capsule.first_fault_event());

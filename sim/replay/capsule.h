@@ -19,8 +19,8 @@ inline constexpr int64_t kCapsuleVersion = 2;
 // scenario file. Only the name of the first field is checked, so the text may still fail to parse.
 bool looks_like_capsule(std::string_view text);
 
-// Parses `text` into `capsule`. Unknown fields are ignored. Returns the first error, or "" on
-// success.
+// Parses `text` into `capsule`. Unknown fields are ignored, and the clause gets today's wording.
+// Returns the first error, or "" on success.
 // - `name` is the file name to use in error messages.
 // - `scenario_locations`, if not null, receives the line and column of each field of the capsule's
 //   scenario.
@@ -29,7 +29,9 @@ std::string parse_capsule(std::string_view text, std::string_view name, Capsule&
 
 // Collects everything that is needed to repeat a failing run. `spec` describes the run, `report`
 // says how it ended, and `commit` is the git commit from which the simulator was built.
-Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_view commit);
+// `origin` is the scenario whose expectations were applied to the run.
+Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_view commit,
+                     const Scenario& origin = {});
 // Converts `capsule` to text that parse_capsule() can read.
 std::string capsule_text(const Capsule& capsule);
 

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "core/client/client.h"
+#include "core/text.h"
 
 namespace tally::sim {
 namespace {
@@ -16,7 +17,7 @@ std::string result_text(const ClientResponse& response, const Workload& workload
   // Some requests, such as opening a session, return only a log index and leave `reply` empty. Show
   // that index as the result.
   if (response.reply.empty()) return fmt::format("index {}", response.index.value());
-  return workload.reply_text(response.reply);
+  return printable(workload.reply_text(response.reply));
 }
 
 // Returns true if the message is a client's request or an answer to one. This includes requests and
@@ -54,8 +55,8 @@ void add_to_list(std::string& list, std::string_view between, std::string_view i
 
 std::string request_text(const ClientRequest& request, const Workload& workload) {
   if (const Bytes* command = command_in(request)) {
-    const std::string what =
-        command->empty() ? "look up the outcome" : workload.command_text(command->view());
+    const std::string what = command->empty() ? "look up the outcome"
+                                              : printable(workload.command_text(command->view()));
     if (const auto* once = std::get_if<ExecuteOnceRequest>(&request.operation)) {
       return fmt::format("{} (key {:04x})", what, once->key.high >> 48);
     }
@@ -64,7 +65,7 @@ std::string request_text(const ClientRequest& request, const Workload& workload)
                        execute.sequence);
   }
   if (const auto* query = std::get_if<QueryRequest>(&request.operation)) {
-    return workload.query_text(query->query);
+    return printable(workload.query_text(query->query));
   }
   if (std::holds_alternative<ReadIndexRequest>(request.operation)) return "read index request";
   if (const auto* close = std::get_if<CloseSessionRequest>(&request.operation)) {
@@ -148,8 +149,9 @@ std::string message_text(const Packet& packet, const Workload& workload) {
   const auto& response = std::get<ClientResponse>(message);
   if (response.outcome == Outcome::kOk) return "answer: " + result_text(response, workload);
   return fmt::format("answer: {} ({})", to_string(response.outcome),
-                     response.reason == Reason::kRefused ? workload.reply_text(response.reply)
-                                                         : std::string(to_string(response.reason)));
+                     response.reason == Reason::kRefused
+                         ? printable(workload.reply_text(response.reply))
+                         : std::string(to_string(response.reason)));
 }
 
 Narrator::SentRequest Narrator::request_of(const Packet& answer) const {

@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "core/text.h"
+
 namespace tally::sim {
 
 void Oracles::violate(std::string_view oracle, std::string_view clause, std::string message,
@@ -10,7 +12,7 @@ void Oracles::violate(std::string_view oracle, std::string_view clause, std::str
   if (violation_) return;
   violation_ = Violation{std::string(oracle),
                          std::string(clause),
-                         std::move(message),
+                         printable(message),
                          event_,
                          std::move(operations),
                          std::move(requests),

@@ -1024,7 +1024,7 @@ def test_a_node_refuses_to_start_with_bad_options_or_data():
             refused_start(good + ["--config", config.name], [words, "is not a whole number"],
                           code=2)
     refused_start(good + ["--no-such-flag"], ["no-such-flag"], code=2)
-    for number in ("-1", "0", "010", "1e3", "99999999999999999"):
+    for number in ("-1", "0", "1,000", "1e3", "99999999999999999"):
         refused_start(good + ["--election-timeout-ms", number],
                       [f"--election-timeout-ms: '{number}' is not a whole number"], code=2)
     refused_start(good + ["--config", "/"], ["is a directory"], code=2)

@@ -6,6 +6,7 @@
 
 #include <string>
 #include <variant>
+#include <vector>
 
 namespace tally {
 namespace {
@@ -58,7 +59,7 @@ TEST(Config, ErrorsNameTheFileTheLineAndTheOption) {
             "file:1:1: lease_ms: 1001 ms is too long. Use at most 1000, which is the election "
             "timeout (--election-timeout-ms)");
   EXPECT_EQ(error_of("\nheartbeat_ms: soon"),
-            "file:2:15: heartbeat_ms: Expected integer, got: soon");
+            "file:2:15: heartbeat_ms: 'soon' is not a whole number");
   EXPECT_EQ(error_of("heartbeats_ms: 10"),
             "file:1:14: there is no option 'heartbeats_ms'; did you mean 'heartbeat_ms'?");
   EXPECT_EQ(error_of("bootstrap: true"),
@@ -67,6 +68,51 @@ TEST(Config, ErrorsNameTheFileTheLineAndTheOption) {
             "file:1:1: listen: 'here' has no port. Give HOST:PORT, such as 127.0.0.1:8081");
   EXPECT_EQ(error_of("peers { id: 2 address: 'b:1' }"),
             "file:1:1: peers: node 1 is missing. The list must include this node itself (--id 1)");
+}
+
+TEST(Config, WhatPeopleTypeMeansTheSameAsItsCleanForm) {
+  const ServerOptions clean = options_of(
+      "counters_max: 5000 election_timeout_ms: 1500 segment_bytes: 1048576 listen: 'a:1'");
+  for (const char* typed :
+       {"counters_max: 05000 election_timeout_ms: 1.5s segment_bytes: 1MiB listen: ' a:1 '",
+        "counters_max:\u00A0+5000, election_timeout_ms: 1500 ms; segment_bytes: 0x100000 # 010 {\n"
+        "listen: 'a:1' cluster: '' group: \"\" id: 0"}) {
+    EXPECT_THAT(changed_options(clean, options_of(typed)), ElementsAre()) << typed;
+  }
+  EXPECT_EQ(options_of("data: '007 {1s}'").data_directory, "007 {1s}");
+  EXPECT_EQ(error_of("election_timeout_ms: 7200000 heartbeat_ms: 1h"), "");
+  EXPECT_EQ(error_of("groups: 'a = counters, b=records'"), "");
+}
+
+TEST(Config, CommonMistakesAreNamed) {
+  using testing::HasSubstr;
+  EXPECT_EQ(error_of("id = 1"), "file:1:4: write ':' instead of '=' between a name and its value");
+  EXPECT_EQ(error_of("\nlisten: 127.0.0.1:80"),
+            "file:2:9: listen: put '127.0.0.1:80' in double quotes");
+  EXPECT_THAT(error_of("data: “a”"), HasSubstr("curly quote"));
+  EXPECT_THAT(error_of("data: 'a\n"), HasSubstr("no closing quote"));
+  EXPECT_THAT(error_of("counters_max: 5,000"), HasSubstr("without separators"));
+  EXPECT_THAT(error_of("counters_max: 5 000"), HasSubstr("without spaces"));
+  EXPECT_THAT(error_of("counters_max:\nid: 1"), HasSubstr("counters_max has no value"));
+  EXPECT_THAT(error_of("// a\nid: 1"), HasSubstr("comments begin with '#'"));
+  EXPECT_THAT(error_of("```\nid: 1\n```"), HasSubstr("code fence"));
+  EXPECT_THAT(error_of("listen: 'tcp://a:1'"), HasSubstr("without 'tcp://'"));
+  EXPECT_THAT(error_of("peers " + std::string(100'000, '{')), HasSubstr("more than 32 deep"));
+}
+
+TEST(Config, AListOfPeersMayHaveSpaces) {
+  using testing::HasSubstr;
+  std::vector<PeerAddress> clean;
+  std::vector<PeerAddress> typed;
+  ASSERT_EQ(parse_members("1=a:1,2=[::1]:2", clean), "");
+  for (const char* text : {"1=a:1, 2=[::1]:2", " 01 = a:1 ,\n2=[::1]:2,\r"}) {
+    EXPECT_EQ(parse_members(text, typed), "");
+    EXPECT_TRUE(typed == clean) << text;
+  }
+  EXPECT_THAT(parse_members("1=a:1 2=b:2", typed), HasSubstr("Put commas between"));
+  EXPECT_THAT(parse_members("1=a:1;2=b:2", typed), HasSubstr("Put commas between"));
+  EXPECT_THAT(parse_members("1=http://a:1", typed), HasSubstr("is a URL"));
+  EXPECT_THAT(parse_members("1=a: 1", typed), HasSubstr("contains a space"));
 }
 
 TEST(Config, TheListOfGroupsIsChecked) {

@@ -10,6 +10,7 @@ The files go to tests/releases/COMMIT, where releases_test.py finds them. Never 
 import argparse
 import json
 import pathlib
+import re
 import shutil
 import tarfile
 import tempfile
@@ -18,9 +19,18 @@ from release import HERE, RecordedCluster, all_flags, expect, run, simulator_jso
 
 PATIENT = ("--timeout-ms", "30000")
 # Scenarios that fail with correct nodes, and so give capsules.
-BASE = ("seed: 1 params { nodes: 3 duration_ms: 1500 }\n"
-        "fault { kind: CRASH trigger { at_ms: 700 } target { role: LEADER } duration_ms: 300 }\n")
-FAILING = {"too-few-commits": BASE + "expect { committed_min: 1000000 }\n"}
+BASE = ("seed: 1 params { nodes: 3 duration_ms: 900 }\n"
+        "fault { kind: CRASH trigger { at_ms: 700 } target { node: 1 } duration_ms: 100 }\n")
+FAILING = {
+    "too-few-commits": BASE + "expect { committed_min: 1000000 }",
+    "note-missing": BASE + 'expect { seen: "disk_full" }',
+    "note-unwanted": BASE + 'expect { never_seen: "became_leader" }',
+    "leader-late": BASE + "expect { leader_within_ms: 1 }",
+    "leader-missing": "seed: 1 params { duration_ms: 1 } expect { leader_among: 1 }",
+    "other-value": BASE + 'expect { value { counter: "note a was, not 1" equals: 7 } }',
+    "no-violation": BASE + 'expect { violation: "hang" }',
+    "hang": "seed: 1 params { event_count_max: 1000 }",
+}
 
 
 def write_configuration(cluster, node, has_groups):
@@ -121,6 +131,20 @@ def record_simulator(programs, source, folder):
             shutil.copy(scenario.with_name("seed-1.capsule"), folder / f"capsules/{name}.capsule")
 
 
+def names_in_scenarios(programs, source):
+    """Returns the notes, and the clauses of each oracle, that a scenario can expect."""
+    def choices(expectation):
+        with tempfile.NamedTemporaryFile("w") as scenario:
+            scenario.write(f"expect {{ {expectation} }}")
+            scenario.flush()
+            said = run(programs / "tallysim", "run", "--scenario", scenario.name, codes=(1, 2))
+        return said.stderr.partition("one of: ")[2].rstrip(")\n")
+    clauses = {oracle: choices(f'violation: "{oracle}" clause: "?"')
+               for oracle in choices('violation: "?"').split(", ")}
+    return {"notes": re.findall(r"(?m)^  X\((\w+),", (source / "core/note.h").read_text("utf-8")),
+            "clauses": {oracle: text.split("; ") for oracle, text in clauses.items() if text}}
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n\n")[0])
     parser.add_argument("commit")
@@ -133,6 +157,7 @@ def main():
     flags = all_flags(arguments.programs)
     facts = {"flags": flags, **record_cluster(arguments.programs, folder, flags)}
     record_simulator(arguments.programs, arguments.source, folder)
+    facts |= names_in_scenarios(arguments.programs, arguments.source)
     with tempfile.TemporaryDirectory() as scratch:
         # An old tallysim looks for its scenarios in the current directory.
         shutil.copytree(folder, scratch, dirs_exist_ok=True)

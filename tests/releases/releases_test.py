@@ -100,6 +100,38 @@ def test_scenarios_run():
                        f"{scenario.name} of {release.name}: {violation}")
 
 
+def test_scenarios_are_found_by_name():
+    for release in releases():
+        with tarfile.open(release / "scenarios.tar.xz") as packed:
+            names = {pathlib.Path(name).stem for name in packed.getnames()}
+        listed = run(BINARIES / "tallysim", "list", "--json").stdout.splitlines()
+        for name in names - {json.loads(line)["name"] for line in listed}:
+            run(BINARIES / "tallysim", "run", "--scenario", name)
+
+
+def test_notes_and_clauses_can_be_expected():
+    for release in releases():
+        facts = facts_of(release)
+        with tempfile.NamedTemporaryFile("w") as scenario:
+            print("params { duration_ms: 1 }", file=scenario)
+            for note in facts["notes"]:
+                print(f'expect {{ seen: "{note}" }}', file=scenario)
+            for oracle, clauses in facts["clauses"].items():
+                for clause in clauses:
+                    print(f'expect {{ violation: "{oracle}" clause: "{clause}" }}', file=scenario)
+            scenario.flush()
+            run(BINARIES / "tallysim", "run", "--scenario", scenario.name, codes=(1,))
+
+
+def test_capsules_are_reproduced():
+    for release in releases():
+        capsules = sorted((release / "capsules").iterdir())
+        expect(len(capsules) >= 8, f"{release.name} has only {capsules}")
+        for capsule in capsules:
+            said = run(BINARIES / "tallysim", "replay", capsule, "--json", codes=(1,)).stdout
+            expect(json.loads(said.splitlines()[-1])["outcome"] == "reproduced", said)
+
+
 def test_histories_are_checked():
     for release in releases():
         result = json.loads(run(BINARIES / "tallysim", "check", release / "history.jsonl",

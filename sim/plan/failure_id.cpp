@@ -1,0 +1,89 @@
+#include "sim/plan/failure_id.h"
+
+#include <algorithm>
+#include <array>
+
+#include "sim/plan/oracle_list.h"
+
+namespace tally::sim {
+namespace {
+
+struct Wording {
+  std::string_view clause;
+  std::string_view id;
+};
+
+// An id is made from the words of a clause, unless the clause is listed here. If you reword a
+// clause, add the new wording with the old id. Never remove a row.
+constexpr auto kWordings = std::to_array<Wording>({
+    {"two votes of one node in one term", "a-node-votes-twice-in-one-term"},
+    {"same index and term, different past",
+     "two-logs-share-an-index-and-a-term-but-differ-up-to-that-entry"},
+    {"a term went back", "a-term-decreases"},
+    {"a commit index went back", "a-commit-index-decreases"},
+    {"applied out of step with commit", "an-applied-index-decreases-or-passes-the-commit-index"},
+    {"a node calls itself whole and lacks a committed entry",
+     "a-node-ends-its-repair-without-a-committed-entry"},
+    {"recovery calls term and vote lost that are whole",
+     "recovery-reports-an-intact-term-and-vote-as-lost"},
+    {"a message shows a term that is not durable", "a-message-contains-a-term-that-is-not-durable"},
+    {"a vote leaves before it is durable", "a-vote-is-sent-before-it-is-durable"},
+    {"a committed entry is not on the media of a quorum",
+     "a-committed-entry-is-not-on-the-disks-of-a-quorum"},
+    {"a log begins behind what was never committed",
+     "a-log-begins-after-an-entry-that-was-never-committed"},
+    {"committed beyond the log", "a-commit-index-is-beyond-the-end-of-the-log"},
+    {"two entries committed at one index", "different-entries-are-committed-at-one-index"},
+    {"two states after the same entries", "the-same-entries-lead-to-different-states"},
+    {"the core elects nobody", "the-healed-nodes-do-not-elect-a-leader"},
+    {"the core does not serve", "the-healed-nodes-do-not-execute-commands"},
+    {"the core's replicas stay different", "the-healed-nodes-do-not-reach-the-same-state"},
+    {"the event budget is spent", "the-run-has-too-many-events"},
+});
+
+// Turns "Two leaders, in one term" into "two-leaders-in-one-term".
+std::string slug_of(std::string_view text) {
+  std::string slug;
+  for (const char c : text) {
+    if ((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9')) {
+      slug += c;
+    } else if (c >= 'A' && c <= 'Z') {
+      slug += static_cast<char>(c - 'A' + 'a');
+    } else if (!slug.ends_with('-')) {
+      slug += '-';
+    }
+  }
+  return slug;
+}
+
+const OracleDescription* find_oracle(std::string_view name) {
+  const auto oracles = all_oracles();
+  const auto found = std::ranges::find(oracles, name, &OracleDescription::name);
+  return found == oracles.end() ? nullptr : &*found;
+}
+
+}  // namespace
+
+std::string failure_id(std::string_view oracle, std::string_view clause) {
+  const std::string prefix = slug_of(oracle) + "/";
+  if (clause.starts_with(prefix)) return std::string(clause);
+  // Without a fixed list, every character counts: CHECK(a < b) is not CHECK(a > b).
+  const OracleDescription* described = find_oracle(oracle);
+  if (described != nullptr && described->clauses.empty()) return prefix + std::string(clause);
+  for (const Wording& wording : kWordings) {
+    if (wording.clause == clause) return prefix + std::string(wording.id);
+  }
+  return prefix + slug_of(clause);
+}
+
+std::string current_clause(std::string_view oracle, std::string_view clause) {
+  if (const OracleDescription* described = find_oracle(oracle)) {
+    const std::string id = failure_id(oracle, clause);
+    for (const std::string_view each : described->clauses) {
+      if (failure_id(oracle, each) == id) return std::string(each);
+    }
+  }
+  return std::string(clause);
+}
+
+}  // namespace tally::sim
