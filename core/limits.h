@@ -27,6 +27,10 @@ struct NodeLimits {
   // When the state machine has this many records, for example counters, the node refuses commands
   // that would add more. It still accepts commands that change existing records.
   uint64_t record_count_max = 1'000'000;
+  // Sessions and keys store the replies to their commands. When these have this many bytes, the
+  // leader refuses new commands with the reason kBusy. The last tenth is kept for short commands,
+  // and for those of sessions that give room back (see ReplicatedState::has_room_for_reply()).
+  uint64_t stored_reply_bytes_max = uint64_t{256} << 20;
 
   // The next four limits decide whether a command succeeds, so all nodes must agree on them. The
   // leader therefore writes its values into the log, and every node uses those.
@@ -59,6 +63,9 @@ struct NodeLimits {
   // this many bytes of the newest ones. Followers that are only slightly behind can then get the
   // missing entries, and need no snapshot.
   uint64_t kept_log_bytes = uint64_t{16} << 20;
+  // A follower that gets a snapshot also needs all entries that are written while the snapshot
+  // travels. A leader keeps up to this many bytes of them, for as long as the follower answers.
+  uint64_t catch_up_log_bytes = uint64_t{512} << 20;
 };
 
 // Returns how many of `count_max` sessions ordinary clients may open: 90 %. The other 10 % are

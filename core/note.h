@@ -148,6 +148,9 @@
   X(forwards_given_up, "gives up on {a} request{s} forwarded to n{p}: n{b} is the leader now")     \
   X(forward_answer_late,                                                                           \
     "the answer to a forwarded request came too late: had already given up on it")                 \
+  X(feature_level_raised, "all members know feature level {a}: raises the group's level")          \
+  X(request_refused_not_updated, "request refused: not all members know its command")              \
+  X(request_refused_replies_full, "request refused: the stored replies have {a} byte{s}")          \
   /* From here on: only a forged message causes these notes (see is_impossible). */                \
   X(impossible_term,                                                                               \
     "n{p} claims term {a}, but this node is in term {b}: elections cannot explain such a jump")    \

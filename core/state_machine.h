@@ -24,11 +24,15 @@
 #include <string>
 #include <string_view>
 
+#include "core/feature_level.h"
 #include "core/types.h"
 
 namespace tally {
 
 enum class NoteKind : uint8_t;  // defined in core/note.h
+
+// A log time that never comes.
+inline constexpr LogTime kEndOfLogTime{UINT64_MAX};
 
 // To take a snapshot, a node reads the state machine's data through this interface. The state
 // machine splits its data into items as it likes, for example one per record. Equal states must
@@ -60,6 +64,11 @@ class StateMachine {
   // command that an earlier version has accepted.
   virtual std::string command_error(std::string_view command) const = 0;
 
+  // Returns the feature level that `command` needs. The leader refuses the command until its group
+  // has reached this level.
+  // REQUIRES: `command` is valid.
+  virtual FeatureLevel level_of(std::string_view /*command*/) const { return FeatureLevel::k1; }
+
   // Returns how many records the state contains, for example how many counters. Nodes use this
   // number to limit how much memory clients can fill (see NodeConfig::record_count_max). A state
   // machine that does not override this function has no such limit.
@@ -90,6 +99,15 @@ class StateMachine {
   // Returns a hash of the state. Equal states must have equal hashes on all nodes. Nodes use the
   // hash to verify snapshots, so later versions of your program must compute the same hash.
   virtual uint64_t hash() const = 0;
+
+  // ---- Lifetimes. Override both functions if some of your data expires.
+
+  // Called before the commands of each log entry: log time has moved from `from` to `to`. Also
+  // called with two equal times before a snapshot is loaded, which must change no data.
+  virtual void pass_time(LogTime /*from*/, LogTime /*to*/) {}
+  // Returns the earliest log time at which pass_time() has something to remove, or kEndOfLogTime.
+  // The leader appends an entry at that time, even if no client writes.
+  virtual LogTime next_expiry() const { return kEndOfLogTime; }
 
   // ---- Snapshots
 

@@ -49,6 +49,10 @@ std::string commands_text(uint64_t index, std::string_view data) {
         text = fmt::format("session {} request {}: {}", command.session.number, command.sequence,
                            what);
         break;
+      case LogCommand::Kind::kTick:
+        text =
+            fmt::format("tick at feature level {}", static_cast<uint64_t>(command.feature_level));
+        break;
       // Do not print the request's idempotency key. An attacker who knows the key could send a
       // request with it first, and the cluster would then not execute the real request.
       case LogCommand::Kind::kExecuteOnce: text = "request with a key: " + what; break;

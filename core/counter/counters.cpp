@@ -19,6 +19,14 @@ constexpr size_t kFreeNodesMax = 64;
 // are kept small to save memory, because a client can send many queries at once.
 constexpr size_t kListReplyBytesLimit = size_t{8} << 10;
 
+// Returns true if `change` can make an absent counter exist.
+bool may_create(const Change& change) {
+  if (change.kind == Change::Kind::kLifetime || (change.conditions & Change::kIfPresent) != 0) {
+    return false;
+  }
+  return change.amount != 0 || change.saturates || change.lifetime == Change::Lifetime::kSet;
+}
+
 }  // namespace
 
 // Reads the counters for a snapshot.
@@ -33,6 +41,7 @@ class Counters::Source final : public SnapshotSource {
     return capture_.read([&](std::string_view name, const Counter& counter) {
       put_text(name, item);
       put_signed_number(counter.value, item);
+      if (counter.end_ms != kEndless) put_number(counter.end_ms, item);
     });
   }
 
@@ -42,19 +51,26 @@ class Counters::Source final : public SnapshotSource {
 };
 
 int64_t Counters::value(std::string_view name) const {
-  const auto found = counters_.find(name);
-  return found == counters_.end() ? 0 : found->second.value;
+  const std::optional<Found> found = look_up(name);
+  return found ? found->value : 0;
 }
 
 std::string Counters::command_error(std::string_view command) const {
   if (command.empty()) return "the command is empty";
   while (!command.empty()) {
-    Increment increment;
-    if (!take_operation(command, increment)) return "not a command for counters";
-    std::string error = counter_name_error(increment.name);
+    const std::optional<std::string_view> name = take_operation_name(command);
+    if (!name) return "not a command for counters";
+    std::string error = counter_name_error(*name);
     if (!error.empty()) return error;
   }
   return {};
+}
+
+FeatureLevel Counters::level_of(std::string_view command) const {
+  for (Increment increment; !command.empty();) {
+    if (!take_operation(command, increment)) return FeatureLevel::k2;
+  }
+  return FeatureLevel::k1;
 }
 
 uint64_t Counters::added_record_count(std::string_view command, uint64_t room) const {
@@ -67,16 +83,33 @@ uint64_t Counters::added_record_count(std::string_view command, uint64_t room) c
   if (upper_bound <= room) return upper_bound;
   uint64_t count = 0;
   Increment increment;
-  while (!command.empty() && take_operation(command, increment)) {
-    if (increment.delta != 0 && !counters_.contains(increment.name)) ++count;
+  Change change;
+  while (!command.empty()) {
+    if (begins_with_change(command)) {
+      if (!take_operation(command, change)) break;
+      if (may_create(change) && !counters_.contains(change.name)) ++count;
+    } else {
+      if (!take_operation(command, increment)) break;
+      if (increment.delta != 0 && !counters_.contains(increment.name)) ++count;
+    }
   }
   return count;
 }
 
-bool Counters::apply(LogTime /*time*/, std::string_view command, std::string& reply) {
+bool Counters::apply(LogTime time, std::string_view command, std::string& reply) {
+  now_ = time;
   size_t count = 0;
   size_t failed_count = 0;
   for (; !command.empty(); ++count) {
+    if (begins_with_change(command)) {
+      Change next;
+      CHECK(take_operation(command, next), "not a command for counters");
+      ChangeAnswer answer = change(next);
+      if (next.wants_name_hash) answer.counter.name_hash = counter_name_hash(next.name);
+      if (answer.counter.error != CounterAnswer::Error::kNone) ++failed_count;
+      append_answer(answer, reply);
+      continue;
+    }
     Increment increment;
     CHECK(take_operation(command, increment), "not a command for counters");
     CounterAnswer answer = add(increment);
@@ -90,12 +123,19 @@ bool Counters::apply(LogTime /*time*/, std::string_view command, std::string& re
   return count != 1 || failed_count == 0;
 }
 
-auto Counters::find(std::string_view name) -> Capture::Map::iterator {
-  return last_changed_ && (*last_changed_)->first == name ? *last_changed_ : counters_.find(name);
+// Returns the counter `name`, or counters_.end() if it is absent. Removes it if it has ended.
+auto Counters::find_for_change(std::string_view name) -> Capture::Map::iterator {
+  const auto found =
+      last_changed_ && (*last_changed_)->first == name ? *last_changed_ : counters_.find(name);
+  if (found == counters_.end() || found->second.end_ms == kEndless || !has_ended(found->second)) {
+    return found;
+  }
+  store(name, found, 0, kEndless);
+  return counters_.end();
 }
 
 CounterAnswer Counters::add(const Increment& increment) {
-  const auto found = find(increment.name);
+  const auto found = find_for_change(increment.name);
   if (found == counters_.end()) {
     // The counter does not exist yet, so check its name. Existing counters need no check, because
     // their names were checked when they were created.
@@ -111,17 +151,22 @@ CounterAnswer Counters::add(const Increment& increment) {
       (increment.upper && new_value > *increment.upper)) {
     return {.error = CounterAnswer::Error::kBounds};
   }
-  store(increment.name, found, new_value);
-  return {.value = new_value};
+  const uint64_t end_ms = found == counters_.end() ? kEndless : found->second.end_ms;
+  store(increment.name, found, new_value, end_ms);
+  const bool exists_at_zero = new_value == 0 && end_ms != kEndless;
+  return {.value = new_value, .name_hash = exists_at_zero ? counter_name_hash(increment.name) : 0};
 }
 
-// Sets the value of the counter `name`. `found` is the result of counters_.find(name).
-void Counters::store(std::string_view name, Capture::Map::iterator found, int64_t value) {
+// Sets the value of the counter `name`, and the end of its lifetime. `found` is the result of
+// counters_.find(name).
+void Counters::store(std::string_view name, Capture::Map::iterator found, int64_t value,
+                     uint64_t end_ms) {
+  const bool is_absent = value == 0 && end_ms == kEndless;
   if (capture_ != nullptr) {
     capture_->save_old_value(name, found == counters_.end() ? nullptr : &found->second);
   }
   if (found == counters_.end()) {
-    if (value == 0) return;
+    if (is_absent) return;
     if (free_nodes_.empty()) {
       found = counters_.emplace(std::string(name), Counter{}).first;
     } else {
@@ -136,12 +181,17 @@ void Counters::store(std::string_view name, Capture::Map::iterator found, int64_
   Counter& counter = found->second;
   hash_sum_ -= counter.hash;
   counter.value = value;
-  // A counter with the value 0 must not influence the hash of the state, because it is treated like
-  // a counter that does not exist.
-  counter.hash = value == 0 ? 0 : draw(counter.name_hash, static_cast<uint64_t>(value));
+  if (end_ms != counter.end_ms) {
+    if (counter.end_ms != kEndless) endings_.erase({counter.end_ms, found});
+    if (end_ms != kEndless) endings_.insert({end_ms, found});
+    counter.end_ms = end_ms;
+  }
+  // An absent counter must not influence the hash of the state.
+  counter.hash = is_absent ? 0 : draw(counter.name_hash, static_cast<uint64_t>(value));
+  if (end_ms != kEndless) counter.hash = draw(counter.hash, end_ms);
   hash_sum_ += counter.hash;
   last_changed_ = found;
-  if (value == 0) {
+  if (is_absent) {
     last_changed_.reset();
     Capture::Map::node_type node = counters_.extract(found);
     if (free_nodes_.size() < kFreeNodesMax) free_nodes_.push_back(std::move(node));
@@ -156,8 +206,9 @@ std::optional<NoteKind> Counters::refusal_note(std::string_view reply) const {
 bool Counters::read(std::string_view query, std::string& reply) const {
   std::string_view prefix;
   std::string_view after;
-  if (read_list_query(query, prefix, after)) {
-    list(prefix, after, reply);
+  const bool lists_values = read_list_query(query, prefix, after);
+  if (lists_values || read_lifetimes_query(query, prefix, after)) {
+    list(prefix, after, /*with_lifetimes=*/!lists_values, reply);
     return true;
   }
   PackedReader reader(query);
@@ -176,12 +227,15 @@ bool Counters::read(std::string_view query, std::string& reply) const {
 // Appends to `reply` the counters whose names begin with `prefix` and sort after the name `after`.
 // Stops after kListCountMax counters, or once the reply has reached kListReplyBytesLimit bytes (see
 // list_query()).
-void Counters::list(std::string_view prefix, std::string_view after, std::string& reply) const {
+void Counters::list(std::string_view prefix, std::string_view after, bool with_lifetimes,
+                    std::string& reply) const {
   auto counter = after < prefix ? counters_.lower_bound(prefix) : counters_.upper_bound(after);
-  for (size_t count = 0; count < kListCountMax && reply.size() < kListReplyBytesLimit;
-       ++count, ++counter) {
+  for (size_t count = 0; count < kListCountMax && reply.size() < kListReplyBytesLimit; ++counter) {
     if (counter == counters_.end() || !counter->first.starts_with(prefix)) return;
+    if (has_ended(counter->second)) continue;
     append_counter({.name = counter->first, .value = counter->second.value}, reply);
+    if (with_lifetimes) append_left_ms(left_ms(counter->second, now_), reply);
+    ++count;
   }
 }
 
@@ -193,11 +247,14 @@ std::string Counters::load(std::string_view item) {
   PackedReader reader(item);
   const std::string_view name = reader.text();
   const int64_t value = reader.signed_number();
+  const bool has_lifetime = !reader.rest().empty();
+  const uint64_t end_ms = has_lifetime ? reader.number() : kEndless;
+  const bool exists = has_lifetime ? end_ms != kEndless : value != 0;
   const bool in_order = counters_.empty() || counters_.rbegin()->first < name;
-  if (!reader.is_complete() || value == 0 || !counter_name_error(name).empty() || !in_order) {
+  if (!reader.is_complete() || !exists || !counter_name_error(name).empty() || !in_order) {
     return "a counter is not valid or out of order";
   }
-  store(name, counters_.end(), value);
+  store(name, counters_.end(), value, end_ms);
   return {};
 }
 

@@ -1,16 +1,19 @@
 // Counters is the state machine that Tally replicates: a set of named 64-bit counters.
 //
-// A missing counter has the value 0, so counters with the value 0 are never stored.
+// A missing counter has the value 0, so a counter with the value 0 is stored only while it has a
+// lifetime. Lifetimes run in log time, so all nodes drop a counter at the same log entry.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "core/counter/change.h"
 #include "core/counter/operations.h"
 #include "core/map_capture.h"
 #include "core/state_machine.h"
@@ -26,13 +29,22 @@ class Counters final : public StateMachine {
 
   // Returns the value of the counter with this name, or 0 if there is no such counter.
   int64_t value(std::string_view name) const;
-  // The number of counters. Counters with the value 0 are not stored, so they are not included.
+  // What look_up() says about a counter that exists.
+  struct Found {
+    int64_t value = 0;
+    std::optional<uint64_t> left_ms;  // empty: it has no lifetime
+  };
+  // Returns the counter with this name, if it exists after the last entry. What is left of its
+  // lifetime is counted from `now`, or from that entry if it is later.
+  std::optional<Found> look_up(std::string_view name, LogTime now = {}) const;
+  // The number of counters. When many lifetimes end at once, it takes a moment to fall.
   size_t counter_count() const { return counters_.size(); }
 
   // ---- StateMachine. core/counter/operations.h creates the commands and queries.
   std::string name() const override { return "counters"; }
 
   std::string command_error(std::string_view command) const override;
+  FeatureLevel level_of(std::string_view command) const override;
   uint64_t record_count() const override { return counters_.size(); }
   uint64_t added_record_count(std::string_view command, uint64_t room) const override;
   // Executes the command's increments in order, and appends one answer for each to `reply`. A
@@ -42,6 +54,8 @@ class Counters final : public StateMachine {
   bool apply(LogTime time, std::string_view command, std::string& reply) override;
   std::optional<NoteKind> refusal_note(std::string_view reply) const override;
   bool read(std::string_view query, std::string& reply) const override;
+  void pass_time(LogTime from, LogTime to) override;
+  LogTime next_expiry() const override;
   // Returns a hash of all counters. This is fast, because every change of a counter updates the
   // hash.
   uint64_t hash() const override { return hash_sum_; }
@@ -51,25 +65,50 @@ class Counters final : public StateMachine {
   std::string load(std::string_view item) override;
 
  private:
+  // The end of the lifetime of a counter that has none.
+  static constexpr uint64_t kEndless = UINT64_MAX;
+
   // The data that is stored for one counter. Besides the value, it caches two hashes, so that the
   // hash of the whole state can be updated quickly when the value changes.
   struct Counter {
-    // The counter's value. It is never 0 after apply() has returned: a counter that becomes 0 is
-    // removed.
+    // The counter's value. A counter that becomes 0 and has no lifetime is removed.
     int64_t value = 0;
-    uint64_t name_hash = 0;  // the XXH3 hash of the counter's name
-    uint64_t hash = 0;       // what this counter contributes to hash_sum_
+    uint64_t end_ms = kEndless;  // the log time at which its lifetime ends, in milliseconds
+    uint64_t name_hash = 0;      // the XXH3 hash of the counter's name
+    uint64_t hash = 0;           // what this counter contributes to hash_sum_
   };
   using Capture = MapCapture<std::string, Counter>;
   class Source;
 
-  Capture::Map::iterator find(std::string_view name);
+  // A counter with a lifetime. Names break ties, so that the order depends only on the state.
+  struct Ending {
+    uint64_t end_ms;
+    Capture::Map::iterator counter;
+
+    bool operator<(const Ending& other) const {
+      if (end_ms != other.end_ms) return end_ms < other.end_ms;
+      return counter != other.counter && counter->first < other.counter->first;
+    }
+  };
+
+  Capture::Map::iterator find_for_change(std::string_view name);
   CounterAnswer add(const Increment& increment);
-  void list(std::string_view prefix, std::string_view after, std::string& reply) const;
-  void store(std::string_view name, Capture::Map::iterator found, int64_t value);
+  void list(std::string_view prefix, std::string_view after, bool with_lifetimes,
+            std::string& reply) const;
+  void store(std::string_view name, Capture::Map::iterator found, int64_t value, uint64_t end_ms);
+
+  // ---- Defined in lifetimes.cpp
+  ChangeAnswer change(const Change& change);
+  bool has_ended(const Counter& counter) const;
+  static std::optional<uint64_t> left_ms(const Counter& counter, LogTime now);
+  void remove_ended(uint64_t count_max);
 
   // All counters, ordered by name, so that snapshots have the same order on all nodes.
   Capture::Map counters_;
+  // The counters that have a lifetime, by its end. Those that have ended are absent, although they
+  // are stored until remove_ended() gets to them.
+  std::set<Ending> endings_;
+  LogTime now_;  // the log time of the last entry
   // Points to the counter that was changed last. Empty if there is none, or if that change removed
   // the counter. Many commands in a row often change the same counter, so this saves lookups.
   std::optional<Capture::Map::iterator> last_changed_;

@@ -4,6 +4,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "core/counter/change.h"
 #include "core/little_endian.h"
 #include "core/packed.h"
 #include "core/text.h"
@@ -145,20 +146,7 @@ void append_answer(const CounterAnswer& answer, std::string& reply) {
 
 CounterAnswer first_answer(std::string_view reply) { return take_answer(reply); }
 
-CounterAnswer take_answer(std::string_view& reply) {
-  PackedReader reader(reply);
-  const uint64_t flags = reader.number();
-  const uint64_t error = flags & ~kHasNameHash;
-  CounterAnswer answer;
-  if (error == 0) answer.value = reader.signed_number();
-  if ((flags & kHasNameHash) != 0) answer.name_hash = static_cast<uint32_t>(reader.number());
-  if (!reader.ok() || error > static_cast<uint64_t>(CounterAnswer::Error::kOverflow)) {
-    return {.error = CounterAnswer::Error::kUnreadable};
-  }
-  answer.error = static_cast<CounterAnswer::Error>(error);
-  reply = reader.rest();
-  return answer;
-}
+CounterAnswer take_answer(std::string_view& reply) { return take_change_answer(reply).counter; }
 
 void append_counter(const ListedCounter& counter, std::string& reply) {
   put_text(counter.name, reply);
@@ -176,12 +164,19 @@ bool take_counter(std::string_view& reply, ListedCounter& counter) {
 std::string command_text(std::string_view command) {
   std::string text;
   while (!command.empty()) {
-    Increment increment;
-    const bool valid =
-        take_operation(command, increment) && counter_name_error(increment.name).empty();
-    if (!valid) return "an invalid command";
+    std::string_view operation = command;
+    const std::optional<std::string_view> name = take_operation_name(command);
+    if (!name || !counter_name_error(*name).empty()) return "an invalid command";
     if (!text.empty()) text += ", ";
-    text += fmt::format("increment {} by {}", printable(increment.name), increment.delta);
+    if (begins_with_change(operation)) {
+      Change change;
+      take_operation(operation, change);
+      text += change_text(change);
+    } else {
+      Increment increment;
+      take_operation(operation, increment);
+      text += fmt::format("increment {} by {}", printable(increment.name), increment.delta);
+    }
   }
   return text;
 }
@@ -189,7 +184,7 @@ std::string command_text(std::string_view command) {
 std::string query_text(std::string_view query) {
   std::string_view prefix;
   std::string_view after;
-  if (read_list_query(query, prefix, after)) {
+  if (read_list_query(query, prefix, after) || read_lifetimes_query(query, prefix, after)) {
     return fmt::format("list the counters that begin with '{}', after '{}'", printable(prefix),
                        printable(after));
   }

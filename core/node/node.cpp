@@ -26,7 +26,8 @@ Node::Node(const NodeConfig& config, Clock& clock, Network& network, Storage& st
              .state = ReplicatedState(std::move(machine))},
       requests_(parts_),
       log_writer_(parts_),
-      snapshots_(parts_) {
+      snapshots_(parts_),
+      ticks_(parts_) {
   const std::string error = config_error(config);
   CHECK(error.empty(), "{}", error);
 }
@@ -140,6 +141,7 @@ void Node::wake() {
   snapshots_.make_room(now);
   if (!inbox_.empty()) process_inbox();
   requests_.ask_for_read_index();
+  ticks_.propose_if_due();
   snapshots_.advance(now);
   if (transfer_requested_) parts_.inputs.emplace_back(Transfer{*transfer_requested_});
   transfer_requested_.reset();
@@ -155,6 +157,7 @@ void Node::wake() {
   for (Envelope& envelope : output_.send_now) parts_.network.send(std::move(envelope));
   if (output_.must_restore_snapshot) snapshots_.restore();
   log_writer_.persist(output_, now);
+  ticks_.handle_raft_output(output_);
   const bool has_requests = requests_.has_waiting();
   if (has_requests) requests_.handle_raft_output(output_);
   if (!should_postpone_apply(now, synced)) apply_committed();
@@ -232,16 +235,25 @@ void Node::apply_committed() {
     const Entry& entry = parts_.raft->log().at(parts_.state.applied_index() + 1);
     const std::span<const Answer> answers = parts_.state.apply(entry);
     applied_count_ += answers.size();
+    applied_at_ = parts_.now;
+    parts_.waits_for_expiry = false;
     snapshots_.on_applied(entry.data.size());
     requests_.on_applied(entry.index, answers);
   }
 }
 
+LogTime Node::estimated_log_time() const {
+  const Time now = clock_.now();
+  const Duration elapsed = now - std::min(applied_at_, now);
+  return saturating_add(parts_.state.log_time(), static_cast<uint64_t>(elapsed.count()));
+}
+
 void Node::update_deadline(Time now) {
   const bool applies_next =
       parts_.state.applied_index() < parts_.raft->commit_index() && !log_writer_.is_writing();
-  const Time deadline = std::min({output_.deadline, log_writer_.seal_due_at(), requests_.deadline(),
-                                  snapshots_.deadline(now), applies_next ? now : kNever});
+  const Time deadline =
+      std::min({output_.deadline, log_writer_.seal_due_at(), requests_.deadline(),
+                snapshots_.deadline(now), ticks_.deadline(), applies_next ? now : kNever});
   clock_.set_deadline(deadline);
 }
 

@@ -14,6 +14,7 @@
 // - Requests (core/node/requests.h) accepts, forwards and answers the requests of clients.
 // - LogWriter (core/node/log_writer.h) makes durable what Raft wants to persist.
 // - Snapshots (core/node/snapshots.h) takes, sends and receives snapshots.
+// - Ticks (core/node/ticks.h) appends the entries that no client asks for.
 //
 // Node uses the network, the disk and the clock only through interfaces, so that the simulator can
 // replace them. It does not know what commands mean.
@@ -29,6 +30,7 @@
 #include "core/node/parts.h"
 #include "core/node/requests.h"
 #include "core/node/snapshots.h"
+#include "core/node/ticks.h"
 #include "core/state_machine.h"
 
 namespace tally {
@@ -132,6 +134,10 @@ class Node final : public StorageClient {
   // even if the node has since failed.
   const Raft& raft() const { return *parts_.raft; }
   const ReplicatedState& state() const { return parts_.state; }
+  // The feature level that the group has reached, as far as this node has applied the log.
+  FeatureLevel feature_level() const { return parts_.state.feature_level(); }
+  // Returns the log time of the state, plus the time since this node applied its last entry.
+  LogTime estimated_log_time() const;
   // These two functions describe the most recent call of wake(). last_output() returns the result
   // of its Raft::step(), and last_notes() returns its trace events, in order.
   const Output& last_output() const { return output_; }
@@ -163,6 +169,7 @@ class Node final : public StorageClient {
   Requests requests_;
   LogWriter log_writer_;
   Snapshots snapshots_;
+  Ticks ticks_;
 
   // The messages that have arrived since the last wake().
   std::vector<Envelope> inbox_;
@@ -178,6 +185,8 @@ class Node final : public StorageClient {
   // handles them and clears the list.
   std::vector<NodeId> gone_peers_;
   uint64_t applied_count_ = 0;
+  // When this node last applied an entry, or kNever.
+  Time applied_at_ = kNever;
   // When this follower began to postpone applying committed entries, or kNever if it is not
   // postponing any. Used to limit the delay.
   Time apply_postponed_since_ = kNever;

@@ -37,6 +37,9 @@ struct NodeParts {
   std::vector<Input> inputs = {};
   // All trace events of the current wake-up.
   std::vector<Note> notes = {};
+  // True if this leader has refused a command for lack of room that expired sessions may hold, and
+  // has applied no entry since. Only an entry ends them (see Ticks).
+  bool waits_for_expiry = false;
 
   void note(NoteKind kind, NodeId peer = kNoNode, uint64_t a = 0, uint64_t b = 0) {
     notes.push_back(Note{kind, peer, a, b});

@@ -106,7 +106,48 @@ void Requests::admit(Envelope&& envelope, bool quorum_disk_full) {
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kDiskFull);
     return;
   }
+  if (refuse_unknown_to_members(client, request)) return;
+  if (refuse_without_room_for_reply(client, request)) return;
   add_write(client, request, added_record_count);
+}
+
+// Refuses a command that needs a higher feature level than the group has, and returns true then.
+bool Requests::refuse_unknown_to_members(Endpoint client, const ClientRequest& request) {
+  const FeatureLevel level = node_.state.feature_level();
+  const Bytes* command = command_in(request);
+  if (level == kNewestFeatureLevel || command == nullptr || command->empty()) return false;
+  const FeatureLevel needed = node_.state.machine().level_of(command->view());
+  if (needed <= level) return false;
+  node_.note(NoteKind::request_refused_not_updated);
+  // A raise may be among the entries that this leader has not applied yet, or be about to come.
+  const Raft& raft = *node_.raft;
+  const bool is_current = term_of(node_.state.applied_index()) == raft.term();
+  if (is_current && raft.has_member_without(needed)) {
+    answer_failure(client, request.request_id, Outcome::kRejected, Reason::kNotUpdated,
+                   "this command waits until all members of the group run a release that knows it, "
+                   "and have been up together once. 'tallyctl status' shows their versions");
+  } else {
+    answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kBusy);
+  }
+  return true;
+}
+
+// Refuses a command if too many replies are stored already, and returns true then.
+bool Requests::refuse_without_room_for_reply(Endpoint client, const ClientRequest& request) {
+  const uint64_t bytes = node_.state.stored_reply_bytes();
+  const uint64_t bytes_max = node_.config.stored_reply_bytes_max;
+  if (bytes < bytes_max / 2 ||
+      node_.state.has_room_for_reply(log_command_of(request, node_.config), bytes_max)) {
+    return false;
+  }
+  node_.note(NoteKind::request_refused_replies_full, kNoNode, bytes);
+  node_.waits_for_expiry = true;
+  answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kBusy,
+                 fmt::format("the replies that sessions and keys store have {} bytes, and the "
+                             "limit is {} (stored_reply_bytes_max). They go when their clients "
+                             "confirm them, or when they expire",
+                             bytes, bytes_max));
+  return true;
 }
 
 std::string Requests::command_error(std::string_view command) const {

@@ -117,12 +117,25 @@ LogIndex Snapshots::log_base_after(LogIndex last) const {
   // follower that is only slightly behind can catch up from the log instead of needing the whole
   // snapshot.
   uint64_t kept_bytes = 0;
+  const LogIndex catch_up_base = base_for_catching_up(base);
   while (base > log.base_index()) {
     kept_bytes += log.at(base).data.size();
     if (kept_bytes > node_.config.kept_log_bytes) break;
     base = base - 1;
   }
-  return base;
+  return std::min(base, catch_up_base);
+}
+
+// A follower that has got a snapshot lacks all entries that were written while it travelled. If
+// they were deleted, it would need the next snapshot, and so on for ever. Returns how much of the
+// log up to `base` can go without that, or `base` if too much would have to stay.
+LogIndex Snapshots::base_for_catching_up(LogIndex base) const {
+  const Log& log = node_.raft->log();
+  const LogIndex needed = node_.raft->catch_up_index();
+  if (needed >= base || needed < log.base_index()) return base;
+  uint64_t bytes = 0;
+  for (LogIndex i = needed + 1; i <= base; ++i) bytes += log.at(i).data.size();
+  return bytes <= node_.config.catch_up_log_bytes ? needed : base;
 }
 
 // Frees space when the disk is full, by deleting from disk all log entries that are already in the
@@ -158,7 +171,9 @@ void Snapshots::maybe_begin(Time now) {
   // Do not replace the current snapshot while a follower is downloading it, unless the snapshot is
   // unreadable and so of no use to the follower.
   const bool replace_unreadable = std::exchange(unreadable_, false);
-  if (!replace_unreadable && node_.raft->is_sending_snapshot()) return;
+  // The log grows while the node waits, so the wait has a limit.
+  const bool may_wait = applied_bytes_ <= node_.config.catch_up_log_bytes;
+  if (!replace_unreadable && may_wait && node_.raft->is_sending_snapshot()) return;
   requested_ = false;
   due_at_ = now + node_.config.snapshot_interval;
   full_disk_snapshot_at_ = now + kFullDiskSnapshotTimeouts * node_.config.raft.election_timeout_min;

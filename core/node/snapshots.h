@@ -106,6 +106,7 @@ class Snapshots {
 
   void maybe_compact_log();
   LogIndex log_base_after(LogIndex last) const;
+  LogIndex base_for_catching_up(LogIndex base) const;
 
   void maybe_begin(Time now);
   bool is_encoding_state() const { return phase_ == Phase::kCollecting && !incoming_; }

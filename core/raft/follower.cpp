@@ -85,7 +85,8 @@ void Raft::refuse_stale_term(NodeId from, Term stale) {
                                             .full = false,
                                             .repair = repair_id_,
                                             .votes_lost = votes_lost(),
-                                            .priority = priority()});
+                                            .priority = priority(),
+                                            .feature_level = config_.feature_level});
 }
 
 // Returns true if this node can accept `from` as the leader of `term`. It cannot, for example, if
@@ -242,6 +243,7 @@ void Raft::refuse_append(NodeId from, const AppendRequest& request) {
   reply.repair = repair_id_;
   reply.votes_lost = votes_lost();
   reply.priority = priority();
+  reply.feature_level = config_.feature_level;
   if (prev > log_.last_index()) {
     note(NoteKind::append_refused_log_short, from, prev.value(), log_.last_index().value());
   } else {
@@ -296,7 +298,8 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
                             .full = disk_full_,
                             .repair = repair_id_,
                             .votes_lost = votes_lost(),
-                            .priority = priority()});
+                            .priority = priority(),
+                            .feature_level = config_.feature_level});
 }
 
 // After disk damage, a node repairs its log by copying entries from the leader. The leader's

@@ -18,6 +18,9 @@ constexpr int kHandoverBackoffMin = 4;
 // again later, and doubles the pause each time. The pause never grows beyond this many election
 // timeouts.
 constexpr int kHandoverBackoffMax = 256;
+// A leader keeps its snapshot and its log for a follower that catches up, until the follower has
+// not answered for this many election timeouts. A busy link or disk can delay it for several.
+constexpr int kCatchUpPatienceTimeouts = 10;
 
 }  // namespace
 
@@ -400,6 +403,7 @@ void Raft::on_append_reply(NodeId from, const AppendReply& reply) {
   if (reply.sent_at == progress->contact_at) {
     progress->full = reply.full;
     progress->priority = reply.priority;
+    progress->feature_level = reply.feature_level;
   }
   if (is_from_before_loss(*progress, reply)) return;
   const bool is_repaired = progress->repair != 0 && reply.repair == 0;
@@ -590,9 +594,48 @@ bool Raft::is_sending_snapshot() const {
   if (!is_leader()) return false;
   const std::vector<Progress>& followers = leadership_->followers;
   return std::any_of(followers.begin(), followers.end(), [&](const Progress& progress) {
-    return progress.state == Progress::State::kSnapshot &&
-           now_ - progress.contact_at < config_.election_timeout_min;
+    return progress.state == Progress::State::kSnapshot && is_catching_up(progress);
   });
+}
+
+bool Raft::is_catching_up(const Progress& progress) const {
+  return progress.needed_snapshot && progress.has_answered &&
+         progress.gone_at < progress.contact_at &&
+         now_ - progress.contact_at < kCatchUpPatienceTimeouts * config_.election_timeout_min;
+}
+
+LogIndex Raft::catch_up_index() const {
+  LogIndex index = log_.last_index();
+  if (!is_leader()) return index;
+  for (const Progress& progress : leadership_->followers) {
+    // A follower in the state kSnapshot begins again with the newest snapshot.
+    if (!is_catching_up(progress) || progress.state == Progress::State::kSnapshot) continue;
+    index = std::min(index, progress.match_index);
+  }
+  return index;
+}
+
+FeatureLevel Raft::common_level() const {
+  if (is_changing_members()) return FeatureLevel::k1;
+  FeatureLevel level = config_.feature_level;
+  for (const Progress& progress : leadership_->followers) {
+    if (is_silent(progress) || !progress.feature_level) return FeatureLevel::k1;
+    level = std::min(level, *progress.feature_level);
+  }
+  return level;
+}
+
+bool Raft::has_member_without(FeatureLevel level) const {
+  const auto lacks_it = [&](const Progress& progress) {
+    return is_silent(progress) || progress.feature_level.value_or(level) < level;
+  };
+  return config_.feature_level < level ||
+         std::any_of(leadership_->followers.begin(), leadership_->followers.end(), lacks_it);
+}
+
+Time Raft::time_at(LogTime time) const {
+  const uint64_t since_election = time - leadership_->log_time_base;
+  return leadership_->elected_at + Duration(static_cast<int64_t>(since_election));
 }
 
 // Sends every follower what it needs now: entries, a piece of the snapshot, or a heartbeat.
@@ -621,6 +664,7 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
           log_.base_index().value() + 1);
     note(NoteKind::snapshot_needed, progress.id, snapshot_->last.index.value());
     progress.state = Progress::State::kSnapshot;
+    progress.needed_snapshot = true;
     progress.inflight.clear();
     progress.snapshot_id = SnapshotId{};
   }

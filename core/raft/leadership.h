@@ -4,9 +4,11 @@
 
 #include <cstdint>
 #include <deque>
+#include <optional>
 #include <utility>
 #include <vector>
 
+#include "core/feature_level.h"
 #include "core/raft/entry.h"
 #include "core/types.h"
 
@@ -61,6 +63,8 @@ struct Leadership {
     // When the leader most recently sent a piece of its snapshot to this follower, or kNever if no
     // piece is waiting for an answer. Used only in the state kSnapshot.
     Time piece_sent_at = kNever;
+    // True once this follower has needed a snapshot from this leader.
+    bool needed_snapshot = false;
     // Before it serves a read, the leader checks that it still leads by sending a numbered
     // heartbeat. Each follower repeats the number in its answer. This is the highest number that
     // this follower has sent back.
@@ -80,6 +84,9 @@ struct Leadership {
     // The priority of the follower, according to its newest answer. If it is higher than the
     // leader's own priority, the leader hands leadership over.
     uint64_t priority = 0;
+    // The newest feature level that the follower knows, according to its newest AppendReply. Empty
+    // before the first.
+    std::optional<FeatureLevel> feature_level;
     // While the follower repairs its damaged log: the id that distinguishes this repair from
     // earlier ones. Otherwise 0. A follower under repair does not count towards any quorum.
     uint64_t repair = 0;

@@ -107,6 +107,8 @@ struct RaftConfig {
   // A lease trusts the clocks. If a clock stands still, jumps, or runs more than twice as fast as
   // the clock of another node, clients can read old values. has_lease() in leader.cpp explains why.
   Duration lease = Duration(0);
+  // The newest feature level that this node reports to know. Lower it to act as an older release.
+  FeatureLevel feature_level = kNewestFeatureLevel;
 };
 
 // Returns an empty string if the options are valid. Otherwise returns a message that says what is
@@ -381,8 +383,22 @@ class Raft {
   // another node, because a crash could still take this node back to an older term.
   bool is_term_durable() const { return durable_hard_state_.term == hard_state_.term; }
   // Returns true if this node is the leader and is sending its snapshot to a follower. A follower
-  // counts only if it has answered within the last election_timeout_min.
+  // counts only if it has answered within the last few election timeouts.
   bool is_sending_snapshot() const;
+  // Returns the index after which the followers that have got a snapshot from this leader still
+  // need the log. They count as in is_sending_snapshot(). Without such a follower, returns the last
+  // index.
+  LogIndex catch_up_index() const;
+  // Returns the newest feature level that all members have reported to this leader. A member that
+  // seems to be down may have gone back to an older release, so it counts as k1.
+  // REQUIRES: is_leader()
+  FeatureLevel common_level() const;
+  // Returns true if a member seems to be down, or has reported a level below `level`.
+  // REQUIRES: is_leader()
+  bool has_member_without(FeatureLevel level) const;
+  // Returns the time of this leader's clock at which its entries get the log time `time`.
+  // REQUIRES: is_leader(), and `time` is not before that of the last entry.
+  Time time_at(LogTime time) const;
   // Returns true if this node has lost log entries through disk damage, and has not finished
   // getting them back from the leader.
   bool is_repairing() const { return repair_id_ != 0; }
@@ -542,6 +558,7 @@ class Raft {
   void advance_transfer();
   bool is_nearly_caught_up(const Progress& progress) const;
   bool is_silent(const Progress& progress) const;
+  bool is_catching_up(const Progress& progress) const;
   const Progress* best_successor() const;
   void on_change_members(const ChangeMembers& change);
   void append_members(const Members& members);

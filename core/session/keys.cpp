@@ -48,6 +48,7 @@ void Keys::set_time(LogTime now) {
 void Keys::remove(Capture::Map::iterator key) {
   if (capture_ != nullptr) capture_->save_old_value(key->first, &key->second);
   hash_sum_ -= hash_of(key->first, key->second);
+  reply_bytes_ -= key->second.stored.answer.reply.size();
   const auto count = quota_usage_.find(quota_of(key->second));
   if (count != quota_usage_.end() && --count->second == 0) quota_usage_.erase(count);
   keys_.erase(key);
@@ -101,6 +102,8 @@ void Keys::execute(const LogCommand& request, LogIndex index, StateMachine& mach
 
 void Keys::add(const Bits128& id, Key&& key) {
   hash_sum_ += hash_of(id, key);
+  reply_bytes_ += key.stored.answer.reply.size();
+  last_expiry_ = std::max(last_expiry_, key.expires_at);
   // A single client could fill the whole table with its keys. To prevent that, we count and limit
   // the keys from each IP address (`origin`). Unknown and exempt addresses have origin 0, and are
   // not counted.

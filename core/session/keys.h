@@ -51,6 +51,11 @@ class Keys {
   bool has_room_for(const LogCommand& request) const;
 
   size_t size() const { return keys_.size(); }
+  bool contains(const Bits128& key) const { return keys_.contains(key); }
+  // The latest time at which a key expires, or has expired.
+  LogTime last_expiry() const { return last_expiry_; }
+  // The size of all stored replies.
+  uint64_t reply_bytes() const { return reply_bytes_; }
   // Returns a hash of all idempotency keys and the replies stored for them. This is fast, because
   // the hash is updated at every change.
   uint64_t hash() const { return hash_sum_; }
@@ -99,6 +104,8 @@ class Keys {
   void remove(Capture::Map::iterator key);
 
   LogTime now_;
+  LogTime last_expiry_;
+  uint64_t reply_bytes_ = 0;
   Capture::Map keys_;
   // How many idempotency keys each client address holds (see Quota), so that we can stop one client
   // from filling the table. Entries that reach 0 are erased.

@@ -85,6 +85,9 @@ void append_log_command(const LogCommand& command, std::string& data) {
       end = put_number(command.command.size(), end);
       text = command.command;
       break;
+    case LogCommand::Kind::kTick:
+      end = put_number(static_cast<uint64_t>(command.feature_level), end);
+      break;
   }
   data.append(head, static_cast<size_t>(end - head)).append(text);
 }
@@ -113,6 +116,12 @@ bool read_log_command(std::string_view& data, LogCommand& command) {
       command.origin = Origin(reader.number());
       command.origin_key_count_max = reader.number();
       command.command = reader.text();
+      break;
+    case LogCommand::Kind::kTick:
+      command.feature_level = static_cast<FeatureLevel>(reader.number());
+      if (command.feature_level < FeatureLevel::k2 || command.feature_level > kNewestFeatureLevel) {
+        reader.fail();
+      }
       break;
     default: reader.fail();
   }

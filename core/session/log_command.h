@@ -36,6 +36,9 @@ struct LogCommand {
     kExecute = 3,
     // Executes a command, unless a command with the same idempotency key was already executed.
     kExecuteOnce = 4,
+    // Raises the feature level to `feature_level`, and has no answer (core/node/ticks.h). Since
+    // feature level 2.
+    kTick = 5,
   };
   Kind kind = Kind::kExecute;
 
@@ -78,6 +81,9 @@ struct LogCommand {
   // - Empty: the client only asks whether the request with this sequence number or idempotency key
   //   was executed.
   std::string_view command = {};
+
+  // Used only by kTick.
+  FeatureLevel feature_level = FeatureLevel::k1;
 };
 
 // Converts a client's request into the command that is written to the log. The result points into

@@ -1,6 +1,7 @@
 #include "core/session/replicated_state.h"
 
 #include <algorithm>
+#include <utility>
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -55,18 +56,23 @@ std::span<const Answer> ReplicatedState::apply(const Entry& entry) {
 
   // Use the entry's timestamp as the current time, but never let the time go backwards. (With a
   // correct leader, it never would.)
-  log_time_ = std::max(log_time_, entry.log_time);
+  const LogTime before = std::exchange(log_time_, std::max(log_time_, entry.log_time));
   // Time has advanced, so some sessions and idempotency keys may have expired. Handle that before
   // executing the commands.
   sessions_.set_time(log_time_);
   keys_.set_time(log_time_);
+  machine_->pass_time(before, log_time_);
   size_t count = 0;
   LogCommand command;
-  for (; !data.empty(); ++count) {
+  while (!data.empty()) {
     CHECK(read_log_command(data, command), "entry {}: command {} does not decode",
           entry.index.value(), count + 1);
+    if (command.kind == LogCommand::Kind::kTick) {
+      feature_level_ = std::max(feature_level_, command.feature_level);
+      continue;
+    }
     if (answers_.size() == count) answers_.emplace_back();
-    Answer& answer = answers_[count];
+    Answer& answer = answers_[count++];
     execute(command, entry.index, answer);
     history_hash_ = draw(history_hash_, static_cast<uint64_t>(answer.outcome), answer.reason,
                          XXH3_64bits(answer.reply.data(), answer.reply.size()));
@@ -93,14 +99,26 @@ void ReplicatedState::execute(const LogCommand& command, LogIndex index, Answer&
   }
 }
 
+bool ReplicatedState::has_room_for_reply(const LogCommand& request, uint64_t bytes_max) const {
+  const uint64_t bytes = stored_reply_bytes();
+  if (request.command.empty() || bytes < bytes_max - bytes_max / 10) return true;
+  const bool has_key = request.kind == LogCommand::Kind::kExecuteOnce;
+  if (has_key ? keys_.contains(request.key) : sessions_.has_answered(request)) return true;
+  if (bytes >= bytes_max) return false;
+  return request.command.size() <= kKeyedCommandBytesMax ||
+         (!has_key && sessions_.confirmed_bytes(request) > 0);
+}
+
 uint64_t ReplicatedState::state_hash() const {
   return draw(log_time_.value(), sessions_.hash(), keys_.hash(), machine_->hash());
 }
 
 uint64_t ReplicatedState::snapshot_hash() const {
   const std::string members = members_.encode();
-  return draw(state_hash(), applied_index_.value(), history_hash_,
-              XXH3_64bits(members.data(), members.size()));
+  const uint64_t hash = draw(state_hash(), applied_index_.value(), history_hash_,
+                             XXH3_64bits(members.data(), members.size()));
+  return feature_level_ == FeatureLevel::k1 ? hash
+                                            : draw(hash, static_cast<uint64_t>(feature_level_));
 }
 
 }  // namespace tally

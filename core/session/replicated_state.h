@@ -43,6 +43,7 @@ class ReplicatedState {
   // timestamps, and they never decrease.
   LogTime log_time() const { return log_time_; }
   const StateMachine& machine() const { return *machine_; }
+  FeatureLevel feature_level() const { return feature_level_; }
   // Returns the members of the group after the last entry that was applied. The result is empty if
   // no entry has changed the members yet.
   const Members& members() const { return members_; }
@@ -52,6 +53,16 @@ class ReplicatedState {
   // Returns true if the idempotency key of `request` is already stored, or if there is room to
   // store it.
   bool has_room_for_key(const LogCommand& request) const { return keys_.has_room_for(request); }
+  // Returns the log time at which the last key expires, or kEndOfLogTime if all have expired.
+  LogTime last_key_expiry() const {
+    return keys_.size() > 0 && keys_.last_expiry() >= log_time_ ? keys_.last_expiry()
+                                                                : kEndOfLogTime;
+  }
+  // The size of all replies that sessions and keys store.
+  uint64_t stored_reply_bytes() const { return sessions_.reply_bytes() + keys_.reply_bytes(); }
+  // Returns false if `request` could store a new reply, and must wait because the stored ones are
+  // near `bytes_max` (see NodeLimits::stored_reply_bytes_max).
+  bool has_room_for_reply(const LogCommand& request, uint64_t bytes_max) const;
   // Returns true if the session that was opened by the log entry `index` is still open.
   bool has_session(LogIndex index) const { return sessions_.contains(index.value()); }
 
@@ -75,6 +86,7 @@ class ReplicatedState {
   Keys keys_;
   LogIndex applied_index_;
   LogTime log_time_;
+  FeatureLevel feature_level_ = FeatureLevel::k1;
   uint64_t history_hash_ = 0;
   // The buffer for the answers that apply() returns. To reuse its memory, it never shrinks, so its
   // end may contain stale answers from earlier calls.

@@ -108,12 +108,14 @@ void Sessions::end(Capture::Map::iterator session) {
   if (capture_ != nullptr) capture_->save_old_value(session->first, &session->second);
   update_hashes();  // so that changed_ does not point at the deleted session
   hash_sum_ -= session->second.hash;
+  reply_bytes_ -= reply_bytes_before(UINT64_MAX, session->second);
   sessions_.erase(session);
 }
 
 void Sessions::add(uint64_t number, Session&& session) {
   session.id_hash = draw(static_cast<uint64_t>(HashKind::kSession), number, session.secret.high,
                          session.secret.low);
+  reply_bytes_ += reply_bytes_before(UINT64_MAX, session);
   schedule_expiry(number, session);
   mark_changed(sessions_.emplace(number, std::move(session)).first->second);
 }
@@ -150,6 +152,7 @@ void Sessions::answer_request(const LogCommand& request, Session& session, State
   if (slot.sequence == sequence) return slot.stored.answer_retry(request.command, answer);
   slot.sequence = sequence;
   slot.stored.execute(now_, request.command, answer.index, machine);
+  reply_bytes_ += slot.stored.answer.reply.size();
   answer = slot.stored.answer;
 }
 
@@ -159,6 +162,7 @@ void Sessions::forget_answers_before(uint64_t first_outstanding, Session& sessio
       std::min<uint64_t>(first_outstanding - session.first_outstanding, session.answers.size());
   for (uint64_t i = 0; i < count; ++i) {
     AnswerSlot& slot = session.slot_for(session.first_outstanding + i);
+    if (slot.sequence != 0) reply_bytes_ -= slot.stored.answer.reply.size();
     slot.sequence = 0;
     slot.hash = 0;
     // Release the memory of a long reply. clear() would keep the buffer, so swap with an empty
@@ -181,6 +185,30 @@ void Sessions::ensure_slot_for(uint64_t sequence, Session& session) {
   for (AnswerSlot& slot : old) {
     if (slot.sequence != 0) session.slot_for(slot.sequence) = std::move(slot);
   }
+}
+
+// ---- The size of the stored replies
+
+uint64_t Sessions::reply_bytes_before(uint64_t sequence, const Session& session) {
+  uint64_t bytes = 0;
+  for (const AnswerSlot& slot : session.answers) {
+    if (slot.sequence != 0 && slot.sequence < sequence) bytes += slot.stored.answer.reply.size();
+  }
+  return bytes;
+}
+
+bool Sessions::has_answered(const LogCommand& request) const {
+  const auto found = sessions_.find(request.session.number);
+  if (found == sessions_.end() || request.sequence == 0) return false;
+  const std::vector<AnswerSlot>& slots = found->second.answers;
+  return std::any_of(slots.begin(), slots.end(),
+                     [&](const AnswerSlot& slot) { return slot.sequence == request.sequence; });
+}
+
+uint64_t Sessions::confirmed_bytes(const LogCommand& request) const {
+  const auto found = sessions_.find(request.session.number);
+  return found == sessions_.end() ? 0
+                                  : reply_bytes_before(request.first_outstanding, found->second);
 }
 
 // ---- Hashes

@@ -69,6 +69,12 @@ class Sessions {
   // Returns the numbers of all open sessions, in ascending order.
   std::vector<uint64_t> numbers() const;
   bool contains(uint64_t id) const { return sessions_.contains(id); }
+  // The size of all stored replies.
+  uint64_t reply_bytes() const { return reply_bytes_; }
+  // Returns true if the session of `request` has a stored answer for it.
+  bool has_answered(const LogCommand& request) const;
+  // Returns the size of the stored replies that `request` confirms, and so frees.
+  uint64_t confirmed_bytes(const LogCommand& request) const;
   // Returns a hash of all sessions and their stored answers. The call is fast even with many
   // sessions, because each session's hash is cached, and only the few outdated ones are recomputed.
   uint64_t hash() const;
@@ -124,7 +130,8 @@ class Sessions {
   };
 
   static void write_session(uint64_t number, const Session& session, std::string& item);
-  static void forget_answers_before(uint64_t first_outstanding, Session& session);
+  static uint64_t reply_bytes_before(uint64_t sequence, const Session& session);
+  void forget_answers_before(uint64_t first_outstanding, Session& session);
   static void ensure_slot_for(uint64_t sequence, Session& session);
   void answer_request(const LogCommand& request, Session& session, StateMachine& machine,
                       Answer& answer);
@@ -136,6 +143,7 @@ class Sessions {
   void add(uint64_t number, Session&& session);
 
   LogTime now_;
+  uint64_t reply_bytes_ = 0;
   // All open sessions, by number.
   Capture::Map sessions_;
   // A min-heap of the times at which to check whether each session has expired. The times may be

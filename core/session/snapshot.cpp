@@ -9,7 +9,12 @@
 namespace tally {
 namespace {
 
-constexpr uint64_t kStateFormat = 4;
+// The format of the state is this number plus the group's feature level. So a group writes only
+// snapshots that all its members can load.
+constexpr uint64_t kFormatBeforeLevels = 3;
+constexpr uint64_t format_of(FeatureLevel level) {
+  return kFormatBeforeLevels + static_cast<uint64_t>(level);
+}
 
 // The kinds of items in a snapshot, in the order in which they appear there. These numbers are
 // stored on disk and sent to other nodes, so they must never change.
@@ -32,7 +37,7 @@ SnapshotEncoder::SnapshotEncoder(ReplicatedState& state, size_t piece_bytes)
       sessions_(state.sessions_.begin_snapshot()),
       keys_(state.keys_.begin_snapshot()),
       machine_(state.machine_->begin_snapshot()) {
-  put_number(kStateFormat, first_item_);
+  put_number(format_of(state.feature_level_), first_item_);
   put_number(state.applied_index_.value(), first_item_);
   put_number(state.log_time_.value(), first_item_);
   put_number(state.history_hash_, first_item_);
@@ -143,14 +148,17 @@ std::string SnapshotLoader::add_item(std::string_view item) {
     return {};
   }
   const uint64_t format = reader.number();
-  if (reader.ok() && format != kStateFormat) {
+  if (reader.ok() &&
+      (format < format_of(FeatureLevel::k1) || format > format_of(kNewestFeatureLevel))) {
     return fmt::format(
-        "the snapshot has format {}, and this program reads format {}; use the release that wrote "
-        "it",
-        format, kStateFormat);
+        "the snapshot has format {}, and this program reads formats {} to {}; use the release that "
+        "wrote it",
+        format, format_of(FeatureLevel::k1), format_of(kNewestFeatureLevel));
   }
+  state_.feature_level_ = static_cast<FeatureLevel>(format - kFormatBeforeLevels);
   state_.applied_index_ = LogIndex(reader.number());
   state_.log_time_ = LogTime(reader.number());
+  state_.machine_->pass_time(state_.log_time_, state_.log_time_);
   state_.history_hash_ = reader.number();
   if (reader.ok() && !reader.rest().empty()) {
     const std::optional<Members> members = Members::decode(reader.text());

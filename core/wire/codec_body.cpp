@@ -81,6 +81,7 @@ const wire::AppendReply& fill(const AppendReply& from, wire::AppendReply& to) {
   to.set_repair(from.repair);
   to.set_votes_lost(from.votes_lost);
   to.set_priority(from.priority);
+  to.set_levels_above_first(static_cast<uint64_t>(from.feature_level) - 1);
   return to;
 }
 
@@ -214,14 +215,22 @@ void clear_v12_fields(ClientRequest& request) {
   }
 }
 
+// The same for version 13.
+void clear_v13_fields(AppendReply& reply) { reply.feature_level = FeatureLevel::k1; }
+void clear_v13_fields(ClientRequest& /*request*/) {}
+void clear_v13_fields(ClientResponse& response) {
+  if (response.reason == Reason::kNotUpdated) response.reason = Reason::kBadRequest;
+}
+
 // Appends the body of a message to `out`, in the format of protocol version `version`. This
-// function is for the message types that gained fields in version 12. For older versions, it leaves
-// those fields out.
+// function is for the message types that gained fields after version 11. For older versions, it
+// leaves those fields out.
 template <class Wire, class Struct>
 size_t append_versioned_body(const Struct& from, std::string& out, uint16_t version) {
-  if (version >= 12) return append_body<Wire>(from, out);
+  if (version >= 13) return append_body<Wire>(from, out);
   Struct old = from;
-  clear_v12_fields(old);
+  clear_v13_fields(old);
+  if (version < 12) clear_v12_fields(old);
   return append_body<Wire>(old, out);
 }
 
@@ -280,6 +289,7 @@ std::string_view read(const wire::AppendReply& from, AppendReply& to) {
   to.repair = from.repair();
   to.votes_lost = from.votes_lost();
   to.priority = from.priority();
+  to.feature_level = static_cast<FeatureLevel>(from.levels_above_first() + 1);
   return {};
 }
 

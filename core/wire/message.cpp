@@ -33,6 +33,7 @@ std::string_view to_string(Reason reason) {
     case Reason::kKeysFull: return "keys_full";
     case Reason::kRecordsFull: return "records_full";
     case Reason::kNoMajority: return "no_majority";
+    case Reason::kNotUpdated: return "not_updated";
   }
   return "invalid";
 }

@@ -8,6 +8,7 @@
 #include <variant>
 #include <vector>
 
+#include "core/feature_level.h"
 #include "core/raft/entry.h"
 #include "core/types.h"
 
@@ -95,6 +96,8 @@ struct AppendReply {
   // The follower's priority for becoming the leader (see RaftConfig::priority). It is 0 if the
   // follower runs an older release, or has recently stepped down because its disk was slow.
   uint64_t priority = 0;
+  // The newest feature level that the follower knows.
+  FeatureLevel feature_level = FeatureLevel::k1;
 };
 
 // A leader sends one piece of its snapshot to a follower that needs entries which the leader has
@@ -208,8 +211,11 @@ enum class Reason : uint8_t {
   // The node has been without a leader for longer than an election takes. Probably a majority of
   // the voters is down, or this node cannot reach them. Outcome: kNotApplied.
   kNoMajority = 20,
+  // The command needs a feature level that the group has not reached, because a member runs an
+  // older release, or has not answered since it was updated. Outcome: kRejected.
+  kNotUpdated = 21,
 };
-inline constexpr Reason kReasonMax = Reason::kNoMajority;
+inline constexpr Reason kReasonMax = Reason::kNotUpdated;
 std::string_view to_string(Outcome outcome);
 std::string_view to_string(Reason reason);
 
@@ -218,7 +224,8 @@ std::string_view to_string(Reason reason);
 // first copy, and refuses the second.
 constexpr bool may_have_been_executed(Reason reason) {
   return reason == Reason::kExpired || reason == Reason::kStaleSequence ||
-         reason == Reason::kWindow || reason == Reason::kRecordsFull;
+         reason == Reason::kWindow || reason == Reason::kRecordsFull ||
+         reason == Reason::kNotUpdated;
 }
 
 // The maximum size of a command or a query, and the maximum size of a reply, in bytes. The state

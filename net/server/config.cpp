@@ -265,6 +265,20 @@ std::vector<ServerOption> make_table() {
        .value_min = 0,
        .value_max = kLogBytesMax,
        .is_reloadable = true},
+      {.name = "catch_up_log_bytes",
+       .value = "BYTES",
+       .help = "How much of the log a leader keeps for a follower that gets a snapshot",
+       .member = &Options::catch_up_log_bytes,
+       .value_min = 0,
+       .value_max = kLogBytesMax,
+       .is_reloadable = true},
+      {.name = "stored_reply_bytes_max",
+       .value = "BYTES",
+       .help = "How many bytes of replies the sessions and keys of a group may store",
+       .member = &Options::stored_reply_bytes_max,
+       .value_min = kReplyBytesMax,
+       .value_max = kLogBytesMax,
+       .is_reloadable = true},
   };
 }
 

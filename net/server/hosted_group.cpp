@@ -128,8 +128,7 @@ bool has_several_operations(const ClientRequest& request) {
   const Bytes* command = command_in(request);
   if (command == nullptr) return false;
   std::string_view rest = command->view();
-  Increment first;
-  const bool is_malformed = rest.empty() || !take_operation(rest, first);
+  const bool is_malformed = rest.empty() || !take_operation_name(rest);
   // A malformed command needs no handling here, because the node rejects it later with the right
   // error message.
   if (is_malformed) return false;
@@ -149,6 +148,7 @@ NodeConfig node_config(const ServerOptions& options, const Identity& identity) {
   config.raft.seed = random_word();
   config.raft.priority = options.priority;
   config.raft.lease = options.lease;
+  if (options.wire_version < kWireVersion) config.raft.feature_level = FeatureLevel::k1;
   // The leader may delay new entries for a follower that it does not need for a quorum. Keep this
   // delay short, because the leader will suddenly need that follower if another one fails.
   config.raft.deferral = std::min(kDeferral, options.heartbeat_interval);

@@ -69,6 +69,7 @@ void draw_raft(const ParamDrawer& drawer, Params::Raft& raft) {
   raft.set_entry_increments(drawer.one_of("raft.entry_increments", {1, 2, 256, 256}));
   raft.set_priority_ms(election_ms * drawer.one_of("raft.priority_ms", {0, 0, 0, 0, 5, 40}));
   raft.set_limits_ms(election_ms * drawer.one_of("raft.limits_ms", {0, 0, 0, 10}));
+  raft.set_feature_level(drawer.one_of("raft.feature_level", {1, 2, 2}));
   raft.set_lease_ms(election_ms * drawer.one_of("raft.lease_ms", {0, 0, 0, 0, 0, 0, 40, 100}) /
                     100);
 }
@@ -160,6 +161,7 @@ void draw_workload(const ParamDrawer& drawer, int64_t election_ms, Params::Workl
   workload.set_unreached_percent(drawer.one_of("workload.unreached_percent", {0, 50}));
   workload.set_map(false);
   workload.set_records(false);
+  workload.set_lifetimes(false);
 }
 
 // Estimates how many log entries the cluster can commit in a run without faults. We use this to

@@ -26,6 +26,7 @@ std::vector<std::string> command_texts(const Entry& entry, const Workload& workl
     LogCommand command;
     ClientRequest request;
     if (!read_log_command(data, command)) return {"?"};
+    if (command.kind == LogCommand::Kind::kTick) return {"tick"};
     if (command.kind == LogCommand::Kind::kExecute) {
       request.operation = ExecuteRequest{.session = command.session,
                                          .sequence = command.sequence,
@@ -55,6 +56,7 @@ NodeConfig node_config_of(const Params& params) {
   config.raft.inflight_append_count_max = static_cast<uint64_t>(raft.inflight_appends());
   config.raft.deferral = us(raft.deferral_us());
   config.raft.lease = ms(raft.lease_ms());
+  config.raft.feature_level = static_cast<FeatureLevel>(raft.feature_level());
   config.session_timeout = ms(workload.session_timeout_ms());
   config.session_count_max = static_cast<uint64_t>(workload.sessions_max());
   config.key_count_max = static_cast<uint64_t>(workload.keys_max());
