@@ -71,6 +71,7 @@ class ForeignHost final : public Host, private NodeEnv {
   Disk& node_disk() override { return disk_; }
   uint64_t random_bits() override;
   void send(NodeId to, SystemMessage message) override;
+  SimTcp& tcp() override { return *env_.tcp; }
   void answer(SystemAnswer answer) override;
   void stop() override { has_stopped_ = true; }
   bool is_traced() const override { return is_traced_; }

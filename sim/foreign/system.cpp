@@ -1,5 +1,6 @@
 #include "sim/foreign/system.h"
 
+#include "core/check.h"
 #include "sim/plan/fault_kinds.h"
 
 namespace tally::sim {
@@ -10,6 +11,8 @@ std::vector<NodeId> NodeEnv::first_voters() const {
   for (uint64_t id = 1; id <= count; ++id) voters.emplace_back(id);
   return voters;
 }
+
+SimTcp& NodeEnv::tcp() { CHECK(false, "this environment has no sockets"); }
 
 bool System::survives(FaultKind kind) const {
   switch (kind) {

@@ -21,6 +21,7 @@
 #include "core/env.h"
 #include "sim/plan/scenario.pb.h"
 #include "sim/world/node_status.h"
+#include "sim/world/sim_tcp.h"
 
 namespace tally::sim {
 
@@ -86,6 +87,10 @@ class NodeEnv {
   virtual uint64_t random_bits() = 0;
   // Sends a message to another node. The network may lose, delay, duplicate and reorder messages.
   virtual void send(NodeId to, SystemMessage message) = 0;
+  // Sockets, for a system that sends bytes instead of messages. The node with the id N runs on the
+  // machine N - 1, and has this IP address. A TcpPoller wakes the node when a socket is ready.
+  virtual SimTcp& tcp();
+
   // Answers a request that this node has received. A node need not answer every request.
   virtual void answer(SystemAnswer answer) = 0;
   // Ends the process of this node, for example after a disk error. The simulator starts it again.

@@ -261,10 +261,17 @@ void draw_theme(const ParamDrawer& drawer, int64_t election_ms, Params& params) 
   raft.set_kept_log_bytes(0);
 }
 
+// Returns true if most runs do not use this group of parameters, and so leave it out.
+bool is_optional(const google::protobuf::Descriptor& group) {
+  return &group == Params::Tcp::descriptor();
+}
+
 std::string field_error(const ProtoMessage& message, const FieldDescriptor& field,
                         const std::string& path) {
   const auto* reflection = message.GetReflection();
-  if (!reflection->HasField(message, &field)) return fmt::format("{} is not set", path);
+  if (!reflection->HasField(message, &field)) {
+    return is_optional(*message.GetDescriptor()) ? "" : fmt::format("{} is not set", path);
+  }
   if (field.cpp_type() != FieldDescriptor::CPPTYPE_INT64) return {};
   const int64_t value = reflection->GetInt64(message, &field);
   const int64_t low = field.options().GetExtension(min);
@@ -293,6 +300,7 @@ void set_defaults(ProtoMessage& group) {
   for (int i = 0; i < group.GetDescriptor()->field_count(); ++i) {
     const FieldDescriptor* field = group.GetDescriptor()->field(i);
     if (field->cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE) {
+      if (is_optional(*field->message_type())) continue;
       set_defaults(*reflection.MutableMessage(&group, field));
     } else if (field->cpp_type() == FieldDescriptor::CPPTYPE_BOOL) {
       reflection.SetBool(&group, field, field->default_value_bool());

@@ -57,6 +57,8 @@ enum class Stream : uint64_t {
   // sessions. The simulator imitates this at regular intervals, and uses these random numbers to
   // choose the new limits.
   kLimits = 15,
+  // Where simulated TCP splits the bytes of one send.
+  kTcp = 16,
 };
 
 // The random decisions that the simulated network makes about each message, such as its delay and

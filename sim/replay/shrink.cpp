@@ -849,7 +849,8 @@ class Shrinker {
     const auto* descriptor = calm.GetDescriptor();
     for (int i = 0; i < descriptor->field_count(); ++i) {
       const FieldDescriptor& group = *descriptor->field(i);
-      if (group.cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE) reset_param_group(calm, group);
+      if (group.cpp_type() != FieldDescriptor::CPPTYPE_MESSAGE) continue;
+      if (calm.GetReflection()->HasField(best_.params, &group)) reset_param_group(calm, group);
     }
   }
 

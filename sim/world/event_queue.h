@@ -89,6 +89,11 @@ enum class EventKind : uint8_t {
   // Some clients run in the same process as a node, and read from it directly. This event starts
   // one such read. Event::who is the host.
   kLocalRead,
+  // Something of a TCP connection arrives at a machine. `who` is the machine: a host, or the number
+  // of hosts plus a client. `a` is for SimTcp::on_segment().
+  kSegment,
+  // The sockets of a host have become ready while it was paused. `who` is the host.
+  kSocketsReady,
 };
 
 // Events are small and cheap to copy. They do not contain messages or disk calls, only their ids.

@@ -270,6 +270,7 @@ void FaultRunner::apply_to_links(size_t position, int change) {
         env_.network.add_latency(from, to, ms(fault.by_ms()) * change);
       } else if (fault.kind() == RESET_LINKS || fault.kind() == FALSE_ALARM) {
         env_.network.reset(from, to);
+        env_.tcp.reset_connections(from, to);
       } else {
         env_.network.cut(from, to, change, fault.sent_arrive());
       }

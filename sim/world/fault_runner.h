@@ -34,6 +34,7 @@ class FaultRunner {
     const std::vector<Fault>& plan;
     EventQueue& queue;
     SimNetwork& network;
+    SimTcp& tcp;
     SimClients& clients;
     const Hosts& hosts;
     Oracles& oracles;

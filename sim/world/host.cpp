@@ -34,6 +34,7 @@ void Host::start() {
   ++start_count_;
   state_ = State::kUp;
   refusal_.clear();
+  if (env_.tcp != nullptr) env_.tcp->power_on(number_);
   create_node();
   if (!refusal_.empty()) return kill();
   end_callback();
@@ -41,6 +42,7 @@ void Host::start() {
 
 void Host::drop_node() {
   disk_.detach_client();
+  if (env_.tcp != nullptr) env_.tcp->end_process(number_);
   destroy_node();
   deadline_ = kNever;
   timer_at_ = VirtualTime::max();
@@ -53,8 +55,13 @@ void Host::drop_node() {
   crashing_ = false;
 }
 
+void Host::cut_power_of_sockets() {
+  if (env_.tcp != nullptr) env_.tcp->power_off(number_);
+}
+
 void Host::crash() {
   if (state_ == State::kDown) return;
+  cut_power_of_sockets();
   drop_node();
   disk_.crash();
   state_ = State::kDown;
@@ -112,7 +119,7 @@ bool Host::on_deliver(Packet&& packet) {
 bool Host::on_timer(uint64_t generation) {
   if (!timer_is_current(generation)) return false;
   timer_at_ = VirtualTime::max();
-  if (!has_node()) return false;
+  if (!has_process()) return false;
   // The node has moved its deadline to a later time since this timer event was scheduled. So do not
   // wake the node yet, but schedule another timer event.
   if (now() < deadline_) {
@@ -125,7 +132,7 @@ bool Host::on_timer(uint64_t generation) {
 bool Host::on_wake(uint64_t incarnation) {
   if (incarnation != start_count_ || !wake_pending_) return false;
   wake_pending_ = false;
-  return has_node() && wake_node();
+  return has_process() && wake_node();
 }
 
 bool Host::on_disk(uint64_t operation) {
@@ -136,7 +143,7 @@ bool Host::on_disk(uint64_t operation) {
 // New input has arrived for the node. Either run the node now, or wait a short random time so that
 // it can handle several inputs together. Returns true only if the node ran now and is still alive.
 bool Host::request_wake() {
-  if (crashing_ || !has_node()) return end_callback();
+  if (crashing_ || !has_process()) return end_callback();
   const int64_t grouping_us = env_.params.raft().grouping_us();
   if (grouping_us == 0) return wake_node();
   if (wake_pending_) return false;
@@ -160,7 +167,7 @@ bool Host::wake_node() {
 // call. Returns true if it is still alive.
 bool Host::end_callback() {
   if (state_ == State::kDown) return false;
-  if (crashing_ || !has_node()) {
+  if (crashing_ || !has_process()) {
     exit_reason_ = crashing_ ? ExitReason::kCrashPoint : ExitReason::kStopped;
     if (crashing_) {
       // The simulator has cut the power during a disk call. Unsynced writes may be lost.
@@ -228,6 +235,7 @@ void Host::disk_point(DiskPoint point, std::string_view file) {
   last_crash_point_ = point;
   crashing_ = true;
   disk_.freeze();
+  cut_power_of_sockets();
 }
 
 const Host* leader_of(const Hosts& hosts) {

@@ -32,6 +32,7 @@
 #include "sim/world/node_status.h"
 #include "sim/world/sim_disk.h"
 #include "sim/world/sim_network.h"
+#include "sim/world/sim_tcp.h"
 
 namespace tally::sim {
 
@@ -44,6 +45,7 @@ struct HostEnv {
   EventQueue& queue;
   SimNetwork& network;
   const Workload& workload;
+  SimTcp* tcp = nullptr;  // null: the hosts have no sockets
 };
 
 class Host : public tally::Clock, private SimDiskHost {
@@ -153,6 +155,7 @@ class Host : public tally::Clock, private SimDiskHost {
   // wake-up is ignored.
   bool on_wake(uint64_t incarnation);
   bool on_disk(uint64_t operation);
+  bool on_sockets_ready() { return has_process() && request_wake(); }
   // `to` may be kNoNode only if can_choose_successor() returns true.
   virtual bool request_transfer(NodeId to) = 0;
   virtual bool can_choose_successor() const { return false; }
@@ -181,6 +184,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // Returns true if the node's process is alive, even if the simulator has suspended it. Returns
   // false before the node's first start, and after it has crashed or exited.
   virtual bool has_node() const = 0;
+  // Like has_node(), but also true while a process prepares to start its node, or is about to exit.
+  virtual bool has_process() const { return has_node(); }
   const SimDisk& disk() const { return disk_; }
   // How many times a node was started on this host.
   uint64_t start_count() const { return start_count_; }
@@ -275,6 +280,7 @@ class Host : public tally::Clock, private SimDiskHost {
   // fires early.
   VirtualTime to_virtual_time(Time local_time) const;
   void rearm_timer();
+  void cut_power_of_sockets();
   bool wake_node();
   bool end_callback();
   void drop_node();

@@ -188,8 +188,8 @@ void Narrator::add_cause(const Host& host, std::string text) {
   running_host_ = host.number();
 }
 
-void Narrator::add_wake_cause(const Host& host) {
-  if (pending(host.number()).causes.empty()) add_cause(host, "wakes up");
+void Narrator::add_wake_cause(const Host& host, std::string_view text) {
+  if (pending(host.number()).causes.empty()) add_cause(host, std::string(text));
   running_host_ = host.number();
 }
 

@@ -61,7 +61,7 @@ class Narrator {
   // A node's line in the trace has the form "cause -> effect". This function sets the cause to
   // "wakes up", but only if no other cause has been recorded yet. Call it when the node wakes up to
   // handle its input.
-  void add_wake_cause(const Host& host);
+  void add_wake_cause(const Host& host, std::string_view text = "wakes up");
   // Call this when a node goes down. It discards the inputs that the node received but never
   // handled, so that they do not appear in the node's next trace line.
   void forget_causes(const Host& host);

@@ -130,10 +130,9 @@ void SimNetwork::force_noise(const std::vector<NoiseEvent>& noise) {
 
 // Prepares to send a message: notes its link, time and type, and checks whether it was scheduled to
 // be lost, delayed or otherwise disturbed.
-void SimNetwork::begin_send(uint32_t link_number, const Packet& packet) {
+void SimNetwork::begin_send(uint32_t link_number, MessageType type) {
   Link& link_state = links_[link_number];
   const int64_t now_us = queue_.now().time_since_epoch().count() / 1000;
-  const MessageType type = type_of(packet);
   if (link_state.sent_at_us != now_us) link_state.sent_types.clear();
   link_state.sent_at_us = now_us;
   link_state.sent_types.push_back(type);
@@ -194,7 +193,7 @@ void SimNetwork::send(Packet&& packet) {
   Link& link_state = links_[number];
   const uint64_t ordinal = ++link_state.sent_count;
   const bool between_nodes = from < node_count_ && to < node_count_;
-  begin_send(number, packet);
+  begin_send(number, type_of(packet));
   if (narrator_ != nullptr) narrator_->on_sent(queue_.now(), packet);
   if (link_state.cuts > 0) return report_loss(packet, MessageFate::kCut);
   const Effects effects = choose_effects(number, ordinal, between_nodes);
@@ -239,6 +238,31 @@ void SimNetwork::send(Packet&& packet) {
     deliver_copy(packet, number, after + filter->by);
   }
   deliver(std::move(packet), number, after, params_.fifo());
+}
+
+SimNetwork::Transit SimNetwork::transit(uint32_t from, uint32_t to, size_t bytes) {
+  const uint32_t number = from * endpoint_count_ + to;
+  Link& link_state = links_[number];
+  const uint64_t ordinal = ++link_state.sent_count;
+  const bool between_nodes = from < node_count_ && to < node_count_;
+  begin_send(number, OTHER);
+  // A NoiseEvent cannot name the last machine, which belongs to the simulator itself.
+  const Effects effects = std::max(from, to) + 1 == endpoint_count_
+                              ? Effects()
+                              : choose_effects(number, ordinal, between_nodes);
+  if (effects.delayed) record(NetworkAspect::kTail);
+  Transit result{latency(number, ordinal, NetworkAspect::kLatency, effects.delayed), effects.lost};
+  result.after += link_state.slow_by;
+  if (effects.lost) {
+    record(NetworkAspect::kLoss);
+    result.after += 2 * normal_latency_max();
+  }
+  if (const int64_t rate = params_.bandwidth_bytes_per_ms(); rate > 0 && between_nodes) {
+    link_state.busy_until = std::max(queue_.now(), link_state.busy_until) +
+                            Duration(static_cast<int64_t>(bytes) * kMillion / rate);
+    result.after += link_state.busy_until - queue_.now();
+  }
+  return result;
 }
 
 // Returns the fault that will lose, delay or duplicate this packet, or nullopt if no fault applies

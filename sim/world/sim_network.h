@@ -109,6 +109,15 @@ class SimNetwork {
   // Sends a message: schedules an event for its delivery, unless the message is lost.
   void send(Packet&& packet);
 
+  // How a segment of a TCP connection crosses a link (sim/world/sim_tcp.h).
+  struct Transit {
+    Duration after{0};
+    bool was_lost = false;  // `after` includes the time to notice the loss and repeat the segment
+  };
+  // Decides this for a segment that is sent now. Ignores whether the link is cut. `from` and `to`
+  // are numbers from endpoint_number().
+  Transit transit(uint32_t from, uint32_t to, size_t bytes);
+
   // Call this when the message in `slot` is due to arrive. Moves it to `out`. Returns false if it
   // was lost because its link was cut or reset.
   bool receive(uint64_t slot, Packet& out);
@@ -195,6 +204,8 @@ class SimNetwork {
                                      ? node_count_ + (endpoint.value() - kFirstClient.value())
                                      : endpoint.value() - 1);
   }
+  uint32_t endpoint_count() const { return endpoint_count_; }
+
   // Returns the longest normal latency of a message. The simulator also uses this value as the time
   // that a client needs to notice a refused or broken connection.
   Duration normal_latency_max() const { return Duration(params_.latency_us_max() * 1000); }
@@ -284,7 +295,7 @@ class SimNetwork {
   void record(NetworkAspect effect);
   void report_fate(const Packet& packet, VirtualTime sent_at, MessageFate fate);
   void report_loss(const Packet& packet, MessageFate fate);
-  void begin_send(uint32_t link_number, const Packet& packet);
+  void begin_send(uint32_t link_number, MessageType type);
   bool is_forced(NetworkAspect aspect) const;
   Duration latency(uint32_t link_number, uint64_t ordinal, NetworkAspect aspect,
                    bool delayed) const;

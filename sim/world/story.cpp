@@ -18,7 +18,8 @@ bool is_client_event(EventKind kind) {
 
 bool is_host_event(EventKind kind) {
   return kind == EventKind::kStart || kind == EventKind::kDeliver || kind == EventKind::kTimer ||
-         kind == EventKind::kWake || kind == EventKind::kDisk || kind == EventKind::kLocalRead;
+         kind == EventKind::kWake || kind == EventKind::kDisk || kind == EventKind::kLocalRead ||
+         kind == EventKind::kSocketsReady;
 }
 
 }  // namespace
@@ -35,7 +36,7 @@ void Story::begin_event(const Event& event, uint64_t origin) {
   EventRecord record;
   record.at = event.at;
   record.endpoint = kNoEndpoint;
-  if (is_host_event(event.kind)) record.endpoint = event.who;
+  if (is_host_event(event.kind) || event.kind == EventKind::kSegment) record.endpoint = event.who;
   if (is_client_event(event.kind)) record.endpoint = host_count_ + event.who;
   if (origin > 0) record.causes.push_back(origin);
   events_.push_back(std::move(record));

@@ -39,9 +39,10 @@ World::World(const RunSpec& spec)
       network_(spec.seed, spec.params.network(), spec.params.steady_ms(),
                static_cast<uint32_t>(spec.params.nodes()),
                static_cast<uint32_t>(spec.params.workload().clients() + 1), kGroup, queue_),
+      tcp_(spec.seed, spec.params, queue_, network_),
       workload_(make_workload(spec.seed, spec.params)),
       cluster_(make_cluster(
-          {spec.seed, spec_.params, queue_, network_, *workload_}, *workload_,
+          {spec.seed, spec_.params, queue_, network_, *workload_, &tcp_}, *workload_,
           /*is_traced=*/spec.explain || spec.trace != nullptr || spec.trail != nullptr)),
       hosts_(cluster_->hosts()),
       oracles_(cluster_->oracles()),
@@ -55,6 +56,7 @@ World::World(const RunSpec& spec)
                .plan = spec_.plan,
                .queue = queue_,
                .network = network_,
+               .tcp = tcp_,
                .clients = clients_,
                .hosts = hosts_,
                .oracles = oracles_,
@@ -149,7 +151,9 @@ bool World::dispatch(const Event& event) {
     case EventKind::kDeliver:
     case EventKind::kTimer:
     case EventKind::kWake:
+    case EventKind::kSocketsReady:
     case EventKind::kDisk: dispatch_to_host(event); break;
+    case EventKind::kSegment: on_segment(event); break;
     case EventKind::kLocalRead: begin_local_read(*hosts_[event.who]); break;
     case EventKind::kClientReceive: on_client_receive(event); break;
     case EventKind::kClientConnectionLost:
@@ -184,6 +188,12 @@ bool World::dispatch(const Event& event) {
   print_trail();
   narrator_.end_event();
   return true;
+}
+
+// The kernel of a machine takes a segment even while the program is paused.
+void World::on_segment(const Event& event) {
+  if (!tcp_.on_segment(event) || event.who >= hosts_.size()) return;
+  dispatch_to_host({.at = event.at, .kind = EventKind::kSocketsReady, .who = event.who});
 }
 
 void World::on_client_receive(const Event& event) {
@@ -253,6 +263,10 @@ void World::dispatch_to_host(const Event& event) {
     case EventKind::kWake:
       if (narrator_.is_enabled()) narrator_.add_wake_cause(host);
       stepped = host.on_wake(event.a);
+      break;
+    case EventKind::kSocketsReady:
+      if (narrator_.is_enabled()) narrator_.add_wake_cause(host, "its sockets are ready");
+      stepped = host.on_sockets_ready();
       break;
     default:
       if (narrator_.is_enabled()) narrator_.add_cause(host, "a disk call completed");

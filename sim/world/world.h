@@ -56,6 +56,7 @@ class World {
   void redraw();
   bool dispatch(const Event& event);
   void dispatch_to_host(const Event& event);
+  void on_segment(const Event& event);
   void on_client_receive(const Event& event);
   void begin_local_read(Host& host);
   void after_step(Host& host);
@@ -77,6 +78,7 @@ class World {
   const RunSpec spec_;
   EventQueue queue_;
   SimNetwork network_;
+  SimTcp tcp_;
   const std::unique_ptr<Workload> workload_;
   const std::unique_ptr<Cluster> cluster_;
   const Hosts& hosts_;

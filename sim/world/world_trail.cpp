@@ -26,6 +26,8 @@ std::string_view kind_name(EventKind kind) {
     case EventKind::kFaultEnd: return "ends";
     case EventKind::kPhase: return "ends";
     case EventKind::kLocalRead: return "gets a read from its local client";
+    case EventKind::kSegment: return "gets a segment of a connection";
+    case EventKind::kSocketsReady: return "finds its sockets ready";
   }
   return "?";
 }
@@ -56,6 +58,9 @@ std::string World::describe(const Event& event) const {
     case EventKind::kClientConnectionLost:
     case EventKind::kClientOperation:
     case EventKind::kClientTimer: who = fmt::format("client {}", event.who); break;
+    case EventKind::kSegment:
+      if (event.who >= hosts_.size()) who = fmt::format("client {}", event.who - hosts_.size());
+      break;
     case EventKind::kFault:
     case EventKind::kFaultStep:
     case EventKind::kFaultEnd: who = fault_text(spec_.plan[event.a]); break;

@@ -1,0 +1,405 @@
+#include "sim/world/sim_tcp.h"
+
+#include <algorithm>
+
+#include "core/check.h"
+#include "core/draw.h"
+#include "sim/plan/streams.h"
+#include "sim/world/sim_network.h"
+
+namespace tally::sim {
+
+namespace {
+
+// On a cut link, a sender waits as long as the stall has lasted before it tries again, but within
+// these bounds.
+constexpr Duration kRepeatMin = ms(200);
+constexpr Duration kRepeatMax = ms(1000);
+// An end whose peer has vanished silently sends a keep-alive probe after this time.
+constexpr Duration kKeepAlive = ms(10'000);
+constexpr uint16_t kFirstClientPort = 32768;
+
+}  // namespace
+
+SimTcp::SimTcp(uint64_t seed, const Params& params, EventQueue& queue, SimNetwork& network)
+    : seed_(seed),
+      params_(params.tcp()),
+      host_count_(static_cast<uint32_t>(params.nodes())),
+      queue_(queue),
+      network_(network),
+      machines_(network.endpoint_count()) {}
+
+SimTcp::~SimTcp() = default;
+
+// ---- For programs
+
+SimTcp::Opened SimTcp::open_socket(uint32_t machine, End::State state) {
+  Machine& owner = machines_[machine];
+  if (owner.is_out_of_descriptors || !owner.has_power) return {TcpStatus::kNoDescriptors};
+  connections_.push_back(std::make_unique<Connection>());
+  const auto socket = static_cast<TcpSocket>(2 * connections_.size());
+  End& own = end(socket);
+  own.state = state;
+  own.machine = machine;
+  own.has_descriptor = true;
+  owner.sockets.push_back(socket);
+  return {TcpStatus::kOk, socket};
+}
+
+SimTcp::Opened SimTcp::listen(uint32_t machine, uint16_t port) {
+  if (machines_[machine].listeners.contains(port)) return {TcpStatus::kAddressInUse};
+  const Opened opened = open_socket(machine, End::State::kListening);
+  if (opened.status != TcpStatus::kOk) return opened;
+  end(opened.socket).address = {machine, port};
+  machines_[machine].listeners[port] = opened.socket;
+  return opened;
+}
+
+SimTcp::Opened SimTcp::accept(TcpSocket listener) {
+  End& own = end(listener);
+  if (own.backlog.empty()) return {TcpStatus::kWouldBlock};
+  if (machines_[own.machine].is_out_of_descriptors) return {TcpStatus::kNoDescriptors};
+  const TcpSocket socket = own.backlog.front();
+  own.backlog.erase(own.backlog.begin());
+  end(socket).has_descriptor = true;
+  machines_[own.machine].sockets.push_back(socket);
+  return {TcpStatus::kOk, socket};
+}
+
+SimTcp::Opened SimTcp::connect(uint32_t machine, TcpAddress to) {
+  const Opened opened = open_socket(machine, End::State::kConnecting);
+  if (opened.status != TcpStatus::kOk) return opened;
+  const uint64_t count = ++machines_[machine].connect_count;
+  End& remote = end(other(opened.socket));
+  const auto route = routes_.find(to.ip);
+  remote.machine = route != routes_.end()     ? route->second.value_or(kNoMachine)
+                   : to.ip < machines_.size() ? to.ip
+                                              : kNoMachine;
+  remote.address = to;
+  end(opened.socket).address = {machine, static_cast<uint16_t>(kFirstClientPort | count)};
+  Connection& made = connection(opened.socket);
+  made.key = draw(seed_, static_cast<uint64_t>(Stream::kTcp), machine, to.ip, to.port, count);
+  made.capacity = static_cast<size_t>(machine < host_count_ ? params_.buffer_bytes()
+                                                            : params_.client_buffer_bytes());
+  transmit(opened.socket, Segment::Kind::kOpen);
+  return opened;
+}
+
+SimTcp::Moved SimTcp::send(TcpSocket socket, std::string_view bytes) {
+  End& own = end(socket);
+  if (own.error != TcpStatus::kOk) return {own.error};
+  if (own.state == End::State::kConnecting) return {TcpStatus::kWouldBlock};
+  if (own.state != End::State::kOpen || own.sent_end) return {TcpStatus::kReset};
+  Connection& both = connection(socket);
+  End& remote = end(other(socket));
+  const size_t room = both.capacity - (remote.stream.size() - remote.read_count);
+  const size_t count = std::min(room, bytes.size());
+  if (count == room) own.is_full = true;
+  if (count == 0) return {bytes.empty() ? TcpStatus::kOk : TcpStatus::kWouldBlock};
+  remote.stream.append(bytes.substr(0, count));
+  const uint64_t bits = draw(++both.key, count);
+  const bool is_split = count > 1 && percent_chance(bits, params_.split_percent());
+  const size_t first = is_split ? 1 + bits % (count - 1) : count;
+  transmit(socket, Segment::Kind::kData, first);
+  if (is_split) transmit(socket, Segment::Kind::kData, count - first);
+  return {TcpStatus::kOk, count};
+}
+
+SimTcp::Moved SimTcp::receive(TcpSocket socket, size_t bytes_max, std::string& out) {
+  End& own = end(socket);
+  const size_t count = std::min(bytes_max, own.arrived_count - own.read_count);
+  if (count == 0) {
+    if (own.got_end && own.arrived_count == own.read_count) return {TcpStatus::kEnded};
+    return {own.error == TcpStatus::kOk ? TcpStatus::kWouldBlock : own.error};
+  }
+  out.append(own.stream, own.read_count, count);
+  own.read_count += count;
+  if (2 * own.read_count >= own.stream.size()) {
+    own.stream.erase(0, own.read_count);
+    own.arrived_count -= std::exchange(own.read_count, 0);
+  }
+  if (end(other(socket)).is_full && !own.announces_room && own.state == End::State::kOpen) {
+    own.announces_room = true;
+    transmit(socket, Segment::Kind::kRoom);
+  }
+  return {TcpStatus::kOk, count};
+}
+
+void SimTcp::shutdown(TcpSocket socket) {
+  End& own = end(socket);
+  if (own.state != End::State::kOpen || std::exchange(own.sent_end, true)) return;
+  transmit(socket, Segment::Kind::kEnd);
+  if (own.got_end) notify(socket);
+}
+
+void SimTcp::release_descriptor(TcpSocket socket) {
+  End& own = end(socket);
+  if (own.poller != nullptr) own.poller->unwatch(socket);
+  own.is_closed = true;
+  if (std::exchange(own.has_descriptor, false)) std::erase(machines_[own.machine].sockets, socket);
+  if (own.state == End::State::kListening) machines_[own.machine].listeners.erase(own.address.port);
+}
+
+void SimTcp::close(TcpSocket socket) {
+  End& own = end(socket);
+  release_descriptor(socket);
+  if (own.state == End::State::kListening) {
+    for (const TcpSocket waiting : std::exchange(own.backlog, {})) {
+      if (end(waiting).state == End::State::kOpen) transmit(waiting, Segment::Kind::kReset);
+      fail(waiting, TcpStatus::kReset);
+    }
+  }
+  if (own.state == End::State::kOpen) {
+    if (own.arrived_count == own.read_count) return shutdown(socket);
+    transmit(socket, Segment::Kind::kReset);
+  }
+  fail(socket, TcpStatus::kReset);
+}
+
+void SimTcp::set_timeout(TcpSocket socket, Duration timeout) { end(socket).timeout = timeout; }
+
+TcpEvents SimTcp::readiness(TcpSocket socket) const {
+  const End& own = end(socket);
+  switch (own.state) {
+    case End::State::kAbsent: return kTcpReadable | kTcpWritable | kTcpPeerEnded | kTcpBroken;
+    case End::State::kListening: return own.backlog.empty() ? 0 : kTcpReadable;
+    case End::State::kConnecting: return 0;
+    case End::State::kOpen: break;
+  }
+  TcpEvents events = own.is_full && !own.sent_end ? 0 : kTcpWritable;
+  if (own.arrived_count > own.read_count) events |= kTcpReadable;
+  if (own.got_end) events |= kTcpReadable | kTcpPeerEnded | (own.sent_end ? kTcpBroken : 0);
+  return events;
+}
+
+std::optional<uint32_t> SimTcp::remote_machine(TcpSocket socket) const {
+  const uint32_t machine = end(other(socket)).machine;
+  return machine == kNoMachine ? std::nullopt : std::optional(machine);
+}
+
+// ---- Faults
+
+void SimTcp::end_process(uint32_t machine) {
+  while (!machines_[machine].sockets.empty()) close(machines_[machine].sockets.front());
+}
+
+void SimTcp::power_off(uint32_t machine) {
+  if (!std::exchange(machines_[machine].has_power, false)) return;
+  for (uint32_t each = 2; each < 2 * connections_.size() + 2; ++each) {
+    const auto socket = static_cast<TcpSocket>(each);
+    End& own = end(socket);
+    if (own.machine != machine || (own.state == End::State::kAbsent && !own.has_descriptor))
+      continue;
+    release_descriptor(socket);
+    own.backlog.clear();
+    vanish(socket, TcpStatus::kReset);
+  }
+}
+
+size_t SimTcp::reset_connections(uint32_t from, uint32_t to) {
+  size_t count = 0;
+  for (uint32_t each = 2; each < 2 * connections_.size() + 2; each += 2) {
+    const auto opener = static_cast<TcpSocket>(each);
+    if (end(opener).machine != from || end(other(opener)).machine != to) continue;
+    if (end(opener).state != End::State::kOpen || end(opener).is_closed) continue;
+    ++count;
+    connection(opener).was_disturbed = true;
+    for (const TcpSocket socket : {opener, other(opener)}) {
+      end(socket).incoming = {{Segment::Kind::kReset, queue_.now()}};
+      end(socket).stalled_since.reset();
+      schedule(socket, queue_.now());
+    }
+  }
+  return count;
+}
+
+// The machine forgets this end of the connection. Its program gets `error` from now on.
+void SimTcp::fail(TcpSocket socket, TcpStatus error) {
+  End& own = end(socket);
+  if (std::exchange(own.state, End::State::kAbsent) == End::State::kAbsent) return;
+  own.error = error;
+  notify(socket);
+}
+
+// Like fail(), but the other end is not told. It finds out when it sends something.
+void SimTcp::vanish(TcpSocket socket, TcpStatus error) {
+  connection(socket).was_disturbed = true;
+  fail(socket, error);
+  const End& remote = end(other(socket));
+  if (remote.state != End::State::kOpen || remote.is_closed) return;
+  schedule(other(socket), queue_.now() + kKeepAlive, Due::kKeepAlive);
+}
+
+// ---- Segments
+
+void SimTcp::transmit(TcpSocket from, Segment::Kind kind, size_t bytes) {
+  End& remote = end(other(from));
+  SimNetwork::Transit transit;
+  if (remote.machine != kNoMachine) {
+    transit = network_.transit(end(from).machine, remote.machine, bytes);
+  }
+  // A lost reset comes again, because the other end repeats what has caused it.
+  const bool was_lost = transit.was_lost && kind != Segment::Kind::kReset;
+  remote.incoming.push_back({kind, queue_.now() + transit.after, bytes, was_lost});
+  if (remote.incoming.size() == 1) schedule(other(from), remote.incoming.front().due);
+}
+
+void SimTcp::schedule(TcpSocket to, VirtualTime at, Due what) {
+  // If the address leads nowhere, the event belongs to the machine that waits in vain.
+  const uint32_t machine = end(to).machine == kNoMachine ? end(other(to)).machine : end(to).machine;
+  queue_.push(at, EventKind::kSegment, machine, number(to) | static_cast<uint64_t>(what) << 32);
+}
+
+bool SimTcp::can_reach(uint32_t from, uint32_t to) const {
+  return from != kNoMachine && to != kNoMachine && !network_.is_cut(from, to);
+}
+
+bool SimTcp::on_segment(const Event& event) {
+  const auto socket = static_cast<TcpSocket>(event.a & UINT32_MAX);
+  const auto due = static_cast<Due>(event.a >> 32);
+  has_notified_ = false;
+  if (due == Due::kSegment) {
+    deliver_due(socket);
+  } else if (due == Due::kTimeout || end(socket).state == End::State::kConnecting) {
+    vanish(socket, TcpStatus::kTimedOut);
+  } else if (end(socket).state == End::State::kOpen) {
+    transmit(socket, Segment::Kind::kEmpty);
+  }
+  return has_notified_;
+}
+
+// Delivers the segments on their way to `to` whose time has come.
+void SimTcp::deliver_due(TcpSocket to) {
+  End& own = end(to);
+  const End& sender = end(other(to));
+  // reset_connections() leaves events behind whose segments are gone.
+  if (own.incoming.empty() || own.incoming.front().due > queue_.now()) return;
+  while (!own.incoming.empty() && own.incoming.front().due <= queue_.now()) {
+    const Segment segment = own.incoming.front();
+    const bool gets_through =
+        can_reach(sender.machine, own.machine) && machines_[own.machine].has_power;
+    const bool is_repeated = segment.was_lost || own.stalled_since || !gets_through;
+    if (is_repeated && sender.state == End::State::kAbsent) {
+      // Nobody is left to repeat the segment, and what follows it cannot be used.
+      own.incoming.clear();
+      own.stalled_since.reset();
+      connection(to).was_disturbed = true;
+      if (own.state != End::State::kAbsent)
+        schedule(to, queue_.now() + kKeepAlive, Due::kKeepAlive);
+      return;
+    }
+    if (!gets_through) return stall(to);
+    arrive(to, segment);
+    if (sender.state != End::State::kAbsent && !can_reach(own.machine, sender.machine)) {
+      // The segment has arrived, but its acknowledgement cannot.
+      own.incoming.front() = {Segment::Kind::kEmpty, segment.due};
+      return stall(to);
+    }
+    own.stalled_since.reset();
+    own.incoming.erase(own.incoming.begin());
+  }
+  if (!own.incoming.empty()) schedule(to, own.incoming.front().due);
+}
+
+// The first segment on its way to `to` was not acknowledged. Its sender repeats it, or gives up.
+void SimTcp::stall(TcpSocket to) {
+  End& own = end(to);
+  connection(to).was_disturbed = true;
+  if (!own.stalled_since) own.stalled_since = queue_.now();
+  const VirtualTime ends_at = *own.stalled_since + end(other(to)).timeout;
+  if (queue_.now() >= ends_at) {
+    own.incoming.clear();
+    own.stalled_since.reset();
+    // This needs an event of its own, because it happens on the sender's machine.
+    return schedule(other(to), queue_.now(), Due::kTimeout);
+  }
+  const Duration pause = std::clamp(queue_.now() - *own.stalled_since, kRepeatMin, kRepeatMax);
+  own.incoming.front().due = std::min(queue_.now() + pause, ends_at);
+  schedule(to, own.incoming.front().due);
+}
+
+void SimTcp::arrive(TcpSocket to, const Segment& segment) {
+  using Kind = Segment::Kind;
+  End& own = end(to);
+  if (segment.kind == Kind::kOpen) return on_open(to);
+  if (segment.kind == Kind::kReset) {
+    return fail(to, own.state == End::State::kConnecting ? TcpStatus::kRefused : TcpStatus::kReset);
+  }
+  if (own.state == End::State::kAbsent || (own.is_closed && segment.kind == Kind::kData)) {
+    fail(to, TcpStatus::kReset);
+    if (end(other(to)).state != End::State::kAbsent) transmit(to, Kind::kReset);
+    return;
+  }
+  switch (segment.kind) {
+    case Kind::kAccepted: own.state = End::State::kOpen; break;
+    case Kind::kData: own.arrived_count += segment.bytes; break;
+    case Kind::kEnd: own.got_end = true; break;
+    case Kind::kRoom:
+      end(other(to)).announces_room = false;
+      own.is_full = false;
+      break;
+    case Kind::kOpen:
+    case Kind::kReset:
+    case Kind::kEmpty: return;
+  }
+  notify(to);
+}
+
+void SimTcp::on_open(TcpSocket to) {
+  End& own = end(to);
+  const auto& listeners = machines_[own.machine].listeners;
+  const auto listener = listeners.find(own.address.port);
+  if (listener == listeners.end()) return transmit(to, Segment::Kind::kReset);
+  own.state = End::State::kOpen;
+  transmit(to, Segment::Kind::kAccepted);
+  end(listener->second).backlog.push_back(to);
+  notify(listener->second);
+}
+
+// Something has changed at this socket, so its poller must look at it.
+void SimTcp::notify(TcpSocket socket) {
+  End& own = end(socket);
+  if (own.poller == nullptr || own.poller->events_of(socket) == 0) return;
+  has_notified_ = true;
+  if (!std::exchange(own.is_listed, true)) own.poller->listed_.push_back(socket);
+}
+
+// ---- TcpPoller
+
+TcpEvents TcpPoller::events_of(TcpSocket socket) const {
+  return tcp_.readiness(socket) & (tcp_.end(socket).watched | kTcpBroken);
+}
+
+void TcpPoller::watch(TcpSocket socket, TcpEvents events) {
+  SimTcp::End& end = tcp_.end(socket);
+  if (end.is_closed) return;
+  CHECK(end.poller == nullptr || end.poller == this);
+  end.poller = this;
+  end.watched = events;
+  tcp_.notify(socket);
+}
+
+void TcpPoller::unwatch(TcpSocket socket) {
+  SimTcp::End& end = tcp_.end(socket);
+  if (end.poller != this) return;
+  end.poller = nullptr;
+  if (std::exchange(end.is_listed, false)) std::erase(listed_, socket);
+}
+
+void TcpPoller::poll(std::vector<Ready>& ready) {
+  size_t kept = 0;
+  for (const TcpSocket socket : listed_) {
+    const TcpEvents events = events_of(socket);
+    if (events != 0) ready.push_back({socket, events});
+    SimTcp::End& end = tcp_.end(socket);
+    end.is_listed = events != 0 && (end.watched & kTcpEdge) == 0;
+    if (end.is_listed) listed_[kept++] = socket;
+  }
+  listed_.resize(kept);
+}
+
+bool TcpPoller::has_ready() const {
+  return std::ranges::any_of(listed_, [&](TcpSocket socket) { return events_of(socket) != 0; });
+}
+
+}  // namespace tally::sim
