@@ -51,12 +51,7 @@ void Client::start(Time now, uint64_t operation_id, Operation operation) {
              size.bytes_max == kKeyedCommandBytesMax ? " with an idempotency key" : "")});
     return;
   }
-  ++open_count_;
-  Request& request = add_request();
-  request.operation_id = operation_id;
-  request.operation = std::move(operation);
-  request.times_out_at = now + config_.operation_timeout;
-  request.wake_at = now;
+  Request& request = add_operation(now, operation_id, std::move(operation));
   // Fast path: if no earlier request is due for a retry or a timeout, we can handle the new request
   // without looping over them all.
   if (now < next_wake_at_) {
@@ -70,6 +65,28 @@ void Client::start(Time now, uint64_t operation_id, Operation operation) {
   }
   schedule_wake(now);
   process_requests(now);
+}
+
+void Client::start_chain(Time now, uint64_t first_operation_id, std::span<Operation> operations) {
+  CHECK(open_count_ + operations.size() <= config_.operations_max);
+  const uint64_t chain = request_count_ + 1;
+  for (size_t i = 0; i < operations.size(); ++i) {
+    Request& request = add_operation(now, first_operation_id + i, std::move(operations[i]));
+    CHECK(is_write(request) && !needs_session(request));
+    request.chain = chain;
+    schedule_wake(request.times_out_at);
+    send(now, request, /*follows_previous=*/i > 0);
+  }
+}
+
+Client::Request& Client::add_operation(Time now, uint64_t operation_id, Operation&& operation) {
+  ++open_count_;
+  Request& request = add_request();
+  request.operation_id = operation_id;
+  request.operation = std::move(operation);
+  request.times_out_at = now + config_.operation_timeout;
+  request.wake_at = now;
+  return request;
 }
 
 Client::Request& Client::add_request() {
@@ -291,21 +308,32 @@ void Client::process_requests(Time now) {
 // will be due.
 void Client::send_due_requests(Time now) {
   next_wake_at_ = kNever;
+  holds_back_request_ = false;
+  // The chain of the previous unfinished request, and whether that request was sent just now.
+  uint64_t chain = 0;
+  bool was_sent = false;
   for (const auto& each : requests_) {
     Request& request = *each;
     if (request.finished) continue;
-    if (now >= request.wake_at) send_again(now, request);
+    // The first unfinished request of a chain decides when all of them are sent.
+    const bool follows = request.chain != 0 && request.chain == chain;
+    was_sent = (follows ? was_sent : now >= request.wake_at) && send_again(now, request, follows);
     if (request.finished) continue;
+    chain = request.chain;
     schedule_wake(request.times_out_at);
-    if (!waits_for_session(request)) schedule_wake(request.wake_at);
+    if (follows && now >= request.wake_at) {
+      holds_back_request_ = true;
+    } else if (!waits_for_session(request)) {
+      schedule_wake(request.wake_at);
+    }
   }
 }
 
-// Makes the next attempt of a request, if one is allowed.
-void Client::send_again(Time now, Request& request) {
+// Makes the next attempt of a request, if one is allowed. Returns true if it has made one.
+bool Client::send_again(Time now, Request& request, bool follows_previous) {
   if (request.in_flight) {
     request.maybe_applied = true;
-    if (config_.nodes[target_index_] == request.target) {
+    if (config_.nodes[target_index_] == request.target && !follows_previous) {
       target_index_ = (target_index_ + 1) % config_.nodes.size();
     }
   }
@@ -313,10 +341,12 @@ void Client::send_again(Time now, Request& request) {
     // The answer to the attempt that is under way may still come.
     request.wake_at = kNever;
     if (!request.in_flight) give_up(request, Reason::kTimedOut);
-    return;
+    return false;
   }
   if (request.in_flight) schedule_retry(now, request, /*at_once=*/true);
-  if (!request.finished && !waits_for_session(request)) send(now, request);
+  if (request.finished || waits_for_session(request)) return false;
+  send(now, request, follows_previous);
+  return true;
 }
 
 // See kRepeatedKeyLifetimeMin.
@@ -373,13 +403,14 @@ void Client::maybe_open_session() {
   next_wake_at_ = Time::min();
 }
 
-void Client::send(Time now, Request& request) {
+void Client::send(Time now, Request& request, bool follows_previous) {
   ++request.attempt_count;
   CHECK(request.attempt_count < uint64_t{1} << kAttemptBits);
   Send& out = sends_.emplace_back();
   out.to = config_.nodes[target_index_];
   out.request.request_id = (request.number << kAttemptBits) | request.attempt_count;
   out.request.forward = config_.forward;
+  out.request.follows_previous = follows_previous;
   if (!request.operation) {
     out.request.operation = OpenSessionRequest{config_.secret, config_.is_in_node};
   } else if (const auto* query = std::get_if<Query>(&*request.operation)) {
@@ -459,6 +490,7 @@ void Client::finish(Request& request, Outcome outcome, Reason reason,
     next_wake_at_ = Time::min();
     return;
   }
+  if (request.chain != 0 && holds_back_request_) next_wake_at_ = Time::min();
   --open_count_;
   results_.push_back({request.operation_id, outcome, reason, response.index, response.term,
                       response.age, response.by_lease, response.reply, request.first_sent_at,
@@ -504,9 +536,12 @@ std::optional<Time> Client::first_sent_at(uint64_t operation_id) const {
 
 Time Client::deadline() const {
   Time deadline = kNever;
+  uint64_t chain = 0;
   for (const auto& request : requests_) {
     deadline = std::min(deadline, request->times_out_at);
-    if (!waits_for_session(*request)) deadline = std::min(deadline, request->wake_at);
+    const bool follows = request->chain != 0 && request->chain == chain;
+    if (!follows && !waits_for_session(*request)) deadline = std::min(deadline, request->wake_at);
+    chain = request->chain;
   }
   return deadline;
 }

@@ -26,6 +26,7 @@
 #include <deque>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <variant>
 #include <vector>
@@ -168,6 +169,11 @@ class Client {
   // operation's result (see results()).
   // REQUIRES: the number of unfinished operations is below the configured limit, operations_max.
   void start(Time now, uint64_t operation_id, Operation operation);
+  // Starts writes that must be executed in this order, with the ids `first_operation_id` and up.
+  // They are sent together, and sent again together, so none overtakes an earlier one that has not
+  // ended. The caller must pass them to a node in one piece (see ClientRequest::follows_previous).
+  // REQUIRES: there is room for all, none is too long, and none needs the client's own session.
+  void start_chain(Time now, uint64_t first_operation_id, std::span<Operation> operations);
   // Handles a response from the node `from`. Pass in late responses too, because they can still
   // tell us whether the operation succeeded.
   void on_response(Time now, NodeId from, const ClientResponse& response);
@@ -255,11 +261,14 @@ class Client {
     std::optional<Time> first_sent_at;
     // True if the last answer said that the disks are full.
     bool found_disks_full = false;
+    // The same number for all requests of a chain; 0 if the request is not part of one.
+    uint64_t chain = 0;
   };
 
   using Requests = std::deque<std::unique_ptr<Request>>;
 
   Request& add_request();
+  Request& add_operation(Time now, uint64_t operation_id, Operation&& operation);
   Requests::iterator find(uint64_t number);
   void forget_finished();
   void process_requests(Time now);
@@ -272,8 +281,8 @@ class Client {
   void retry_requests_to(Time now, NodeId node, bool maybe_arrived);
   void maybe_close_idle_session(Time now);
   void maybe_open_session();
-  void send(Time now, Request& request);
-  void send_again(Time now, Request& request);
+  void send(Time now, Request& request, bool follows_previous = false);
+  bool send_again(Time now, Request& request, bool follows_previous);
   void fail_commands_without_session(Reason reason, const ClientResponse& response);
   static bool key_allows_attempt(Time now, const Request& request);
   void schedule_retry(Time now, Request& request, bool at_once);
@@ -312,6 +321,8 @@ class Client {
   bool is_opening_session_ = false;
   // True if the last attempt to open a session was refused because too many sessions are open.
   bool sessions_full_ = false;
+  // True if a request is due, but waits for an earlier one of its chain.
+  bool holds_back_request_ = false;
   // The earliest time at which a request may time out or have to be sent again. Until then, the
   // client has nothing to do.
   Time next_wake_at_ = kNever;

@@ -47,6 +47,7 @@ Requests::Requests(NodeParts& node)
 void Requests::admit(Envelope&& envelope, bool quorum_disk_full) {
   auto& request = std::get<ClientRequest>(envelope.message);
   const Endpoint client = envelope.from;
+  if (!is_read(request)) order_.on_arrival(client, request, node_.raft->term());
   uint64_t added_record_count = 0;
   if (const Bytes* command = command_in(request); command != nullptr && !command->empty()) {
     const std::string error = command_error(command->view());
@@ -58,6 +59,7 @@ void Requests::admit(Envelope&& envelope, bool quorum_disk_full) {
     added_record_count = node_.state.machine().added_record_count(command->view(), room);
     if (added_record_count > room) {
       answer_failure(client, request.request_id, Outcome::kRejected, Reason::kRecordsFull);
+      order_.settle();
       return;
     }
   }
@@ -94,7 +96,7 @@ void Requests::admit(Envelope&& envelope, bool quorum_disk_full) {
   }
   if (!leads) {
     if (can_ask_leader) {
-      forward(client, std::move(request));
+      if (keeps_order(client, request)) forward(client, std::move(request));
     } else {
       answer_refused(client, request.request_id);
     }
@@ -108,7 +110,16 @@ void Requests::admit(Envelope&& envelope, bool quorum_disk_full) {
   }
   if (refuse_unknown_to_members(client, request)) return;
   if (refuse_without_room_for_reply(client, request)) return;
-  add_write(client, request, added_record_count);
+  if (keeps_order(client, request)) add_write(client, request, added_record_count);
+}
+
+// Returns true if the write may be passed on now. Otherwise refuses it.
+bool Requests::keeps_order(Endpoint client, const ClientRequest& request) {
+  order_.settle();
+  if (order_.is_in_order()) return true;
+  answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kBusy,
+                 "the write that must come before this one was not accepted");
+  return false;
 }
 
 // Refuses a command that needs a higher feature level than the group has, and returns true then.
@@ -354,6 +365,7 @@ void Requests::handle_raft_output(const Output& output) {
     proposed_count_ += static_cast<uint64_t>(end - first);
   }
   for (const uint64_t context : output.refused) {
+    order_.on_refused();
     const auto [first, end] = find_by_context(writes_, context);
     for (auto write = first; write != end; ++write) {
       answer_refused(write->client, write->request_id);

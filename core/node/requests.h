@@ -23,6 +23,7 @@
 #include <string_view>
 
 #include "core/node/parts.h"
+#include "core/node/write_order.h"
 #include "core/session/answer.h"
 
 namespace tally {
@@ -135,6 +136,7 @@ class Requests {
   void fail_reads(std::deque<WaitingRead>::iterator first, std::deque<WaitingRead>::iterator end,
                   Reason reason, const std::string& error = {});
   bool has_applied(const Token& token) const;
+  bool keeps_order(Endpoint client, const ClientRequest& request);
   void add_write(Endpoint client, const ClientRequest& request, uint64_t added_record_count);
   void pop_oldest_write();
   void forward(Endpoint client, ClientRequest&& request);
@@ -148,6 +150,7 @@ class Requests {
   Term term_of(LogIndex index) const;
 
   NodeParts& node_;
+  WriteOrder order_;
 
   // Several commands can share one log entry. We append each new command to this buffer. Later, we
   // propose the whole buffer to Raft as one entry.

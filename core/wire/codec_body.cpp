@@ -143,6 +143,7 @@ const wire::ClientRequest& fill(const ClientRequest& from, wire::ClientRequest& 
   to.set_request_id(from.request_id);
   to.set_forward(from.forward);
   to.set_forwarded(from.forwarded);
+  to.set_follows_previous(from.follows_previous);
   if (const auto* execute = std::get_if<ExecuteRequest>(&from.operation)) {
     fill_execute(*execute, *to.mutable_execute());
   } else if (const auto* once = std::get_if<ExecuteOnceRequest>(&from.operation)) {
@@ -217,7 +218,7 @@ void clear_v12_fields(ClientRequest& request) {
 
 // The same for version 13.
 void clear_v13_fields(AppendReply& reply) { reply.feature_level = FeatureLevel::k1; }
-void clear_v13_fields(ClientRequest& /*request*/) {}
+void clear_v13_fields(ClientRequest& request) { request.follows_previous = false; }
 void clear_v13_fields(ClientResponse& response) {
   if (response.reason == Reason::kNotUpdated) response.reason = Reason::kBadRequest;
 }
@@ -367,6 +368,7 @@ std::string_view read(const wire::ClientRequest& from, ClientRequest& to) {
   to.request_id = from.request_id();
   to.forward = from.forward();
   to.forwarded = from.forwarded();
+  to.follows_previous = from.follows_previous();
   const int operation_count = int{from.has_open_session()} + int{from.has_execute()} +
                               int{from.has_execute_once()} + int{from.has_query()} +
                               int{from.has_read_index()} + int{from.has_close_session()};

@@ -352,6 +352,9 @@ struct ClientRequest {
   std::variant<OpenSessionRequest, ExecuteRequest, ExecuteOnceRequest, QueryRequest,
                ReadIndexRequest, CloseSessionRequest>
       operation;
+  // True: this write must not be executed before the write that its sender has sent just before it.
+  // Such writes form a chain (see core/node/write_order.h).
+  bool follows_previous = false;
 };
 
 // Returns true if the request only reads. Even if such a request gets no answer, the client can be

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace tally {
@@ -190,6 +191,50 @@ TEST_F(ClientTest, NoAttemptIsMadeInTheSecondHalfOfAKeysLifetime) {
   advance_to_deadline();
   EXPECT_TRUE(client_->sends().empty());
   expect_done(1, Outcome::kUnknown, Reason::kTimedOut);
+}
+
+// ---- Chains
+
+class ChainTest : public ClientTest {
+ protected:
+  ChainTest() {
+    std::vector<Client::Operation> operations;
+    for (const char* command : {"a", "b", "c"}) {
+      operations.emplace_back(
+          Client::Execute{Bytes(command), Client::Execute::Keyed{{1, 2}, std::chrono::hours(1)}});
+    }
+    client_->start_chain(now_, 1, operations);
+  }
+  // Takes all sends, and returns their commands. A '+' joins one to the one that it follows.
+  std::string take_sends() {
+    sent_ = std::exchange(client_->sends(), {});
+    std::string text;
+    for (const Client::Send& send : sent_) {
+      text += send.request.follows_previous ? "+" : " ";
+      text += command_in(send.request)->view();
+    }
+    return text;
+  }
+  std::vector<Client::Send> sent_;
+};
+
+TEST_F(ChainTest, IsSentAgainInOnePiece) {
+  for (int attempt = 0; attempt < 4; ++attempt) {
+    ASSERT_EQ(take_sends(), " a+b+c");
+    for (const Client::Send& send : sent_) answer(send, Outcome::kNotApplied, Reason::kNotLeader);
+    advance_to_deadline(milliseconds(400));
+  }
+}
+
+TEST_F(ChainTest, ARefusedRequestWaitsForTheOneBefore) {
+  take_sends();
+  answer(sent_[1], Outcome::kNotApplied, Reason::kBusy);
+  answer(sent_[2], Outcome::kNotApplied, Reason::kBusy);
+  advance_time(milliseconds(90));
+  EXPECT_TRUE(client_->sends().empty());
+  EXPECT_GT(client_->next_wake_at(), now_);
+  answer(sent_[0], Outcome::kOk, Reason::kNone, 9);
+  EXPECT_EQ(take_sends(), " b+c");
 }
 
 // ---- Full disks

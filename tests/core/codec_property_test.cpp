@@ -96,6 +96,7 @@ ClientRequest any_request() {
   request.request_id = *numbers();
   request.forward = *rc::gen::arbitrary<bool>();
   request.forwarded = *rc::gen::arbitrary<bool>();
+  request.follows_previous = *rc::gen::arbitrary<bool>();
   const auto which = *rc::gen::inRange(0, 6);
   if (which == 0) request.operation = OpenSessionRequest{any_bits(), *rc::gen::arbitrary<bool>()};
   if (which == 3) request.operation = ReadIndexRequest{Term(*numbers())};

@@ -1247,6 +1247,24 @@ TEST_F(NodeTest, ARefusalIsPassedOnAsCertainIfTheNetworkNeverDuplicates) {
   }
 }
 
+TEST_F(NodeTest, AWriteOfAChainIsAcceptedOnlyAfterTheOneBefore) {
+  start();
+  const auto forward_from_n2 = [&](uint64_t id, bool follows) {
+    const uint64_t proposed = node_->proposed_count();
+    receive(2, ClientRequest{id, true, /*forwarded=*/true, increment_request(1, id), follows});
+    return node_->proposed_count() > proposed;
+  };
+  EXPECT_FALSE(forward_from_n2(1, false)) << "the node does not lead yet";
+  become_leader();
+  EXPECT_FALSE(forward_from_n2(2, true));
+  EXPECT_EQ(last_sent_to<ClientResponse>(2)->outcome, Outcome::kNotApplied);
+  EXPECT_FALSE(forward_from_n2(3, true));
+  EXPECT_TRUE(forward_from_n2(4, false));
+  increment(50);
+  EXPECT_TRUE(forward_from_n2(5, true)) << "the writes of others may come between";
+  EXPECT_FALSE(forward_from_n2(7, true)) << "number 6 was lost";
+}
+
 TEST_F(NodeTest, AnsweredForwardsDoNotCountAsWaiting) {
   config_.waiting_count_max = 3;
   start();
