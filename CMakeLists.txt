@@ -338,7 +338,7 @@ install(FILES tools/dev/TallyConfig.cmake ${GENERATED_DIR}/cmake/TallyConfigVers
 # ---- Fuzzing ------------------------------------------------------------------------------------
 
 if(TALLY_FUZZ)
-  foreach(fuzz recovery frame config resp http peer)
+  foreach(fuzz recovery frame config resp http peer history)
     add_executable(${fuzz}_fuzz tests/fuzz/${fuzz}.cpp)
     target_link_libraries(${fuzz}_fuzz PRIVATE tally_flags tally_sim)
     target_link_options(${fuzz}_fuzz PRIVATE -fsanitize=fuzzer)

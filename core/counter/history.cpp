@@ -50,7 +50,9 @@ void write_history_line(const Operation& operation, std::string& out) {
   out += ",\"status\":\"";
   out += to_string(operation.status);
   out += '"';
-  if (operation.status == Operation::Status::kOk) append_field("value", operation.value, out);
+  if (operation.status == Operation::Status::kOk && operation.has_value) {
+    append_field("value", operation.value, out);
+  }
   if (operation.reject_reason == Operation::RejectReason::kBounds) {
     out += ",\"reason\":\"bounds\"";
   } else if (operation.reject_reason == Operation::RejectReason::kOverflow) {

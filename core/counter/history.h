@@ -50,6 +50,8 @@ struct Operation {
   std::optional<int64_t> return_ns;
   // The counter's value in the answer. Used only if `status` is kOk.
   int64_t value = 0;
+  // False for an add that was acknowledged without the counter's new value.
+  bool has_value = true;
 };
 
 // One record for each operation, no matter how often the client sent the request.
@@ -62,7 +64,7 @@ using History = std::vector<Operation>;
 //
 // "return" is null if no answer came. Some fields are written only in certain cases:
 // - "delta": if the operation is an "add".
-// - "value": if the status is "ok".
+// - "value": if the status is "ok", unless it is an add whose answer had no value.
 // - "reason": if the status is "rejected". The reason is "bounds" or "overflow".
 // - "lower" and "upper": if the client has set them.
 void write_history_line(const Operation& operation, std::string& out);

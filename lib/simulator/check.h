@@ -1,10 +1,10 @@
 // `tallysim check`: checks whether a history of client operations is linearizable. The history can
 // come from the simulator, from a real cluster, or from any other counter service.
 //
-// The history consists of JSON lines (see sim/checker/history_reader.h), and is read from a file or
-// from standard input. Each counter is checked separately, and several counters in parallel. If a
-// line is not valid, the command ends with an error message that contains the file name and the
-// line number.
+// The history has Tally's format (sim/checker/history_reader.h) or one of Jepsen's (jepsen.h), and
+// is read from a file or from standard input. Each counter or key is checked separately, and
+// several in parallel. If a line is not valid, the command ends with an error message that contains
+// the file name and the line number.
 //
 // The verdict is printed to standard output. During a long check, the progress is shown on standard
 // error if it is a terminal.
@@ -18,7 +18,8 @@
 namespace tally::tools {
 
 struct CheckFlags {
-  std::string file;  // "-" means standard input
+  std::string file;   // "-" means standard input
+  std::string model;  // "counter", "register" or "kv"; if empty, the operations decide
   sim::CheckOptions options;
   uint64_t memory_mb = sim::CheckOptions{}.memory_bytes >> 20;
   unsigned job_count = 1;  // number of threads; has no influence on the verdict

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <numeric>
+#include <span>
 
 #include "core/check.h"
 #include "sim/checker/budget.h"
@@ -11,6 +12,7 @@
 #include "sim/checker/model.h"
 #include "sim/checker/monotone.h"
 #include "sim/checker/search.h"
+#include "sim/checker/silent_adds.h"
 
 namespace tally::sim {
 namespace {
@@ -62,10 +64,19 @@ class Judge {
     verify();
   }
 
+  std::span<const uint32_t> indexes_of(size_t counter) const {
+    return {grouping_.order.data() + grouping_.starts[counter],
+            grouping_.order.data() + grouping_.starts[counter + 1]};
+  }
+
   // Tries to judge one counter with the fast algorithm for counters that only rise or only fall.
   // Returns false if it finds a violation, and true if the counter is correct or still undecided.
   bool judge_if_monotone(size_t counter) {
     CounterResult& counter_result = counter_results_[counter];
+    if (checker::has_silent_adds(history_, indexes_of(counter))) {
+      counter_result.answer = Answer::kNotApplicable;
+      return true;
+    }
     checker::CounterOps ops;
     counter_result.answer =
         load_counter(history_, options_, grouping_, counter, ops, counter_result.why);
@@ -87,11 +98,16 @@ class Judge {
   bool judge_by_search(size_t counter) {
     CounterResult& counter_result = counter_results_[counter];
     counter_result = {};
-    checker::CounterOps ops;
-    load_counter(history_, options_, grouping_, counter, ops, counter_result.why);
     checker::Budget budget(options_);
-    counter_result.answer = solve_search(ops, options_.beam_width, budget,
-                                         counter_result.linearization, counter_result.why);
+    if (checker::has_silent_adds(history_, indexes_of(counter))) {
+      counter_result.answer = solve_silent_adds(history_, indexes_of(counter), options_, budget,
+                                                counter_result.linearization, counter_result.why);
+    } else {
+      checker::CounterOps ops;
+      load_counter(history_, options_, grouping_, counter, ops, counter_result.why);
+      counter_result.answer = solve_search(ops, options_.beam_width, budget,
+                                           counter_result.linearization, counter_result.why);
+    }
     counter_result.states_visited = budget.spent_count();
     report_final_progress(counter, budget);
     return counter_result.answer != Answer::kViolation;

@@ -28,6 +28,9 @@
 
 namespace tally::sim {
 
+// What the times of a history count. A file without times has only the order of its events.
+enum class TimeUnit : uint8_t { kNanosecond, kLine, kEvent };
+
 struct CheckOptions {
   int64_t initial = 0;  // the value that every counter starts with
   // The maximum error of the clocks that recorded the history. A wrong clock must not make a
@@ -52,6 +55,7 @@ struct CheckOptions {
   // An optional callback that reports progress: the number of operations and search steps finished
   // since the previous call. It must be thread-safe if counters are checked in parallel.
   std::function<void(uint64_t op_count, uint64_t state_count)> on_progress = {};
+  TimeUnit time_unit = TimeUnit::kNanosecond;  // affects only the words of explanations
 };
 
 struct CheckResult {

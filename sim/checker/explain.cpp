@@ -64,7 +64,9 @@ std::string describe(const Operation& op) {
   std::string action = op.kind == Operation::Kind::kGet ? "get" : fmt::format("add {:+}", op.delta);
   if (op.lower || op.upper) action += " within " + describe_bounds(op);
   switch (op.status) {
-    case Operation::Status::kOk: action += fmt::format(" -> {}", op.value); break;
+    case Operation::Status::kOk:
+      action += op.has_value ? fmt::format(" -> {}", op.value) : " acknowledged";
+      break;
     case Operation::Status::kRejected: action += " refused"; break;
     case Operation::Status::kUnknown: action += " unanswered"; break;
     case Operation::Status::kFailed: action += " failed"; break;
@@ -87,15 +89,25 @@ std::string describe_list(const History& history, const std::vector<uint32_t>& i
   return out;
 }
 
-std::string describe_unknown_outcomes(const CheckResult& result) {
+std::string describe_unknown_outcomes(const CheckResult& result, std::string_view noun) {
   const uint64_t count = result.unknown_used_count + result.unknown_unused_count;
   if (count == 0) return {};
   const std::string text =
-      fmt::format(", including {} with an unknown outcome", counted(count, "increment"));
+      fmt::format(", including {} with an unknown outcome", counted(count, noun));
   if (result.verdict != CheckResult::Verdict::kOk) return text;
   return fmt::format("{}. The answers can be explained if {} took effect and {} did not", text,
                      with_commas(result.unknown_used_count),
                      with_commas(result.unknown_unused_count));
+}
+
+std::string describe_times(int64_t invoke, std::optional<int64_t> ret, TimeUnit unit) {
+  if (unit == TimeUnit::kNanosecond) {
+    return ret ? fmt::format("between {} and {} ns", invoke, *ret)
+               : fmt::format("from {} ns on", invoke);
+  }
+  const char* noun = unit == TimeUnit::kLine ? "line" : "event";
+  return ret ? fmt::format("{}s {} to {}", noun, invoke, *ret)
+             : fmt::format("from {} {} on", noun, invoke);
 }
 
 }  // namespace tally::sim::checker

@@ -1,6 +1,7 @@
 // Describes operations in words, for the messages of the checker.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -27,6 +28,10 @@ std::string describe_list(const History& history, const std::vector<uint32_t>& i
 
 // Returns the text that follows the number of operations in a verdict, such as ", including 3
 // increments with an unknown outcome". Returns an empty string if there are no such increments.
-std::string describe_unknown_outcomes(const CheckResult& result);
+std::string describe_unknown_outcomes(const CheckResult& result,
+                                      std::string_view noun = "increment");
+
+// Says when an operation ran, such as "between 12 and 18 ns" or "from line 7 on".
+std::string describe_times(int64_t invoke, std::optional<int64_t> ret, TimeUnit unit);
 
 }  // namespace tally::sim::checker

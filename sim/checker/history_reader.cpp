@@ -72,6 +72,11 @@ class LineReader {
   // REQUIRES: the line is followed by simdjson::SIMDJSON_PADDING bytes of readable memory, because
   // simdjson reads beyond the end of the line. Their content does not matter.
   std::string read(std::string_view line, Operation& operation) {
+    if (line.size() > kHistoryLineBytesMax) {
+      const std::string binary = encoding_error(line);
+      return !binary.empty() ? binary
+                             : "the line is longer than 1 MB; write one operation per line";
+    }
     operation_ = &operation;
     ondemand::document document;
     ondemand::object object;
@@ -106,6 +111,7 @@ class LineReader {
     if (document.current_location().error() != simdjson::OUT_OF_BOUNDS) {
       return "unexpected text after the JSON object; write one operation per line";
     }
+    operation.has_value = operation.status != Operation::Status::kOk || (seen_ & bit(kValue)) != 0;
     return check_operation();
   }
 
@@ -113,10 +119,6 @@ class LineReader {
   // If the line is obviously not UTF-8 text, returns a description of what is wrong with it.
   // Otherwise returns an empty string.
   static std::string encoding_error(std::string_view line) {
-    if (line.rfind("\xef\xbb\xbf", 0) == 0) {
-      return "the line begins with a byte order mark (EF BB BF); save the file as UTF-8 without "
-             "one";
-    }
     if (line.rfind("\xff\xfe", 0) == 0 || line.rfind("\xfe\xff", 0) == 0) {
       return "the file is encoded in UTF-16; save it as UTF-8";
     }
@@ -240,7 +242,7 @@ class LineReader {
     std::string wrong = check_field(kDelta, add, add, op);
     if (wrong.empty()) wrong = check_field(kLower, false, add, op);
     if (wrong.empty()) wrong = check_field(kUpper, false, add, op);
-    if (wrong.empty()) wrong = check_field(kValue, ok, ok, status);
+    if (wrong.empty()) wrong = check_field(kValue, ok && !add, ok, status);
     if (wrong.empty()) wrong = check_field(kReason, rejected, rejected, status);
     if (!wrong.empty()) return wrong;
     if (rejected && !add) {
@@ -288,6 +290,8 @@ class LineSplitter {
       line = rest_.substr(0, end);
       rest_.remove_prefix(std::min(end + 1, rest_.size()));
       ++line_number_;
+      // Files that were joined can have a byte order mark on any line.
+      if (line.starts_with("\xef\xbb\xbf")) line.remove_prefix(3);
       if (line.find_first_not_of(" \t\r") != std::string_view::npos) return true;
     }
     return false;
@@ -461,7 +465,8 @@ Conflict find_conflict(const History& history) {
 bool parse_history(std::string_view text, std::string_view file_name, History& out,
                    std::string& error) {
   out.clear();
-  out.reserve(count_lines(text));
+  constexpr size_t kLineBytesMin = 64;  // so that empty lines reserve no memory
+  out.reserve(std::min(count_lines(text), text.size() / kLineBytesMin + 1));
   LineReader reader;
   LineSplitter splitter(text);
   LaneOrderChecker watch;

@@ -11,6 +11,8 @@
 
 namespace tally::sim {
 
+inline constexpr size_t kHistoryLineBytesMax = size_t{1} << 20;
+
 // Reads the operations of `text` into `out`, in the order of their lines, and returns true. If
 // something is wrong, returns false and sets `error` to "FILE:LINE: what is wrong and what would be
 // right"; the content of `out` is then unspecified. Empty lines are skipped. `file_name` is used
@@ -20,7 +22,7 @@ namespace tally::sim {
 // and in any order. In addition:
 // - delta is required for an "add", and not allowed for a "get";
 // - lower and upper are optional for an "add", and not allowed for a "get";
-// - value is required if the status is "ok", and not allowed otherwise;
+// - value is allowed only if the status is "ok". A "get" then needs it, and an "add" may lack it;
 // - reason is required if the status is "rejected", and not allowed otherwise. Only an "add" can be
 //   rejected, and only one with a bound can be rejected for the reason "bounds";
 // - return is not before invoke. It may be null only if the status is "unknown" or "failed".

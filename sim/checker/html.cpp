@@ -34,12 +34,15 @@ constexpr size_t kNoStep = std::numeric_limits<size_t>::max();
 // Builds the HTML page for one verdict. Each instance can be used for only one call of page().
 class VerdictPage {
  public:
-  VerdictPage(const History& history, const CheckResult& result, const CheckOptions& options)
+  VerdictPage(const History& history, const CheckResult& result, const CheckOptions& options,
+              const Captions* captions)
       : history_(history),
         result_(result),
         options_(options),
+        captions_(captions),
         segment_(choose_segment(history, result)),
-        axis_(history, segment_.shown, options.max_clock_error_ns) {
+        axis_(history, segment_.shown, options.max_clock_error_ns,
+              [this](size_t index) { return label(index); }) {
     for (const size_t index : segment_.shown) rows_.push_back(history[index].client);
     std::sort(rows_.begin(), rows_.end());
     rows_.erase(std::unique(rows_.begin(), rows_.end()), rows_.end());
@@ -86,6 +89,10 @@ class VerdictPage {
     return "";
   }
 
+  std::string label(size_t index) const {
+    return captions_ != nullptr ? captions_->label(index) : label_of(history_[index]);
+  }
+
   bool is_marked(size_t index) const {
     return std::binary_search(result_.culprits.begin(), result_.culprits.end(), index);
   }
@@ -101,8 +108,11 @@ class VerdictPage {
     for (const size_t index : segment_.path) {
       const Operation& op = history_[index];
       earliest = std::max(earliest, axis_.begin_of(op));
-      if (op.status == Operation::Status::kOk) value = op.value;
-      if (op.status == Operation::Status::kUnknown) value += op.delta;
+      if (op.status == Operation::Status::kOk && op.has_value) {
+        value = op.value;
+      } else if (op.status != Operation::Status::kRejected) {
+        value += op.delta;
+      }
       steps_.push_back({index, earliest, value});
     }
     // We do not know exactly when each operation took effect. So draw it halfway between the
@@ -123,18 +133,34 @@ class VerdictPage {
     return kNoStep;
   }
 
+  void append_reason() {
+    if (result_.reason.empty()) return;
+    out_ += "<p class=\"reason\">";
+    std::string_view rest = result_.reason;
+    for (size_t end = rest.find('\n'); end != rest.npos; end = rest.find('\n')) {
+      append("{}<br>", escaped(rest.substr(0, end)));
+      rest.remove_prefix(end + 1);
+    }
+    append("{}</p>\n", escaped(rest));
+  }
+
   void append_header(std::string_view title) {
     append("<header><span class=\"badge\">{}</span><h1>{}</h1></header>\n", verdict_name(),
            escaped(title));
     append("<p class=\"counts\">{}", counted(result_.op_count, "operation"));
-    if (result_.verdict == Verdict::kOk) out_ += checker::describe_unknown_outcomes(result_);
+    if (result_.verdict == Verdict::kOk) {
+      out_ += checker::describe_unknown_outcomes(result_, captions_ ? "change" : "increment");
+    }
     out_ += "</p>\n";
-    if (!result_.reason.empty()) append("<p class=\"reason\">{}</p>\n", escaped(result_.reason));
+    append_reason();
     if (segment_.shown.empty()) {
       out_ += "<p class=\"note\">The history is empty: there is nothing to draw.</p>\n";
       return;
     }
-    append("<p class=\"note\">Counter {}, ", escaped(checker::quoted(segment_.counter)));
+    const std::string name = escaped(checker::quoted(segment_.counter));
+    append("<p class=\"note\">{}, ", captions_ == nullptr       ? "Counter " + name
+                                     : segment_.counter.empty() ? "One object"
+                                                                : "Key " + name);
     if (segment_.shown.size() == segment_.counter_op_count) {
       append("{}{}.", segment_.counter_op_count == 1 ? "" : "all ",
              counted(segment_.counter_op_count, "operation"));
@@ -145,7 +171,8 @@ class VerdictPage {
              : result_.verdict == Verdict::kOk ? "the first to take effect"
                                                : "the first ones");
     }
-    if (segment_.other_counters) out_ += " Other counters are not drawn.";
+    if (segment_.other_counters)
+      append(" Other {} are not drawn.", captions_ ? "keys" : "counters");
     out_ += " The time axis shows the exact order of events, but is not to scale.";
     if (options_.max_clock_error_ns > 0) {
       append(" Bars are widened by the clock error, {} ns on both sides.",
@@ -166,8 +193,8 @@ class VerdictPage {
       return std::any_of(segment_.shown.begin(), segment_.shown.end(),
                          [&](size_t index) { return class_of(history_[index]) == name; });
     };
-    if (shown("add")) entry("add", "add, and the value it returned");
-    if (shown("get")) entry("get", "get");
+    if (shown("add")) entry("add", captions_ ? "change" : "add, and the value it returned");
+    if (shown("get")) entry("get", captions_ ? "read" : "get");
     if (shown("maybe")) {
       entry("maybe", "outcome unknown: may have taken effect at any time after it began, or never");
     }
@@ -191,13 +218,17 @@ class VerdictPage {
     const auto row = std::lower_bound(rows_.begin(), rows_.end(), client) - rows_.begin();
     return value_height() + static_cast<int64_t>(row) * kRowHeight + kRowHeight / 2;
   }
-  int64_t value_height() const { return steps_.empty() ? 0 : kValueHeight; }
+  bool has_chart() const { return !steps_.empty() && captions_ == nullptr; }
+  int64_t value_height() const { return has_chart() ? kValueHeight : 0; }
 
   void append_timeline() {
     const int64_t base = axis_.places().front().time;
     const bool relative = base >= 1'000'000'000 || base <= -1'000'000'000;
     append("<div class=\"board\"><div class=\"corner\">{}</div>\n",
-           relative ? fmt::format("ns after {}", with_commas(base)) : "time, ns");
+           relative                                 ? fmt::format("ns after {}", with_commas(base))
+           : options_.time_unit == TimeUnit::kLine  ? "line"
+           : options_.time_unit == TimeUnit::kEvent ? "event"
+                                                    : "time, ns");
     append("<div class=\"axis\"><svg width=\"{}\" height=\"{}\">", axis_.width(), kAxisHeight);
     std::string grid;
     // The smallest x-coordinate at which the next time label can begin without overlapping the
@@ -233,7 +264,7 @@ class VerdictPage {
 
   void append_row_labels() {
     out_ += "<div class=\"side\">";
-    if (!steps_.empty()) {
+    if (has_chart()) {
       const auto [low, high] = value_range();
       append(
           "<div class=\"value\" style=\"height:{}px\"><b>{}</b><span>value</span><b>{}</b></div>",
@@ -246,11 +277,11 @@ class VerdictPage {
   }
 
   std::string details_of(size_t index) const {
-    std::string text = checker::describe(history_[index]);
+    std::string text = captions_ ? captions_->details(index) : checker::describe(history_[index]);
     const size_t step = step_of(index);
     if (step != kNoStep) {
-      text += fmt::format("; step {} of the order, after which the value is {}", step + 1,
-                          steps_[step].value);
+      text += fmt::format("; step {} of the order", step + 1);
+      if (has_chart()) text += fmt::format(", after which the value is {}", steps_[step].value);
     } else if (result_.verdict == Verdict::kOk) {
       text += "; not needed in the order";
     }
@@ -273,7 +304,7 @@ class VerdictPage {
         "<text x=\"{}\" y=\"{}\">{}</text></g>\n",
         class_of(op), mark, index, escaped(details_of(index)), x, top,
         std::max<int64_t>(axis_.end_of(op) - x, 4), kBarHeight, x + 7, top + 15,
-        escaped(label_of(op)));
+        escaped(label(index)));
   }
 
   // Appends an SVG path that shows the order in which the operations took effect. Returns the SVG
@@ -317,7 +348,7 @@ class VerdictPage {
 
   // Draws the chart of the counter's value over time, as a step line.
   void append_values() {
-    if (steps_.empty()) return;
+    if (!has_chart()) return;
     const auto [low, high] = value_range();
     append("<path class=\"grid\" d=\"M0 {0}H{1}\"/><path class=\"path\" d=\"M0 {2}", kValueHeight,
            axis_.width(), value_y(options_.initial, low, high));
@@ -342,12 +373,13 @@ class VerdictPage {
   void append_table() {
     if (result_.culprits.empty()) return;
     append(
-        "<h2>{}</h2>\n<table><tr><th>client</th><th>seq</th><th>operation</th>"
+        "<h2>{}</h2>\n<table><tr><th>client</th><th>{}</th><th>operation</th>"
         "<th>invoke</th><th>return</th></tr>\n",
         result_.verdict != Verdict::kViolation ? "Operations that the checker could not decide"
         : !result_.culprits_contradict         ? "Where the violation shows up"
         : result_.culprits.size() == 1         ? "This answer cannot be correct in any order"
-                                               : "These answers cannot all be correct");
+                                               : "These answers cannot all be correct",
+        captions_ ? "number" : "seq");
     size_t left_out_count = result_.culprits.size();
     for (const size_t index : segment_.shown) {
       if (!is_marked(index)) continue;
@@ -357,8 +389,8 @@ class VerdictPage {
       append(
           "<tr><td>{}</td><td>{}</td><td><a href=\"#op-{}\">{}{}</a></td><td>{}</td><td>{}</td>"
           "</tr>\n",
-          op.client, op.sequence, index, escaped(label_of(op)), bounds, with_commas(op.invoke_ns),
-          op.return_ns ? with_commas(*op.return_ns) : "never");
+          op.client, captions_ ? index + 1 : op.sequence, index, escaped(label(index)), bounds,
+          with_commas(op.invoke_ns), op.return_ns ? with_commas(*op.return_ns) : "never");
       --left_out_count;
     }
     out_ += "</table>\n";
@@ -370,6 +402,7 @@ class VerdictPage {
   const History& history_;
   const CheckResult& result_;
   const CheckOptions& options_;
+  const Captions* const captions_;  // null for a counter
   const Segment segment_;
   const Axis axis_;
   std::vector<uint64_t> rows_;  // the clients, from the top row to the bottom row
@@ -382,8 +415,9 @@ class VerdictPage {
 }  // namespace
 
 std::string check_html(const History& history, const CheckResult& result,
-                       const CheckOptions& options, std::string_view title) {
-  return VerdictPage(history, result, options).page(title);
+                       const CheckOptions& options, std::string_view title,
+                       const Captions* captions) {
+  return VerdictPage(history, result, options, captions).page(title);
 }
 
 }  // namespace tally::sim

@@ -13,6 +13,7 @@
 // This code only draws what check_history has found. It does no I/O.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <string_view>
 
@@ -21,10 +22,17 @@
 
 namespace tally::sim {
 
+// The words for operations that are not those of a counter, by their index in the history.
+struct Captions {
+  std::function<std::string(size_t index)> label;
+  std::function<std::string(size_t index)> details;
+};
+
 // Returns an HTML page that shows `history` and the checker's verdict on it. `title` appears at the
 // top of the page. The function escapes it, so it may contain any bytes.
 // REQUIRES: check_history returned `result` for the same `history` and `options`.
 std::string check_html(const History& history, const CheckResult& result,
-                       const CheckOptions& options, std::string_view title);
+                       const CheckOptions& options, std::string_view title,
+                       const Captions* captions = nullptr);
 
 }  // namespace tally::sim

@@ -20,7 +20,8 @@ uint64_t distance(const Axis::Place& a, const Axis::Place& b) {
 
 }  // namespace
 
-Axis::Axis(const History& history, const std::vector<size_t>& shown, int64_t clock_error)
+Axis::Axis(const History& history, const std::vector<size_t>& shown, int64_t clock_error,
+           const Label& label)
     : clock_error_(clock_error) {
   for (const size_t index : shown) {
     places_.push_back({invoke_of(history[index]), 0, 0});
@@ -31,7 +32,7 @@ Axis::Axis(const History& history, const std::vector<size_t>& shown, int64_t clo
   places_.erase(std::unique(places_.begin(), places_.end(),
                             [](const Place& a, const Place& b) { return a.time == b.time; }),
                 places_.end());
-  lay_out(history, shown);
+  lay_out(history, shown, label);
 }
 
 // Returns the earliest time at which the operation can have been invoked. The recorded time may be
@@ -67,7 +68,7 @@ uint64_t Axis::median_distance() const {
   return *middle;
 }
 
-void Axis::lay_out(const History& history, const std::vector<size_t>& shown) {
+void Axis::lay_out(const History& history, const std::vector<size_t>& shown, const Label& label) {
   // For each point on the time axis, the operations that end there.
   std::vector<std::vector<size_t>> ending(places_.size());
   // The space to reserve at the right edge for the labels of operations that never returned.
@@ -77,7 +78,7 @@ void Axis::lay_out(const History& history, const std::vector<size_t>& shown) {
     if (op.return_ns) {
       ending[place_of(return_of(op))].push_back(index);
     } else {
-      tail = std::max(tail, label_width(op));
+      tail = std::max(tail, label_width(label(index)));
     }
   }
   const uint64_t median = median_distance();
@@ -91,7 +92,7 @@ void Axis::lay_out(const History& history, const std::vector<size_t>& shown) {
     }
     places_[i].begin = places_[i].end = x;
     for (const size_t index : ending[i]) {
-      const int64_t needed = begin_of(history[index]) + label_width(history[index]);
+      const int64_t needed = begin_of(history[index]) + label_width(label(index));
       places_[i].end = std::max(places_[i].end, needed);
       // Operations are drawn as bars with a label inside. The code below would shrink the bar of a
       // zero-duration operation to nothing, so skip such operations.

@@ -2,6 +2,8 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
+#include <string>
 #include <vector>
 
 #include "core/counter/history.h"
@@ -31,7 +33,9 @@ class Axis {
   // Creates the time axis for drawing some operations of `history`. `shown` holds their indexes.
   // Their timestamps may be off by up to `clock_error` nanoseconds, so each operation is drawn that
   // much longer at both ends.
-  Axis(const History& history, const std::vector<size_t>& shown, int64_t clock_error);
+  using Label = std::function<std::string(size_t index)>;
+  Axis(const History& history, const std::vector<size_t>& shown, int64_t clock_error,
+       const Label& label);
 
   // Returns the x-coordinate at which the operation's bar begins, in pixels.
   int64_t begin_of(const Operation& op) const { return places_[place_of(invoke_of(op))].begin; }
@@ -54,7 +58,7 @@ class Axis {
   int64_t return_of(const Operation& op) const;
   size_t place_of(int64_t time) const;
   uint64_t median_distance() const;
-  void lay_out(const History& history, const std::vector<size_t>& shown);
+  void lay_out(const History& history, const std::vector<size_t>& shown, const Label& label);
   void stretch();
 
   const int64_t clock_error_;

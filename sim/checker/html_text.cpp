@@ -2,13 +2,15 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 namespace tally::sim::checker_html {
 
 std::string label_of(const Operation& op) {
   std::string text =
       op.kind == Operation::Kind::kGet ? std::string("get") : fmt::format("{:+}", op.delta);
   switch (op.status) {
-    case Operation::Status::kOk: return text + fmt::format(" → {}", op.value);
+    case Operation::Status::kOk: return op.has_value ? text + fmt::format(" → {}", op.value) : text;
     case Operation::Status::kUnknown: return text + " ?";
     case Operation::Status::kRejected: return text + " refused";
     case Operation::Status::kFailed: return text + " failed";
@@ -26,12 +28,10 @@ const char* class_of(const Operation& op) {
   return "";
 }
 
-int64_t label_width(const Operation& op) {
-  const auto length = static_cast<int64_t>(label_of(op).size());
-  // The width depends on the number of characters, but `length` counts bytes. A successful
-  // operation has a label such as "+1 → 5", and the arrow takes three bytes in UTF-8. So subtract
-  // the 2 extra bytes.
-  const int64_t columns = op.status == Operation::Status::kOk ? length - 2 : length;
+int64_t label_width(std::string_view label) {
+  const int64_t columns = std::count_if(label.begin(), label.end(), [](char byte) {
+    return (static_cast<uint8_t>(byte) & 0xc0) != 0x80;  // the first byte of a character
+  });
   return columns * 73 / 10 + 14;
 }
 

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 #include "core/counter/history.h"
 
@@ -13,7 +14,7 @@ namespace tally::sim::checker_html {
 std::string label_of(const Operation& op);
 // Returns the minimum width of an operation's bar, in pixels. The bar must be wide enough for its
 // label.
-int64_t label_width(const Operation& op);
+int64_t label_width(std::string_view label);
 
 // Returns the CSS class of an operation's bar, which determines the colour of the bar.
 const char* class_of(const Operation& op);

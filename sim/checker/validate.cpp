@@ -38,6 +38,9 @@ std::string operation_error(const Operation& op) {
   if (op.kind == Kind::kGet && op.status == Status::kRejected) {
     return "is a get that was rejected; only increments can be rejected";
   }
+  if (op.kind == Kind::kGet && op.status == Status::kOk && !op.has_value) {
+    return "is a get that was answered without a value";
+  }
   if (!op.return_ns && (op.status == Status::kOk || op.status == Status::kRejected)) {
     return "has an answer but no return time";
   }
@@ -192,7 +195,7 @@ class Replay {
       return admitted ? "was refused, but would succeed in this order" : nullptr;
     }
     if (!admitted) return "takes the counter out of bounds";
-    if (op.status == Status::kOk && op.value != sum) {
+    if (op.status == Status::kOk && op.has_value && op.value != sum) {
       return "returned a different value than this order gives";
     }
     value_ = static_cast<int64_t>(sum);

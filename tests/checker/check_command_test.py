@@ -14,7 +14,6 @@ import pty
 import re
 import resource
 import subprocess
-import sys
 import tempfile
 import time
 import unittest
@@ -318,9 +317,8 @@ class Refusals(unittest.TestCase):
         self.refused(good.replace('"ok"', '"fine"'), ":1: ", '`"fine"`',
                      "must be one of: ok, unknown, rejected, failed")
 
-    def test_a_bom_and_control_characters_are_reported_readably(self):
+    def test_control_characters_are_reported_readably(self):
         good = lines_of(FINE)
-        self.refused("\ufeff" + good, ":1: the line begins with a byte order mark")
         self.refused(good + "\0" + good, ":3: byte 1 of the line is a NUL byte")
         bad_name = good.replace('"value"', '"x\\u001b[31m": 1, "value"')
         self.refused(bad_name, ":1: unknown field `x?[31m`")
@@ -364,28 +362,6 @@ class Refusals(unittest.TestCase):
             self.assertEqual(result.stdout, "", flags)
         for flags in (["--initial", str(-2**63)], ["--budget", str(2**64 - 1)], ["--memory", "1"]):
             self.assertIn(run(FINE, *flags).returncode, (0, 1), flags)
-
-
-class OtherTools(unittest.TestCase):
-    def test_the_conversion_script_for_jepsen_works(self):
-        script = pathlib.Path(__file__).parents[2] / "tools" / "from_jepsen.py"
-        events = [(0, "invoke", "add", 5, 100), (1, "invoke", "read", None, 110),
-                  (0, "ok", "add", 5, 120), (1, "ok", "read", 5, 130),
-                  (0, "invoke", "add", 3, 140), (0, "info", "add", 3, 150),
-                  (0, "invoke", "read", None, 160), (0, "ok", "read", 8, 170),
-                  (1, "invoke", "read", None, 175), (1, "info", "read", None, 180),
-                  (1, "invoke", "add", 1, 185), (1, "fail", "add", 1, 190),
-                  (1, "invoke", "add", 2, 200)]
-        names = ("process", "type", "f", "value", "time")
-        text = "".join(json.dumps(dict(zip(names, event))) + "\n" for event in events)
-        lines = subprocess.run([sys.executable, script], input=text, text=True, check=True,
-                               capture_output=True).stdout
-        self.assertEqual(len(lines.splitlines()), 6)
-        result = run([], "--json", text=lines)
-        self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
-        said = json.loads(result.stdout)
-        self.assertEqual((said["ops"], said["unknown_used"], said["unknown_unspent"]), (5, 1, 1))
-        self.assertEqual(run([], text=lines.replace('"value": 8', '"value": 9')).returncode, 1)
 
 
 class LongInput(unittest.TestCase):

@@ -124,7 +124,10 @@ TEST(HistoryReader, RefusesMissingDuplicateAndUnknownFields) {
   EXPECT_THAT(error_with(R"("invoke":1200,)", ""), HasSubstr("\"invoke\" is missing"));
   EXPECT_THAT(error_with(R"("return":1890,)", ""), HasSubstr("\"return\" is missing"));
   EXPECT_THAT(error_with(R"("status":"ok",)", ""), HasSubstr("\"status\" is missing"));
-  EXPECT_THAT(error_with(R"(,"value":17)", ""), HasSubstr("\"value\" is missing"));
+  EXPECT_EQ(error_with(R"(,"value":17)", ""), "");
+  EXPECT_THAT(error_of(R"({"client":1,"seq":1,"op":"get","counter":"c",)"
+                       R"("invoke":1,"return":2,"status":"ok"})"),
+              HasSubstr("\"value\" is missing"));
   EXPECT_THAT(error_with(R"("seq":7)", R"("seq":7,"seq":7)"), HasSubstr("\"seq\" appears twice"));
   EXPECT_THAT(error_with(R"("seq":7)", R"("seq":7,"upperr":7)"), HasSubstr("unknown field"));
 }

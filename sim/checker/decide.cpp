@@ -1,0 +1,168 @@
+#include "sim/checker/decide.h"
+
+#include <algorithm>
+#include <optional>
+#include <tuple>
+#include <utility>
+
+#include "sim/checker/order_search.h"
+
+namespace tally::sim::checker {
+namespace {
+
+constexpr uint64_t kFirstPatience = 20'000;
+constexpr int64_t kThrift = 12;
+// The steps that shrinking a witness may take. They are not part of the budget, because the verdict
+// is already known.
+constexpr uint64_t kShrinkSteps = 2'000'000;
+constexpr size_t kWitnessOpsMax = 12;
+
+// A part of a history. If it has no valid order, neither has the history.
+struct Window {
+  std::optional<Timed> anchor;  // the operation that reveals the first state
+  Problem problem;
+};
+
+// Returns the operations between `anchor` (or the beginning) and the time `end`.
+Window cut_window(const Machine& machine, const Problem& whole, std::optional<Timed> anchor,
+                  int64_t end) {
+  Window window{.anchor = anchor, .problem = {}};
+  Problem& part = window.problem;
+  part.initial = anchor ? *machine.traits[anchor->op].state_after : whole.initial;
+  for (const Timed& timed : whole.unanswered) {
+    if (timed.invoke <= end) part.unanswered.push_back(timed);
+  }
+  for (const Timed& timed : whole.answered) {
+    if (timed.invoke > end) continue;
+    if (anchor && (timed.ret < anchor->invoke || timed.op == anchor->op)) continue;
+    const bool is_inside = timed.ret <= end && (!anchor || timed.invoke > anchor->ret);
+    (is_inside ? part.answered : part.unanswered).push_back(timed);
+  }
+  return window;
+}
+
+// Looks for a window without a valid order around `stuck`, and tries short windows first.
+std::optional<Window> refute_window(Machine& machine, const Problem& whole, const Timed& stuck,
+                                    uint64_t patience, Budget& budget) {
+  std::vector<Timed> anchors;
+  int64_t overlap_end = stuck.ret;
+  for (const Timed& timed : whole.answered) {
+    if (timed.ret < stuck.invoke && machine.traits[timed.op].state_after) anchors.push_back(timed);
+    if (timed.invoke <= stuck.ret) overlap_end = std::max(overlap_end, timed.ret);
+  }
+  std::sort(anchors.begin(), anchors.end(), [](const Timed& a, const Timed& b) {
+    return std::tie(a.invoke, a.op) > std::tie(b.invoke, b.op);
+  });
+  size_t undecided_count = 0;
+  for (size_t back = 0; undecided_count < 4; back += 1 + back / 2) {
+    std::optional<Timed> anchor;
+    if (back < anchors.size()) anchor = anchors[back];
+    Window window = cut_window(machine, whole, anchor, back < 4 ? stuck.ret : overlap_end);
+    const SearchResult result =
+        search_order(machine, window.problem, {.thrift = kThrift, .patience = patience}, budget);
+    if (result.answer == Answer::kViolation) return window;
+    if (!anchor || result.is_at_limit) break;
+    if (result.answer == Answer::kUndecided) ++undecided_count;
+  }
+  return std::nullopt;
+}
+
+// Discards the answers that the violation in `problem` does not need: first in large chunks, and in
+// the end one by one.
+void discard_answers(Machine& machine, Problem& problem, Budget& budget) {
+  std::sort(problem.answered.begin(), problem.answered.end(), [](const Timed& a, const Timed& b) {
+    return std::tie(a.invoke, a.op) < std::tie(b.invoke, b.op);
+  });
+  for (size_t chunk = (problem.answered.size() + 1) / 2; chunk > 0;) {
+    for (size_t begin = 0; begin < problem.answered.size();) {
+      if (!budget.spend(1 + (problem.answered.size() + problem.unanswered.size()) / 4)) return;
+      Problem weaker = problem;
+      const auto first = weaker.answered.begin() + static_cast<ptrdiff_t>(begin);
+      const auto last =
+          first + std::min(static_cast<ptrdiff_t>(chunk), weaker.answered.end() - first);
+      weaker.unanswered.insert(weaker.unanswered.end(), first, last);
+      weaker.answered.erase(first, last);
+      const SearchStyle style{.thrift = kThrift, .patience = kFirstPatience};
+      if (search_order(machine, weaker, style, budget).answer == Answer::kViolation) {
+        problem = std::move(weaker);
+      } else {
+        begin += chunk;
+      }
+    }
+    chunk = chunk == 1 ? 0 : (chunk + 1) / 2;
+  }
+}
+
+Decision to_violation(Machine& machine, Window window, const Timed& stuck, uint64_t memory_bytes) {
+  CheckOptions limits;
+  limits.budget = kShrinkSteps;
+  limits.memory_bytes = memory_bytes;
+  Budget budget(limits);
+  discard_answers(machine, window.problem, budget);
+  if (window.problem.answered.size() > kWitnessOpsMax) {
+    return {.answer = Answer::kViolation, .ops = {stuck.op}};
+  }
+  Decision decision{.answer = Answer::kViolation, .ops = {}, .is_contradiction = true};
+  if (window.anchor) decision.ops.push_back(window.anchor->op);
+  for (const Timed& timed : window.problem.answered) decision.ops.push_back(timed.op);
+  return decision;
+}
+
+}  // namespace
+
+Decision decide(Machine& machine, const Problem& problem, Budget& budget) {
+  // No style suits all histories, so they take turns, with more patience in each round.
+  std::vector<SearchStyle> styles = {{.thrift = kThrift}};
+  if (!problem.unanswered.empty()) {
+    styles.push_back({.thrift = 4 * kThrift, .is_narrow = true});
+    styles.push_back({.thrift = 0});
+  }
+  Timed stuck{.op = 0, .invoke = kTimeMin, .ret = kTimeMin};
+  for (uint64_t patience = kFirstPatience;; patience = std::min(patience, ~uint64_t{0} / 8) * 8) {
+    for (size_t i = 0; i < styles.size();) {
+      styles[i].patience = patience;
+      styles[i].reports_progress = true;
+      SearchResult result = search_order(machine, problem, styles[i], budget);
+      if (result.answer == Answer::kOk) return {.ops = std::move(result.order)};
+      std::optional<Window> window;
+      if (result.stuck.ret >= stuck.ret || result.answer == Answer::kViolation) {
+        stuck = result.stuck;
+        window = refute_window(machine, problem, stuck, patience, budget);
+      }
+      if (!window && result.answer == Answer::kViolation) window = {std::nullopt, problem};
+      if (window) return to_violation(machine, std::move(*window), stuck, budget.bytes_max());
+      if (!result.is_at_limit) {
+        ++i;
+        continue;
+      }
+      styles.erase(styles.begin() + static_cast<ptrdiff_t>(i));
+      if (styles.empty()) return {.answer = Answer::kUndecided, .ops = {stuck.op}};
+    }
+  }
+}
+
+Timed widened(uint32_t op, int64_t invoke, std::optional<int64_t> ret,
+              const CheckOptions& options) {
+  const int64_t error = options.max_clock_error_ns;
+  return {.op = op,
+          .invoke = std::max(invoke, kTimeMin + error) - error,
+          .ret = std::min(ret.value_or(kTimeMax), kTimeMax - error) + error};
+}
+
+std::string describe_decision(const Decision& decision, const std::vector<std::string>& named,
+                              const std::string& limit) {
+  std::string text;
+  if (decision.answer == Answer::kUndecided) {
+    text = "Undecided, because " + limit + ". It found no order that gets past this operation:";
+  } else if (!decision.is_contradiction) {
+    text = "No order of the operations up to this one explains all their answers:";
+  } else if (named.size() == 1) {
+    text = "No order of the operations leads to this answer:";
+  } else {
+    text = "These operations contradict each other, whichever of the others took effect:";
+  }
+  for (const std::string& op : named) text += "\n  " + op;
+  return text;
+}
+
+}  // namespace tally::sim::checker

@@ -1,0 +1,42 @@
+// Decides a Problem with the general search, and reduces a violation to a few operations.
+//
+// To refute a long history, a search would have to try every order of all that precedes the error.
+// But an operation such as a read reveals the state. So when the search is stuck, it is repeated on
+// a short window that begins with such an operation. The operations that overlap the edges of the
+// window count as unanswered. This only allows more orders, so a refuted window refutes the
+// history. The same argument shrinks the witness: answers are discarded while the violation stays.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "sim/checker/budget.h"
+#include "sim/checker/machine.h"
+#include "sim/checker/model.h"
+
+namespace tally::sim::checker {
+
+struct Decision {
+  Answer answer = Answer::kOk;
+  // - kOk: the operations that take effect, in their order.
+  // - kViolation: the witness, in the order of the invocations.
+  // - kUndecided: the operation at which the search was stuck.
+  std::vector<uint32_t> ops;
+  // True if the answers of the witness alone prove the violation. Otherwise no small witness was
+  // found, and `ops` has only the first operation that no order can explain.
+  bool is_contradiction = false;
+};
+
+Decision decide(Machine& machine, const Problem& problem, Budget& budget);
+
+// Returns the times of an operation, widened by the clock error of `options`.
+Timed widened(uint32_t op, int64_t invoke, std::optional<int64_t> ret, const CheckOptions& options);
+
+// Explains a decision other than kOk. `named` describes its operations, and `limit` says which
+// limit was reached.
+std::string describe_decision(const Decision& decision, const std::vector<std::string>& named,
+                              const std::string& limit);
+
+}  // namespace tally::sim::checker

@@ -1,0 +1,85 @@
+// Two data structures of the general search (order_search.h). Both keep a full view of only one
+// point of the search, and move it step by step, because the search mostly stays in one area.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <vector>
+
+#include "sim/checker/budget.h"
+#include "sim/checker/machine.h"
+
+namespace tally::sim::checker {
+
+inline constexpr uint32_t kNothing = ~uint32_t{0};
+
+// Says which answered operations are in progress at each return. Operations are named by their
+// position in the order of the returns. While one is in progress, it occupies a slot.
+class Timeline {
+ public:
+  explicit Timeline(std::vector<Timed> answered);
+
+  uint32_t size() const { return static_cast<uint32_t>(ops_.size()); }
+  const Timed& at(uint32_t position) const { return ops_[position]; }
+  uint32_t slot_of(uint32_t position) const { return slot_of_[position]; }
+  // Returns the operations that are in progress at this return, but not at the one before it.
+  std::span<const uint32_t> opened_at(uint32_t position) const;
+
+  // Moves to the return `position`, which may be size(), and returns the distance.
+  uint32_t seek(uint32_t position);
+  // For each slot: the operation that is in progress at the current return, or kNothing.
+  const std::vector<uint32_t>& slots() const { return slots_; }
+
+ private:
+  std::vector<Timed> ops_;
+  std::vector<uint32_t> by_invoke_;
+  // For each return: where its part of by_invoke_ begins. Has size() + 2 elements.
+  std::vector<uint32_t> opened_starts_;
+  std::vector<uint32_t> slot_of_;
+  std::vector<uint32_t> slots_;
+  uint32_t position_ = 0;
+};
+
+// Sets of unanswered operations that have taken effect. A set is a number. It is stored as a
+// smaller set plus one operation, and set 0 is empty.
+class SpentSets {
+ public:
+  // The operations of one kind, in the order of their invocations.
+  using Pool = std::vector<Timed>;
+
+  SpentSets(const Machine& machine, std::vector<Timed> unanswered, Budget& budget);
+  SpentSets(const SpentSets&) = delete;
+  SpentSets& operator=(const SpentSets&) = delete;
+  ~SpentSets() { budget_.free(links_); }
+
+  // The pools are sorted by their first invocation.
+  const std::vector<Pool>& pools() const { return pools_; }
+  uint32_t size_of(uint32_t set) const { return set == 0 ? 0 : links_[set - 1].size; }
+  // Returns `set` plus the next operation of `pool`, or kNothing if the memory limit is reached.
+  uint32_t add(uint32_t set, uint32_t pool);
+  // Forgets the set that add() has returned last.
+  void drop_last() { links_.pop_back(); }
+  // Returns how many operations of each pool `set` contains. Valid until the next call.
+  const std::vector<uint32_t>& counts(uint32_t set, uint64_t& work);
+  bool is_subset(uint32_t small, uint32_t large, uint64_t& work);
+
+ private:
+  struct Link {
+    uint32_t rest;
+    uint32_t pool;
+    uint32_t size;
+  };
+  // Calls visit(pool, -1) for each link that only `from` has, and visit(pool, 1) for each that only
+  // `to` has.
+  template <class Visit>
+  void walk(uint32_t from, uint32_t to, Visit visit) const;
+
+  Budget& budget_;
+  std::vector<Pool> pools_;
+  std::vector<Link> links_;
+  uint32_t counted_set_ = 0;
+  std::vector<uint32_t> counts_;
+  std::vector<int32_t> differences_;  // all 0 between calls
+};
+
+}  // namespace tally::sim::checker

@@ -1,0 +1,21 @@
+// Judges a counter on which some acknowledged adds did not return the new value. The algorithms for
+// counters place each add by that value, so these counters go to the general search.
+#pragma once
+
+#include <cstdint>
+#include <span>
+
+#include "sim/checker/budget.h"
+#include "sim/checker/model.h"
+
+namespace tally::sim::checker {
+
+// `indexes` are the positions in `history` of all operations on one counter.
+bool has_silent_adds(const History& history, std::span<const uint32_t> indexes);
+
+// Works like solve_search() (search.h).
+Answer solve_silent_adds(const History& history, std::span<const uint32_t> indexes,
+                         const CheckOptions& options, Budget& budget, Linearization& order,
+                         Explanation& why);
+
+}  // namespace tally::sim::checker
