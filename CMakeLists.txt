@@ -1,9 +1,10 @@
-# Builds one library from each of the folders core/, storage/, sim/ and net/, and the programs from
-# tools/. CMake finds the source files by itself, so a new file needs no change here. Programs are
-# written to bin/ in the build directory. People normally build with `./dev build [PRESET]`.
+# Builds one library from each of the folders core/, storage/, sim/ and net/, their entry points
+# from lib/, and the programs from tools/. CMake finds the source files by itself, so a new file
+# needs no change here. Programs are written to bin/ in the build directory. People normally build
+# with `./dev build [PRESET]`.
 #
-# `cmake --install` installs the libraries for people who replicate a state machine of their own
-# (docs/library.md).
+# Other projects get the libraries with find_package(), FetchContent or add_subdirectory()
+# (docs/install.md).
 cmake_minimum_required(VERSION 3.25)
 project(tally VERSION 0.1.0 LANGUAGES CXX)
 include(GNUInstallDirs)
@@ -11,10 +12,15 @@ include(GNUInstallDirs)
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
-set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
-set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
-set(CMAKE_ARCHIVE_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/lib)
-set(GENERATED_DIR ${CMAKE_BINARY_DIR}/generated)
+if(PROJECT_IS_TOP_LEVEL)
+  set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
+else()
+  # Another project builds only what it links, and installs nothing of Tally.
+  set_property(DIRECTORY PROPERTY EXCLUDE_FROM_ALL ON)
+endif()
+set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin)
+set(CMAKE_ARCHIVE_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib)
+set(GENERATED_DIR ${PROJECT_BINARY_DIR}/generated)
 
 set(TALLY_SANITIZE "" CACHE STRING "Sanitizers for -fsanitize=, comma-separated; empty for none")
 set(TALLY_COMMIT "" CACHE STRING "Commit id to build in; empty asks git at every build")
@@ -34,15 +40,18 @@ set(CMAKE_CXX_FLAGS_SANITIZE "-O0 -g1 -fno-omit-frame-pointer -D_GLIBCXX_ASSERTI
 # compiler could then no longer inline many functions.
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 add_compile_options(-fno-semantic-interposition)
-if(NOT CMAKE_BUILD_TYPE)
+if(NOT CMAKE_BUILD_TYPE AND PROJECT_IS_TOP_LEVEL)
   set(CMAKE_BUILD_TYPE Release)
+elseif(NOT CMAKE_BUILD_TYPE AND NOT CMAKE_CONFIGURATION_TYPES)
+  # The build type belongs to the other project. The installed libraries are optimised too.
+  add_compile_options(-O2)
 endif()
 
 # Make paths in messages and in debug information relative to the top of the source tree. Then the
 # same source gives the same program in every directory. The second option is needed because ccache
 # may pass paths that are relative to the build directory.
-file(RELATIVE_PATH way_up ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR})
-add_compile_options(-ffile-prefix-map=${CMAKE_SOURCE_DIR}/= -ffile-prefix-map=${way_up}=)
+file(RELATIVE_PATH way_up ${PROJECT_BINARY_DIR} ${PROJECT_SOURCE_DIR})
+add_compile_options(-ffile-prefix-map=${PROJECT_SOURCE_DIR}/= -ffile-prefix-map=${way_up}=)
 if(TALLY_SANITIZE)
   add_compile_definitions(TALLY_SANITIZED)
   add_compile_options(-fsanitize=${TALLY_SANITIZE} -fno-sanitize-recover=all)
@@ -65,8 +74,10 @@ add_link_options(-Wl,--as-needed)
 # The compiler flags for the project's own sources. Generated sources are compiled without these
 # warnings.
 add_library(tally_flags INTERFACE)
-target_compile_options(tally_flags INTERFACE -Wall -Wextra -Wshadow -Wconversion -Werror)
-target_include_directories(tally_flags INTERFACE ${CMAKE_SOURCE_DIR})
+if(PROJECT_IS_TOP_LEVEL)
+  target_compile_options(tally_flags INTERFACE -Wall -Wextra -Wshadow -Wconversion -Werror)
+endif()
+target_include_directories(tally_flags INTERFACE ${PROJECT_SOURCE_DIR})
 
 # Most of the compile time goes into headers of other libraries. With TALLY_PRECOMPILE, the headers
 # that nearly every file needs are compiled only once. The preset clang does without it, so that
@@ -85,7 +96,7 @@ function(tally_precompile target)
 endfunction()
 
 find_program(CCACHE ccache)
-if(CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
+if(CCACHE AND PROJECT_IS_TOP_LEVEL AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
   set(CMAKE_CXX_COMPILER_LAUNCHER ${CCACHE})
 endif()
 
@@ -105,8 +116,8 @@ find_package(prometheus-cpp REQUIRED COMPONENTS core)
 # FOLDER. The .proto files below FOLDER become a second library, tally_FOLDER_proto. Include the
 # generated headers by their full path, such as "core/wire/wire.pb.h".
 function(tally_layer folder)
-  file(GLOB_RECURSE sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${folder}/*.cpp)
-  file(GLOB_RECURSE protos CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${folder}/*.proto)
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} ${folder}/*.cpp)
+  file(GLOB_RECURSE protos CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} ${folder}/*.proto)
   set(proto_libraries "")
   foreach(dependency IN LISTS ARGN)
     if(TARGET ${dependency}_proto)
@@ -122,8 +133,8 @@ function(tally_layer folder)
         OUTPUT ${stem}.cc ${stem}.h
         COMMAND ${CMAKE_COMMAND} -E make_directory ${GENERATED_DIR}
         COMMAND protobuf::protoc --proto_path=. --cpp_out=${GENERATED_DIR} ${proto}
-        DEPENDS ${CMAKE_SOURCE_DIR}/${proto}
-        WORKING_DIRECTORY ${CMAKE_SOURCE_DIR}
+        DEPENDS ${PROJECT_SOURCE_DIR}/${proto}
+        WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
         COMMENT "protoc ${proto}"
         VERBATIM)
       list(APPEND generated ${stem}.cc)
@@ -190,9 +201,9 @@ target_link_libraries(tally_net PUBLIC Threads::Threads OpenSSL::SSL
 # links the programs.
 add_custom_target(tally_commit_source
   BYPRODUCTS ${GENERATED_DIR}/tally_commit.cpp
-  COMMAND ${CMAKE_COMMAND} -DSOURCE_DIR=${CMAKE_SOURCE_DIR} -DVERSION=${PROJECT_VERSION}
+  COMMAND ${CMAKE_COMMAND} -DSOURCE_DIR=${PROJECT_SOURCE_DIR} -DVERSION=${PROJECT_VERSION}
           -DCOMMIT=${TALLY_COMMIT} -DOUTPUT=${GENERATED_DIR}/tally_commit.cpp
-          -P ${CMAKE_SOURCE_DIR}/tools/dev/commit.cmake
+          -P ${PROJECT_SOURCE_DIR}/tools/dev/commit.cmake
   VERBATIM)
 configure_file(tools/dev/tally_commit.h.in ${GENERATED_DIR}/commit/tally_commit.h COPYONLY)
 add_library(tally_commit STATIC ${GENERATED_DIR}/tally_commit.cpp)
@@ -238,7 +249,6 @@ if(NOT TALLY_SANITIZE)
     OUTPUT_NAME tally VERSION ${PROJECT_VERSION}
     SOVERSION ${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR}
     LIBRARY_OUTPUT_DIRECTORY ${CMAKE_ARCHIVE_OUTPUT_DIRECTORY})
-  install(TARGETS tally_shared)
 endif()
 
 # tally_program(NAME LIBRARY...) builds a program from tools/NAME.cpp.
@@ -262,78 +272,20 @@ tally_precompile(tallyctl)
 set_source_files_properties(tools/tallyproxy.cpp PROPERTIES
   COMPILE_OPTIONS -O0 SKIP_PRECOMPILE_HEADERS ON)
 
+include(packaging/libraries.cmake)
+
+# The rest is only for the development of Tally.
+if(NOT PROJECT_IS_TOP_LEVEL)
+  return()
+endif()
+include(packaging/install.cmake)
+add_subdirectory(bench)
+
 # libraftsim runs Debian's libraft in the simulator. Only `./dev foreign` builds this program, and
 # installs the library for it.
 file(GLOB sources CONFIGURE_DEPENDS tools/libraft/*.cpp)
 add_executable(libraftsim EXCLUDE_FROM_ALL tools/libraftsim.cpp ${sources})
 target_link_libraries(libraftsim PRIVATE tally_flags tally_simulator raft)
-
-# tally_bench(NAME LIBRARY...) builds a benchmark from bench/NAME.cpp. Only `./dev bench`
-# builds benchmarks.
-function(tally_bench name)
-  add_executable(${name} EXCLUDE_FROM_ALL bench/${name}.cpp)
-  tally_finish_program(${name} ${ARGN})
-endfunction()
-
-find_package(benchmark QUIET)
-if(benchmark_FOUND)
-  tally_bench(sim_bench tally_sim benchmark::benchmark)
-  tally_bench(checker_bench tally_sim benchmark::benchmark)
-endif()
-tally_bench(snapshot_bench tally_core Threads::Threads)
-tally_bench(floor_bench tally_net)
-# etcd_bench puts load on etcd. It is the only program here that needs gRPC.
-find_program(GRPC_PLUGIN grpc_cpp_plugin)
-find_package(gRPC CONFIG QUIET)
-if(GRPC_PLUGIN AND gRPC_FOUND)
-  set(etcd_generated ${GENERATED_DIR}/bench/etcd_kv)
-  add_custom_command(
-    OUTPUT ${etcd_generated}.pb.cc ${etcd_generated}.grpc.pb.cc
-    COMMAND ${CMAKE_COMMAND} -E make_directory ${GENERATED_DIR}/bench
-    COMMAND protobuf::protoc --proto_path=. --cpp_out=${GENERATED_DIR}
-            --grpc_out=${GENERATED_DIR} --plugin=protoc-gen-grpc=${GRPC_PLUGIN}
-            bench/etcd_kv.proto
-    DEPENDS ${CMAKE_SOURCE_DIR}/bench/etcd_kv.proto
-    WORKING_DIRECTORY ${CMAKE_SOURCE_DIR}
-    VERBATIM)
-  add_library(etcd_kv STATIC EXCLUDE_FROM_ALL
-    ${etcd_generated}.pb.cc ${etcd_generated}.grpc.pb.cc)
-  target_include_directories(etcd_kv SYSTEM PUBLIC ${GENERATED_DIR})
-  target_link_libraries(etcd_kv PUBLIC protobuf::libprotobuf gRPC::grpc++)
-  tally_bench(etcd_bench tally_net etcd_kv)
-endif()
-
-# ---- Installation -------------------------------------------------------------------------------
-
-# Programs that use the installed libraries write `find_package(Tally)`, and link Tally::core,
-# Tally::server or Tally::simulator. Each of them has its own file with targets, so that
-# `find_package(Tally COMPONENTS core)` needs no package that only the others use.
-set(cmake_files ${CMAKE_INSTALL_LIBDIR}/cmake/Tally)
-function(tally_install component)
-  foreach(target IN LISTS ARGN)
-    string(REPLACE tally_ "" export_name ${target})
-    set_target_properties(${target} PROPERTIES EXPORT_NAME ${export_name})
-  endforeach()
-  install(TARGETS ${ARGN} EXPORT Tally_${component}
-    ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR}
-    INCLUDES DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
-  install(EXPORT Tally_${component} NAMESPACE Tally:: DESTINATION ${cmake_files})
-endfunction()
-tally_install(core tally_core tally_core_proto tally_storage tally_commit tally_tools)
-tally_install(server tally_server tally_net tally_net_proto)
-tally_install(simulator tally_simulator tally_sim tally_sim_proto)
-install(TARGETS tallyd tallyctl tallysim)
-
-install(CODE "set(SOURCE_DIR \"${CMAKE_SOURCE_DIR}\")
-set(GENERATED_DIR \"${GENERATED_DIR}\")
-set(INCLUDE_DIR \"${CMAKE_INSTALL_INCLUDEDIR}\")")
-install(SCRIPT tools/dev/install_headers.cmake)
-
-include(CMakePackageConfigHelpers)
-write_basic_package_version_file(${GENERATED_DIR}/cmake/TallyConfigVersion.cmake
-  COMPATIBILITY SameMinorVersion)
-install(FILES tools/dev/TallyConfig.cmake ${GENERATED_DIR}/cmake/TallyConfigVersion.cmake
-  DESTINATION ${cmake_files})
 
 # ---- Fuzzing ------------------------------------------------------------------------------------
 

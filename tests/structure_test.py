@@ -260,7 +260,7 @@ class Checker:
 
     def check_texts(self):
         """Checks the rules that apply to all text files, not only to C++."""
-        paths = [path for folder in FOLDERS + ("scenarios", ".ci")
+        paths = [path for folder in FOLDERS + ("scenarios", "packaging", ".ci")
                  for path in (self.top / folder).rglob("*") if path.is_file()]
         paths += [path for path in self.top.iterdir() if path.is_file() and path.name != ".git"]
         for path in sorted(paths):

@@ -51,7 +51,7 @@ BUILD = TREE / "build" / "release"
 NOT_COPIED = {"build", ".git", "__pycache__"}
 # tallysim is built from these files and folders.
 SOURCES = ("CMakeLists.txt", "CMakePresets.json", "core", "storage", "sim", "scenarios", "tools",
-           "lib", "bench")
+           "lib", "bench", "packaging")
 # The bugs that --smoke selects. Each is inserted into the code on purpose, to check that it is
 # detected. `./dev check` tests only these bugs, and `./dev check --full` tests all of them.
 SMOKE = ("reply-on-append", "no-log-check-in-vote", "prev-term-unchecked",

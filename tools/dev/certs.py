@@ -109,11 +109,16 @@ def parse_pairs(text, flag, form):
 
 
 def main():
-    top = pathlib.Path(__file__).resolve().parents[2]
-    parser = argparse.ArgumentParser(prog="./dev certs", description=__doc__,
+    script = pathlib.Path(__file__).resolve()
+    # This script is also installed as a program, which has no checkout.
+    is_installed = script.suffix != ".py"
+    name = script.name if is_installed else "./dev certs"
+    default = "certs" if is_installed else "build/certs"
+    parser = argparse.ArgumentParser(prog=name, description=__doc__.replace("./dev certs", name),
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("directory", nargs="?", type=pathlib.Path, metavar="DIR",
-                        default=top / "build" / "certs", help="where to write them [build/certs]")
+                        default=(pathlib.Path() if is_installed else script.parents[2]) / default,
+                        help=f"where to write them [{default}]")
     parser.add_argument("--cluster", metavar="NAME",
                         help="the name of the cluster, as in tallyd --cluster [the name in the "
                              "other certificates in DIR, or tally]")
