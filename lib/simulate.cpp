@@ -117,8 +117,8 @@ CLI::Option* add_scenario(CLI::App& command, std::string& scenario, const std::s
 CLI::Option* add_set(CLI::App& command, std::vector<std::string>& assignments) {
   return command
       .add_option("--set", assignments,
-                  "Set a parameter, for example network.loss_ppm=1000. sim/plan/scenario.proto "
-                  "describes all parameters. Can be given several times")
+                  "Set a parameter, for example network.loss_ppm=1000. 'run --parameters' "
+                  "lists them all. Can be given several times")
       ->type_name("path=value")
       ->allow_extra_args(false);
 }
@@ -192,6 +192,7 @@ int list_command(bool json) {
 
 void add_run_flags(CLI::App& command, RunOptions& options) {
   add_set(command, options.assignments);
+  command.add_flag("--parameters", options.prints_parameters, "Print all parameters of the run");
   command
       .add_option("--trace", options.trace, "With 'text': print everything that happens in the run")
       ->type_name("text|off")
@@ -420,7 +421,7 @@ int run_program(int argc, char** argv, bool simulates_counters) {
       "Find the first event in which two versions of the program, or two recorded runs, differ");
   diverge_app
       .add_option("a", diverge.a,
-                  "A program such as build/clang/bin/tallysim, or a file that a sweep has written")
+                  "A program such as another build of this one, or a file that a sweep has written")
       ->required()
       ->type_name("A");
   diverge_app.add_option("b", diverge.b, "The program or file to compare it with")

@@ -238,7 +238,11 @@ class CliTest(unittest.TestCase):
         self.assertEqual(ran.err, "")
         lines = ran.out.splitlines()
         self.assertRegex(lines[0], r"^seed 7, commit ")
-        self.assertRegex("\n".join(lines[1:-2]), r"(?m)^(parameters:)? *nodes: \d")
+        self.assertRegex("\n".join(lines[1:-2]),
+                         r"(?s)^simulated: \d+ nodes?.*\nfaults: \d+ x .*\nchecked: .*\nnext: ")
+        self.assertLess(len(ran.out), 1500)
+        self.assertRegex(Ran("run", "--seed", "7", "--parameters", *SMALL).out,
+                         r"(?s)\n  nodes: \d.* names: 3 ")
         self.assertRegex(lines[-2], r"^verdict ok, digest [0-9a-f]{16}$")
         self.assertEqual(lines[-1], "replay: tallysim run --seed 7 --set workload.names=3")
 

@@ -7,6 +7,7 @@
 #include "core/text.h"
 #include "sim/plan/failure_id.h"
 #include "sim/plan/params.h"
+#include "sim/plan/plan.h"
 #include "tally_commit.h"
 
 namespace tally::tools {
@@ -58,15 +59,25 @@ std::string violation_json(const Violation& violation) {
 }
 
 std::string run_header_text(const RunSpec& spec) {
+  const std::string origin =
+      spec.variation_of.empty() ? "" : "; begins like the scenario " + printable(spec.variation_of);
+  const sim::Params& params = spec.params;
+  const int64_t loss_ppm = params.network().loss_ppm();
+  return fmt::format("seed {}, commit {}, {} planned{}\nsimulated: {} and {}{}\n", spec.seed,
+                     commit_id(), counted(spec.plan.size(), "fault"), origin,
+                     counted(static_cast<uint64_t>(params.nodes()), "node"),
+                     counted(static_cast<uint64_t>(params.workload().clients()), "client"),
+                     loss_ppm == 0 ? ""
+                                   : fmt::format(", on a network that loses {:g} % of the messages",
+                                                 static_cast<double>(loss_ppm) / 10'000));
+}
+
+std::string parameters_text(const RunSpec& spec) {
   std::string params = sim::params_text(spec.params);
   for (size_t end = params.find(" } "); end != std::string::npos; end = params.find(" } ", end)) {
     params.replace(end, 3, " }\n  ");  // put each group of parameters on its own line
   }
-  const std::string origin =
-      spec.variation_of.empty() ? "" : "; begins like the scenario " + printable(spec.variation_of);
-  return fmt::format(
-      "seed {}, commit {}, {} planned{}\nparameters (see sim/plan/scenario.proto):\n  {}\n",
-      spec.seed, commit_id(), counted(spec.plan.size(), "fault"), origin, params);
+  return fmt::format("parameters (explained in Tally's file scenario.proto):\n  {}\n", params);
 }
 
 std::string run_header_json(const RunSpec& spec) {
@@ -76,10 +87,44 @@ std::string run_header_json(const RunSpec& spec) {
                      json_string(sim::params_text(spec.params)));
 }
 
+namespace {
+
+// Returns a line with the kinds of faults that had an effect, and how often. It may be empty.
+std::string faults_text(const RunResult& result) {
+  std::string text;
+  for (size_t kind = 0; kind < result.faults_fired.size(); ++kind) {
+    if (result.faults_fired[kind] == 0) continue;
+    text += fmt::format("{}{} x {}", text.empty() ? "faults: " : ", ", result.faults_fired[kind],
+                        sim::fault_name(static_cast<sim::FaultKind>(kind)));
+  }
+  return text.empty() ? text : text + "\n";
+}
+
+// Returns what a passing run has checked, and what the user can try next.
+std::string advice_text(const RunResult& result) {
+  if (result.violation) {
+    return fmt::format(
+        "next: `{0} shrink` makes this run small, and `{0} explain` shows what led to the "
+        "failure\n",
+        program_name());
+  }
+  const bool has_passed = result.verdict == RunResult::Verdict::kOk && result.reason.empty();
+  const std::string checked =
+      fmt::format("checked: the nodes after every event, the answers to the clients{}\n",
+                  result.liveness_excused ? "" : ", and the recovery from the faults");
+  return fmt::format(
+      "{}next: add --trace text to follow this run, or --parameters to see all its settings;\n"
+      "      `{} play` shows a run in your browser, and `{} sweep --seeds 1..1000` tries many\n",
+      has_passed ? checked : "", program_name(), program_name());
+}
+
+}  // namespace
+
 std::string result_text(const RunResult& result, const std::string& replay, uint64_t wall_ns) {
   uint64_t fired = 0;
   for (const uint64_t count : result.faults_fired) fired += count;
-  std::string text = fmt::format(
+  std::string text = faults_text(result);
+  text += fmt::format(
       "{} in {} ms of simulated time ({} ms real), {}{}, {} {} committed\n"
       "operations: {} ok, {} with unknown outcome, {} refused by the state machine, {} not "
       "applied\n",
@@ -102,6 +147,7 @@ std::string result_text(const RunResult& result, const std::string& replay, uint
         "liveness excused: the faults left the healed nodes unable to elect a leader, so their "
         "lack of progress is not a violation\n";
   }
+  text += advice_text(result);
   text += fmt::format("verdict {}, digest {:016x}\nreplay: {}\n", sim::to_string(result.verdict),
                       result.digest, replay);
   return text;

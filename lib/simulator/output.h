@@ -34,8 +34,9 @@ std::string fingerprint(const sim::Violation& violation);
 std::string violation_json(const sim::Violation& violation);
 
 // Returns the first lines of a run's output: its seed, the git commit from which this program was
-// built, and the run's parameters.
+// built, and what is simulated.
 std::string run_header_text(const sim::RunSpec& spec);
+std::string parameters_text(const sim::RunSpec& spec);
 std::string run_header_json(const sim::RunSpec& spec);
 
 // Returns the last lines of a run's output: its verdict and statistics. `replay` is a command that

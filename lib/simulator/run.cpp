@@ -122,6 +122,7 @@ int prepare(const RunOptions& options, LoadedRun& loaded, RunSpec& spec) {
     return kExitEnvironment;
   }
   fmt::print("{}", options.json ? run_header_json(spec) : run_header_text(spec));
+  if (options.prints_parameters && !options.json) fmt::print("{}", parameters_text(spec));
   std::fflush(stdout);
   return kExitOk;
 }

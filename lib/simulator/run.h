@@ -29,6 +29,7 @@ struct RunOptions {
   // simulator prints a hash of everything that has happened so far.
   uint64_t trail_first = 0;
   uint64_t trail_last = 0;
+  bool prints_parameters = false;  // JSON always contains them
   bool json = false;
 };
 
