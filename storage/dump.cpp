@@ -9,6 +9,7 @@
 #include "core/session/log_command.h"
 #include "core/wire/record.h"
 #include "storage/log_format.h"
+#include "storage/marker.h"
 #include "storage/snapshot_store.h"
 
 namespace tally {
@@ -81,6 +82,7 @@ class Dump {
   std::string describe(size_t at, const RecordView& record);
   std::string describe_segment(size_t at, const SegmentHeader& header);
   std::string describe_batch(size_t at, const BatchHeader& header);
+  std::string describe_marker(size_t at, const Marker& marker);
   std::string describe_snapshot(size_t at, const RecordView& record);
   std::string describe_snapshot_header(size_t at, const RecordView& record);
   void check_owner(const Identity& found);
@@ -135,7 +137,7 @@ size_t Dump::next_record(size_t from) const {
     const auto type = static_cast<uint8_t>(head[kRecordTypeAt]);
     // Compute the checksum only where the bytes look like a record header. Computing it at every
     // offset could take quadratic time.
-    const bool plausible = type != 0 && type <= static_cast<uint8_t>(RecordType::kRepairComplete) &&
+    const bool plausible = type != 0 && type <= static_cast<uint8_t>(RecordType::kMarker) &&
                            head[kRecordTypeAt + 1] == 0 && head[kRecordTypeAt + 2] == 0 &&
                            head[kRecordTypeAt + 3] == 0;
     RecordView view;
@@ -218,6 +220,7 @@ std::string Dump::describe(size_t at, const RecordView& record) {
   }
   if (to_segment_header(record, segment)) return describe_segment(at, segment);
   if (to_batch_header(record, batch)) return describe_batch(at, batch);
+  if (Marker marker; to_marker(record, marker)) return describe_marker(at, marker);
   if (to_hard_state(record, hard_state)) return "hard state: " + hard_state_text(hard_state);
   if (to_reset(record, base)) {
     return fmt::format("reset: the log continues after entry {} of term {}", base.index.value(),
@@ -270,6 +273,17 @@ std::string Dump::describe_batch(size_t at, const BatchHeader& header) {
       "{}",
       header.number, header.position.segment, header.position.offset, header.body_bytes,
       header.synced_up_to.segment, header.synced_up_to.offset, hard_state_text(header.hard_state));
+}
+
+std::string Dump::describe_marker(size_t at, const Marker& marker) {
+  if (marker.position.offset != at ||
+      (segment_number_ != 0 && marker.position.segment != segment_number_)) {
+    flag_problem("in the wrong place");
+  } else if (marker.end_offset > std::max(batch_end_, kSegmentRecordBytes)) {
+    flag_problem("the batches end before that");
+  }
+  return fmt::format("marker: synced up to batch {}, which ends at offset {}; {}", marker.batch,
+                     marker.end_offset, hard_state_text(marker.hard_state));
 }
 
 std::string Dump::describe_snapshot(size_t at, const RecordView& record) {

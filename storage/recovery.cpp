@@ -7,7 +7,9 @@
 #include <utility>
 #include <vector>
 
+#include "core/check.h"
 #include "core/little_endian.h"
+#include "storage/marker.h"
 #include "storage/snapshot_store.h"
 
 namespace tally {
@@ -53,6 +55,9 @@ class LogRecovery {
         known_batch_(known_batch) {}
 
   Recovered run(LogTail& tail);
+  // Reads the newest log whose files have numbers below `segment_end` up to its first damage. Sets
+  // `segment_end` to the number of its first file, or to 0 if no older log exists.
+  Recovered read_beginning(uint64_t& segment_end);
 
  private:
   // What is known about one segment file.
@@ -66,6 +71,10 @@ class LogRecovery {
     // True if the file has lost its end: it is smaller than its header says, or smaller than any
     // segment can be.
     bool is_truncated = false;
+    // True if the place of the header is neither blank nor a valid header.
+    bool has_garbled_header = false;
+    // The valid markers that scan_sync_claims() has found in the file.
+    std::vector<Marker> markers;
     // What is wrong with the file's header or size. Empty if nothing is.
     std::string damage;
   };
@@ -99,12 +108,13 @@ class LogRecovery {
 
   // The steps of recovery. If a step returns false, the outcome is already decided, and the
   // following steps are not needed.
-  bool read_headers();
+  bool read_headers(uint64_t segment_end = UINT64_MAX);
   void read_header(SegmentFile& file);
   void check_identity(const SegmentFile& file);
   bool check_chain();
   bool replay_segment(size_t position);
   bool check_tail(LogTail& tail);
+  bool check_last_segment(SegmentFile& file, LogTail& tail);
 
   void read_file_start(const SegmentFile& file, uint64_t length);
   void find_first_log_file();
@@ -113,11 +123,15 @@ class LogRecovery {
   void set_damage_message();
   std::string damage_index_text(uint64_t segment);
   void prepare_repair(LogTail& tail);
-  void track_newest_header(LogPosition at, const HardState& hard_state, uint64_t batch);
+  bool may_hide_newer_vote();
+  void track_newest_header(LogPosition at, uint64_t end_offset, const HardState& hard_state,
+                           uint64_t batch);
+  uint64_t batch_bytes_at(uint64_t offset) const;
+  bool looks_torn(uint64_t offset) const;
   BatchStatus parse_batch(LogPosition at, uint64_t limit);
   BatchStatus parse_body(std::string_view body);
   void apply_batch();
-  void scan_batch_headers(const SegmentFile& file, uint64_t from);
+  void scan_sync_claims(SegmentFile& file, uint64_t from);
   void report_torn_write(const SegmentFile& file, uint64_t offset, uint64_t bytes);
   static std::string missing_segment_text(const SegmentFile& file);
   bool mark_damaged(std::string_view file, uint64_t offset, std::string_view reason);
@@ -163,6 +177,8 @@ class LogRecovery {
   // repeats both. So we track the newest valid header: its position, and its term and vote.
   LogPosition newest_header_position_;
   HardState newest_hard_state_;
+  // The offset at which the batch of that header ends.
+  uint64_t newest_end_offset_ = 0;
   // The highest batch number in any valid header.
   uint64_t newest_batch_ = 0;
 
@@ -199,17 +215,30 @@ Recovered LogRecovery::run(LogTail& tail) {
   return std::move(result_);
 }
 
+Recovered LogRecovery::read_beginning(uint64_t& segment_end) {
+  read_headers(segment_end);
+  segment_end = first_log_file_ == 0 ? 0 : files_[first_log_file_].number;
+  for (size_t i = first_log_file_; i < files_.size(); ++i) {
+    if (files_[i].has_valid_header) chain_.push_back(i);
+  }
+  // A segment that does not continue the previous one ends the replay, like any other damage.
+  for (size_t i = 0; i < chain_.size() && replay_segment(i);) ++i;
+  return std::move(result_);
+}
+
 // ---- Handling a damaged log ----
 
 // Every header in the log contains the node's term and vote. This function keeps the values from
 // the header that was written last. Call it, in any order, for each valid header that could be the
 // newest.
-void LogRecovery::track_newest_header(LogPosition at, const HardState& hard_state, uint64_t batch) {
+void LogRecovery::track_newest_header(LogPosition at, uint64_t end_offset,
+                                      const HardState& hard_state, uint64_t batch) {
   // Also remember the highest batch number. The header at the start of a file has no such number,
   // so its `batch` is 0.
   newest_batch_ = std::max(newest_batch_, batch);
   if (at < newest_header_position_) return;
   newest_header_position_ = at;
+  newest_end_offset_ = end_offset;
   newest_hard_state_ = hard_state;
 }
 
@@ -241,11 +270,13 @@ bool LogRecovery::check_reaches_known_batch() {
 void LogRecovery::prepare_repair(LogTail& tail) {
   // The node must not forget its term and vote when it discards the damaged log. Every header in
   // the log contains both. So scan all files for the newest header that is still valid.
-  for (const SegmentFile& file : files_) {
-    if (file.has_valid_header) track_newest_header({file.number, 0}, file.header.hard_state, 0);
+  for (SegmentFile& file : files_) {
+    if (file.has_valid_header) {
+      track_newest_header({file.number, 0}, kSegmentRecordBytes, file.header.hard_state, 0);
+    }
     read_file_start(file, file.size);
     sync_claim_ = {};
-    scan_batch_headers(file, 0);
+    scan_sync_claims(file, 0);
   }
   // Set `votes_lost` if we cannot be sure how the node last voted. Votes are stored in the log's
   // headers. So we cannot be sure if we found no valid header, or if the end of the log is missing
@@ -255,9 +286,7 @@ void LogRecovery::prepare_repair(LogTail& tail) {
     votes_lost =
         votes_lost || (file.is_truncated && file.number >= newest_header_position_.segment);
   }
-  for (const LogPosition& place : unreadable_) {
-    votes_lost = votes_lost || place > newest_header_position_;
-  }
+  votes_lost = votes_lost || may_hide_newer_vote();
   for (size_t i = 1; i < files_.size(); ++i) {
     const bool gap = files_[i].number != files_[i - 1].number + 1;
     votes_lost = votes_lost || (gap && files_[i].number > newest_header_position_.segment + 1);
@@ -265,6 +294,7 @@ void LogRecovery::prepare_repair(LogTail& tail) {
   tail = LogTail{};
   result_.base = {};
   result_.entries.clear();
+  result_.needs_confirmation = false;
   result_.hard_state = newest_hard_state_;
   if (votes_lost) result_.hard_state.voted_for = kForgottenVote;
   result_.message += fmt::format("; {}", repair_advice(result_.hard_state));
@@ -272,6 +302,25 @@ void LogRecovery::prepare_repair(LogTail& tail) {
   tail.needs_new_log = true;
   tail.last_segment = files_.empty() ? 0 : files_.back().number;
   first_log_file_ = files_.size();
+}
+
+// Returns true if unreadable or garbled bytes after the newest valid header may have held a vote
+// that the node has sent. Before a vote is sent, it is durable in both slots of its segment. So one
+// valid marker rules this out for its segment.
+bool LogRecovery::may_hide_newer_vote() {
+  for (const SegmentFile& file : files_) {
+    if (file.number < newest_header_position_.segment || !file.markers.empty()) continue;
+    for (const LogPosition& place : unreadable_) {
+      if (place.segment == file.number && place > newest_header_position_) return true;
+    }
+    if (file.number > newest_header_position_.segment) {
+      if (file.has_garbled_header) return true;
+      continue;
+    }
+    read_file_start(file, file.size);
+    if (!looks_torn(newest_end_offset_)) return true;
+  }
+  return false;
 }
 
 bool LogRecovery::mark_damaged(std::string_view file, uint64_t offset, std::string_view reason) {
@@ -321,10 +370,10 @@ bool LogRecovery::mark_refused(std::string reason) {
 
 // ---- Which files are the log ----
 
-bool LogRecovery::read_headers() {
+bool LogRecovery::read_headers(uint64_t segment_end) {
   for (const std::string& name : disk_.list()) {
     const std::optional<uint64_t> number = segment_number(name);
-    if (!number) continue;
+    if (!number || *number >= segment_end) continue;
     SegmentFile file;
     file.number = *number;
     file.name = name;
@@ -355,6 +404,8 @@ void LogRecovery::read_header(SegmentFile& file) {
     file.damage = "the file is too short to be a segment";
     return;
   }
+  file.has_garbled_header =
+      !is_blank_header(std::string_view(content_).substr(0, kSegmentRecordBytes));
   RecordView record;
   size_t consumed = 0;
   if (read_record(content_, record, consumed) != RecordStatus::kOk) return;
@@ -375,6 +426,7 @@ void LogRecovery::read_header(SegmentFile& file) {
         fmt::format("the file was truncated: it should have {} bytes", file.header.file_bytes);
   } else {
     file.has_valid_header = true;
+    file.has_garbled_header = false;
     check_identity(file);
   }
 }
@@ -622,6 +674,7 @@ void LogRecovery::apply_batch() {
     last_entry_ = *batch_reset_;
   }
   if (batch_entries_.empty()) return;
+  CHECK(batch_entries_.front().index <= last_entry_.index + 1);
   const LogIndex first = batch_entries_.front().index;
   // The write that we are replaying starts at index `first`. As always in Raft, it replaces all
   // existing entries from that index onwards, so discard those.
@@ -640,33 +693,68 @@ void LogRecovery::apply_batch() {
 
 // ---- What follows the last valid batch ----
 
+// Returns the size of the batch at `offset` of content_. If its header is invalid, returns how many
+// bytes show whether the header is torn: the header, and all of a second sector that it reaches.
+uint64_t LogRecovery::batch_bytes_at(uint64_t offset) const {
+  RecordView record;
+  size_t consumed = 0;
+  BatchHeader header;
+  const bool has_header = offset < content_.size() &&
+                          read_record(std::string_view(content_).substr(offset), record,
+                                      consumed) == RecordStatus::kOk &&
+                          to_batch_header(record, header);
+  // No batch is this large. The limit keeps a forged size from overflowing.
+  constexpr uint64_t kBodyBytesMax = uint64_t{1} << 40;
+  if (has_header) return kBatchRecordBytes + std::min(header.body_bytes, kBodyBytesMax);
+  const uint64_t in_sector = kLogSectorBytes - offset % kLogSectorBytes;
+  return in_sector >= kBatchRecordBytes ? kBatchRecordBytes : in_sector + kLogSectorBytes;
+}
+
+// Returns true if no batch was written at `offset` of content_, or if a crash can have interrupted
+// its write: a sector of it is still blank, or the file has not grown enough for it.
+bool LogRecovery::looks_torn(uint64_t offset) const {
+  const uint64_t bytes = batch_bytes_at(offset);
+  if (offset >= content_.size() || bytes > content_.size() - offset) return true;
+  const std::string_view batch = std::string_view(content_).substr(offset, bytes);
+  return is_blank_header(batch.substr(0, kBatchRecordBytes)) || has_blank_sector(batch, offset);
+}
+
 // Finds out how far the log is known to have been synced, and stores the result in sync_claim_.
-// Each batch header contains the position up to which the log was synced before that batch was
-// written. The function searches content_ for headers from the offset `from` on, and keeps the
-// highest position.
+// Batch headers and markers contain a position up to which the log had been synced. The function
+// searches content_ for them from the offset `from` on, and keeps the highest position.
 //
-// The search also passes over clients' commands, which could contain a forged header. So a header
+// The search also passes over clients' commands, which could contain a forged record. So a record
 // is accepted only if it contains its own file offset and the id of the data directory. Clients do
 // not know this id.
-void LogRecovery::scan_batch_headers(const SegmentFile& file, uint64_t from) {
-  const std::string_view content = content_;
-  for (uint64_t at = from; at + kBatchRecordBytes <= content.size(); at += kRecordAlignment) {
-    const char* bytes = content.data() + at;
-    if (bytes[kRecordTypeAt] != static_cast<char>(RecordType::kBatch)) continue;
+void LogRecovery::scan_sync_claims(SegmentFile& file, uint64_t from) {
+  file.markers.clear();
+  const char* const content = content_.data();
+  const uint64_t size = content_.size();
+  for (uint64_t at = from; at + kMarkerRecordBytes <= size; at += kRecordAlignment) {
+    const char* bytes = content + at;
+    const auto type = static_cast<RecordType>(bytes[kRecordTypeAt]);
+    if (type != RecordType::kBatch && type != RecordType::kMarker) continue;
     if (get_little_endian<uint64_t>(bytes + kRecordIndexAt) != file.number) continue;
     if (get_little_endian<uint64_t>(bytes + kRecordTermAt) != at) continue;
     RecordView record;
     size_t consumed = 0;
-    BatchHeader header;
-    if (read_record(content.substr(at, kBatchRecordBytes), record, consumed) != RecordStatus::kOk ||
-        !to_batch_header(record, header) || header.synced_up_to > header.position) {
-      continue;
+    const std::string_view rest(bytes, std::min<uint64_t>(kBatchRecordBytes, size - at));
+    if (read_record(rest, record, consumed) != RecordStatus::kOk) continue;
+    if (record.log_time_ns != expected_.directory_id) continue;
+    LogPosition synced_up_to;
+    if (BatchHeader header; to_batch_header(record, header)) {
+      if (header.synced_up_to > header.position) continue;
+      track_newest_header(header.position, at + batch_bytes_at(at), header.hard_state,
+                          header.number);
+      synced_up_to = header.synced_up_to;
+    } else if (Marker marker; to_marker(record, marker)) {
+      // A marker is newer than the header of the batch that it names, and older than the next one.
+      track_newest_header({file.number, marker.end_offset - 1}, marker.end_offset,
+                          marker.hard_state, marker.batch);
+      file.markers.push_back(marker);
+      synced_up_to = marker.end();
     }
-    if (header.directory_id != expected_.directory_id) continue;
-    track_newest_header(header.position, header.hard_state, header.number);
-    if (header.synced_up_to > sync_claim_.synced_up_to) {
-      sync_claim_ = {header.synced_up_to, file.name, at};
-    }
+    if (synced_up_to > sync_claim_.synced_up_to) sync_claim_ = {synced_up_to, file.name, at};
   }
 }
 
@@ -689,20 +777,18 @@ bool LogRecovery::check_tail(LogTail& tail) {
   for (const size_t i : chain_) {
     tail.segments.push_back({files_[i].number, files_[i].header.last.index});
   }
-  const size_t first = chain_.empty() ? first_log_file_ : chain_.back();
-  for (size_t i = first; i < files_.size(); ++i) {
-    const SegmentFile& file = files_[i];
-    // We have just read the file that contains the end of the log, and it is still in memory. Only
-    // the other files need to be read.
-    if (file.number != end_.segment) read_file_start(file, file.size);
-    const uint64_t from = file.number == end_.segment ? end_.offset : 0;
-    const uint64_t rest_bytes = used_bytes(std::string_view(content_).substr(from));
+  tail.end_batch = last_batch_;
+  // The file that contains the end of the log is still in memory.
+  const bool is_torn_or_whole = chain_.empty() || check_last_segment(files_[chain_.back()], tail);
+  const SegmentFile* garbled = nullptr;
+  for (size_t i = chain_.empty() ? first_log_file_ : chain_.back() + 1; i < files_.size(); ++i) {
+    SegmentFile& file = files_[i];
+    if (file.has_garbled_header && garbled == nullptr) garbled = &file;
+    read_file_start(file, file.size);
+    const uint64_t rest_bytes = used_bytes(content_);
     if (rest_bytes > 0) {
-      scan_batch_headers(file, from);
-      report_torn_write(file, from, rest_bytes);
-    } else if (file.number == end_.segment) {
-      // The rest of this file contains only zeros, so the node can safely keep appending to it.
-      tail.capacity = file.size;
+      scan_sync_claims(file, 0);
+      report_torn_write(file, 0, rest_bytes);
     } else if (i + 1 == files_.size() && file.size == segment_bytes_) {
       tail.has_spare = true;
       --tail.last_segment;
@@ -710,12 +796,46 @@ bool LogRecovery::check_tail(LogTail& tail) {
   }
   // Check that all synced data is still there. If the log was synced up to byte 800, but is valid
   // only up to byte 500, it is damaged.
-  if (sync_claim_.synced_up_to <= end_) return true;
-  const bool in_last = sync_claim_.synced_up_to.segment == end_.segment;
-  return mark_damaged(
-      segment_name(sync_claim_.synced_up_to.segment), in_last ? end_.offset : 0,
-      fmt::format("this data is invalid, but {} offset {} proves that it was synced",
-                  sync_claim_.file, sync_claim_.offset));
+  if (sync_claim_.synced_up_to > end_) {
+    const bool in_last = sync_claim_.synced_up_to.segment == end_.segment;
+    return mark_damaged(
+        segment_name(sync_claim_.synced_up_to.segment), in_last ? end_.offset : 0,
+        fmt::format("this data is invalid, but {} offset {} proves that it was synced",
+                    sync_claim_.file, sync_claim_.offset));
+  }
+  constexpr std::string_view kNotTorn =
+      "this data is invalid, and no unfinished write leaves such bytes";
+  if (!is_torn_or_whole) return mark_damaged(segment_name(end_.segment), end_.offset, kNotTorn);
+  return garbled == nullptr || mark_damaged(garbled->name, 0, kNotTorn);
+}
+
+// Examines the rest of the file in which the log ends. Returns false if an invalid batch follows
+// that does not look torn.
+// REQUIRES: content_ holds the file.
+bool LogRecovery::check_last_segment(SegmentFile& file, LogTail& tail) {
+  scan_sync_claims(file, end_.offset);
+  const SegmentLayout layout(file.header.file_bytes);
+  const std::string_view rest = std::string_view(content_).substr(end_.offset);
+  const bool has_batch = used_bytes(rest.substr(0, kBatchRecordBytes)) > 0;
+  tail.file_bytes = file.header.file_bytes;
+  tail.used_bytes = end_.offset + (has_batch ? batch_bytes_at(end_.offset) : 0);
+  // The slots are left out, because an invalid slot alone is neither damage nor a lost batch.
+  const uint64_t rest_bytes =
+      used_bytes(rest.substr(0, layout.slots_offset(tail.used_bytes) - end_.offset));
+  if (rest_bytes > 0) {
+    report_torn_write(file, end_.offset, rest_bytes);
+  } else {
+    // Only zeros follow, so the node can safely keep appending to this file.
+    tail.capacity = layout.capacity();
+  }
+  const auto has_vote = [&](const Marker& each) { return each.hard_state == result_.hard_state; };
+  const auto names_end = [&](const Marker& each) { return each.end() == end_; };
+  result_.needs_confirmation = std::ranges::count_if(file.markers, has_vote) < 2 ||
+                               std::ranges::none_of(file.markers, names_end);
+  // A log that writes markers puts no batch where the slots are.
+  const bool is_full = !file.markers.empty() && end_.offset > kSegmentRecordBytes &&
+                       end_.offset + kBatchRecordBytes > layout.capacity();
+  return is_full || looks_torn(end_.offset);
 }
 
 }  // namespace
@@ -723,6 +843,27 @@ bool LogRecovery::check_tail(LogTail& tail) {
 Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_bytes,
                       uint64_t known_batch, LogTail& tail) {
   return LogRecovery(disk, expected, segment_bytes, known_batch).run(tail);
+}
+
+std::vector<Entry> undamaged_entries(Disk& disk, const Identity& expected,
+                                     const EntryMark& snapshot_last) {
+  const auto end_of = [&](const std::vector<Entry>& entries) {
+    return entries.empty() ? std::pair(snapshot_last.term, snapshot_last.index)
+                           : std::pair(entries.back().term, entries.back().index);
+  };
+  std::vector<Entry> best;
+  for (uint64_t segment_end = UINT64_MAX; segment_end != 0;) {
+    Recovered log = LogRecovery(disk, expected, 0, 0).read_beginning(segment_end);
+    if (log.base.index > snapshot_last.index) continue;
+    const uint64_t covered = snapshot_last.index - log.base.index;
+    if (covered >= log.entries.size()) continue;
+    const Term term = covered == 0 ? log.base.term : log.entries[covered - 1].term;
+    if (term != snapshot_last.term) continue;
+    log.entries.erase(log.entries.begin(),
+                      log.entries.begin() + static_cast<std::ptrdiff_t>(covered));
+    if (end_of(log.entries) > end_of(best)) best = std::move(log.entries);
+  }
+  return best;
 }
 
 namespace {
@@ -764,6 +905,7 @@ void reconcile_with_snapshot(const Identity& expected, const std::string& damage
     result.base = snapshot_last;
     result.entries.clear();
     result.torn_bytes = 0;
+    result.needs_confirmation = false;
     tail = tail_for_new_log(std::move(tail));
     return;
   }

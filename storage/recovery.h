@@ -2,15 +2,14 @@
 // and whether it is damaged. This code only reads. It never changes, renames or removes anything on
 // the disk.
 //
-// How recovery recognises damage: the header of every batch says which part of the log had been
-// synced when the batch was written. If anything in this part is missing or invalid, the log is
-// damaged. Invalid bytes after this part can come from a write that a crash has interrupted.
-// Recovery ignores and reports them.
+// How recovery recognises damage: batch headers and markers (storage/marker.h) say which part of
+// the log had been synced. If anything in this part is missing or invalid, the log is damaged. An
+// invalid batch after this part is cut off and reported if it looks like a write that a crash has
+// interrupted: one of its sectors is still blank. Otherwise, the log is damaged, too.
 //
-// Every batch header also contains the node's term and vote. So recovery finds both in the newest
-// valid header, even if earlier parts of the log are damaged. But if something after this header is
-// unreadable, it may have been a newer header with another term or vote. In this case, the term and
-// the vote are lost.
+// Batch headers and markers also contain the node's term and vote. So recovery finds both in the
+// newest valid one, even if other parts of the log are damaged. If something after it is
+// unreadable, and its segment has no valid marker, the term and the vote are lost.
 //
 // All files of a directory can be undamaged, but outdated: the directory is an older copy, or its
 // newest files were removed. Recovery cannot see this in the files. So the caller says how many
@@ -33,6 +32,12 @@ struct LogTail {
   // The position just after the last complete and valid write to the log. {0, 0} if the log has no
   // file yet.
   LogPosition end;
+  // The number of the batch that ends there.
+  uint64_t end_batch = 0;
+  // The size to which the file of `end` was filled with zeros.
+  uint64_t file_bytes = 0;
+  // Where the batches of this file end, including a torn one. The markers belong behind them.
+  uint64_t used_bytes = 0;
   // How many bytes the current log file may hold before the node starts a new one. 0 means "start a
   // new file right away". Recovery uses 0 in these cases:
   // - There is no log file yet, or a new log replaces a damaged one.
@@ -70,11 +75,17 @@ struct LogTail {
 
 // Loads the log at startup and checks it for damage. This call blocks.
 // - `expected`: the node that must own the log.
-// - `segment_bytes`: the size of a new log file.
+// - `segment_bytes`: the size of a new log file, as segment_file_bytes() returns it.
 // - `known_batch`: how many writes the node is known to have made. Used to detect lost writes.
 // - `tail`: receives the position at which to append.
 Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_bytes,
                       uint64_t known_batch, LogTail& tail);
+
+// For a forced recovery: returns the entries that lie between the snapshot and the first damage.
+// `snapshot_last` is the last entry of the newest readable snapshot, or empty. If an unfinished
+// repair has left several logs, takes the one whose last such entry is the newest.
+std::vector<Entry> undamaged_entries(Disk& disk, const Identity& expected,
+                                     const EntryMark& snapshot_last);
 
 // Ensures that the log in `result` continues where the snapshot in `result` ends.
 // - If the log conflicts with the snapshot or ends before it, the log's entries are dropped.

@@ -6,6 +6,7 @@
 #include <span>
 
 #include "core/check.h"
+#include "storage/marker.h"
 
 namespace tally {
 namespace {
@@ -76,7 +77,8 @@ bool SegmentFiles::should_fill_spare(const LogPosition& log_end) const {
   if (log_end.segment > last_segment_) return true;
   // After a restart, the current log file may be almost full, so the node will need the next file
   // soon. To have that file ready in time, we prepare it faster when little room is left.
-  const uint64_t left = segment_bytes_ - std::min(segment_bytes_ - 1, resume_offset_);
+  const uint64_t capacity = SegmentLayout(segment_bytes_).capacity();
+  const uint64_t left = capacity - std::min(capacity - 1, resume_offset_);
   const uint64_t pace = 2 * segment_bytes_ / left;
   return spare_filled_bytes_ < pace * (log_end.offset - resume_offset_);
 }

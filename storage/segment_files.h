@@ -18,7 +18,7 @@ namespace tally {
 
 class SegmentFiles {
  public:
-  // REQUIRES: `disk` outlives this object.
+  // REQUIRES: `disk` outlives this object, and `segment_bytes` comes from segment_file_bytes().
   SegmentFiles(Disk& disk, uint64_t segment_bytes) : disk_(disk), segment_bytes_(segment_bytes) {}
 
   // Initialises this object with the existing log files, which were found on the disk at start-up.

@@ -12,7 +12,12 @@
 namespace tally {
 
 Wal::Wal(Disk& disk, const WalConfig& config)
-    : disk_(disk), config_(config), segments_(disk, config.segment_bytes), snapshots_(disk) {
+    : disk_(disk),
+      config_(config),
+      file_bytes_(segment_file_bytes(config.segment_bytes)),
+      layout_(file_bytes_),
+      segments_(disk, file_bytes_),
+      snapshots_(disk) {
   CHECK(config.segment_bytes >= kSegmentBytesMin, "segment_bytes {} is below {}",
         config.segment_bytes, kSegmentBytesMin);
 }
@@ -27,7 +32,7 @@ Recovered Wal::recover(const Identity& expected, StorageClient* client) {
     return result;
   }
   LogTail tail;
-  result = recover_log(disk_, expected, config_.segment_bytes, config_.known_batch, tail);
+  result = recover_log(disk_, expected, file_bytes_, config_.known_batch, tail);
   if (result.outcome == Recovered::Outcome::kRefused) return result;
   const std::string damage = snapshots_.recover(expected, result);
   if (result.outcome == Recovered::Outcome::kRefused) return result;
@@ -39,13 +44,16 @@ Recovered Wal::recover(const Identity& expected, StorageClient* client) {
   identity_ = expected;
   hard_state_ = result.hard_state;
   last_batch_ = tail.last_batch;
-  durable_batch_ = tail.last_batch;
+  // The number of a torn batch is not used again, but the log does not reach it.
+  durable_batch_ = needs_new_log_ ? tail.last_batch : tail.end_batch;
   last_entry_ = needs_new_log_ ? result.base : tail.last;
   if (tail.needs_reset) pending_reset_ = result.base;
   segments_.start(tail);
   snapshots_.start(identity_, client);
   end_ = tail.end;
   capacity_ = tail.capacity;
+  layout_ = SegmentLayout(tail.file_bytes);
+  if (result.needs_confirmation) unconfirmed_used_bytes_ = tail.used_bytes;
   return result;
 }
 
@@ -72,6 +80,14 @@ void Wal::write(const StorageWrite& write) {
 void Wal::encode(const StorageWrite& write) {
   buffer_.clear();
   parts_.clear();
+  if (const std::optional<uint64_t> used_bytes = std::exchange(unconfirmed_used_bytes_, {})) {
+    // Only a marker is missing. It needs no room in the log, so a full disk does not hold it up.
+    Part part{.at = end_, .batch = durable_batch_, .is_confirmed = true};
+    encode_marker(part, *used_bytes);
+    parts_.push_back(part);
+    if (!write.hard_state && !write.reset && !write.completes_repair && write.entries.empty())
+      return;
+  }
   size_t next = 0;
   do {
     next = encode_batch(write, next);
@@ -89,7 +105,8 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
       entry_count == 0 || (entry_count == 1 && write.entries[first].type == EntryType::kNoop);
   const uint64_t reserved = may_use_reserve ? 0 : segment_reserve_bytes(config_.segment_bytes);
   const uint64_t bytes_max =
-      std::min(config_.batch_bytes_max, config_.segment_bytes - kSegmentRecordBytes - reserved);
+      std::min(config_.batch_bytes_max,
+               SegmentLayout(file_bytes_).capacity() - kSegmentRecordBytes - reserved);
   const std::optional<EntryMark> reset = first == 0 ? take_reset(write) : std::nullopt;
   uint64_t body_bytes = with_hard_state ? kHardStateRecordBytes : 0;
   if (reset) body_bytes += kResetRecordBytes;
@@ -107,11 +124,8 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   Part part;
   part.begin = buffer_.size();
   const LogPosition synced_up_to = end_;
-  // Normally, we start a new log file if the batch does not fit into the current one. But a huge
-  // batch would not fit into the new file either. So a file without any batches always accepts the
-  // batch, and grows as needed.
-  const bool fits = end_.offset + kBatchRecordBytes + body_bytes + reserved <= capacity_ ||
-                    (capacity_ > 0 && end_.offset == kSegmentRecordBytes);
+  // A batch that does not fit into the current file begins a new one, which grows if it has to.
+  const bool fits = end_.offset + kBatchRecordBytes + body_bytes + reserved <= capacity_;
   if (!fits) encode_segment_header();
   part.at = {end_.segment, fits ? end_.offset : 0};
 
@@ -144,8 +158,38 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   }
   part.bytes = buffer_.size() - part.begin;
   end_.offset += kBatchRecordBytes + body_bytes;
+  part.batch = last_batch_;
+  // A marker gets a sync of its own where the next sync would come too late:
+  // - A term or vote must survive any damage to its batch.
+  // - The first batch of a segment shares its block with the only proof of the previous segment's
+  //   end, whose last marker no sync covers.
+  // - Damage to a batch with a sector that is blank, or one bit away from it, looks like a tear.
+  part.is_confirmed =
+      config_.confirms_syncs || with_hard_state || !fits ||
+      has_blank_sector(std::string_view(buffer_).substr(part.begin), part.at.offset, 1);
+  encode_marker(part, end_.offset);
   parts_.push_back(part);
   return last;
+}
+
+// Appends the marker for the current end of the log to buffer_. Markers take turns in the slots, so
+// that a write which garbles one leaves the other. A confirmed marker goes into both.
+void Wal::encode_marker(Part& part, uint64_t used_bytes) {
+  CHECK(end_.offset >= kSegmentRecordBytes && used_bytes >= end_.offset);
+  const size_t begin = buffer_.size();
+  part.marker_offset = layout_.marker_offset(used_bytes, part.is_confirmed ? 0 : part.batch % 2);
+  Marker marker{.position = {end_.segment, part.marker_offset},
+                .directory_id = identity_.directory_id,
+                .end_offset = end_.offset,
+                .hard_state = hard_state_,
+                .batch = part.batch};
+  append_marker_record(marker, buffer_);
+  if (part.is_confirmed) {
+    marker.position.offset = layout_.marker_offset(used_bytes, 1);
+    buffer_.resize(begin + (marker.position.offset - part.marker_offset));
+    append_marker_record(marker, buffer_);
+  }
+  part.marker_bytes = buffer_.size() - begin;
 }
 
 // Returns the snapshot's last entry if this write replaces the whole log with a snapshot. Returns
@@ -165,17 +209,19 @@ void Wal::encode_segment_header() {
   header.previous_end = end_;
   header.hard_state = hard_state_;
   header.last = last_entry_;
-  header.file_bytes = config_.segment_bytes;
+  header.file_bytes = file_bytes_;
   header.begins_repair = std::exchange(needs_new_log_, false);
   append_segment_record(header, buffer_);
   end_ = {header.number, kSegmentRecordBytes};
-  capacity_ = config_.segment_bytes;
+  layout_ = SegmentLayout(file_bytes_);
+  capacity_ = layout_.capacity();
 }
 
-// ---- Writing the log: each batch is written and synced before the next one begins ----
+// ---- Writing the log: each batch is written, synced and marked before the next one begins ----
 
 void Wal::write_part() {
   const Part& part = parts_[part_index_];
+  if (part.bytes == 0) return write_marker();
   if (part.at.segment != segments_.current_number()) {
     if (!segments_.open_next(end_)) return;  // on_segment_done() will call write_part() again
     CHECK(part.at.segment == segments_.current_number(),
@@ -186,12 +232,23 @@ void Wal::write_part() {
               std::as_bytes(std::span(buffer_.data() + part.begin, part.bytes)), kLogWrite);
 }
 
+// The marker is written before the batch is reported as durable. So even without its own sync, it
+// survives everything but a power loss.
+void Wal::write_marker() {
+  const Part& part = parts_[part_index_];
+  const std::span marker(buffer_.data() + part.begin + part.bytes, part.marker_bytes);
+  disk_.write(segments_.current_name(), part.marker_offset, std::as_bytes(marker), kMarkerWrite);
+}
+
 void Wal::on_log_done(Token token) {
-  if (token == kLogWrite) {
-    disk_.sync(segments_.current_name(), kLogSync);
-    return;
+  CHECK(busy_ && part_index_ < parts_.size());
+  const Part& part = parts_[part_index_];
+  if (token == kLogWrite) return disk_.sync(segments_.current_name(), kLogSync);
+  if (token == kLogSync) return write_marker();
+  if (token == kMarkerWrite && part.is_confirmed) {
+    return disk_.sync(segments_.current_name(), kMarkerSync);
   }
-  segments_.prepare_spare(end_);
+  if (part.bytes > 0) segments_.prepare_spare(end_);
   ++part_index_;
   if (part_index_ < parts_.size()) {
     write_part();
@@ -247,17 +304,18 @@ void Wal::on_disk_done(DiskToken disk_token, DiskStatus status) {
     return;
   }
   const Token token = static_cast<Token>(disk_token);
-  if (token == kLogWrite && status == DiskStatus::kNoSpace) {
+  const bool is_write = token == kLogWrite || token == kMarkerWrite;
+  if (is_write && status == DiskStatus::kNoSpace) {
     // The disk is full, so wait until retry_if_room() repeats the write. Waiting is safe, because
     // the node has not told anybody yet that the data is stored.
-    write_waits_for_room_ = true;
+    waits_for_room_ = token;
     return;
   }
   if (status != DiskStatus::kOk) {
     // Give up on the log for good. Retrying a failed sync is unsafe, because the retry can succeed
     // even though the data is gone.
-    stop(fmt::format("{} of {} failed: {}", token == kLogWrite ? "write" : "sync",
-                     segments_.current_name(), to_string(status)));
+    stop(fmt::format("{} of {} failed: {}", is_write ? "write" : "sync", segments_.current_name(),
+                     to_string(status)));
     return;
   }
   on_log_done(token);
@@ -284,19 +342,18 @@ void Wal::on_segment_done(DiskToken token, DiskStatus status) {
 void Wal::retry_if_room() {
   if (!failure_.empty()) return;
   const uint64_t free_bytes = disk_.free_bytes();
-  if (write_waits_for_room_ && free_bytes > 0) {
+  if (waits_for_room_ && free_bytes > 0) {
     // The last write failed because the disk was full, and now there is room. Write the same bytes
     // to the same position again. This is safe even if the failed write stored some of them,
     // because they were never synced.
-    write_waits_for_room_ = false;
-    write_part();
+    std::exchange(waits_for_room_, {}) == kLogWrite ? write_part() : write_marker();
   }
-  if (segments_.lacks_room() && free_bytes >= config_.segment_bytes) segments_.retry_if_room();
+  if (segments_.lacks_room() && free_bytes >= file_bytes_) segments_.retry_if_room();
 }
 
 uint64_t Wal::room_needed_bytes() const {
-  if (segments_.lacks_room()) return config_.segment_bytes;
-  return write_waits_for_room_ ? parts_[part_index_].bytes : 0;
+  if (segments_.lacks_room()) return file_bytes_;
+  return waits_for_room_ ? parts_[part_index_].bytes + parts_[part_index_].marker_bytes : 0;
 }
 
 // Stops the log permanently, because after a failed disk call nobody knows which data was lost.
@@ -308,7 +365,10 @@ void Wal::stop(std::string failure) {
 
 void Wal::finish(bool durable) {
   busy_ = false;
-  if (durable) durable_batch_ = last_batch_;
+  if (durable) {
+    CHECK(parts_.back().batch >= durable_batch_);
+    durable_batch_ = parts_.back().batch;
+  }
   if (durable) maybe_remove_segment();
   client_->on_storage_done(durable, failure_);
 }

@@ -2,8 +2,9 @@
 //
 // The log is one ordered stream of batches. It is stored in segment files, which are filled with
 // zeros before they are used. So appending only overwrites existing bytes, which makes syncs
-// faster. Normally a write() costs one disk write, one sync and no heap allocation.
-// storage/README.md describes the format and the rules of recovery.
+// faster. Normally a write() costs one sync and no heap allocation: it writes a batch, syncs it,
+// and writes a marker (storage/marker.h), which shares the next batch's sync. storage/README.md
+// describes the format and the rules of recovery.
 //
 // There are three things that Wal never does:
 // - It never appends after a torn write (a write that a crash has interrupted) in the same segment.
@@ -32,6 +33,7 @@
 #include "core/env.h"
 #include "core/node/storage.h"
 #include "storage/log_format.h"
+#include "storage/marker.h"
 #include "storage/segment_files.h"
 #include "storage/snapshot_store.h"
 
@@ -54,6 +56,9 @@ struct WalConfig {
   // reach at least batch number 500, or else it is damaged. The number comes from another node or
   // from a separate file named NODE. 0 if unknown.
   uint64_t known_batch = 0;
+  // If true, a write counts as durable only when its marker is synced, too. This takes a second
+  // sync, and makes recovery notice a newest batch that reads as zeros after a power loss.
+  bool confirms_syncs = false;
 };
 
 class Wal final : public Storage, private DiskClient {
@@ -87,7 +92,7 @@ class Wal final : public Storage, private DiskClient {
   // made durable before the next one begins, so that a crash cannot leave a gap in the log.
   void compact(LogIndex base) override;
 
-  bool is_full() const override { return segments_.lacks_room() || write_waits_for_room_; }
+  bool is_full() const override { return segments_.lacks_room() || waits_for_room_.has_value(); }
   void retry_if_room() override;
 
   // If the disk is full, returns how many bytes must be free before the log can be written again.
@@ -103,13 +108,19 @@ class Wal final : public Storage, private DiskClient {
  private:
   // Identifies a disk call, so that Wal knows which call has completed. Only one of these calls is
   // in flight at a time.
-  enum Token : DiskToken { kLogWrite = 1, kLogSync, kReportFailure };
+  enum Token : DiskToken { kLogWrite = 1, kLogSync, kMarkerWrite, kMarkerSync, kReportFailure };
   // One disk write. It contains one batch of log records, preceded by the file header if it starts
   // a new file.
   struct Part {
     LogPosition at;
     size_t begin = 0;  // where the bytes to write start in buffer_
-    size_t bytes = 0;
+    size_t bytes = 0;  // 0 if the part only confirms the batch that recovery has found
+    uint64_t batch = 0;
+    // What follows in buffer_, and is written after the sync: one marker, or both slots.
+    uint64_t marker_offset = 0;
+    size_t marker_bytes = 0;
+    // True if the marker gets a sync of its own.
+    bool is_confirmed = false;
   };
 
   void on_disk_done(DiskToken token, DiskStatus status) override;
@@ -118,8 +129,10 @@ class Wal final : public Storage, private DiskClient {
   void encode(const StorageWrite& write);
   size_t encode_batch(const StorageWrite& write, size_t first);
   void encode_segment_header();
+  void encode_marker(Part& part, uint64_t used_bytes);
   std::optional<EntryMark> take_reset(const StorageWrite& write);
   void write_part();
+  void write_marker();
   void maybe_remove_segment();
   // When a log file (segment) is full, a write must continue in the next one. That file may not be
   // ready yet. This function returns true while the write is waiting for it.
@@ -131,6 +144,8 @@ class Wal final : public Storage, private DiskClient {
 
   Disk& disk_;
   const WalConfig config_;
+  // The size of a new log file.
+  const uint64_t file_bytes_;
   // The object to notify when a write has completed. Set by recover().
   StorageClient* client_ = nullptr;
   // Whether write() may be called. Set by recover() if the log is intact or can be repaired.
@@ -140,6 +155,9 @@ class Wal final : public Storage, private DiskClient {
   bool repairing_ = false;
   // True if the next write must start a new log, because the old log is damaged.
   bool needs_new_log_ = false;
+  // Set from recovery until the first write, if no marker names the end of the log: how many bytes
+  // of the last segment are taken by batches.
+  std::optional<uint64_t> unconfirmed_used_bytes_;
   // True while a write is in flight.
   bool busy_ = false;
   // The error message of the failure that has stopped the log. Since then, the log refuses all
@@ -161,6 +179,8 @@ class Wal final : public Storage, private DiskClient {
   // How many bytes the current log file can hold in total. If 0, the next write must start a new
   // file.
   uint64_t capacity_ = 0;
+  // The layout of the file that contains end_.
+  SegmentLayout layout_;
   // The number of the newest batch that is durable.
   uint64_t durable_batch_ = 0;
   SegmentFiles segments_;
@@ -173,9 +193,9 @@ class Wal final : public Storage, private DiskClient {
   // Writing buffer_ can take several disk writes, which are listed in parts_. This is the index of
   // the one in progress.
   size_t part_index_ = 0;
-  // True while a write to the log is waiting because the disk was full. retry_if_room() repeats the
-  // write as soon as the disk has room.
-  bool write_waits_for_room_ = false;
+  // The disk call that has found the disk full, if any: kLogWrite or kMarkerWrite. retry_if_room()
+  // repeats it as soon as the disk has room.
+  std::optional<Token> waits_for_room_;
 };
 
 }  // namespace tally

@@ -48,6 +48,7 @@ enum class RecordType : uint8_t {
   kPiece = 37,
   kSnapshotEnd = 38,
   kRepairComplete = 39,
+  kMarker = 40,
 };
 
 // Log entries and some other data are stored and sent in a common format, called a record. This

@@ -93,10 +93,11 @@ def forget_writes(notes, directory, draw, tail):
             continue
         touched += 1
         with open(files[inode], "r+b") as file:
-            for begin in range(0, len(note.content), SECTOR):
+            for sector in range(-(offset % SECTOR), len(note.content), SECTOR):
                 if draw.random() < share:
+                    begin = max(sector, 0)
                     file.seek(offset + begin)
-                    file.write(note.content[begin:begin + SECTOR])
+                    file.write(note.content[begin:sector + SECTOR])
         sizes[inode] = size
     for inode, size in sizes.items():
         if draw.random() < share:

@@ -244,7 +244,7 @@ TEST(Wal, AHugeWriteIsAcknowledgedOnlyWhenFullyDurable) {
   EXPECT_EQ(node.restart().entries.size(), 43u);
 }
 
-TEST(Wal, SteadyStateIsOneWriteAndOneSync) {
+TEST(Wal, SteadyStateIsOneSyncBetweenTheBatchAndItsMarker) {
   Node node(1, {1 << 16, 4096});
   node.start();
   ASSERT_TRUE(node.write({entry(1, 1, "x")}));
@@ -252,10 +252,9 @@ TEST(Wal, SteadyStateIsOneWriteAndOneSync) {
     node.world.points.clear();
     ASSERT_TRUE(node.write({entry(i, 1, "x")}));
     const std::vector<std::pair<DiskPoint, std::string>> wanted = {
-        {DiskPoint::kBeforeWrite, segment_name(1)},
-        {DiskPoint::kAfterWrite, segment_name(1)},
-        {DiskPoint::kBeforeSync, segment_name(1)},
-        {DiskPoint::kAfterSync, segment_name(1)}};
+        {DiskPoint::kBeforeWrite, segment_name(1)}, {DiskPoint::kAfterWrite, segment_name(1)},
+        {DiskPoint::kBeforeSync, segment_name(1)},  {DiskPoint::kAfterSync, segment_name(1)},
+        {DiskPoint::kBeforeWrite, segment_name(1)}, {DiskPoint::kAfterWrite, segment_name(1)}};
     ASSERT_EQ(node.world.points, wanted);
   }
 }
@@ -284,7 +283,7 @@ TEST(Wal, ALeftoverTemporaryFileIsIgnored) {
   const Recovered recovered = node.restart();
   EXPECT_EQ(recovered.message, "");
   EXPECT_EQ(recovered.entries.size(), 1u);
-  EXPECT_EQ(node.segment_content(1).size(), 1024u);
+  EXPECT_EQ(node.segment_content(1).size(), segment_file_bytes(1024));
 }
 
 RC_GTEST_PROP(WalProperty, RandomWritesSurviveARestart, ()) {
@@ -391,7 +390,8 @@ class CrashRun {
     uint64_t bytes = kBatchRecordBytes + kHardStateRecordBytes;
     for (const Entry& each : in_flight->entries) bytes += record_bytes(each.data.size());
     const uint64_t segment_bytes =
-        config_.segment_bytes - kSegmentRecordBytes - segment_reserve_bytes(config_.segment_bytes);
+        SegmentLayout(segment_file_bytes(config_.segment_bytes)).capacity() - kSegmentRecordBytes -
+        segment_reserve_bytes(config_.segment_bytes);
     // A small write is atomic: a crash keeps all of its entries or none. A large write needs
     // several syncs, so a crash may keep only the first entries.
     const bool atomic = bytes <= std::min(config_.batch_bytes_max, segment_bytes);
@@ -410,7 +410,9 @@ class CrashRun {
 };
 
 WalConfig random_config(uint64_t seed) {
-  return {1024 + 512 * (draw(seed, 30) % 6), 256 + 256 * (draw(seed, 31) % 8)};
+  return {.segment_bytes = 1536 + 512 * (draw(seed, 30) % 6),
+          .batch_bytes_max = 256 + 256 * (draw(seed, 31) % 8),
+          .confirms_syncs = seed % 4 == 3};
 }
 
 // The log must survive a crash at any moment. So run the same writes again and again, and crash one
@@ -529,12 +531,11 @@ struct WalDamage : testing::Test {
   std::vector<LogPosition> ends;
 };
 
-TEST_F(WalDamage, AnyFlippedByteBeforeTheLastBatchIsReported) {
+TEST_F(WalDamage, AnyFlippedByteOfABatchIsReported) {
   for (uint64_t segment = 1; segment <= 3; ++segment) {
     const std::vector<uint64_t> batch_ends = batch_ends_in(segment);
-    const uint64_t proven = segment < 3 ? batch_ends.back() : batch_ends[batch_ends.size() - 2];
     const std::string name = segment_name(segment);
-    for (uint64_t offset = 0; offset < proven; ++offset) {
+    for (uint64_t offset = 0; offset < batch_ends.back(); ++offset) {
       const uint8_t mask = static_cast<uint8_t>(1u << draw(1, segment, offset) % 8);
       node.world.flip(name, offset, mask);
       const Recovered recovered = node.start();
@@ -677,21 +678,6 @@ TEST(WalRepair, AMissingLogIsReportedAsDamage) {
   EXPECT_NE(recovered.message.find("the log is gone"), std::string::npos) << recovered.message;
   ASSERT_TRUE(node.write(recovered.hard_state));
   EXPECT_TRUE(has_lost_votes(node.restart()));
-}
-
-// If the last write in the log is unreadable, recovery assumes that a crash interrupted it. But if
-// another write follows, even an empty one, a crash cannot be the cause. Recovery must then report
-// damage.
-TEST_F(WalDamage, CorruptionBeforeAnEmptyWriteIsDamageNotATornWrite) {
-  const std::vector<uint64_t> batch_ends = batch_ends_in(3);
-  // Append a write with no entries. It still puts a header on disk, which tells recovery that the
-  // previous write was complete.
-  ASSERT_TRUE(node.write(StorageWrite{}));
-  EXPECT_EQ(node.start().entries.size(), kEntryCount);
-  node.world.flip(segment_name(3), batch_ends.back() - 8, 4);
-  const Recovered recovered = node.start();
-  EXPECT_EQ(recovered.outcome, Outcome::kDamaged);
-  EXPECT_FALSE(has_lost_votes(recovered));
 }
 
 // ---- Repair
@@ -871,20 +857,6 @@ TEST(WalRepair, CrashAtEveryDiskPointWithAShortFile) {
   });
 }
 
-TEST_F(WalDamage, ACorruptLastBatchIsDiscardedAndReportedAsTorn) {
-  const std::vector<uint64_t> batch_ends = batch_ends_in(3);
-  const std::string name = segment_name(3);
-  for (uint64_t offset = batch_ends[batch_ends.size() - 2]; offset < batch_ends.back(); ++offset) {
-    node.world.flip(name, offset, 4);
-    const Recovered recovered = node.start();
-    ASSERT_EQ(recovered.outcome, Outcome::kIntact) << recovered.message;
-    ASSERT_EQ(recovered.entries.size(), kEntryCount - 1);
-    ASSERT_GT(recovered.torn_bytes, 0u);
-    ASSERT_NE(recovered.message.find(name), std::string::npos);
-    node.world.flip(name, offset, 4);
-  }
-}
-
 TEST_F(WalDamage, StrayBytesAfterASegmentsLastBatchLoseNoEntries) {
   const std::vector<uint64_t> all[] = {batch_ends_in(1), batch_ends_in(2), batch_ends_in(3), {0}};
   for (uint64_t segment = 1; segment <= 4; ++segment) {
@@ -1035,9 +1007,10 @@ TEST(WalCrash, RecoveryIgnoresBatchHeadersForgedInACommand) {
     append_batch_record(header, forged);
   }
   ASSERT_TRUE(node.write({entry(2, 1, forged)}));
-  // Corrupt the last entry in the log, as if a crash had interrupted its write. Recovery should
-  // simply discard the entry.
-  node.world.flip(segment_name(1), batch + 200, 1);
+  // Blank a sector of the last entry and the slots, as if a crash had interrupted its write.
+  // Recovery should simply discard the entry.
+  node.world.poke(segment_name(1), 512, std::string(512, '\0'));
+  node.world.poke(segment_name(1), SegmentLayout(8192).capacity(), std::string(1024, '\0'));
   const Recovered recovered = node.start();
   // Recovery must not report a damaged log. It would do so if it mistook the forged headers in the
   // client's data for real, later writes.
@@ -1586,10 +1559,10 @@ TEST(WalFullDisk, CompactionFreesSpaceForAWaitingWrite) {
   const uint64_t used = node.world.disk.used_bytes();
   // The disk fills up while the next segment file is being created. The unfinished file must give
   // its space back.
-  node.world.disk.set_capacity(used + node.config.segment_bytes - 100);
+  node.world.disk.set_capacity(used + segment_file_bytes(1024) - 100);
   while (!node.wal->is_full()) ASSERT_TRUE(node.write(next()));
   EXPECT_EQ(node.world.disk.used_bytes(), used) << "what the next segment had taken is given back";
-  EXPECT_EQ(node.wal->room_needed_bytes(), node.config.segment_bytes);
+  EXPECT_EQ(node.wal->room_needed_bytes(), segment_file_bytes(1024));
   const uint64_t held = index;
   // Write until the log blocks because the disk has no room for its next file.
   while (node.write(next())) {
@@ -1735,7 +1708,8 @@ TEST(WalFormat, ASegmentMatchesTheHexDumpInTheReadme) {
   const std::string wanted = readme_example("hex");
   const std::string segment_content = node.segment_content(1);
   EXPECT_EQ(segment_content.substr(0, wanted.size()), wanted);
-  EXPECT_EQ(segment_content.find_first_not_of('\0', wanted.size()), std::string::npos);
+  const SegmentLayout layout(segment_content.size());
+  EXPECT_EQ(segment_content.find_first_not_of('\0', wanted.size()), layout.marker_offset(0, 0));
 }
 
 TEST(WalFormat, ASnapshotMatchesTheHexDumpInTheReadme) {
@@ -1761,7 +1735,8 @@ TEST(WalFormat, SyncedBytesParseBackIntoTheWrittenRecords) {
       to_hard_state(record, hard_state);
       return true;
     });
-    EXPECT_TRUE(parsed == synced.bytes.size() || synced.file.ends_with(".new"));
+    const bool is_marker = parsed == kMarkerRecordBytes;
+    EXPECT_TRUE(parsed == synced.bytes.size() || is_marker || synced.file.ends_with(".new"));
   }
   EXPECT_EQ(found.size(), 50u);
   EXPECT_EQ(hard_state.term, Term(50));

@@ -1,0 +1,236 @@
+// Tests damage at the end of a log: what recovery cuts off as a torn write, and what it reports.
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "storage/marker.h"
+#include "storage/recovery.h"
+#include "storage/wal.h"
+#include "tests/storage/disk_world.h"
+
+namespace tally {
+namespace {
+
+using Outcome = Recovered::Outcome;
+
+constexpr Identity kIdentity{11, 12, NodeId(3), 0x1234567890abcdef};
+constexpr uint64_t kSegmentBytes = 32 << 10;
+constexpr uint64_t kBlockBytes = 4096;
+constexpr uint64_t kSlotsAt = kSegmentBytes - 2 * kBlockBytes;
+constexpr HardState kVote{Term(7), NodeId(2)};
+
+// A log of one segment, in which node 3 has voted and then acknowledged 30 entries.
+class LogEnd : public testing::Test, private StorageClient {
+ protected:
+  void SetUp() override {
+    start();
+    write({kVote, {}});
+    while (count_ < 30) append();
+  }
+
+  Recovered start() {
+    world_.disk.detach_client();
+    wal_ = std::make_unique<Wal>(world_.disk, config_);
+    return wal_->recover(kIdentity, this);
+  }
+  void write(const StorageWrite& write) {
+    is_durable_ = false;
+    last_begin_ = wal_->end().offset;
+    wal_->write(write);
+    while (!is_durable_) ASSERT_TRUE(world_.step());
+    // What a power loss at the moment of the acknowledgement is sure to leave.
+    at_acknowledgement_ = world_.disk.copy();
+    world_.run();
+  }
+  void append(const std::string& data = std::string(60, 'x')) {
+    ++count_;
+    write(
+        {{}, {{LogIndex(count_), kVote.term, LogTime(count_), EntryType::kCommand, Bytes(data)}}});
+  }
+  void lose_power() { world_.disk.restore(at_acknowledgement_); }
+  void fill(uint64_t offset, uint64_t bytes, char byte) {
+    world_.poke(segment_name(1), offset, std::string(bytes, byte));
+  }
+  void fill_last_block(char byte) {
+    fill((wal_->end().offset - 1) / kBlockBytes * kBlockBytes, kBlockBytes, byte);
+  }
+  void fill_last_batch(char byte) { fill(last_begin_, wal_->end().offset - last_begin_, byte); }
+  void expect_damage(const HardState& hard_state = kVote) {
+    const Recovered recovered = start();
+    EXPECT_EQ(recovered.outcome, Outcome::kDamaged) << recovered.message;
+    EXPECT_EQ(recovered.hard_state, hard_state) << recovered.message;
+  }
+  void expect_every_flip_is_damage() {
+    const uint64_t end = wal_->end().offset;
+    for (uint64_t at = last_begin_; at < end && !HasFailure(); at += 1 + (end - at) / 64) {
+      lose_power();
+      world_.flip(segment_name(1), at, 1);
+      expect_damage();
+    }
+  }
+
+  WalConfig config_{.segment_bytes = kSegmentBytes};
+  sim::DiskWorld world_{1};
+  std::unique_ptr<Wal> wal_;
+  uint64_t count_ = 0;
+  uint64_t last_begin_ = 0;
+
+ private:
+  void on_storage_done(bool durable, const std::string& /*error*/) override {
+    is_durable_ = durable;
+  }
+  void on_snapshot_written(bool /*ok*/, const std::string& /*error*/) override {}
+  void on_snapshot_read(const SnapshotId& /*id*/, uint64_t /*piece*/,
+                        std::string /*data*/) override {}
+
+  bool is_durable_ = false;
+  sim::SimDisk::Files at_acknowledgement_;
+};
+
+TEST_F(LogEnd, AFlippedBitInTheLastBatchIsDamageEvenWithoutItsMarker) {
+  expect_every_flip_is_damage();
+}
+
+TEST_F(LogEnd, AFlippedBitInACommandOfZerosIsDamage) {
+  append(std::string(1500, '\0'));
+  expect_every_flip_is_damage();
+}
+
+TEST_F(LogEnd, GarbageInTheLastBlockIsDamage) {
+  lose_power();
+  fill_last_block('g');
+  expect_damage();
+}
+
+TEST_F(LogEnd, ZerosInTheLastBlockAreDamage) {
+  lose_power();
+  fill_last_block('\0');
+  expect_damage();
+}
+
+TEST_F(LogEnd, AZeroedLastBatchIsDamageAfterAKill) {
+  fill_last_batch('\0');
+  expect_damage();
+}
+
+TEST_F(LogEnd, AZeroedLastBatchIsDamageOnceTheLogHasBeenIdle) {
+  const uint64_t begin = last_begin_;
+  write({});
+  lose_power();
+  fill(begin, wal_->end().offset - begin, '\0');
+  expect_damage();
+}
+
+// This is the one case that the default leaves open.
+TEST_F(LogEnd, AZeroedLastBatchLooksTornAfterAPowerLoss) {
+  lose_power();
+  fill_last_batch('\0');
+  const Recovered recovered = start();
+  EXPECT_EQ(recovered.outcome, Outcome::kIntact);
+  EXPECT_EQ(recovered.entries.size(), count_ - 1);
+}
+
+TEST_F(LogEnd, AZeroedLastBatchIsDamageIfSyncsAreConfirmed) {
+  config_.confirms_syncs = true;
+  start();
+  append();
+  lose_power();
+  fill_last_batch('\0');
+  expect_damage();
+}
+
+TEST_F(LogEnd, AVoteSurvivesTheLossOfItsBatchAndOfEitherSlot) {
+  constexpr HardState kNewVote{Term(8), NodeId(1)};
+  write({kNewVote, {}});
+  const uint64_t end = wal_->end().offset;
+  for (const uint64_t slot_at : {kSlotsAt, kSlotsAt + kBlockBytes}) {
+    lose_power();
+    fill(last_begin_, end - last_begin_, '\0');
+    fill(slot_at, kBlockBytes, 'g');
+    expect_damage(kNewVote);
+  }
+}
+
+TEST_F(LogEnd, AGarbledEndWithoutAnyMarkerLosesTheVote) {
+  fill_last_batch('g');
+  fill(kSlotsAt, 2 * kBlockBytes, '\0');
+  expect_damage({kVote.term, kForgottenVote});
+}
+
+TEST_F(LogEnd, GarbledSlotsAloneAreNoDamageAndAreWrittenAgain) {
+  fill(kSlotsAt, 2 * kBlockBytes, 'g');
+  const Recovered recovered = start();
+  EXPECT_EQ(recovered.outcome, Outcome::kIntact);
+  EXPECT_EQ(recovered.message, "");
+  EXPECT_TRUE(recovered.needs_confirmation);
+  write({});
+  EXPECT_FALSE(start().needs_confirmation);
+}
+
+TEST_F(LogEnd, ABatchThatRecoveryFindsWithoutAMarkerIsConfirmedOnAFullDisk) {
+  lose_power();
+  world_.disk.set_capacity(0);
+  ASSERT_TRUE(start().needs_confirmation);
+  const uint64_t begin = last_begin_;
+  const LogPosition end = wal_->end();
+  write({});
+  EXPECT_EQ(wal_->end(), end);
+  lose_power();
+  fill(begin, end.offset - begin, '\0');
+  expect_damage();
+}
+
+TEST_F(LogEnd, ATornBatchIsCutOffWhicheverSectorIsMissing) {
+  append(std::string(1500, 'x'));
+  const uint64_t begin = last_begin_;
+  const uint64_t end = wal_->end().offset;
+  for (uint64_t sector = begin / 512 * 512; sector < end; sector += 512) {
+    lose_power();
+    fill(std::max(begin, sector), sector + 512 - std::max(begin, sector), '\0');
+    const Recovered recovered = start();
+    EXPECT_EQ(recovered.outcome, Outcome::kIntact) << recovered.message;
+    EXPECT_EQ(recovered.entries.size(), count_ - 1);
+    EXPECT_GT(recovered.torn_bytes, 0u);
+    // Peers remember this number, and the log must still reach it at the next start.
+    EXPECT_EQ(wal_->durable_batch(), count_);
+  }
+}
+
+TEST_F(LogEnd, TheFirstBlockOfANewSegmentIsNeverLostUnnoticed) {
+  while (wal_->end().segment == 1) append(std::string(900, 'x'));
+  for (const char byte : {'\0', 'g'}) {
+    lose_power();
+    world_.poke(segment_name(2), 0, std::string(kBlockBytes, byte));
+    expect_damage();
+  }
+}
+
+TEST_F(LogEnd, ABatchThatMakesItsFileGrowHasMarkersBehindIt) {
+  append(std::string(kSegmentBytes + 100, 'x'));
+  lose_power();
+  EXPECT_FALSE(start().needs_confirmation);
+  world_.poke(segment_name(2), kSegmentBytes, std::string(512, '\0'));
+  expect_damage();
+}
+
+TEST_F(LogEnd, AForcedRecoveryFindsTheEntriesBeforeTheDamageEvenDuringARepair) {
+  world_.flip(segment_name(1), last_begin_ + 100, 1);
+  expect_damage();
+  const uint64_t undamaged_count = count_ - 1;
+  EXPECT_EQ(undamaged_entries(world_.disk, kIdentity, {}).size(), undamaged_count);
+  // The repair begins a new log, and fetches two entries.
+  for (count_ = 0; count_ < 2;) append();
+  EXPECT_EQ(undamaged_entries(world_.disk, kIdentity, {}).size(), undamaged_count);
+  const std::vector<Entry> rest =
+      undamaged_entries(world_.disk, kIdentity, {LogIndex(10), kVote.term, LogTime(10)});
+  ASSERT_EQ(rest.size(), undamaged_count - 10);
+  EXPECT_EQ(rest.front().index, LogIndex(11));
+  EXPECT_TRUE(undamaged_entries(world_.disk, kIdentity, {LogIndex(10), Term(9), {}}).empty());
+}
+
+}  // namespace
+}  // namespace tally
