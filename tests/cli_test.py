@@ -59,7 +59,7 @@ VIOLATION_FIELDS = {"oracle": TEXT, "message": TEXT, "event": NUMBER, "fingerpri
 SWEEP_FIELDS = {
     "seeds": NUMBER, "ok": NUMBER, "violations": NUMBER, "vacuous": NUMBER, "undecided": NUMBER,
     "events": NUMBER, "wall_ns": NUMBER, "cpu_ns": NUMBER, "seen": OBJECT, "never_seen": LIST,
-    "events_median": NUMBER, "swept": OBJECT, "coincided": OBJECT,
+    "events_median": NUMBER, "swept": OBJECT, "coincided": OBJECT, "excused": OBJECT,
 }
 REPLAY_FIELDS = {
     "outcome": TEXT, "seed": NUMBER, "fingerprint": TEXT, "recorded": TEXT,
@@ -714,7 +714,8 @@ class CliTest(unittest.TestCase):
         self.assertEqual((kind["fingerprint"], kind["count"]),
                          ("hang: the run has too many events", 11))
         whole = Ran("sweep", "--seeds", "10..20", "--json", *HANGS).json()
-        for name in ("seeds", "violations", "events", "seen", "never_seen", "coincided"):
+        for name in ("seeds", "violations", "events", "seen", "never_seen", "coincided",
+                     "excused"):
             self.assertEqual(total[name], whole[name], name)
         self.assertEqual(total["missing"], [])
 

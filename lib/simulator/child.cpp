@@ -65,6 +65,11 @@ SeedReport to_report(const RunResult& result) {
   report.set_writes_lost(static_cast<int64_t>(result.disk_losses.writes_lost));
   report.set_writes_torn(static_cast<int64_t>(result.disk_losses.writes_torn));
   report.set_names_lost(static_cast<int64_t>(result.disk_losses.names_lost));
+  for (const auto& [reason, count] : result.excuses) {
+    SeedReport::ExcuseCount& excuse = *report.add_excuses();
+    excuse.set_reason(reason);
+    excuse.set_count(count);
+  }
   report.set_first_fault_event(static_cast<int64_t>(result.first_fault_event));
   if (result.verdict != RunResult::Verdict::kOk) {
     for (const uint64_t checkpoint : result.checkpoints) report.add_checkpoint(checkpoint);

@@ -120,6 +120,22 @@ std::string advice_text(const RunResult& result) {
 
 }  // namespace
 
+std::string excuses_text(const sim::ExcuseCounts& excuses) {
+  std::string text;
+  for (const auto& [reason, count] : excuses) {
+    sim::add_to_list(text, ", ", fmt::format("{} {}", reason, with_commas(count)));
+  }
+  return text.empty() ? text : "declined or excused: " + text + "\n";
+}
+
+std::string excuses_json(const sim::ExcuseCounts& excuses) {
+  std::string text;
+  for (const auto& [reason, count] : excuses) {
+    sim::add_to_list(text, ",", fmt::format("{}:{}", json_string(reason), count));
+  }
+  return "{" + text + "}";
+}
+
 std::string result_text(const RunResult& result, const std::string& replay, uint64_t wall_ns) {
   uint64_t fired = 0;
   for (const uint64_t count : result.faults_fired) fired += count;
@@ -142,6 +158,7 @@ std::string result_text(const RunResult& result, const std::string& replay, uint
                         violation.event, violation.clause, violation.message);
   }
   if (!result.reason.empty()) text += fmt::format("{}\n", result.reason);
+  text += excuses_text(result.excuses);
   if (result.liveness_excused) {
     text +=
         "liveness excused: the faults left the healed nodes unable to elect a leader, so their "

@@ -39,6 +39,11 @@ std::string run_header_text(const sim::RunSpec& spec);
 std::string parameters_text(const sim::RunSpec& spec);
 std::string run_header_json(const sim::RunSpec& spec);
 
+// Say how often the simulator has declined a fault or excused a run: as a line, which is empty if
+// it never has, and as a JSON object.
+std::string excuses_text(const sim::ExcuseCounts& excuses);
+std::string excuses_json(const sim::ExcuseCounts& excuses);
+
 // Returns the last lines of a run's output: its verdict and statistics. `replay` is a command that
 // repeats the run, and `wall_ns` is how much real time the run took, in nanoseconds.
 std::string result_text(const sim::RunResult& result, const std::string& replay, uint64_t wall_ns);

@@ -237,6 +237,7 @@ class Sweep {
     for (int i = 0; i < report.faults_fired_size(); ++i) {
       faults_[i] += static_cast<uint64_t>(report.faults_fired(i));
     }
+    for (const auto& excuse : report.excuses()) excuses_[excuse.reason()] += excuse.count();
     frames_corrupted_ += static_cast<uint64_t>(report.frames_corrupted());
     losses_.writes_lost += static_cast<uint64_t>(report.writes_lost());
     losses_.writes_torn += static_cast<uint64_t>(report.writes_torn());
@@ -417,11 +418,11 @@ class Sweep {
         R"({{"swept":{{"flags":{},"range":[{},{}],"shard":{}}},)"
         R"("seeds":{},"ok":{},"violations":{},"vacuous":{},"undecided":{},"events":{},)"
         R"("events_median":{},"wall_ns":{},"cpu_ns":{},"seen":{{{}}},"never_seen":[{}],)"
-        R"("coincided":{{{}}}}})"
+        R"("coincided":{{{}}},"excused":{}}})"
         "\n",
         json_string(flags), options_.first_seed, options_.last_seed, shard, seed_count_, ok_count_,
         violation_count_, vacuous_count_, undecided_count_, event_count_, median, elapsed_ns(),
-        cpu_ns_, seen_json, never_json, coincided_json));
+        cpu_ns_, seen_json, never_json, coincided_json, excuses_json(excuses_)));
     if (!options_.out_directory.empty()) {
       // If a sweep is divided among several jobs, they may all write into the same directory. So
       // each job uses a file name of its own, such as sweep-3-8.json for part 3 of 8.
@@ -441,6 +442,7 @@ class Sweep {
       fmt::print("{}, first with seed {}: {}\n", counted(seeds.size(), "time"),
                  *std::min_element(seeds.begin(), seeds.end()), kind);
     }
+    fmt::print("{}", excuses_text(excuses_));
     // After an early stop, the list would be long, and would only distract from the violation.
     const bool stopped_early = options_.stop_at_first && violation_count_ > 0;
     if (!never_text.empty() && !stopped_early) {
@@ -454,6 +456,7 @@ class Sweep {
   const WallClock::time_point began_ = WallClock::now();
   WallClock::time_point next_progress_ = began_;
   bool progress_shown_ = false;
+  sim::ExcuseCounts excuses_;
   uint64_t seed_count_ = 0;
   uint64_t ok_count_ = 0;
   uint64_t violation_count_ = 0;

@@ -44,6 +44,12 @@ Params calm_params_for(const Params& run) {
 void fit_plan(const System& system, std::vector<Fault>& plan) {
   std::erase_if(plan, [&](const Fault& fault) { return !is_allowed(system, fault.kind()); });
   for (Fault& fault : plan) {
+    // These fields need Tally's file format, or a node that copes with them.
+    fault.clear_aim();
+    fault.clear_damage();
+    fault.clear_block_bytes();
+    fault.clear_copy_on_write();
+    fault.clear_permanent();
     if (!fault.trigger().when().has_note()) continue;
     NoteSeen& note = *fault.mutable_trigger()->mutable_when()->mutable_note();
     const NoteKind drawn = *parse_note_kind(note.name());

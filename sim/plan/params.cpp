@@ -108,6 +108,8 @@ void draw_disk(const ParamDrawer& drawer, int64_t election_ms, Params::Disk& dis
   disk.set_write_us_max(worst_us / drawer.one_of("disk.write_us_max", {1, 10, 50}));
   disk.set_write_us_min(0);
   disk.set_batch_bytes(drawer.one_of("disk.batch_bytes", {512, 4096, 1048576}));
+  disk.set_confirm_syncs(drawer.chance("disk.confirm_syncs", 25));
+  disk.set_crash_copies(drawer.one_of("disk.crash_copies", {0, 0, 0, 0, 1, 3}));
 }
 
 void draw_clock(const ParamDrawer& drawer, Params::Clock& clock) {

@@ -36,6 +36,10 @@ enum class Aspect : uint64_t {
   kPeriod,
   kAtMembersChange,
   kAtHarmfulNote,
+  kDamage = 40,
+  kDamageAim,
+  kBlockBytes,
+  kFullManner,
 };
 
 // We hash this key with the seed to decide at random whether to restart all nodes or only a
@@ -111,6 +115,30 @@ class FaultDrawer {
   const uint64_t seed_;
   const Params& params_;
 };
+
+// Chooses where a fault damages the disk, and how.
+void draw_damage(const FaultDrawer& drawer, uint64_t fault_id, const Params& params, Fault& fault) {
+  constexpr Fault::Aim kAims[] = {Fault::DATA,
+                                  Fault::DATA,
+                                  Fault::DATA,
+                                  Fault::ANYWHERE,
+                                  Fault::NEWEST_WRITE,
+                                  Fault::NEWEST_WRITE,
+                                  Fault::INTERRUPTED_WRITE};
+  const int64_t last = std::ssize(kAims) - (fault.restart() ? 1 : 2);
+  const Fault::Aim aim = kAims[drawer.between(fault_id, Aspect::kDamageAim, 0, last)];
+  if (aim != Fault::DATA) fault.set_aim(aim);
+  if (fault.kind() != BIT_ROT) return;
+  const auto damage = static_cast<Fault::Damage>(
+      drawer.between(fault_id, Aspect::kDamage, Fault::Damage_MIN, Fault::Damage_MAX));
+  if (damage == Fault::BIT) return;
+  fault.set_damage(damage);
+  // Smaller segments are miniatures, in which a sector stands for a block.
+  const bool has_blocks = params.disk().segment_bytes() >= 16384;
+  if (has_blocks && drawer.between(fault_id, Aspect::kBlockBytes, 0, 1) == 1) {
+    fault.set_block_bytes(4096);
+  }
+}
 
 // Chooses random values for the fields that a fault of this kind needs, such as its targets.
 void draw_fault_fields(const FaultDrawer& drawer, uint64_t fault_id, const Params& params,
@@ -207,6 +235,10 @@ void draw_fault_fields(const FaultDrawer& drawer, uint64_t fault_id, const Param
       drawer.add_one_target(fault_id, fault);
       fault.set_room_bytes(
           drawer.between(fault_id, Aspect::kAmount, 0, 2 * params.disk().segment_bytes()));
+      if (drawer.between(fault_id, Aspect::kFullManner, 1, 4) == 1) {
+        fault.set_copy_on_write(true);
+        fault.set_room_bytes(fault.room_bytes() % 2 == 0 ? 0 : fault.room_bytes() % 2048);
+      }
       break;
     case BIT_ROT:
     case MISDIRECTED_WRITE:
@@ -214,6 +246,7 @@ void draw_fault_fields(const FaultDrawer& drawer, uint64_t fault_id, const Param
       drawer.add_one_target(fault_id, fault);
       fault.set_place(drawer.between(fault_id, Aspect::kPlace, 0, kDamageOffsetMax));
       fault.set_restart(drawer.between(fault_id, Aspect::kRestart, 1, 3) > 1);
+      draw_damage(drawer, fault_id, params, fault);
       break;
     // This kind of fault is used only in scenario files, never in random plans.
     case MESSAGES: break;

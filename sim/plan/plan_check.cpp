@@ -250,6 +250,9 @@ PlanError amount_error(const Fault& fault) {
   if (kind == DISK_FULL && (fault.room_bytes() < 0 || fault.room_bytes() > 1'000'000'000'000)) {
     return {"needs room_bytes within 0 .. 1000000000000", "room_bytes"};
   }
+  if (fault.block_bytes() < 1 || fault.block_bytes() > (1 << 24)) {
+    return {"needs block_bytes within 1 .. 16777216", "block_bytes"};
+  }
   return fault.place() < 0 ? PlanError{"has a negative place", "place"} : PlanError();
 }
 

@@ -12,6 +12,16 @@
 namespace tally::sim {
 namespace {
 
+std::string rot_text(const Fault& fault) {
+  const std::string what =
+      fault.damage() == Fault::BIT
+          ? "flip a bit"
+          : fmt::format("{} a block of {} bytes",
+                        fault.damage() == Fault::ZEROS ? "zero" : "garble", fault.block_bytes());
+  if (fault.aim() == Fault::NEWEST_WRITE) return what + " of the newest write";
+  return fault.aim() == Fault::INTERRUPTED_WRITE ? what + " of an interrupted write" : what;
+}
+
 std::string target_text(const Target& target) {
   if (target.has_node()) return fmt::format("n{}", target.node());
   switch (target.role()) {
@@ -186,10 +196,11 @@ std::string action_text(const Fault& fault) {
     case DISK_STALL: return "hang the disk of " + target + duration;
     case SYNC_FAILS: return fmt::format("fail the next sync on {}{}", target, duration);
     case DISK_FULL:
-      return fmt::format("leave only {} free on the disk of {}{}",
+      return fmt::format("leave only {} free on the disk of {}{}{}",
                          counted(static_cast<uint64_t>(fault.room_bytes()), "byte"), target,
-                         duration);
-    case BIT_ROT: return fmt::format("flip a bit on the disk of {}{}", target, and_crash);
+                         fault.permanent() ? " for good" : duration,
+                         fault.copy_on_write() ? "; overwriting needs room, too" : "");
+    case BIT_ROT: return fmt::format("{} on the disk of {}{}", rot_text(fault), target, and_crash);
     case MISDIRECTED_WRITE:
       return fmt::format("move a sector to the wrong place on the disk of {}{}", target, and_crash);
     case READ_ERROR:

@@ -7,6 +7,7 @@
 #include "core/session/log_command.h"
 #include "core/text.h"
 #include "sim/plan/streams.h"
+#include "sim/tally/disk_damage.h"
 #include "sim/tally/local_reads.h"
 #include "sim/tally/tally_oracles.h"
 #include "sim/workload/workload.h"
@@ -74,7 +75,8 @@ NodeConfig node_config_of(const Params& params) {
 WalConfig wal_config_of(const Params& params, uint64_t known_batch) {
   return {.segment_bytes = static_cast<uint64_t>(params.disk().segment_bytes()),
           .batch_bytes_max = static_cast<uint64_t>(params.disk().batch_bytes()),
-          .known_batch = known_batch};
+          .known_batch = known_batch,
+          .confirms_syncs = params.disk().confirm_syncs()};
 }
 
 NodeStatus status_of(const Node& node) {
@@ -98,7 +100,11 @@ NodeStatus status_of(const Node& node) {
 
 TallyHost::TallyHost(const HostEnv& env, uint32_t number, TallyOracles& oracles,
                      LocalReads* local_reads)
-    : Host(env, number), oracles_(oracles), local_reads_(local_reads) {
+    : Host(env, number),
+      oracles_(oracles),
+      local_reads_(local_reads),
+      log_watch_(number, env.params.disk().confirm_syncs(), disk_, oracles),
+      crash_copies_(static_cast<uint64_t>(env.params.disk().crash_copies())) {
   choose_directory_id();
 }
 
@@ -135,6 +141,8 @@ NodeConfig TallyHost::node_config() const {
 }
 
 void TallyHost::create_node() {
+  log_watch_.before_start();
+  io_error_count_at_start_ = disk_.io_error_count();
   wal_.emplace(disk_, wal_config_of(env_.params, known_batch_));
   node_.emplace(node_config(), *this, static_cast<tally::Network&>(*this), *wal_,
                 env_.workload.make_machine());
@@ -145,10 +153,19 @@ void TallyHost::create_node() {
     return;
   }
   newest_batch_ = std::max(newest_batch_, wal_->durable_batch());
+  if (node_->raft().votes_lost()) log_watch_.on_vote_lost(known_batch_);
+  crash_copies_.on_notes(node_->last_notes());
   oracles_.on_start(*this);
 }
 
 void TallyHost::destroy_node() {
+  // A full disk is no cause, and nothing else in a simulated run lets a node give up.
+  if (!node_->running() && refusal_.empty() && disk_.io_error_count() == io_error_count_at_start_) {
+    oracles_.violate(
+        "service", "a node stops without a cause",
+        fmt::format("n{} stops, although no disk call has failed with an I/O error: {}",
+                    id().value(), node_->message()));
+  }
   node_.reset();
   wal_.reset();
 }
@@ -160,57 +177,20 @@ std::string TallyHost::damage(const Fault& fault) {
     ++disk_replacement_count_;
     choose_directory_id();
     known_batch_ = newest_batch_ = 0;
-    lost_index_ = LogIndex(0);
+    log_watch_.on_new_disk();
     disk_copy_.reset();
     what = "the data directory is lost; a new node begins with an empty one";
+  } else if (fault.kind() == LOST_WRITE) {
+    what = log_watch_.lose_newest_batch();
+  } else if (fault.kind() == WIPE || fault.kind() == OLD_COPY) {
+    what = Host::damage(fault);
   } else {
-    what = fault.kind() == LOST_WRITE ? lose_write() : Host::damage(fault);
+    what = damage_files(disk_, fault);
   }
   if (what.empty()) return what;
   if (fault.kind() == WIPE || fault.kind() == OLD_COPY) known_batch_ = newest_batch_;
   first_start_after_damage_ = start_count() + 1;
   return what;
-}
-
-// Removes the newest write batch from the log, as if the disk had silently lost it. Does nothing
-// and returns an empty string if the loss could break Raft's guarantees. This is the case if the
-// batch contains one of the following:
-// - a term or a vote;
-// - a log entry that is durable on fewer than a quorum of the other nodes.
-// No implementation could prevent harm in these cases, because neither the node nor its leader can
-// detect the loss before the node has sent its first answer.
-std::string TallyHost::lose_write() {
-  struct Batch {
-    std::string file;
-    uint64_t offset = 0;
-    uint64_t bytes = 0;
-    std::vector<Entry> entries;
-    bool only_entries = true;
-  } newest;
-  for (const std::string& file : disk_.durable_file_names()) {
-    if (!segment_number(file)) continue;
-    for_each_record(*disk_.media(file), [&](size_t offset, const RecordView& record) {
-      BatchHeader header;
-      Entry entry;
-      if (to_batch_header(record, header)) {
-        newest = {file, offset, kBatchRecordBytes + header.body_bytes, {}, true};
-      } else if (to_entry(record, entry)) {
-        newest.entries.push_back(std::move(entry));
-      } else if (record.type != RecordType::kSegment) {
-        newest.only_entries = false;
-      }
-      return true;
-    });
-  }
-  // Never drop the first write of a log file. That would destroy the file's header too, and this
-  // fault should destroy only log entries.
-  const bool is_first = newest.offset <= kSegmentRecordBytes;
-  if (newest.entries.empty() || !newest.only_entries || is_first) return {};
-  if (!oracles_.try_lose_entries(number(), newest.entries)) return {};
-  disk_.lose_range(newest.file, newest.offset, newest.bytes);
-  lost_index_ = newest.entries.back().index;
-  return fmt::format("{} loses its newest write, with entries {} to {}", newest.file,
-                     newest.entries.front().index.value(), lost_index_.value());
 }
 
 const Member* TallyHost::find_in(const Members& members) const {
@@ -227,7 +207,7 @@ void TallyHost::clear_damage_if_recovered() {
   if (start_count() < first_start_after_damage_ || !has_undamaged_node()) return;
   const Member* member = find_in(node_->raft().members());
   if (disk_replacement_count_ > 0 && (member == nullptr || !member->votes)) return;
-  if (node_->raft().durable_index() >= lost_index_) first_start_after_damage_ = 0;
+  if (node_->raft().durable_index() >= log_watch_.lost_index()) first_start_after_damage_ = 0;
 }
 
 bool TallyHost::request_transfer(NodeId to) {
@@ -288,27 +268,31 @@ void TallyHost::run_node() {
   change_limits();
   node_->set_priority(priority());
   node_->wake();
+  crash_copies_.on_notes(node_->last_notes());
 }
 
 void TallyHost::send(Envelope&& envelope) {
   if (is_crashing()) return;
   if (local_reads_ != nullptr && local_reads_->take_answer(number(), envelope)) return;
+  log_watch_.on_send(envelope.message);
   oracles_.on_send(*this, envelope);
   env_.network.send({std::move(envelope)});
 }
 
-void TallyHost::disk_synced(std::string_view file, uint64_t offset, std::string_view bytes) {
-  (void)offset;
-  if (segment_number(file)) {
-    known_batch_ = std::max<uint64_t>(known_batch_, 1);
-    for_each_record(bytes, [&](size_t, const RecordView& record) {
-      BatchHeader header;
-      const bool is_batch = to_batch_header(record, header);
-      if (is_batch) newest_batch_ = header.number;
-      return !is_batch;
-    });
-  }
-  oracles_.on_disk_synced(number(), bytes);
+void TallyHost::disk_synced(std::string_view file, uint64_t /*offset*/, std::string_view bytes) {
+  const uint64_t batch = segment_number(file) ? log_watch_.on_synced(bytes) : 0;
+  if (batch == 0) return;
+  known_batch_ = std::max<uint64_t>(known_batch_, 1);
+  newest_batch_ = batch;
+}
+
+void TallyHost::after_disk_change(std::string_view file) {
+  // Nothing can be expected of a disk with damage that its node has not seen yet.
+  if (!has_node() || start_count() < first_start_after_damage_) return;
+  if (!crash_copies_.take_step(file)) return;
+  const WalConfig config = wal_config_of(env_.params, known_batch_);
+  oracles_.check_crash_copy(*this,
+                            CrashCopies::recover_copy(disk_, config, node_config().identity));
 }
 
 NodeStatus TallyHost::status() const { return status_of(*node_); }

@@ -8,6 +8,8 @@
 #include <vector>
 
 #include "core/node/node.h"
+#include "sim/tally/crash_copies.h"
+#include "sim/tally/log_watch.h"
 #include "sim/world/host.h"
 #include "storage/wal.h"
 
@@ -36,7 +38,7 @@ class TallyHost final : public Host, private tally::Network {
   void clear_damage_if_recovered();
   // Returns true if this host's disk has ever silently lost a write. The node may then lack log
   // entries that it has acknowledged, and the simulator must not report this as a bug in the node.
-  bool has_lost_write() const { return lost_index_ != LogIndex(0); }
+  bool has_lost_write() const { return log_watch_.lost_index() != LogIndex(0); }
   // Returns how many batches of log entries the node is known to have written. If a restarting node
   // finds fewer on its disk, it has lost data.
   uint64_t known_batch() const { return known_batch_; }
@@ -76,12 +78,12 @@ class TallyHost final : public Host, private tally::Network {
   void run_node() override;
   void send(Envelope&& envelope) override;
   void disk_synced(std::string_view file, uint64_t offset, std::string_view bytes) override;
+  void after_disk_change(std::string_view file) override;
 
   void choose_directory_id();
   uint64_t priority() const;
   void change_limits();
   NodeConfig node_config() const;
-  std::string lose_write();
   std::string proposals_text(const std::string& causes) const;
 
   TallyOracles& oracles_;
@@ -89,9 +91,10 @@ class TallyHost final : public Host, private tally::Network {
   // The node and its write-ahead log. Both are nullopt while the host is down.
   std::optional<Wal> wal_;
   std::optional<Node> node_;
-  // The index of the last log entry that the fault LOST_WRITE has removed from this disk, or 0 if
-  // there was no such fault. The node has recovered when its durable log reaches this index again.
-  LogIndex lost_index_;
+  LogWatch log_watch_;
+  CrashCopies crash_copies_;
+  // What SimDisk::io_error_count() returned when the node started.
+  uint64_t io_error_count_at_start_ = 0;
   // When the node gets new limits again (see change_limits()).
   VirtualTime next_limits_change_at_;
   // How many times the fault NEW_DISK has replaced this host's data directory by an empty one. The

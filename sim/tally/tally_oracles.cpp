@@ -248,6 +248,15 @@ bool TallyOracles::try_lose_entries(uint32_t host, const std::vector<Entry>& ent
   return harmless;
 }
 
+void TallyOracles::forget_unacknowledged(uint32_t host, const HardState& hard_state,
+                                         LogIndex first) {
+  DurableState& on_disk = nodes_[host].on_disk;
+  on_disk.hard_state = hard_state;
+  if (first != LogIndex(0) && first.value() <= on_disk.terms.size()) {
+    on_disk.terms.resize(first.value() - 1);
+  }
+}
+
 void TallyOracles::on_new_disk(const TallyHost& host) {
   ObservedNode& lost = nodes_[host.number()];
   ObservedNode fresh;
@@ -291,10 +300,12 @@ void TallyOracles::forget_candidacy(const TallyHost& host, ObservedNode& observe
   }
   // If a node voted for itself in a term that no other node reached, the vote elected nobody and
   // can safely be forgotten.
-  std::erase_if(observed.votes, [&](const auto& vote) {
+  const size_t forgotten_count = std::erase_if(observed.votes, [&](const auto& vote) {
     const auto& [term, candidate] = vote;
     return term > reached && candidate == host.id();
   });
+  if (forgotten_count == 0) return;
+  excuse(excuse::kUnheardCandidacy, name_of(host) + " may vote again in a term that only it knew");
 }
 
 // Called when a damaged node reports that it has lost its term and its vote. Checks that this is
@@ -429,15 +440,16 @@ void TallyOracles::check_transfer(const TallyHost& host, NodeId to) {
   const Member* member = members.find(to);
   if (!members.is_voter(host.id()) || member == nullptr) return;
   const ObservedNode& chosen = observed_node_of(*member);
-  // A leader should hand over only to a node that has its whole log. But a disk fault can destroy
-  // entries after the chosen node has acknowledged them. The leader cannot know this, so we do not
-  // count it as a bug.
-  if (chosen.repairing || chosen.lost_write) return;
   const Log& log = host.node().raft().log();
   const std::vector<Term>& terms = chosen.on_disk.terms;
   if (log.last_index() <= chosen.snapshot_index) return;
   const uint64_t end = log.last_index().value();
   if (terms.size() >= end && (end == 0 || terms[end - 1] == log.last_term())) return;
+  if (chosen.repairing || chosen.lost_write) {
+    return excuse(
+        excuse::kTransferToDamagedNode,
+        fmt::format("{} cannot know that n{} has lost entries", name_of(host), to.value()));
+  }
   // The node that should take over is missing log entries. Report this, because the handover could
   // fail or lose writes that clients are still waiting for.
   violate("leadership", "a leader hands over to a node that lacks entries",

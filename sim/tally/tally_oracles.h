@@ -78,6 +78,11 @@ class TallyOracles final : public Oracles {
   // lost write. Returns true only if each entry is also durable on a quorum of other nodes. In that
   // case, this function records the entries as lost, and the caller must delete them.
   bool try_lose_entries(uint32_t host, const std::vector<Entry>& entries);
+  // Call this if the host's disk has lost a batch that the node has never acknowledged. The batch
+  // followed `hard_state`, and changed the log from `first` on. 0: it did not change the log.
+  void forget_unacknowledged(uint32_t host, const HardState& hard_state, LogIndex first);
+  // Judges what recovery has `found` on a copy of the host's disk (see sim/tally/crash_copies.h).
+  void check_crash_copy(const TallyHost& host, const Recovered& found);
   // Call this when the host has lost its data directory, before it starts a new node with an empty
   // one.
   void on_new_disk(const TallyHost& host);
@@ -194,6 +199,7 @@ class TallyOracles final : public Oracles {
     std::vector<ObservedNode> earlier;
   };
 
+  std::string crash_copy_error(const ObservedNode& observed, const Recovered& found) const;
   void report_false_damage(const TallyHost& host, const std::string& message);
   void check_vote_really_lost(const TallyHost& host);
   void forget_candidacy(const TallyHost& host, ObservedNode& observed);

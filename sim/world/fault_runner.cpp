@@ -62,6 +62,7 @@ void FaultRunner::begin(size_t position) {
   const FaultScope scope = traits_of(fault.kind()).scope;
   FaultState& state = fault_states_[position];
   const bool lacks_leader = leader_of(env_.hosts) == nullptr;
+  const uint64_t damage_count_before = damage_count_;
   bool effective = resolve_targets(position);
   record_affected_hosts(state);
   if (effective) {
@@ -75,9 +76,12 @@ void FaultRunner::begin(size_t position) {
   } else if (effective && scope != FaultScope::kHost) {
     apply_to_links(position, +1);
   }
+  const bool is_only_crash = effective && traits_of(fault.kind()).damages_disk &&
+                             takes_down(fault) && damage_count_ == damage_count_before;
   std::string text;
   if (env_.narrator.is_enabled()) {
     text = fault_text(fault) + roles_text(fault, state.targets, state.peers);
+    if (is_only_crash) text += "; nothing is damaged, so this is only a crash";
     const bool is_for_leader = std::ranges::any_of(
         fault.target(), [](const Target& one) { return one.has_role() && one.role() == LEADER; });
     if (is_for_leader && lacks_leader && effective) {
@@ -108,7 +112,11 @@ void FaultRunner::begin(size_t position) {
   for (const uint32_t number : state.targets) set_disk_faults(*env_.hosts[number]);
   // Count the fault in the statistics. A fault like "fail the next sync" is counted later instead,
   // when the sync actually fails.
-  if (!traits_of(fault.kind()).waits_for_call) count_fired(position);
+  if (is_only_crash) {
+    ++fired_[CRASH];
+  } else if (!traits_of(fault.kind()).waits_for_call && fault.kind() != OLD_COPY) {
+    count_fired(position);
+  }
   if (fault.kind() == FLAP) {
     state.flap_cut = true;
     env_.queue.push(env_.queue.now() + ms(fault.period_ms()), EventKind::kFaultStep, 0, position);
@@ -415,13 +423,20 @@ bool FaultRunner::damage(const Fault& fault, Host& host) {
   }
   // The hosts with intact disks must remain a quorum, unless `faults.damage_majority` is set.
   const bool keeps_quorum_intact = env_.params.faults().damage_majority() == 0;
-  if (keeps_quorum_intact && !env_.oracles.is_quorum(intact)) return false;
+  if (keeps_quorum_intact && !env_.oracles.is_quorum(intact)) {
+    env_.oracles.excuse(excuse::kDamageSparesQuorum,
+                        fmt::format("the disk of n{} is spared, because the others are no intact "
+                                    "quorum",
+                                    host.id().value()));
+    return false;
+  }
   const bool is_disk_replaced = fault.kind() == NEW_DISK;
   const bool stops_node = takes_down(fault) || fault.kind() == OLD_COPY || is_disk_replaced;
   if (stops_node) take_down(fault, host);
   if (is_disk_replaced) env_.cluster.on_new_disk(host);
   const std::string what = host.damage(fault);
   if (what.empty()) return stops_node;
+  ++damage_count_;
   env_.narrator.write_line(env_.queue.now(), fmt::format("n{}", host.id().value()), what);
   return true;
 }
@@ -501,6 +516,8 @@ bool FaultRunner::snapshot(Host& host) {
 void FaultRunner::release_host(const Fault& fault, Host& host) {
   set_disk_faults(host);
   const bool restored = fault.kind() == OLD_COPY && damage(fault, host);
+  // A copy alone does nothing, so this fault counts only now.
+  if (restored) ++fired_[OLD_COPY];
   if (restored || takes_down(fault) || traits_of(fault.kind()).waits_for_call) start_node(host);
   if (fault.kind() != PAUSE) return;
   for (size_t position = 0; position < fault_states_.size(); ++position) {
@@ -539,7 +556,8 @@ void FaultRunner::set_disk_faults(Host& host) {
   for (size_t position = 0; position < fault_states_.size(); ++position) {
     const Fault& fault = env_.plan[position];
     const FaultState& state = fault_states_[position];
-    if (!acts_on(position, host.number())) continue;
+    const bool stays = fault.permanent() && state.begun;
+    if (!stays && !acts_on(position, host.number())) continue;
     if (fault.kind() == SLOW_DISK) {
       faults.slowdown = std::max(faults.slowdown, static_cast<uint32_t>(fault.factor()));
     } else if (fault.kind() == CRASH_POINT && !state.hit) {
@@ -557,6 +575,7 @@ void FaultRunner::set_disk_faults(Host& host) {
       for (size_t i = 0; i < state.targets.size(); ++i) {
         if (state.targets[i] != host.number()) continue;
         faults.capacity = std::min(faults.capacity, state.capacities[i]);
+        faults.is_copy_on_write |= fault.copy_on_write();
       }
     }
   }

@@ -181,6 +181,8 @@ class FaultRunner {
   bool has_begun_ = false;
   uint64_t down_count_ = 0;
   uint64_t no_effect_count_ = 0;
+  // How many times damage() has really changed a disk.
+  uint64_t damage_count_ = 0;
   std::vector<uint64_t> fired_;
   std::set<std::pair<FaultKind, FaultKind>> coincided_;
 };

@@ -228,7 +228,7 @@ uint64_t Host::disk_draw(uint64_t file_key, uint64_t ordinal, uint64_t aspect, u
 }
 
 void Host::disk_point(DiskPoint point, std::string_view file) {
-  (void)file;
+  if (point == DiskPoint::kAfterWrite || point == DiskPoint::kAfterSync) after_disk_change(file);
   const auto number = static_cast<size_t>(point);
   const uint64_t ordinal = ++point_counts_[number];
   if (!crash_points_.next[number] && !crash_points_.ordinals[number].contains(ordinal)) return;

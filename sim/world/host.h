@@ -98,6 +98,7 @@ class Host : public tally::Clock, private SimDiskHost {
     bool sync_fails = false;
     // The total size that the files on the disk may have, in bytes.
     uint64_t capacity = UINT64_MAX;
+    bool is_copy_on_write = false;  // see SimDisk::set_copy_on_write()
   };
   void set_disk_faults(const DiskFaults& faults) {
     disk_.set_slowdown(faults.slowdown);
@@ -105,6 +106,7 @@ class Host : public tally::Clock, private SimDiskHost {
     disk_stalled_ = faults.stalled;
     disk_.fail_next_sync(faults.sync_fails);
     disk_.set_capacity(faults.capacity);
+    disk_.set_copy_on_write(faults.is_copy_on_write);
   }
   // Damages the data on this host's disk. Returns a description for the trace, or "" if there was
   // nothing to damage.
@@ -247,6 +249,9 @@ class Host : public tally::Clock, private SimDiskHost {
   virtual void receive(Packet&& packet) = 0;
   // Lets the node handle its input and its timer.
   virtual void run_node() = 0;
+
+  // Called when a write or a sync has completed, before the node learns of it.
+  virtual void after_disk_change(std::string_view /*file*/) {}
 
   bool request_wake();
   uint64_t election_seed() const;

@@ -23,6 +23,17 @@ constexpr int64_t kKeepLeaderTimeouts = 3;
 //   shortest election timeouts.
 constexpr int64_t kPriorityTimeouts = 200;
 
+// Returns true if the node on `host` has forgotten its vote. Call this if not all other voters can
+// help it.
+bool excuse_if_vote_is_lost(Oracles& oracles, const Host& host) {
+  if (!host.has_node() || !host.status().votes_lost) return false;
+  oracles.excuse(excuse::kForgottenVoteWaits,
+                 fmt::format("n{} need not be repaired: it has forgotten its vote, and not all "
+                             "other voters can answer",
+                             host.id().value()));
+  return true;
+}
+
 }  // namespace
 
 LivenessPhase::LivenessPhase(const Env& env) : env_(env), snapshot_piece_max_(env.hosts.size()) {}
@@ -84,6 +95,8 @@ void LivenessPhase::heal_until_quorum() {
     if (std::find(healed_.begin(), healed_.end(), number) != healed_.end()) continue;
     heal(*env_.hosts[number]);
     if (!counts_for_quorum(*env_.hosts[number])) continue;
+    env_.oracles.excuse(excuse::kFurtherNodeHealed,
+                        fmt::format("n{} is needed for a quorum of undamaged nodes", number + 1));
     healed_.push_back(number);
     undamaged.push_back(env_.hosts[number]->id());
   }
@@ -100,7 +113,8 @@ void LivenessPhase::heal_until_quorum() {
     // Do not demand progress from nodes that have failed to start or cannot be repaired.
     std::erase_if(healed_, [&](uint32_t number) {
       const Host& host = *env_.hosts[number];
-      return !host.has_node() || (host.status().votes_lost && !are_others_healthy);
+      return !host.has_node() ||
+             (!are_others_healthy && excuse_if_vote_is_lost(env_.oracles, host));
     });
   }
   std::sort(healed_.begin(), healed_.end());
@@ -315,8 +329,8 @@ bool LivenessPhase::exclude_stranded_hosts() {
   const std::vector<uint32_t> stranded_hosts = env_.cluster.stranded_hosts(healed_);
   if (stranded_hosts.empty()) return false;
   for (const uint32_t number : stranded_hosts) {
-    env_.narrator.write_line(
-        env_.queue.now(), "phase",
+    env_.oracles.excuse(
+        excuse::kStrandedNode,
         fmt::format("n{} cannot rejoin: it knows none of the running members", number + 1));
     std::erase(healed_, number);
   }
@@ -324,7 +338,7 @@ bool LivenessPhase::exclude_stranded_hosts() {
   // stranded voters will never rejoin. So stop expecting progress from any node that has lost its
   // term and vote.
   std::erase_if(healed_, [&](uint32_t number) {
-    return env_.hosts[number]->has_node() && env_.hosts[number]->status().votes_lost;
+    return excuse_if_vote_is_lost(env_.oracles, *env_.hosts[number]);
   });
   return true;
 }
@@ -338,13 +352,17 @@ void LivenessPhase::on_deadline() {
   if (goal_ != Goal::kKeepLeader) {
     // The nodes have not recovered in time. But the leader may just be working through a backlog of
     // client retries, which is not a bug. In that case, extend the deadline, but only once.
-    if (exclude_stranded_hosts() ||
-        (has_backlog() && !std::exchange(has_waited_for_backlog_, true))) {
+    const bool had_stranded_hosts = exclude_stranded_hosts();
+    if (had_stranded_hosts || (has_backlog() && !std::exchange(has_waited_for_backlog_, true))) {
+      if (!had_stranded_hosts) {
+        env_.oracles.excuse(excuse::kBacklog, "the leader is still committing, and gets more time");
+      }
       deadline_ = env_.queue.now() + election_timeout_max() * kProgressTimeouts;
       wait_for_progress();
       return after_event();
     }
     if (can_elect_leader()) return report_failure();
+    env_.oracles.excuse(excuse::kNoElectableLeader, "no healed node can win an election");
     excused_ = true;
     return set_goal(Goal::kNone);
   }
@@ -368,7 +386,10 @@ void LivenessPhase::on_deadline() {
     return;
   }
   if (has_stayed) return next_goal();
-  if (std::exchange(allows_leader_change_, false)) return set_goal(Goal::kConverge);
+  if (std::exchange(allows_leader_change_, false)) {
+    env_.oracles.excuse(excuse::kLateTransfer, "a transfer from before has replaced the leader");
+    return set_goal(Goal::kConverge);
+  }
   env_.oracles.violate(
       "leadership", "the healed nodes replaced their leader",
       fmt::format("n{} was the leader of term {}, and all nodes and links were healed, but {} "

@@ -19,4 +19,9 @@ void Oracles::violate(std::string_view oracle, std::string_view clause, std::str
                          entry};
 }
 
+void Oracles::excuse(std::string_view reason, std::string_view text) {
+  ++excuses_[std::string(reason)];
+  if (excuse_reader_) excuse_reader_(std::string(reason) + ": " + std::string(text));
+}
+
 }  // namespace tally::sim

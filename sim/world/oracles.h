@@ -3,13 +3,16 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "core/types.h"
 #include "sim/world/event_queue.h"
+#include "sim/world/excuses.h"
 
 namespace tally::sim {
 
@@ -72,6 +75,13 @@ class Oracles {
   [[gnu::cold]] void violate(std::string_view oracle, std::string_view clause, std::string message,
                              std::vector<size_t> operations = {},
                              std::vector<InvolvedRequest> requests = {}, LogIndex entry = {});
+  // Reports that the simulator has declined a fault or let the nodes off, for a `reason` from
+  // sim/world/excuses.h. `text` says what happened, and goes into the trace.
+  void excuse(std::string_view reason, std::string_view text);
+  const ExcuseCounts& excuses() const { return excuses_; }
+  void set_excuse_reader(std::function<void(const std::string&)> reader) {
+    excuse_reader_ = std::move(reader);
+  }
   // Call this at the beginning of each simulated event. It remembers the event's `number`, so that
   // a violation can say in which event it was found.
   void begin_event(uint64_t number, VirtualTime at) {
@@ -98,6 +108,8 @@ class Oracles {
 
  private:
   std::optional<Violation> violation_;
+  ExcuseCounts excuses_;
+  std::function<void(const std::string&)> excuse_reader_;
   uint64_t event_ = 0;
   VirtualTime now_{};
 };

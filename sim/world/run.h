@@ -121,6 +121,8 @@ struct RunResult {
   // How many planned faults had no effect, for example because the node to crash was already down.
   // The count may be incomplete if the run stopped while faults were still being injected.
   uint64_t faults_without_effect = 0;
+  // How often the simulator has declined a fault or let the nodes off, by reason.
+  ExcuseCounts excuses;
   // The final values of all counters that the clients have incremented.
   std::map<std::string, int64_t> values;
   // How many messages the network has corrupted on purpose. The receivers must reject them.

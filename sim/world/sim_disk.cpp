@@ -87,6 +87,8 @@ void SimDisk::free_unreferenced_files() {
     file.media.clear();
     file.newest_write_offset = 0;
     file.damage_end = 0;
+    file.damage_mask.clear();
+    file.cached_writes.clear();
     file.unreadable_sectors.clear();
     file.dirty.clear();
     file.dirty_data.clear();
@@ -176,6 +178,7 @@ DiskStatus SimDisk::read_file(uint32_t slot, uint64_t offset, size_t length,
   if (is_unreadable(file, offset, end)) return DiskStatus::kIoError;
   out.resize(end - offset);
   copy_overlap(file.media, 0, offset, end, out.data());
+  for (const auto& [at, data] : file.cached_writes) copy_overlap(data, at, offset, end, out.data());
   for (const Dirty& dirty : file.dirty) {
     const std::string_view data(file.dirty_data.data() + dirty.data, dirty.bytes);
     copy_overlap(data, dirty.offset, offset, end, out.data());
@@ -189,7 +192,9 @@ bool SimDisk::lock() {
   // lose that data in a power failure.
   for (File& file : files_) {
     if (file.used) make_durable(file, file.ordinal);
+    file.cached_writes.clear();
   }
+  interrupted_sectors_.clear();
   make_names_durable(names_ordinal_ + completed_name_change_count());
   return true;
 }
@@ -233,6 +238,7 @@ bool SimDisk::begin_call(DiskCall call, std::string_view name, uint32_t slot, Di
     sync_fails_ = false;
     status = DiskStatus::kIoError;
   }
+  if (status == DiskStatus::kIoError) ++io_error_count_;
   return true;
 }
 
@@ -254,6 +260,9 @@ void SimDisk::start_read(std::string_view name, uint64_t offset, size_t length, 
 
 void SimDisk::create(std::string_view name, DiskToken token) {
   DiskStatus status = find(name) == kNone ? DiskStatus::kOk : DiskStatus::kExists;
+  if (status == DiskStatus::kOk && is_copy_on_write_ && free_bytes() == 0) {
+    status = DiskStatus::kNoSpace;
+  }
   if (!begin_call(DiskCall::kCreate, name, kNone, status)) return;
   if (status == DiskStatus::kOk) {
     add_name_change(DiskCall::kCreate, name, {}, allocate_file(name));
@@ -294,9 +303,13 @@ void SimDisk::write(std::string_view name, uint64_t offset, std::span<const std:
   DiskStatus status = slot == kNone ? DiskStatus::kNotFound : DiskStatus::kOk;
   const uint64_t end = offset + data.size();
   uint64_t bytes = data.size();
-  if (slot != kNone && end > files_[slot].size && end - files_[slot].size > free_bytes()) {
+  // The part of the write before this offset needs no room.
+  const uint64_t owned_end =
+      slot == kNone ? end : std::min(files_[slot].size, is_copy_on_write_ ? offset : UINT64_MAX);
+  if (end > owned_end && end - owned_end > free_bytes()) {
     status = DiskStatus::kNoSpace;
-    const uint64_t room_end = files_[slot].size + free_bytes();
+    // A file system hands out room in whole sectors.
+    const uint64_t room_end = (owned_end + free_bytes()) / kSectorBytes * kSectorBytes;
     bytes = room_end > offset ? room_end - offset : 0;
   }
   const bool full = status == DiskStatus::kNoSpace;
@@ -448,8 +461,7 @@ void SimDisk::complete(uint64_t op_id) {
   if (op.file != kNone) {
     File& file = files_[op.file];
     if (op.call == DiskCall::kSync) {
-      op.status == DiskStatus::kOk ? make_durable(file, op.covered)
-                                   : persist_random_sectors(file, op.covered);
+      op.status == DiskStatus::kOk ? make_durable(file, op.covered) : fail_sync(file, op.covered);
     } else {
       const auto dirty = std::ranges::lower_bound(file.dirty, op.ordinal, {}, &Dirty::ordinal);
       if (dirty != file.dirty.end() && dirty->ordinal == op.ordinal) dirty->completed = true;

@@ -35,18 +35,17 @@
 // - Any failing call, if the host requests it (disk_fault). A failed write writes nothing.
 // - A failed sync (fail_next_sync): as in a crash, random numbers decide which of the writes reach
 //   the media, and all others are lost. The next sync succeeds, but does not restore the lost
-//   writes. Other files are not affected.
+//   writes. Other files are not affected. As on Linux, the page cache keeps the lost bytes as if
+//   they were clean, so reads return them until lock() or a power loss drops the cache.
 // - A full disk (set_capacity): a write that extends a file writes as much as fits, and then fails.
-//   Overwriting, syncing and renaming still work.
+//   Overwriting, syncing and renaming still work, but see set_copy_on_write().
 // - Damage to stored data: a flipped bit (rot), a write that went to the wrong sector (misdirect),
 //   or an unreadable sector (spoil). The damage is noticed only when the data is read. An
 //   unreadable sector becomes readable when it is written and synced again.
 // - A new, empty disk (wipe).
 //
-// These kinds of damage never affect the newest write of a file, or anything behind it. A node
-// cannot distinguish a damaged newest write from one that was torn by a crash, so losing it is not
-// the node's mistake (see the limits in storage/README.md). Damage to anything older must be
-// noticed.
+// These three never affect the newest write of a file, or anything behind it, because few systems
+// can tell damage there from a torn write. Tally can, and gets overwrite() and spoil() instead.
 //
 // SimDisk never changes a sector that was not written, and never reorders calls on one file. It
 // uses random numbers only for latency, crashes and failed syncs. The position of damage is given
@@ -175,8 +174,8 @@ class SimDisk final : public Disk {
   std::vector<std::string> list() override;
   std::optional<uint64_t> size(std::string_view file) override;
   DiskStatus read(std::string_view file, uint64_t offset, size_t length, std::string& out) override;
-  // Always succeeds. Like the real disk's lock(), it also syncs all files, because a restarted node
-  // must not rely on data that is not durable.
+  // Always succeeds. Like the real disk's lock(), it also syncs all files and drops the page cache,
+  // because a restarted node must not rely on data that is not durable.
   bool lock() override;
   void start_read(std::string_view file, uint64_t offset, size_t length, std::string* out,
                   DiskToken token) override;
@@ -199,6 +198,9 @@ class SimDisk final : public Disk {
   // Sets the maximum total size of all files in bytes. A write that would exceed this size fails
   // with kNoSpace.
   void set_capacity(uint64_t bytes) { capacity_bytes_ = bytes; }
+  // If true, a full disk also fails the creation of a file, and stops an overwrite after the
+  // sectors for whose copies it has room.
+  void set_copy_on_write(bool enabled) { is_copy_on_write_ = enabled; }
   // Switches simulated failures of disk calls on (true) or off (false). While they are on, the disk
   // asks SimDiskHost::disk_fault() whether a call should fail.
   void set_faults_enabled(bool enabled) { faults_enabled_ = enabled; }
@@ -210,6 +212,8 @@ class SimDisk final : public Disk {
   void fail_next_sync(bool armed) { sync_fails_ = armed; }
   // Returns true if the next sync will fail because of a call of fail_next_sync().
   bool sync_fails() const { return sync_fails_; }
+  // How many calls have failed with kIoError since the beginning of the run.
+  uint64_t io_error_count() const { return io_error_count_; }
   // The total size of all files in bytes, including data that is not synced yet.
   uint64_t used_bytes() const { return used_bytes_; }
   // How many bytes were written and not synced yet. A power loss can destroy them.
@@ -230,6 +234,23 @@ class SimDisk final : public Disk {
   std::string misdirect_write(uint64_t place, std::string_view prefix);
   // Makes one sector unreadable. `place` selects the sector.
   std::string make_unreadable(uint64_t place, std::string_view prefix);
+
+  // The next functions damage any durable byte, and undo damage.
+  // REQUIRES: the file is durable, and contains the range.
+  void overwrite(std::string_view file, uint64_t offset, std::string_view bytes);
+  // Makes the sector at `offset` unreadable.
+  void spoil(std::string_view file, uint64_t offset);
+  // Returns the durable content that the file would have without any overwrite().
+  std::string undamaged(std::string_view file) const;
+  // Undoes every overwrite() from the offset `begin` on.
+  void undo_damage(std::string_view file, uint64_t begin);
+  // Makes the damage in [begin, end) permanent, so that undamaged() has it, too.
+  void accept_damage(std::string_view file, uint64_t begin, uint64_t end);
+  bool was_ever_damaged() const { return was_ever_damaged_; }
+  // The file and offset of each sector that was being written in the last power loss, until lock().
+  const std::vector<std::pair<std::string, uint64_t>>& interrupted_sectors() const {
+    return interrupted_sectors_;
+  }
 
   // Completes a disk call at its scheduled time. Does nothing if the call no longer exists, because
   // the node was killed or the host has crashed since then.
@@ -316,6 +337,10 @@ class SimDisk final : public Disk {
     // The offset just after the last byte that was ever damaged, or 0 if the file was never
     // damaged.
     uint64_t damage_end = 0;
+    // The bits of `media` that overwrite() has changed. Empty, or shorter, where there are none.
+    std::string damage_mask;
+    // The offsets and bytes of writes whose sync has failed, which only the page cache may have.
+    std::vector<std::pair<uint64_t, std::string>> cached_writes;
     // The numbers of the sectors that cannot be read, sorted.
     std::vector<uint64_t> unreadable_sectors;
     // The writes and truncations that are not synced yet, in the order in which they were made.
@@ -373,6 +398,7 @@ class SimDisk final : public Disk {
   static void copy_overlap(std::string_view bytes, uint64_t from, uint64_t begin, uint64_t end,
                            char* out);
   uint32_t find(std::string_view name) const;
+  uint32_t durable_slot(std::string_view name) const;
   uint32_t allocate_file(std::string_view name);
   void free_unreferenced_files();
   bool begin_call(DiskCall call, std::string_view name, uint32_t slot, DiskStatus& status);
@@ -400,6 +426,8 @@ class SimDisk final : public Disk {
   void add_dirty(File& file, uint64_t offset, uint64_t bytes, uint64_t size_after, bool is_write);
   void make_durable(File& file, uint64_t covered);
   void persist_random_sectors(File& file, uint64_t covered);
+  void fail_sync(File& file, uint64_t covered);
+  static void clear_damage(File& file, uint64_t begin, uint64_t end);
   void apply_sector(File& file, const Dirty& dirty, uint64_t sector);
   void count_losses(const File& file, size_t count);
   void drop_dirty(File& file, size_t count);
@@ -420,6 +448,10 @@ class SimDisk final : public Disk {
   bool frozen_ = false;
   bool stalled_ = false;
   bool sync_fails_ = false;
+  bool is_copy_on_write_ = false;
+  bool was_ever_damaged_ = false;
+  uint64_t io_error_count_ = 0;
+  std::vector<std::pair<std::string, uint64_t>> interrupted_sectors_;
   // The ids of the calls that should have completed while the disk was stalled. They complete when
   // the stall ends.
   std::vector<uint64_t> stalled_op_ids_;

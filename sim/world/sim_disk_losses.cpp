@@ -32,6 +32,10 @@ void SimDisk::make_durable(File& file, uint64_t covered) {
     const std::string_view data(file.dirty_data.data() + dirty.data, dirty.bytes);
     if (file.media.size() != dirty.size_after) file.media.resize(dirty.size_after);
     copy_overlap(data, dirty.offset, 0, file.media.size(), file.media.data());
+    for (auto& [at, cached] : file.cached_writes) {
+      copy_overlap(data, dirty.offset, at, at + cached.size(), cached.data());
+    }
+    clear_damage(file, dirty.offset, dirty.offset + dirty.bytes);
     if (dirty.bytes > 0) make_readable(file, dirty.offset, dirty.offset + dirty.bytes);
     if (dirty.is_write) {
       file.newest_write_offset = dirty.offset;
@@ -92,6 +96,16 @@ void SimDisk::persist_random_sectors(File& file, uint64_t covered) {
   drop_dirty(file, count);
 }
 
+// Linux marks the pages of a failed sync as clean. So they stay readable, although nothing will
+// write them again.
+void SimDisk::fail_sync(File& file, uint64_t covered) {
+  for (const Dirty& dirty : file.dirty) {
+    if (dirty.ordinal >= covered) break;
+    file.cached_writes.emplace_back(dirty.offset, file.dirty_data.substr(dirty.data, dirty.bytes));
+  }
+  persist_random_sectors(file, covered);
+}
+
 // Adds to the statistics on writes that a crash or a failed sync has lost, completely or in part.
 // Looks only at the first `count` elements of file.dirty.
 void SimDisk::count_losses(const File& file, size_t count) {
@@ -118,6 +132,7 @@ void SimDisk::apply_sector(File& file, const Dirty& dirty, uint64_t sector) {
   const uint64_t end = std::min<uint64_t>(begin + kSectorBytes, file.media.size());
   if (begin >= end) return;
   copy_overlap(data, dirty.offset, begin, end, file.media.data() + begin);
+  clear_damage(file, std::max(begin, dirty.offset), std::min(end, dirty.offset + dirty.bytes));
   make_readable(file, begin, end);
 }
 
@@ -195,14 +210,65 @@ std::string SimDisk::make_unreadable(uint64_t place, std::string_view prefix) {
   // Do not damage a sector that contains part of the file's newest write. The node would mistake
   // the damage for a write that a crash has interrupted, and would not report any damage.
   if ((sector + 1) * kSectorBytes > file.newest_write_offset) return {};
-  const auto where =
-      std::lower_bound(file.unreadable_sectors.begin(), file.unreadable_sectors.end(), sector);
+  for (const Name& entry : durable_names_) {
+    if (entry.file == at.file) spoil(entry.name, at.offset);
+  }
+  return fmt::format("the sector at offset {} of file {} becomes unreadable", sector * kSectorBytes,
+                     file.name);
+}
+
+uint32_t SimDisk::durable_slot(std::string_view name) const {
+  const auto entry = std::ranges::find(durable_names_, name, &Name::name);
+  CHECK(entry != durable_names_.end(), "{} is not durable", name);
+  return entry->file;
+}
+
+void SimDisk::spoil(std::string_view name, uint64_t offset) {
+  File& file = files_[durable_slot(name)];
+  const uint64_t sector = offset / kSectorBytes;
+  const auto where = std::ranges::lower_bound(file.unreadable_sectors, sector);
   if (where == file.unreadable_sectors.end() || *where != sector) {
     file.unreadable_sectors.insert(where, sector);
   }
   record_damage(file, (sector + 1) * kSectorBytes);
-  return fmt::format("the sector at offset {} of file {} becomes unreadable", sector * kSectorBytes,
-                     file.name);
+  was_ever_damaged_ = true;
+}
+
+void SimDisk::overwrite(std::string_view name, uint64_t offset, std::string_view bytes) {
+  File& file = files_[durable_slot(name)];
+  const uint64_t end = offset + bytes.size();
+  CHECK(end <= file.media.size());
+  if (file.damage_mask.size() < end) file.damage_mask.resize(end);
+  for (uint64_t at = offset; at < end; ++at) {
+    const char byte = bytes[at - offset];
+    file.damage_mask[at] = static_cast<char>(file.damage_mask[at] ^ file.media[at] ^ byte);
+    file.media[at] = byte;
+  }
+  record_damage(file, end);
+  was_ever_damaged_ = true;
+}
+
+std::string SimDisk::undamaged(std::string_view name) const {
+  const File& file = files_[durable_slot(name)];
+  std::string bytes = file.media;
+  const uint64_t end = std::min(bytes.size(), file.damage_mask.size());
+  for (uint64_t at = 0; at < end; ++at) {
+    bytes[at] = static_cast<char>(bytes[at] ^ file.damage_mask[at]);
+  }
+  return bytes;
+}
+
+void SimDisk::undo_damage(std::string_view name, uint64_t begin) {
+  overwrite(name, begin, std::string_view(undamaged(name)).substr(begin));
+}
+
+void SimDisk::accept_damage(std::string_view name, uint64_t begin, uint64_t end) {
+  clear_damage(files_[durable_slot(name)], begin, end);
+}
+
+void SimDisk::clear_damage(File& file, uint64_t begin, uint64_t end) {
+  end = std::min<uint64_t>(end, file.damage_mask.size());
+  if (begin < end) file.damage_mask.replace(begin, end - begin, end - begin, '\0');
 }
 
 bool SimDisk::is_unreadable(const File& file, uint64_t begin, uint64_t end) const {
@@ -257,8 +323,16 @@ void SimDisk::detach_client() {
 
 void SimDisk::crash() {
   detach_client();
+  interrupted_sectors_.clear();
+  std::vector<std::pair<const File*, uint64_t>> interrupted;
   for (File& file : files_) {
-    if (file.used) persist_random_sectors(file, file.ordinal);
+    if (!file.used) continue;
+    persist_random_sectors(file, file.ordinal);
+    file.cached_writes.clear();
+    for (const auto& touched : touched_sectors_) {
+      const uint64_t offset = touched.first * kSectorBytes;
+      if (offset < file.media.size()) interrupted.emplace_back(&file, offset);
+    }
   }
   if (!name_changes_.empty()) {
     // Choose at random how many of the unsynced file creations, renames and removals survive the
@@ -276,12 +350,16 @@ void SimDisk::crash() {
   for (const Name& entry : names_) {
     files_[entry.file].name = entry.name;
     files_[entry.file].key = hash_name(entry.name);
+    for (const auto& [file, offset] : interrupted) {
+      if (file == &files_[entry.file]) interrupted_sectors_.emplace_back(entry.name, offset);
+    }
   }
   free_unreferenced_files();
 }
 
 void SimDisk::wipe() {
   detach_client();
+  interrupted_sectors_.clear();
   names_.clear();
   durable_names_.clear();
   may_have_deleted_files_ = true;
@@ -302,6 +380,8 @@ void SimDisk::restore(const Files& files) {
     const uint32_t slot = allocate_file(name);
     files_[slot].media = content;
     files_[slot].size = content.size();
+    // The copy may have been damaged, and nothing says where.
+    if (was_ever_damaged_) record_damage(files_[slot], content.size());
     used_bytes_ += content.size();
     names_.push_back({name, slot});
   }
@@ -312,6 +392,7 @@ void SimDisk::lose_range(std::string_view name, uint64_t offset, uint64_t bytes)
   const uint32_t slot = find(name);
   CHECK(slot != kNone && offset + bytes <= files_[slot].media.size());
   std::fill_n(files_[slot].media.data() + offset, bytes, '\0');
+  clear_damage(files_[slot], offset, offset + bytes);
   // The simulator corrupts only data before a file's newest write. After erasing data, we no longer
   // know where that write begins. So assume that it begins at 0, which protects the whole file
   // until it is written again.

@@ -75,6 +75,10 @@ World::World(const RunSpec& spec)
                  .narrator = narrator_}) {
   network_.force_noise(spec.noise);
   if (narrator_.is_enabled()) network_.set_narrator(&narrator_);
+  if (narrator_.is_enabled()) {
+    oracles_.set_excuse_reader(
+        [this](const std::string& text) { narrator_.write_line(queue_.now(), "excuse", text); });
+  }
   if (story_ != nullptr) queue_.remember_origins();
   result_.seed = spec.seed;
   result_.notes.resize(kNoteCount);
@@ -307,9 +311,8 @@ bool World::extend_safety_phase() {
   // The phase is extended at most once.
   const bool is_extended = queue_.now() > VirtualTime(ms(params.duration_ms()));
   if (!has_calm || !has_random_clients || has_answers || is_extended) return false;
-  narrator_.write_line(
-      queue_.now(), "phase",
-      "the clients have received almost no answers, so the safety phase is extended");
+  oracles_.excuse(excuse::kSafetyPhaseExtended,
+                  "the clients have received almost no answers, so the safety phase is extended");
   queue_.push(queue_.now() + kExtraTimeouts * ms(params.raft().election_timeout_ms()),
               EventKind::kPhase, 0);
   return true;
@@ -385,6 +388,7 @@ void World::fill_counts() {
   result_.faults_fired = faults_.fired();
   result_.faults_coincided = faults_.coincided();
   result_.faults_without_effect = faults_.no_effect_count();
+  result_.excuses = oracles_.excuses();
   result_.liveness_excused = liveness_.is_excused();
   if (phase_ == Phase::kSafety) {
     result_.committed_count = oracles_.committed_index().value();

@@ -112,6 +112,9 @@ void add_optional_fields(Fault& fault, const Params& params) {
       [](Fault& one) { one.set_ordinal(random_in_range<int64_t>(1, 50)); },
       [](Fault& one) { one.set_room_bytes(random_in_range<int64_t>(0, 20000)); },
       [](Fault& one) { one.set_sent_arrive(true); },
+      [](Fault& one) { one.set_copy_on_write(true); },
+      [](Fault& one) { one.set_aim(static_cast<Fault::Aim>(random_in_range<int>(1, 4))); },
+      [](Fault& one) { one.set_damage(static_cast<Fault::Damage>(random_in_range<int>(1, 3))); },
       [](Fault& one) {
         one.mutable_trigger()->set_from_ms(random_in_range<int64_t>(0, kDurationMs));
       },

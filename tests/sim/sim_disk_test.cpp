@@ -324,6 +324,49 @@ TEST_F(SimDiskTest, AFailedSyncMayHaveDroppedThePages) {
   EXPECT_EQ(seen, (std::set<std::string>{"-", "x"}));
 }
 
+TEST_F(SimDiskTest, ThePageCacheKeepsWhatAFailedSyncHasLostUntilTheNextLock) {
+  create_durable("a");
+  write_synced("a", 0, std::string(8192, '-'));
+  disk.fail_next_sync(true);
+  write("a", 0, std::string(8192, 'x'), 1);
+  world.run();
+  disk.sync("a", 2);
+  world.run();
+  write_synced("a", 0, "new");
+  EXPECT_EQ(content("a"), "new" + std::string(8189, 'x'));
+  ASSERT_NE(content("a"), disk.media("a")) << "16 sectors, and none is lost";
+  disk.lock();
+  EXPECT_EQ(content("a"), disk.media("a"));
+}
+
+TEST_F(SimDiskTest, DamageCanBeUndoneExceptWhereTheFileWasWrittenSince) {
+  create_durable("a");
+  write_synced("a", 0, "0123456789");
+  disk.overwrite("a", 2, "xxxxxx");
+  write_synced("a", 3, "ab");
+  EXPECT_EQ(disk.media("a"), "01xabxxx89");
+  EXPECT_EQ(disk.undamaged("a"), "012ab56789");
+  disk.accept_damage("a", 7, 8);
+  disk.undo_damage("a", 3);
+  EXPECT_EQ(disk.media("a"), "01xab56x89");
+}
+
+TEST_F(SimDiskTest, AFullDiskThatCopiesOnWriteAlsoStopsOverwritesAndNewFiles) {
+  create_durable("a");
+  write_synced("a", 0, std::string(2048, '-'));
+  disk.set_copy_on_write(true);
+  disk.set_capacity(2048 + 600);
+  recorder.done.clear();
+  write("a", 0, std::string(2048, 'x'), 1);
+  world.run();
+  disk.set_capacity(2048);
+  disk.create("b", 2);
+  world.run();
+  EXPECT_EQ(recorder.done, (std::vector<std::pair<DiskToken, DiskStatus>>{
+                               {1, DiskStatus::kNoSpace}, {2, DiskStatus::kNoSpace}}));
+  EXPECT_EQ(content("a"), std::string(512, 'x') + std::string(1536, '-'));
+}
+
 TEST_F(SimDiskTest, AFullDiskRefusesGrowthOnly) {
   create_durable("a");
   write_synced("a", 0, std::string(1000, 'x'));
@@ -349,19 +392,19 @@ TEST_F(SimDiskTest, AFullDiskRefusesGrowthOnly) {
   EXPECT_EQ(disk.free_bytes(), 1500u);
 }
 
-TEST_F(SimDiskTest, AFullDiskWritesWhatFits) {
+TEST_F(SimDiskTest, AFullDiskWritesTheSectorsThatFit) {
   create_durable("a");
   write_synced("a", 0, "0123456789");
-  disk.set_capacity(16);
+  disk.set_capacity(600);
   recorder.done.clear();
-  write("a", 8, "abcdefghijkl", 1);
+  write("a", 8, std::string(700, 'x'), 1);
   world.run();
   EXPECT_EQ(recorder.done,
             (std::vector<std::pair<DiskToken, DiskStatus>>{{1, DiskStatus::kNoSpace}}));
-  EXPECT_EQ(content("a"), "01234567abcdefgh");
-  disk.set_capacity(20);
-  write_synced("a", 8, "abcdefghijkl");
-  EXPECT_EQ(disk.media("a"), "01234567abcdefghijkl");
+  EXPECT_EQ(content("a"), "01234567" + std::string(504, 'x'));
+  disk.set_capacity(708);
+  write_synced("a", 8, std::string(700, 'x'));
+  EXPECT_EQ(disk.media("a"), "01234567" + std::string(700, 'x'));
 }
 
 TEST_F(SimDiskTest, AStallDelaysAllCallsButLosesNone) {

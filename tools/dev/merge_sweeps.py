@@ -79,7 +79,7 @@ def missing_shards(summaries):
 
 def merge(sweeps):
     total = dict.fromkeys(SUMMED, 0)
-    seen, coincided, kinds = {}, {}, {}
+    seen, coincided, excused, kinds = {}, {}, {}, {}
     names = set()
     for summary, failures in sweeps:
         for name in SUMMED:
@@ -88,6 +88,8 @@ def merge(sweeps):
             seen[name] = seen.get(name, 0) + count
         for pair, count in summary.get("coincided", {}).items():
             coincided[pair] = coincided.get(pair, 0) + count
+        for reason, count in summary.get("excused", {}).items():
+            excused[reason] = excused.get(reason, 0) + count
         names.update(summary.get("seen", {}), summary.get("never_seen", ()))
         for failure in failures:
             violation = failure.get("violation")
@@ -97,6 +99,7 @@ def merge(sweeps):
     total["seen"] = dict(sorted(seen.items()))
     total["never_seen"] = sorted(names - set(seen))
     total["coincided"] = dict(sorted(coincided.items()))
+    total["excused"] = dict(sorted(excused.items()))
     total["missing"] = missing_shards(summary for summary, _ in sweeps)
     return total, kinds
 

@@ -1,0 +1,16 @@
+// Carries out the faults BIT_ROT, MISDIRECTED_WRITE and READ_ERROR on the files of a Tally node.
+// Unlike the functions of SimDisk that other systems get, this spares no byte, not even the newest
+// write. LogWatch later decides whether any system could have noticed the damage.
+#pragma once
+
+#include <string>
+
+#include "sim/plan/scenario.pb.h"
+#include "sim/world/sim_disk.h"
+
+namespace tally::sim {
+
+// Returns a description for the trace, or "" if there was nothing to damage.
+std::string damage_files(SimDisk& disk, const Fault& fault);
+
+}  // namespace tally::sim

@@ -1,0 +1,77 @@
+// LogWatch follows the log on one host's disk. It has two jobs:
+//
+// - It checks the markers (storage/marker.h). Each batch must be marked by the next sync. A batch
+//   with a term or vote, and with disk.confirm_syncs every batch, counts as durable for the oracles
+//   only when its marker is. So does the end of a log that a restart has found without a marker.
+// - Before a node starts, it looks for damage that no system could notice, and excuses exactly that
+//   (see sim/world/excuses.h). All other damage stays, and the node must report it.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/wire/message.h"
+#include "sim/tally/log_scan.h"
+#include "sim/world/sim_disk.h"
+
+namespace tally::sim {
+
+class TallyOracles;
+
+class LogWatch {
+ public:
+  // `disk` and `oracles` must outlive this object.
+  LogWatch(uint32_t host, bool confirms_syncs, SimDisk& disk, TallyOracles& oracles)
+      : host_(host), confirms_syncs_(confirms_syncs), disk_(disk), oracles_(oracles) {}
+
+  // Call this for each write to a segment that a sync has made durable. Returns the number of the
+  // batch in it, or 0 if it has no whole batch.
+  uint64_t on_synced(std::string_view bytes);
+  // Call this before a node reads the disk.
+  void before_start();
+  // Call this if the node that has just started says that its vote is lost.
+  void on_vote_lost(uint64_t known_batch);
+  // Call this before a message from the node is sent.
+  void on_send(const Message& message);
+  // Call this when the host gets a new data directory.
+  void on_new_disk();
+
+  // Makes the disk forget the newest batch and its markers, as if it had lied about their syncs.
+  // Returns a description for the trace, or "" if this is declined.
+  // REQUIRES: no node runs.
+  std::string lose_newest_batch();
+  // The last entry that this disk has lost unnoticed, or 0 if there is none.
+  LogIndex lost_index() const { return lost_index_; }
+
+ private:
+  // The newest segment that has batches, and what all segments from it on prove.
+  struct LogEnd {
+    std::string file;
+    ScannedSegment segment;
+    LogPosition proven;
+  };
+
+  void on_marker_synced(const Marker& marker);
+  LogEnd find_log_end(bool is_undamaged) const;
+  bool settle_unnoticeable_damage();
+  bool was_never_acknowledged(const ScannedBatch& batch, std::string_view written) const;
+  bool try_lose(const ScannedBatch& batch);
+  std::string name() const;
+
+  const uint32_t host_;
+  const bool confirms_syncs_;
+  SimDisk& disk_;
+  TallyOracles& oracles_;
+  // How far a durable marker has ever covered the log, and the number of that batch.
+  LogPosition marked_end_;
+  uint64_t marked_batch_ = 0;
+  // A batch that is synced, but does not count as durable before its marker is.
+  std::string unconfirmed_;
+  // True from a start without a marker for the last batch, until a marker is durable.
+  bool has_unmarked_start_ = false;
+  LogIndex lost_index_;
+};
+
+}  // namespace tally::sim

@@ -1,0 +1,59 @@
+// Every reason for which the simulator declines a fault or lets a run off. Oracles::excuse() counts
+// them, the trace shows them, and a sweep's summary adds them up.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+
+namespace tally::sim {
+
+// How often each reason was used, by its name.
+using ExcuseCounts = std::map<std::string, uint64_t>;
+
+namespace excuse {
+
+// ---- Faults that are declined or undone
+
+// The damage would leave no quorum of intact disks, and Raft promises nothing then.
+// faults.damage_majority allows it.
+inline constexpr std::string_view kDamageSparesQuorum = "damage_spares_quorum";
+// A disk that lies about a sync would lose a vote, or an entry that no quorum of other nodes has.
+// No system can keep a promise of which no trace is left.
+inline constexpr std::string_view kLostWriteDeclined = "lost_write_declined";
+// The power failed before the marker of the last batch was durable, and a sector of this batch
+// reads as zeros. With one sync per batch, nothing tells this from a torn write. The batch stays
+// lost if a quorum of other nodes has its entries, and is given back otherwise.
+inline constexpr std::string_view kLastBatchLost = "last_batch_lost";
+inline constexpr std::string_view kLastBatchGivenBack = "last_batch_given_back";
+// Damage in several places has erased the end of a log and every marker that names it, so the disk
+// is exactly as it was at an earlier time. The bytes are given back.
+inline constexpr std::string_view kBatchAndMarkersGivenBack = "batch_and_markers_given_back";
+
+// ---- Progress that is not demanded
+
+// No healed node can get the votes of a quorum, because too many logs are damaged or gone.
+inline constexpr std::string_view kNoElectableLeader = "no_electable_leader";
+// The chosen nodes include no undamaged quorum, so a further node is healed.
+inline constexpr std::string_view kFurtherNodeHealed = "further_node_healed";
+// A node has forgotten its vote, and a voter that may hold this vote is silent.
+inline constexpr std::string_view kForgottenVoteWaits = "forgotten_vote_waits";
+// A node knows none of the running members, so it has nobody whom it could trust.
+inline constexpr std::string_view kStrandedNode = "stranded_node";
+// The leader is still committing what clients have sent, so it gets one more deadline.
+inline constexpr std::string_view kBacklog = "backlog";
+// A transfer that was ordered before the faults ended has replaced the leader after them.
+inline constexpr std::string_view kLateTransfer = "late_transfer";
+// The clients got almost no answers, so the safety phase is extended once.
+inline constexpr std::string_view kSafetyPhaseExtended = "safety_phase_extended";
+
+// ---- Rules that are not applied
+
+// A node has lost a vote for itself in a term that no other node has reached. It elected nobody.
+inline constexpr std::string_view kUnheardCandidacy = "unheard_candidacy";
+// A leader hands over to a node whose disk has lost entries, which the leader cannot know.
+inline constexpr std::string_view kTransferToDamagedNode = "transfer_to_damaged_node";
+
+}  // namespace excuse
+}  // namespace tally::sim
