@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "bench/etcd_kv.grpc.pb.h"
-#include "net/system/loop.h"
+#include "net/posix/loop.h"
 
 namespace tally::tools {
 namespace {

@@ -23,7 +23,7 @@
 #include <vector>
 
 #include "core/check.h"
-#include "net/system/loop.h"
+#include "net/posix/loop.h"
 
 namespace tally::tools {
 namespace {

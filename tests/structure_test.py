@@ -333,7 +333,7 @@ def unordered_names(code):
 BAD = [
     ("core/a.cpp", '#include "storage/log.h"', ["include-direction"]),
     ("storage/a.cpp", '#include "sim/world/world.h"', ["include-direction"]),
-    ("sim/a.cpp", '#include "net/system/loop.h"', ["include-direction"]),
+    ("sim/a.cpp", '#include "net/posix/loop.h"', ["include-direction"]),
     ("sim/workload/a.cpp", '#include "sim/replay/explain.h"', ["include-direction"]),
     ("net/a.cpp", '#include "sim/world/world.h"', ["include-direction"]),
     ("core/a.cpp", '#include "tally_commit.h"', ["include-direction"]),

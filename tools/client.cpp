@@ -5,6 +5,7 @@
 #include <optional>
 #include <utility>
 
+#include "net/posix/posix_platform.h"
 #include "tools/tallyctl/cluster.h"
 
 namespace tally {
@@ -12,6 +13,7 @@ namespace tally {
 struct BlockingClient::State {
   ClientResult run(Client::Operation operation);
 
+  PosixPlatform platform;
   tools::ClusterFlags flags;
   tools::Cluster cluster;
   std::string options_error;
@@ -52,8 +54,9 @@ BlockingClient::BlockingClient(const ClientOptions& options) : state_(std::make_
                    .timeout_ms = static_cast<uint64_t>(options.timeout.count()),
                    .is_impatient = false};
   const bool is_in_range = options.timeout.count() > 0 && options.timeout <= std::chrono::hours(1);
-  state_->options_error = is_in_range ? parse_cluster(state_->flags, state_->cluster)
-                                      : "the timeout must be between a millisecond and an hour";
+  state_->options_error = is_in_range
+                              ? parse_cluster(state_->platform, state_->flags, state_->cluster)
+                              : "the timeout must be between a millisecond and an hour";
 }
 
 BlockingClient::~BlockingClient() = default;

@@ -2,7 +2,7 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
-#include <pthread.h>
+#include <malloc.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -17,9 +17,10 @@
 #include <variant>
 
 #include "core/text.h"
+#include "net/posix/posix_platform.h"
+#include "net/posix/service.h"
 #include "net/server/config.h"
 #include "net/server/server.h"
-#include "net/system/logger.h"
 #include "tally_commit.h"
 #include "tools/command_line.h"
 
@@ -74,10 +75,10 @@ void add_flags(CLI::App& app, Flags& flags) {
 
 // Reads the configuration file, and then applies the command-line flags, which override the file.
 // Returns an empty string on success, and otherwise an error message.
-std::string apply_config_and_flags(const Flags& flags, ServerOptions& options) {
+std::string apply_config_and_flags(Platform& platform, const Flags& flags, ServerOptions& options) {
   OptionPositions places;
   if (!flags.config.empty()) {
-    const std::string error = load_config(flags.config, options, places);
+    const std::string error = load_config(platform, flags.config, options, places);
     if (!error.empty()) return error;
   }
   for (const ServerOption& option : server_options()) {
@@ -125,13 +126,14 @@ size_t raise_descriptor_limit() {
 
 // Creates the server's options from the command-line flags and the configuration file. Returns an
 // empty string on success, and otherwise an error message.
-std::string make_options(const Flags& flags, size_t descriptor_limit, ServerOptions& options) {
+std::string make_options(Platform& platform, const Flags& flags, size_t descriptor_limit,
+                         ServerOptions& options) {
   options.commit = commit_id();
   // Only tests set this variable. It makes the node behave like an older or newer release.
   if (const char* version = std::getenv("TALLY_WIRE_VERSION")) {
     options.wire_version = static_cast<uint16_t>(std::atoi(version));
   }
-  const std::string error = apply_config_and_flags(flags, options);
+  const std::string error = apply_config_and_flags(platform, flags, options);
   if (!error.empty()) return error;
   // Limit the client connections of each port, so that all ports together cannot use up the file
   // descriptors.
@@ -143,6 +145,34 @@ std::string make_options(const Flags& flags, size_t descriptor_limit, ServerOpti
   const size_t share = descriptors / port_count;
   options.connection_count_max = std::min<uint64_t>(options.connection_count_max, share);
   return {};
+}
+
+// Drives the server, passes it the signals, and tells a service manager how far it has come.
+void run_until_ended(PosixPlatform& platform, Server& server) {
+  // Make all threads share one malloc arena. Two threads take turns to run the event loop. With
+  // separate arenas, neither could reuse the memory that the other had freed, and the process
+  // needed up to twice as much memory.
+  mallopt(M_ARENA_MAX, 1);
+  const Signals signals(platform.loop(), [&](Signals::Kind kind) {
+    switch (kind) {
+      case Signals::Kind::kStop: return server.stop();
+      case Signals::Kind::kReload: return server.reload();
+      case Signals::Kind::kDescribe: return server.describe();
+    }
+  });
+  server.start();
+  Server::Phase announced = Server::Phase::kStarting;
+  platform.run([&] {
+    if (server.phase() != announced) {
+      announced = server.phase();
+      if (!notify_service_manager(announced == Server::Phase::kRunning ? "READY=1"
+                                                                       : "STOPPING=1")) {
+        server.log("warning", "cannot send a message to the socket in NOTIFY_SOCKET");
+      }
+    }
+    return server.turn(server.deadline());
+  });
+  platform.flush_log();
 }
 
 int run(int argc, char** argv, const StateMachine& machine, LeaderListener* listener) {
@@ -165,7 +195,8 @@ int run(int argc, char** argv, const StateMachine& machine, LeaderListener* list
   }
   ServerOptions options;
   const size_t descriptor_limit = raise_descriptor_limit();
-  const std::string error = make_options(flags, descriptor_limit, options);
+  PosixPlatform platform;
+  const std::string error = make_options(platform, flags, descriptor_limit, options);
   if (!error.empty()) {
     print_error(program, error);
     return kExitUsage;
@@ -178,17 +209,13 @@ int run(int argc, char** argv, const StateMachine& machine, LeaderListener* list
                     descriptor_limit, reserved_descriptors(options) + 1));
     return kExitEnvironment;
   }
-  // Block these signals, so that they do not end the process. The server reads them from a file
-  // descriptor instead.
-  sigset_t signals;
-  sigemptyset(&signals);
-  for (const int signal : {SIGTERM, SIGINT, SIGHUP, SIGUSR2}) sigaddset(&signals, signal);
-  pthread_sigmask(SIG_BLOCK, &signals, nullptr);
   options.leader_listener = listener;
   // After the signal SIGHUP, the server calls this function to read the options again.
-  Server server(options, machine,
-                [&](ServerOptions& fresh) { return make_options(flags, descriptor_limit, fresh); });
-  const std::string failure = server.run();
+  Server server(platform, options, machine, [&](ServerOptions& fresh) {
+    return make_options(platform, flags, descriptor_limit, fresh);
+  });
+  run_until_ended(platform, server);
+  const std::string& failure = server.failure();
   if (failure.empty()) return kExitOk;
   print_error(program, failure);
   return kExitEnvironment;

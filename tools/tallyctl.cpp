@@ -25,8 +25,8 @@
 #include "core/counter/operations.h"
 #include "core/records/request.h"
 #include "core/text.h"
-#include "net/server/node_file.h"
-#include "net/system/random.h"
+#include "net/posix/posix_platform.h"
+#include "net/tcp/node_file.h"
 #include "tools/command_line.h"
 #include "tools/dump_paths.h"
 #include "tools/tallyctl/admin.h"
@@ -671,17 +671,18 @@ int run(int argc, char** argv) {
       "Example: tallyctl inc hits 5\n"
       "Exit codes: 0 done, 2 wrong command line, 3 not applied, 4 outcome unknown, 5 rejected");
   if (const auto exit = parse_command_line(app, argc, argv, kExitUsage)) return *exit;
+  PosixPlatform platform;
   if (*log) {
     size_t problem_count = 0;
-    for (std::string& path : dumped) path = find_group_directory(path, flags.group);
+    for (std::string& path : dumped) path = find_group_directory(platform, path, flags.group);
     const std::string error = dump_paths(dumped, problem_count);
     if (!error.empty()) return usage_error(error);
     return problem_count == 0 ? kExitDone : kExitViolation;
   }
-  if (*recover) return unsafe_recover(flags, recover_flags);
+  if (*recover) return unsafe_recover(platform, flags, recover_flags);
   flags.has_peers = app.get_option("--peers")->count() > 0;
   Cluster cluster;
-  const std::string error = parse_cluster(flags, cluster);
+  const std::string error = parse_cluster(platform, flags, cluster);
   if (!error.empty()) return usage_error(error);
   const std::string& name = *inc ? inc_flags.name : *outcome ? asked.name : get_flags.name;
   if (*inc || *get || *outcome) {

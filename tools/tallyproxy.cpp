@@ -34,9 +34,8 @@
 #include <string_view>
 #include <vector>
 
-#include "net/system/loop.h"
-#include "net/tcp/connection.h"
-#include "net/tcp/listener.h"
+#include "net/posix/loop.h"
+#include "net/posix/posix_socket.h"
 #include "tools/command_line.h"
 
 namespace tally::tools {
@@ -56,6 +55,35 @@ constexpr int kProbeMs = 5;
 // What a link does with its connections: forward the data, close the connections, or keep them open
 // without forwarding any data.
 enum class Mode { kPass, kCut, kBlackHole };
+
+// A port that passes on the descriptors of the connections that it accepts.
+class Listener final : private Watcher {
+ public:
+  Listener(Loop& loop, std::function<void(int fd)> on_accept)
+      : loop_(loop), on_accept_(std::move(on_accept)) {}
+  ~Listener() override {
+    if (fd_ < 0) return;
+    loop_.unwatch(fd_, *this);
+    close(fd_);
+  }
+  // Returns an empty string on success, and otherwise an error message.
+  std::string start(const std::string& address) {
+    std::string error;
+    fd_ = listen_on(address, error);
+    if (fd_ >= 0) loop_.watch(fd_, EPOLLIN, *this);
+    return error;
+  }
+
+ private:
+  void on_ready(uint32_t /*events*/) override {
+    const int fd = accept4(fd_, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    if (fd >= 0) on_accept_(fd);
+  }
+
+  Loop& loop_;
+  const std::function<void(int fd)> on_accept_;
+  int fd_ = -1;
+};
 
 struct Link {
   std::string address;  // the address at which the link accepts connections

@@ -57,7 +57,10 @@ std::string append_labels(std::string_view body, bool merges, std::string& text)
       !labels->second.has_struct_value()) {
     return R"(the body must be a JSON object such as {"labels":{"env":"prod"}})";
   }
-  for (const auto& [key, value] : labels->second.struct_value().fields()) {
+  // Protobuf's maps have a different order in each process.
+  const auto& fields = labels->second.struct_value().fields();
+  const std::map<std::string, google::protobuf::Value> sorted(fields.begin(), fields.end());
+  for (const auto& [key, value] : sorted) {
     // In a PATCH request (`merges`), the value null means "remove this label".
     const bool removes = merges && value.has_null_value();
     if (!removes && !value.has_string_value()) {
@@ -149,9 +152,10 @@ int to_record_request(const HttpRequest& http, std::string& text) {
   return 200;
 }
 
-RecordsServer::RecordsServer(Loop& loop, const HttpConfig& http, const SessionPoolConfig& sessions,
-                             SendToNode send_to_node)
-    : http_(loop, http,
+RecordsServer::RecordsServer(Platform& platform, const HttpConfig& http,
+                             const SessionPoolConfig& sessions, SendToNode send_to_node)
+    : platform_(platform),
+      http_(platform, http,
             [this](uint64_t client, const HttpRequest& request) { on_request(client, request); }),
       sessions_(sessions),
       node_(sessions.node),
@@ -181,7 +185,7 @@ void RecordsServer::on_request(uint64_t client, const HttpRequest& http) {
   // times.
   const std::optional<uint32_t> session = sessions_.choose();
   if (!session) return refuse(client, 503, "too many commands are waiting. Try again later");
-  sessions_.start(monotonic_now(), *session, client, Client::Execute{Bytes::short_lived(text)});
+  sessions_.start(platform_.now(), *session, client, Client::Execute{Bytes::short_lived(text)});
 }
 
 Time RecordsServer::deadline() const {

@@ -12,9 +12,9 @@
 
 #include "core/limits.h"
 #include "core/wire/message.h"
+#include "net/http/http.h"
 #include "net/redis/session_pool.h"
-#include "net/server/http.h"
-#include "net/system/loop.h"
+#include "net/system/platform.h"
 #include "net/tcp/front_end.h"
 
 namespace tally {
@@ -33,13 +33,12 @@ class RecordsServer final : public FrontEnd {
   // The callback with which this server passes a request to the Raft node in the same process.
   using SendToNode = std::function<void(Envelope&& envelope)>;
 
-  // `loop` must outlive the server.
-  RecordsServer(Loop& loop, const HttpConfig& http, const SessionPoolConfig& sessions,
+  RecordsServer(Platform& platform, const HttpConfig& http, const SessionPoolConfig& sessions,
                 SendToNode send_to_node);
 
-  // Starts listening on `address`, which has the form HOST:PORT. Returns an empty string on
+  // Starts listening on `address`. Returns an empty string on
   // success, and otherwise an error message.
-  std::string start(const std::string& address) { return http_.start(address); }
+  std::string start(const ListenAddress& address) { return http_.start(address); }
 
   Time deadline() const override;
   size_t submit(Time now) override;
@@ -58,6 +57,7 @@ class RecordsServer final : public FrontEnd {
   void answer_command(const Client::Done& done);
   void refuse(uint64_t client, int code, std::string_view error);
 
+  Platform& platform_;
   HttpServer http_;
   SessionPool sessions_;
   const NodeId node_;

@@ -6,7 +6,6 @@
 #include <memory>
 
 #include "net/redis/redis_server.h"
-#include "net/tcp/connection.h"
 
 namespace tally {
 
@@ -105,14 +104,14 @@ RedisServer::Step RedisServer::execute(Connection& connection, const Arguments& 
 
 void RedisServer::log_refusal(const Connection& connection, std::string_view error) {
   owner_.on_redis_event(fmt::format("redis command refused address={} error=\"{}\"",
-                                    remote_address(connection.fd), error));
+                                    connection.remote_address().text(), error));
 }
 
 // Returns what the client is permitted to do, according to its Redis user account. If the client
 // also has a TLS certificate, returns the lower of the account's and the certificate's permission.
 // REQUIRES: connection.user is not null.
 Permission RedisServer::permission_of(const Connection& connection) {
-  const Stream& stream = connection.stream;
+  const Stream& stream = connection;
   const TlsIdentity* identity = stream.has_tls() ? stream.identity() : nullptr;
   const Permission permission = connection.user->permission;
   return identity == nullptr ? permission : std::min(permission, identity->permission);

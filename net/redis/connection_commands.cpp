@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "net/redis/redis_server.h"
-#include "net/tcp/connection.h"
 
 namespace tally {
 
@@ -77,7 +76,7 @@ bool RedisServer::authenticate(Connection& connection, std::string_view name,
   owner_.on_redis_event(
       fmt::format("redis client refused address={} user=\"{}\" error=\"wrong "
                   "name or password\"",
-                  remote_address(connection.fd), truncated(name)));
+                  connection.remote_address().text(), truncated(name)));
   fail(connection, "WRONGPASS invalid username-password pair or user is disabled.");
   return false;
 }

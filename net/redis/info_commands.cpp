@@ -1,8 +1,6 @@
 // The commands of RedisServer (net/redis/redis_server.h) that give information about the server,
 // such as INFO, COMMAND and CONFIG.
 #include <fmt/format.h>
-#include <sys/utsname.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <array>
@@ -154,12 +152,11 @@ std::string RedisServer::info_text(std::string_view section) const {
     line("redis_version", kRedisVersion);
     line("redis_mode", "standalone");
     line("tally_commit", status.commit());
-    utsname system{};
-    uname(&system);
-    line("os", fmt::format("{} {} {}", system.sysname, system.release, system.machine));
+    const ProcessInfo process = platform_.process_info();
+    line("os", process.system);
     line("arch_bits", 8 * sizeof(void*));
-    line("process_id", getpid());
-    line("tcp_port", config_.listen.substr(config_.listen.rfind(':') + 1));
+    line("process_id", process.id);
+    line("tcp_port", HostAndPort::parse(config_.listen.text).value_or(HostAndPort()).port);
     line("uptime_in_seconds", status.uptime_ms() / 1000);
     line("uptime_in_days", status.uptime_ms() / 86'400'000);
   } else if (section == "clients") {
@@ -185,10 +182,10 @@ std::string RedisServer::info_text(std::string_view section) const {
     text = "# Replication\r\n";
     line("role", owner_.redis_is_leader() ? "master" : "slave");
     if (!owner_.redis_is_leader()) {
-      const std::string leader = owner_.redis_leader_address();
-      const size_t colon = std::min(leader.rfind(':'), leader.size());
-      line("master_host", leader.substr(0, colon));
-      line("master_port", colon == leader.size() ? "0" : leader.substr(colon + 1));
+      const HostAndPort leader =
+          HostAndPort::parse(owner_.redis_leader_address()).value_or(HostAndPort());
+      line("master_host", leader.host);
+      line("master_port", leader.port);
       line("master_link_status", status.leader() == 0 ? "down" : "up");
     }
     const auto connected = std::count_if(status.peers().begin(), status.peers().end(),

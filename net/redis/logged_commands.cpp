@@ -19,17 +19,10 @@ constexpr std::string_view kTooManyInFlight =
 constexpr std::string_view kUnknownOutcomeError =
     "UNKNOWN the increment may have been applied, or may still be applied. Do not just repeat it: "
     "look at the counter first. With TALLY.INCRBY, repeating is safe";
-// Consecutive commands of a client are combined into one log entry, until the entry has this many
-// bytes. Larger entries would hardly be faster, and would delay other clients.
-constexpr size_t kBundleBytesMax = size_t{16} << 10;
-// If at least this many clients have sent increments at the same time, the server combines them
-// into one request, to save processor time. Fewer clients must keep separate requests, because the
-// leader waits for one request from each of them before it writes to disk (net/server/batching.h).
-constexpr size_t kCombinedClientsMin = 25;
 // A transaction may have at most this many commands, and may read or increment at most this many
 // counters. All its results come back in a single reply, which must not get too long.
 constexpr size_t kTransactionSizeMax = 4096;
-constexpr size_t kTransactionBytesMax = kCommandBytesMax - kBundleBytesMax;
+constexpr size_t kTransactionBytesMax = kCommandBytesMax - Thresholds().bundle_bytes_max;
 // If a client sends "INCR a, GET b", the GET can go into the INCR's log entry, which saves a round
 // trip. But too many reads would bloat the log. So allow only this many per increment.
 constexpr size_t kReadsPerIncrement = 8;
@@ -103,10 +96,10 @@ RedisServer::Step RedisServer::refuse(Connection& connection, std::string_view t
 // returns an empty string.
 std::string RedisServer::redirect_error(std::string_view name) const {
   if (config_.forward || owner_.redis_is_leader()) return {};
-  const std::string address = owner_.redis_leader_address();
-  if (address.empty()) return std::string(kNoLeader);
-  // Redirect the client to the leader.
-  return fmt::format("MOVED {} {}", key_slot(name), address);
+  const std::optional<HostAndPort> leader = HostAndPort::parse(owner_.redis_leader_address());
+  if (!leader) return std::string(kNoLeader);
+  // Redis clients split the address at its last colon, and expect no brackets around IPv6.
+  return fmt::format("MOVED {} {}:{}", key_slot(name), leader->host, leader->port);
 }
 
 // Checks whether this node can accept another increment now. Returns an error message for the
@@ -136,7 +129,7 @@ bool RedisServer::may_join_bundle(const Connection& connection, const RedisComma
   // which names no counter.
   if (names == 0) return false;
   return !bundle.empty() && !connection.bundle_sent && !connection.bundle_closed &&
-         parsed_.consumed <= kBundleBytesMax &&
+         parsed_.consumed <= config_.thresholds.bundle_bytes_max &&
          bundle.read_count() + names <= kReadsPerIncrement * bundle.increment_count();
 }
 
@@ -162,7 +155,8 @@ RedisServer::Step RedisServer::add_to_bundle(Connection& connection, const Redis
     const std::string error = admission_error(arguments[1]);
     if (!error.empty()) return refuse(connection, error);
     connection.bundle_closed = alone;
-  } else if (alone || connection.bundle_closed || bundle.command().size() >= kBundleBytesMax ||
+  } else if (alone || connection.bundle_closed ||
+             bundle.command().size() >= config_.thresholds.bundle_bytes_max ||
              in_flight_count_ + bundle.weight() >= config_.limits.waiting_count_max) {
     return Step::kWait;
   }
@@ -185,7 +179,8 @@ void RedisServer::send_bundle(Connection& connection) {
 size_t RedisServer::pick_combinable() {
   // Increments that create a counter must not be combined with others (see below). Only the leader
   // knows for certain which counters exist, so followers combine nothing.
-  if (outgoing_.size() < kCombinedClientsMin || !owner_.redis_is_leader()) return 0;
+  if (outgoing_.size() < config_.thresholds.combined_clients_min || !owner_.redis_is_leader())
+    return 0;
   // The number of counters is limited, so the leader may refuse an increment that creates a new
   // one. Do not combine such an increment with those of other clients, or they would be refused
   // too.
@@ -208,8 +203,8 @@ size_t RedisServer::start_requests() {
     do {
       command += bundle_at(end).command();
       bundle_at(end++).drop_command();
-    } while (end < combinable_count &&
-             command.size() + bundle_at(end).command().size() <= kBundleBytesMax);
+    } while (end < combinable_count && command.size() + bundle_at(end).command().size() <=
+                                           config_.thresholds.bundle_bytes_max);
     const auto senders = std::span(outgoing_).subspan(first, end - first);
     if (start_request(senders, command)) saved_count += senders.size() - 1;
   }
@@ -276,7 +271,7 @@ void RedisServer::end_bundle(Connection& connection) {
   in_flight_count_ -= connection.bundle.weight();
   connection.bundle_sent = false;
   connection.bundle.clear();
-  if (connection.fd >= 0) {
+  if (connection.is_open()) {
     mark_dirty(connection);
   } else {
     std::string().swap(connection.out);  // the client is gone

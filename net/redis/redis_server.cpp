@@ -1,15 +1,9 @@
 #include "net/redis/redis_server.h"
 
 #include <fmt/format.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <utility>
-
-#include "net/system/random.h"
-#include "net/tcp/connection.h"
 
 namespace tally {
 namespace {
@@ -27,57 +21,25 @@ constexpr Duration kReadIndexTimeout = std::chrono::seconds(1);
 // memory during the handshake than after it.
 constexpr Duration kTlsHandshakeTimeout = std::chrono::seconds(5);
 constexpr size_t kReadBytes = size_t{64} << 10;
-// In one iteration of the event loop, the server reads about this many bytes from all Redis clients
-// together. Each client gets an equal share. Without this limit, many busy clients could delay
-// Raft's heartbeats.
-constexpr size_t kAllClientsReadBytes = size_t{1} << 20;
-// In each iteration of the event loop, the server divides kAllClientsReadBytes among its clients.
-// With very many clients, the shares would be tiny, so each client gets at least this many bytes.
-constexpr size_t kReadBytesMin = size_t{4} << 10;
-// The server stops reading from a client when this many bytes of its commands are waiting to be
-// executed (back-pressure). If the first waiting command alone is larger than this, the server
-// still reads it to its end.
-constexpr size_t kHeldInputBytesMax = size_t{80} << 10;
-// Commands can pile up while they wait for the leader or for earlier commands. Running them all at
-// once could delay Raft's heartbeats. So the server spends at most this long on them in each
-// iteration of the event loop.
-constexpr Duration kTurnTimeMax = std::chrono::milliseconds(10);
 
 // The Redis server sends its ReadIndexRequests under this client id, so that it can recognize the
 // responses.
 constexpr Endpoint kReadIndexEndpoint = RedisServer::kFirstEndpoint;
 
-// Normally, a short read means that the socket is empty. After these epoll events, we must read
-// again anyway:
-// - EPOLLRDHUP: the peer has closed its side, and only the next read will report that.
-// - EPOLLPRI: the peer has sent TCP out-of-band data, which makes a read stop early.
-constexpr uint32_t kShortReadEvents = EPOLLRDHUP | EPOLLPRI;
-
 }  // namespace
 
-RedisServer::RedisServer(Loop& loop, const RedisConfig& config, RedisOwner& owner)
-    : loop_(loop),
+RedisServer::RedisServer(Platform& platform, const RedisConfig& config, RedisOwner& owner)
+    : platform_(platform),
       config_(config),
       owner_(owner),
-      listener_(loop,
-                [this](int fd) {
-                  set_stream_options(fd, /*unacknowledged_ms=*/0);
-                  adopt(fd);
-                }),
+      listener_(platform, kOfClient,
+                [this](std::unique_ptr<Socket> socket) { adopt(std::move(socket)); }),
       pool_({.node = config.node,
              .seed = config.seed,
-             .secret = random_bits(),
+             .secret = platform.random_bits(),
              .operation_timeout = config.limits.request_timeout,
              .operations_max = config.limits.waiting_count_max}),
       client_slots_(config.connection_count_max, config.address_connection_count_max) {}
-
-RedisServer::~RedisServer() {
-  for (const auto& connection : connections_) {
-    if (connection == nullptr || connection->fd < 0) continue;
-    loop_.unwatch(connection->fd, *connection);
-    ::close(connection->fd);
-  }
-}
 
 void RedisServer::set_limits(const NodeLimits& limits) {
   config_.limits = limits;
@@ -85,7 +47,7 @@ void RedisServer::set_limits(const NodeLimits& limits) {
 }
 
 std::string RedisServer::start() {
-  std::string error = config_.users_file.empty() ? "" : users_.load(config_.users_file);
+  std::string error = config_.users_file.empty() ? "" : users_.load(platform_, config_.users_file);
   if (!error.empty()) return "--redis-users: " + error;
   error = listener_.start(config_.listen);
   return error.empty() ? error : "--redis-listen: " + error;
@@ -93,7 +55,8 @@ std::string RedisServer::start() {
 
 std::string RedisServer::reload_users() {
   RedisUsers fresh;
-  const std::string error = config_.users_file.empty() ? "" : fresh.load(config_.users_file);
+  const std::string error =
+      config_.users_file.empty() ? "" : fresh.load(platform_, config_.users_file);
   if (!error.empty()) return error;
   for (const auto& each : connections_) {
     if (each == nullptr || each->user == nullptr) continue;
@@ -104,14 +67,13 @@ std::string RedisServer::reload_users() {
   return {};
 }
 
-void RedisServer::adopt(int fd) {
-  const Origin origin = origin_of(fd);
+void RedisServer::adopt(std::unique_ptr<Socket> socket) {
+  const Origin origin = socket->remote_address().origin();
   const ClientSlots::Room room = client_slots_.find_room(origin);
   if (!room.found) {
     ++counts_.refused_connections;
     constexpr std::string_view kTooMany = "-ERR max number of clients reached\r\n";
-    static_cast<void>(send(fd, kTooMany.data(), kTooMany.size(), MSG_NOSIGNAL));
-    ::close(fd);
+    socket->send(kTooMany);
     return;
   }
   if (room.displaced) {
@@ -130,66 +92,65 @@ void RedisServer::adopt(int fd) {
     index = free_indexes_.back();
     free_indexes_.pop_back();
   }
-  connections_[index] = std::make_unique<Connection>(*this, index, next_id_++, fd);
-  connections_[index]->origin = origin;
+  connections_[index] = std::make_unique<Connection>(*this, index, next_id_++);
+  connections_[index]->open(std::move(socket));
   connections_[index]->user = users_.user_without_password();
   if (config_.credentials != nullptr) {
     const bool needs_certificate = config_.users_file.empty();
-    connections_[index]->stream.accept_tls(*config_.credentials, origin, needs_certificate);
+    connections_[index]->accept_tls(*config_.credentials, needs_certificate);
   }
   client_slots_.enter(index, origin, connections_[index]->slot);
-  connections_[index]->events = wanted_events(*connections_[index]);
-  loop_.watch(fd, connections_[index]->events, *connections_[index]);
+  update_watched_events(*connections_[index]);
 }
 
 // ---- Reading ----
 
-void RedisServer::on_connection_ready(Connection& connection, uint32_t events) {
-  now_ = monotonic_now();
-  if ((events & (EPOLLERR | EPOLLHUP)) != 0) return close(connection);
-  if ((events & EPOLLOUT) != 0) mark_dirty(connection);
-  if ((events & EPOLLIN) != 0) receive(connection, events);
+void RedisServer::on_connection_ready(Connection& connection, Events events) {
+  now_ = platform_.now();
+  if ((events & kBroken) != 0) return close(connection);
+  if ((events & kWritable) != 0) mark_dirty(connection);
+  if ((events & kReadable) != 0) receive(connection, events);
 }
 
 // Returns how many more bytes the server may read from the connection now.
-size_t RedisServer::input_room(const Connection& connection) {
+size_t RedisServer::input_room(const Connection& connection) const {
   // Ignore the buffer limit while the next command is only partly received, or a very large command
   // could never arrive. The parser enforces a maximum command size.
   if (connection.in.size() < connection.bytes_needed) return kReadBytes;
-  return kHeldInputBytesMax - std::min(kHeldInputBytesMax, connection.in.size());
+  const size_t held_max = config_.thresholds.held_input_bytes_max;
+  return held_max - std::min(held_max, connection.in.size());
 }
 
-void RedisServer::receive(Connection& connection, uint32_t events) {
+void RedisServer::receive(Connection& connection, Events events) {
   const size_t room = input_room(connection);
   if (room == 0) return;
-  const size_t share = std::max(kReadBytesMin, kAllClientsReadBytes / counts_.connections);
+  const size_t share = std::max(config_.thresholds.client_read_bytes_min,
+                                config_.thresholds.all_clients_read_bytes / counts_.connections);
   const size_t wanted = std::min({kReadBytes, share, room});
-  Stream& stream = connection.stream;
+  Stream& stream = connection;
   const bool had_tls = stream.has_tls();
   // Most commands arrive complete. To avoid copying them, execute them directly in the receive
   // buffer of the stream.
-  std::string_view bytes;
-  const ssize_t received = stream.receive(connection.fd, wanted, bytes);
+  const auto [status, bytes] = stream.receive(wanted);
   // In edge-triggered mode, epoll does not remind us of input that we have left in the socket. So
   // if there may be more to read, ask epoll to check the socket again.
-  if (received > 0 && (bytes.size() == wanted || (events & kShortReadEvents) != 0)) {
-    loop_.rewatch(connection.fd, connection.events, connection);
+  if (status == SocketStatus::kOk && (bytes.size() == wanted || (events & kReadAgain) != 0)) {
+    stream.watch_again();
   }
-  if (received < 0 && (errno == EINTR || errno == EAGAIN)) {
+  if (status == SocketStatus::kWouldBlock) {
     if (!had_tls && stream.is_handshaking()) {
       handshakes_.push_back({connection.index, connection.id, now_ + kTlsHandshakeTimeout});
     }
     return;
   }
-  if (received < 0) {
+  if (status != SocketStatus::kOk && status != SocketStatus::kEnded) {
     if (stream.tls_failure() != TlsFailure::kNone) {
       owner_.on_redis_event(fmt::format("redis client refused address={} error=\"{}\"",
-                                        remote_address(connection.fd),
-                                        stream.close_reason(received, "recv")));
+                                        connection.remote_address().text(), stream.close_reason()));
     }
     return close(connection);
   }
-  if (received == 0) {
+  if (status == SocketStatus::kEnded) {
     // The client has closed its sending direction, but may still read. So answer the commands that
     // it has already sent, and close the connection afterwards.
     connection.input_ended = true;
@@ -225,15 +186,14 @@ void RedisServer::receive(Connection& connection, uint32_t events) {
 // REQUIRES: either `connection.in` is empty, or `bytes` is a view of all of `connection.in`.
 void RedisServer::execute_all(Connection& connection, std::string_view bytes,
                               ReadCheck read_check) {
-  const bool in_place = connection.in.empty();
   const size_t total_bytes = bytes.size();
-  const bool too_much_unread = connection.unread_bytes > config_.unread_bytes_max;
+  const bool too_much_unread = connection.block_bytes() > config_.thresholds.unread_bytes_max;
   if (too_much_unread && !connection.is_busy()) {
     fail(connection, fmt::format("ERR NOT_APPLIED more than {} MiB of replies are unread: this "
                                  "command and all that follow it on this connection were not "
                                  "executed. Read replies while sending, or send fewer commands "
                                  "at once",
-                                 config_.unread_bytes_max >> 20));
+                                 config_.thresholds.unread_bytes_max >> 20));
     connection.closing = true;
   }
   connection.bytes_needed = 0;
@@ -261,13 +221,8 @@ void RedisServer::execute_all(Connection& connection, std::string_view bytes,
     bytes.remove_prefix(parsed_.consumed);
   }
   if (!connection.bundle.empty() && !connection.bundle_sent) send_bundle(connection);
-  if (connection.closing) bytes = {};
-  if (!in_place) {
-    connection.in.erase(0, total_bytes - bytes.size());
-    if (bytes.empty()) clear_buffer(connection.in);
-  } else if (!bytes.empty()) {
-    connection.in.assign(bytes);
-  }
+  if (connection.closing || !connection.is_open()) bytes = {};
+  connection.keep_input(bytes);
 }
 
 // This node might have outdated data, so it must check with the leader before it answers a GET.
@@ -285,24 +240,20 @@ void RedisServer::wait_for_read_index(Connection& connection, size_t bytes) {
 
 // Returns the events that the event loop should report for the connection's socket. The server
 // stops watching for input while the connection's buffer of waiting commands is full.
-uint32_t RedisServer::wanted_events(const Connection& connection) const {
+Events RedisServer::wanted_events(const Connection& connection) const {
   // Edge-triggered epoll works only if we can tell when a read has emptied the socket. With TLS, we
   // cannot tell.
   const bool can_use_edge_trigger = config_.credentials == nullptr;
-  // Edge-triggered mode (EPOLLET) is faster, because epoll checks a socket only when new data has
+  // Edge-triggered mode is faster, because epoll checks a socket only when new data has
   // arrived.
-  uint32_t events = can_use_edge_trigger ? EPOLLET | kShortReadEvents : 0;
-  if (!connection.input_ended && input_room(connection) > 0) events |= EPOLLIN;
-  if (connection.blocked) events |= EPOLLOUT;
+  Events events = kOfClient | (can_use_edge_trigger ? kEdgeTriggered | kReadAgain : 0);
+  if (!connection.input_ended && input_room(connection) > 0) events |= kReadable;
+  if (connection.blocked) events |= kWritable;
   return events;
 }
 
 void RedisServer::update_watched_events(Connection& connection) {
-  if (connection.fd < 0) return;
-  const uint32_t events = wanted_events(connection);
-  if (events == connection.events) return;
-  connection.events = events;
-  loop_.rewatch(connection.fd, events, connection);
+  connection.watch(wanted_events(connection), connection);
 }
 
 // ---- Sending requests to the node, and handling its answers ----
@@ -382,7 +333,7 @@ size_t RedisServer::reply(Time now) {
   }
   responses_.clear();
   handle_results();
-  turn_began_ = monotonic_now();
+  turn_began_ = platform_.now();
   if (read_index_ && owner_.redis_state().applied_index() >= *read_index_) {
     serve_readers(readers_in_flight_, /*failed=*/false);
     if (readers_in_flight_.empty()) read_index_.reset();
@@ -404,7 +355,7 @@ void RedisServer::retry_read_index(Time at) {
 // loop. The remaining clients must then wait for the next iteration, so that they do not delay
 // Raft's heartbeats.
 bool RedisServer::is_turn_time_exceeded() const {
-  return monotonic_now() - turn_began_ > kTurnTimeMax;
+  return platform_.now() - turn_began_ > config_.thresholds.turn_time_max;
 }
 
 // Executes the waiting commands of the connections in `resuming_`. If this takes too long, leaves
@@ -415,7 +366,7 @@ void RedisServer::resume_connections() {
   while (count < scratch_.size() && !is_turn_time_exceeded()) {
     Connection& connection = *connections_[scratch_[count++]];
     connection.resume_pending = false;
-    if (connection.fd >= 0 && !connection.awaits_read_index && !connection.in.empty()) {
+    if (connection.is_open() && !connection.awaits_read_index && !connection.in.empty()) {
       execute_all(connection, connection.in, {});
     }
     after_execution(connection);
@@ -440,7 +391,7 @@ void RedisServer::serve_readers(std::vector<uint32_t>& readers, bool failed) {
   while (count < readers.size() && (failed || !is_turn_time_exceeded())) {
     Connection& connection = *connections_[readers[count++]];
     connection.awaits_read_index = false;
-    if (connection.fd >= 0) {
+    if (connection.is_open()) {
       execute_all(connection, connection.in,
                   {.covered_bytes = connection.covered_bytes, .failed = failed});
     }
@@ -482,7 +433,7 @@ void RedisServer::on_done(const Client::Done& done) {
 // Schedules the connection to be handled later, if it still has commands to execute or needs to be
 // closed.
 void RedisServer::resume(Connection& connection) {
-  const bool has_more = !connection.in.empty() || connection.input_ended || connection.fd < 0;
+  const bool has_more = !connection.in.empty() || connection.input_ended || !connection.is_open();
   if (!has_more || connection.resume_pending) return;
   connection.resume_pending = true;
   resuming_.push_back(connection.index);

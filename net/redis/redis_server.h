@@ -45,20 +45,21 @@
 #include "net/redis/resp.h"
 #include "net/redis/session_pool.h"
 #include "net/redis/users.h"
-#include "net/system/loop.h"
+#include "net/system/platform.h"
+#include "net/system/thresholds.h"
 #include "net/tcp/client_slots.h"
 #include "net/tcp/front_end.h"
 #include "net/tcp/held_sessions.h"
 #include "net/tcp/listener.h"
 #include "net/tcp/net.pb.h"
-#include "net/tls/stream.h"
+#include "net/tcp/stream.h"
 
 namespace tally {
 
 struct RedisConfig {
   NodeId node;
-  std::string listen;  // the address at which the server listens, as HOST:PORT
-  uint64_t seed = 0;   // for the random part of the delay before a request is repeated
+  ListenAddress listen;
+  uint64_t seed = 0;  // for the random part of the delay before a request is repeated
   // What a follower does with increments. True: it forwards them to the leader. False: it replies
   // with the error MOVED, which tells the client to connect to the leader.
   bool forward = true;
@@ -80,15 +81,7 @@ struct RedisConfig {
   size_t connection_count_max = 20'000;
   // Maximum number of connections from one IP address; 0: no limit.
   size_t address_connection_count_max = 0;
-  // If a client has more unread replies than this, in bytes, the server does not execute its next
-  // command. It replies with an error and closes the connection.
-  size_t unread_bytes_max = size_t{32} << 20;
-  // If the buffers of all connections together use more memory than this, the server closes the
-  // connection with the largest buffers.
-  size_t held_bytes_max = size_t{256} << 20;
-  // The server disconnects a client that has unread replies, and has neither read nor sent anything
-  // for this long.
-  Duration unread_timeout = std::chrono::seconds(10);
+  Thresholds thresholds;
 };
 
 // The functions that RedisServer needs from the node in which it runs.
@@ -132,9 +125,8 @@ class RedisServer final : public FrontEnd {
   static constexpr Endpoint kFirstEndpoint{uint64_t{1} << 63};
   static constexpr uint64_t kEndpointCount = uint64_t{1} << 62;
 
-  // `loop` and `owner` must outlive the server.
-  RedisServer(Loop& loop, const RedisConfig& config, RedisOwner& owner);
-  ~RedisServer() override;
+  // `platform` and `owner` must outlive the server.
+  RedisServer(Platform& platform, const RedisConfig& config, RedisOwner& owner);
 
   // Reads the file with the users and starts listening. Returns an empty string on success, and
   // otherwise an error message.
@@ -143,9 +135,8 @@ class RedisServer final : public FrontEnd {
   // removed. If the file is invalid, returns an error message and keeps the old users. Otherwise,
   // returns an empty string.
   std::string reload_users();
-  // Serves a client that is connected to the socket `fd`, which must be a non-blocking stream
-  // socket. The server will close `fd`.
-  void adopt(int fd);
+  // Serves the client that is connected to `socket`.
+  void adopt(std::unique_ptr<Socket> socket);
 
   Time deadline() const override;
   size_t submit(Time now) override;
@@ -185,22 +176,18 @@ class RedisServer final : public FrontEnd {
     RedisBundle bundle;
     bool failed = false;  // a command could not be queued, so EXEC must fail
   };
-  struct Connection final : Watcher {
-    Connection(RedisServer& its_server, uint32_t its_index, uint64_t its_id, int its_fd)
-        : server(its_server), index(its_index), id(its_id), fd(its_fd) {}
-    void on_ready(uint32_t ready) override { server.on_connection_ready(*this, ready); }
+  // `in` has the commands that are not executed yet, and new replies go to `out`. A closed
+  // connection is kept while other data structures refer to it.
+  struct Connection final : Stream, Watcher {
+    Connection(RedisServer& its_server, uint32_t its_index, uint64_t its_id)
+        : server(its_server), index(its_index), id(its_id) {}
+    void on_ready(Events ready) override { server.on_connection_ready(*this, ready); }
 
     RedisServer& server;
     const uint32_t index;
     const uint64_t id;
-    // The client's IP address. The socket no longer reports it once the client has disconnected,
-    // but commands that have not run yet may still need it. So it is stored here.
-    Origin origin;
     ClientSlots::Slot slot;
-    int fd;  // -1: closed, but other data structures still refer to this object
     const RedisUser* user = nullptr;  // null: the client must log in first
-    Stream stream;                    // sends and receives through `fd`, with or without TLS
-    uint32_t events = 0;              // the events that epoll reports for `fd`
     bool resp3 = false;               // the client has chosen version 3 of the Redis protocol
     bool input_ended = false;         // the client has closed its sending direction
     bool closing = false;             // execute no more commands; close after sending all replies
@@ -243,16 +230,9 @@ class RedisServer final : public FrontEnd {
     // cluster separately, so that it can be retried separately.
     std::vector<TallySlot> tally_slots;
     std::unique_ptr<Transaction> transaction;  // null: the client is not between MULTI and EXEC
-    std::string in;                            // received commands that are not executed yet
-    // New replies are written to `out`. If the client reads too slowly, `out` fills up. Its content
-    // then moves to `unread`, where it waits to be sent.
-    std::vector<std::string> unread;
-    std::string out;
-    size_t unread_bytes = 0;  // the total size of all blocks in `unread`
-    size_t sent_bytes = 0;    // how many bytes of the oldest block were already sent
-    std::string name;         // the name that the client has chosen with CLIENT SETNAME
+    std::string name;  // the name that the client has chosen with CLIENT SETNAME
 
-    bool has_replies() const { return !unread.empty() || !out.empty(); }
+    bool has_replies() const { return unsent_bytes() > 0; }
     // Returns true if earlier commands have no reply yet, so that later commands must wait.
     bool is_busy() const { return !bundle.empty() || !tally_slots.empty(); }
   };
@@ -275,12 +255,12 @@ class RedisServer final : public FrontEnd {
   // Once a connection's output buffer `out` holds this many bytes of replies, the server stops
   // executing the connection's commands. It continues only after flush() has tried to send the
   // replies.
-  static constexpr size_t kReplyBlockBytes = size_t{64} << 10;
+  static constexpr size_t kReplyBlockBytes = Stream::kBlockBytes;
 
-  void on_connection_ready(Connection& connection, uint32_t events);
-  uint32_t wanted_events(const Connection& connection) const;
-  static size_t input_room(const Connection& connection);
-  void receive(Connection& connection, uint32_t events);
+  void on_connection_ready(Connection& connection, Events events);
+  Events wanted_events(const Connection& connection) const;
+  size_t input_room(const Connection& connection) const;
+  void receive(Connection& connection, Events events);
   void execute_all(Connection& connection, std::string_view bytes, ReadCheck read_check);
   void wait_for_read_index(Connection& connection, size_t bytes);
   void handle_timeouts();
@@ -296,12 +276,10 @@ class RedisServer final : public FrontEnd {
   void resume(Connection& connection);
   void mark_dirty(Connection& connection);
   void update_watched_events(Connection& connection);
-  static void clear_buffer(std::string& buffer);
   void update_memory_usage(Connection& connection);
   Connection& largest_connection();
   size_t flush();
   void flush_one(Connection& connection);
-  void buffer_unread_replies(Connection& connection);
   void expire_oldest_handshake();
   void disconnect_blocked_clients();
   void maybe_close(Connection& connection);
@@ -362,7 +340,7 @@ class RedisServer final : public FrontEnd {
   bool set_name(Connection& connection, std::string_view name);
   void reply_unknown_command(Connection& connection, const Arguments& arguments);
 
-  Loop& loop_;
+  Platform& platform_;
   RedisConfig config_;
   RedisUsers users_;
   // The deadline for a client's TLS handshake. If the handshake is not complete at the time

@@ -1,11 +1,8 @@
 // The part of RedisServer (net/redis/redis_server.h) that sends replies, limits their memory, and
 // closes connections.
 #include <fmt/format.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <utility>
 
 #include "net/redis/redis_server.h"
@@ -15,20 +12,8 @@ namespace {
 
 // How often the server checks for clients that do not read their replies, and disconnects them.
 constexpr Duration kBlockedCheckInterval = std::chrono::seconds(1);
-// After a buffer was used, its memory is freed if its capacity is larger than this. Smaller buffers
-// keep their memory for the next use.
-constexpr size_t kKeptCapacityMax = 512;
 
 }  // namespace
-
-// Clears `buffer`, and also frees its memory if the buffer is large.
-void RedisServer::clear_buffer(std::string& buffer) {
-  if (buffer.capacity() > kKeptCapacityMax) {
-    std::string().swap(buffer);
-  } else {
-    buffer.clear();
-  }
-}
 
 void RedisServer::fail(Connection& connection, std::string_view text) {
   ++counts_.errors;
@@ -57,29 +42,17 @@ size_t RedisServer::flush() {
 }
 
 void RedisServer::flush_one(Connection& connection) {
-  while (connection.fd >= 0 && connection.has_replies()) {
-    const std::string& block =
-        connection.unread.empty() ? connection.out : connection.unread.front();
-    const ssize_t bytes = connection.stream.send(
-        connection.fd, std::string_view(block).substr(connection.sent_bytes));
-    if (bytes < 0 && errno == EINTR) continue;
-    if (bytes < 0 && errno == EAGAIN) break;
-    if (bytes < 0) {
-      close(connection);
-      return destroy_if_unreferenced(connection);
-    }
-    connection.last_active_at = now_;
-    connection.sent_bytes += static_cast<size_t>(bytes);
-    if (connection.sent_bytes < block.size()) continue;
-    connection.sent_bytes = 0;
-    if (connection.unread.empty()) {
-      clear_buffer(connection.out);
-    } else {
-      connection.unread_bytes -= block.size();
-      connection.unread.erase(connection.unread.begin());
-    }
+  const size_t unsent_before = connection.unsent_bytes();
+  if (!connection.flush()) {
+    close(connection);
+    return destroy_if_unreferenced(connection);
   }
-  if (connection.has_replies()) buffer_unread_replies(connection);
+  if (connection.unsent_bytes() < unsent_before || !connection.blocked) {
+    connection.last_active_at = now_;
+  }
+  if (connection.has_replies()) {
+    check_blocked_at_ = std::min(check_blocked_at_, now_ + kBlockedCheckInterval);
+  }
   connection.blocked = connection.has_replies();
   update_watched_events(connection);
   update_memory_usage(connection);
@@ -92,17 +65,6 @@ void RedisServer::flush_one(Connection& connection) {
   maybe_close(connection);
 }
 
-// Called when the socket's send buffer is full, because the client does not read its replies. Keeps
-// the unsent replies in memory until the client has read the earlier ones.
-void RedisServer::buffer_unread_replies(Connection& connection) {
-  if (!connection.blocked) connection.last_active_at = now_;
-  check_blocked_at_ = std::min(check_blocked_at_, now_ + kBlockedCheckInterval);
-  if (connection.out.size() < kReplyBlockBytes) return;
-  connection.out.shrink_to_fit();
-  connection.unread_bytes += connection.out.size();
-  connection.unread.push_back(std::exchange(connection.out, {}));
-}
-
 // Called when the oldest TLS handshake in `handshakes_` has reached its deadline. Removes it from
 // the list, and closes its connection if the client has still not completed the handshake.
 void RedisServer::expire_oldest_handshake() {
@@ -110,14 +72,14 @@ void RedisServer::expire_oldest_handshake() {
   handshakes_.pop_front();
   Connection* connection = connections_[handshake.index].get();
   if (connection == nullptr || connection->id != handshake.id) return;
-  if (connection->stream.is_handshaking()) close(*connection);
+  if (connection->is_handshaking()) close(*connection);
 }
 
 void RedisServer::disconnect_blocked_clients() {
   check_blocked_at_ = kNever;
   for (const auto& each : connections_) {
-    if (each == nullptr || each->fd < 0 || !each->blocked) continue;
-    if (now_ - each->last_active_at < config_.unread_timeout) {
+    if (each == nullptr || !each->is_open() || !each->blocked) continue;
+    if (now_ - each->last_active_at < config_.thresholds.unread_timeout) {
       check_blocked_at_ = now_ + kBlockedCheckInterval;
       continue;
     }
@@ -131,11 +93,11 @@ void RedisServer::disconnect_blocked_clients() {
 // Updates the total size of all buffers after the buffers of `connection` have changed. While the
 // total is above the limit, closes the connection with the largest buffers.
 void RedisServer::update_memory_usage(Connection& connection) {
-  size_t held = connection.in.size() + connection.out.size() + connection.unread_bytes;
+  size_t held = connection.in.size() + connection.out.size() + connection.block_bytes();
   if (connection.transaction != nullptr) held += connection.transaction->bundle.held_bytes();
   held_bytes_ += held - connection.held_bytes;
   connection.held_bytes = held;
-  while (held_bytes_ > config_.held_bytes_max) {
+  while (held_bytes_ > config_.thresholds.held_bytes_max) {
     Connection& largest = largest_connection();
     ++counts_.cut_off;
     owner_.on_redis_event(
@@ -162,7 +124,7 @@ void RedisServer::maybe_close(Connection& connection) {
   const bool ending = connection.closing || connection.input_ended;
   const bool quiet = !connection.is_busy() && !connection.awaits_read_index &&
                      !connection.resume_pending && !connection.has_replies();
-  if (connection.fd >= 0 && ending && quiet) close(connection);
+  if (connection.is_open() && ending && quiet) close(connection);
   destroy_if_unreferenced(connection);
 }
 
@@ -170,19 +132,11 @@ void RedisServer::maybe_close(Connection& connection) {
 // unfinished increments and some lists still refer to it. destroy_if_unreferenced() destroys it
 // later.
 void RedisServer::close(Connection& connection) {
-  if (connection.fd < 0) return;
-  loop_.unwatch(connection.fd, connection);
-  connection.stream.end(connection.fd);
-  connection.stream = {};
-  ::close(connection.fd);
-  connection.fd = -1;
+  if (!connection.is_open()) return;
+  connection.announce_end();
+  connection.close();
   client_slots_.leave(connection.slot);
   --counts_.connections;
-  std::string().swap(connection.in);
-  std::string().swap(connection.out);
-  std::vector<std::string>().swap(connection.unread);
-  connection.unread_bytes = 0;
-  connection.sent_bytes = 0;
   connection.transaction = nullptr;
   update_memory_usage(connection);
   mark_dirty(connection);  // so that the next flush() destroys the object if nothing refers to it
@@ -193,7 +147,7 @@ void RedisServer::close(Connection& connection) {
 void RedisServer::destroy_if_unreferenced(Connection& connection) {
   const bool is_referenced = connection.is_busy() || connection.awaits_read_index ||
                              connection.resume_pending || connection.dirty;
-  if (connection.fd >= 0 || is_referenced) return;
+  if (connection.is_open() || is_referenced) return;
   const uint32_t index = connection.index;
   connections_[index].reset();
   free_indexes_.push_back(index);

@@ -11,7 +11,6 @@
 
 #include "core/text.h"
 #include "net/redis/redis_server.h"
-#include "net/system/random.h"
 
 namespace tally {
 namespace {
@@ -212,7 +211,7 @@ std::string_view not_executed_text(Reason reason) {
 Origin RedisServer::origin_for_quota(const Connection& connection) const {
   const bool exempt =
       !config_.users_file.empty() && permission_of(connection) == Permission::kAdminister;
-  return exempt ? Origin(0) : connection.origin;
+  return exempt ? Origin(0) : connection.origin();
 }
 
 // Called before the client opens a session. Returns an error if clients with the same IP address
@@ -232,7 +231,7 @@ RedisServer::Step RedisServer::start_tally_command(Connection& connection,
   TallySlot slot{.verb = command.verb};
   Client::Operation operation = Client::OpenSession{};
   if (command.verb == RedisVerb::kTallyOpen) {
-    slot.secret = random_bits();
+    slot.secret = platform_.random_bits();
     operation = Client::OpenSession{slot.secret};
   } else {
     Client::Execute execute;
@@ -297,7 +296,7 @@ void RedisServer::on_tally_command_done(Connection& connection, const Client::Do
 }
 
 void RedisServer::reply_to_tally_command(Connection& connection, const TallySlot& slot) {
-  if (connection.fd < 0) return;
+  if (!connection.is_open()) return;
   mark_dirty(connection);
   const Client::Done& done = *slot.done;
   if (slot.verb == RedisVerb::kTallyOutcome) return reply_outcome(connection, slot);

@@ -5,14 +5,8 @@
 #include <openssl/sha.h>
 
 #include <algorithm>
-#include <filesystem>
-#include <fstream>
-#include <iterator>
 #include <optional>
-#include <system_error>
 #include <utility>
-
-#include "net/system/loop.h"
 
 namespace tally {
 namespace {
@@ -107,13 +101,11 @@ RedisUsers::RedisUsers()
               .passwords = {},
               .permission = Permission::kAdminister}} {}
 
-std::string RedisUsers::load(const std::string& path) {
-  std::error_code code;
-  if (std::filesystem::is_directory(path, code)) return path + " is a directory, not a file";
-  std::ifstream file(path);
-  if (!file) return errno_text(path);
-  const std::string text((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());
-  return file.bad() ? errno_text(path) : parse(text, path);
+std::string RedisUsers::load(Platform& platform, const std::string& path) {
+  const FileContent file = platform.read_file(path);
+  if (file.status == FileContent::Status::kIsDirectory) return path + " is a directory, not a file";
+  if (file.status != FileContent::Status::kOk) return fmt::format("{}: {}", path, file.error);
+  return parse(file.bytes, path);
 }
 
 std::string RedisUsers::parse(std::string_view text, const std::string& path) {

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "net/system/permission.h"
+#include "net/system/platform.h"
 
 namespace tally {
 
@@ -36,7 +37,7 @@ class RedisUsers {
 
   // Replaces all users with those in a file. Returns an empty string on success, and otherwise an
   // error message with the file name and the line number. After an error, the old users are kept.
-  std::string load(const std::string& path);
+  std::string load(Platform& platform, const std::string& path);
   // Like load(), but gets the content of the file as `text`. `path` is used only in error messages.
   std::string parse(std::string_view text, const std::string& path);
 

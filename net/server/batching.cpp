@@ -6,14 +6,6 @@
 namespace tally {
 namespace {
 
-// The leader waits briefly for more requests, so that it can write them to disk together. This is
-// the upper limit; most waits are much shorter. We tried 0.5 ms, but that was too short under high
-// CPU load.
-constexpr Duration kBatchWaitMax = std::chrono::milliseconds(2);
-// After the leader has answered its clients, it waits for their next requests, so that one disk
-// write covers all these requests. It skips this wait if it has answered more than this many
-// clients, because waiting for so many would take too long.
-constexpr size_t kAnsweredClientsMax = 24;
 // A wait fails if too few requests arrive. After this many failed waits in a row, the leader skips
 // most waits (see kSkippedWaitsMax).
 constexpr uint64_t kFailedWaitsMax = 8;
@@ -35,7 +27,8 @@ void Batching::on_turn(const Turn& turn) {
   }
   if (turn.committed < turn.last) {
     if (batch_began_ == kNever) batch_began_ = turn.began;
-    if (turn.polled_clients && grew) clients_paused_until_ = turn.ended + kBatchWaitMax;
+    if (turn.polled_clients && grew)
+      clients_paused_until_ = turn.ended + thresholds_.batch_wait_max;
     return;
   }
   clients_paused_until_ = Time::min();
@@ -47,13 +40,14 @@ void Batching::on_turn(const Turn& turn) {
   // A batch with only one command suggests that there is only one client. Waiting for more requests
   // would just slow that client down.
   if (applied_count < 2) return;
-  if (turn.answered_count == 0 || turn.answered_count > kAnsweredClientsMax || !should_wait()) {
+  if (turn.answered_count == 0 || turn.answered_count > thresholds_.answered_clients_max ||
+      !should_wait()) {
     return;
   }
   // If we have just committed 10 requests, the clients will probably send 10 new ones. Wait for
   // them, and write them to disk together.
   wanted_request_count_ = applied_count;
-  hold_until_ = turn.ended + std::min(turn.began - batch_began, kBatchWaitMax);
+  hold_until_ = turn.ended + std::min(turn.began - batch_began, thresholds_.batch_wait_max);
 }
 
 bool Batching::should_wait() {

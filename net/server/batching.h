@@ -25,11 +25,14 @@
 #include <cstdint>
 
 #include "core/types.h"
+#include "net/system/thresholds.h"
 
 namespace tally {
 
 class Batching {
  public:
+  explicit Batching(const Thresholds& thresholds = Thresholds()) : thresholds_(thresholds) {}
+
   // What happened in one iteration of the server's event loop, and the state of the node's log
   // afterwards.
   struct Turn {
@@ -72,6 +75,7 @@ class Batching {
   // decision is based on whether recent waits have paid off.
   bool should_wait();
 
+  Thresholds thresholds_;
   Time clients_paused_until_ = Time::min();
   LogIndex last_;               // the index of the last log entry in the previous iteration
   uint64_t applied_count_ = 0;  // the number of applied commands in the previous iteration

@@ -9,9 +9,8 @@
 
 #include <algorithm>
 #include <charconv>
-#include <fstream>
 #include <memory>
-#include <system_error>
+#include <sstream>
 #include <type_traits>
 
 #include "core/check.h"
@@ -517,7 +516,9 @@ std::string redis_advertise_error(const ServerOptions& options) {
 
 std::string redis_listen_error(const ServerOptions& options) {
   const std::string address = redis_listen_address(options);
-  const bool is_any = address.starts_with("0.0.0.0:") || address.starts_with("[::]:");
+  const std::optional<SocketAddress> number =
+      HostAndPort::parse(address).value_or(HostAndPort()).numeric();
+  const bool is_any = number && number->is_wildcard();
   if (!is_any || !options.redis_advertise.empty()) return address_error(address);
   return fmt::format(
       "clients on other computers cannot connect to '{}'. Use --redis-advertise HOST:PORT to tell "
@@ -592,10 +593,19 @@ std::string set_option(const ServerOption& option, const std::string& text,
   return std::visit(set, option.member);
 }
 
-std::string load_config(const std::string& path, ServerOptions& options, OptionPositions& places) {
-  const CleanText file = read_clean_text(std::ifstream(path), kConfigBytesMax);
-  if (!file.ok()) return fmt::format("--config: cannot read {}: {}", path, file.error);
-  return parse_config(file.text, path, options, places);
+std::string load_config(Platform& platform, const std::string& path, ServerOptions& options,
+                        OptionPositions& places) {
+  const FileContent file = platform.read_file(path);
+  if (file.status == FileContent::Status::kIsDirectory) {
+    return fmt::format("--config: cannot read {}: this is a directory, not a file", path);
+  }
+  // An endless file is better explained by what it contains.
+  if (file.status != FileContent::Status::kOk && file.bytes.size() <= kConfigBytesMax) {
+    return fmt::format("--config: cannot read {}: {}", path, file.error);
+  }
+  const CleanText clean = read_clean_text(std::istringstream(file.bytes), kConfigBytesMax);
+  if (!clean.ok()) return fmt::format("--config: cannot read {}: {}", path, clean.error);
+  return parse_config(clean.text, path, options, places);
 }
 
 std::string parse_config(const std::string& text, const std::string& path, ServerOptions& options,

@@ -15,10 +15,13 @@
 
 #include "core/limits.h"
 #include "core/types.h"
+#include "net/system/platform.h"
+#include "net/system/thresholds.h"
 #include "net/tcp/transport.h"
 
 namespace tally {
 
+class GroupObserver;
 class LeaderListener;
 
 // The options of tallyd. The options that limit requests, sessions, keys, records and snapshots are
@@ -88,6 +91,8 @@ struct ServerOptions : NodeLimits {
   // A program that embeds the server can set this to learn about leader changes. If the process
   // runs several Raft groups, only changes in the first group are reported. May be null.
   LeaderListener* leader_listener = nullptr;
+  GroupObserver* observer = nullptr;  // may be null
+  Thresholds thresholds;
 };
 
 // The description of one option: a row of the table server_options().
@@ -130,7 +135,8 @@ using OptionPositions = std::map<std::string, std::string, std::less<>>;
 
 // Reads the configuration file at `path` into `options`, and adds each option's position to
 // `places`. Returns an empty string, or an error such as "FILE:LINE:COLUMN: heartbeat_ms: ...".
-std::string load_config(const std::string& path, ServerOptions& options, OptionPositions& places);
+std::string load_config(Platform& platform, const std::string& path, ServerOptions& options,
+                        OptionPositions& places);
 // Like load_config(), but parses `text` instead of reading a file. `path` is only used to name the
 // file in error messages and in `places`.
 std::string parse_config(const std::string& text, const std::string& path, ServerOptions& options,

@@ -4,9 +4,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <filesystem>
-#include <fstream>
-#include <thread>
 #include <utility>
 
 #include "core/check.h"
@@ -14,7 +11,7 @@
 #include "core/counter/operations.h"
 #include "core/next_multiple.h"
 #include "core/records/records.h"
-#include "net/system/random.h"
+#include "net/server/group_observer.h"
 #include "storage/log_format.h"
 
 namespace tally {
@@ -23,15 +20,14 @@ namespace {
 // How often a node tells its peers how far its log has grown. If the node later loses the end of
 // its log, it finds this out from its peers at its next start.
 constexpr Duration kProgressReportInterval = std::chrono::seconds(1);
-// A log can lose entries, for example when an old backup is restored. To detect this, each node
-// keeps track of how far every node's log has grown. It saves these numbers at least this often.
-constexpr Duration kStoreBatchCountsInterval = std::chrono::minutes(10);
 // When a peer connects or disconnects, this node saves the latest count of log writes that each
 // peer has reported. It first waits this long, so that a peer that has just connected can report
 // its count.
 constexpr Duration kStoreBatchCountsDelay = 2 * kProgressReportInterval;
-// How long a starting node waits for another process to release the lock on the data directory.
-constexpr Duration kLockWaitMax = std::chrono::seconds(1);
+// How often a node looks whether its files have been deleted.
+constexpr Duration kCheckFilesInterval = std::chrono::seconds(1);
+// Further messages that would have to wait for the file NODE are dropped, as if they were lost.
+constexpr size_t kWithheldMax = 4096;
 // How long the leader may hold back new entries from a follower that is not needed for a quorum.
 // That follower then gets larger batches and needs fewer disk syncs.
 constexpr Duration kDeferral = std::chrono::milliseconds(5);
@@ -103,26 +99,6 @@ std::vector<uint64_t> voters_of(const ServerOptions& options) {
   return voters;
 }
 
-// Locks the data directory, so that no other process uses it. Returns an empty string on success,
-// and otherwise an error message.
-std::string lock_directory(PosixDisk& disk, const std::string& path) {
-  // Keep trying for a while, because a process that was just killed can hold its lock a bit longer.
-  const Time until = monotonic_now() + kLockWaitMax;
-  for (;;) {
-    if (disk.lock()) return {};
-    if (!disk.is_locked_elsewhere()) {
-      return errno_text(path + ": cannot open the files in this directory");
-    }
-    if (monotonic_now() >= until) {
-      return fmt::format(
-          "--data: the directory {} is in use by another process (its file LOCK is locked). Is "
-          "this node already running?",
-          path);
-    }
-    std::this_thread::sleep_for(std::chrono::milliseconds(20));
-  }
-}
-
 // Returns true if the request contains a command with more than one counter operation.
 bool has_several_operations(const ClientRequest& request) {
   const Bytes* command = command_in(request);
@@ -136,7 +112,7 @@ bool has_several_operations(const ClientRequest& request) {
 }
 
 // Builds the Raft node's configuration from the server's options. Each call picks new random seeds.
-NodeConfig node_config(const ServerOptions& options, const Identity& identity) {
+NodeConfig node_config(Platform& platform, const ServerOptions& options, const Identity& identity) {
   NodeConfig config;
   static_cast<NodeLimits&>(config) = options;
   config.identity = identity;
@@ -145,31 +121,34 @@ NodeConfig node_config(const ServerOptions& options, const Identity& identity) {
   for (const PeerAddress& member : options.members) config.raft.voters.push_back(member.id);
   config.raft.election_timeout_min = options.election_timeout_min;
   config.raft.heartbeat_interval = options.heartbeat_interval;
-  config.raft.seed = random_word();
+  config.raft.seed = platform.random_word();
   config.raft.priority = options.priority;
   config.raft.lease = options.lease;
   if (options.wire_version < kWireVersion) config.raft.feature_level = FeatureLevel::k1;
   // The leader may delay new entries for a follower that it does not need for a quorum. Keep this
   // delay short, because the leader will suddenly need that follower if another one fails.
   config.raft.deferral = std::min(kDeferral, options.heartbeat_interval);
-  config.incarnation = random_word();
+  config.incarnation = platform.random_word();
   return config;
 }
 
 }  // namespace
 
-HostedGroup::HostedGroup(const Process& process, std::string name, std::string directory,
+HostedGroup::HostedGroup(const Process& process, size_t position, std::string directory,
                          std::unique_ptr<StateMachine> machine)
     : process_(process),
       options_(process.options),
-      name_(std::move(name)),
+      position_(position),
+      name_(process.groups[position].name),
       directory_(std::move(directory)),
       log_prefix_(is_only_group() ? "" : fmt::format("group={} ", name_)),
       machine_(std::move(machine)),
       has_counters_(dynamic_cast<const Counters*>(machine_.get()) != nullptr),
-      had_node_file_(has_node_file(directory_)),
+      had_node_file_(has_node_file(process.platform, directory_)),
+      started_at_(process.platform.now()),
       sessions_(options_.address_session_count_max,
-                [this](LogIndex index) { return node_->state().has_session(index); }) {}
+                [this](LogIndex index) { return node_->state().has_session(index); }),
+      batching_(options_.thresholds) {}
 
 bool HostedGroup::has_records() const {
   return dynamic_cast<const Records*>(machine_.get()) != nullptr;
@@ -194,22 +173,34 @@ void HostedGroup::undo_first_start() {
   // Delete the node's identity file only if it is new and unused: this start created it, no peer
   // knows the identity, and the node never ran. A node that ran may have written a log.
   if (!had_node_file_ && !known && !started_) node_file_.remove();
+  disconnect();
 }
 
 void HostedGroup::close() {
-  const std::string error = node_file_.store_batch_counts();
-  if (!error.empty()) log("warning", error);
+  if (node_file_.exists()) node_file_.store_batch_counts();
+  disconnect();
+}
+
+void HostedGroup::disconnect() {
+  if (disk_ != nullptr) disk_->set_client(nullptr);
+  front_ends_.clear();
+  redis_ = nullptr;
+  records_ = nullptr;
+  transport_ = nullptr;
 }
 
 std::string HostedGroup::open_directory() {
-  std::string error;
-  disk_ = PosixDisk::open(process_.loop, directory_, error);
-  if (disk_ == nullptr) return error;
-  error = lock_directory(*disk_, directory_);
+  OpenedDirectory opened = process_.platform.open_directory(directory_);
+  disk_ = std::move(opened.directory);
+  return opened.error;
+}
+
+std::string HostedGroup::load_identity() {
+  node_file_.store_in(*disk_);
+  std::string error = node_file_.load(process_.platform, directory_);
   if (!error.empty()) return error;
-  error = node_file_.load(directory_);
-  if (!error.empty()) return error;
-  identity_ = {name_id(options_.cluster), name_id(name_), options_.id, random_word() | 1};
+  identity_ = {name_id(options_.cluster), name_id(name_), options_.id,
+               process_.platform.random_word() | 1};
   const std::vector<uint64_t> first_voters =
       options_.join ? std::vector<uint64_t>() : voters_of(options_);
   if (node_file_.exists()) {
@@ -229,20 +220,21 @@ std::string HostedGroup::open_directory() {
     }
     return {};
   }
-  const std::vector<std::string> files = disk_->list();
+  std::vector<std::string> files = disk_->list();
+  // A first start that was interrupted may have left its temporary file.
+  std::erase(files, "NODE.new");
   if (std::any_of(files.begin(), files.end(), is_log_file)) {
     return fmt::format(
         "{} contains a log, but the file NODE is missing. That file says which node the log "
         "belongs to. Restore it from any copy of this directory",
         directory_);
   }
-  std::error_code ignored;
-  for (const auto& entry : std::filesystem::directory_iterator(directory_, ignored)) {
-    if (!entry.is_directory(ignored) || !has_node_file(entry.path())) continue;
+  for (const std::string& other : process_.platform.list_directories(directory_)) {
+    if (!has_node_file(process_.platform, fmt::format("{}/{}", directory_, other))) continue;
     return fmt::format(
         "{} contains no data for the group '{}', but it does contain data for the group '{}'. "
         "Check the names in --groups",
-        directory_, name_, entry.path().filename().string());
+        directory_, name_, other);
   }
   if (!options_.bootstrap && !options_.join) {
     return fmt::format(
@@ -261,7 +253,8 @@ std::string HostedGroup::open_directory() {
         directory_, files.front());
   }
   first_start_ = true;
-  return node_file_.create(identity_, options_.cluster, name_, first_voters);
+  node_file_.create(identity_, options_.cluster, name_, first_voters);
+  return {};
 }
 
 void HostedGroup::start_transport(bool serves_redis) {
@@ -291,18 +284,19 @@ std::string HostedGroup::start_node() {
   wal_config.segment_bytes = std::max(options_.segment_bytes / process_.groups.size(),
                                       std::min(options_.segment_bytes, kDividedSegmentBytesMin));
   wal_config.known_batch = std::max(node_file_.batch(), transport_->known_batch());
-  wal_ = std::make_unique<Wal>(*disk_, wal_config);
   Clock& clock = *this;
   Network& network = *this;
-  NodeConfig config = node_config(options_, identity_);
+  NodeConfig config = node_config(process_.platform, options_, identity_);
   config.raft.voters = node_file_.voters();
   config.raft.aligns_heartbeats = !is_only_group();
+  if (options_.observer != nullptr) options_.observer->configure(position_, config, wal_config);
+  wal_ = std::make_unique<Wal>(*disk_, wal_config);
   node_ = std::make_unique<Node>(config, clock, network, *wal_, machine_->make_new());
-  if (name_ == groups_of(options_).front().name) {
+  if (position_ == 0) {
     node_->set_leader_listener(options_.leader_listener);
   }
   node_->start();
-  disk_->deliver();
+  if (options_.observer != nullptr) options_.observer->on_start(position_, *node_);
   if (!node_->running()) {
     // The start may have failed because a different state machine wrote the log. If the file NODE
     // cannot rule this out, ask the operator to check --groups.
@@ -319,17 +313,18 @@ std::string HostedGroup::start_node() {
     log("info", fmt::format("this node is waiting to be added to its group: use '{0} add {1}={2}', "
                             "or '{0} replace' if it takes the place of another node",
                             members_command_text(name_), options_.id.value(),
-                            process_.port.config().listen));
+                            process_.port.config().listen.text));
   }
-  disk_->hold_syncs();
+  disk_->hold_short_operations();
   return after_step();
 }
 
-std::string HostedGroup::start_redis() {
+std::string HostedGroup::start_redis(const ListenAddress& address) {
   RedisConfig config;
   config.node = options_.id;
-  config.listen = redis_listen_address(options_);
-  config.seed = random_word();
+  config.listen = address;
+  config.thresholds = options_.thresholds;
+  config.seed = process_.platform.random_word();
   config.forward = options_.redis_forward;
   config.users_file = options_.redis_users;
   config.credentials = process_.port.config().credentials;
@@ -339,30 +334,32 @@ std::string HostedGroup::start_redis() {
   config.address_connection_count_max = options_.address_connection_count_max;
   config.sessions = &sessions_;
   RedisOwner& owner = *this;
-  redis_ = std::make_unique<RedisServer>(process_.clients_loop, config, owner);
+  redis_ = std::make_unique<RedisServer>(process_.platform, config, owner);
   const std::string error = redis_->start();
   if (!error.empty()) return error;
   front_ends_.push_back(redis_.get());
-  log("info", fmt::format("listening for redis address={}", config.listen));
+  log("info", fmt::format("listening for redis address={}", address.text));
   return {};
 }
 
-std::string HostedGroup::start_records() {
+std::string HostedGroup::start_records(const ListenAddress& address) {
   const HttpConfig http = {
       .connection_count_max = std::min(options_.connection_count_max, kHttpConnectionsMax),
       .credentials = process_.port.config().credentials,
-      .allows_plain = options_.insecure};
-  const uint64_t seed = random_word();
-  const uint64_t secret = random_word();
+      .allows_plain = options_.insecure,
+      .kind = kOfClient};
+  const uint64_t seed = process_.platform.random_word();
+  const uint64_t secret = process_.platform.random_word();
   records_ = std::make_unique<RecordsServer>(
-      process_.clients_loop, http,
-      SessionPoolConfig{.node = options_.id, .seed = seed, .secret = {secret, random_word()}},
+      process_.platform, http,
+      SessionPoolConfig{
+          .node = options_.id, .seed = seed, .secret = {secret, process_.platform.random_word()}},
       [this](Envelope&& envelope) {
-        metrics_.on_request(/*from_client=*/true, monotonic_now);
+        metrics_.on_request(/*from_client=*/true, [this] { return now(); });
         submit_or_hold_request(std::move(envelope));
       });
   records_->set_limits(options_);
-  const std::string error = records_->start(options_.http_listen);
+  const std::string error = records_->start(address);
   if (!error.empty()) return "--http-listen: " + error;
   front_ends_.push_back(records_.get());
   log("info", fmt::format("listening for http address={}", options_.http_listen));
@@ -372,13 +369,19 @@ std::string HostedGroup::start_records() {
 // ---- One iteration of the event loop ----
 
 Time HostedGroup::deadline(bool polls_clients) const {
-  if (has_new_input_ || disk_->has_inline_results()) return Time::min();
-  return std::min({node_deadline_, transport_->deadline(), batching_.hold_until(),
+  const bool has_disk_work = disk_->delivered_count() != last_delivered_count_ ||
+                             disk_->held() != DataDirectory::Held::kNothing;
+  if (has_new_input_ || has_disk_work || may_send_withheld()) return Time::min();
+  return std::min({node_deadline_, check_files_at_, transport_->deadline(), batching_.hold_until(),
                    polls_clients ? front_end_deadline() : kNever});
 }
 
 void HostedGroup::begin_turn(Time at, bool had_events) {
-  if (disk_->has_inline_results()) disk_->deliver();
+  if (failure_.empty()) failure_ = check_files(at);
+  if (!failure_.empty()) return;
+  if (may_send_withheld()) {
+    for (Envelope& envelope : std::exchange(withheld_, {})) route(std::move(envelope));
+  }
   if (at >= transport_->deadline()) transport_->on_time(at);
   // The Raft node has work to do if a message has arrived or a disk operation has finished.
   const bool has_work = has_new_input_ || disk_->delivered_count() != last_delivered_count_;
@@ -393,6 +396,32 @@ void HostedGroup::begin_turn(Time at, bool had_events) {
   if (failure_.empty()) failure_ = error;
   has_new_input_ = false;
   last_delivered_count_ = disk_->delivered_count();
+}
+
+// Returns an error message if the node must stop because it cannot trust its data directory.
+std::string HostedGroup::check_files(Time at) {
+  if (disk_->has_failed_to_sync()) {
+    return fmt::format("the node is stopping: sync of the directory {} failed", directory_);
+  }
+  if (node_file_.store_error() != logged_store_error_) {
+    logged_store_error_ = node_file_.store_error();
+    if (logged_store_error_.empty()) {
+      log("info", fmt::format("{}/NODE was written", directory_));
+    } else {
+      log("warning", logged_store_error_ + "; the node keeps running and tries again");
+    }
+  }
+  if (at < check_files_at_) return {};
+  check_files_at_ = next_multiple(at, kCheckFilesInterval);
+  const std::string lost = disk_->find_lost_file();
+  if (lost.empty()) return {};
+  return fmt::format(
+      "the node is stopping: {} while the node was running, so a restart would not find what the "
+      "node writes. If the data is gone, replace this node with '{} replace'",
+      lost == "."
+          ? fmt::format("the data directory {} was deleted, moved or replaced", directory_)
+          : fmt::format("the file {}/{} was deleted, replaced or cut short", directory_, lost),
+      members_command_text(name_));
 }
 
 void HostedGroup::end_turn(Time at, bool polled_clients, size_t answered) {
@@ -433,16 +462,11 @@ std::string HostedGroup::step(Time at) {
   const size_t held_count = held_requests_.size() + saved_count;
   if (batching_.is_holding() && batching_.should_release(at, held_count)) {
     batching_.release(held_count);
-    for (Envelope& envelope : held_requests_) node_->receive(std::move(envelope));
+    for (Envelope& envelope : held_requests_) receive(std::move(envelope));
     held_requests_.clear();
   }
   node_->wake();
-  // Small disk writes finish immediately. Report their completion to the node now, so that it can
-  // start syncing them.
-  const bool disk_finished = disk_->deliver();
-  // After a disk operation finishes, the node may have more to write. Set its deadline to now, so
-  // that it runs again immediately.
-  if (disk_finished) node_deadline_ = std::min(node_deadline_, at);
+  if (options_.observer != nullptr) options_.observer->on_step(position_);
   if (!node_->running()) return fmt::format("the node is stopping: {}", node_->message());
   const std::string error = after_step();
   if (!error.empty()) return error;
@@ -453,10 +477,8 @@ std::string HostedGroup::step(Time at) {
 // Updates the metrics, the text log and the data directory's file "NODE" after a step of the node.
 // Returns an empty string, or an error message if the node must stop.
 //
-// Must be called before the step's messages are sent, for two reasons:
-// - This function checks whether the node runs on an outdated backup. If so, it must send nothing.
-// - After the first write to the log, this function notes in "NODE" that a log exists. Peers must
-//   not rely on the log before then, because a lost log would look like one that was never written.
+// Must be called before the step's messages are sent: it checks whether the node runs on an
+// outdated backup, and such a node must send nothing.
 std::string HostedGroup::after_step() {
   const Time at = now();
   metrics_.on_step(at, *node_, !held_requests_.empty());
@@ -488,8 +510,7 @@ std::string HostedGroup::after_step() {
     // the problem is solved, and the status should stop showing it.
     obstacle_until_ = at + kObstacleTimeouts * options_.election_timeout_min;
   }
-  std::string error = update_members();
-  if (!error.empty()) return error;
+  update_members();
   const uint64_t batch = wal_->durable_batch();
   first_start_ = first_start_ && batch == 0;
   if (transport_->known_batch() > batch) {
@@ -518,17 +539,17 @@ std::string HostedGroup::after_step() {
     node_file_.set_kind(machine_->name());
     store_batch_counts_at_ = at;
   }
-  error = node_file_.record_batch_count(batch);
-  if (!error.empty() || at < store_batch_counts_at_) return error;
-  store_batch_counts_at_ = at + kStoreBatchCountsInterval;
-  return node_file_.store_batch_counts_async();
+  node_file_.record_batch_count(batch);
+  if (at < store_batch_counts_at_) return {};
+  store_batch_counts_at_ = at + options_.thresholds.store_batch_counts_interval;
+  node_file_.store_batch_counts();
+  return {};
 }
 
 // If the group's members have changed, passes the new list to the transport, and saves it in the
 // data directory's file "NODE". A restarting node needs this copy to find its peers, because it
-// connects to them before it reads its log. Returns an empty string on success, and otherwise an
-// error message. After an error, the node must stop.
-std::string HostedGroup::update_members() {
+// connects to them before it reads its log.
+void HostedGroup::update_members() {
   const Raft& raft = node_->raft();
   std::vector<Member> members = raft.reachable_members();
   if (members != members_.members || raft.members_index() != members_.index) {
@@ -536,10 +557,25 @@ std::string HostedGroup::update_members() {
     transport_->set_members(members_);
   }
   // An uncommitted change of the members can still be undone, so store only committed ones.
-  return members_.index > raft.commit_index() ? std::string() : node_file_.store_members(members_);
+  if (members_.index <= raft.commit_index()) node_file_.store_members(members_);
+}
+
+void HostedGroup::receive(Envelope&& envelope) {
+  if (options_.observer != nullptr) options_.observer->on_receive(position_, envelope);
+  node_->receive(std::move(envelope));
 }
 
 void HostedGroup::send(Envelope&& envelope) {
+  if (options_.observer != nullptr) options_.observer->on_send(position_, envelope);
+  if (node_file_.has_stored_batch() || wal_->durable_batch() == 0)
+    return route(std::move(envelope));
+  const auto* answer = std::get_if<ClientResponse>(&envelope.message);
+  if (answer != nullptr && answer->outcome == Outcome::kNotApplied)
+    return route(std::move(envelope));
+  if (withheld_.size() < kWithheldMax) withheld_.push_back(std::move(envelope));
+}
+
+void HostedGroup::route(Envelope&& envelope) {
   auto* answer = std::get_if<ClientResponse>(&envelope.message);
   if (answer != nullptr && answer->reason == Reason::kRecordsFull) {
     log_event(fmt::format(
@@ -571,8 +607,8 @@ void HostedGroup::on_envelope(Envelope&& envelope) {
     return refuse(envelope, Outcome::kNotApplied, Reason::kNotLeader, "the node is starting");
   }
   has_new_input_ = true;
-  if (request == nullptr) return node_->receive(std::move(envelope));
-  metrics_.on_request(from_client, monotonic_now);
+  if (request == nullptr) return receive(std::move(envelope));
+  metrics_.on_request(from_client, [this] { return now(); });
   // A client may not send a command with several operations directly. Only the Redis server that
   // runs inside each node may send such commands. They have long replies, and every node stores
   // each reply until the client acknowledges it. So a bad client could fill the nodes' memory by
@@ -604,12 +640,13 @@ void HostedGroup::submit_or_hold_request(Envelope&& envelope) {
   if (batching_.is_holding() && !is_read(std::get<ClientRequest>(envelope.message))) {
     held_requests_.push_back(std::move(envelope));
   } else {
-    node_->receive(std::move(envelope));
+    receive(std::move(envelope));
   }
 }
 
 void HostedGroup::on_redis_request(Envelope&& envelope) {
-  if (!is_read(std::get<ClientRequest>(envelope.message))) metrics_.on_request(true, monotonic_now);
+  if (!is_read(std::get<ClientRequest>(envelope.message)))
+    metrics_.on_request(true, [this] { return now(); });
   submit_or_hold_request(std::move(envelope));
 }
 
@@ -712,7 +749,9 @@ void HostedGroup::on_refused(net::Refusal refusal, const std::string& error) {
 
 void HostedGroup::on_peer_gone(NodeId peer) {
   has_new_input_ = true;
-  if (started_) node_->report_gone(peer);
+  if (!started_) return;
+  if (options_.observer != nullptr) options_.observer->on_gone(position_, peer);
+  node_->report_gone(peer);
 }
 
 void HostedGroup::hand_over() {
@@ -818,15 +857,16 @@ void HostedGroup::on_status_request(net::Status& status) {
 }
 
 void HostedGroup::write_status_file() {
+  if (disk_->is_changing(kDescriptionFile)) return;
   net::Status status;
   on_status_request(status);
   std::string text;
   CHECK(google::protobuf::TextFormat::PrintToString(status, &text));
-  const std::string path = directory_ + "/DESCRIPTION";
-  std::ofstream file(path);
-  file << text;
-  file.close();
-  log(file ? "info" : "warning", fmt::format("description {}", file ? path : errno_text(path)));
+  disk_->replace_file(kDescriptionFile, std::move(text), [this](DiskStatus result) {
+    const std::string line = fmt::format("description {}/{}", directory_, kDescriptionFile);
+    if (result == DiskStatus::kOk) return log("info", line);
+    log("warning", fmt::format("{}: {}", line, to_string(result)));
+  });
 }
 
 Metrics::Source HostedGroup::metrics() {

@@ -1,8 +1,8 @@
 // HostedGroup: one Raft group in a server process, with its data directory, log and state machine.
 //
 // The logic is in the class Node (core/node/node.h), which also runs in the simulator. HostedGroup
-// connects a Node to the real clock, network and disk. Server (net/server/server.h) runs all groups
-// of the process in one event loop.
+// connects a Node to the clock, network and disk of a Platform. Server (net/server/server.h) runs
+// all groups of the process in one event loop.
 #pragma once
 
 #include <cstdint>
@@ -16,12 +16,11 @@
 #include "net/server/batching.h"
 #include "net/server/config.h"
 #include "net/server/metrics.h"
-#include "net/server/node_file.h"
 #include "net/system/logger.h"
-#include "net/system/loop.h"
-#include "net/system/posix_disk.h"
+#include "net/system/platform.h"
 #include "net/tcp/front_end.h"
 #include "net/tcp/held_sessions.h"
+#include "net/tcp/node_file.h"
 #include "net/tcp/transport.h"
 #include "storage/wal.h"
 
@@ -37,15 +36,15 @@ class HostedGroup final : private Clock,
   struct Process {
     const ServerOptions& options;
     const std::vector<GroupOption>& groups;
-    Loop& loop;
-    Loop& clients_loop;
+    Platform& platform;
     Port& port;
     Logger& log;
     bool insecure;  // other computers can connect without TLS
   };
 
+  // `position` is the index of the group in `process.groups`.
   // `machine` is the state machine that the group replicates, in its initial state.
-  HostedGroup(const Process& process, std::string name, std::string directory,
+  HostedGroup(const Process& process, size_t position, std::string directory,
               std::unique_ptr<StateMachine> machine);
   ~HostedGroup() override;
 
@@ -56,12 +55,16 @@ class HostedGroup final : private Clock,
   // To start the group, call these functions in this order. start_redis() and start_records() are
   // optional. The functions return an empty string on success, and otherwise an error message.
   std::string open_directory();
+  // REQUIRES: disk() is locked.
+  std::string load_identity();
+  // REQUIRES: node_file().is_stored().
   void start_transport(bool serves_redis);
-  std::string start_redis();
-  std::string start_records();
+  std::string start_redis(const ListenAddress& address);
+  std::string start_records(const ListenAddress& address);
   std::string start_node();
-  // Deletes the identity file that a failed first start has created, so that the operator can retry
-  // with other options. Keeps the file if a log or a peer may already depend on it.
+  // Like close(), but deletes the identity file that a failed first start has created, so that the
+  // operator can retry with other options. Keeps the file if a log or a peer may already depend on
+  // it.
   void undo_first_start();
 
   // Returns the next time at which this group has work to do. If `polls_clients` is false, the
@@ -80,15 +83,17 @@ class HostedGroup final : private Clock,
   // Returns an error message if the group cannot continue, and otherwise an empty string. After an
   // error, the caller must stop without sending the messages that the group has queued.
   const std::string& failure() const { return failure_; }
-  PosixDisk& disk() { return *disk_; }
+  const std::string& directory() const { return directory_; }
+  DataDirectory& disk() { return *disk_; }
+  const NodeFile& node_file() const { return node_file_; }
   Transport& transport() { return *transport_; }
 
   // Prepares for the end of the process. If this node leads the group, it hands leadership over,
   // and is_handing_over() returns true until this has succeeded or failed.
   void hand_over();
   bool is_handing_over() const { return handing_over_; }
-  // Call this just before the process exits. It saves the information that the nodes need to detect
-  // lost log entries after a restart.
+  // Disconnects the clients, and begins to save the information that the nodes need to detect lost
+  // log entries after a restart. Afterwards, only node_file() may be used, and the port must go.
   void close();
 
   // Call this after the server has reloaded its options, so that the new values take effect in this
@@ -102,7 +107,7 @@ class HostedGroup final : private Clock,
 
  private:
   // Implements the interface Clock.
-  Time now() override { return monotonic_now(); }
+  Time now() override { return process_.platform.now(); }
   void set_deadline(Time deadline) override { node_deadline_ = deadline; }
   // Implements the interface Network. Answers for Redis and HTTP clients are passed directly to the
   // Redis server (`redis_`) or the HTTP server (`records_`). All other messages are sent over the
@@ -128,7 +133,12 @@ class HostedGroup final : private Clock,
   Time front_end_deadline() const;
   std::string step(Time at);
   std::string after_step();
-  std::string update_members();
+  void update_members();
+  void disconnect();
+  std::string check_files(Time at);
+  void receive(Envelope&& envelope);
+  void route(Envelope&& envelope);
+  bool may_send_withheld() const { return !withheld_.empty() && node_file_.has_stored_batch(); }
   void refuse(const Envelope& request, Outcome outcome, Reason reason, const std::string& error);
   void submit_or_hold_request(Envelope&& envelope);
   void log(std::string_view level, const std::string& text) {
@@ -138,13 +148,14 @@ class HostedGroup final : private Clock,
 
   const Process process_;
   const ServerOptions& options_;
+  const size_t position_;
   const std::string name_;
   const std::string directory_;
   const std::string log_prefix_;  // names the group in the text log, if there are several groups
   const std::unique_ptr<StateMachine> machine_;
   const bool has_counters_;   // machine_ consists of counters
   const bool had_node_file_;  // the file NODE existed before this start
-  const Time started_at_ = monotonic_now();
+  const Time started_at_;
   bool handing_over_ = false;
   std::string failure_;
   // Why this node last failed to use an entry or a snapshot from the leader. `tallyctl status`
@@ -154,17 +165,22 @@ class HostedGroup final : private Clock,
   // True if the node has received a message or command that it has not processed yet. This lets the
   // event loop skip idle Raft groups.
   bool has_new_input_ = false;
-  uint64_t last_delivered_count_ = 0;  // PosixDisk::delivered_count() after the last step
+  uint64_t last_delivered_count_ = 0;  // DataDirectory::delivered_count() after the last step
   bool has_stepped_ = false;  // the node has executed a step in this iteration of the event loop
 
-  std::unique_ptr<PosixDisk> disk_;
+  std::unique_ptr<DataDirectory> disk_;
   NodeFile node_file_;
   Identity identity_;
-  bool first_start_ = false;    // nothing was ever durable in this node's log
-  Time progress_due_at_;        // when to report the size of the log to the peers again
-  Time store_batch_counts_at_;  // when to write the file NODE again
-  bool started_ = false;        // node_ exists, and takes part in its Raft group
-  HeldSessions sessions_;       // sessions that clients have opened at this node
+  bool first_start_ = false;        // nothing was ever durable in this node's log
+  Time progress_due_at_;            // when to report the size of the log to the peers again
+  Time store_batch_counts_at_;      // when to write the file NODE again
+  bool started_ = false;            // node_ exists, and takes part in its Raft group
+  Time check_files_at_;             // when to look for deleted files again
+  std::string logged_store_error_;  // what the text log has last said about writing NODE
+  // What the node has sent while the file NODE does not say durably that there is a log. Nobody may
+  // rely on the log until then, because a lost log would look like one that was never written.
+  std::vector<Envelope> withheld_;
+  HeldSessions sessions_;  // sessions that clients have opened at this node
   std::unique_ptr<Transport> transport_;
   std::unique_ptr<Wal> wal_;
   std::unique_ptr<Node> node_;

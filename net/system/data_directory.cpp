@@ -43,6 +43,7 @@ void DataDirectory::report(DiskToken token, DiskStatus status) {
 void DataDirectory::advance(DiskToken token, DiskStatus status) {
   Change& change = changes_.at(token);
   if (change.step == Step::kRemoveOld && status == DiskStatus::kNotFound) status = DiskStatus::kOk;
+  if (change.step == Step::kSyncDirectory && status != DiskStatus::kOk) has_failed_to_sync_ = true;
   if (status != DiskStatus::kOk || change.step == Step::kSyncDirectory) {
     const Done done = std::move(change.done);
     changes_.erase(token);

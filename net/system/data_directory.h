@@ -15,6 +15,9 @@
 
 namespace tally {
 
+// The status of the node for people, written on request.
+inline constexpr std::string_view kDescriptionFile = "DESCRIPTION";
+
 class DataDirectory : public Disk {
  public:
   // ---- For implementations to provide
@@ -29,6 +32,10 @@ class DataDirectory : public Disk {
   // this has happened to the directory. Returns an empty string if all is well. Never waits for the
   // disk, so it may report a loss only at the next call.
   virtual std::string find_lost_file() = 0;
+  // Returns true for a file whose loss find_lost_file() ignores.
+  static bool is_dispensable(std::string_view file) {
+    return file == kDescriptionFile || file.ends_with(".new");
+  }
   // Drops the operations that have not begun. Afterwards, nothing is reported, and the buffers of
   // callers are not accessed.
   virtual void stop() = 0;
@@ -63,6 +70,9 @@ class DataDirectory : public Disk {
   // REQUIRES: !is_changing(file).
   void remove_file(std::string_view file, Done done);
   bool is_changing(std::string_view file) const;
+  // Returns true if one of these changes has failed to sync the directory. The names of other files
+  // may then be lost as well, and no later sync would say so.
+  bool has_failed_to_sync() const { return has_failed_to_sync_; }
 
  protected:
   void report(DiskToken token, DiskStatus status);
@@ -79,6 +89,7 @@ class DataDirectory : public Disk {
 
   DiskClient* client_ = nullptr;
   uint64_t delivered_count_ = 0;
+  bool has_failed_to_sync_ = false;
   std::map<DiskToken, Change> changes_;
   DiskToken next_token_ = DiskToken{1} << 63;  // the client's tokens are smaller
 };

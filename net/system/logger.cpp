@@ -1,35 +1,23 @@
 #include "net/system/logger.h"
 
 #include <fmt/format.h>
-#include <poll.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <climits>
-#include <ctime>
+#include <chrono>
 #include <string>
 
 #include "core/text.h"
-#include "net/system/loop.h"
 
 namespace tally {
 namespace {
 
 // The longest burst of lines that event() writes.
-constexpr double kEventBurstMax = 10;
-// The highest average rate at which event() writes lines.
-constexpr double kEventsPerSecond = 5;
+constexpr int kEventBurstMax = 10;
+// On average, event() writes at most one line in this time.
+constexpr Duration kEventInterval = std::chrono::milliseconds(200);
 // The maximum length of a line. Stderr may be a pipe, and a writable pipe is only guaranteed to
 // accept this many bytes without blocking. A longer write could block the node.
-constexpr size_t kLineBytesMax = PIPE_BUF;
-
-// Writes `lines` to stderr without blocking. Returns false if stderr does not accept all of them
-// now.
-bool write_all(std::string_view lines) {
-  pollfd ready{STDERR_FILENO, POLLOUT, 0};
-  return poll(&ready, 1, 0) == 1 && (ready.revents & POLLOUT) != 0 &&
-         ::write(STDERR_FILENO, lines.data(), lines.size()) == static_cast<ssize_t>(lines.size());
-}
+constexpr size_t kLineBytesMax = 4096;
 
 }  // namespace
 
@@ -44,22 +32,18 @@ void Logger::line(std::string_view level, std::string_view text) {
   out += format(level, text);
   out.resize(std::min(out.size(), kLineBytesMax - 1));
   out += '\n';
-  lost_count_ = write_all(out) ? 0 : lost_count_ + 1;
+  lost_count_ = platform_.write_log(out) ? 0 : lost_count_ + 1;
 }
 
 void Logger::event(std::string_view text) {
-  const Time now = monotonic_now();
-  if (allowance_updated_at_ != Time::min()) {
-    const double seconds = std::chrono::duration<double>(now - allowance_updated_at_).count();
-    allowance_ = std::min(kEventBurstMax, allowance_ + seconds * kEventsPerSecond);
-  }
-  allowance_updated_at_ = now;
-  if (allowance_ < 1) {
+  const Time now = platform_.now();
+  const Time paid_at = std::max(events_paid_at_, now) + kEventInterval;
+  if (paid_at > now + kEventBurstMax * kEventInterval) {
     // Drop the line. A later line will say how many were dropped.
     ++suppressed_count_;
     return;
   }
-  allowance_ -= 1;
+  events_paid_at_ = paid_at;
   if (suppressed_count_ > 0) {
     line("info", fmt::format("left out {} because too many events happened at once",
                              counted(suppressed_count_, "line")));
@@ -70,14 +54,15 @@ void Logger::event(std::string_view text) {
 
 // Returns a complete line of the text log, without its line break.
 std::string Logger::format(std::string_view level, std::string_view text) const {
-  timespec at{};
-  clock_gettime(CLOCK_REALTIME, &at);
-  tm parts{};
-  gmtime_r(&at.tv_sec, &parts);
-  char day[32];
-  std::strftime(day, sizeof(day), "%Y-%m-%dT%H:%M:%S", &parts);
-  return fmt::format("{}.{:03}Z {} node={} {}", day, at.tv_nsec / 1'000'000, level, id_.value(),
-                     printable(text));
+  using std::chrono::milliseconds;
+  const std::chrono::sys_time<milliseconds> at(
+      std::chrono::duration_cast<milliseconds>(platform_.wall_time()));
+  const auto midnight = std::chrono::floor<std::chrono::days>(at);
+  const std::chrono::year_month_day date(midnight);
+  const int64_t ms = (at - midnight).count();
+  return fmt::format("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}.{:03}Z {} node={} {}", int{date.year()},
+                     unsigned{date.month()}, unsigned{date.day()}, ms / 3'600'000, ms / 60'000 % 60,
+                     ms / 1000 % 60, ms % 1000, level, id_.value(), printable(text));
 }
 
 }  // namespace tally

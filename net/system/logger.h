@@ -1,8 +1,8 @@
-// Logger: writes the text log of a node to stderr.
+// Logger: writes the text log of a node through its Platform.
 //
 // A node must keep running if its log cannot be written, for example because the disk is full, or
 // because the program that reads the log has stopped. So the logger never blocks. It drops lines
-// that stderr does not accept, and reports their number later.
+// that the platform does not accept, and reports their number later.
 #pragma once
 
 #include <cstdint>
@@ -10,12 +10,13 @@
 #include <string_view>
 
 #include "core/types.h"
+#include "net/system/platform.h"
 
 namespace tally {
 
 class Logger {
  public:
-  explicit Logger(NodeId id) : id_(id) {}
+  Logger(Platform& platform, NodeId id) : platform_(platform), id_(id) {}
 
   // Writes a line such as "2026-01-31T12:00:00.000Z info node=1 text". Lines of more than 4 KiB are
   // truncated.
@@ -27,11 +28,12 @@ class Logger {
  private:
   std::string format(std::string_view level, std::string_view text) const;
 
+  Platform& platform_;
   const NodeId id_;
   uint64_t lost_count_ = 0;        // lost lines that were not reported yet
   uint64_t suppressed_count_ = 0;  // events above the rate limit that were not reported yet
-  double allowance_ = 10;          // how many events may be written now (token bucket)
-  Time allowance_updated_at_ = Time::min();  // when allowance_ was last updated; Time::min(): never
+  // Each event moves this time on. An event is dropped if the time is too far in the future.
+  Time events_paid_at_;
 };
 
 }  // namespace tally

@@ -38,7 +38,7 @@ struct Resolved {
 struct FileContent {
   enum class Status : uint8_t { kOk, kNotFound, kIsDirectory, kFailed };
   Status status = Status::kOk;
-  std::string bytes = {};
+  std::string bytes = {};  // after an error: what was read before it
   std::string error = {};  // unless the status is kOk: the reason, such as "Permission denied"
 };
 

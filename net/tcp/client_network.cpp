@@ -15,10 +15,10 @@ constexpr Duration kRetryAfter = std::chrono::milliseconds(50);
 
 }  // namespace
 
-ClientNetwork::ClientNetwork(Loop& loop, const std::string& cluster, const std::string& group,
-                             const std::vector<PeerAddress>& nodes,
+ClientNetwork::ClientNetwork(Platform& platform, const std::string& cluster,
+                             const std::string& group, const std::vector<PeerAddress>& nodes,
                              const TlsCredentials* credentials, ClientNetworkOwner& owner)
-    : loop_(loop),
+    : platform_(platform),
       cluster_(cluster),
       group_name_(group),
       group_{name_id(cluster), name_id(group)},
@@ -37,7 +37,7 @@ void ClientNetwork::set_node(const PeerAddress& node) {
     links_.emplace_back();
     link = std::prev(links_.end());
     link->id = node.id;
-    link->connection = std::make_unique<Connection>(loop_, self, group_, links_.size() - 1);
+    link->connection = std::make_unique<Connection>(platform_, self, group_, links_.size() - 1);
   }
   link->address = node.address;
 }
@@ -58,7 +58,7 @@ ClientNetwork::Link* ClientNetwork::open_link(NodeId to) {
   // and sent a request in the meantime.
   if (link.broken) return nullptr;
   if (link.connection->is_open()) return &link;
-  const Time now = monotonic_now();
+  const Time now = platform_.now();
   if (now < link.retry_at) {
     link.broken = true;
     return nullptr;
@@ -170,14 +170,14 @@ void ClientNetwork::on_net_message(Connection& connection, const net::NetMessage
     return;
   }
   connection.close();
-  link.retry_at = monotonic_now() + kRetryAfter;
+  link.retry_at = platform_.now() + kRetryAfter;
   link.broken = true;
   link.why = fmt::format("refused: {}", refusal_text(make_hello(link), refusal));
 }
 
 void ClientNetwork::on_broken(Connection& connection, const std::string& why) {
   Link& link = links_[connection.tag()];
-  link.retry_at = monotonic_now() + kRetryAfter;
+  link.retry_at = platform_.now() + kRetryAfter;
   const bool refused = connection.tls_failure() == TlsFailure::kCertificate;
   link.refused = link.refused || refused;
   const bool connected = std::exchange(link.connected, false) && !refused;

@@ -44,9 +44,9 @@ class ClientNetworkOwner {
 
 class ClientNetwork final : private ConnectionOwner {
  public:
-  // `loop`, `credentials` and `owner` must outlive this object. If `credentials` is null, no
+  // `platform`, `credentials` and `owner` must outlive this object. If `credentials` is null, no
   // connection uses TLS.
-  ClientNetwork(Loop& loop, const std::string& cluster, const std::string& group,
+  ClientNetwork(Platform& platform, const std::string& cluster, const std::string& group,
                 const std::vector<PeerAddress>& nodes, const TlsCredentials* credentials,
                 ClientNetworkOwner& owner);
 
@@ -102,7 +102,7 @@ class ClientNetwork final : private ConnectionOwner {
   net::Hello make_hello(const Link& link) const;
   size_t index_of(NodeId node) const;
 
-  Loop& loop_;
+  Platform& platform_;
   const std::string cluster_;
   const std::string group_name_;
   const GroupId group_;

@@ -1,37 +1,11 @@
 #include "net/tcp/client_slots.h"
 
-#include <endian.h>
-#include <netinet/in.h>
-#include <sys/socket.h>
-
 #include <algorithm>
-#include <cstring>
 #include <utility>
 
 #include "core/check.h"
 
 namespace tally {
-
-Origin origin_of(int fd) {
-  sockaddr_storage address{};
-  socklen_t bytes = sizeof(address);
-  if (getpeername(fd, reinterpret_cast<sockaddr*>(&address), &bytes) != 0) return {};
-  if (address.ss_family == AF_INET) {
-    return Origin(ntohl(reinterpret_cast<const sockaddr_in&>(address).sin_addr.s_addr));
-  }
-  if (address.ss_family != AF_INET6) return {};
-  const in6_addr& v6 = reinterpret_cast<const sockaddr_in6&>(address).sin6_addr;
-  // If the socket listens on IPv6, the system reports an IPv4 client with an IPv4-mapped IPv6
-  // address. Its last 4 bytes are the IPv4 address.
-  uint32_t v4 = 0;
-  std::memcpy(&v4, v6.s6_addr + 12, sizeof(v4));
-  if (IN6_IS_ADDR_V4MAPPED(&v6)) return Origin(ntohl(v4));
-  // Identify an IPv6 client by the first half of its address. A computer can usually choose the
-  // second half freely, so it could otherwise pose as many clients.
-  uint64_t network = 0;
-  std::memcpy(&network, v6.s6_addr, sizeof(network));
-  return Origin(be64toh(network));
-}
 
 ClientSlots::Room ClientSlots::find_room(Origin origin) const {
   const auto own = by_origin_.find(origin.value());

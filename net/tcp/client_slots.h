@@ -7,16 +7,12 @@
 #include <cstddef>
 #include <cstdint>
 #include <list>
+#include <map>
 #include <optional>
-#include <unordered_map>
 
 #include "core/types.h"
 
 namespace tally {
-
-// Identifies the client on socket `fd` by its IPv4 address or its IPv6 /64 prefix. Returns 0 if
-// `fd` is not a connected TCP socket.
-Origin origin_of(int fd);
 
 class ClientSlots {
   struct OriginEntry {
@@ -65,7 +61,7 @@ class ClientSlots {
   size_t count_ = 0;
   // Maps each client IP address to its open connections. An address is removed when its last
   // connection closes.
-  std::unordered_map<uint64_t, OriginEntry> by_origin_;
+  std::map<uint64_t, OriginEntry> by_origin_;
 };
 
 }  // namespace tally

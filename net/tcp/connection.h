@@ -19,11 +19,10 @@
 
 #include "core/wire/codec.h"
 #include "core/wire/message.h"
-#include "net/system/address.h"
-#include "net/system/loop.h"
-#include "net/tcp/client_slots.h"
+#include "net/system/platform.h"
+#include "net/tcp/dialer.h"
 #include "net/tcp/frame.h"
-#include "net/tls/stream.h"
+#include "net/tcp/stream.h"
 
 namespace tally {
 
@@ -34,7 +33,7 @@ class ConnectionOwner {
  public:
   virtual ~ConnectionOwner() = default;
   // Called when connect() has succeeded. If the connection uses TLS, the TLS handshake is then
-  // complete, too. Not called for sockets that were passed to adopt() or adopt_stream().
+  // complete, too. Not called for sockets that were passed to adopt().
   virtual void on_connected(Connection& connection) = 0;
   // Called for each Raft message, client request or client response that arrives
   // (core/wire/codec.h). This function may move from `envelope`. It may close the connection, but
@@ -58,27 +57,22 @@ struct TlsTarget {
 class Connection final : private Watcher {
  public:
   // Creates a connection for the Raft group `group`. It closes if a message for a different group
-  // arrives. `tag` is a number by which the owner can recognise the connection. `loop` and `owner`
-  // must outlive the connection.
-  Connection(Loop& loop, ConnectionOwner& owner, GroupId group, uint64_t tag);
-  ~Connection() override;
+  // arrives. `tag` is a number by which the owner can recognise the connection. `platform` and
+  // `owner` must outlive the connection.
+  Connection(Platform& platform, ConnectionOwner& owner, GroupId group, uint64_t tag);
 
   // Starts to connect to `address`, which has the form "host:port". Never blocks: host names are
-  // looked up in a separate thread. Returns an empty string, or an error message if the attempt
+  // looked up in the background. Returns an empty string, or an error message if the attempt
   // failed immediately. Later errors are reported with ConnectionOwner::on_broken().
   std::string connect(const std::string& address, TlsTarget tls = {});
-  // Takes ownership of an accepted TCP socket, and sets its TCP options. If `credentials` is not
+  // Takes ownership of an accepted socket. If `credentials` is not
   // null, the other side can use TLS, but it can also connect without TLS. `credentials` must
   // outlive the connection.
-  void adopt(int fd, TlsCredentials* credentials = nullptr);
-  // Takes ownership of any connected, non-blocking stream socket, such as one end of a
-  // socketpair().
-  void adopt_stream(int fd);
+  void adopt(std::unique_ptr<Socket> socket, TlsCredentials* credentials = nullptr);
   // Closes the connection, and discards all data that was not sent yet.
   void close();
-  // Moves the connection to another event loop, which must outlive the connection.
-  // REQUIRES: is_open().
-  void move_to(Loop& loop);
+  // Says that the other side is a client, whose requests may wait (see kOfClient).
+  void set_of_client();
   // Limits the size of received frames. A larger frame closes the connection. The size is checked
   // before the whole frame is stored, so the other side cannot make this program use more memory.
   void set_frame_bytes_max(size_t bytes) { frame_bytes_max_ = bytes; }
@@ -99,13 +93,13 @@ class Connection final : private Watcher {
   // already been received, but were not passed to the owner yet.
   void stop_reading() { reading_ = false; }
 
-  bool is_open() const { return fd_ >= 0; }
+  bool is_open() const { return stream_.is_open() || dialer_ != nullptr; }
   bool is_connected() const { return is_open() && connected_; }
   // Returns true while the host name is being looked up. The connection attempt begins afterwards.
-  bool is_looking_up() const { return is_open() && lookup_ != nullptr && events_ == 0; }
+  bool is_looking_up() const { return dialer_ != nullptr && dialer_->is_looking_up(); }
   // Returns when the current attempt to connect began. If a host name has several IP addresses,
   // each address is a separate attempt.
-  Time begun_at() const { return begun_at_; }
+  Time begun_at() const { return dialer_ != nullptr ? dialer_->begun_at() : begun_at_; }
   uint64_t tag() const { return tag_; }
   // Returns the underlying stream. Ask it whether the connection uses TLS, and whose certificate
   // the other side has presented.
@@ -122,11 +116,11 @@ class Connection final : private Watcher {
   bool is_host_unknown() const { return is_host_unknown_; }
   // Returns the address of the other side, such as "127.0.0.1:41234".
   // REQUIRES: is_open().
-  std::string address() const;
+  std::string address() const { return stream_.remote_address().text(); }
   // Returns the other side's IP address (for IPv6, only the network prefix). Used to enforce limits
   // per address.
   // REQUIRES: the connection was established.
-  Origin origin() const { return origin_; }
+  Origin origin() const { return stream_.origin(); }
 
   // Adds a frame to the send buffer. Does nothing if the connection is closed.
   void queue(const Envelope& envelope) { queue(envelope, group_); }
@@ -142,35 +136,24 @@ class Connection final : private Watcher {
   // Sends as many queued bytes as the socket accepts right now, and ignores errors. The caller must
   // still call flush() later, which sends the rest and reports a broken connection.
   void send_early();
-  size_t queued_bytes() const { return out_.size() - out_begin_; }
+  size_t queued_bytes() const { return stream_.unsent_bytes(); }
 
  private:
-  struct Lookup;
-
-  void on_ready(uint32_t events) override;
-  std::string look_up(const std::string& address);
-  bool try_next_address();
-  void begin(int fd, uint32_t events);
-  void on_socket_connected();
+  void on_ready(Events events) override;
+  void on_dialed(Dialer::Result result);
   void on_established();
   void read_some();
   bool dispatch_frames(std::string_view& bytes, std::string& error);
   void close_with_error(const std::string& why);
-  void set_watched_events(uint32_t events);
+  void update_watched_events();
 
-  Loop* loop_;
+  Platform& platform_;
   ConnectionOwner& owner_;
   const GroupId group_;
   const uint64_t tag_;
   bool accepts_all_groups_ = false;
   uint64_t frame_group_id_ = 0;
-  int fd_ = -1;
-  // The IP address of the other side. It is stored at the start, because the operating system no
-  // longer reports it after the other side has disconnected.
-  Origin origin_;
-  // Holds the IP addresses that DNS returned for the host name. Set only while the connection is
-  // being opened.
-  std::shared_ptr<Lookup> lookup_;
+  std::unique_ptr<Dialer> dialer_;  // set only while the connection is being opened
   Time begun_at_;
   TlsTarget tls_;
   Stream stream_;
@@ -179,36 +162,13 @@ class Connection final : private Watcher {
   bool is_host_unknown_ = false;
   bool connected_ = false;  // established, including the TLS handshake
   bool reading_ = true;
-  uint32_t events_ = 0;  // the events that epoll reports for fd_
+  bool of_client_ = false;
   uint16_t version_ = kWireVersion;
   size_t frame_bytes_max_ = kFrameBytesMax;
   const size_t* read_bytes_max_ = nullptr;  // see limit_reads(); null: no limit
 
-  // The beginning of a frame that has not been received completely. While the connection is idle,
-  // this buffer uses no memory.
-  std::string in_;
-  std::string out_;          // the send buffer
-  size_t out_begin_ = 0;     // how many bytes of out_ were already sent
   Envelope envelope_;        // the last received frame; kept here to reuse its memory
   net::NetMessage message_;  // the last received net frame; kept here to reuse its memory
 };
-
-// Starts to connect to `address`, and returns the non-blocking socket. On failure, returns -1 and
-// sets `error`. If `address` contains a host name, this function may block for seconds while the
-// name is looked up.
-int connect_to(const std::string& address, std::string& error);
-
-// Returns true if `address` is a loopback address such as 127.0.0.1, or cannot be resolved. May
-// block for seconds on a DNS lookup.
-bool is_loopback(const std::string& address);
-// Returns a non-blocking socket that listens on `address`. On failure, returns -1 and sets `error`.
-int listen_on(const std::string& address, std::string& error);
-// Turns on TCP_NODELAY and keep-alive for a socket. The connection will close if sent data stays
-// unacknowledged for `unacknowledged_ms` milliseconds (0: the system's default).
-void set_stream_options(int fd, int unacknowledged_ms);
-// Returns the local address of the socket `fd`, such as "127.0.0.1:41234".
-std::string local_address(int fd);
-// Returns the address of the other end of the socket `fd`, such as "127.0.0.1:41234".
-std::string remote_address(int fd);
 
 }  // namespace tally

@@ -51,6 +51,7 @@ void HeldSessions::remove_expired(OriginEntry& entry) {
 // Removes all sessions that have expired, so that they do not fill the memory. This is expensive,
 // so the function is called only when the number of sessions has doubled since the last call.
 void HeldSessions::remove_all_expired() {
+  // allow(unordered-iteration): each entry is changed by itself
   for (auto& [origin, entry] : by_origin_) remove_expired(entry);
   std::erase_if(by_origin_, [](const auto& each) {
     return each.second.sessions.empty() && each.second.reserved_count == 0;

@@ -1,14 +1,8 @@
 #include "net/tcp/listener.h"
 
-#include <sys/socket.h>
-#include <sys/timerfd.h>
-#include <unistd.h>
+#include <fmt/format.h>
 
-#include <cerrno>
 #include <utility>
-
-#include "core/check.h"
-#include "net/tcp/connection.h"
 
 namespace tally {
 namespace {
@@ -22,59 +16,46 @@ constexpr Duration kAcceptRetryDelay = std::chrono::milliseconds(100);
 
 }  // namespace
 
-Listener::Listener(Loop& loop, OnAccept on_accept)
-    : loop_(loop), on_accept_(std::move(on_accept)) {}
+Listener::Listener(Platform& platform, Events kind, OnAccept on_accept)
+    : platform_(platform), kind_(kind), on_accept_(std::move(on_accept)) {}
 
-Listener::~Listener() {
-  for (const int fd : {fd_, timer_fd_}) {
-    if (fd < 0) continue;
-    loop_.unwatch(fd, *this);
-    close(fd);
+std::string Listener::start(const ListenAddress& address) {
+  Opened<ListeningSocket> opened{nullptr, SocketStatus::kAddressUnavailable};
+  for (const SocketAddress& candidate : address.candidates) {
+    // After any other error, clients might reach another program at the earlier address.
+    if (opened.status == SocketStatus::kAddressUnavailable) opened = platform_.listen(candidate);
   }
-}
-
-std::string Listener::start(const std::string& address) {
-  std::string error;
-  fd_ = listen_on(address, error);
-  if (fd_ < 0) return error;
-  loop_.watch(fd_, EPOLLIN, *this);
-  timer_fd_ = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
-  if (timer_fd_ < 0) return errno_text("timerfd_create");
-  loop_.watch(timer_fd_, EPOLLIN, *this);
+  if (opened.socket == nullptr) {
+    return fmt::format("cannot listen on {}: {}", address.text,
+                       opened.status == SocketStatus::kAddressInUse
+                           ? "the port is in use by another program"
+                           : to_string(opened.status));
+  }
+  socket_ = std::move(opened.socket);
+  socket_->watch(kind_ | kReadable, *this);
   return {};
 }
 
+void Listener::stop() {
+  resume_ = nullptr;
+  socket_ = nullptr;
+}
+
 void Listener::pause(Duration duration) {
-  const auto seconds = std::chrono::duration_cast<std::chrono::seconds>(duration);
-  itimerspec time{};
-  time.it_value.tv_sec = seconds.count();
-  time.it_value.tv_nsec = (duration - seconds).count();
-  CHECK(timerfd_settime(timer_fd_, 0, &time, nullptr) == 0, "{}", errno_text("timerfd_settime"));
-  loop_.rewatch(fd_, 0, *this);
-  paused_ = true;
+  socket_->watch(kind_, *this);
+  resume_ = platform_.call_at(platform_.now() + duration, [this] {
+    resume_ = nullptr;
+    socket_->watch(kind_ | kReadable, *this);
+  });
 }
 
-void Listener::resume() {
-  uint64_t expirations = 0;
-  if (read(timer_fd_, &expirations, sizeof(expirations)) < 0) return;
-  paused_ = false;
-  loop_.rewatch(fd_, EPOLLIN, *this);
-}
-
-void Listener::on_ready(uint32_t /*events*/) {
-  if (paused_) resume();
-  for (int i = 0; i < kAcceptsPerTurn && !paused_; ++i) {
-    const int fd = accept4(fd_, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
-    if (fd >= 0) {
-      on_accept_(fd);
-      continue;
-    }
-    if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
-      // The process is out of file descriptors or memory. The socket stays ready, so the event loop
-      // would spin. Stop watching the socket for a short time.
-      pause(kAcceptRetryDelay);
-    }
-    return;
+void Listener::on_ready(Events /*events*/) {
+  for (int i = 0; i < kAcceptsPerTurn && resume_ == nullptr; ++i) {
+    Opened<Socket> opened = socket_->accept();
+    // Without descriptors or memory, the socket stays ready, so the event loop would spin.
+    if (opened.status == SocketStatus::kNoResources) pause(kAcceptRetryDelay);
+    if (opened.socket == nullptr) return;
+    on_accept_(std::move(opened.socket));
   }
 }
 

@@ -2,41 +2,37 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <string>
 
-#include "core/types.h"
-#include "net/system/loop.h"
+#include "net/system/platform.h"
 
 namespace tally {
 
 class Listener final : private Watcher {
  public:
-  // Called for each accepted connection. `fd` is the connection's socket, which is non-blocking.
-  // The called function becomes the owner of the socket, and must close it when it is no longer
-  // needed.
-  using OnAccept = std::function<void(int fd)>;
+  using OnAccept = std::function<void(std::unique_ptr<Socket> socket)>;
 
-  // `loop` must outlive the listener.
-  Listener(Loop& loop, OnAccept on_accept);
-  ~Listener() override;
+  // `kind` is kOfClient if only clients connect here, and otherwise 0.
+  Listener(Platform& platform, Events kind, OnAccept on_accept);
 
-  // Starts listening on `address`, which has the form "host:port". Returns an empty string on
-  // success, and otherwise an error message.
-  std::string start(const std::string& address);
+  // Starts listening. Returns an empty string on success, and otherwise an error message.
+  std::string start(const ListenAddress& address);
+  // Stops listening, so that new connections are refused. Not for use within OnAccept.
+  void stop();
   // Stops accepting connections for the time `duration`. During this time, new connections wait in
   // the kernel's queue. May be called from within OnAccept.
   // REQUIRES: start() was successful.
   void pause(Duration duration);
 
  private:
-  void on_ready(uint32_t events) override;
-  void resume();
+  void on_ready(Events events) override;
 
-  Loop& loop_;
+  Platform& platform_;
+  const Events kind_;
   const OnAccept on_accept_;
-  int fd_ = -1;
-  int timer_fd_ = -1;  // a timer that expires at the end of a pause
-  bool paused_ = false;
+  std::unique_ptr<ListeningSocket> socket_;
+  std::unique_ptr<Pending> resume_;  // null: not paused
 };
 
 }  // namespace tally

@@ -20,24 +20,9 @@ constexpr Duration kHandshakeGracePeriod = milliseconds(20);
 // During a flood of new connections, the node stops accepting more for this long. This gives the
 // accepted ones time to send their handshake.
 constexpr Duration kAcceptPause = milliseconds(10);
-// In one iteration of the event loop, the node reads about this many bytes from all clients
-// together. Each client gets an equal share. Without this limit, many busy clients could delay
-// Raft's heartbeats.
-constexpr size_t kAllClientsReadBytes = size_t{1} << 20;
-// The node may read at least this many bytes from each client per iteration of the event loop.
-// Without this minimum, each client's share would become tiny when there are very many clients.
-constexpr size_t kClientReadBytesMin = size_t{4} << 10;
-// The node collects the answers for each client, and sends them at the end of the event loop
-// iteration. But if a client already has this many bytes waiting (about 20 answers), the node may
-// send them early.
-constexpr size_t kSendEarlyBytesMin = size_t{2} << 10;
 // The maximum number of connections from one peer. It keeps dead connections from piling up: above
 // the limit, the oldest is closed.
 constexpr size_t kConnectionsPerPeerMax = 8;
-// When memory is short, the node disconnects clients that have left more than this many bytes of
-// answers unread. Memory is short if the unread answers of all clients together exceed
-// PortConfig::all_clients_queue_bytes_max.
-constexpr size_t kSlowClientUnsentBytes = size_t{64} << 10;
 
 // Each Connection is identified by a number, its tag. This bit of the tag is set if this node has
 // opened the connection, and clear if it has accepted it.
@@ -47,13 +32,12 @@ bool is_outbound(const Connection& connection) { return (connection.tag() & kOut
 
 }  // namespace
 
-Port::Port(Loop& loop, Loop& clients_loop, const PortConfig& config, OnEvent on_event)
-    : loop_(loop),
-      clients_loop_(clients_loop),
+Port::Port(Platform& platform, const PortConfig& config, OnEvent on_event)
+    : platform_(platform),
       config_(config),
       cluster_id_(name_id(config.cluster)),
       on_event_(std::move(on_event)),
-      listener_(loop, [this](int fd) { accept(fd); }),
+      listener_(platform, 0, [this](std::unique_ptr<Socket> socket) { accept(std::move(socket)); }),
       slots_(config.connection_count_max, config.address_connection_count_max) {}
 
 void Port::add_group(uint64_t group_id, PortUser& user) {
@@ -82,6 +66,7 @@ void Port::remember_peer_origin(const Connection& connection) {
 
 void Port::add_status(net::Status& status) const {
   status.set_connections(inbound_.size());
+  // allow(unordered-iteration): it only counts
   const auto plain_count = std::count_if(inbound_.begin(), inbound_.end(), [&](const auto& each) {
     return each.second.handshake_accepted && lacks_tls(*each.second.connection);
   });
@@ -89,7 +74,7 @@ void Port::add_status(net::Status& status) const {
   if (config_.credentials != nullptr && config_.allows_plain) {
     if (const std::optional<Time> at = config_.credentials->last_plain_at()) {
       status.set_last_plain_seconds(
-          static_cast<uint64_t>((monotonic_now() - *at) / std::chrono::seconds(1)));
+          static_cast<uint64_t>((platform_.now() - *at) / std::chrono::seconds(1)));
     }
   }
 }
@@ -117,7 +102,7 @@ void Port::send_to_client(uint64_t group_id, const Envelope& envelope) {
     // Answers are normally collected and sent later. But if many are queued for the previous
     // client, send them now, so that it can work on them while the node answers other clients.
     if (previous != inbound_.end() &&
-        previous->second.connection->queued_bytes() >= kSendEarlyBytesMin) {
+        previous->second.connection->queued_bytes() >= config_.thresholds.send_early_bytes_min) {
       previous->second.connection->send_early();
     }
   }
@@ -178,19 +163,20 @@ void Port::enforce_queue_limits(Inbound& inbound) {
   const size_t left = inbound.connection->queued_bytes();
   unsent_bytes_ += left - inbound.unsent_bytes;
   inbound.unsent_bytes = left;
-  if (unsent_bytes_ > config_.all_clients_queue_bytes_max) {
+  if (unsent_bytes_ > config_.thresholds.all_clients_queue_bytes_max) {
     // The answers that clients have not read yet seem to use more memory than allowed. But
     // unsent_bytes_ may be out of date, because clients may have read some answers in the meantime.
     // Compute it again before disconnecting anybody.
     unsent_bytes_ = 0;
+    // allow(unordered-iteration): it only adds up
     for (auto& [endpoint, each] : inbound_) {
       each.unsent_bytes = each.connection->queued_bytes();
       unsent_bytes_ += each.unsent_bytes;
     }
   }
-  const bool too_much =
-      left > config_.client_queue_bytes_max ||
-      (left > kSlowClientUnsentBytes && unsent_bytes_ > config_.all_clients_queue_bytes_max);
+  const bool too_much = left > config_.thresholds.client_queue_bytes_max ||
+                        (left > config_.thresholds.slow_client_queue_bytes_max &&
+                         unsent_bytes_ > config_.thresholds.all_clients_queue_bytes_max);
   if (!too_much) return;
   ++counts_.cut_off;
   on_event_(fmt::format("client cut off: it does not read its answers queued_bytes={}", left));
@@ -212,7 +198,8 @@ void Port::erase_inbound(uint64_t endpoint) {
 // Calculates how many bytes may be read from each client in one iteration of the event loop.
 void Port::limit_client_reads() {
   client_read_bytes_ =
-      std::max(kClientReadBytesMin, kAllClientsReadBytes / std::max<size_t>(slots_.count(), 1));
+      std::max(config_.thresholds.client_read_bytes_min,
+               config_.thresholds.all_clients_read_bytes / std::max<size_t>(slots_.count(), 1));
 }
 
 void Port::mark_dirty(Inbound& inbound) {
@@ -252,7 +239,7 @@ Port::Outbound& Port::join(uint64_t group_id, const PortUser::Route& route, std:
   outbound.route = route;
   outbound.groups = {group_id};
   outbound.connection =
-      std::make_unique<Connection>(loop_, self, GroupId{cluster_id_, group_id}, tag);
+      std::make_unique<Connection>(platform_, self, GroupId{cluster_id_, group_id}, tag);
   error = outbound.connection->connect(route.address,
                                        {route.plain ? nullptr : config_.credentials, route.peer});
   return outbound;
@@ -272,7 +259,7 @@ void Port::on_connected(Connection& connection) {
 
 // ---- Inbound: the connections that peers and clients have opened to this node ----
 
-void Port::accept(int fd) {
+void Port::accept(std::unique_ptr<Socket> socket) {
   // If too many connections are waiting for their handshake, close the oldest one.
   if (pending_handshakes_.size() >= kReservedHandshakeCount + slots_.free_count()) {
     on_event_("connection closed to make room for new ones: it has not completed its handshake");
@@ -283,12 +270,13 @@ void Port::accept(int fd) {
   const uint64_t endpoint = next_endpoint_++;
   Inbound& inbound = inbound_[endpoint];
   ConnectionOwner& self = *this;
-  inbound.connection = std::make_unique<Connection>(loop_, self, GroupId{cluster_id_, 0}, endpoint);
+  inbound.connection =
+      std::make_unique<Connection>(platform_, self, GroupId{cluster_id_, 0}, endpoint);
   inbound.connection->accept_all_groups();
-  const Time now = monotonic_now();
+  const Time now = platform_.now();
   inbound.handshake_deadline = now + kHandshakeTimeout;
   inbound.connection->set_frame_bytes_max(kSmallFrameBytesMax);
-  inbound.connection->adopt(fd, config_.credentials);
+  inbound.connection->adopt(std::move(socket), config_.credentials);
   pending_handshakes_.insert(endpoint);
   if (!has_room_for_handshake(now)) listener_.pause(kAcceptPause);
 }
@@ -325,6 +313,7 @@ bool Port::try_assign_slot(Inbound& inbound) {
 void Port::limit_peer_connections(NodeId member, uint64_t group_id) {
   size_t count = 0;
   Inbound* oldest = nullptr;
+  // allow(unordered-iteration): it counts, and finds the smallest key
   for (auto& [endpoint, inbound] : inbound_) {
     if (!inbound.handshake_accepted || inbound.peer != member || !inbound.connection->is_open()) {
       continue;
@@ -426,7 +415,7 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
   if (peer == kNoNode) {
     connection.set_frame_bytes_max(users_.at(group_id)->client_frame_bytes_max());
     connection.limit_reads(client_read_bytes_);
-    connection.move_to(clients_loop_);
+    connection.set_of_client();
   } else {
     remember_peer_origin(connection);
     connection.set_frame_bytes_max(kFrameBytesMax);
@@ -472,8 +461,8 @@ void Port::refuse_without_slot(Inbound& inbound, uint64_t group_id) {
 }
 
 void Port::revoke_handshake(uint64_t group_id, NodeId peer) {
-  for (auto& [endpoint, inbound] : inbound_) {
-    if (inbound.peer != peer || !inbound.connection->is_open()) continue;
+  for (const uint64_t endpoint : inbound_from(peer)) {
+    Inbound& inbound = inbound_.at(endpoint);
     if (inbound.senders.erase(group_id) == 0) continue;
     if (inbound.senders.empty()) {
       close_inbound(inbound);
@@ -485,10 +474,15 @@ void Port::revoke_handshake(uint64_t group_id, NodeId peer) {
   }
 }
 
-bool Port::has_inbound(NodeId peer) const {
-  return std::any_of(inbound_.begin(), inbound_.end(), [&](const auto& each) {
-    return each.second.peer == peer && each.second.connection->is_open();
-  });
+// Returns the sorted keys of the open connections from `peer`.
+std::vector<uint64_t> Port::inbound_from(NodeId peer) const {
+  std::vector<uint64_t> keys;
+  // allow(unordered-iteration): the result is sorted
+  for (const auto& [key, inbound] : inbound_) {
+    if (inbound.peer == peer && inbound.connection->is_open()) keys.push_back(key);
+  }
+  std::sort(keys.begin(), keys.end());
+  return keys;
 }
 
 // ---- Receiving ----

@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "net/system/permission.h"
+#include "net/system/thresholds.h"
 #include "net/tcp/client_slots.h"
 #include "net/tcp/connection.h"
 #include "net/tcp/listener.h"
@@ -37,8 +38,8 @@ inline constexpr size_t kSmallFrameBytesMax = kFrameHeaderBytes + 4096;
 
 struct PortConfig {
   std::string cluster = "tally";
-  NodeId node;         // the id of this node, which is the same in all of its groups
-  std::string listen;  // the address at which the node listens, as HOST:PORT
+  NodeId node;  // the id of this node, which is the same in all of its groups
+  ListenAddress listen;
   // This node's TLS certificate. It must outlive the port. If null, no connection uses TLS.
   TlsCredentials* credentials = nullptr;
   // If `credentials` is set: also accept connections without TLS.
@@ -50,11 +51,7 @@ struct PortConfig {
   size_t connection_count_max = 20'000;  // maximum number of clients; peers are not counted
   // Maximum number of clients with the same IP address; 0: no limit.
   size_t address_connection_count_max = 0;
-  // A client is disconnected if its unread answers have more bytes than this.
-  size_t client_queue_bytes_max = size_t{4} << 20;
-  // The limit on the total size of the answers that clients have not read yet. Above this limit,
-  // clients with more than 64 KiB of unread answers are disconnected.
-  size_t all_clients_queue_bytes_max = size_t{256} << 20;
+  Thresholds thresholds;
 };
 
 // Statistics of a port, counted since the start of the process.
@@ -146,10 +143,7 @@ class Port final : private ConnectionOwner {
   // Writes a line to the text log. The line has the form "event key=value ...".
   using OnEvent = std::function<void(const std::string&)>;
 
-  // `loop` handles the connections to and from peers, and all connections whose handshake is not
-  // complete. After the handshake, the connections of clients move to `clients_loop`. Both loops
-  // must outlive the port.
-  Port(Loop& loop, Loop& clients_loop, const PortConfig& config, OnEvent on_event);
+  Port(Platform& platform, const PortConfig& config, OnEvent on_event);
 
   // Registers `user` as the receiver of all messages that arrive for the Raft group `group_id`.
   // REQUIRES: there is no connection yet.
@@ -183,7 +177,7 @@ class Port final : private ConnectionOwner {
   // new handshake.
   void revoke_handshake(uint64_t group_id, NodeId peer);
   // Returns true if `peer` has an open connection to this node.
-  bool has_inbound(NodeId peer) const;
+  bool has_inbound(NodeId peer) const { return !inbound_from(peer).empty(); }
   // Remembers that the IP address of `connection` belongs to a peer, so that future TLS handshakes
   // from this address need not wait behind those of clients. Call this once the peer has been
   // accepted.
@@ -198,6 +192,7 @@ class Port final : private ConnectionOwner {
   }
   // Adds the numbers of connections to `status`.
   void add_status(net::Status& status) const;
+  Platform& platform() const { return platform_; }
   const PortConfig& config() const { return config_; }
   const PortCounts& counts() const { return counts_; }
 
@@ -230,7 +225,7 @@ class Port final : private ConnectionOwner {
   void on_net_message(Connection& connection, const net::NetMessage& message) override;
   void on_broken(Connection& connection, const std::string& why) override;
 
-  void accept(int fd);
+  void accept(std::unique_ptr<Socket> socket);
   void limit_peer_connections(NodeId member, uint64_t group_id);
   void erase_closed_inbound();
   void enforce_queue_limits(Inbound& inbound);
@@ -245,13 +240,13 @@ class Port final : private ConnectionOwner {
   void refuse(Inbound& inbound, uint64_t group_id, const Verdict& verdict);
   void refuse_without_slot(Inbound& inbound, uint64_t group_id);
   void answer(Inbound& inbound, uint64_t group_id, net::NetMessage& message);
+  std::vector<uint64_t> inbound_from(NodeId peer) const;
   Inbound* find_inbound(uint64_t key);
   void mark_dirty(Inbound& inbound);
   void close_inbound(Inbound& inbound);
   void close_for_protocol_error(Inbound& inbound, std::string_view why);
 
-  Loop& loop_;
-  Loop& clients_loop_;
+  Platform& platform_;
   const PortConfig config_;
   const uint64_t cluster_id_;
   const OnEvent on_event_;

@@ -24,6 +24,8 @@ constexpr Duration kRetryMin = milliseconds(15);
 constexpr Duration kRetryMax = milliseconds(750);
 
 constexpr size_t kNameBytesMax = 255;
+// Further messages that would have to wait for the file NODE are dropped. Raft repeats them.
+constexpr size_t kDeferredMax = 32;
 
 // Returns true if `message` can be large. Large messages have their own connection, so that small
 // and urgent ones, such as heartbeats, do not have to wait for them.
@@ -70,7 +72,7 @@ std::string members_error(const std::vector<PeerAddress>& members) {
       return fmt::format("node {} is listed twice", node->id.value());
     }
     const auto other = std::find_if(members.begin(), node, [&](const PeerAddress& each) {
-      return each.address == node->address;
+      return is_same_address(each.address, node->address);
     });
     if (other != node) {
       return fmt::format("nodes {} and {} have the same address {}. Each needs its own",
@@ -326,7 +328,8 @@ void Transport::send(Envelope&& envelope) {
   // Each peer has one connection for heartbeats and one for data. Require both, so that a leader
   // does not seem healthy while it cannot send data.
   const bool ready = peer->lanes[kControl].ready && peer->lanes[kBulk].ready;
-  if (!ready || link.outbound->connection->queued_bytes() > config_.peer_queue_bytes_max) {
+  if (!ready ||
+      link.outbound->connection->queued_bytes() > port_.config().thresholds.peer_queue_bytes_max) {
     ++peer->dropped_count;
     return;
   }
@@ -349,6 +352,7 @@ void Transport::broadcast_log_progress(uint64_t batch) {
 
 void Transport::on_time(Time now) {
   now_ = now;
+  deliver_deferred();
   for (Peer& peer : peers_) {
     if (!peer.is_in_use) continue;
     for (const Lane lane : {kControl, kBulk}) {
@@ -381,7 +385,24 @@ void Transport::leave(Link& link) {
   port_.leave(group_.group_id, *std::exchange(link.outbound, nullptr));
 }
 
+bool Transport::is_deliverable(const Envelope& envelope) const {
+  return node_file_.has_stored_peer(node_of(envelope.from));
+}
+
+void Transport::deliver_deferred() {
+  for (Envelope& envelope : std::exchange(deferred_, {})) {
+    if (is_deliverable(envelope)) {
+      owner_.on_envelope(std::move(envelope));
+    } else {
+      deferred_.push_back(std::move(envelope));
+    }
+  }
+}
+
 Time Transport::deadline() const {
+  for (const Envelope& envelope : deferred_) {
+    if (is_deliverable(envelope)) return Time::min();
+  }
   Time deadline = kNever;
   for (const Peer& peer : peers_) {
     if (!peer.is_in_use) continue;
@@ -446,7 +467,7 @@ void Transport::connect_soon(Peer& peer) {
 // Stops using a connection to a peer because of a failure, and schedules the next attempt.
 void Transport::fail_link(Peer& peer, Link& link, const std::string& why) {
   leave(link);
-  now_ = monotonic_now();
+  now_ = port_.platform().now();
   const bool was_ready = link.ready;
   link.ready = false;
   may_be_known_to_peers_ |= std::exchange(link.hello_sent, false);
@@ -579,7 +600,7 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
         "that has not been added yet. Use '{0} replace' or '{0} add'",
         members_command_text(config_.group));
   } else {
-    error = node_file_.remember_peer(peer.id, reply.directory_id(), reply.was_added());
+    node_file_.remember_peer(peer.id, reply.directory_id(), reply.was_added());
   }
   if (!error.empty()) {
     fail_link(peer, link, error);
@@ -672,7 +693,7 @@ std::string Transport::begin_opening_session(const Sender& sender, Envelope& env
   const Connection& connection = *sender.connection;
   const Origin origin = origin_for_quota(sender);
   if (config_.sessions == nullptr || origin == Origin(0)) return {};
-  std::string error = config_.sessions->try_reserve(origin, monotonic_now());
+  std::string error = config_.sessions->try_reserve(origin, port_.platform().now());
   if (error.empty()) {
     // Give the request a unique id, so that we can recognise its answer later. The client's own
     // request id may clash with another client's.
@@ -761,8 +782,7 @@ Transport::Verdict Transport::check_handshake(const net::Hello& hello) {
                     hello.node_id(), group_subdirectory_hint(config_.group),
                     members_command_text(config_.group))};
   }
-  const std::string error = node_file_.remember_peer(id, hello.directory_id(), hello.was_added());
-  if (!error.empty()) return {net::REFUSAL_TOO_MANY, error};
+  node_file_.remember_peer(id, hello.directory_id(), hello.was_added());
   return {};
 }
 
@@ -820,6 +840,10 @@ void Transport::on_frame(const Sender& sender, Envelope& envelope) {
       counts_for_quorum(envelope.message) &&
       !member_lists_.is_listed(sender.peer, sender.directory_id, sender.was_added);
   if (must_ignore) return;
+  if (sender.peer != kNoNode && !is_deliverable(envelope)) {
+    if (deferred_.size() < kDeferredMax) deferred_.push_back(std::move(envelope));
+    return;
+  }
   if (sender.peer == kNoNode) {
     envelope.from = Endpoint(sender.connection->tag());
     auto& client_request = std::get<ClientRequest>(envelope.message);

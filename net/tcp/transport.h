@@ -38,8 +38,8 @@
 #include "core/node/storage.h"
 #include "core/raft/member_lists.h"
 #include "core/wire/message.h"
-#include "net/server/node_file.h"
 #include "net/tcp/held_sessions.h"
+#include "net/tcp/node_file.h"
 #include "net/tcp/port.h"
 
 namespace tally {
@@ -87,9 +87,6 @@ struct TransportConfig {
   // The largest message (frame) that a client may send, in bytes. The default is large enough for
   // any request to increment a counter.
   size_t client_frame_bytes_max = kSmallFrameBytesMax;
-  // If the send buffer of a connection to a peer has more bytes than this, further messages are
-  // dropped.
-  size_t peer_queue_bytes_max = size_t{16} << 20;
 };
 
 // The object to which Transport passes received messages and events.
@@ -259,6 +256,8 @@ class Transport final : public Network, private PortUser {
   void leave(Link& link);
   void fail_link(Peer& peer, Link& link, const std::string& why);
   void report_if_gone(NodeId peer);
+  bool is_deliverable(const Envelope& envelope) const;
+  void deliver_deferred();
 
   Port& port_;
   const TransportConfig config_;
@@ -283,6 +282,9 @@ class Transport final : public Network, private PortUser {
   // The "open session" requests that have not been answered yet. The key is a unique id that
   // appears in both the request and its answer.
   std::unordered_map<uint64_t, PendingSession> pending_sessions_;
+  // Messages from peers whose data directories the file NODE does not name durably yet. If this
+  // node relied on such a peer and crashed, it would not notice when the peer's disk is wiped.
+  std::vector<Envelope> deferred_;
   bool may_be_known_to_peers_ = false;
   uint64_t known_batch_ = 0;
   bool has_peer_change_ = false;

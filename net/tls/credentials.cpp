@@ -4,7 +4,6 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <charconv>
@@ -13,7 +12,6 @@
 #include <vector>
 
 #include "core/check.h"
-#include "net/system/loop.h"
 
 namespace tally {
 namespace {
@@ -74,8 +72,10 @@ std::string last_error() {
 
 void TlsCredentials::FreeContext::operator()(SSL_CTX* context) const { SSL_CTX_free(context); }
 
-TlsCredentials::TlsCredentials(std::string directory, std::string cluster, NodeId self)
-    : directory_(std::move(directory)),
+TlsCredentials::TlsCredentials(Platform& platform, std::string directory, std::string cluster,
+                               NodeId self)
+    : platform_(platform),
+      directory_(std::move(directory)),
       uri_prefix_(fmt::format("tally://{}/", percent_encode(cluster))),
       self_(self) {}
 
@@ -84,8 +84,10 @@ std::string TlsCredentials::load() {
   const std::string key = directory_ + "/tls.key";
   const std::string authorities = directory_ + "/ca.crt";
   for (const std::string& path : {certificate, key, authorities}) {
-    if (access(path.c_str(), R_OK) != 0) {
-      return errno_text(path) + ". The directory must contain tls.crt, tls.key and ca.crt";
+    const FileContent file = platform_.read_file(path);
+    if (file.status != FileContent::Status::kOk) {
+      return fmt::format("{}: {}. The directory must contain tls.crt, tls.key and ca.crt", path,
+                         file.error);
     }
   }
   Context fresh(SSL_CTX_new(TLS_method()));

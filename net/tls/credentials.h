@@ -28,6 +28,7 @@
 
 #include "core/types.h"
 #include "net/system/permission.h"
+#include "net/system/platform.h"
 
 namespace tally {
 
@@ -44,7 +45,7 @@ class TlsCredentials {
   // `directory` must contain the files tls.crt, tls.key and ca.crt. The certificate in tls.crt must
   // be valid for `cluster`. A node passes its own id as `self`, and the certificate must name that
   // id. A client passes kNoNode.
-  TlsCredentials(std::string directory, std::string cluster, NodeId self);
+  TlsCredentials(Platform& platform, std::string directory, std::string cluster, NodeId self);
 
   // Loads or reloads the files. Only later connections use the new certificates.
   //
@@ -72,6 +73,7 @@ class TlsCredentials {
   // There are two time limits of this kind: one for connections from the IP addresses of other
   // nodes, and one for all others. So other nodes can connect quickly, even while an attacker sends
   // more handshakes than this node can process.
+  Time now() const { return platform_.now(); }
   void begin_turn() { handshake_times_ = {}; }
   bool has_handshake_time(Origin origin) const;
   void spend_handshake_time(Origin origin, Duration time);
@@ -92,6 +94,7 @@ class TlsCredentials {
 
   bool is_node_origin(Origin origin) const;
 
+  Platform& platform_;
   const std::string directory_;
   const std::string uri_prefix_;  // all URIs for this cluster begin with this text
   const NodeId self_;

@@ -1,6 +1,6 @@
 // Fuzz target for the HTTP interface through which clients read and write records. The input is
 // what a client sends on one connection. `./dev fuzz http` builds and runs the target.
-#include "net/server/http.h"
+#include "net/http/http.h"
 
 #include <cstddef>
 #include <cstdint>

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "core/check.h"
+#include "net/posix/posix_platform.h"
 #include "net/redis/redis_server.h"
 
 namespace tally {
@@ -113,13 +114,13 @@ class FuzzOwner final : public RedisOwner {
 void serve(std::string_view bytes) {
   int ends[2];
   CHECK(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends) == 0);
-  Loop loop;
+  PosixPlatform platform;
   FuzzOwner owner(bytes);
   RedisConfig config;
   config.node = NodeId(1);
   config.forward = bytes.size() % 2 == 0;
-  RedisServer server(loop, config, owner);
-  server.adopt(ends[1]);
+  RedisServer server(platform, config, owner);
+  server.adopt(platform.adopt(ends[1]));
   Time now = monotonic_now();
   const size_t half = bytes.size() / 2;
   static_cast<void>(send(ends[0], bytes.data(), half, MSG_NOSIGNAL));
@@ -128,7 +129,7 @@ void serve(std::string_view bytes) {
     if (turn == 3) {
       static_cast<void>(send(ends[0], bytes.data() + half, bytes.size() - half, MSG_NOSIGNAL));
     }
-    while (loop.turn(Time::min()) && turn % 2 == 0) continue;
+    while (platform.poll(Time::min(), Poll::kAll) && turn % 2 == 0) continue;
     now += std::chrono::milliseconds(turn > 10 ? 1000 : 5);
     server.submit(now);
     owner.answer(server);
@@ -136,7 +137,7 @@ void serve(std::string_view bytes) {
     static_cast<void>(recv(ends[0], buffer.data(), buffer.size(), 0));
   }
   close(ends[0]);
-  loop.turn(Time::min());
+  platform.poll(Time::min(), Poll::kAll);
   server.reply(now);
   CHECK(server.counts().connections == 0);
 }

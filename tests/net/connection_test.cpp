@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "core/text.h"
+#include "net/posix/posix_platform.h"
 #include "net/system/logger.h"
 
 namespace tally {
@@ -26,10 +27,8 @@ class ConnectionTest : public testing::Test, protected ConnectionOwner {
     EXPECT_EQ(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
     other_end_ = ends[1];
     ConnectionOwner& self = *this;
-    connection_.emplace(loop_, self, kGroup, uint64_t{1});
-    // This connection uses a Unix socket, on which TCP options cannot be set. So call
-    // adopt_stream(), which does not set them.
-    connection_->adopt_stream(ends[0]);
+    connection_.emplace(platform_, self, kGroup, uint64_t{1});
+    connection_->adopt(platform_.adopt(ends[0]));
   }
   ~ConnectionTest() override { close(other_end_); }
 
@@ -40,7 +39,7 @@ class ConnectionTest : public testing::Test, protected ConnectionOwner {
 
   void send_from_other_end(std::string_view bytes) {
     ASSERT_EQ(send(other_end_, bytes.data(), bytes.size(), 0), static_cast<ssize_t>(bytes.size()));
-    loop_.turn(monotonic_now());
+    platform_.poll(monotonic_now(), Poll::kAll);
   }
   static std::string make_append_frame(size_t bytes) {
     AppendRequest append;
@@ -54,7 +53,7 @@ class ConnectionTest : public testing::Test, protected ConnectionOwner {
     return frame;
   }
 
-  Loop loop_;
+  PosixPlatform platform_;
   int other_end_ = -1;
   std::optional<Connection> connection_;
   std::vector<Envelope> frames_;
@@ -87,12 +86,12 @@ TEST_F(ConnectionTest, ConnectResolvesAHostNameInTheBackground) {
   const int listening = listen_on("127.0.0.1:0", error);
   ASSERT_GE(listening, 0) << error;
   const std::string address = local_address(listening);
-  Connection named(loop_, *this, kGroup, 2);
+  Connection named(platform_, *this, kGroup, 2);
   ASSERT_EQ(named.connect("localhost" + address.substr(address.rfind(':'))), "");
   EXPECT_FALSE(named.is_connected());  // another thread is still looking up the name
   const Time until = monotonic_now() + std::chrono::seconds(60);
   while (connected_count_ == 0 && close_reason_.empty() && monotonic_now() < until) {
-    loop_.turn(until);
+    platform_.poll(until, Poll::kAll);
   }
   EXPECT_EQ(connected_count_, 1) << close_reason_;
   EXPECT_TRUE(named.is_connected());
@@ -108,8 +107,8 @@ TEST_F(ConnectionTest, TheAddressOfAClientIsKnownAfterItHasDisconnected) {
   ASSERT_GE(listening, 0) << error;
   const int client = connect_to(local_address(listening), error);
   ASSERT_GE(client, 0) << error;
-  Connection accepted(loop_, *this, kGroup, 2);
-  accepted.adopt(accept4(listening, nullptr, nullptr, SOCK_NONBLOCK));
+  Connection accepted(platform_, *this, kGroup, 2);
+  accepted.adopt(platform_.adopt(accept4(listening, nullptr, nullptr, SOCK_NONBLOCK)));
   const linger reset{.l_onoff = 1, .l_linger = 0};  // close() then resets the connection
   EXPECT_EQ(setsockopt(client, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)), 0);
   close(client);
@@ -118,10 +117,10 @@ TEST_F(ConnectionTest, TheAddressOfAClientIsKnownAfterItHasDisconnected) {
 }
 
 TEST_F(ConnectionTest, AnInvalidHostNameFailsAsynchronously) {
-  Connection named(loop_, *this, kGroup, 2);
+  Connection named(platform_, *this, kGroup, 2);
   ASSERT_EQ(named.connect("a..b:80"), "");
   const Time until = monotonic_now() + std::chrono::seconds(60);
-  while (close_reason_.empty() && monotonic_now() < until) loop_.turn(until);
+  while (close_reason_.empty() && monotonic_now() < until) platform_.poll(until, Poll::kAll);
   EXPECT_EQ(close_reason_.find("cannot look up a..b:80: "), 0u) << close_reason_;
   EXPECT_FALSE(named.is_open());
 

@@ -1,5 +1,5 @@
 // Tests the HTTP server of a node.
-#include "net/server/http.h"
+#include "net/http/http.h"
 
 #include <fcntl.h>
 #include <fmt/format.h>
@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/tcp/connection.h"
+#include "net/posix/posix_platform.h"
 
 namespace tally {
 namespace {
@@ -49,7 +49,7 @@ std::string free_address() {
 // string and body.
 class HttpServerTest : public ::testing::Test {
  protected:
-  void SetUp() override { ASSERT_EQ(server_.start(address_), ""); }
+  void SetUp() override { ASSERT_EQ(server_.start(ListenAddress::numeric(address_)), ""); }
   void TearDown() override {
     for (const int client : clients_) close(client);
   }
@@ -68,7 +68,7 @@ class HttpServerTest : public ::testing::Test {
     std::string answer;
     const Time until = monotonic_now() + std::chrono::seconds(10);
     while (!(answer.ends_with(end) && !end.empty()) && monotonic_now() < until) {
-      loop_.turn(monotonic_now() + std::chrono::milliseconds(1));
+      platform_.poll(monotonic_now() + std::chrono::milliseconds(1), Poll::kAll);
       char buffer[1000];
       const ssize_t bytes = recv(client, buffer, sizeof(buffer), 0);
       if (bytes == 0) return answer + "closed";
@@ -77,10 +77,10 @@ class HttpServerTest : public ::testing::Test {
     return answer;
   }
 
-  Loop loop_;
+  PosixPlatform platform_;
   // The clients that are still waiting for an answer.
   std::vector<uint64_t> waiting_;
-  HttpServer server_{loop_, HttpConfig{.connection_count_max = 2},
+  HttpServer server_{platform_, HttpConfig{.connection_count_max = 2},
                      [this](uint64_t client, const HttpRequest& request) {
                        // Leave requests for the path "/later" unanswered, so that a test can choose
                        // when to answer them.
@@ -105,7 +105,7 @@ TEST_F(HttpServerTest, DoesNotSpinWhenOutOfFileDescriptors) {
     const Time until = monotonic_now() + std::chrono::milliseconds(50);
     int turn_count = 0;
     while (monotonic_now() < until) {
-      loop_.turn(until);
+      platform_.poll(until, Poll::kAll);
       ++turn_count;
     }
     EXPECT_LT(turn_count, 10) << "the loop must not wake up again and again";
@@ -135,7 +135,7 @@ TEST_F(HttpServerTest, ALateAnswerToAnEvictedClientIsDropped) {
     ASSERT_EQ(send(each, question.data(), question.size(), 0), ssize_t(question.size()));
   }
   const Time until = monotonic_now() + std::chrono::seconds(10);
-  while (waiting_.size() < 2 && monotonic_now() < until) loop_.turn(until);
+  while (waiting_.size() < 2 && monotonic_now() < until) platform_.poll(until, Poll::kAll);
   ASSERT_EQ(waiting_.size(), 2u);
   // The server allows only two connections. To make room for this third one, it closes the
   // connection that has been silent for longest.

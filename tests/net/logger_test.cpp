@@ -9,6 +9,8 @@
 #include <algorithm>
 #include <string>
 
+#include "net/posix/posix_platform.h"
+
 namespace tally {
 namespace {
 
@@ -48,7 +50,8 @@ class StderrCapture {
 
 TEST(Logger, ReportsHowManyLinesWereLost) {
   const StderrCapture pipe;
-  Logger logger(NodeId(3));
+  PosixPlatform platform;
+  Logger logger(platform, NodeId(3));
   constexpr int kLineCount = 100;
   for (int i = 0; i < kLineCount; ++i) logger.line("info", std::string(2000, 'x'));
   const std::string written = pipe.read_all();

@@ -1,7 +1,7 @@
 // Tests LoopThreads, with which two threads share one event loop. The threads must never run the
 // loop at the same time. If the thread that runs the loop blocks for long, the other thread must
 // take over soon.
-#include "net/system/loop_threads.h"
+#include "net/posix/loop_threads.h"
 
 #include <gtest/gtest.h>
 
@@ -9,7 +9,7 @@
 #include <chrono>
 #include <set>
 
-#include "net/system/loop.h"
+#include "net/posix/loop.h"
 
 namespace tally {
 namespace {

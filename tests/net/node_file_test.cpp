@@ -1,7 +1,7 @@
 // Tests the file NODE, which says to which node a data directory belongs. The saved data must be
 // read back unchanged, every changed byte must be noticed, and a node must refuse the file of
 // another node.
-#include "net/server/node_file.h"
+#include "net/tcp/node_file.h"
 
 #include <gtest/gtest.h>
 
@@ -14,6 +14,7 @@
 
 #include "core/check.h"
 #include "net/tcp/frame.h"
+#include "tests/net/test_node_file.h"
 
 namespace tally {
 namespace {
@@ -24,13 +25,16 @@ class NodeFileTest : public ::testing::Test {
     std::string pattern = std::filesystem::temp_directory_path() / "tally-test-XXXXXX";
     CHECK(mkdtemp(pattern.data()) != nullptr);
     directory_ = pattern;
-    NodeFile file;
-    EXPECT_EQ(file.load(directory_), "");
+    TestNodeFile file(platform_);
+    EXPECT_EQ(file.open(directory_), "");
     EXPECT_FALSE(file.exists());
-    EXPECT_EQ(file.create(identity(), "tally", "counter", {1, 2, 3}), "");
-    EXPECT_EQ(file.remember_peer(NodeId(3), 0x4711, /*peer_was_added=*/false), "");
+    file.create(identity(), "tally", "counter", {1, 2, 3});
+    EXPECT_EQ(file.wait_until_stored(), "");
+    file.remember_peer(NodeId(3), 0x4711, /*peer_was_added=*/false);
+    EXPECT_EQ(file.wait_until_stored(), "");
     file.record_peer_batch_count(0x4711, {70, "proof"});
-    EXPECT_EQ(file.record_batch_count(5), "");
+    file.record_batch_count(5);
+    EXPECT_EQ(file.wait_until_stored(), "");
   }
   ~NodeFileTest() override { std::filesystem::remove_all(directory_); }
 
@@ -43,10 +47,10 @@ class NodeFileTest : public ::testing::Test {
     return text.str();
   }
   // Writes `text` to the file NODE, loads the file, and returns the error message.
-  std::string load(const std::string& text) const {
+  std::string load(const std::string& text) {
     std::ofstream(directory_ + "/NODE") << text;
     NodeFile file;
-    const std::string error = file.load(directory_);
+    const std::string error = file.load(platform_, directory_);
     EXPECT_EQ(file.exists(), error.empty()) << "nothing of a damaged file is believed";
     return error;
   }
@@ -54,12 +58,13 @@ class NodeFileTest : public ::testing::Test {
     return error.find(what) != std::string::npos;
   }
 
+  PosixPlatform platform_;
   std::string directory_;
 };
 
 TEST_F(NodeFileTest, SavedFieldsAreLoadedUnchanged) {
-  NodeFile file;
-  ASSERT_EQ(file.load(directory_), "");
+  TestNodeFile file(platform_);
+  ASSERT_EQ(file.open(directory_), "");
   EXPECT_TRUE(file.exists());
   EXPECT_EQ(file.batch(), 5u);
   EXPECT_EQ(file.peer_batch_count(0x4711).number, 70u);
@@ -71,8 +76,8 @@ TEST_F(NodeFileTest, SavedFieldsAreLoadedUnchanged) {
 }
 
 TEST_F(NodeFileTest, RejectsADifferentNodeClusterOrPeerList) {
-  NodeFile file;
-  ASSERT_EQ(file.load(directory_), "");
+  TestNodeFile file(platform_);
+  ASSERT_EQ(file.open(directory_), "");
   EXPECT_EQ(file.check(identity(), {1, 2, 3}), "");
   EXPECT_TRUE(contains(file.check(identity("tally", 2), {1, 2, 3}), "belongs to node 1"));
   EXPECT_TRUE(contains(file.check(identity("tally", 2), {1, 2, 3}), "but --id is 2"));
@@ -101,34 +106,37 @@ TEST_F(NodeFileTest, AnyChangedByteOrTruncationIsDetected) {
 }
 
 TEST_F(NodeFileTest, BatchCountsAreSavedOnlyOnRequest) {
-  NodeFile file;
-  ASSERT_EQ(file.load(directory_), "");
+  TestNodeFile file(platform_);
+  ASSERT_EQ(file.open(directory_), "");
   const std::string before = read();
-  ASSERT_EQ(file.record_batch_count(9), "");
+  file.record_batch_count(9);
+  ASSERT_EQ(file.wait_until_stored(), "");
   file.record_peer_batch_count(0x4711, {90, ""});
   file.record_peer_batch_count(0x4712, {7, ""});  // this node does not know the directory 0x4712
   EXPECT_EQ(file.batch(), 9u);
   EXPECT_EQ(read(), before);
-  ASSERT_EQ(file.store_batch_counts(), "");
-  NodeFile again;
-  ASSERT_EQ(again.load(directory_), "");
+  file.store_batch_counts();
+  ASSERT_EQ(file.wait_until_stored(), "");
+  TestNodeFile again(platform_);
+  ASSERT_EQ(again.open(directory_), "");
   EXPECT_EQ(again.batch(), 9u);
   EXPECT_EQ(again.peer_batch_count(0x4711).number, 90u);
   EXPECT_EQ(again.peer_batch_count(0x4712).number, 0u);
 }
 
 TEST_F(NodeFileTest, ASignatureIsValidOnlyForItsBatchCountAndDirectory) {
-  NodeFile file;
-  ASSERT_EQ(file.load(directory_), "");
+  TestNodeFile file(platform_);
+  ASSERT_EQ(file.open(directory_), "");
   const std::string proof = file.sign_batch_count(7);
-  NodeFile again;  // the same directory after a restart, or a copy of it
-  ASSERT_EQ(again.load(directory_), "");
+  TestNodeFile again(platform_);  // the same directory after a restart, or a copy of it
+  ASSERT_EQ(again.open(directory_), "");
   EXPECT_TRUE(again.is_valid_proof(7, proof));
   EXPECT_FALSE(again.is_valid_proof(8, proof));
   EXPECT_FALSE(again.is_valid_proof(7, ""));
   EXPECT_FALSE(again.is_valid_proof(7, proof.substr(0, 1)));
   again.remove();
-  ASSERT_EQ(again.create(identity(), "tally", "counter", {1, 2, 3}), "");
+  again.create(identity(), "tally", "counter", {1, 2, 3});
+  ASSERT_EQ(again.wait_until_stored(), "");
   EXPECT_FALSE(again.is_valid_proof(7, proof)) << "each directory has its own key";
 }
 
@@ -138,8 +146,8 @@ TEST_F(NodeFileTest, AMissingSigningKeyIsCreatedAndSavedWithBatchCounts) {
   ASSERT_NE(key, std::string::npos);
   text.erase(key);  // the key and the checksum are the last lines
   ASSERT_EQ(load(fmt::format("{}# checksum {:016x}\n", text, name_id(text))), "");
-  NodeFile file;
-  ASSERT_EQ(file.load(directory_), "");
+  TestNodeFile file(platform_);
+  ASSERT_EQ(file.open(directory_), "");
   const std::string proof = file.sign_batch_count(7);
   EXPECT_TRUE(file.is_valid_proof(9, "made with a lost key"));
   // The file had no signing key, so load() has created one. store_members() must not save this key.
@@ -149,13 +157,15 @@ TEST_F(NodeFileTest, AMissingSigningKeyIsCreatedAndSavedWithBatchCounts) {
   // trusts the peers. Once the new key is saved, the node rejects lengths that were signed before,
   // and must rely on its own file. So only store_batch_counts(), which updates the length in the
   // file, may save the key.
-  ASSERT_EQ(file.store_members({LogIndex(5), {{.id = NodeId(3), .directory_id = 0x33}}}), "");
-  NodeFile again;
-  ASSERT_EQ(again.load(directory_), "");
+  file.store_members({LogIndex(5), {{.id = NodeId(3), .directory_id = 0x33}}});
+  ASSERT_EQ(file.wait_until_stored(), "");
+  TestNodeFile again(platform_);
+  ASSERT_EQ(again.open(directory_), "");
   EXPECT_TRUE(again.is_valid_proof(9, "made with a lost key"));
-  ASSERT_EQ(file.store_batch_counts(), "");
-  NodeFile last;
-  ASSERT_EQ(last.load(directory_), "");
+  file.store_batch_counts();
+  ASSERT_EQ(file.wait_until_stored(), "");
+  TestNodeFile last(platform_);
+  ASSERT_EQ(last.open(directory_), "");
   EXPECT_TRUE(last.is_valid_proof(7, proof));
   EXPECT_FALSE(last.is_valid_proof(9, "made with a lost key"));
 }
@@ -163,28 +173,33 @@ TEST_F(NodeFileTest, AMissingSigningKeyIsCreatedAndSavedWithBatchCounts) {
 // After losing its log, a node receives the old entries again, including outdated lists of members.
 // These must not overwrite the newer list that NodeFile has saved.
 TEST_F(NodeFileTest, AnOldListOfMembersChangesNothing) {
-  NodeFile file;
-  ASSERT_EQ(file.load(directory_), "");
+  TestNodeFile file(platform_);
+  ASSERT_EQ(file.open(directory_), "");
   const std::vector<Member> with_new_node = {{.id = NodeId(3), .directory_id = 0x33}};
   const std::vector<Member> with_lost_node = {{.id = NodeId(3), .directory_id = 0x4711}};
-  ASSERT_EQ(file.store_members({LogIndex(9), with_new_node}), "");
-  ASSERT_EQ(file.store_members({LogIndex(5), with_lost_node}), "");
-  ASSERT_EQ(file.load(directory_), "");
+  file.store_members({LogIndex(9), with_new_node});
+  ASSERT_EQ(file.wait_until_stored(), "");
+  file.store_members({LogIndex(5), with_lost_node});
+  ASSERT_EQ(file.wait_until_stored(), "");
+  ASSERT_EQ(file.open(directory_), "");
   EXPECT_EQ(file.members().members, with_new_node);
   EXPECT_TRUE(file.accepts(NodeId(3), 0x33, /*peer_was_added=*/true));
   EXPECT_FALSE(file.accepts(NodeId(3), 0x4711, /*peer_was_added=*/false));
 }
 
 TEST_F(NodeFileTest, ANewNodeAcceptsEveryPeerUntilItIsAMember) {
-  NodeFile file;
-  ASSERT_EQ(file.load(directory_), "");
+  TestNodeFile file(platform_);
+  ASSERT_EQ(file.open(directory_), "");
   file.remove();
-  ASSERT_EQ(file.create(identity(), "tally", "counter", {}), "");
+  file.create(identity(), "tally", "counter", {});
+  ASSERT_EQ(file.wait_until_stored(), "");
   std::vector<Member> members = {{.id = NodeId(3), .directory_id = 0x33}};
-  ASSERT_EQ(file.store_members({LogIndex(5), members}), "");
+  file.store_members({LogIndex(5), members});
+  ASSERT_EQ(file.wait_until_stored(), "");
   EXPECT_TRUE(file.accepts(NodeId(3), 0x44, /*peer_was_added=*/true));
   members.push_back({.id = NodeId(1), .directory_id = 0x1234});
-  ASSERT_EQ(file.store_members({LogIndex(6), members}), "");
+  file.store_members({LogIndex(6), members});
+  ASSERT_EQ(file.wait_until_stored(), "");
   EXPECT_FALSE(file.accepts(NodeId(3), 0x44, /*peer_was_added=*/true));
 }
 
@@ -203,14 +218,16 @@ TEST_F(NodeFileTest, LoadingFailsIfTheBatchCountLineIsDeleted) {
 TEST_F(NodeFileTest, ANodeRemovedByUnsafeRecoverIsRefusedByDirectoryId) {
   const Member self{.id = NodeId(1), .directory_id = 0x1234};
   const Member added{.id = NodeId(3), .directory_id = 0x4712};
-  NodeFile file;
-  ASSERT_EQ(file.load(directory_), "");
+  TestNodeFile file(platform_);
+  ASSERT_EQ(file.open(directory_), "");
   EXPECT_FALSE(file.was_left_behind(0x4711));
-  ASSERT_EQ(file.become_sole_member(self, {}), "");
+  file.become_sole_member(self, {});
+  ASSERT_EQ(file.wait_until_stored(), "");
   EXPECT_EQ(file.members().members, std::vector<Member>{self});
-  ASSERT_EQ(file.store_members({LogIndex(9), {self, added}}), "");
-  NodeFile again;
-  ASSERT_EQ(again.load(directory_), "");
+  file.store_members({LogIndex(9), {self, added}});
+  ASSERT_EQ(file.wait_until_stored(), "");
+  TestNodeFile again(platform_);
+  ASSERT_EQ(again.open(directory_), "");
   EXPECT_TRUE(again.was_left_behind(0x4711));
   EXPECT_FALSE(again.was_left_behind(0x4712));
   // Node 3 was removed, and a new node 3 was added. They differ only in the id of their data

@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/posix/posix_platform.h"
 #include "net/redis/redis_server.h"
 #include "tests/core/counter_state.h"
 
@@ -32,7 +33,7 @@ class RedisTest : public testing::Test, protected RedisOwner {
   void start() {
     config_.node = NodeId(1);
     RedisOwner& owner = *this;
-    server_ = std::make_unique<RedisServer>(loop_, config_, owner);
+    server_ = std::make_unique<RedisServer>(platform_, config_, owner);
   }
 
   // ---- A fake node. The Redis server sends its requests to these functions instead of a real
@@ -95,7 +96,7 @@ class RedisTest : public testing::Test, protected RedisOwner {
   // skip ahead in time.
 
   void step() {
-    for (int i = 0; i < 4; ++i) loop_.turn(Time::min());
+    for (int i = 0; i < 4; ++i) platform_.poll(Time::min(), Poll::kAll);
     const Time now = monotonic_now() + clock_offset_;
     server_->submit(now);
     server_->reply(now);
@@ -116,7 +117,7 @@ class RedisTest : public testing::Test, protected RedisOwner {
     if (buffer_bytes > 0) {
       setsockopt(ends[1], SOL_SOCKET, SO_SNDBUF, &buffer_bytes, sizeof(buffer_bytes));
     }
-    server_->adopt(ends[1]);
+    server_->adopt(platform_.adopt(ends[1]));
     fds_.push_back(ends[0]);
     return ends[0];
   }
@@ -156,7 +157,7 @@ class RedisTest : public testing::Test, protected RedisOwner {
     return receive(fds_.front());
   }
 
-  Loop loop_;
+  PosixPlatform platform_;
   RedisConfig config_;
   NodeLimits limits_;
   ReplicatedState state_ = counter_state();
@@ -470,7 +471,7 @@ TEST_F(RedisTest, ASharedRequestHasALimitedSize) {
   const std::string name(250, 'x');
   ask("INCR " + name);
   connect_and_send(100, "INCR " + name + "\r\n");
-  loop_.turn(Time::min());
+  platform_.poll(Time::min(), Poll::kAll);
   EXPECT_EQ(server_->submit(monotonic_now()), 98u) << "the number of saved requests";
   EXPECT_EQ(requests_.size(), 2u);
   serve();
@@ -969,7 +970,7 @@ TEST_F(RedisTest, AClientMaySendAHugePipelineBeforeReadingReplies) {
 }
 
 TEST_F(RedisTest, AClientWithTooManyUnreadRepliesIsCutOff) {
-  config_.unread_bytes_max = size_t{1} << 20;
+  config_.thresholds.unread_bytes_max = size_t{1} << 20;
   start();
   const int fd = connect(/*buffer_bytes=*/4096);
   for (int i = 0; i < 3000; ++i) send_all(fd, "ECHO " + std::string(1000, 'x') + "\r\n");
@@ -988,7 +989,7 @@ TEST_F(RedisTest, AClientWithTooManyUnreadRepliesIsCutOff) {
 }
 
 TEST_F(RedisTest, TheClientUsingTheMostMemoryIsCutOffFirst) {
-  config_.held_bytes_max = 100'000;
+  config_.thresholds.held_bytes_max = 100'000;
   start();
   const int small = connect(/*buffer_bytes=*/4096);
   const int large = connect(/*buffer_bytes=*/4096);
@@ -1009,10 +1010,10 @@ TEST_F(RedisTest, TheClientUsingTheMostMemoryIsCutOffFirst) {
 TEST_F(RedisTest, AnIdleClientWithUnreadRepliesTimesOut) {
   const int fd = connect(/*buffer_bytes=*/4096);
   for (int i = 0; i < 1000; ++i) send_all(fd, "ECHO " + std::string(1000, 'x') + "\r\n");
-  clock_offset_ += config_.unread_timeout / 2;
+  clock_offset_ += config_.thresholds.unread_timeout / 2;
   step();
   EXPECT_EQ(server_->counts().connections, 1u);
-  clock_offset_ += config_.unread_timeout;
+  clock_offset_ += config_.thresholds.unread_timeout;
   step();
   EXPECT_EQ(server_->counts().connections, 0u);
   EXPECT_EQ(server_->counts().cut_off, 1u);

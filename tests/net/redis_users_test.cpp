@@ -4,6 +4,7 @@
 
 #include <string>
 
+#include "net/posix/posix_platform.h"
 #include "net/redis/users.h"
 
 namespace tally {
@@ -64,8 +65,9 @@ TEST(RedisUsers, ErrorsNameTheLineAndKeepThePresentUsers) {
   EXPECT_EQ(error_of("# nobody\n"), "users: this file defines no users");
   EXPECT_EQ(error_of("user a >secret").find("users:1: plain-text passwords are not allowed"), 0u);
   EXPECT_EQ(error_of("user a ~orders:*").find("users:1: '~orders:*' is not supported"), 0u);
-  EXPECT_NE(users.load("no/such/file").find("no/such/file"), std::string::npos);
-  EXPECT_EQ(users.load("."), ". is a directory, not a file");
+  PosixPlatform platform;
+  EXPECT_NE(users.load(platform, "no/such/file").find("no/such/file"), std::string::npos);
+  EXPECT_EQ(users.load(platform, "."), ". is a directory, not a file");
 }
 
 TEST(RedisUsers, FindIdenticalFindsOnlyUnchangedUsers) {

@@ -9,13 +9,14 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <filesystem>
 #include <fstream>
+#include <memory>
 #include <string>
+#include <utility>
 
-#include "net/system/loop.h"
-#include "net/tls/stream.h"
+#include "net/posix/posix_platform.h"
+#include "net/tcp/stream.h"
 #include "tests/net/certificates.h"
 
 namespace tally {
@@ -28,25 +29,54 @@ using testing::HasSubstr;
 constexpr Origin kStranger(1);
 constexpr Origin kOtherNode(2);
 
+// A socket that reports a given remote address.
+class SocketFrom final : public Socket {
+ public:
+  SocketFrom(std::unique_ptr<Socket> real, Origin origin)
+      : real_(std::move(real)),
+        address_(SocketAddress::v4(static_cast<uint32_t>(origin.value()), 1)) {}
+  void watch(Events events, Watcher& watcher) override { real_->watch(events, watcher); }
+  Arrived receive(size_t bytes_max) override { return real_->receive(bytes_max); }
+  Sent send(std::string_view bytes) override { return real_->send(bytes); }
+  void end_sending() override { real_->end_sending(); }
+  void end_receiving() override { real_->end_receiving(); }
+  SocketStatus connect_status() override { return SocketStatus::kOk; }
+  void set_unacknowledged_timeout(Duration) override {}
+  const SocketAddress& remote_address() const override { return address_; }
+
+ private:
+  const std::unique_ptr<Socket> real_;
+  const SocketAddress address_;
+};
+
 // One end of a connection with TLS.
 struct TlsEndpoint {
   explicit TlsEndpoint(const std::string& name, NodeId self = kNoNode)
-      : credentials(certificates().path(name), "tally", self) {
+      : credentials(platform, certificates().path(name), "tally", self) {
     EXPECT_EQ(credentials.load(), "");
   }
-  ~TlsEndpoint() { close(fd); }
+
+  // Takes over the socket `descriptor`, whose other end seems to have the address `origin`.
+  void open(int descriptor, Origin origin = kStranger) {
+    fd = descriptor;
+    stream.open(std::make_unique<SocketFrom>(platform.adopt(fd), origin));
+  }
+  bool send(std::string_view bytes) {
+    stream.out += bytes;
+    return stream.flush();
+  }
 
   // Reads up to `bytes_max` bytes, without waiting. Returns false if the connection is closed or
   // broken.
   bool receive(size_t bytes_max = SIZE_MAX) {
-    std::string_view bytes;
-    const ssize_t result = stream.receive(fd, bytes_max, bytes);
-    if (result > 0) received += bytes;
-    if (result > 0 || (result < 0 && errno == EAGAIN)) return true;
-    if (error.empty()) error = stream.close_reason(result, "recv");
+    const auto [status, bytes] = stream.receive(bytes_max);
+    received += bytes;
+    if (status == SocketStatus::kOk || status == SocketStatus::kWouldBlock) return true;
+    if (error.empty()) error = stream.close_reason();
     return false;
   }
 
+  PosixPlatform platform;
   TlsCredentials credentials;
   Stream stream;
   int fd = -1;
@@ -60,10 +90,10 @@ void begin_handshake(TlsEndpoint& client, TlsEndpoint& server, uint64_t wanted_n
                      Origin origin = kStranger) {
   int ends[2];
   ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
-  client.fd = ends[0];
-  server.fd = ends[1];
-  server.stream.accept_tls(server.credentials, origin);
-  client.stream.begin_tls(client.fd, client.credentials, NodeId(wanted_node));
+  client.open(ends[0]);
+  server.open(ends[1], origin);
+  server.stream.accept_tls(server.credentials);
+  client.stream.begin_tls(client.credentials, NodeId(wanted_node));
 }
 
 void complete_handshake(TlsEndpoint& client, TlsEndpoint& server) {
@@ -90,21 +120,13 @@ TEST(Tls, ALargeTransferArrivesIntactDespiteAFullSocket) {
 
   std::string text;
   for (uint32_t i = 0; text.size() < 3'000'000; ++i) text += std::to_string(i * 2'654'435'761u);
-  size_t sent = 0;
-  bool was_full = false;
+  ASSERT_TRUE(client.send(text));
+  EXPECT_GT(client.stream.unsent_bytes(), 0u) << "the socket is full";
   while (server.received.size() < text.size()) {
-    if (sent < text.size()) {
-      const ssize_t result = client.stream.send(client.fd, std::string_view(text).substr(sent));
-      if (result > 0) sent += static_cast<size_t>(result);
-      if (result < 0) {
-        ASSERT_EQ(errno, EAGAIN);
-        was_full = true;
-      }
-    }
+    ASSERT_TRUE(client.stream.flush());
     ASSERT_TRUE(server.receive(5000)) << server.error;
   }
-  EXPECT_TRUE(was_full);
-  EXPECT_EQ(sent, text.size());
+  EXPECT_EQ(client.stream.unsent_bytes(), 0u);
   EXPECT_TRUE(server.received == text);
 }
 
@@ -112,8 +134,8 @@ TEST(Tls, DataSentJustBeforeShutdownIsNotLost) {
   TlsEndpoint client("good/client");
   TlsEndpoint server("good/node1");
   connect(client, server, 1);
-  ASSERT_EQ(client.stream.send(client.fd, "last words"), 10);
-  client.stream.end(client.fd);
+  ASSERT_TRUE(client.send("last words"));
+  client.stream.announce_end();
   ASSERT_TRUE(server.receive());
   EXPECT_EQ(server.received, "last words");
   // The client has ended its TLS stream, but has not closed the connection. poll() must still
@@ -123,7 +145,7 @@ TEST(Tls, DataSentJustBeforeShutdownIsNotLost) {
   EXPECT_EQ(poll(&readable, 1, 0), 1);
   EXPECT_FALSE(server.receive());
   EXPECT_EQ(server.error, "closed by the other end");
-  ASSERT_EQ(server.stream.send(server.fd, "answer"), 6);
+  ASSERT_TRUE(server.send("answer"));
   client.receive();
   EXPECT_EQ(client.received, "answer");
 }
@@ -132,8 +154,8 @@ TEST(Tls, TheFirstByteDecidesWhetherTlsIsUsed) {
   TlsEndpoint server("good/node1");
   int ends[2];
   ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
-  server.fd = ends[1];
-  server.stream.accept_tls(server.credentials, kStranger);
+  server.open(ends[1]);
+  server.stream.accept_tls(server.credentials);
   ASSERT_EQ(write(ends[0], "PING", 4), 4);
   EXPECT_TRUE(server.receive());
   EXPECT_FALSE(server.stream.has_tls());
@@ -173,8 +195,8 @@ TEST(Tls, APeerThatClosesWithoutAHandshakeIsReported) {
   TlsEndpoint client("good/client");
   int ends[2];
   ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
-  client.fd = ends[0];
-  client.stream.begin_tls(client.fd, client.credentials, NodeId(1));
+  client.open(ends[0]);
+  client.stream.begin_tls(client.credentials, NodeId(1));
   EXPECT_TRUE(client.receive());
   close(ends[1]);
   EXPECT_FALSE(client.receive());
@@ -221,8 +243,8 @@ TEST(Tls, AClientCannotChooseAnExpensiveKeyExchange) {
   TlsEndpoint server("good/node1");
   int ends[2];
   ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
-  server.fd = ends[1];
-  server.stream.accept_tls(server.credentials, kStranger);
+  server.open(ends[1]);
+  server.stream.accept_tls(server.credentials);
   SSL* ssl = client.credentials.new_session();
   ASSERT_EQ(SSL_set1_groups_list(ssl, "P-384:P-256"), 1);
   SSL_set_fd(ssl, ends[0]);
@@ -242,8 +264,8 @@ TEST(Tls, AClientThatNeverReadsKeyUpdateRepliesIsCutOff) {
   TlsEndpoint server("good/node1");
   int ends[2];
   ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
-  server.fd = ends[1];
-  server.stream.accept_tls(server.credentials, kStranger);
+  server.open(ends[1]);
+  server.stream.accept_tls(server.credentials);
   SSL* ssl = client.credentials.new_session();
   SSL_set_fd(ssl, ends[0]);
   for (int i = 0; i < 5; ++i) {
@@ -265,8 +287,9 @@ TEST(Tls, AClientThatNeverReadsKeyUpdateRepliesIsCutOff) {
 }
 
 TEST(TlsCredentials, LoadExplainsWhyACertificateOrKeyIsUnusable) {
-  const auto error_of = [](const std::string& name, NodeId self = kNoNode) {
-    return TlsCredentials(certificates().path(name), "tally", self).load();
+  PosixPlatform platform;
+  const auto error_of = [&](const std::string& name, NodeId self = kNoNode) {
+    return TlsCredentials(platform, certificates().path(name), "tally", self).load();
   };
   EXPECT_THAT(error_of("nowhere"), HasSubstr("nowhere/tls.crt: No such file or directory"));
   EXPECT_THAT(error_of("expired/node1"), HasSubstr("expired/node1/tls.crt: not valid"));
@@ -276,7 +299,8 @@ TEST(TlsCredentials, LoadExplainsWhyACertificateOrKeyIsUnusable) {
   EXPECT_THAT(error_of("good/node1", NodeId(2)),
               HasSubstr("is for tally://tally/node/1, not for tally://tally/node/2"));
   EXPECT_THAT(error_of("good/client", NodeId(2)), HasSubstr("is for tally://tally/client/count"));
-  EXPECT_EQ(TlsCredentials(certificates().path("other-cluster/node1"), "x/y %", NodeId(1)).load(),
+  EXPECT_EQ(TlsCredentials(platform, certificates().path("other-cluster/node1"), "x/y %", NodeId(1))
+                .load(),
             "");
 
   certificates().copy("good/node1", "broken");

@@ -16,8 +16,10 @@
 
 #include "core/check.h"
 #include "core/draw.h"
+#include "net/posix/posix_platform.h"
 #include "tests/effort.h"
 #include "tests/net/certificates.h"
+#include "tests/net/test_node_file.h"
 
 namespace tally {
 namespace {
@@ -30,9 +32,10 @@ std::string address_of(uint64_t node) {
   return fmt::format("127.{}.{}.{}:8081", 1 + getpid() / 256 % 250, getpid() % 256, node);
 }
 
-std::unique_ptr<TlsCredentials> load_credentials(const std::string& name) {
+std::unique_ptr<TlsCredentials> load_credentials(Platform& platform, const std::string& name) {
   if (name.empty()) return nullptr;
-  auto credentials = std::make_unique<TlsCredentials>(certificates().path(name), "tally", kNoNode);
+  auto credentials =
+      std::make_unique<TlsCredentials>(platform, certificates().path(name), "tally", kNoNode);
   EXPECT_EQ(credentials->load(), "");
   return credentials;
 }
@@ -46,7 +49,8 @@ struct TlsSettings {
 // directory.
 class TestGroup final : private TransportOwner {
  public:
-  TestGroup(const std::string& name, uint64_t id, uint64_t node_count) {
+  TestGroup(Platform& platform, const std::string& name, uint64_t id, uint64_t node_count)
+      : file(platform) {
     std::string pattern = std::filesystem::temp_directory_path() / "tally-test-XXXXXX";
     CHECK(mkdtemp(pattern.data()) != nullptr);
     directory_ = pattern;
@@ -59,14 +63,17 @@ class TestGroup final : private TransportOwner {
     // Peers recognise a data directory by its id, which is normally random. For simplicity, this
     // directory has the same id as its node.
     config_.identity = {name_id("tally"), name_id(name), NodeId(id), id};
-    EXPECT_EQ(file.load(directory_), "");
-    EXPECT_EQ(file.create(config_.identity, "tally", name, voters), "");
+    EXPECT_EQ(file.open(directory_), "");
+    file.create(config_.identity, "tally", name, voters);
+    EXPECT_EQ(file.wait_until_stored(), "");
   }
-  ~TestGroup() override { std::filesystem::remove_all(directory_); }
+  ~TestGroup() override {
+    file.close();
+    std::filesystem::remove_all(directory_);
+  }
 
   void start(Port& port) {
-    file = NodeFile();
-    EXPECT_EQ(file.load(directory_), "");
+    EXPECT_EQ(file.open(directory_), "");
     TransportOwner& owner = *this;
     transport = std::make_unique<Transport>(port, config_, file, owner);
   }
@@ -77,7 +84,7 @@ class TestGroup final : private TransportOwner {
   }
   bool is_connected() const { return status().peers(0).connected(); }
 
-  NodeFile file;
+  TestNodeFile file;
   std::unique_ptr<Transport> transport;
   size_t received_count = 0;
   std::vector<std::string> events;
@@ -101,21 +108,23 @@ class TestGroup final : private TransportOwner {
 class TestNode final {
  public:
   // `node_count` is the number of nodes in each group.
-  TestNode(Loop& loop, uint64_t id, const TlsSettings& tls, uint16_t version = kWireVersion,
-           uint64_t node_count = 2, const std::vector<std::string>& groups = {"counter"})
-      : loop_(loop), credentials_(load_credentials(tls.certificate)) {
+  TestNode(PosixPlatform& platform, uint64_t id, const TlsSettings& tls,
+           uint16_t version = kWireVersion, uint64_t node_count = 2,
+           const std::vector<std::string>& groups = {"counter"})
+      : platform_(platform), credentials_(load_credentials(platform, tls.certificate)) {
     config_.node = NodeId(id);
-    config_.listen = address_of(id);
+    config_.listen = ListenAddress::numeric(address_of(id));
     config_.credentials = credentials_.get();
     config_.allows_plain = tls.allows_plain;
     config_.wire_version = version;
-    for (const std::string& name : groups) groups_.emplace_back(name, id, node_count);
+    for (const std::string& name : groups) groups_.emplace_back(platform, name, id, node_count);
     restart();
   }
 
   // Starts the node again. It knows only what is in its data directories.
   void restart() {
-    port_ = std::make_unique<Port>(loop_, loop_, config_,
+    for (TestGroup& group : groups_) EXPECT_EQ(group.file.wait_until_stored(), "");
+    port_ = std::make_unique<Port>(platform_, config_,
                                    [this](const std::string& text) { last_event_ = text; });
     for (TestGroup& group : groups_) group.start(*port_);
     EXPECT_EQ(port_->start(), "");
@@ -142,7 +151,7 @@ class TestNode final {
   const std::string& last_event() const { return last_event_; }
 
  private:
-  Loop& loop_;
+  PosixPlatform& platform_;
   std::unique_ptr<TlsCredentials> credentials_;
   PortConfig config_;
   std::unique_ptr<Port> port_;
@@ -154,12 +163,12 @@ class TestNode final {
 // `claimed_node` is its node id, or 0 for a client.
 class FakeCaller final : private ConnectionOwner {
  public:
-  FakeCaller(Loop& loop, const std::string& certificate, uint64_t claimed_node)
-      : FakeCaller(loop, certificate, claimed_node, claimed_node) {}
-  FakeCaller(Loop& loop, const std::string& certificate, uint64_t claimed_node,
+  FakeCaller(PosixPlatform& platform, const std::string& certificate, uint64_t claimed_node)
+      : FakeCaller(platform, certificate, claimed_node, claimed_node) {}
+  FakeCaller(PosixPlatform& platform, const std::string& certificate, uint64_t claimed_node,
              uint64_t directory_id)
-      : credentials_(load_credentials(certificate)),
-        connection_(loop, *this, {name_id("tally"), name_id("counter")}, 0) {
+      : credentials_(load_credentials(platform, certificate)),
+        connection_(platform, *this, {name_id("tally"), name_id("counter")}, 0) {
     net::Hello& hello = *messages_.emplace_back().mutable_hello();
     hello.set_wire_version(kWireVersion);
     hello.set_newest_wire_version(kWireVersion);
@@ -221,20 +230,23 @@ class FakeCaller final : private ConnectionOwner {
 // A malicious node 3. It accepts connections, and answers every handshake with the forged `reply`.
 class MaliciousNode final : private ConnectionOwner {
  public:
-  MaliciousNode(Loop& loop, net::HelloReply reply)
-      : loop_(loop), reply_(std::move(reply)), listener_(loop, [this](int fd) { accept(fd); }) {
+  MaliciousNode(PosixPlatform& platform, net::HelloReply reply)
+      : platform_(platform),
+        reply_(std::move(reply)),
+        listener_(platform, 0,
+                  [this](std::unique_ptr<Socket> socket) { accept(std::move(socket)); }) {
     reply_.set_node_id(3);
     reply_.set_directory_id(3);
     reply_.set_wire_version(kWireVersion);
-    EXPECT_EQ(listener_.start(address_of(3)), "");
+    EXPECT_EQ(listener_.start(ListenAddress::numeric(address_of(3))), "");
   }
 
  private:
-  void accept(int fd) {
+  void accept(std::unique_ptr<Socket> socket) {
     ConnectionOwner& owner = *this;
     const GroupId group{name_id("tally"), name_id("counter")};
-    connections_.push_back(std::make_unique<Connection>(loop_, owner, group, 0));
-    connections_.back()->adopt(fd);
+    connections_.push_back(std::make_unique<Connection>(platform_, owner, group, 0));
+    connections_.back()->adopt(std::move(socket));
   }
   void on_connected(Connection&) override {}
   void on_frame(Connection&, Envelope&) override {}
@@ -247,7 +259,7 @@ class MaliciousNode final : private ConnectionOwner {
   }
   void on_broken(Connection&, const std::string&) override {}
 
-  Loop& loop_;
+  PosixPlatform& platform_;
   net::HelloReply reply_;
   Listener listener_;
   std::vector<std::unique_ptr<Connection>> connections_;
@@ -260,7 +272,7 @@ class TransportTest : public testing::Test {
     const Time until = monotonic_now() + std::chrono::seconds(10);
     while (!done()) {
       ASSERT_LT(monotonic_now(), until) << nodes[0]->peer().error();
-      loop_.turn(monotonic_now() + std::chrono::milliseconds(5));
+      platform_.poll(monotonic_now() + std::chrono::milliseconds(5), Poll::kAll);
       for (TestNode* node : nodes) node->turn();
     }
   }
@@ -273,8 +285,8 @@ class TransportTest : public testing::Test {
   // Tries to connect to node 1 as `claimed_node`, using `certificate`. Returns why node 1 refused,
   // or "" if it accepted.
   std::string refusal_reason(const std::string& certificate, uint64_t claimed_node) {
-    TestNode node(loop_, 1, {"good/node1"});
-    FakeCaller caller(loop_, certificate, claimed_node);
+    TestNode node(platform_, 1, {"good/node1"});
+    FakeCaller caller(platform_, certificate, claimed_node);
     run({&node}, [&] { return !caller.answers.empty() || !caller.close_reason.empty(); });
     if (caller.answers.empty()) return caller.close_reason;
     if (caller.answers[0].hello_reply().refusal() == net::REFUSAL_NONE) return {};
@@ -284,12 +296,12 @@ class TransportTest : public testing::Test {
     return node.last_event();
   }
 
-  Loop loop_;
+  PosixPlatform platform_;
 };
 
 TEST_F(TransportTest, NodesWithCertificatesReachEachOther) {
-  TestNode one(loop_, 1, {"good/node1"});
-  TestNode two(loop_, 2, {"good/node2"});
+  TestNode one(platform_, 1, {"good/node1"});
+  TestNode two(platform_, 2, {"good/node2"});
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
   EXPECT_FALSE(one.peer().without_tls() || two.peer().without_tls());
   // A node spends only a limited time on TLS handshakes with unknown IP addresses. Pretend that one
@@ -303,8 +315,8 @@ TEST_F(TransportTest, NodesWithCertificatesReachEachOther) {
 }
 
 TEST_F(TransportTest, NodesOfTwoReleasesAgreeOnTheOlderWireVersion) {
-  TestNode one(loop_, 1, {}, kWireVersion);
-  TestNode two(loop_, 2, {}, kWireVersion + 1);
+  TestNode one(platform_, 1, {}, kWireVersion);
+  TestNode two(platform_, 2, {}, kWireVersion + 1);
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
   EXPECT_EQ(one.transport().group_version(), kWireVersion);
   EXPECT_EQ(two.transport().group_version(), kWireVersion);
@@ -315,13 +327,13 @@ TEST_F(TransportTest, NodesOfTwoReleasesAgreeOnTheOlderWireVersion) {
 // In the following tests, an attacker has taken over the computer of node 3.
 
 TEST_F(TransportTest, AForgedMemberListDoesNotSeparateHonestNodes) {
-  TestNode one(loop_, 1, {}, kWireVersion, 3);
-  FakeCaller liar(loop_, "", 3);
+  TestNode one(platform_, 1, {}, kWireVersion, 3);
+  FakeCaller liar(platform_, "", 3);
   liar.add_member_list(UINT64_MAX,
                        {{.id = NodeId(2), .directory_id = 99, .address = address_of(9)}});
   run_until_received(one, liar);
   EXPECT_EQ(one.peer().address(), address_of(2));
-  TestNode two(loop_, 2, {}, kWireVersion, 3);
+  TestNode two(platform_, 2, {}, kWireVersion, 3);
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
 }
 
@@ -338,14 +350,14 @@ TEST_F(TransportTest, AForgedMemberListCannotLockOutANewMember) {
   }
   for (const bool liar_is_first : {true, false}) {
     SCOPED_TRACE(liar_is_first);
-    TestNode one(loop_, 1, {}, kWireVersion, 3);
+    TestNode one(platform_, 1, {}, kWireVersion, 3);
     std::vector<std::unique_ptr<FakeCaller>> reporters;
     for (const bool lies : {liar_is_first, !liar_is_first}) {
-      reporters.push_back(std::make_unique<FakeCaller>(loop_, "", lies ? 3 : 2));
+      reporters.push_back(std::make_unique<FakeCaller>(platform_, "", lies ? 3 : 2));
       reporters.back()->add_member_list(lies ? 1000 : 7, lies ? invented : real);
       run_until_received(one, *reporters.back());
     }
-    FakeCaller newcomer(loop_, "", 4);
+    FakeCaller newcomer(platform_, "", 4);
     run({&one}, [&] { return !newcomer.answers.empty(); });
     EXPECT_EQ(newcomer.answers[0].hello_reply().refusal(), net::REFUSAL_NONE);
     // Node 1's status must still list only two peers. Node 4 does not count until node 1's own log
@@ -359,17 +371,17 @@ TEST_F(TransportTest, AForgedMemberListCannotLockOutANewMember) {
 // Node 2 has moved to a new address while node 1 was down. Node 1 hears the new address only from
 // node 3, and must use it.
 TEST_F(TransportTest, ANodeThatHasMovedIsFoundAtItsNewAddress) {
-  TestNode one(loop_, 1, {"good/node1"}, kWireVersion, 1);
+  TestNode one(platform_, 1, {"good/node1"}, kWireVersion, 1);
   const std::vector<Member> old = {{.id = NodeId(1), .address = address_of(1)},
                                    {.id = NodeId(2), .address = address_of(9)},
                                    {.id = NodeId(3), .address = address_of(3)}};
   one.transport().set_members({.index = LogIndex(5), .members = old});
-  FakeCaller honest(loop_, "good/node3", 3);
+  FakeCaller honest(platform_, "good/node3", 3);
   // Node 3 tells node 1 the new address of node 2. Node 1 can safely try this address, because
   // whoever answers there must show node 2's certificate.
   honest.add_member_list(7, {{.id = NodeId(2), .directory_id = 2, .address = address_of(2)}});
   run_until_received(one, honest);
-  TestNode two(loop_, 2, {"good/node2"}, kWireVersion, 3);
+  TestNode two(platform_, 2, {"good/node2"}, kWireVersion, 3);
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
 }
 
@@ -377,8 +389,8 @@ TEST_F(TransportTest, ANodeThatHasMovedIsFoundAtItsNewAddress) {
 // must fall back on the address in its option --peers. Otherwise, the group could lose its
 // majority, and nobody could correct the mistake.
 TEST_F(TransportTest, AWrongAddressDoesNotSeparateNodes) {
-  TestNode one(loop_, 1, {});
-  TestNode two(loop_, 2, {});
+  TestNode one(platform_, 1, {});
+  TestNode two(platform_, 2, {});
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
   const std::vector<Member> wrong = {{.id = NodeId(1), .address = address_of(1)},
                                      {.id = NodeId(2), .address = address_of(9)}};
@@ -390,11 +402,11 @@ TEST_F(TransportTest, AWrongAddressDoesNotSeparateNodes) {
 
 TEST_F(TransportTest, APeerCannotInventABatchNumber) {
   for (const size_t proof_bytes : {size_t{0}, size_t{16}}) {
-    TestNode one(loop_, 1, {}, kWireVersion, 3);
+    TestNode one(platform_, 1, {}, kWireVersion, 3);
     net::HelloReply lie;
     lie.set_known_batch(uint64_t{1} << 40);
     lie.set_known_batch_proof(std::string(proof_bytes, 'x'));
-    MaliciousNode liar(loop_, lie);
+    MaliciousNode liar(platform_, lie);
     run({&one}, [&] { return one.peer(1).connected(); });
     EXPECT_EQ(one.transport().known_batch(), 0u);
   }
@@ -403,8 +415,8 @@ TEST_F(TransportTest, APeerCannotInventABatchNumber) {
 // Each node tells its peers how many batches it has written to its log. If it later restarts with
 // fewer batches than its peers remember, it knows that it has lost data.
 TEST_F(TransportTest, AnOlderCopyOfADataDirectoryIsNoticed) {
-  TestNode one(loop_, 1, {});
-  TestNode two(loop_, 2, {});
+  TestNode one(platform_, 1, {});
+  TestNode two(platform_, 2, {});
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
   one.transport().broadcast_log_progress(70);
   run({&one, &two}, [&] { return two.file().peer_batch_count(1).number == 70; });
@@ -444,9 +456,9 @@ TEST_F(TransportTest, RandomLiesDoNotSeparateHonestNodes) {
     lie_about_members(draw(seed, 1), lie);
     lie.set_known_batch(draw(seed, 2));
     lie.set_known_batch_proof(std::string(draw(seed, 3) % 40, 'x'));
-    MaliciousNode answering(loop_, lie);
-    TestNode one(loop_, 1, {}, kWireVersion, 3);
-    FakeCaller calling(loop_, "", 3);
+    MaliciousNode answering(platform_, lie);
+    TestNode one(platform_, 1, {}, kWireVersion, 3);
+    FakeCaller calling(platform_, "", 3);
     for (uint64_t i = 0; i < 5; ++i) {
       net::LogProgress& progress = *calling.add_message().mutable_log_progress();
       lie_about_members(draw(seed, 4, i), progress);
@@ -454,7 +466,7 @@ TEST_F(TransportTest, RandomLiesDoNotSeparateHonestNodes) {
       progress.set_batch_proof(std::string(draw(seed, 6, i) % 40, 'x'));
     }
     run_until_received(one, calling);
-    TestNode two(loop_, 2, {}, kWireVersion, 3);
+    TestNode two(platform_, 2, {}, kWireVersion, 3);
     run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
     EXPECT_EQ(one.transport().known_batch(), 0u);
   }
@@ -463,12 +475,12 @@ TEST_F(TransportTest, RandomLiesDoNotSeparateHonestNodes) {
 // When a connection between two nodes is refused, the status must tell an administrator which node
 // refuses the other, and what to do about it.
 TEST_F(TransportTest, TheStatusSaysWhyAPeerIsRefused) {
-  TestNode one(loop_, 1, {});
+  TestNode one(platform_, 1, {});
   {
-    TestNode two(loop_, 2, {});
+    TestNode two(platform_, 2, {});
     run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
   }
-  FakeCaller wiped(loop_, "", 2, /*directory_id=*/22);
+  FakeCaller wiped(platform_, "", 2, /*directory_id=*/22);
   run({&one}, [&] { return !wiped.answers.empty() && !one.peer().connected(); });
   EXPECT_EQ(wiped.answers[0].hello_reply().refusal(), net::REFUSAL_OTHER_DIRECTORY);
   EXPECT_THAT(one.peer().refused_because(), HasSubstr("node 2 has a different data directory"));
@@ -477,13 +489,13 @@ TEST_F(TransportTest, TheStatusSaysWhyAPeerIsRefused) {
 
 TEST_F(TransportTest, ANodeWithoutTlsConnectsOnlyIfPlaintextIsAllowed) {
   {
-    TestNode one(loop_, 1, {.certificate = "good/node1", .allows_plain = true});
-    TestNode two(loop_, 2, {});
+    TestNode one(platform_, 1, {.certificate = "good/node1", .allows_plain = true});
+    TestNode two(platform_, 2, {});
     run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
     EXPECT_TRUE(one.peer().without_tls());
   }
-  TestNode one(loop_, 1, {"good/node1"});
-  TestNode two(loop_, 2, {});
+  TestNode one(platform_, 1, {"good/node1"});
+  TestNode two(platform_, 2, {});
   const auto has_error = [](const TestNode& node, std::string_view error) {
     return node.peer().error().find(error) != std::string::npos;
   };
@@ -494,8 +506,8 @@ TEST_F(TransportTest, ANodeWithoutTlsConnectsOnlyIfPlaintextIsAllowed) {
 }
 
 TEST_F(TransportTest, ABadCertificateDoesNotSeparateNodesWhileTheyMoveToTls) {
-  TestNode one(loop_, 1, {.certificate = "good/node1", .allows_plain = true});
-  TestNode two(loop_, 2, {.certificate = "foreign/node2", .allows_plain = true});
+  TestNode one(platform_, 1, {.certificate = "good/node1", .allows_plain = true});
+  TestNode two(platform_, 2, {.certificate = "foreign/node2", .allows_plain = true});
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
   EXPECT_TRUE(one.peer().without_tls() && two.peer().without_tls());
 }
@@ -517,10 +529,10 @@ TEST_F(TransportTest, ACertificateProvesWhoConnects) {
 }
 
 TEST_F(TransportTest, AnAdminCommandRequiresAnAdminCertificate) {
-  TestNode node(loop_, 1, {"good/node1"});
+  TestNode node(platform_, 1, {"good/node1"});
   for (const auto& [certificate, accepted] :
        {std::pair{"good/client", false}, {"good/admin", true}}) {
-    FakeCaller caller(loop_, certificate, 0);
+    FakeCaller caller(platform_, certificate, 0);
     run({&node}, [&] { return caller.answers.size() == 2; });
     EXPECT_EQ(caller.answers[1].command_reply().accepted(), accepted) << certificate;
   }
@@ -531,8 +543,8 @@ TEST_F(TransportTest, AnAdminCommandRequiresAnAdminCertificate) {
 Envelope heartbeat_to_one() { return {Endpoint(2), Endpoint(1), AppendRequest()}; }
 
 TEST_F(TransportTest, GroupsShareConnectionsAndGetOnlyTheirOwnMessages) {
-  TestNode one(loop_, 1, {"good/node1"}, kWireVersion, 2, {"a", "b"});
-  TestNode two(loop_, 2, {"good/node2"}, kWireVersion, 2, {"a", "b"});
+  TestNode one(platform_, 1, {"good/node1"}, kWireVersion, 2, {"a", "b"});
+  TestNode two(platform_, 2, {"good/node2"}, kWireVersion, 2, {"a", "b"});
   run({&one, &two}, [&] { return two.group(0).is_connected() && two.group(1).is_connected(); });
   EXPECT_EQ(one.group(0).status().connections(), 2u);
   two.group(1).transport->send(heartbeat_to_one());
@@ -545,8 +557,8 @@ TEST_F(TransportTest, GroupsShareConnectionsAndGetOnlyTheirOwnMessages) {
 TEST_F(TransportTest, ARefusedGroupDoesNotKeepTheOthersOut) {
   const std::vector<std::string> names = {"a", "b"};
   for (const size_t common : {size_t{0}, size_t{1}}) {
-    TestNode one(loop_, 1, {}, kWireVersion, 2, {names[common]});
-    TestNode two(loop_, 2, {}, kWireVersion, 2, names);
+    TestNode one(platform_, 1, {}, kWireVersion, 2, {names[common]});
+    TestNode two(platform_, 2, {}, kWireVersion, 2, names);
     run({&one, &two}, [&] {
       return one.peer().connected() && two.group(common).is_connected() &&
              two.group(1 - common).transport->refusing_count() == 1;
@@ -555,8 +567,8 @@ TEST_F(TransportTest, ARefusedGroupDoesNotKeepTheOthersOut) {
 }
 
 TEST_F(TransportTest, APeerThatLeavesOneGroupStaysConnectedInTheOthers) {
-  TestNode one(loop_, 1, {}, kWireVersion, 2, {"a", "b"});
-  TestNode two(loop_, 2, {}, kWireVersion, 2, {"a", "b"});
+  TestNode one(platform_, 1, {}, kWireVersion, 2, {"a", "b"});
+  TestNode two(platform_, 2, {}, kWireVersion, 2, {"a", "b"});
   run({&one, &two}, [&] { return two.group(0).is_connected() && two.group(1).is_connected(); });
   two.group(1).events.clear();
   one.transport().set_members(
@@ -570,16 +582,17 @@ TEST_F(TransportTest, APeerThatLeavesOneGroupStaysConnectedInTheOthers) {
 }
 
 TEST_F(TransportTest, AHandshakeForOneGroupOpensNoOtherGroup) {
-  TestNode one(loop_, 1, {}, kWireVersion, 3, {"counter", "other"});
-  EXPECT_EQ(one.group(1).file.remember_peer(NodeId(2), 22, false), "");
-  FakeCaller wiped(loop_, "", 2);
+  TestNode one(platform_, 1, {}, kWireVersion, 3, {"counter", "other"});
+  one.group(1).file.remember_peer(NodeId(2), 22, false);
+  EXPECT_EQ(one.group(1).file.wait_until_stored(), "");
+  FakeCaller wiped(platform_, "", 2);
   wiped.add_hello("other");
   run({&one}, [&] { return wiped.answers.size() == 3; });
   EXPECT_EQ(wiped.answers.at(2).hello_reply().refusal(), net::REFUSAL_OTHER_DIRECTORY);
   for (const char* group : {"other", "unknown", "counter"}) wiped.send(group, heartbeat_to_one());
   run({&one}, [&] { return one.group(0).received_count == 1; });
 
-  FakeCaller client(loop_, "", 0);
+  FakeCaller client(platform_, "", 0);
   run({&one}, [&] { return client.answers.size() == 2; });
   client.send("other", {kFirstClient, Endpoint(1), ClientRequest()});
   run({&one}, [&] { return !client.close_reason.empty(); });
@@ -588,8 +601,8 @@ TEST_F(TransportTest, AHandshakeForOneGroupOpensNoOtherGroup) {
 }
 
 TEST_F(TransportTest, AllHandshakesOfAConnectionMustNameTheSameNode) {
-  TestNode one(loop_, 1, {}, kWireVersion, 3, {"counter", "other"});
-  FakeCaller caller(loop_, "", 2);
+  TestNode one(platform_, 1, {}, kWireVersion, 3, {"counter", "other"});
+  FakeCaller caller(platform_, "", 2);
   caller.add_hello("other").set_node_id(3);
   run({&one}, [&] { return !caller.close_reason.empty(); });
   EXPECT_THAT(one.last_event(), HasSubstr("its handshakes name different nodes"));

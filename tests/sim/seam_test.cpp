@@ -20,12 +20,14 @@
 #include <vector>
 
 #include "core/check.h"
-#include "net/server/node_file.h"
-#include "net/system/loop.h"
-#include "net/system/loop_threads.h"
-#include "net/system/posix_disk.h"
+#include "net/posix/loop.h"
+#include "net/posix/loop_threads.h"
+#include "net/posix/posix_disk.h"
+#include "net/posix/posix_platform.h"
+#include "net/tcp/node_file.h"
 #include "net/tcp/transport.h"
 #include "storage/wal.h"
+#include "tests/net/test_node_file.h"
 #include "tests/storage/disk_world.h"
 
 namespace {
@@ -113,21 +115,22 @@ class LoopSyncWorld final : public World {
     std::string error;
     disk_ = PosixDisk::open(loop_, directory_.path() + "/data", error);
     CHECK(disk_ != nullptr, "{}", error);
-    // We want to test short syncs on the event loop's thread. hold_syncs() keeps them from going to
-    // a worker thread.
-    disk_->hold_syncs();
+    // We want to test short syncs on the event loop's thread. hold_short_operations() keeps them
+    // from going to a worker thread.
+    disk_->hold_short_operations();
   }
   Disk& disk() override { return *disk_; }
   void run() override {
     // LoopThreads switches to a backup thread if the event loop is stuck for this long. 10 seconds
     // is long enough to prevent that in these tests.
     LoopThreads threads(std::chrono::seconds(10));
+    disk_->set_threads(threads);
     threads.run([&] {
-      if (disk_->has_held_sync()) {
+      while (disk_->held() != DataDirectory::Held::kNothing) {
         while (!threads.may_block()) std::this_thread::yield();
-        EXPECT_TRUE(disk_->sync_here(threads));
+        EXPECT_TRUE(disk_->run_held());
       }
-      if (!disk_->deliver() && disk_->unfinished_count() > 0) loop_.turn(kNever);
+      if (disk_->unfinished_count() > 0) loop_.turn(kNever);
       return disk_->unfinished_count() > 0;
     });
   }
@@ -408,6 +411,7 @@ TEST(PosixDisk, OnlySmallSyncsOnAnIdleDiskAreHeldForTheEventLoop) {
   const auto write = [&](std::string_view file, size_t bytes) {
     const std::string data(bytes, 'x');
     disk->write(file, 0, std::as_bytes(std::span(data.data(), data.size())), 1);
+    disk->release_held();
     finish();
   };
   disk->create("a", 1);
@@ -415,35 +419,36 @@ TEST(PosixDisk, OnlySmallSyncsOnAnIdleDiskAreHeldForTheEventLoop) {
   finish();
   write("a", 100);
   disk->sync("a", 1);
-  EXPECT_FALSE(disk->has_held_sync()) << "nobody asked for it";
+  EXPECT_FALSE(disk->held() == DataDirectory::Held::kSync) << "nobody asked for it";
   finish();
 
-  // So far, syncs have started immediately. Now turn on hold_syncs(), and write and sync again.
-  // This sync must wait until we call release_sync().
-  disk->hold_syncs();
+  // So far, syncs have started immediately. Now turn on hold_short_operations(), and write and sync
+  // again. This sync must wait until we call release_held().
+  disk->hold_short_operations();
   write("a", 100);
   disk->sync("a", 1);
-  EXPECT_TRUE(disk->has_held_sync()) << "the second one of a, and little in between";
+  EXPECT_TRUE(disk->held() == DataDirectory::Held::kSync)
+      << "the second one of a, and little in between";
   EXPECT_FALSE(disk->deliver());
-  disk->release_sync();
-  EXPECT_FALSE(disk->has_held_sync());
+  disk->release_held();
+  EXPECT_FALSE(disk->held() == DataDirectory::Held::kSync);
   finish();
 
   for (int i = 0; i < 3; ++i) write("a", 30'000);
   disk->sync("a", 1);
-  EXPECT_FALSE(disk->has_held_sync()) << "90 kB since the last one";
+  EXPECT_FALSE(disk->held() == DataDirectory::Held::kSync) << "90 kB since the last one";
   finish();
 
   write("a", 400'000);  // so large that a worker thread makes the write
   disk->sync("a", 1);
-  EXPECT_FALSE(disk->has_held_sync()) << "400 kB since the last one";
+  EXPECT_FALSE(disk->held() == DataDirectory::Held::kSync) << "400 kB since the last one";
   finish();
 
   write("b", 100);
   disk->sync("b", 1);
-  EXPECT_FALSE(disk->has_held_sync()) << "nothing known of b";
+  EXPECT_FALSE(disk->held() == DataDirectory::Held::kSync) << "nothing known of b";
   disk->sync("a", 1);
-  EXPECT_FALSE(disk->has_held_sync()) << "b's is under way";
+  EXPECT_FALSE(disk->held() == DataDirectory::Held::kSync) << "b's is under way";
   finish();
   EXPECT_EQ(disk->sync_count(), 6U);
 }
@@ -526,25 +531,26 @@ class Owner final : public TransportOwner {
 };
 
 struct RealNode {
-  RealNode(Loop& loop, uint64_t id, const std::vector<PeerAddress>& members,
-           uint64_t directory_id) {
-    CHECK(file.load(directory.path()).empty());
+  RealNode(PosixPlatform& platform, uint64_t id, const std::vector<PeerAddress>& members,
+           uint64_t directory_id)
+      : file(platform) {
+    CHECK(file.open(directory.path()).empty());
     TransportConfig config;
     config.identity = {name_id("tally"), name_id("counter"), NodeId(id), directory_id};
     config.members = members;
     PortConfig port_config;
     port_config.node = NodeId(id);
-    port_config.listen = members[id - 1].address;
-    port = std::make_unique<Port>(loop, loop, port_config, [this](const std::string& text) {
-      owner.on_transport_event(text);
-    });
-    CHECK(file.create(config.identity, "tally", "counter", {1, 2}).empty());
+    port_config.listen = ListenAddress::numeric(members[id - 1].address);
+    port = std::make_unique<Port>(
+        platform, port_config, [this](const std::string& text) { owner.on_transport_event(text); });
+    file.create(config.identity, "tally", "counter", {1, 2});
+    CHECK(file.wait_until_stored().empty());
     transport = std::make_unique<Transport>(*port, config, file, owner);
     error = port->start();
   }
 
   TemporaryDirectory directory;
-  NodeFile file;
+  TestNodeFile file;
   Owner owner;
   std::unique_ptr<Port> port;
   std::unique_ptr<Transport> transport;
@@ -569,14 +575,14 @@ class RealNetwork : public testing::Test {
         node->transport->on_time(monotonic_now());
         node->port->flush();
       }
-      loop_.turn(monotonic_now() + std::chrono::milliseconds(5));
+      platform_.poll(monotonic_now() + std::chrono::milliseconds(5), Poll::kAll);
     }
     return done();
   }
   static bool is_connected(const RealNode& node) {
     net::Status status;
     node.transport->add_status(status);
-    return status.peers(0).connected();
+    return status.peers(0).connected() && node.file.is_stored();
   }
   static Envelope heartbeat(uint64_t from, uint64_t to, uint64_t round) {
     AppendRequest append;
@@ -585,13 +591,13 @@ class RealNetwork : public testing::Test {
     return {Endpoint(from), Endpoint(to), append};
   }
 
-  Loop loop_;
+  PosixPlatform platform_;
   std::vector<PeerAddress> members_;
 };
 
 TEST_F(RealNetwork, MessagesArriveInOrderOnALink) {
-  RealNode a(loop_, 1, members_, 11);
-  RealNode b(loop_, 2, members_, 12);
+  RealNode a(platform_, 1, members_, 11);
+  RealNode b(platform_, 2, members_, 12);
   ASSERT_EQ(a.error + b.error, "");
   ASSERT_TRUE(run_until({&a, &b}, [&] { return is_connected(a) && is_connected(b); }));
   for (uint64_t round = 1; round <= 100; ++round) a.transport->send(heartbeat(1, 2, round));
@@ -604,7 +610,7 @@ TEST_F(RealNetwork, MessagesArriveInOrderOnALink) {
 }
 
 TEST_F(RealNetwork, AMessageToADisconnectedPeerIsDropped) {
-  RealNode a(loop_, 1, members_, 11);
+  RealNode a(platform_, 1, members_, 11);
   a.transport->send(heartbeat(1, 2, 1));
   net::Status status;
   a.transport->add_status(status);
@@ -613,9 +619,9 @@ TEST_F(RealNetwork, AMessageToADisconnectedPeerIsDropped) {
 }
 
 TEST_F(RealNetwork, APeerThatRestartsIsFoundAgain) {
-  RealNode a(loop_, 1, members_, 11);
+  RealNode a(platform_, 1, members_, 11);
   for (int life = 0; life < 3; ++life) {
-    RealNode b(loop_, 2, members_, 12);
+    RealNode b(platform_, 2, members_, 12);
     ASSERT_TRUE(run_until({&a, &b}, [&] { return is_connected(a) && is_connected(b); }));
     a.transport->send(heartbeat(1, 2, 7));
     ASSERT_TRUE(run_until({&a, &b}, [&] { return !b.owner.received.empty(); }));
@@ -623,12 +629,12 @@ TEST_F(RealNetwork, APeerThatRestartsIsFoundAgain) {
 }
 
 TEST_F(RealNetwork, APeerThatReturnsWithANewDataDirectoryIsRefused) {
-  RealNode a(loop_, 1, members_, 11);
+  RealNode a(platform_, 1, members_, 11);
   {
-    RealNode b(loop_, 2, members_, 12);
+    RealNode b(platform_, 2, members_, 12);
     ASSERT_TRUE(run_until({&a, &b}, [&] { return is_connected(a) && is_connected(b); }));
   }
-  RealNode wiped(loop_, 2, members_, 13);
+  RealNode wiped(platform_, 2, members_, 13);
   ASSERT_TRUE(run_until({&a, &wiped}, [&] { return !wiped.owner.wiped.empty(); }));
   EXPECT_THAT(wiped.owner.wiped, testing::HasSubstr("wiped"));
   EXPECT_FALSE(is_connected(a));
@@ -638,8 +644,8 @@ TEST_F(RealNetwork, APeerThatReturnsWithANewDataDirectoryIsRefused) {
 // A program that connects to a node, introduces itself with a Hello message, and stores the answer.
 class Caller final : public ConnectionOwner {
  public:
-  Caller(Loop& loop, const std::string& address, net::Hello hello)
-      : hello_(std::move(hello)), connection_(loop, *this, {}, 0) {
+  Caller(PosixPlatform& platform, const std::string& address, net::Hello hello)
+      : hello_(std::move(hello)), connection_(platform, *this, {}, 0) {
     EXPECT_EQ(connection_.connect(address), "");
   }
   void on_connected(Connection& connection) override {
@@ -664,13 +670,13 @@ class Caller final : public ConnectionOwner {
 // A node must not reveal its cluster's name or its data directory's id to strangers, because they
 // could use the id to impersonate the node.
 TEST_F(RealNetwork, StrangersLearnNeitherClusterNameNorDirectoryId) {
-  RealNode a(loop_, 1, members_, 11);
+  RealNode a(platform_, 1, members_, 11);
   {
-    RealNode b(loop_, 2, members_, 12);
+    RealNode b(platform_, 2, members_, 12);
     ASSERT_TRUE(run_until({&a, &b}, [&] { return is_connected(a) && is_connected(b); }));
   }
   const auto answer_to = [&](const net::Hello& hello) {
-    Caller caller(loop_, members_[0].address, hello);
+    Caller caller(platform_, members_[0].address, hello);
     EXPECT_TRUE(run_until({&a}, [&] { return caller.answer.has_value(); }));
     return caller.answer.value_or(net::HelloReply());
   };

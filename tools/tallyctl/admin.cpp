@@ -22,7 +22,9 @@ using std::chrono::milliseconds;
 constexpr Duration kPollTimeout = milliseconds(500);
 constexpr Duration kPollInterval = milliseconds(20);
 
-Duration left_until(Time until) { return std::max(until - monotonic_now(), Duration(0)); }
+Duration left_until(const Cluster& cluster, Time until) {
+  return std::max(until - cluster.platform->now(), Duration(0));
+}
 
 // Returns a JSON array with one object for each peer of the node. Each object describes the
 // connection to the peer. If the node is the leader, the object also says how the node replicates
@@ -460,7 +462,7 @@ int members_command(const ClusterFlags& flags, const Cluster& cluster) {
 }
 
 int snapshot_command(const ClusterFlags& flags, const Cluster& cluster) {
-  const Time until = monotonic_now() + timeout_of(flags);
+  const Time until = cluster.platform->now() + timeout_of(flags);
   const auto before = ask_status(cluster, std::min(timeout_of(flags) / 2, kStatusTimeout));
   if (is_peers_missing(flags, before)) {
     fmt::print(stderr, "tallyctl: {}\n", kPeersMissing);
@@ -471,23 +473,25 @@ int snapshot_command(const ClusterFlags& flags, const Cluster& cluster) {
   question.mutable_snapshot();
   Cluster rest = pending_nodes(cluster, results);
   int exit = refusal_error(before).empty() ? kExitDone : kExitUsage;
-  for (const NodeAnswer& answer : ask_nodes(rest, question, left_until(until))) {
+  for (const NodeAnswer& answer : ask_nodes(rest, question, left_until(cluster, until))) {
     const net::CommandReply& reply = answer.message.command_reply();
     SnapshotResult& result = snapshot_result_of(results, answer.id);
     result.text = answer.error.empty() ? reply.error() : answer.error;
     if (!result.text.empty()) result.outcome = "not_applied";
     if (reply.forbidden()) exit = kExitUsage;
   }
-  for (rest = pending_nodes(cluster, results); !rest.nodes.empty() && monotonic_now() < until;
+  for (rest = pending_nodes(cluster, results);
+       !rest.nodes.empty() && cluster.platform->now() < until;
        rest = pending_nodes(cluster, results)) {
-    for (const NodeAnswer& answer : ask_status(rest, std::min(left_until(until), kPollTimeout))) {
+    for (const NodeAnswer& answer :
+         ask_status(rest, std::min(left_until(cluster, until), kPollTimeout))) {
       SnapshotResult& result = snapshot_result_of(results, answer.id);
       if (answer.message.status().snapshot_index() <= result.snapshot_index) continue;
       result.snapshot_index = answer.message.status().snapshot_index();
       result.outcome = "ok";
       result.text = fmt::format("snapshot up to entry {}", result.snapshot_index);
     }
-    sleep_for(std::min(left_until(until), kPollInterval));
+    sleep_for(*cluster.platform, std::min(left_until(cluster, until), kPollInterval));
   }
   for (SnapshotResult& result : results) {
     if (result.outcome.empty()) {
@@ -505,7 +509,7 @@ int snapshot_command(const ClusterFlags& flags, const Cluster& cluster) {
 }
 
 Handover hand_over(const ClusterFlags& flags, const Cluster& cluster, uint64_t to) {
-  const Time until = monotonic_now() + timeout_of(flags);
+  const Time until = cluster.platform->now() + timeout_of(flags);
   const auto before = ask_status(cluster, std::min(timeout_of(flags) / 2, kStatusTimeout));
   const net::Status* leader = find_leader(before);
   if (leader == nullptr) {
@@ -520,7 +524,7 @@ Handover hand_over(const ClusterFlags& flags, const Cluster& cluster, uint64_t t
   Cluster only = cluster;
   std::erase_if(only.nodes,
                 [&](const PeerAddress& node) { return node.id.value() != leader->id(); });
-  const NodeAnswer answer = ask_nodes(only, question, left_until(until)).front();
+  const NodeAnswer answer = ask_nodes(only, question, left_until(cluster, until)).front();
   const std::string error =
       answer.error.empty() ? answer.message.command_reply().error() : answer.error;
   if (!error.empty()) {
@@ -528,8 +532,8 @@ Handover hand_over(const ClusterFlags& flags, const Cluster& cluster, uint64_t t
             .leader = leader->id(),
             .error = fmt::format("node {}: {}", leader->id(), error)};
   }
-  while (monotonic_now() < until) {
-    const auto answers = ask_status(cluster, std::min(left_until(until), kPollTimeout));
+  while (cluster.platform->now() < until) {
+    const auto answers = ask_status(cluster, std::min(left_until(cluster, until), kPollTimeout));
     const net::Status* now = find_leader(answers);
     if (now != nullptr && now->id() != leader->id() && now->term() > leader->term()) {
       // A new leader was elected. This is a success if it is the node that the user has asked for,
@@ -549,7 +553,7 @@ Handover hand_over(const ClusterFlags& flags, const Cluster& cluster, uint64_t t
     const bool has_given_up =
         now != nullptr && now->id() == leader->id() && now->transfer_to() == 0;
     if (has_given_up) break;
-    sleep_for(std::min(left_until(until), kPollInterval));
+    sleep_for(*cluster.platform, std::min(left_until(cluster, until), kPollInterval));
   }
   return {.leader = leader->id(),
           .error = fmt::format("node {} is still the leader, because no other node took over in "

@@ -16,7 +16,7 @@
 #include "core/counter/history.h"
 #include "core/counter/operations.h"
 #include "core/draw.h"
-#include "net/system/random.h"
+#include "net/posix/posix_platform.h"
 
 namespace tally::tools {
 namespace {
@@ -144,7 +144,6 @@ class Bench {
   // The name of the counter, if the benchmark uses only one. It is stored here to avoid creating
   // the same string for each operation.
   const Bytes only_counter_;
-  Loop loop_;
   std::deque<BenchClient> bench_clients_;
   // Each benchmark client has a fixed number of slots for running operations. This queue lists the
   // free slots of all clients, each as a client and an index. Used only with --rate.
@@ -193,7 +192,7 @@ void Bench::add_client(uint64_t number, NodeId leader) {
   bench_client.slots.resize(options_.pipeline);
   for (Slot& slot : bench_client.slots) slot.lane = next_lane_++;
   bench_client.client = std::make_unique<CtlClient>(
-      loop_, cluster_, config, [this, &bench_client](const Client::Done& done, Time now) {
+      cluster_, config, [this, &bench_client](const Client::Done& done, Time now) {
         on_done(bench_client, done, now);
       });
 }
@@ -390,7 +389,7 @@ int Bench::run() {
     const bool refused = bench_clients_.front().client->is_refused_by_all();
     const bool useless = refused || !peers_error().empty() || !history_error_.empty();
     if (useless || (!open && !may_begin(now))) break;
-    loop_.turn(deadline);
+    cluster_.platform->poll(deadline, Poll::kAll);
   }
   if (isatty(STDERR_FILENO) != 0) fmt::print(stderr, "\n");
   const int exit = end(monotonic_now());

@@ -8,11 +8,11 @@
 #include "core/check.h"
 #include "core/text.h"
 #include "net/server/config.h"
-#include "net/system/random.h"
 
 namespace tally::tools {
 
-std::string parse_cluster(const ClusterFlags& flags, Cluster& cluster) {
+std::string parse_cluster(Platform& platform, const ClusterFlags& flags, Cluster& cluster) {
+  cluster.platform = &platform;
   cluster.name = flags.cluster;
   cluster.group = flags.group;
   const std::string error = parse_members(flags.peers, cluster.nodes);
@@ -20,7 +20,8 @@ std::string parse_cluster(const ClusterFlags& flags, Cluster& cluster) {
   std::string wrong = cluster_or_group_name_error("--cluster", flags.cluster);
   if (wrong.empty()) wrong = cluster_or_group_name_error("--group", flags.group);
   if (!wrong.empty() || flags.tls.empty()) return wrong;
-  const auto credentials = std::make_shared<TlsCredentials>(flags.tls, flags.cluster, kNoNode);
+  const auto credentials =
+      std::make_shared<TlsCredentials>(platform, flags.tls, flags.cluster, kNoNode);
   wrong = credentials->load();
   cluster.credentials = credentials;
   return wrong.empty() ? "" : "--tls: " + wrong;
@@ -75,7 +76,7 @@ ClientConfig client_config(const ClusterFlags& flags, const Cluster& cluster, ui
   ClientConfig config;
   for (const PeerAddress& node : cluster.nodes) config.nodes.push_back(node.id);
   config.seed = seed;
-  config.secret = random_bits();
+  config.secret = cluster.platform->random_bits();
   config.forward = flags.forward;
   // Retry soon. When a leader's process dies, the other nodes need only a few milliseconds to elect
   // a new leader.
@@ -86,9 +87,10 @@ ClientConfig client_config(const ClusterFlags& flags, const Cluster& cluster, ui
   return config;
 }
 
-CtlClient::CtlClient(Loop& loop, const Cluster& cluster, const ClientConfig& config, OnDone on_done)
-    : client_(config),
-      network_(loop, cluster.name, cluster.group, cluster.nodes, cluster.credentials.get(),
+CtlClient::CtlClient(const Cluster& cluster, const ClientConfig& config, OnDone on_done)
+    : platform_(*cluster.platform),
+      client_(config),
+      network_(platform_, cluster.name, cluster.group, cluster.nodes, cluster.credentials.get(),
                static_cast<ClientNetworkOwner&>(*this)),
       on_done_(std::move(on_done)) {
   network_.require_kind(cluster.kind);
@@ -133,7 +135,7 @@ void CtlClient::close_session() {
 }
 
 void CtlClient::process_pending() {
-  const Time now = monotonic_now();
+  const Time now = platform_.now();
   if (now >= client_.next_wake_at()) {
     // On a timeout, close connections that are still in their handshake. Their requests were never
     // sent, so we can report them as definitely not executed.
@@ -148,7 +150,7 @@ void CtlClient::process_pending() {
 // Sends the queued requests, and calls on_done_ for each finished operation. That callback may
 // start new operations, so repeat until nothing is left.
 void CtlClient::collect() {
-  const Time now = monotonic_now();
+  const Time now = platform_.now();
   while (!client_.results().empty() || !client_.sends().empty()) {
     sends_.swap(client_.sends());
     for (Client::Send& send : sends_) {
@@ -165,7 +167,7 @@ void CtlClient::collect() {
 // Many messages can arrive in one iteration of the event loop. Reading the clock for each would be
 // slow. So this function reads it once, and returns that time for all of them.
 Time CtlClient::cached_now() {
-  if (!cached_now_) cached_now_ = monotonic_now();
+  if (!cached_now_) cached_now_ = platform_.now();
   return *cached_now_;
 }
 
@@ -244,31 +246,32 @@ std::string CtlClient::node_errors() const {
 OperationRunner::OperationRunner(const ClusterFlags& flags, const Cluster& cluster)
     : flags_(flags),
       cluster_(cluster),
-      client_(loop_, cluster, client_config(flags, cluster, random_word()),
+      client_(cluster, client_config(flags, cluster, cluster.platform->random_word()),
               [this](const Client::Done& done, Time /*now*/) { result_ = done; }) {}
 
 Client::Done OperationRunner::run(Client::Operation operation) {
   const bool reads = std::holds_alternative<Client::Query>(operation);
-  const Time begun = monotonic_now();
+  Platform& platform = *cluster_.platform;
+  const Time begun = platform.now();
   // A node may have closed its connection since the last operation. Notice this before sending,
   // because a command that is sent into a broken connection can get an unknown outcome.
-  loop_.turn(begun);
+  platform.poll(begun, Poll::kAll);
   client_.forget_errors();
   bool may_look_up = flags_.finds_members;
   result_.reset();
   client_.start(begun, 1, std::move(operation));
   for (client_.process_pending(); !result_; client_.process_pending()) {
     if (client_.is_refused_by_all() || !client_.peers_error(flags_.has_peers).empty()) break;
-    loop_.turn(client_.next_wake_at());
+    platform.poll(client_.next_wake_at(), Poll::kAll);
     // If we cannot find the leader, our list of nodes may be outdated. Ask the nodes for the
     // current members.
-    if (may_look_up && client_.finds_no_leader() && monotonic_now() - begun >= kMemberLookupDelay) {
+    if (may_look_up && client_.finds_no_leader() && platform.now() - begun >= kMemberLookupDelay) {
       // Ask for the member list only once. Otherwise, a faulty node could keep us busy by returning
       // new, false addresses each time.
       may_look_up = false;
       client_.learn_nodes(with_current_members(cluster_).nodes);
     }
-    const bool is_late = monotonic_now() - begun >= kNoMajorityTimeout;
+    const bool is_late = platform.now() - begun >= kNoMajorityTimeout;
     if (reads && flags_.is_impatient && is_late && client_.finds_no_majority()) break;
   }
   return result_.value_or(Client::Done{1, Outcome::kNotApplied, Reason::kTimedOut});
@@ -368,18 +371,18 @@ class AnswerCollector final : public ClientNetworkOwner {
 std::vector<NodeAnswer> ask_nodes(const Cluster& cluster, const net::NetMessage& question,
                                   Duration timeout,
                                   const std::function<bool(const NodeAnswer&)>& enough) {
-  Loop loop;
+  Platform& platform = *cluster.platform;
   AnswerCollector collector(cluster);
-  ClientNetwork network(loop, cluster.name, cluster.group, cluster.nodes, cluster.credentials.get(),
-                        collector);
-  const Time until = monotonic_now() + timeout;
+  ClientNetwork network(platform, cluster.name, cluster.group, cluster.nodes,
+                        cluster.credentials.get(), collector);
+  const Time until = platform.now() + timeout;
   for (const PeerAddress& node : cluster.nodes) network.send(node.id, question);
   network.flush();
   const auto is_enough = [&] {
     return enough && std::any_of(collector.answers.begin(), collector.answers.end(), enough);
   };
-  while (!collector.all_done() && !is_enough() && monotonic_now() < until) {
-    loop.turn(until);
+  while (!collector.all_done() && !is_enough() && platform.now() < until) {
+    platform.poll(until, Poll::kAll);
     network.flush();
   }
   for (NodeAnswer& answer : collector.answers) {
@@ -408,9 +411,9 @@ std::string refusal_error(const std::vector<NodeAnswer>& answers) {
   return "no node accepts this client: " + join_errors(std::move(errors));
 }
 
-void sleep_for(Duration time) {
-  Loop loop;
-  loop.turn(monotonic_now() + time);
+void sleep_for(Platform& platform, Duration time) {
+  const Time until = platform.now() + time;
+  while (platform.now() < until) platform.poll(until, Poll::kAll);
 }
 
 std::vector<NodeAnswer> ask_status(const Cluster& cluster, Duration timeout) {
@@ -518,8 +521,8 @@ bool has_moved_from(const PeerAddress& stored, const Cluster& cluster) {
     return ask_status(only, kMemberLookupTimeout).front().error.empty();
   };
   return std::any_of(cluster.nodes.begin(), cluster.nodes.end(), [&](const PeerAddress& given) {
-    return given.id == stored.id && given.address != stored.address && answers(given) &&
-           !answers(stored);
+    return given.id == stored.id && !is_same_address(given.address, stored.address) &&
+           answers(given) && !answers(stored);
   });
 }
 
@@ -544,7 +547,7 @@ Cluster with_current_members(Cluster cluster) {
       // Before adding this member, remove outdated entries: those with the same id or the same
       // address.
       std::erase_if(cluster.nodes, [&](const PeerAddress& node) {
-        return node.id == found.id || node.address == found.address;
+        return node.id == found.id || is_same_address(node.address, found.address);
       });
       cluster.nodes.push_back(found);
     }
@@ -556,7 +559,7 @@ Cluster with_current_members(Cluster cluster) {
       const PeerAddress found{NodeId(peer.id()), peer.address()};
       const bool is_known =
           std::any_of(cluster.nodes.begin(), cluster.nodes.end(), [&](const PeerAddress& node) {
-            return node.id == found.id || node.address == found.address;
+            return node.id == found.id || is_same_address(node.address, found.address);
           });
       if (!is_known && peer.connected() && members_error({found}).empty()) {
         cluster.nodes.push_back(found);

@@ -11,7 +11,7 @@
 
 #include "core/client/client.h"
 #include "core/text.h"
-#include "net/system/loop.h"
+#include "net/system/platform.h"
 #include "net/tcp/client_network.h"
 
 namespace tally::tools {
@@ -40,6 +40,7 @@ struct ClusterFlags {
 };
 
 struct Cluster {
+  Platform* platform = nullptr;  // through which the nodes are reached
   std::string name;
   std::string group;
   std::vector<PeerAddress> nodes;
@@ -50,7 +51,7 @@ struct Cluster {
 
 // Converts the flags into a description of the cluster. Returns an empty string on success, and
 // otherwise an error message.
-std::string parse_cluster(const ClusterFlags& flags, Cluster& cluster);
+std::string parse_cluster(Platform& platform, const ClusterFlags& flags, Cluster& cluster);
 
 // Returns a text such as "node 2" or "nodes 2, 3".
 std::string nodes_text(const std::vector<uint64_t>& ids);
@@ -77,7 +78,7 @@ class CtlClient final : private ClientNetworkOwner {
   // slightly later.
   using OnDone = std::function<void(const Client::Done& done, Time now)>;
 
-  CtlClient(Loop& loop, const Cluster& cluster, const ClientConfig& config, OnDone on_done);
+  CtlClient(const Cluster& cluster, const ClientConfig& config, OnDone on_done);
 
   // Starts an operation. When it has ended, its result goes to the callback that was passed to the
   // constructor. The result contains `operation_id`, so that the caller knows which operation has
@@ -146,6 +147,7 @@ class CtlClient final : private ClientNetworkOwner {
   };
   NodeState& state_of(NodeId node);
 
+  Platform& platform_;
   Client client_;
   ClientNetwork network_;
   OnDone on_done_;
@@ -179,7 +181,6 @@ class OperationRunner {
  private:
   const ClusterFlags& flags_;
   const Cluster& cluster_;
-  Loop loop_;
   std::optional<Client::Done> result_;
   CtlClient client_;
 };
@@ -260,6 +261,6 @@ NoLeader why_no_leader(const ClusterFlags& flags, const std::vector<NodeAnswer>&
 // ask_status().
 std::string address_of(const net::Member& member, const std::vector<NodeAnswer>& answers);
 
-void sleep_for(Duration time);
+void sleep_for(Platform& platform, Duration time);
 
 }  // namespace tally::tools

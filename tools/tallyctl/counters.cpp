@@ -17,7 +17,7 @@
 
 #include "core/counter/operations.h"
 #include "core/text.h"
-#include "net/system/random.h"
+#include "net/posix/posix_platform.h"
 
 namespace tally::tools {
 namespace {
@@ -67,7 +67,8 @@ class CounterWalk {
   CounterWalk(const ClusterFlags& flags, const Cluster& cluster, const CountersFlags& counters)
       : flags_(flags),
         counters_(counters),
-        client_(loop_, cluster, config_of(flags, cluster),
+        platform_(*cluster.platform),
+        client_(cluster, config_of(flags, cluster),
                 [this](const Client::Done& done, Time /*now*/) { on_done(done); }) {}
 
   // Reads the counters from the file CountersFlags::file, instead of asking the cluster for them.
@@ -92,7 +93,7 @@ class CounterWalk {
 
   const ClusterFlags& flags_;
   const CountersFlags& counters_;
-  Loop loop_;
+  Platform& platform_;
   CtlClient client_;
 
   std::string after_;         // the name of the last counter that was read
@@ -140,7 +141,7 @@ int CounterWalk::run() {
       fmt::print(stderr, "tallyctl: {}\n", error);
       return kExitUsage;
     }
-    loop_.turn(client_.next_wake_at());
+    platform_.poll(client_.next_wake_at(), Poll::kAll);
   }
   const bool failed = failure_ || client_.open_count() > 0;
   client_.close_session();

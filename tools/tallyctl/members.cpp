@@ -216,11 +216,11 @@ Problem MembersChanger::ask_node(const std::string& text, std::string_view advic
   member.set_id(node.id.value());
   member.set_address(node.address);
   // Keep trying for a while, because the node may still be starting.
-  const Time until = monotonic_now() + std::min(timeout_of(flags_), kNodeStartTimeout);
+  const Time until = cluster_.platform->now() + std::min(timeout_of(flags_), kNodeStartTimeout);
   NodeAnswer answer = ask_status(only, kStatusTimeout).front();
   while ((!answer.error.empty() || answer.message.status().role() == "starting") &&
-         !answer.refused && monotonic_now() < until) {
-    sleep_for(kPollInterval);
+         !answer.refused && cluster_.platform->now() < until) {
+    sleep_for(*cluster_.platform, kPollInterval);
     answer = ask_status(only, kStatusTimeout).front();
   }
   if (answer.refused) {
@@ -598,18 +598,18 @@ void MembersChanger::print_progress(const std::string& text) {
 // up if there was no progress for the time --timeout-ms. Returns an empty string on success, and
 // otherwise an error message.
 std::string MembersChanger::change_members_to(const MemberMap& target) {
-  Time until = monotonic_now() + timeout_of(flags_);
+  Time until = cluster_.platform->now() + timeout_of(flags_);
   Time refused_since = kNever;
   uint64_t received = 0;  // how much the new node had received when this was last checked
   std::string progress;
   std::string why;
   MemberMap known = members_of(leader_);  // the members before this command's last step
   MemberMap sent = known;                 // the members after it
-  while (monotonic_now() < until) {
+  while (cluster_.platform->now() < until) {
     bool waits = false;  // a node must catch up before the next step
     if (!refresh_leader_status()) {
       why = "there is no leader at the moment";
-      sleep_for(kPollInterval);
+      sleep_for(*cluster_.platform, kPollInterval);
       continue;
     }
     const MemberMap now = members_of(leader_);
@@ -630,12 +630,12 @@ std::string MembersChanger::change_members_to(const MemberMap& target) {
       if (waits || why.empty()) {
         print_progress(waits ? why : "changing the membership to " + describe(next));
       }
-      if (delay.received != received) until = monotonic_now() + timeout_of(flags_);
+      if (delay.received != received) until = cluster_.platform->now() + timeout_of(flags_);
       received = delay.received;
       const bool refused = !waits && !why.empty();
-      refused_since = refused ? std::min(refused_since, monotonic_now()) : kNever;
-      const bool is_final =
-          is_forbidden_ || (refused && monotonic_now() - refused_since > kRefusalRetryTimeout);
+      refused_since = refused ? std::min(refused_since, cluster_.platform->now()) : kNever;
+      const bool is_final = is_forbidden_ || (refused && cluster_.platform->now() - refused_since >
+                                                             kRefusalRetryTimeout);
       if (is_final) return why;
     }
     // A new status message (`why`) counts as progress, except while we wait for a node to catch up.
@@ -643,9 +643,9 @@ std::string MembersChanger::change_members_to(const MemberMap& target) {
     // keep changing even if the node is stuck.
     const bool made_progress = !waits && why != progress;
     // Restart the timeout, because the command should give up only when it stops making progress.
-    if (made_progress) until = monotonic_now() + timeout_of(flags_);
+    if (made_progress) until = cluster_.platform->now() + timeout_of(flags_);
     progress = why;
-    sleep_for(kPollInterval);
+    sleep_for(*cluster_.platform, kPollInterval);
   }
   return why + ". Repeat the command to continue";
 }
@@ -664,11 +664,12 @@ int MembersChanger::finish(const std::string& error, int exit) {
 }
 
 int MembersChanger::run(const MembersChange& change) {
-  const Time until = monotonic_now() + std::min(timeout_of(flags_), kLeaderWaitTimeout);
+  const Time until = cluster_.platform->now() + std::min(timeout_of(flags_), kLeaderWaitTimeout);
   while (!refresh_leader_status()) {
     const NoLeader why = why_no_leader(flags_, answers_);
-    if (why.exit == kExitUsage || monotonic_now() >= until) return finish(why.text, why.exit);
-    sleep_for(kPollInterval);
+    if (why.exit == kExitUsage || cluster_.platform->now() >= until)
+      return finish(why.text, why.exit);
+    sleep_for(*cluster_.platform, kPollInterval);
   }
   const Problem problem = find_targets(change);
   if (!problem.text.empty()) return finish(problem.text, problem.exit);

@@ -17,9 +17,7 @@
 #include "core/records/records.h"
 #include "core/session/snapshot.h"
 #include "core/text.h"
-#include "net/server/node_file.h"
-#include "net/system/loop.h"
-#include "net/system/posix_disk.h"
+#include "net/tcp/node_file.h"
 #include "storage/wal.h"
 
 namespace tally::tools {
@@ -29,7 +27,7 @@ namespace {
 // the directory so that this node is the only member of its group.
 class Survivor final : private StorageClient {
  public:
-  Survivor() = default;
+  explicit Survivor(Platform& platform) : platform_(platform) {}
   // Stops the disk's worker threads before the log is destroyed, because they access the log's
   // memory.
   ~Survivor() override {
@@ -62,11 +60,11 @@ class Survivor final : private StorageClient {
                         std::string /*data*/) override {}
   std::string read_members(const Recovered& recovered);
 
-  Loop loop_;
+  Platform& platform_;
   std::string directory_;
   NodeFile node_file_;
   Identity identity_;
-  std::unique_ptr<PosixDisk> disk_;
+  std::unique_ptr<DataDirectory> disk_;
   std::unique_ptr<Wal> wal_;
   HardState hard_state_;
   EntryMark last_;
@@ -79,7 +77,7 @@ class Survivor final : private StorageClient {
 
 std::string Survivor::open(const std::string& directory) {
   directory_ = directory;
-  std::string error = node_file_.load(directory);
+  std::string error = node_file_.load(platform_, directory);
   if (!error.empty()) return error;
   if (!node_file_.exists()) {
     return fmt::format(
@@ -88,10 +86,13 @@ std::string Survivor::open(const std::string& directory) {
         directory);
   }
   identity_ = node_file_.identity();
-  disk_ = PosixDisk::open(loop_, directory, error);
-  if (disk_ == nullptr) return error;
+  OpenedDirectory opened = platform_.open_directory(directory);
+  if (opened.directory == nullptr) return opened.error;
+  disk_ = std::move(opened.directory);
+  node_file_.store_in(*disk_);
   if (!disk_->lock()) {
-    if (!disk_->is_locked_elsewhere()) return errno_text(directory);
+    const DataDirectory::LockFailure why = disk_->lock_failure();
+    if (!why.is_locked_elsewhere) return fmt::format("{}: {}", directory, why.error);
     return fmt::format("node {} is still running: stop it first", identity_.node_id.value());
   }
   wal_ = std::make_unique<Wal>(*disk_, WalConfig{.known_batch = node_file_.batch()});
@@ -175,7 +176,8 @@ std::string Survivor::remove_others() {
   // Remove the other members from the file NODE first, and from the log last. The order matters,
   // because this command refuses to run once the log lists only one member. If the command is
   // interrupted between the two steps, the log is unchanged, so the operator can simply repeat it.
-  std::string error = node_file_.become_sole_member(self, members_.all());
+  node_file_.become_sole_member(self, members_.all());
+  std::string error = node_file_.wait_until_stored();
   if (!error.empty()) return error;
 
   // Make this node the only member, by writing an ordinary membership change to its log. No other
@@ -187,8 +189,7 @@ std::string Survivor::remove_others() {
   wal_->write(write);
   while (!durable_) {
     if (wal_->is_full()) return "the disk is full: free some space, and repeat the command";
-    disk_->deliver();
-    if (!durable_) loop_.turn(monotonic_now() + std::chrono::milliseconds(10));
+    platform_.poll(platform_.now() + std::chrono::milliseconds(10), Poll::kAll);
   }
   return error_;
 }
@@ -196,14 +197,14 @@ std::string Survivor::remove_others() {
 // A forced recovery can lose data, so it is only for groups that have lost their majority. Returns
 // an error message if a majority of the voters, counting `survivor`, is still available. Otherwise,
 // returns an empty string.
-std::string check_majority_lost(const Survivor& survivor, ClusterFlags flags) {
+std::string check_majority_lost(Platform& platform, const Survivor& survivor, ClusterFlags flags) {
   flags.cluster = survivor.node_file().cluster();
   flags.group = survivor.node_file().group();
   // Collect the addresses of the other voters, from the command line and from this node's log.
   Cluster nodes;
   // An invalid flag, such as a mistyped --peers, must not prevent the recovery. In that case,
   // ignore the addresses from the flags, and use only those in the log.
-  if (!parse_cluster(flags, nodes).empty()) nodes.nodes.clear();
+  if (!parse_cluster(platform, flags, nodes).empty()) nodes.nodes.clear();
   const NodeId self = survivor.identity().node_id;
   const Members& members = survivor.members();
   for (const Member& member : members.all()) {
@@ -282,13 +283,14 @@ void print_done(const std::string& group, uint64_t self, const std::vector<uint6
 
 }  // namespace
 
-int unsafe_recover(const ClusterFlags& cluster, const UnsafeRecoverFlags& flags) {
-  Survivor survivor;
-  std::string error = survivor.open(find_group_directory(flags.directory, cluster.group));
+int unsafe_recover(Platform& platform, const ClusterFlags& cluster,
+                   const UnsafeRecoverFlags& flags) {
+  Survivor survivor(platform);
+  std::string error = survivor.open(find_group_directory(platform, flags.directory, cluster.group));
   // Choose the exit code for errors. Every data directory contains a file named NODE. If it is
   // missing, the user has given the wrong directory, which is a usage error.
   const int exit = survivor.node_file().exists() ? kExitNotApplied : kExitUsage;
-  if (error.empty()) error = check_majority_lost(survivor, cluster);
+  if (error.empty()) error = check_majority_lost(platform, survivor, cluster);
   const EntryMark last = survivor.last();
   const std::vector<uint64_t> left = others(survivor);
   if (error.empty() && flags.accepts_loss) error = survivor.remove_others();

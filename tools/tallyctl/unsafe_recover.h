@@ -18,6 +18,7 @@ struct UnsafeRecoverFlags {
 };
 
 // Returns the exit code of tallyctl.
-int unsafe_recover(const ClusterFlags& cluster, const UnsafeRecoverFlags& flags);
+int unsafe_recover(Platform& platform, const ClusterFlags& cluster,
+                   const UnsafeRecoverFlags& flags);
 
 }  // namespace tally::tools

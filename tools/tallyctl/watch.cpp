@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "core/text.h"
+#include "net/posix/loop.h"
 #include "net/server/metrics.h"
 #include "tools/tallyctl/admin.h"
 #include "tools/terminal.h"

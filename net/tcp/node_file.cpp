@@ -1,28 +1,22 @@
-#include "net/server/node_file.h"
+#include "net/tcp/node_file.h"
 
-#include <fcntl.h>
 #include <fmt/ranges.h>
 #include <google/protobuf/io/tokenizer.h>
 #include <google/protobuf/text_format.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
-#include <cstdio>
-#include <fstream>
-#include <sstream>
 #include <string_view>
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include <utility>
+
 #include "core/check.h"
 #include "core/little_endian.h"
-#include "net/system/loop.h"
-#include "net/system/random.h"
 #include "net/tcp/frame.h"
 
 namespace tally {
@@ -36,6 +30,10 @@ constexpr std::string_view kRestoreAdvice =
     "This file says which node the data directory belongs to. Restore it from any copy of this "
     "directory";
 
+constexpr std::string_view kFileName = "NODE";
+// After a failed write, for example to a full disk, the file is written again after this time.
+constexpr Duration kRetryDelay = std::chrono::milliseconds(500);
+
 // The size of the signatures that sign_batch_count() creates. A signature is the first half of an
 // HMAC-SHA256. These 128 bits are enough to prevent guessing.
 constexpr size_t kProofBytes = 16;
@@ -44,8 +42,8 @@ constexpr size_t kProofBytes = 16;
 constexpr uint64_t kUnprovenBatchesMax = uint64_t{1} << 48;
 
 // Returns a new secret key for the file.
-std::string random_key() {
-  const Bits128 bits = random_bits();
+std::string random_key(Platform& platform) {
+  const Bits128 bits = platform.random_bits();
   std::string key(sizeof(bits.high) + sizeof(bits.low), '\0');
   put_little_endian(bits.high, key.data());
   put_little_endian(bits.low, key.data() + sizeof(bits.high));
@@ -62,55 +60,28 @@ std::string checksum_line(std::string_view text) {
   return fmt::format("{}{:016x}\n", kChecksumPrefix, XXH3_64bits(text.data(), text.size()));
 }
 
-std::string write_durably(const std::string& path, const std::string& content) {
-  const int fd = open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-  if (fd < 0) return errno_text(path);
-  const bool written =
-      write(fd, content.data(), content.size()) == static_cast<ssize_t>(content.size()) &&
-      fsync(fd) == 0;
-  const std::string error = written ? std::string() : errno_text(path);
-  close(fd);
-  return error;
-}
-
-// Replaces the file NODE in `directory`, and waits until the new file is durable. Returns an empty
-// string on success, and otherwise an error message.
-std::string write_node_file(const std::string& directory, const net::NodeFile& content) {
-  std::string text;
-  CHECK(google::protobuf::TextFormat::PrintToString(content, &text));
-  text += checksum_line(text);
-  const std::string path = directory + "/NODE";
-  std::string error = write_durably(path + ".new", text);
-  if (error.empty() && rename((path + ".new").c_str(), path.c_str()) != 0) error = errno_text(path);
-  if (!error.empty()) return error;
-  const int fd = open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (fd < 0 || fsync(fd) != 0) error = errno_text(directory);
-  if (fd >= 0) close(fd);
-  return error;
-}
-
 }  // namespace
 
-bool has_node_file(const std::string& directory) {
-  return access((directory + "/NODE").c_str(), F_OK) == 0;
+bool has_node_file(Platform& platform, const std::string& directory) {
+  return platform.read_file(directory + "/NODE").status != FileContent::Status::kNotFound;
 }
 
-std::string find_group_directory(const std::string& data, const std::string& group) {
+std::string find_group_directory(Platform& platform, const std::string& data,
+                                 const std::string& group) {
   // `data` is the process's data directory. A process with only one Raft group stores its files
   // directly in `data`. A process with several groups gives each group a subdirectory.
   const std::string own = data + "/" + group;
-  return !has_node_file(data) && has_node_file(own) ? own : data;
+  return !has_node_file(platform, data) && has_node_file(platform, own) ? own : data;
 }
 
-std::string NodeFile::load(const std::string& directory) {
+std::string NodeFile::load(Platform& platform, const std::string& directory) {
+  platform_ = &platform;
   directory_ = directory;
   const std::string path = directory + "/NODE";
-  if (access(path.c_str(), F_OK) != 0 && errno == ENOENT) return {};
-  std::ifstream file(path);
-  std::ostringstream stream;
-  stream << file.rdbuf();
-  if (!file) return errno_text(path);
-  const std::string text = stream.str();
+  const FileContent file = platform.read_file(path);
+  if (file.status == FileContent::Status::kNotFound) return {};
+  if (file.status != FileContent::Status::kOk) return fmt::format("{}: {}", path, file.error);
+  const std::string& text = file.bytes;
   SilentErrorCollector errors;
   google::protobuf::TextFormat::Parser parser;
   parser.RecordErrorsTo(&errors);
@@ -136,7 +107,8 @@ std::string NodeFile::load(const std::string& directory) {
                        kRestoreAdvice);
   }
   content_ = content;
-  new_key_ = content_.key().empty() ? random_key() : std::string();
+  has_stored_batch_ = content_.batch() > 0;
+  new_key_ = content_.key().empty() ? random_key(*platform_) : std::string();
   return {};
 }
 
@@ -156,8 +128,8 @@ Member from_message(const net::Member& message) {
           .address = message.address()};
 }
 
-std::string NodeFile::create(const Identity& identity, const std::string& cluster,
-                             const std::string& group, const std::vector<uint64_t>& voters) {
+void NodeFile::create(const Identity& identity, const std::string& cluster,
+                      const std::string& group, const std::vector<uint64_t>& voters) {
   CHECK(!exists());
   net::NodeFile content;
   content.set_version(kVersion);
@@ -166,15 +138,12 @@ std::string NodeFile::create(const Identity& identity, const std::string& cluste
   content.set_node_id(identity.node_id.value());
   content.set_directory_id(identity.directory_id);
   content.mutable_voters()->Assign(voters.begin(), voters.end());
-  content.set_key(random_key());
-  return save(content);
+  content.set_key(random_key(*platform_));
+  save(content);
 }
 
 void NodeFile::remove() {
-  if (!exists()) return;
-  if (pending_store_.valid()) pending_store_.wait();
-  unlink((directory_ + "/NODE").c_str());
-  content_.Clear();
+  if (exists()) save(net::NodeFile());
 }
 
 std::vector<NodeId> NodeFile::voters() const {
@@ -199,8 +168,8 @@ void NodeFile::set_directory(net::NodeFile& content, NodeId id, uint64_t directo
   peer->set_directory_id(directory_id);
 }
 
-std::string NodeFile::store_members(const MemberList& list) {
-  if (list.index.value() <= content_.members_index()) return {};
+void NodeFile::store_members(const MemberList& list) {
+  if (list.index.value() <= content_.members_index()) return;
   net::NodeFile content = content_;
   content.set_members_index(list.index.value());
   content.clear_members();
@@ -210,7 +179,7 @@ std::string NodeFile::store_members(const MemberList& list) {
                           member.directory_id == peer_directory_id(member.id);
     if (!is_known) set_directory(content, member.id, member.directory_id);
   }
-  return save(content);
+  save(content);
 }
 
 Identity NodeFile::identity() const {
@@ -245,17 +214,17 @@ std::string NodeFile::check(const Identity& identity, const std::vector<uint64_t
       directory_, content_.node_id(), content_.cluster(), content_.group(), given_id);
 }
 
-std::string NodeFile::record_batch_count(uint64_t batch) {
+void NodeFile::record_batch_count(uint64_t batch) {
   // After the first log write, record on disk right away that a log exists. Otherwise, a node that
   // lost its log would look like one that never had a log.
   const bool first = content_.batch() == 0 && batch > 0;
   if (!first) {
     content_.set_batch(std::max(content_.batch(), batch));
-    return {};
+    return;
   }
   net::NodeFile content = content_;
   content.set_batch(batch);
-  return save(content);
+  save(content);
 }
 
 const net::NodeFile::Peer* NodeFile::find_peer(NodeId peer) const {
@@ -296,19 +265,9 @@ void NodeFile::record_peer_batch_count(uint64_t directory_id, const PeerBatchCou
   }
 }
 
-std::string NodeFile::store_batch_counts() {
+void NodeFile::store_batch_counts() {
   if (!new_key_.empty()) content_.set_key(new_key_);
-  return save(content_);
-}
-
-std::string NodeFile::store_batch_counts_async() {
-  if (pending_store_.valid()) {
-    if (pending_store_.wait_for(Duration(0)) != std::future_status::ready) return {};
-    if (std::string error = pending_store_.get(); !error.empty()) return error;
-  }
-  if (!new_key_.empty()) content_.set_key(new_key_);
-  pending_store_ = std::async(std::launch::async, write_node_file, directory_, content_);
-  return {};
+  save(content_);
 }
 
 std::string NodeFile::sign_batch_count(uint64_t batch) const {
@@ -332,16 +291,16 @@ bool NodeFile::is_valid_proof(uint64_t batch, std::string_view proof) const {
          CRYPTO_memcmp(sign_batch_count(batch).data(), proof.data(), kProofBytes) == 0;
 }
 
-std::string NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added) {
+void NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added) {
   // Skip a peer that was added to a running group, because store_members() gets its directory id
   // from the Raft log. Also skip a peer whose id we already know.
-  if (peer_was_added || peer_directory_id(peer) != 0) return {};
-  net::NodeFile content = content_;
-  set_directory(content, peer, directory_id);
-  return save(content);
+  if (peer_was_added || peer_directory_id(peer) != 0) return;
+  set_directory(content_, peer, directory_id);
+  save(content_);
+  unstored_peers_.emplace(peer, version_);
 }
 
-std::string NodeFile::become_sole_member(const Member& self, const std::vector<Member>& members) {
+void NodeFile::become_sole_member(const Member& self, const std::vector<Member>& members) {
   net::NodeFile content = content_;
   for (const auto& peer : content_.peers()) content.add_left_behind(peer.directory_id());
   // This node is going to continue alone, so it must refuse all its former peers. The loop above
@@ -354,7 +313,7 @@ std::string NodeFile::become_sole_member(const Member& self, const std::vector<M
   content.clear_peers();
   content.clear_members();
   *content.add_members() = to_message(self);
-  return save(content);
+  save(content);
 }
 
 bool NodeFile::was_left_behind(uint64_t directory_id) const {
@@ -362,16 +321,38 @@ bool NodeFile::was_left_behind(uint64_t directory_id) const {
   return std::find(left.begin(), left.end(), directory_id) != left.end();
 }
 
-// Replaces the node's identity file, whose name is "NODE", with `content`. Once the new file is
-// durable, the function also updates the copy in memory. Returns an error message, or an empty
-// string on success.
-std::string NodeFile::save(const net::NodeFile& content) {
-  // Wait for any background write to finish first. Otherwise, it could overwrite the new file with
-  // older content.
-  std::string error = pending_store_.valid() ? pending_store_.get() : std::string();
-  if (error.empty()) error = write_node_file(directory_, content);
-  if (error.empty()) content_ = content;
-  return error;
+// Makes `content` the content in memory, and begins to write it. Empty content removes the file.
+void NodeFile::save(const net::NodeFile& content) {
+  content_ = content;
+  ++version_;
+  write();
+}
+
+void NodeFile::write() {
+  if (is_stored() || disk_->is_changing(kFileName)) return;
+  retry_ = nullptr;
+  auto done = [this, version = version_, has_batch = batch() > 0,
+               removes = !exists()](DiskStatus status) {
+    if (status != DiskStatus::kOk && !(removes && status == DiskStatus::kNotFound)) {
+      store_error_ = fmt::format("{}/NODE cannot be written: {}", directory_, to_string(status));
+      retry_ = platform_->call_at(platform_->now() + kRetryDelay, [this] { write(); });
+      return;
+    }
+    store_error_.clear();
+    stored_version_ = version;
+    has_stored_batch_ = has_batch;
+    std::erase_if(unstored_peers_, [&](const auto& each) { return each.second <= version; });
+    write();
+  };
+  if (!exists()) return disk_->remove_file(kFileName, done);
+  std::string text;
+  CHECK(google::protobuf::TextFormat::PrintToString(content_, &text));
+  disk_->replace_file(kFileName, text + checksum_line(text), done);
+}
+
+std::string NodeFile::wait_until_stored() {
+  while (!is_stored() && store_error_.empty()) platform_->poll(kNever, Poll::kAll);
+  return store_error_;
 }
 
 }  // namespace tally

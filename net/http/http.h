@@ -10,8 +10,8 @@
 #include <string>
 #include <string_view>
 
-#include "net/system/loop.h"
 #include "net/system/permission.h"
+#include "net/system/platform.h"
 #include "net/tcp/listener.h"
 #include "net/tls/credentials.h"
 
@@ -27,6 +27,7 @@ struct HttpConfig {
   // `allows_plain` is true.
   TlsCredentials* credentials = nullptr;
   bool allows_plain = false;  // if `credentials` is set: also accept connections without TLS
+  Events kind = 0;            // kOfClient if requests may wait while the leader collects a batch
 };
 
 struct HttpRequest {
@@ -56,22 +57,21 @@ class HttpServer {
   // - `request`: valid until you call answer() or return, whichever comes first.
   using Handler = std::function<void(uint64_t client, const HttpRequest& request)>;
 
-  // `loop` must outlive the server.
-  HttpServer(Loop& loop, const HttpConfig& config, Handler handler);
+  HttpServer(Platform& platform, const HttpConfig& config, Handler handler);
   ~HttpServer();
 
-  // Starts listening on `address`, which has the form HOST:PORT. Returns an empty string on
+  // Starts listening on `address`. Returns an empty string on
   // success, and otherwise an error message.
-  std::string start(const std::string& address) { return listener_.start(address); }
+  std::string start(const ListenAddress& address) { return listener_.start(address); }
   // Answers the request of a client. `code` is the HTTP status code, such as 200. `type` is the
   // content type of the body. Does nothing if the client has disconnected.
   void answer(uint64_t client, int code, std::string_view type, std::string_view body);
 
  private:
   class Client;
-  void accept(int fd);
+  void accept(std::unique_ptr<Socket> socket);
 
-  Loop& loop_;
+  Platform& platform_;
   const HttpConfig config_;
   const Handler handler_;
   Listener listener_;

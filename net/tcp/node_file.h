@@ -18,10 +18,14 @@
 //
 // The file has a checksum. Without it, a single wrong digit in the stored id of a peer would make
 // the node believe that the peer's disk was wiped.
+//
+// A change takes effect in memory at once, and is written in the background. A failed write is
+// repeated until it succeeds. Whoever relies on a change must ask whether it is stored.
 #pragma once
 
 #include <cstdint>
-#include <future>
+#include <map>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -29,6 +33,7 @@
 #include "core/node/storage.h"
 #include "core/raft/member_lists.h"
 #include "core/types.h"
+#include "net/system/platform.h"
 #include "net/tcp/net.pb.h"
 
 namespace tally {
@@ -38,27 +43,40 @@ net::Member to_message(const Member& member);
 Member from_message(const net::Member& message);
 
 // Returns true if `directory` contains a file NODE.
-bool has_node_file(const std::string& directory);
+bool has_node_file(Platform& platform, const std::string& directory);
 // Finds the directory in which the Raft group `group` stores its files, by looking for the identity
 // file "NODE". Looks in `data` first, and then in `data`/`group`. Returns `data` if the file is in
 // neither place.
-std::string find_group_directory(const std::string& data, const std::string& group);
+std::string find_group_directory(Platform& platform, const std::string& data,
+                                 const std::string& group);
 
 class NodeFile {
  public:
   // Reads the file named "NODE" in `directory`. Returns an empty string on success, and otherwise
   // an error message. A missing file is not an error: exists() then returns false.
-  std::string load(const std::string& directory);
+  std::string load(Platform& platform, const std::string& directory);
+  // Must be called before the first change. `disk` must report nothing after this object is gone.
+  void store_in(DataDirectory& disk) { disk_ = &disk; }
+  // Returns true if all changes that were to be written are durable.
+  bool is_stored() const { return stored_version_ == version_; }
+  // Says why the last write has failed. Empty if it has succeeded.
+  const std::string& store_error() const { return store_error_; }
+  // Runs the event loop until is_stored() or until a write fails, and returns store_error(). For
+  // programs that have nothing else to do.
+  std::string wait_until_stored();
+  // Returns true if the file durably says that this node has written a log.
+  bool has_stored_batch() const { return has_stored_batch_; }
+  // Returns false while what remember_peer() has learned about `peer` is not durable.
+  bool has_stored_peer(NodeId peer) const { return !unstored_peers_.contains(peer); }
   bool exists() const { return content_.version() != 0; }
 
-  // Creates the file at a node's first start. Returns an empty string on success, and otherwise an
-  // error message.
+  // Creates the file at a node's first start.
   //
   // `voters` holds the ids of all nodes in the group, in ascending order. It is empty if this node
   // will join an existing group.
   // REQUIRES: !exists().
-  std::string create(const Identity& identity, const std::string& cluster, const std::string& group,
-                     const std::vector<uint64_t>& voters);
+  void create(const Identity& identity, const std::string& cluster, const std::string& group,
+              const std::vector<uint64_t>& voters);
   // Deletes the file, to undo a failed first start. The data directory gets a new id at the next
   // start.
   // REQUIRES: no peer has seen the old id, because a peer refuses a node whose directory id has
@@ -94,18 +112,16 @@ class NodeFile {
   //
   // Does nothing if the file already contains this list or a newer one. This happens if the node
   // has lost its log, and now reads old lists of members while it catches up.
-  //
-  // Returns an empty string on success, and otherwise an error message.
   // REQUIRES: the list is committed, because the file cannot go back to an earlier list.
-  std::string store_members(const MemberList& list);
+  void store_members(const MemberList& list);
 
   // Returns how many log writes (batches) this node is known to have made. If this returns 100 but
   // the log has only 90 batches, entries were lost.
   uint64_t batch() const { return content_.batch(); }
   // Remembers that this node has made `batch` writes to its log. It saves the first nonzero count
   // to disk at once, as evidence that a log exists. Later counts wait for
-  // store_batch_counts(). Returns an error message, or an empty string.
-  std::string record_batch_count(uint64_t batch);
+  // store_batch_counts().
+  void record_batch_count(uint64_t batch);
   // Nodes help each other to detect lost log entries. For example, a peer tells us "I have made 100
   // log writes", and we store that here. When it reconnects, we remind it of the 100. If its log
   // now has only 90 writes, it knows that entries are missing.
@@ -120,11 +136,8 @@ class NodeFile {
   // remembers such a report for the peer with this `directory_id`. It ignores unknown peers.
   void record_peer_batch_count(uint64_t directory_id, const PeerBatchCount& batch);
   // Saves how many log writes this node and each of its peers have made. After a restart, these
-  // counts reveal if a log has lost data. Returns an error message, or an empty string on success.
-  std::string store_batch_counts();
-  // A non-blocking version of store_batch_counts(). Does nothing if the previous write is still
-  // running. If a write fails, the next call returns the error.
-  std::string store_batch_counts_async();
+  // counts reveal if a log has lost data.
+  void store_batch_counts();
 
   // Returns a signature for `batch`, the number of writes to our log. We send both to our peers.
   // After a restart, they send both back, and we compare the number with our log to detect lost
@@ -153,23 +166,25 @@ class NodeFile {
   bool accepts(NodeId peer, uint64_t directory_id, bool peer_was_added) const;
   // Remembers which data directory `peer` uses, so that we notice if its disk is later wiped. Does
   // nothing if we already know its directory, or if it joined the group later (`peer_was_added`).
-  // Returns an error message, or an empty string on success.
   // REQUIRES: the peer's handshake was accepted.
-  std::string remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added);
+  void remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added);
 
   // Makes this node, `self`, the only member of its group. From now on, it refuses connections from
   // all former members. `members` is the old list of members, from the Raft log. Used by `tallyctl
-  // unsafe-recover`. Returns an empty string on success, and otherwise an error message.
-  std::string become_sole_member(const Member& self, const std::vector<Member>& members);
+  // unsafe-recover`.
+  void become_sole_member(const Member& self, const std::vector<Member>& members);
   // Returns true if the node with this data directory was removed from the group by `tallyctl
   // unsafe-recover`.
   bool was_left_behind(uint64_t directory_id) const;
 
  private:
   static void set_directory(net::NodeFile& content, NodeId id, uint64_t directory_id);
-  std::string save(const net::NodeFile& content);
+  void save(const net::NodeFile& content);
+  void write();
   const net::NodeFile::Peer* find_peer(NodeId peer) const;
 
+  Platform* platform_ = nullptr;
+  DataDirectory* disk_ = nullptr;
   std::string directory_;
   // The in-memory copy of the file. It can be newer than the file on disk, because frequently
   // changing counters are saved only from time to time.
@@ -177,7 +192,12 @@ class NodeFile {
   // Normally empty. If the loaded file comes from an older release and has no signing key, this
   // holds a newly generated key.
   std::string new_key_;
-  std::future<std::string> pending_store_;  // the result of the last store_batch_counts_async()
+  uint64_t version_ = 0;         // counts the calls of save()
+  uint64_t stored_version_ = 0;  // the newest version that is durable
+  bool has_stored_batch_ = false;
+  std::map<NodeId, uint64_t> unstored_peers_;  // for each, the first version that names it
+  std::string store_error_;
+  std::unique_ptr<Pending> retry_;
 };
 
 }  // namespace tally

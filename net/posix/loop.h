@@ -1,6 +1,7 @@
 // Loop: an event loop based on epoll. This file also provides the monotonic clock.
 //
-// One thread calls turn() repeatedly. On this thread, a node executes its steps, uses its sockets,
+// One thread calls turn() repeatedly, and watchers get the events of epoll.
+// On this thread, a node executes its steps, uses its sockets,
 // and is notified of completed disk operations.
 #pragma once
 
@@ -60,7 +61,10 @@ class Loop final : private Watcher {
   // Called by the outer loop when this nested loop has events. Handles them without waiting.
   void on_ready(uint32_t /*events*/) override { turn(Time::min()); }
 
+  int wait(Duration time);
+
   int epoll_ = -1;
+  bool has_pwait2_ = true;
   std::vector<epoll_event> events_;  // buffer for the events that epoll reports
   size_t ready_count_ = 0;           // how many elements of events_ are valid; 0 outside of turn()
 };

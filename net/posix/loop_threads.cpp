@@ -1,4 +1,4 @@
-#include "net/system/loop_threads.h"
+#include "net/posix/loop_threads.h"
 
 #include "core/check.h"
 

@@ -1,4 +1,4 @@
-#include "net/system/loop.h"
+#include "net/posix/loop.h"
 
 #include <poll.h>
 #include <unistd.h>
@@ -61,21 +61,32 @@ bool Loop::has_pending_events() const {
   return poll(&asked, 1, 0) > 0;
 }
 
-bool Loop::turn(Time deadline) {
-  timespec timeout{};
-  timespec* wait = nullptr;
-  if (deadline != kNever) {
-    const Time now = monotonic_now();
-    // Compare the times before subtracting them, because `deadline` can be Time::min(), and the
-    // subtraction would then overflow.
-    const Duration left = deadline > now ? deadline - now : Duration(0);
-    timeout.tv_sec = std::chrono::duration_cast<std::chrono::seconds>(left).count();
-    timeout.tv_nsec = (left % std::chrono::seconds(1)).count();
-    wait = &timeout;
+// Fills events_, and returns their number. Duration::max() means to wait for as long as it takes.
+int Loop::wait(Duration time) {
+  const timespec timeout{.tv_sec = time / std::chrono::seconds(1),
+                         .tv_nsec = (time % std::chrono::seconds(1)).count()};
+  const timespec* limit = time == Duration::max() ? nullptr : &timeout;
+  const int size = static_cast<int>(events_.size());
+  if (has_pwait2_) {
+    const int count = epoll_pwait2(epoll_, events_.data(), size, limit, nullptr);
+    // Linux has this call from 5.11 on. Containers may deny calls that they do not know.
+    has_pwait2_ = count >= 0 || (errno != ENOSYS && errno != EPERM);
+    if (has_pwait2_) return count;
   }
-  const int count =
-      epoll_pwait2(epoll_, events_.data(), static_cast<int>(events_.size()), wait, nullptr);
-  CHECK(count >= 0 || errno == EINTR, "{}", errno_text("epoll_pwait2"));
+  // epoll_wait() counts in milliseconds, which is too coarse for batching. So wait with ppoll().
+  pollfd asked{.fd = epoll_, .events = POLLIN, .revents = 0};
+  const int ready = time == Duration(0) ? 1 : ppoll(&asked, 1, limit, nullptr);
+  return ready <= 0 ? ready : epoll_wait(epoll_, events_.data(), size, 0);
+}
+
+bool Loop::turn(Time deadline) {
+  Duration left = deadline == kNever ? Duration::max() : Duration(0);
+  if (deadline != kNever && deadline != Time::min()) {
+    const Time now = monotonic_now();
+    if (deadline > now) left = deadline - now;
+  }
+  const int count = wait(left);
+  CHECK(count >= 0 || errno == EINTR, "{}", errno_text("epoll"));
   ready_count_ = static_cast<size_t>(std::max(count, 0));
   for (size_t i = 0; i < ready_count_; ++i) {
     auto* watcher = static_cast<Watcher*>(events_[i].data.ptr);

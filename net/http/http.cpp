@@ -1,17 +1,14 @@
-#include "net/server/http.h"
+#include "net/http/http.h"
 
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <cctype>
-#include <cerrno>
 #include <charconv>
 #include <system_error>
 #include <utility>
 
-#include "net/tcp/client_slots.h"
-#include "net/tls/stream.h"
+#include "net/tcp/stream.h"
 
 namespace tally {
 namespace {
@@ -92,27 +89,24 @@ int parse_http_request(std::string_view bytes, HttpRequest& request, size_t& siz
 
 class HttpServer::Client final : private Watcher {
  public:
-  Client(HttpServer& server, uint64_t id, int fd)
-      : server_(server), id_(id), fd_(fd), origin_(origin_of(fd)) {
+  Client(HttpServer& server, uint64_t id, std::unique_ptr<Socket> socket)
+      : server_(server), id_(id), active_at_(server.platform_.now()) {
+    stream_.open(std::move(socket));
     TlsCredentials* credentials = server.config_.credentials;
-    if (credentials != nullptr) stream_.accept_tls(*credentials, origin_);
-    server_.loop_.watch(fd_, events_, *this);
+    if (credentials != nullptr) stream_.accept_tls(*credentials);
+    watch(kReadable);
   }
-  ~Client() override {
-    server_.loop_.unwatch(fd_, *this);
-    close(fd_);
-  }
-  Origin origin() const { return origin_; }
+  Origin origin() const { return stream_.origin(); }
   // The last time at which the client sent or received something.
   Time active_at() const { return active_at_; }
 
   // May destroy this object.
   void answer(int code, std::string_view type, std::string_view body) {
-    received_.erase(0, request_bytes_);
-    answer_ = fmt::format("HTTP/1.1 {} {}\r\nContent-Type: {}\r\nContent-Length: {}\r\n{}\r\n{}",
-                          code, reason_phrase(code), type, body.size(),
-                          keep_alive_ ? "" : "Connection: close\r\n", wants_body_ ? body : "");
-    sent_bytes_ = 0;
+    stream_.out =
+        fmt::format("HTTP/1.1 {} {}\r\nContent-Type: {}\r\nContent-Length: {}\r\n{}\r\n{}", code,
+                    reason_phrase(code), type, body.size(),
+                    keep_alive_ ? "" : "Connection: close\r\n", wants_body_ ? body : "");
+    stream_.keep_input(std::string_view(stream_.in).substr(request_bytes_));
     send_answer();
   }
 
@@ -120,25 +114,24 @@ class HttpServer::Client final : private Watcher {
   // The functions below may destroy this object, so their callers must not access any of its
   // members afterwards.
 
-  void on_ready(uint32_t events) override {
-    active_at_ = monotonic_now();
-    if ((events & (EPOLLERR | EPOLLHUP)) != 0) return end();
-    if (!answer_.empty()) return send_answer();
-    if ((events & EPOLLIN) != 0) {
-      std::string_view bytes;
-      const ssize_t received = stream_.receive(fd_, kReadBytes, bytes);
-      if (received < 0 && (errno == EAGAIN || errno == EINTR)) return;
-      if (received <= 0) return end();
-      received_.append(bytes);
+  void on_ready(Events events) override {
+    active_at_ = server_.platform_.now();
+    if ((events & kBroken) != 0) return end();
+    if (stream_.unsent_bytes() > 0) return send_answer();
+    if ((events & kReadable) != 0) {
+      const Arrived arrived = stream_.receive(kReadBytes);
+      if (arrived.status == SocketStatus::kWouldBlock) return;
+      if (arrived.status != SocketStatus::kOk) return end();
+      stream_.in.append(arrived.bytes);
     }
     handle_request();
   }
 
-  // If `received_` begins with a complete request, passes that request to the server's handler.
+  // If `stream_.in` begins with a complete request, passes that request to the server's handler.
   void handle_request() {
     HttpRequest request;
-    const int code = parse_http_request(received_, request, request_bytes_, keep_alive_);
-    if (code == 0) return watch(EPOLLIN);
+    const int code = parse_http_request(stream_.in, request, request_bytes_, keep_alive_);
+    if (code == 0) return watch(kReadable);
     watch(0);
     wants_body_ = request.method != "HEAD";
     const HttpConfig& config = server_.config_;
@@ -153,48 +146,35 @@ class HttpServer::Client final : private Watcher {
   }
 
   void send_answer() {
-    while (sent_bytes_ < answer_.size()) {
-      const ssize_t sent = stream_.send(fd_, std::string_view(answer_).substr(sent_bytes_));
-      if (sent < 0 && errno == EINTR) continue;
-      if (sent < 0 && errno == EAGAIN) return watch(EPOLLOUT);
-      if (sent < 0) return end();
-      sent_bytes_ += static_cast<size_t>(sent);
-    }
+    if (!stream_.flush()) return end();
+    if (stream_.unsent_bytes() > 0) return watch(kWritable);
     if (!keep_alive_) {
-      stream_.end(fd_);
+      stream_.announce_end();
       return end();
     }
-    answer_ = {};
-    // If `received_` already holds the next request, EPOLLIN may never fire. Use EPOLLOUT instead,
-    // just to be called again right away and handle that request.
-    watch(received_.empty() ? EPOLLIN : EPOLLOUT);
+    // If `stream_.in` already holds the next request, kReadable may never fire. Use kWritable
+    // instead, just to be called again right away and handle that request.
+    watch(stream_.in.empty() ? kReadable : kWritable);
   }
 
-  void watch(uint32_t events) {
-    if (std::exchange(events_, events) != events) server_.loop_.rewatch(fd_, events, *this);
-  }
+  void watch(Events events) { stream_.watch(server_.config_.kind | events, *this); }
   void end() { server_.clients_.erase(id_); }
 
   HttpServer& server_;
   const uint64_t id_;
-  const int fd_;
-  const Origin origin_;
   Stream stream_;
-  uint32_t events_ = EPOLLIN;
-  Time active_at_ = monotonic_now();
-  std::string received_;
+  Time active_at_;
   size_t request_bytes_ = 0;  // the size of the request that is being answered
   bool keep_alive_ = true;    // the connection stays open after the answer
   bool wants_body_ = true;
-  std::string answer_;
-  size_t sent_bytes_ = 0;
 };
 
-HttpServer::HttpServer(Loop& loop, const HttpConfig& config, Handler handler)
-    : loop_(loop),
+HttpServer::HttpServer(Platform& platform, const HttpConfig& config, Handler handler)
+    : platform_(platform),
       config_(config),
       handler_(std::move(handler)),
-      listener_(loop, [this](int fd) { accept(fd); }) {}
+      listener_(platform, config.kind,
+                [this](std::unique_ptr<Socket> socket) { accept(std::move(socket)); }) {}
 
 HttpServer::~HttpServer() = default;
 
@@ -203,7 +183,7 @@ void HttpServer::answer(uint64_t client, int code, std::string_view type, std::s
   if (found != clients_.end()) found->second->answer(code, type, body);
 }
 
-void HttpServer::accept(int fd) {
+void HttpServer::accept(std::unique_ptr<Socket> socket) {
   if (clients_.size() >= config_.connection_count_max) {
     std::map<Origin, size_t> counts;
     for (const auto& [id, client] : clients_) ++counts[client->origin()];
@@ -218,7 +198,7 @@ void HttpServer::accept(int fd) {
         [&](const auto& a, const auto& b) { return rank(*a.second) < rank(*b.second); }));
   }
   const uint64_t id = next_id_++;
-  clients_.emplace(id, std::make_unique<Client>(*this, id, fd));
+  clients_.emplace(id, std::make_unique<Client>(*this, id, std::move(socket)));
 }
 
 }  // namespace tally

@@ -1,4 +1,4 @@
-#include "net/system/posix_disk.h"
+#include "net/posix/posix_disk.h"
 
 #include <dirent.h>
 #include <fcntl.h>
@@ -10,6 +10,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <system_error>
 #include <utility>
 
 #include "core/check.h"
@@ -111,7 +112,8 @@ PosixDisk::PosixDisk(Loop& loop, std::string directory, int directory_fd)
     : loop_(loop),
       directory_(std::move(directory)),
       directory_fd_(directory_fd),
-      event_fd_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
+      event_fd_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
+      watch_(directory_, directory_fd) {
   CHECK(event_fd_ >= 0, "{}", errno_text("eventfd"));
   loop_.watch(event_fd_, EPOLLIN, *this);
   for (size_t i = 0; i < kWorkerCount; ++i) workers_.emplace_back([this] { work(); });
@@ -125,6 +127,7 @@ void PosixDisk::stop() {
   work_available_.notify_all();
   for (std::thread& worker : workers_) worker.join();
   workers_.clear();
+  done_.clear();
 }
 
 PosixDisk::~PosixDisk() {
@@ -165,6 +168,7 @@ DiskStatus PosixDisk::read(std::string_view file, uint64_t offset, size_t length
   out.clear();
   const int fd = openat(directory_fd_, std::string(file).c_str(), O_RDONLY | O_CLOEXEC);
   if (fd < 0) return status_of(errno);
+  watch_.on_opened(file, fd);
   const DiskStatus status = read_at(fd, offset, length, out);
   close(fd);
   return status;
@@ -174,24 +178,41 @@ bool PosixDisk::lock() {
   if (lock_fd_ >= 0) return true;
   const std::string name(kLockFile);
   const int fd = openat(directory_fd_, name.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-  if (fd < 0) return false;
-  bool usable = flock(fd, LOCK_EX | LOCK_NB) == 0;
-  locked_elsewhere_ = !usable && errno == EWOULDBLOCK;
+  const auto fail = [&] {
+    lock_failure_ = {errno == EWOULDBLOCK, std::generic_category().message(errno)};
+    if (fd >= 0) close(fd);
+    return false;
+  };
+  if (fd < 0 || flock(fd, LOCK_EX | LOCK_NB) != 0) return fail();
   // A process that was killed may have left data in the page cache without syncing it. Recovery
   // would read this data and treat it as durable, although it would be lost in a power failure. So
   // sync all files first.
-  for (const std::string& file : usable ? list() : std::vector<std::string>()) {
+  for (const std::string& file : list()) {
     const int each = openat(directory_fd_, file.c_str(), O_RDWR | O_CLOEXEC);
-    usable = usable && each >= 0 && fsync(each) == 0;
-    if (each >= 0) close(each);
+    if (each < 0) return fail();
+    const int code = fsync(each) == 0 ? 0 : errno;
+    // After a failed sync, Linux keeps the pages and calls them clean. Drop them, so that recovery
+    // reads what is on the disk.
+    posix_fadvise(each, 0, 0, POSIX_FADV_DONTNEED);
+    close(each);
+    errno = code;
+    if (code != 0) return fail();
   }
-  usable = usable && fsync(directory_fd_) == 0;
-  if (usable) {
-    lock_fd_ = fd;
-  } else {
-    close(fd);
+  if (fsync(directory_fd_) != 0) return fail();
+  lock_fd_ = fd;
+  watch_.on_opened(kLockFile, fd);
+  return true;
+}
+
+std::string PosixDisk::find_lost_file() {
+  {
+    const std::lock_guard lock(mutex_);
+    if (!std::exchange(is_checking_files_, true)) {
+      operations_.push_back({.kind = Kind::kCheckFiles, .token = 0, .file = {}, .to = {}});
+    }
   }
-  return usable;
+  work_available_.notify_one();
+  return watch_.lost_file();
 }
 
 uint64_t PosixDisk::free_bytes() {
@@ -221,26 +242,23 @@ void PosixDisk::create(std::string_view file, DiskToken token) {
 void PosixDisk::write(std::string_view file, uint64_t offset, std::span<const std::byte> data,
                       DiskToken token) {
   if (synced_file_ == file) unsynced_bytes_ += data.size();
-  if (data.size() <= kInlineIoBytesMax) {
-    std::unique_lock lock(mutex_);
-    const auto known = descriptors_.find(file);
-    if (is_idle(file) && known != descriptors_.end()) {
-      // Keep the mutex locked during the write, so that no worker thread can close the file
-      // descriptor.
-      done_.push_back({token, write_at(known->second, offset, data.data(), data.size())});
-      lock.unlock();
+  Operation operation{.kind = Kind::kWrite,
+                      .token = token,
+                      .file = std::string(file),
+                      .to = {},
+                      .offset = offset,
+                      .length = data.size(),
+                      .data = data.data()};
+  if (holds_ && held_write_ == nullptr && data.size() <= kInlineIoBytesMax) {
+    const std::lock_guard lock(mutex_);
+    if (is_idle(file) && descriptors_.contains(file)) {
+      operation.running = true;
       ++unfinished_count_;
-      has_inline_results_ = true;
+      held_write_ = &operations_.emplace_back(std::move(operation));
       return;
     }
   }
-  begin({.kind = Kind::kWrite,
-         .token = token,
-         .file = std::string(file),
-         .to = {},
-         .offset = offset,
-         .length = data.size(),
-         .data = data.data()});
+  begin(std::move(operation));
 }
 
 void PosixDisk::truncate(std::string_view file, uint64_t size, DiskToken token) {
@@ -257,27 +275,28 @@ void PosixDisk::sync(std::string_view file, DiskToken token) {
   synced_file_ = file;
   unsynced_bytes_ = 0;
   Operation operation{.kind = Kind::kSync, .token = token, .file = std::string(file), .to = {}};
-  if (!holds_syncs_ || !small || unfinished_count_ > 0) return begin(std::move(operation));
+  if (!holds_ || !small || unfinished_count_ > 0) return begin(std::move(operation));
   operation.running = true;
   ++unfinished_count_;
   const std::lock_guard lock(mutex_);
   held_sync_ = &operations_.emplace_back(std::move(operation));
 }
 
-void PosixDisk::release_sync() {
+void PosixDisk::release_held() {
+  if (held() == Held::kNothing) return;
   {
     const std::lock_guard lock(mutex_);
-    std::exchange(held_sync_, nullptr)->running = false;
+    std::exchange(held_write_ != nullptr ? held_write_ : held_sync_, nullptr)->running = false;
   }
   work_available_.notify_one();
 }
 
-bool PosixDisk::sync_here(LoopThreads& threads) {
-  Operation& operation = *std::exchange(held_sync_, nullptr);
+bool PosixDisk::run_held() {
+  Operation& operation = *std::exchange(held_write_ != nullptr ? held_write_ : held_sync_, nullptr);
   DiskStatus status = DiskStatus::kOk;
-  const bool still_runs_loop = threads.block([&] { status = run(operation); });
-  finish(operation, status, /*tell=*/!still_runs_loop);
-  if (still_runs_loop) has_inline_results_ = true;
+  const bool still_runs_loop = threads_->block([&] { status = run(operation); });
+  finish(operation, status, /*wake_loop=*/!still_runs_loop);
+  if (still_runs_loop) deliver();
   return still_runs_loop;
 }
 
@@ -319,14 +338,10 @@ bool PosixDisk::deliver() {
       delivering_.swap(done_);
       loop_woken_ = false;
     }
-    has_inline_results_ = false;
     if (delivering_.empty()) return any;
     any = true;
     unfinished_count_ -= delivering_.size();
-    delivered_count_ += delivering_.size();
-    for (const Done& done : delivering_) {
-      if (client_ != nullptr) client_->on_disk_done(done.token, done.status);
-    }
+    for (const Done& done : delivering_) report(done.token, done.status);
     delivering_.clear();
   }
 }
@@ -356,7 +371,12 @@ void PosixDisk::finish(Operation& operation, DiskStatus status, bool wake_loop) 
     const std::lock_guard lock(mutex_);
     // Add our result to the queue before releasing the lock. Otherwise, the next operation on this
     // file could finish and add its result first.
-    done_.push_back({operation.token, status});
+    if (operation.kind == Kind::kCheckFiles) {
+      is_checking_files_ = false;
+      wake_loop = false;
+    } else {
+      done_.push_back({operation.token, status});
+    }
     operation.done = true;
     while (!operations_.empty() && operations_.front().done) operations_.pop_front();
     more = !operations_.empty();
@@ -375,7 +395,8 @@ void PosixDisk::finish(Operation& operation, DiskStatus status, bool wake_loop) 
 PosixDisk::Operation* PosixDisk::next_runnable_operation() {
   const auto affects_directory = [](const Operation& operation) {
     return operation.kind == Kind::kCreate || operation.kind == Kind::kRename ||
-           operation.kind == Kind::kRemove || operation.kind == Kind::kSyncDirectory;
+           operation.kind == Kind::kRemove || operation.kind == Kind::kSyncDirectory ||
+           operation.kind == Kind::kCheckFiles;
   };
   const auto share_file = [](const Operation& a, const Operation& b) {
     return (!a.file.empty() && (a.file == b.file || a.file == b.to)) ||
@@ -411,6 +432,7 @@ DiskStatus PosixDisk::run(const Operation& operation) {
       const int fd = openat(directory_fd_, operation.file.c_str(),
                             O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
       if (fd < 0) return status_of(errno);
+      watch_.on_opened(operation.file, fd);
       const std::lock_guard lock(mutex_);
       descriptors_[operation.file] = fd;
       return DiskStatus::kOk;
@@ -419,6 +441,7 @@ DiskStatus PosixDisk::run(const Operation& operation) {
       const int result =
           renameat(directory_fd_, operation.file.c_str(), directory_fd_, operation.to.c_str());
       if (result != 0) return status_of(errno);
+      watch_.on_renamed(operation.file, operation.to);
       forget_descriptor(operation.to);
       const std::lock_guard lock(mutex_);
       const auto moved = descriptors_.extract(operation.file);
@@ -426,9 +449,11 @@ DiskStatus PosixDisk::run(const Operation& operation) {
       return DiskStatus::kOk;
     }
     case Kind::kRemove:
+      watch_.on_removed(operation.file);
       forget_descriptor(operation.file);
       return status_of_call(unlinkat(directory_fd_, operation.file.c_str(), 0));
     case Kind::kSyncDirectory: return status_of_call(fsync(directory_fd_));
+    case Kind::kCheckFiles: watch_.check(); return DiskStatus::kOk;
     case Kind::kRead:
     case Kind::kWrite:
     case Kind::kTruncate:
@@ -440,10 +465,14 @@ DiskStatus PosixDisk::run(const Operation& operation) {
     case Kind::kRead: return read_at(fd, operation.offset, operation.length, *operation.out);
     case Kind::kWrite: {
       const DiskStatus status = write_at(fd, operation.offset, operation.data, operation.length);
-      return status == DiskStatus::kOk ? begin_writeback(fd, operation.offset, operation.length)
-                                       : status;
+      if (status != DiskStatus::kOk) return status;
+      if (operation.length > 0)
+        watch_.on_written(operation.file, operation.offset + operation.length);
+      if (operation.length <= kInlineIoBytesMax) return status;
+      return begin_writeback(fd, operation.offset, operation.length);
     }
     case Kind::kTruncate:
+      watch_.before_truncate(operation.file, operation.offset);
       return status_of_call(ftruncate(fd, static_cast<off_t>(operation.offset)));
     default: return status_of_call(fdatasync(fd));
   }
@@ -469,26 +498,30 @@ int PosixDisk::descriptor(const std::string& file) {
   }
   const int fd = openat(directory_fd_, file.c_str(), O_RDWR | O_CLOEXEC);
   if (fd < 0) return fd;
-  const std::lock_guard lock(mutex_);
+  watch_.on_opened(file, fd);
+  std::vector<int> unused;
+  std::unique_lock lock(mutex_);
   descriptors_[file] = fd;
   for (auto each = descriptors_.begin();
        each != descriptors_.end() && descriptors_.size() > kDescriptorsMax;) {
     if (is_idle(each->first)) {
-      close(each->second);
+      unused.push_back(each->second);
       each = descriptors_.erase(each);
     } else {
       ++each;
     }
   }
+  lock.unlock();
+  for (const int each : unused) close(each);
   return fd;
 }
 
 void PosixDisk::forget_descriptor(const std::string& file) {
-  const std::lock_guard lock(mutex_);
-  const auto known = descriptors_.find(file);
-  if (known == descriptors_.end()) return;
-  close(known->second);
-  descriptors_.erase(known);
+  std::unique_lock lock(mutex_);
+  const auto known = descriptors_.extract(file);
+  // Closing a deleted file waits for the disk, and the event loop needs the mutex.
+  lock.unlock();
+  if (!known.empty()) close(known.mapped());
 }
 
 }  // namespace tally
