@@ -225,7 +225,7 @@ tally_program_part(tally_tools
   SOURCES tools/command_line.cpp tools/dump_paths.cpp tools/terminal.cpp
   LIBRARIES tally_storage tally_commit)
 # These two libraries are the programs tallyd and tallysim for any state machine.
-tally_program_part(tally_server SOURCES tools/serve.cpp tools/client.cpp tools/tallyctl/cluster.cpp
+tally_program_part(tally_server SOURCES tools/serve.cpp tools/client.cpp
   LIBRARIES tally_net tally_tools)
 # libevent is the HTTP server of `tallysim play`.
 file(GLOB sources CONFIGURE_DEPENDS lib/simulator/*.cpp)
@@ -262,7 +262,6 @@ tally_program(tallyd tally_server)
 tally_program(tallyproxy tally_net tally_tools)
 tally_program(tallyctl tally_server)
 file(GLOB sources CONFIGURE_DEPENDS tools/tallyctl/*.cpp)
-list(FILTER sources EXCLUDE REGEX "/cluster\\.cpp$")  # it is in tally_server, for BlockingClient
 target_sources(tallyctl PRIVATE ${sources})
 tally_precompile(tallyctl)
 # Compile this file without optimisation. It contains CLI11, which takes long to optimise, and

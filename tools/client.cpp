@@ -5,8 +5,8 @@
 #include <optional>
 #include <utility>
 
+#include "net/admin/cluster.h"
 #include "net/posix/posix_platform.h"
-#include "tools/tallyctl/cluster.h"
 
 namespace tally {
 

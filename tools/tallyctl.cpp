@@ -6,7 +6,10 @@
 // applies the increment only once, even if it receives the request several times. With this key,
 // `tallyctl outcome` can later find out whether the increment was applied, unless the key is too
 // old.
+#include <fmt/chrono.h>
 #include <fmt/ranges.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
@@ -25,22 +28,39 @@
 #include "core/counter/operations.h"
 #include "core/records/request.h"
 #include "core/text.h"
+#include "net/admin/admin.h"
+#include "net/admin/cluster.h"
+#include "net/admin/members.h"
+#include "net/admin/rebalance.h"
+#include "net/admin/unsafe_recover.h"
 #include "net/posix/posix_platform.h"
 #include "net/tcp/node_file.h"
 #include "tools/command_line.h"
 #include "tools/dump_paths.h"
-#include "tools/tallyctl/admin.h"
 #include "tools/tallyctl/bench.h"
-#include "tools/tallyctl/cluster.h"
 #include "tools/tallyctl/counters.h"
-#include "tools/tallyctl/members.h"
+#include "tools/tallyctl/members_verbs.h"
 #include "tools/tallyctl/numbers.h"
-#include "tools/tallyctl/rebalance.h"
-#include "tools/tallyctl/unsafe_recover.h"
 #include "tools/tallyctl/watch.h"
 
 namespace tally::tools {
 namespace {
+
+Console standard_console() {
+  return {.write_output =
+              [](std::string_view text) {
+                fmt::print("{}", text);
+                std::fflush(stdout);
+              },
+          .write_error = [](std::string_view text) { fmt::print(stderr, "{}", text); },
+          .shows_progress = isatty(STDERR_FILENO) != 0};
+}
+
+std::string written_at(const std::string& path) {
+  struct stat file {};
+  if (stat(path.c_str(), &file) != 0) return "an unknown time";
+  return fmt::format("{:%Y-%m-%d %H:%M:%S} UTC", fmt::gmtime(file.st_mtime));
+}
 
 // tallyctl sends an idempotency key with each increment, so that a retry is not executed twice.
 // Unless the user gives a key with --once, tallyctl generates one. The cluster remembers a
@@ -672,6 +692,8 @@ int run(int argc, char** argv) {
       "Exit codes: 0 done, 2 wrong command line, 3 not applied, 4 outcome unknown, 5 rejected");
   if (const auto exit = parse_command_line(app, argc, argv, kExitUsage)) return *exit;
   PosixPlatform platform;
+  flags.console = standard_console();
+  recover_flags.written_at = written_at;
   if (*log) {
     size_t problem_count = 0;
     for (std::string& path : dumped) path = find_group_directory(platform, path, flags.group);

@@ -16,9 +16,9 @@
 #include <vector>
 
 #include "core/text.h"
+#include "net/admin/admin.h"
 #include "net/posix/loop.h"
 #include "net/server/metrics.h"
-#include "tools/tallyctl/admin.h"
 #include "tools/terminal.h"
 
 namespace tally::tools {

@@ -1,7 +1,7 @@
 // `tallyctl watch`: shows the state of a cluster once per second, until it is interrupted.
 #pragma once
 
-#include "tools/tallyctl/cluster.h"
+#include "net/admin/cluster.h"
 
 namespace tally::tools {
 

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "tools/tallyctl/cluster.h"
+#include "net/admin/cluster.h"
 
 namespace tally::tools {
 

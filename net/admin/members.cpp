@@ -1,10 +1,8 @@
-#include "tools/tallyctl/members.h"
+#include "net/admin/members.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
-#include <unistd.h>
 
-#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <functional>
 #include <map>
@@ -385,8 +383,8 @@ Problem MembersChanger::find_targets(const MembersChange& change) {
     // Removing a node that is not a member is not an error. The user may be repeating a command
     // that was interrupted after it had removed the node.
     if (!is_member()) {
-      fmt::print(stderr, "tallyctl: node {} is not a member, so there is nothing to remove\n",
-                 change.node);
+      flags_.console.print_error(
+          "tallyctl: node {} is not a member, so there is nothing to remove\n", change.node);
     }
     members.erase(change.node);
   } else if (change.verb == "promote") {
@@ -504,7 +502,7 @@ void MembersChanger::print_plan() const {
                : fmt::format("{} more may fail", tolerated == 0 ? "no" : std::to_string(tolerated));
   };
   const std::vector<MemberMap> all = steps();
-  fmt::print("now:    {}\n", describe(all.front()));
+  flags_.console.print("now:    {}\n", describe(all.front()));
   for (size_t step = 1; step < all.size(); ++step) {
     const std::vector<uint64_t> before = voters_in(all[step - 1]);
     const std::vector<uint64_t> after = voters_in(all[step]);
@@ -520,20 +518,23 @@ void MembersChanger::print_plan() const {
     for (const net::Member& member : moved(all[step - 1], all[step])) {
       text += fmt::format("; node {} gets the address {}", member.id(), member.address());
     }
-    fmt::print("step {}: {}\n", step, text);
+    flags_.console.print("step {}: {}\n", step, text);
   }
   const int64_t tolerated = further_failures_allowed(all.back(), unavailable);
-  fmt::print("after:  {}{}\n", describe(all.back()),
-             unavailable.empty() || tolerated < 0
-                 ? ""
-                 : ". Counting the unavailable nodes listed below, " + may_fail(tolerated));
+  flags_.console.print(
+      "after:  {}{}\n", describe(all.back()),
+      unavailable.empty() || tolerated < 0
+          ? ""
+          : ". Counting the unavailable nodes listed below, " + may_fail(tolerated));
   for (const auto& [id, member] : unavailable) {
-    fmt::print("node {} {}\n", id,
-               silent.contains(id) ? "is not responding to the leader"
-                                   : "has a damaged log, so it does not count towards a majority");
+    flags_.console.print("node {} {}\n", id,
+                         silent.contains(id)
+                             ? "is not responding to the leader"
+                             : "has a damaged log, so it does not count towards a majority");
   }
   for (const auto& [id, lag] : lags()) {
-    fmt::print("node {} is missing {} of {} log entries\n", id, lag, leader_.last_index());
+    flags_.console.print("node {} is missing {} of {} log entries\n", id, lag,
+                         leader_.last_index());
   }
 }
 
@@ -571,7 +572,7 @@ void MembersChanger::print_plan_json() const {
     behind_json +=
         fmt::format("{}{{\"id\":{},\"lacks\":{}}}", behind_json.empty() ? "" : ",", id, lag);
   }
-  fmt::print(
+  flags_.console.print(
       "{{\"outcome\":\"planned\",\"now\":{{{}}},\"steps\":[{}],\"silent\":[{}],\"behind\":[{}]}}\n",
       members_json(all.front()), steps_json, fmt::join(silent_ids, ","), behind_json);
 }
@@ -589,8 +590,8 @@ std::string MembersChanger::send(const MemberMap& from, const MemberMap& to) {
 }
 
 void MembersChanger::print_progress(const std::string& text) {
-  if (isatty(STDERR_FILENO) == 0 || text == last_progress_line_) return;
-  fmt::print(stderr, "{}\n", text);
+  if (!flags_.console.shows_progress || text == last_progress_line_) return;
+  flags_.console.print_error("{}\n", text);
   last_progress_line_ = text;
 }
 
@@ -652,14 +653,14 @@ std::string MembersChanger::change_members_to(const MemberMap& target) {
 
 int MembersChanger::finish(const std::string& error, int exit) {
   if (flags_.json) {
-    fmt::print("{{\"outcome\":\"{}\",\"reason\":{},\"voters\":[{}]}}\n",
-               error.empty() ? "ok" : "not_applied",
-               error.empty() ? "\"none\"" : json_string(error),
-               fmt::join(voters_in(members_of(leader_)), ","));
+    flags_.console.print("{{\"outcome\":\"{}\",\"reason\":{},\"voters\":[{}]}}\n",
+                         error.empty() ? "ok" : "not_applied",
+                         error.empty() ? "\"none\"" : json_string(error),
+                         fmt::join(voters_in(members_of(leader_)), ","));
   } else if (error.empty()) {
-    fmt::print("{}\n", describe(members_of(leader_)));
+    flags_.console.print("{}\n", describe(members_of(leader_)));
   }
-  if (!error.empty()) fmt::print(stderr, "tallyctl: {}\n", error);
+  if (!error.empty()) flags_.console.print_error("tallyctl: {}\n", error);
   return exit;
 }
 
@@ -686,61 +687,9 @@ int MembersChanger::run(const MembersChange& change) {
 
 }  // namespace
 
-void add_members_verbs(CLI::App& members, MembersChange& change) {
-  members.require_subcommand(0, 1);
-  const auto add_verb = [&](const std::string& name, const std::string& help) {
-    CLI::App* verb = members.add_subcommand(name, help);
-    verb->parse_complete_callback([&change, name] { change.verb = name; });
-    verb->add_flag("--plan", change.plan,
-                   "Change nothing. Only print what would change, and how many nodes may fail");
-    verb->add_flag("--all-groups", change.all_groups,
-                   "If the nodes host several groups, make this change in each of them");
-    return verb;
-  };
-  const auto add_node = [&](CLI::App* verb, const std::string& help) {
-    verb->add_option("node", change.node, help)->required()->type_name("ID");
-  };
-  const auto add_new = [&](CLI::App* verb) {
-    verb->add_option("new", change.added, "The new node, which was started with --join")
-        ->required()
-        ->type_name("ID=HOST:PORT");
-  };
-  CLI::App* add = add_verb(
-      "add", "Add a new node. It first receives a copy of the log, and then becomes a voter");
-  add_new(add);
-  add->add_flag("--learner", change.learner,
-                "Add it as a learner, which gets the log but never votes");
-  add_node(add_verb("remove", "Remove a node from the group"), "The node to remove");
-  add_node(add_verb("promote", "Promote a learner to a voter"), "The learner");
-  CLI::App* move = add_verb("move", "Tell the group that a node has a new address");
-  add_node(move, "The node that has moved");
-  move->add_option("address", change.address, "Its new address")
-      ->required()
-      ->type_name("HOST:PORT");
-  CLI::App* replace =
-      add_verb("replace", "Replace a dead node with a new one. The new node may have the same id");
-  add_node(replace, "The dead node");
-  add_new(replace);
-  CLI::App* set = add_verb("set",
-                           "Replace the list of voters, the list of learners, or both. "
-                           "--learners '' removes all learners");
-  const std::string list =
-      "A comma-separated list: the id of each existing member, and ID=HOST:PORT for each new node";
-  const auto add_list = [&](const std::string& flag, std::optional<std::string>& value) {
-    // The callback runs only if the flag is present. This lets us distinguish an empty list
-    // (`--learners ''`) from a missing flag.
-    set->add_option_function<std::string>(
-           flag, [&value](const std::string& text) { value = text; }, list)
-        ->type_name("LIST");
-  };
-  add_list("--voters", change.voters);
-  add_list("--learners", change.learners);
-}
-
 int change_members(const ClusterFlags& flags, const Cluster& cluster, const MembersChange& change) {
   const auto announce = [&](const std::string& group) {
-    if (change.all_groups && !flags.json) fmt::print("group '{}':\n", printable(group));
-    std::fflush(stdout);
+    if (change.all_groups && !flags.json) flags.console.print("group '{}':\n", printable(group));
   };
   announce(flags.group);
   MembersChanger first(flags, cluster);
@@ -748,10 +697,10 @@ int change_members(const ClusterFlags& flags, const Cluster& cluster, const Memb
   const std::vector<std::string> others = first.other_groups();
   if (exit != kExitDone || others.empty()) return exit;
   if (!change.all_groups) {
-    fmt::print(stderr,
-               "This command was only for the group '{}', but the nodes host {} groups. To make "
-               "the change in all of them, repeat the command with --all-groups\n",
-               flags.group, others.size() + 1);
+    flags.console.print_error(
+        "This command was only for the group '{}', but the nodes host {} groups. To make "
+        "the change in all of them, repeat the command with --all-groups\n",
+        flags.group, others.size() + 1);
     return exit;
   }
   ClusterFlags other_flags = flags;

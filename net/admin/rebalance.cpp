@@ -1,4 +1,4 @@
-#include "tools/tallyctl/rebalance.h"
+#include "net/admin/rebalance.h"
 
 #include <fmt/ranges.h>
 
@@ -7,7 +7,7 @@
 #include <set>
 
 #include "core/text.h"
-#include "tools/tallyctl/admin.h"
+#include "net/admin/admin.h"
 
 namespace tally::tools {
 namespace {
@@ -104,7 +104,7 @@ void print_result(const ClusterFlags& flags, const std::vector<Group>& groups, s
                   int exit) {
   if (!flags.json) {
     for (const auto& [node, count] : count_leaders(groups)) {
-      fmt::print("node {} leads {} {}\n", node, count, count == 1 ? "group" : "groups");
+      flags.console.print("node {} leads {} {}\n", node, count, count == 1 ? "group" : "groups");
     }
     return;
   }
@@ -113,8 +113,9 @@ void print_result(const ClusterFlags& flags, const std::vector<Group>& groups, s
     leaders.push_back(fmt::format("{}:{}", json_string(group.cluster.group),
                                   group.leader == 0 ? "null" : std::to_string(group.leader)));
   }
-  fmt::print("{{\"outcome\":\"{}\",\"moved\":{},\"leaders\":{{{}}}}}\n",
-             exit == kExitDone ? "ok" : "not_applied", moved_count, fmt::join(leaders, ","));
+  flags.console.print("{{\"outcome\":\"{}\",\"moved\":{},\"leaders\":{{{}}}}}\n",
+                      exit == kExitDone ? "ok" : "not_applied", moved_count,
+                      fmt::join(leaders, ","));
 }
 
 }  // namespace
@@ -125,7 +126,7 @@ int rebalance_command(const ClusterFlags& flags, const Cluster& cluster) {
   const std::vector<NodeAnswer> answers = survey.ask(answering);
   if (answering.nodes.empty()) {
     const NoLeader why = why_no_leader(flags, answers);
-    fmt::print(stderr, "tallyctl: {}\n", why.text);
+    flags.console.print_error("tallyctl: {}\n", why.text);
     print_result(flags, {}, 0, why.exit);
     return why.exit;
   }
@@ -145,8 +146,7 @@ int rebalance_command(const ClusterFlags& flags, const Cluster& cluster) {
   for (Group& group : groups) {
     const std::string name = printable(group.cluster.group);
     if (group.leader == 0) {
-      fmt::print(
-          stderr,
+      flags.console.print_error(
           "tallyctl: the group '{0}' has no leader. 'tallyctl --group {0} status' says why\n",
           name);
       exit = kExitNotApplied;
@@ -157,12 +157,12 @@ int rebalance_command(const ClusterFlags& flags, const Cluster& cluster) {
     if (result.exit == kExitDone) {
       ++moved_count;
       if (!flags.json) {
-        fmt::print(stderr, "group '{}': node {} is now the leader\n", name, group.leader);
+        flags.console.print_error("group '{}': node {} is now the leader\n", name, group.leader);
       }
       continue;
     }
-    fmt::print(
-        stderr, "tallyctl: group '{}': {}\n", name,
+    flags.console.print_error(
+        "tallyctl: group '{}': {}\n", name,
         result.error.empty() ? "another node won the election. Repeat the command" : result.error);
     exit = result.exit;
     // Stop if permission was denied (kExitUsage), because it would be denied for the remaining

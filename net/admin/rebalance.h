@@ -2,7 +2,7 @@
 // work than a follower.
 #pragma once
 
-#include "tools/tallyctl/cluster.h"
+#include "net/admin/cluster.h"
 
 namespace tally::tools {
 

@@ -1,9 +1,7 @@
-#include "tools/tallyctl/unsafe_recover.h"
+#include "net/admin/unsafe_recover.h"
 
-#include <fmt/chrono.h>
 #include <fmt/format.h>
 #include <fmt/ranges.h>
-#include <sys/stat.h>
 
 #include <chrono>
 #include <memory>
@@ -47,8 +45,8 @@ class Survivor final : private StorageClient {
   const Members& members() const { return members_; }
   // The last entry of the log.
   const EntryMark& last() const { return last_; }
-  // Returns the time at which the node last wrote to its log, as a text for people.
-  std::string written_at() const;
+  // Returns the path of the newest file of the log.
+  std::string log_path() const { return directory_ + "/" + segment_name(wal_->end().segment); }
 
  private:
   void on_storage_done(bool durable, const std::string& error) override {
@@ -162,13 +160,6 @@ std::string Survivor::read_members(const Recovered& recovered) {
   return {};
 }
 
-std::string Survivor::written_at() const {
-  struct stat file {};
-  const std::string path = directory_ + "/" + segment_name(wal_->end().segment);
-  if (stat(path.c_str(), &file) != 0) return "an unknown time";
-  return fmt::format("{:%Y-%m-%d %H:%M:%S} UTC", fmt::gmtime(file.st_mtime));
-}
-
 std::string Survivor::remove_others() {
   const Member self{.id = identity_.node_id,
                     .directory_id = identity_.directory_id,
@@ -243,38 +234,40 @@ std::vector<uint64_t> others(const Survivor& survivor) {
   return ids;
 }
 
-void print_plan(const Survivor& survivor) {
+void print_plan(const Console& console, const Survivor& survivor, const UnsafeRecoverFlags& flags) {
   const uint64_t self = survivor.identity().node_id.value();
   const std::string left = nodes_text(others(survivor));
   const uint64_t last = survivor.last().index.value();
-  fmt::print("This command affects only the group '{}'.\n", survivor.node_file().group());
-  fmt::print("The log of node {} ends at entry {} (term {}). The node last wrote to it at {}.\n",
-             self, last, survivor.last().term.value(), survivor.written_at());
-  fmt::print("If you continue, node {} will form a new group on its own, without {}:\n", self,
-             left);
-  fmt::print(
+  console.print("This command affects only the group '{}'.\n", survivor.node_file().group());
+  console.print("The log of node {} ends at entry {} (term {}). The node last wrote to it at {}.\n",
+                self, last, survivor.last().term.value(),
+                flags.written_at ? flags.written_at(survivor.log_path()) : "an unknown time");
+  console.print("If you continue, node {} will form a new group on its own, without {}:\n", self,
+                left);
+  console.print(
       "- All entries after {} will be lost, including any acknowledged increments in them. If your "
       "monitoring has seen a higher value of tally_index{{what=\"commit\"}}, the difference is the "
       "number of lost entries.\n",
       last);
-  fmt::print(
+  console.print(
       "- Increments that were never acknowledged may take effect if this log contains them.\n");
-  fmt::print(
+  console.print(
       "- The data of {} will become useless. Continue only if so many nodes are lost for good that "
       "no majority will ever come back.\n",
       left);
-  fmt::print(
+  console.print(
       "Nothing was changed. If other nodes have survived, run this command on them as well. Choose "
       "the node whose last entry has the highest term. If the terms are equal, choose the one with "
       "the highest last index. Then repeat the command on that node with --accept-data-loss.\n");
 }
 
-void print_done(const std::string& group, uint64_t self, const std::vector<uint64_t>& left) {
-  fmt::print(
+void print_done(const Console& console, const std::string& group, uint64_t self,
+                const std::vector<uint64_t>& left) {
+  console.print(
       "Node {} is now the only member of a new group. Start it as usual. Then start new nodes with "
       "empty data directories and --join, and add them with '{} add ID=HOST:PORT'.\n",
       self, members_command_text(group));
-  fmt::print(
+  console.print(
       "Delete the data {} of {} {}. If a former member starts with its old data and reaches node "
       "{}, it will be refused and will stop.\n",
       left.size() == 1 ? "directory" : "directories", nodes_text(left),
@@ -285,6 +278,7 @@ void print_done(const std::string& group, uint64_t self, const std::vector<uint6
 
 int unsafe_recover(Platform& platform, const ClusterFlags& cluster,
                    const UnsafeRecoverFlags& flags) {
+  const Console& console = cluster.console;
   Survivor survivor(platform);
   std::string error = survivor.open(find_group_directory(platform, flags.directory, cluster.group));
   // Choose the exit code for errors. Every data directory contains a file named NODE. If it is
@@ -296,7 +290,7 @@ int unsafe_recover(Platform& platform, const ClusterFlags& cluster,
   if (error.empty() && flags.accepts_loss) error = survivor.remove_others();
   const uint64_t self = survivor.identity().node_id.value();
   if (cluster.json) {
-    fmt::print(
+    console.print(
         "{{\"outcome\":\"{}\",\"reason\":{},\"node\":{},\"last_index\":{},\"last_term\":{},"
         "\"left_behind\":[{}]}}\n",
         !error.empty()       ? "not_applied"
@@ -305,12 +299,12 @@ int unsafe_recover(Platform& platform, const ClusterFlags& cluster,
         error.empty() ? "\"none\"" : json_string(error), self, last.index.value(),
         last.term.value(), fmt::join(left, ","));
   } else if (error.empty() && flags.accepts_loss) {
-    print_done(survivor.node_file().group(), self, left);
+    print_done(console, survivor.node_file().group(), self, left);
   } else if (error.empty()) {
-    print_plan(survivor);
+    print_plan(console, survivor, flags);
   }
   if (error.empty()) return kExitDone;
-  fmt::print(stderr, "tallyctl: {}\n", printable(error));
+  console.print_error("tallyctl: {}\n", printable(error));
   return exit;
 }
 

@@ -8,11 +8,7 @@
 #include <optional>
 #include <string>
 
-#include "tools/tallyctl/cluster.h"
-
-namespace CLI {
-class App;
-}
+#include "net/admin/cluster.h"
 
 namespace tally::tools {
 
@@ -31,10 +27,6 @@ struct MembersChange {
   bool plan = false;        // only say what the command would do
   bool all_groups = false;  // make the same change in every group that the leader's process hosts
 };
-
-// Defines the subcommands of `tallyctl members`. Parsing the command line later stores the user's
-// arguments in `change`.
-void add_members_verbs(CLI::App& members, MembersChange& change);
 
 // Changes the members, and waits until the change is complete. Prints its progress to stderr if
 // that is a terminal. Returns tallyctl's exit code.

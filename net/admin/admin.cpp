@@ -1,10 +1,9 @@
-#include "tools/tallyctl/admin.h"
+#include "net/admin/admin.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <cstdio>
 #include <map>
 #include <optional>
 #include <string>
@@ -117,7 +116,7 @@ std::string membership_warning(const NodeAnswer& answer, const net::Status* lead
 
 // Prints the table of all nodes, and then the problems of the nodes. The problems come after the
 // table because their long texts would make its columns too wide.
-void print_table(const std::vector<NodeAnswer>& answers) {
+void print_table(const ClusterFlags& flags, const std::vector<NodeAnswer>& answers) {
   uint64_t last_index = 0;
   for (const NodeAnswer& answer : answers) {
     last_index = std::max(last_index, answer.message.status().commit_index());
@@ -153,9 +152,9 @@ void print_table(const std::vector<NodeAnswer>& answers) {
     errors += warnings_text(status) + outsider;
   }
   for (const std::string& line : table_lines(rows, /*left=*/{1, 2}, std::string::npos)) {
-    fmt::print("{}\n", line);
+    flags.console.print("{}\n", line);
   }
-  fmt::print("{}{}", errors, refused_nodes_text(answers));
+  flags.console.print("{}{}", errors, refused_nodes_text(answers));
 }
 
 // Returns the priority that node `id` has for becoming the leader, as a text such as ", priority
@@ -182,13 +181,14 @@ struct SnapshotResult {
 
 void print_snapshot_result(const ClusterFlags& flags, const SnapshotResult& result) {
   if (!flags.json) {
-    fmt::print("node {}: {}\n", result.node.value(), result.text);
+    flags.console.print("node {}: {}\n", result.node.value(), result.text);
     return;
   }
   const bool ok = result.outcome == "ok";
-  fmt::print("{{\"outcome\":{},\"value\":{},\"reason\":{},\"node\":{}}}\n",
-             json_string(result.outcome), ok ? std::to_string(result.snapshot_index) : "null",
-             json_string(result.text), result.node.value());
+  flags.console.print("{{\"outcome\":{},\"value\":{},\"reason\":{},\"node\":{}}}\n",
+                      json_string(result.outcome),
+                      ok ? std::to_string(result.snapshot_index) : "null", json_string(result.text),
+                      result.node.value());
 }
 
 // Returns one SnapshotResult per node. Its `outcome` is empty if the node must still be asked to
@@ -403,12 +403,12 @@ int status_command(const ClusterFlags& flags, const Cluster& cluster) {
     for (const NodeAnswer& answer : answers) {
       nodes += (nodes.empty() ? "" : ",") + node_json(answer);
     }
-    fmt::print("{{\"nodes\":[{}]}}\n", nodes);
+    flags.console.print("{{\"nodes\":[{}]}}\n", nodes);
   } else {
-    print_table(answers);
+    print_table(flags, answers);
   }
   if (is_peers_missing(flags, answers)) {
-    fmt::print(stderr, "tallyctl: {}\n", kPeersMissing);
+    flags.console.print_error("tallyctl: {}\n", kPeersMissing);
     return kExitUsage;
   }
   if (find_leader(answers) != nullptr) return kExitDone;
@@ -417,7 +417,7 @@ int status_command(const ClusterFlags& flags, const Cluster& cluster) {
   // table already shows the error of each node.
   const bool answered = std::any_of(answers.begin(), answers.end(),
                                     [](const NodeAnswer& answer) { return answer.error.empty(); });
-  if (answered) fmt::print(stderr, "tallyctl: {}\n", why.text);
+  if (answered) flags.console.print_error("tallyctl: {}\n", why.text);
   return why.exit;
 }
 
@@ -449,15 +449,15 @@ int members_command(const ClusterFlags& flags, const Cluster& cluster) {
           "{}{{\"id\":{},\"address\":{},\"role\":\"{}\",\"leads\":{},\"answers\":{}}}",
           json.empty() ? "" : ",", member.id(), json_string(address), role, leads, is_running);
     } else {
-      fmt::print("node {}  {}  {}{}{}{}\n", member.id(), printable(address), role,
-                 priority_text(member.id(), answers), leads ? ", leader" : "",
-                 is_running ? "" : ", not responding");
+      flags.console.print("node {}  {}  {}{}{}{}\n", member.id(), printable(address), role,
+                          priority_text(member.id(), answers), leads ? ", leader" : "",
+                          is_running ? "" : ", not responding");
     }
   }
-  if (flags.json && status != nullptr) fmt::print("{{\"members\":[{}]}}\n", json);
+  if (flags.json && status != nullptr) flags.console.print("{{\"members\":[{}]}}\n", json);
   if (leader != nullptr) return kExitDone;
   const NoLeader why = why_no_leader(flags, answers);
-  fmt::print(stderr, "tallyctl: {}\n", why.text);
+  flags.console.print_error("tallyctl: {}\n", why.text);
   return why.exit;
 }
 
@@ -465,7 +465,7 @@ int snapshot_command(const ClusterFlags& flags, const Cluster& cluster) {
   const Time until = cluster.platform->now() + timeout_of(flags);
   const auto before = ask_status(cluster, std::min(timeout_of(flags) / 2, kStatusTimeout));
   if (is_peers_missing(flags, before)) {
-    fmt::print(stderr, "tallyctl: {}\n", kPeersMissing);
+    flags.console.print_error("tallyctl: {}\n", kPeersMissing);
     return kExitUsage;
   }
   std::vector<SnapshotResult> results = initial_snapshot_results(before);
@@ -566,24 +566,25 @@ int transfer_command(const ClusterFlags& flags, const Cluster& cluster, uint64_t
   const bool as_asked = result.exit == kExitDone;
   if (!result.error.empty()) {
     if (flags.json) {
-      fmt::print("{{\"outcome\":\"not_applied\",\"value\":null,\"reason\":{},\"node\":{}}}\n",
-                 json_string(result.error),
-                 result.leader == 0 ? "null" : std::to_string(result.leader));
+      flags.console.print(
+          "{{\"outcome\":\"not_applied\",\"value\":null,\"reason\":{},\"node\":{}}}\n",
+          json_string(result.error), result.leader == 0 ? "null" : std::to_string(result.leader));
     }
-    fmt::print(stderr, "tallyctl: {}\n", result.error);
+    flags.console.print_error("tallyctl: {}\n", result.error);
   } else if (flags.json) {
-    fmt::print("{{\"outcome\":\"{}\",\"value\":null,\"reason\":{},\"node\":{},\"term\":{}}}\n",
-               as_asked ? "ok" : "not_applied", as_asked ? "\"none\"" : "\"another node leads\"",
-               result.leader, result.term);
+    flags.console.print(
+        "{{\"outcome\":\"{}\",\"value\":null,\"reason\":{},\"node\":{},\"term\":{}}}\n",
+        as_asked ? "ok" : "not_applied", as_asked ? "\"none\"" : "\"another node leads\"",
+        result.leader, result.term);
   } else {
-    fmt::print("node {} is{} the leader, term {}\n", result.leader,
-               result.led_already ? " already" : "", result.term);
+    flags.console.print("node {} is{} the leader, term {}\n", result.leader,
+                        result.led_already ? " already" : "", result.term);
   }
   if (result.error.empty() && !as_asked) {
-    fmt::print(stderr,
-               "tallyctl: node {} became the leader instead of node {}. It may have a higher "
-               "priority: see 'tallyctl members'\n",
-               result.leader, to);
+    flags.console.print_error(
+        "tallyctl: node {} became the leader instead of node {}. It may have a higher "
+        "priority: see 'tallyctl members'\n",
+        result.leader, to);
   }
   return result.exit;
 }

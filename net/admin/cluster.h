@@ -1,5 +1,5 @@
 // The code that all subcommands of tallyctl use: the description of the cluster, the exit codes, a
-// client that uses the real network, and a function that asks all nodes the same question.
+// client that uses the network, and a function that asks all nodes the same question.
 #pragma once
 
 #include <functional>
@@ -11,6 +11,7 @@
 
 #include "core/client/client.h"
 #include "core/text.h"
+#include "net/admin/console.h"
 #include "net/system/platform.h"
 #include "net/tcp/client_network.h"
 
@@ -37,6 +38,7 @@ struct ClusterFlags {
   bool finds_members = true;
   // If true, a read gives up after a second when most nodes are down, and ignores the timeout.
   bool is_impatient = true;
+  Console console = {};
 };
 
 struct Cluster {

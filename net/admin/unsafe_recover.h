@@ -4,9 +4,10 @@
 // nodes can then be added to this group.
 #pragma once
 
+#include <functional>
 #include <string>
 
-#include "tools/tallyctl/cluster.h"
+#include "net/admin/cluster.h"
 
 namespace tally::tools {
 
@@ -15,6 +16,8 @@ struct UnsafeRecoverFlags {
   // The value of --accept-data-loss. If it is false, the command changes nothing, and only says
   // what would happen.
   bool accepts_loss = false;
+  // Says for people when a file was last written. May be empty.
+  std::function<std::string(const std::string& path)> written_at = {};
 };
 
 // Returns the exit code of tallyctl.

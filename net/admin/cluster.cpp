@@ -1,4 +1,4 @@
-#include "tools/tallyctl/cluster.h"
+#include "net/admin/cluster.h"
 
 #include <fmt/ranges.h>
 
