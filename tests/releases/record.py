@@ -39,7 +39,7 @@ def write_configuration(cluster, node, has_groups):
              *(f'peers {{ id: {each} address: "{cluster.address(each)}" }}' for each in peers),
              f'metrics_listen: "127.0.0.1:{cluster.metrics_ports[node]}"',
              f'redis_listen: "127.0.0.1:{cluster.redis_ports[node]}"',
-             "segment_bytes: 131072", "kept_log_bytes: 0", "session_timeout_ms: 86400000"]
+             "segment_bytes: 65536", "kept_log_bytes: 0", "session_timeout_ms: 86400000"]
     if has_groups:
         lines += ['groups: "counter=counters,metadata=records"',
                   f'http_listen: "127.0.0.1:{cluster.http_ports[node]}"']
@@ -97,7 +97,15 @@ def record_cluster(programs, folder, flags):
         write_data(cluster, "log", flags, facts)
         cluster.ctl(*PATIENT, "bench", "--operations", "40", "--clients", "3", "--get-percent",
                     "30", "--history", str(folder / "history.jsonl"))
+        # Leave the nodes at different positions: the first has a newer snapshot than the second,
+        # and the last lacks the end of the log.
         cluster.wait_equal()
+        first = cluster.members[0]
+        cluster.ctl(*PATIENT, "snapshot", peers=f"{first}={cluster.address(first)}")
+        cluster.kill(cluster.members[-1])
+        write_data(cluster, "late", flags, facts)
+        for command, reply in facts["sessions"].items():
+            expect(cluster.redis(command) == reply, f"{command} has counted twice")
         for node in cluster.members:
             cluster.kill(node)
         facts["members"] = cluster.members
