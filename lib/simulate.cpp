@@ -83,11 +83,6 @@ CLI::Validator is_one_of(const std::vector<std::string>& words) {
                      fmt::format("give one of these: {}", fmt::join(words, ", ")));
 }
 
-CLI::Validator is_time_ms() {
-  return with_advice(CLI::Range(int64_t{0}, std::numeric_limits<int64_t>::max()),
-                     "give a time in milliseconds, 0 or more, as a whole number");
-}
-
 // Hands CLI11 a number in the only form that it reads as people mean it: it would take 010 for 8.
 // `name` tells the unit (see plain_number()).
 CLI::Validator as_plain_number(const std::string& name = "") {
@@ -98,6 +93,12 @@ CLI::Validator as_plain_number(const std::string& name = "") {
         return number.error;
       },
       "");
+}
+
+CLI::Validator is_time_ms() {
+  return with_advice(
+      as_plain_number("ms") & CLI::Range(int64_t{0}, std::numeric_limits<int64_t>::max()),
+      "give a time in milliseconds, 0 or more, as a whole number");
 }
 
 // Adds the option --seed, which several subcommands have.
@@ -202,14 +203,12 @@ void add_run_flags(CLI::App& command, RunOptions& options) {
       .add_option("--from", options.trace_filter.from_ms,
                   "Print what happens from this simulated time onwards, in milliseconds")
       ->type_name("MS")
-      ->transform(as_plain_number("ms"))
-      ->check(is_time_ms());
+      ->transform(is_time_ms());
   command
       .add_option("--to", options.trace_filter.to_ms,
                   "Print what happens until this simulated time, in milliseconds")
       ->type_name("MS")
-      ->transform(as_plain_number("ms"))
-      ->check(is_time_ms());
+      ->transform(is_time_ms());
   command
       .add_option("--node", options.trace_filter.nodes,
                   "Print what happens at this node, and the faults. Can be given several times")
