@@ -8,8 +8,12 @@ import os
 import pathlib
 import re
 import subprocess
+import sys
 import tempfile
 import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "cluster"))
+from cluster import Cluster, free_ports  # noqa: E402
 
 BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"]).resolve()
 # Sanitizers reserve terabytes of addresses, so they cannot run under a cap on memory.
@@ -137,6 +141,36 @@ class UserFilesTest(unittest.TestCase):
                 self.refused(": 150 ms is too short", "tallyd", "--config", self.save(form))
         self.refused("zero byte", "tallyd", "--config", "/dev/zero")
         self.refused("larger than the limit", "tallyd", "--config", self.save("#" * (2 << 20)))
+
+    def test_lists_of_users_are_read_in_every_form(self):
+        # The second line is reached only if the first was understood.
+        text = f"user\u00a0a on #{'AB' * 32} +@read\nuser a off\n"
+        node = ("tallyd", "--id", "1", "--data", "data", "--bootstrap", "--peers",
+                f"1=127.0.0.1:{free_ports(1)[0]}", "--redis-listen", str(free_ports(1)[0]))
+        for name, form in saved_forms(text).items():
+            with self.subTest(name):
+                self.assertIn("user a is defined twice",
+                              self.ran(*node, "--redis-users", self.save(form), code=3))
+        self.assertIn("too large", self.ran(*node, "--redis-users", "/dev/zero", code=3))
+
+    def test_lists_of_counters_are_read_in_every_form(self):
+        with Cluster(BIN, nodes=1) as cluster:
+            ctl = ("tallyctl", "--peers", f" {cluster.peers()},", "--timeout-ms", "1m")
+            remove = (*ctl, "counters", "--remove", "--yes", "--file")
+            text = "5\tjunk \n05\t\\x5cü\n5\tjunk \n"
+            for name, form in saved_forms(text).items():
+                with self.subTest(name):
+                    for counter in ("junk ", "\\ü"):
+                        self.ran(*ctl, "inc", counter, "5")
+                    self.assertIn("removed 2 of 2", self.ran(*remove, self.save(form)))
+                    self.assertEqual(self.ran(*ctl, "counters"), "")
+            self.assertIn("'gone '", self.ran(*remove, self.save("5\tgone \n"), code=3))
+            for content, cause in (("value\tname", "line 1 of file: 'value' is not a whole number"),
+                                   ("\n5,a", "line 2 of file: '5,a' has no tab"),
+                                   ("5\ta\tb", "more than two columns"), ("5\ta\\b41", "\\x5c"),
+                                   (b"5\t\xfc", "not valid UTF-8")):
+                self.refused(cause, *remove, self.save(content))
+            self.refused("zero byte", *remove, "/dev/zero")
 
     def test_text_stays_text(self):
         (self.home / "scenarios").mkdir()

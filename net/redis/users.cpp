@@ -6,7 +6,11 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <utility>
+
+#include "core/text.h"
+#include "core/user_text.h"
 
 namespace tally {
 namespace {
@@ -25,7 +29,8 @@ std::optional<RedisUser::Hash> parse_hash(std::string_view text) {
   if (text.size() != 2 * hash.size()) return {};
   for (size_t i = 0; i < text.size(); ++i) {
     constexpr std::string_view kDigits = "0123456789abcdef";
-    const size_t digit = kDigits.find(text[i]);
+    const bool is_upper = text[i] >= 'A' && text[i] <= 'F';  // as PowerShell prints hashes
+    const size_t digit = kDigits.find(is_upper ? static_cast<char>(text[i] - 'A' + 'a') : text[i]);
     if (digit == std::string_view::npos) return {};
     hash[i / 2] = static_cast<uint8_t>(size_t{hash[i / 2]} << 4 | digit);
   }
@@ -35,9 +40,10 @@ std::optional<RedisUser::Hash> parse_hash(std::string_view text) {
 // Removes the first word from `line` and returns it. Returns an empty string if there are no more
 // words.
 std::string_view next_word(std::string_view& line) {
-  constexpr std::string_view kSpaces = " \t\r";
-  line.remove_prefix(std::min(line.find_first_not_of(kSpaces), line.size()));
-  const std::string_view word = line.substr(0, line.find_first_of(kSpaces));
+  while (const size_t size = space_bytes(line)) line.remove_prefix(size);
+  size_t end = 0;
+  while (end < line.size() && space_bytes(line.substr(end)) == 0) ++end;
+  const std::string_view word = line.substr(0, end);
   line.remove_prefix(word.size());
   return word;
 }
@@ -66,6 +72,7 @@ std::string apply_acl_rule(std::string_view word, RedisUser& user) {
     return {};
   }
   if (word.front() == '#') {
+    if (word == "#") return "a comment must be on a line of its own";
     const auto hash = parse_hash(word.substr(1));
     if (!hash) return "# must be followed by a SHA-256 hash of 64 hexadecimal digits (0-9, a-f)";
     user.needs_password = true;
@@ -89,7 +96,7 @@ std::string apply_acl_rule(std::string_view word, RedisUser& user) {
   return fmt::format(
       "{} is not supported. The supported rules are: on or off; nopass, or # followed by the "
       "SHA-256 hash of a password; and +@read, +@write or +@all",
-      is_rule ? fmt::format("'{}'", word) : "one of the words");
+      is_rule ? excerpt(word) : "one of the words");
 }
 
 }  // namespace
@@ -105,11 +112,13 @@ std::string RedisUsers::load(Platform& platform, const std::string& path) {
   const FileContent file = platform.read_file(path);
   if (file.status == FileContent::Status::kIsDirectory) return path + " is a directory, not a file";
   if (file.status != FileContent::Status::kOk) return fmt::format("{}: {}", path, file.error);
-  return parse(file.bytes, path);
+  const CleanText clean = clean_text(file.bytes);
+  return clean.ok() ? parse(clean.text, path) : fmt::format("{}: {}", path, clean.error);
 }
 
 std::string RedisUsers::parse(std::string_view text, const std::string& path) {
   std::vector<RedisUser> users;
+  std::set<std::string> names;
   for (size_t number = 1; !text.empty(); ++number) {
     std::string_view line = text.substr(0, text.find('\n'));
     text.remove_prefix(std::min(line.size() + 1, text.size()));
@@ -123,9 +132,8 @@ std::string RedisUsers::parse(std::string_view text, const std::string& path) {
     if (first != "user" || user.name.empty()) {
       return make_error("each line must begin with: user NAME");
     }
-    const auto same_name = [&](const RedisUser& other) { return other.name == user.name; };
-    if (std::any_of(users.begin(), users.end(), same_name)) {
-      return make_error(fmt::format("user {} is defined twice", user.name));
+    if (!names.insert(user.name).second) {
+      return make_error(fmt::format("user {} is defined twice", printable(user.name)));
     }
     for (std::string_view word = next_word(line); !word.empty(); word = next_word(line)) {
       const std::string error = apply_acl_rule(word, user);

@@ -439,6 +439,15 @@ void Port::refuse(Inbound& inbound, uint64_t group_id, const Verdict& verdict) {
   net::NetMessage message;
   message.mutable_hello_reply()->set_refusal(verdict.refusal);
   message.mutable_hello_reply()->set_directory_id(verdict.directory_id);
+  if (verdict.refusal == net::REFUSAL_VERSION) {
+    message.mutable_hello_reply()->set_error(
+        "this program and the node are from releases that cannot talk to each other. Use the "
+        "tallyctl and tallyd of the node's release");
+  } else if (verdict.refusal == net::REFUSAL_CERTIFICATE) {
+    message.mutable_hello_reply()->set_error(
+        "the node requires TLS with a certificate for its cluster. Use the tallyctl and tallyd of "
+        "the node's release, with --tls");
+  }
   answer(inbound, group_id, message);
   inbound.senders.erase(group_id);
   // Count the refusals on a connection that has had no successful handshake yet. We close such a

@@ -12,10 +12,12 @@ import json
 import pathlib
 import re
 import shutil
+import socket
+import subprocess
 import tarfile
 import tempfile
 
-from release import HERE, RecordedCluster, all_flags, expect, run, simulator_json_keys
+from release import HERE, RecordedCluster, all_flags, expect, net_frame, run, simulator_json_keys
 
 PATIENT = ("--timeout-ms", "30000")
 # Scenarios that fail with correct nodes, and so give capsules.
@@ -153,6 +155,17 @@ def names_in_scenarios(programs, source):
             "clauses": {oracle: text.split("; ") for oracle, text in clauses.items() if text}}
 
 
+def greeting(programs):
+    """Returns the first bytes that tallyctl sends to node 1."""
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        peers = f"1=127.0.0.1:{server.getsockname()[1]}"
+        with subprocess.Popen([programs / "tallyctl", "--peers", peers, "get", "a"]) as client:
+            with server.accept()[0] as connection:
+                said = net_frame(connection)
+                client.kill()
+    return said
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n\n")[0])
     parser.add_argument("commit")
@@ -165,6 +178,7 @@ def main():
     flags = all_flags(arguments.programs)
     facts = {"flags": flags, **record_cluster(arguments.programs, folder, flags)}
     record_simulator(arguments.programs, arguments.source, folder)
+    facts["greeting"] = greeting(arguments.programs).hex()
     facts |= names_in_scenarios(arguments.programs, arguments.source)
     with tempfile.TemporaryDirectory() as scratch:
         # An old tallysim looks for its scenarios in the current directory.

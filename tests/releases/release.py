@@ -17,6 +17,7 @@ from cluster import Cluster, expect, wait_for  # noqa: E402
 # A data directory holds the addresses of the members, so it must be opened at the ports at which it
 # was written. Whoever binds this port may use the forty ports after it.
 FIRST_PORT = 9700
+NET_HEADER_BYTES = 24
 
 
 def releases():
@@ -34,6 +35,12 @@ def run(*command, codes=(0,), cwd=None):
     expect(done.returncode in codes, f"{command} ended with {done.returncode}: "
                                      f"{done.stdout[-2000:]}{done.stderr[-2000:]}")
     return done
+
+
+def net_frame(connection):
+    """Receives one frame of a handshake, with its header."""
+    header = connection.recv(NET_HEADER_BYTES, socket.MSG_WAITALL)
+    return header + connection.recv(int.from_bytes(header[8:12], "little"), socket.MSG_WAITALL)
 
 
 class RecordedCluster(Cluster):

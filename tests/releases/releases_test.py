@@ -7,14 +7,16 @@ import json
 import os
 import pathlib
 import shutil
+import socket
 import subprocess
 import sys
 import tarfile
 import tempfile
 
-from release import (RecordedCluster, all_flags, expect, facts_of, releases, run,
-                     simulator_json_keys)
-from cluster import free_ports, run_tests
+from release import (NET_HEADER_BYTES, RecordedCluster, all_flags, expect, facts_of, net_frame,
+                     releases, run, simulator_json_keys)
+from cluster import Cluster, free_ports, run_tests, wait_for
+from native_client import fields
 
 BINARIES = pathlib.Path(os.environ["TALLY_BIN_DIR"]).resolve()
 PATIENT = ("--timeout-ms", "60000")
@@ -69,6 +71,44 @@ def test_data_directories_and_configurations_open_whole():
                 cluster.kill(node)
                 cluster.start(node)
             check_data(cluster, facts)
+
+
+def test_an_old_tallyctl_is_accepted_or_told_why_not():
+    hello_reply, refusal, error = 2, 1, 2  # the numbers of the fields
+    with Cluster(BINARIES, nodes=1) as cluster:
+        cluster.wait_leader()
+        for release in releases():
+            with socket.create_connection(("127.0.0.1", cluster.ports[1]), 30) as connection:
+                connection.sendall(bytes.fromhex(facts_of(release)["greeting"]))
+                reply = fields(fields(net_frame(connection)[NET_HEADER_BYTES:])[hello_reply])
+            is_told = b"Use the tallyctl" in reply.get(error, b"")
+            expect(is_told if release.name == "a6ac1cb" else refusal not in reply,
+                   f"the tallyctl of {release.name} is answered with {reply}")
+
+
+def test_old_labels_of_metrics_count():
+    with Cluster(BINARIES, nodes=1) as cluster:
+        def count(note):
+            return cluster.metric(f'tally_notes_total{{note="{note}"')
+        cluster.ctl(*PATIENT, "inc", "a", "5", "--max", "1", code=5)
+        expect((count("rejected_bounds"), count("rejected_overflow")) == (1, 0), "bounds")
+        cluster.ctl(*PATIENT, "inc", "a", str(2**63 - 1))
+        cluster.ctl(*PATIENT, "inc", "a", code=5)
+        expect((count("rejected_bounds"), count("rejected_overflow")) == (1, 1), "overflow")
+        cluster.ctl(*PATIENT, "bench", "--operations", "500", "--pipeline", "16")
+        expect(count("increments_share_entry") == count("commands_share_entry") > 0, "sharing")
+
+
+def test_a_cluster_without_a_leader_has_the_reason_not_leader():
+    with Cluster(BINARIES, flags=("--election-timeout-ms", "100", "--heartbeat-ms", "20")) as nodes:
+        nodes.kill(2)
+        nodes.kill(3)
+
+        def long_without_leader():
+            said = json.loads(nodes.ctl("--timeout-ms", "1s", "--json", "get", "a", code=3).stdout)
+            return said if "no_majority" in said["trouble"] else None
+        said = wait_for(long_without_leader, "node 1 misses a majority", limit=60)
+        expect(said["reason"] == "not_leader", said)
 
 
 def test_commands_and_flags_are_kept():

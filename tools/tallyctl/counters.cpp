@@ -10,6 +10,7 @@
 #include <limits>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -17,6 +18,7 @@
 
 #include "core/counter/operations.h"
 #include "core/text.h"
+#include "core/user_text.h"
 #include "net/posix/posix_platform.h"
 
 namespace tally::tools {
@@ -25,7 +27,12 @@ namespace {
 struct Counter {
   std::string name;
   int64_t value = 0;
+
+  friend auto operator<=>(const Counter&, const Counter&) = default;
 };
+
+// This is enough for ten million counters with names of usual length.
+constexpr size_t kListBytesMax = size_t{256} << 20;
 
 // Returns the line that `tallyctl counters` prints for a counter. Control characters in the name
 // become codes such as \x0a. A backslash becomes \x5c, so that parse_line() does not mistake it for
@@ -36,12 +43,18 @@ std::string to_line(std::string_view name, int64_t value) {
   return fmt::format("{}\t{}\n", value, printable(text));
 }
 
-// Reads a line that to_line() has created, without the line break. Returns false if it is not
-// valid.
-bool parse_line(std::string_view line, Counter& counter) {
-  const size_t tab = std::min(line.find('\t'), line.size());
-  const auto [end, error] = std::from_chars(line.data(), line.data() + tab, counter.value);
-  if (error != std::errc() || end != line.data() + tab || tab == line.size()) return false;
+// Reads a line that to_line() has created, without the line break. Returns what is wrong with it,
+// or an empty string. Spaces around the name belong to the name.
+std::string parse_line(std::string_view line, Counter& counter) {
+  const size_t tab = line.find('\t');
+  if (tab == std::string_view::npos) return fmt::format("{} has no tab", excerpt(line));
+  const CleanText value = plain_number("", line.substr(0, tab));
+  if (!value.ok()) return value.error;
+  const char* digits = value.text.data();
+  if (std::from_chars(digits, digits + value.text.size(), counter.value).ec != std::errc()) {
+    return fmt::format("{} does not fit in 64 bits", excerpt(value.text));
+  }
+  if (line.find('\t', tab + 1) != std::string_view::npos) return "it has more than two columns";
   counter.name.clear();
   for (size_t i = tab + 1; i < line.size(); ++i) {
     if (line[i] != '\\') {
@@ -52,13 +65,14 @@ bool parse_line(std::string_view line, Counter& counter) {
     const std::string_view code = line.substr(i, 4);
     const char* const after = code.data() + code.size();
     unsigned byte = 0;
-    if (code.size() < 4 || std::from_chars(code.data() + 2, after, byte, 16).ptr != after) {
-      return false;
+    if (code.size() < 4 || code[1] != 'x' ||
+        std::from_chars(code.data() + 2, after, byte, 16).ptr != after) {
+      return "write a backslash in a name as \\x5c";
     }
     counter.name += static_cast<char>(byte);
     i += 3;
   }
-  return counter_name_error(counter.name).empty();
+  return counter_name_error(counter.name);
 }
 
 // Reads the counters page by page, and prints, counts or removes them.
@@ -105,6 +119,7 @@ class CounterWalk {
   uint64_t last_id_ = kPageOperationId;
   uint64_t found_count_ = 0;
   uint64_t removed_count_ = 0;
+  std::string changed_name_;  // one of the counters that did not have the expected value
   // The first operation that has failed. No more operations are started afterwards.
   std::optional<Client::Done> failure_;
 };
@@ -116,21 +131,30 @@ ClientConfig CounterWalk::config_of(const ClusterFlags& flags, const Cluster& cl
 }
 
 std::string CounterWalk::read_file() {
-  std::ifstream file(counters_.file);
-  std::string line;
-  Counter counter;
-  while (std::getline(file, line)) {
-    ++found_count_;
-    if (!parse_line(line, counter)) {
+  const std::string path = printable(counters_.file);
+  const CleanText file = read_clean_text(std::ifstream(counters_.file), kListBytesMax);
+  if (!file.ok()) return fmt::format("--file: {} cannot be read: {}", path, file.error);
+  std::string_view text = file.text;
+  std::set<Counter> listed;  // lists that were joined may have a line twice
+  for (size_t number = 1; !text.empty(); ++number) {
+    const std::string_view line = text.substr(0, text.find('\n'));
+    text.remove_prefix(std::min(text.size(), line.size() + 1));
+    if (trimmed(line).empty()) continue;
+    Counter counter;
+    if (const std::string error = parse_line(line, counter); !error.empty()) {
       return fmt::format(
-          "--file: line {} of {} is not in the format that 'tallyctl counters' prints. Each line "
-          "must contain a counter's value, a tab, and its name",
-          found_count_, counters_.file);
+          "--file: line {} of {}: {}. Each line must contain a counter's value, a tab, and its "
+          "name, as 'tallyctl counters' prints them",
+          number, path, error);
     }
-    if (counters_.confirmed) to_remove_.push_back(counter);
+    listed.insert(listed.end(), std::move(counter));
+  }
+  found_count_ = listed.size();
+  while (counters_.confirmed && !listed.empty()) {
+    to_remove_.push_back(std::move(listed.extract(listed.begin()).value()));
   }
   is_complete_ = true;
-  return file.eof() ? std::string() : fmt::format("--file: {} cannot be read", counters_.file);
+  return {};
 }
 
 int CounterWalk::run() {
@@ -230,6 +254,7 @@ void CounterWalk::on_removed(const Client::Done& done) {
   // has deleted the counter, the subtraction would create it anew, and so can fail with
   // kRecordsFull. In both cases, we just skip the counter.
   const bool has_changed = done.reason == Reason::kRefused || done.reason == Reason::kRecordsFull;
+  if (has_changed) changed_name_ = std::move(name);
   if (!has_changed && !failure_) failure_ = done;
 }
 
@@ -264,7 +289,7 @@ void CounterWalk::print_removed_count(bool failed) const {
   const std::string_view noun = is_one ? "counter" : "counters";
   const std::string which =
       has_file
-          ? fmt::format("{} in the file '{}'", is_one ? "is" : "are", counters_.file)
+          ? fmt::format("{} in the file '{}'", is_one ? "is" : "are", printable(counters_.file))
           : fmt::format("{} with '{}'", is_one ? "begins" : "begin", printable(counters_.prefix));
   if (!counters_.confirmed) {
     fmt::print("{} {} {}. Nothing was changed. To remove {}, add --yes\n",
@@ -279,6 +304,9 @@ void CounterWalk::print_removed_count(bool failed) const {
       "{}\n",
       has_file ? "since they were listed" : "while the command was running",
       has_file ? "list them again" : "run the command again");
+  // This reveals a name that an editor has changed, for example by adding a space.
+  fmt::print("For example, the counter '{}' does not have the value that was listed\n",
+             printable(changed_name_));
 }
 
 }  // namespace

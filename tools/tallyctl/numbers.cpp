@@ -6,6 +6,8 @@
 #include <functional>
 #include <system_error>
 
+#include "core/user_text.h"
+
 namespace tally::tools {
 namespace {
 
@@ -16,7 +18,11 @@ CLI::Option* add(CLI::App& app, const std::string& name, const std::string& help
           name,
           [name, lowest, highest, take = std::move(take)](const CLI::results_t& texts) {
             int64_t number = 0;
-            const std::string error = parse_number(texts.front(), lowest, highest, number);
+            const bool is_time = name.ends_with("-ms") || name == "--seconds";
+            const CleanText plain =
+                is_time ? plain_number(name, texts.front()) : CleanText{texts.front(), {}};
+            const std::string error =
+                plain.ok() ? parse_number(plain.text, lowest, highest, number) : plain.error;
             if (!error.empty()) throw CLI::ValidationError(name, error);
             take(number);
             return true;
