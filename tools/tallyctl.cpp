@@ -167,6 +167,8 @@ int print_counter_result(const ClusterFlags& flags, const CtlClient& client,
   const CounterAnswer answer = first_answer(done.reply);
   std::string_view reason_text = refused ? "refused" : to_string(reason);
   if (reason == Reason::kRefused) reason_text = to_string(answer.error);
+  // Scripts recognise a cluster without a leader by this one reason. "trouble" has the finer one.
+  if (reason == Reason::kNoMajority) reason_text = to_string(Reason::kNotLeader);
   // With --json, stdout always gets a JSON object, even after an error.
   if (flags.json) {
     const bool ok = done.outcome == Outcome::kOk;
