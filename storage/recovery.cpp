@@ -73,8 +73,8 @@ class LogRecovery {
     bool is_truncated = false;
     // True if the place of the header is neither blank nor a valid header.
     bool has_garbled_header = false;
-    // The valid markers that scan_sync_claims() has found in the file.
-    std::vector<Marker> markers;
+    // True if scan_sync_claims() has found a valid marker in the file.
+    bool has_marker = false;
     // What is wrong with the file's header or size. Empty if nothing is.
     std::string damage;
   };
@@ -294,7 +294,6 @@ void LogRecovery::prepare_repair(LogTail& tail) {
   tail = LogTail{};
   result_.base = {};
   result_.entries.clear();
-  result_.needs_confirmation = false;
   result_.hard_state = newest_hard_state_;
   if (votes_lost) result_.hard_state.voted_for = kForgottenVote;
   result_.message += fmt::format("; {}", repair_advice(result_.hard_state));
@@ -309,7 +308,7 @@ void LogRecovery::prepare_repair(LogTail& tail) {
 // valid marker rules this out for its segment.
 bool LogRecovery::may_hide_newer_vote() {
   for (const SegmentFile& file : files_) {
-    if (file.number < newest_header_position_.segment || !file.markers.empty()) continue;
+    if (file.number < newest_header_position_.segment || file.has_marker) continue;
     for (const LogPosition& place : unreadable_) {
       if (place.segment == file.number && place > newest_header_position_) return true;
     }
@@ -727,7 +726,6 @@ bool LogRecovery::looks_torn(uint64_t offset) const {
 // is accepted only if it contains its own file offset and the id of the data directory. Clients do
 // not know this id.
 void LogRecovery::scan_sync_claims(SegmentFile& file, uint64_t from) {
-  file.markers.clear();
   const char* const content = content_.data();
   const uint64_t size = content_.size();
   for (uint64_t at = from; at + kMarkerRecordBytes <= size; at += kRecordAlignment) {
@@ -751,7 +749,7 @@ void LogRecovery::scan_sync_claims(SegmentFile& file, uint64_t from) {
       // A marker is newer than the header of the batch that it names, and older than the next one.
       track_newest_header({file.number, marker.end_offset - 1}, marker.end_offset,
                           marker.hard_state, marker.batch);
-      file.markers.push_back(marker);
+      file.has_marker = true;
       synced_up_to = marker.end();
     }
     if (synced_up_to > sync_claim_.synced_up_to) sync_claim_ = {synced_up_to, file.name, at};
@@ -818,22 +816,18 @@ bool LogRecovery::check_last_segment(SegmentFile& file, LogTail& tail) {
   const std::string_view rest = std::string_view(content_).substr(end_.offset);
   const bool has_batch = used_bytes(rest.substr(0, kBatchRecordBytes)) > 0;
   tail.file_bytes = file.header.file_bytes;
-  tail.used_bytes = end_.offset + (has_batch ? batch_bytes_at(end_.offset) : 0);
+  const uint64_t batches_end = end_.offset + (has_batch ? batch_bytes_at(end_.offset) : 0);
   // The slots are left out, because an invalid slot alone is neither damage nor a lost batch.
   const uint64_t rest_bytes =
-      used_bytes(rest.substr(0, layout.slots_offset(tail.used_bytes) - end_.offset));
+      used_bytes(rest.substr(0, layout.slots_offset(batches_end) - end_.offset));
   if (rest_bytes > 0) {
     report_torn_write(file, end_.offset, rest_bytes);
   } else {
     // Only zeros follow, so the node can safely keep appending to this file.
     tail.capacity = layout.capacity();
   }
-  const auto has_vote = [&](const Marker& each) { return each.hard_state == result_.hard_state; };
-  const auto names_end = [&](const Marker& each) { return each.end() == end_; };
-  result_.needs_confirmation = std::ranges::count_if(file.markers, has_vote) < 2 ||
-                               std::ranges::none_of(file.markers, names_end);
   // A log that writes markers puts no batch where the slots are.
-  const bool is_full = !file.markers.empty() && end_.offset > kSegmentRecordBytes &&
+  const bool is_full = file.has_marker && end_.offset > kSegmentRecordBytes &&
                        end_.offset + kBatchRecordBytes > layout.capacity();
   return is_full || looks_torn(end_.offset);
 }
@@ -905,7 +899,6 @@ void reconcile_with_snapshot(const Identity& expected, const std::string& damage
     result.base = snapshot_last;
     result.entries.clear();
     result.torn_bytes = 0;
-    result.needs_confirmation = false;
     tail = tail_for_new_log(std::move(tail));
     return;
   }

@@ -36,8 +36,6 @@ struct LogTail {
   uint64_t end_batch = 0;
   // The size to which the file of `end` was filled with zeros.
   uint64_t file_bytes = 0;
-  // Where the batches of this file end, including a torn one. The markers belong behind them.
-  uint64_t used_bytes = 0;
   // How many bytes the current log file may hold before the node starts a new one. 0 means "start a
   // new file right away". Recovery uses 0 in these cases:
   // - There is no log file yet, or a new log replaces a damaged one.

@@ -39,6 +39,7 @@ uint64_t SegmentFiles::add(const LogPosition& log_end, LogIndex prev_log_index) 
   // Choose the number of the new log file. If files up to 7 exist (last_segment_), and the current
   // write is about to create file 8 (log_end.segment), we choose 9.
   const uint64_t number = std::max(last_segment_, log_end.segment) + 1;
+  CHECK(segments_.empty() || segments_.back().number < number);
   segments_.push_back({number, prev_log_index});
   return number;
 }
@@ -91,6 +92,7 @@ void SegmentFiles::create_spare() {
 }
 
 void SegmentFiles::fill_spare() {
+  CHECK(spare_state_ == SpareState::kPreparing && spare_filled_bytes_ < segment_bytes_);
   if (zeros_.empty()) zeros_.assign(fill_chunk_bytes(segment_bytes_), '\0');
   const uint64_t bytes = std::min<uint64_t>(zeros_.size(), segment_bytes_ - spare_filled_bytes_);
   disk_.write(spare_name_, spare_filled_bytes_, std::as_bytes(std::span(zeros_.data(), bytes)),
@@ -104,6 +106,7 @@ void SegmentFiles::fill_spare() {
 void SegmentFiles::maybe_remove() {
   if (removing_ != Removing::kNothing) return;
   if (!obsolete_.empty()) {
+    CHECK(obsolete_.front() < first_segment_);
     removing_ = Removing::kObsolete;
   } else {
     while (segments_.size() >= 2 && segments_[1].prev_log_index <= released_index_ &&
@@ -116,6 +119,7 @@ void SegmentFiles::maybe_remove() {
     if (!can_remove_oldest) return;
     // Remove the oldest log file, because we no longer need any entry in it. (It may have no
     // entries at all, if a crash left it without a valid header.)
+    CHECK(first_segment_ < current_number_, "the segment with the end of the log must stay");
     removing_ = Removing::kOldest;
   }
   disk_.remove(removing_name(), kRemove);

@@ -10,6 +10,23 @@
 #include "storage/recovery.h"
 
 namespace tally {
+namespace {
+
+// What is true after any recovery that is not refused, whatever the files contain.
+void check_recovered(const Recovered& result, const LogTail& tail) {
+  const LogIndex covered = result.snapshot ? result.snapshot->last.index : LogIndex(0);
+  const LogIndex last = result.base.index + result.entries.size();
+  CHECK(result.base.index <= covered && covered <= last);
+  CHECK(result.entries.empty() || (result.entries.front().index == result.base.index + 1 &&
+                                   result.entries.back().index == last));
+  CHECK(tail.end_batch <= tail.last_batch);
+  CHECK(tail.end.segment <= tail.last_segment);
+  if (!tail.needs_new_log) return;
+  CHECK(result.outcome == Recovered::Outcome::kDamaged && result.entries.empty());
+  CHECK(tail.capacity == 0 && tail.segments.empty() && !result.message.empty());
+}
+
+}  // namespace
 
 Wal::Wal(Disk& disk, const WalConfig& config)
     : disk_(disk),
@@ -37,6 +54,7 @@ Recovered Wal::recover(const Identity& expected, StorageClient* client) {
   const std::string damage = snapshots_.recover(expected, result);
   if (result.outcome == Recovered::Outcome::kRefused) return result;
   reconcile_with_snapshot(expected, damage, tail, result);
+  check_recovered(result, tail);
   writable_ = true;
   repairing_ = result.outcome == Recovered::Outcome::kDamaged;
   needs_new_log_ = tail.needs_new_log;
@@ -53,13 +71,13 @@ Recovered Wal::recover(const Identity& expected, StorageClient* client) {
   end_ = tail.end;
   capacity_ = tail.capacity;
   layout_ = SegmentLayout(tail.file_bytes);
-  if (result.needs_confirmation) unconfirmed_used_bytes_ = tail.used_bytes;
   return result;
 }
 
 void Wal::write(const StorageWrite& write) {
   CHECK(writable_, "write to a log that was not recovered whole");
   CHECK(!busy_, "a second write in flight");
+  CHECK(!write.completes_repair || repairing_ || !failure_.empty(), "no repair is under way");
   busy_ = true;
   if (!failure_.empty()) {
     // The log has already failed, so this write must fail too. The caller expects the result in a
@@ -80,14 +98,6 @@ void Wal::write(const StorageWrite& write) {
 void Wal::encode(const StorageWrite& write) {
   buffer_.clear();
   parts_.clear();
-  if (const std::optional<uint64_t> used_bytes = std::exchange(unconfirmed_used_bytes_, {})) {
-    // Only a marker is missing. It needs no room in the log, so a full disk does not hold it up.
-    Part part{.at = end_, .batch = durable_batch_, .is_confirmed = true};
-    encode_marker(part, *used_bytes);
-    parts_.push_back(part);
-    if (!write.hard_state && !write.reset && !write.completes_repair && write.entries.empty())
-      return;
-  }
   size_t next = 0;
   do {
     next = encode_batch(write, next);
@@ -158,7 +168,6 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   }
   part.bytes = buffer_.size() - part.begin;
   end_.offset += kBatchRecordBytes + body_bytes;
-  part.batch = last_batch_;
   // A marker gets a sync of its own where the next sync would come too late:
   // - A term or vote must survive any damage to its batch.
   // - The first batch of a segment shares its block with the only proof of the previous segment's
@@ -167,25 +176,25 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   part.is_confirmed =
       config_.confirms_syncs || with_hard_state || !fits ||
       has_blank_sector(std::string_view(buffer_).substr(part.begin), part.at.offset, 1);
-  encode_marker(part, end_.offset);
+  encode_marker(part);
   parts_.push_back(part);
   return last;
 }
 
 // Appends the marker for the current end of the log to buffer_. Markers take turns in the slots, so
 // that a write which garbles one leaves the other. A confirmed marker goes into both.
-void Wal::encode_marker(Part& part, uint64_t used_bytes) {
-  CHECK(end_.offset >= kSegmentRecordBytes && used_bytes >= end_.offset);
+void Wal::encode_marker(Part& part) {
+  CHECK(end_.offset <= layout_.capacity() || part.at.offset == 0);
   const size_t begin = buffer_.size();
-  part.marker_offset = layout_.marker_offset(used_bytes, part.is_confirmed ? 0 : part.batch % 2);
+  part.marker_offset = layout_.marker_offset(end_.offset, part.is_confirmed ? 0 : last_batch_ % 2);
   Marker marker{.position = {end_.segment, part.marker_offset},
                 .directory_id = identity_.directory_id,
                 .end_offset = end_.offset,
                 .hard_state = hard_state_,
-                .batch = part.batch};
+                .batch = last_batch_};
   append_marker_record(marker, buffer_);
   if (part.is_confirmed) {
-    marker.position.offset = layout_.marker_offset(used_bytes, 1);
+    marker.position.offset = layout_.marker_offset(end_.offset, 1);
     buffer_.resize(begin + (marker.position.offset - part.marker_offset));
     append_marker_record(marker, buffer_);
   }
@@ -221,7 +230,6 @@ void Wal::encode_segment_header() {
 
 void Wal::write_part() {
   const Part& part = parts_[part_index_];
-  if (part.bytes == 0) return write_marker();
   if (part.at.segment != segments_.current_number()) {
     if (!segments_.open_next(end_)) return;  // on_segment_done() will call write_part() again
     CHECK(part.at.segment == segments_.current_number(),
@@ -248,7 +256,7 @@ void Wal::on_log_done(Token token) {
   if (token == kMarkerWrite && part.is_confirmed) {
     return disk_.sync(segments_.current_name(), kMarkerSync);
   }
-  if (part.bytes > 0) segments_.prepare_spare(end_);
+  segments_.prepare_spare(end_);
   ++part_index_;
   if (part_index_ < parts_.size()) {
     write_part();
@@ -365,10 +373,8 @@ void Wal::stop(std::string failure) {
 
 void Wal::finish(bool durable) {
   busy_ = false;
-  if (durable) {
-    CHECK(parts_.back().batch >= durable_batch_);
-    durable_batch_ = parts_.back().batch;
-  }
+  CHECK(!durable || (last_batch_ > durable_batch_ && !waits_for_room_));
+  if (durable) durable_batch_ = last_batch_;
   if (durable) maybe_remove_segment();
   client_->on_storage_done(durable, failure_);
 }

@@ -74,6 +74,9 @@ class Wal final : public Storage, private DiskClient {
   // Writes `write` to the log, and tells the StorageClient when it is durable. Once a disk call has
   // failed, all later writes fail too, and change nothing.
   //
+  // A write with a hard state is always confirmed (see WalConfig::confirms_syncs). Raft begins with
+  // one, and promises nothing before. So it never relies on a last batch that has no marker.
+  //
   // A write that fits into one batch is atomic: after a crash, recovery finds all of it or nothing.
   // A batch is limited by batch_bytes_max, and by the size of a segment without its reserve (see
   // segment_reserve_bytes()). A larger write is split into several batches, and a crash may lose
@@ -114,8 +117,7 @@ class Wal final : public Storage, private DiskClient {
   struct Part {
     LogPosition at;
     size_t begin = 0;  // where the bytes to write start in buffer_
-    size_t bytes = 0;  // 0 if the part only confirms the batch that recovery has found
-    uint64_t batch = 0;
+    size_t bytes = 0;
     // What follows in buffer_, and is written after the sync: one marker, or both slots.
     uint64_t marker_offset = 0;
     size_t marker_bytes = 0;
@@ -129,7 +131,7 @@ class Wal final : public Storage, private DiskClient {
   void encode(const StorageWrite& write);
   size_t encode_batch(const StorageWrite& write, size_t first);
   void encode_segment_header();
-  void encode_marker(Part& part, uint64_t used_bytes);
+  void encode_marker(Part& part);
   std::optional<EntryMark> take_reset(const StorageWrite& write);
   void write_part();
   void write_marker();
@@ -155,9 +157,6 @@ class Wal final : public Storage, private DiskClient {
   bool repairing_ = false;
   // True if the next write must start a new log, because the old log is damaged.
   bool needs_new_log_ = false;
-  // Set from recovery until the first write, if no marker names the end of the log: how many bytes
-  // of the last segment are taken by batches.
-  std::optional<uint64_t> unconfirmed_used_bytes_;
   // True while a write is in flight.
   bool busy_ = false;
   // The error message of the failure that has stopped the log. Since then, the log refuses all

@@ -16,21 +16,7 @@ void LogWriter::on_storage_done(bool durable, const std::string& error) {
     return;
   }
   phase_ = Phase::kSynced;
-  is_confirming_ = false;
   durable_persist_number_ = started_persist_number_;
-}
-
-void LogWriter::confirm_recovered_log() {
-  CHECK(phase_ == Phase::kIdle && started_persist_number_ == 0);
-  is_confirming_ = true;
-  phase_ = Phase::kWriting;
-  node_.storage.write(write_);
-}
-
-bool LogWriter::is_promise(const Message& message) {
-  if (const auto* reply = std::get_if<AppendReply>(&message)) return reply->success;
-  const auto* vote = std::get_if<VoteReply>(&message);
-  return vote != nullptr && vote->granted && !vote->pre_vote;
 }
 
 bool LogWriter::report_synced(Time now) {

@@ -24,13 +24,6 @@ class LogWriter {
   // Returns true while a write is under way.
   bool is_writing() const { return phase_ == Phase::kWriting; }
 
-  // Makes the empty write that Recovered::needs_confirmation asks for.
-  // REQUIRES: nothing was written yet.
-  void confirm_recovered_log();
-  // Returns false if `message` is a vote or an acknowledgement, and that write is not durable yet.
-  // Such a message is dropped. Its receiver asks again, as after a loss in the network.
-  bool may_send(const Message& message) const { return !is_confirming_ || !is_promise(message); }
-
   // Checks whether a write has become durable since the last call. If so, tells Raft, sends the
   // messages that had to wait for this write, and returns true. Call this before each Raft::step().
   bool report_synced(Time now);
@@ -64,12 +57,8 @@ class LogWriter {
     Envelope envelope;
   };
 
-  static bool is_promise(const Message& message);
-
   NodeParts& node_;
   Phase phase_ = Phase::kIdle;
-  // True while the write of confirm_recovered_log() is under way.
-  bool is_confirming_ = false;
   // The content of the current write. This is not a local variable, so that its memory can be
   // reused for the next write.
   StorageWrite write_;

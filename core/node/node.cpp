@@ -79,7 +79,6 @@ Recovered::Outcome Node::start() {
         "which loses all changes since that backup, or keep the undamaged beginning of the log "
         "with 'tallyctl unsafe-recover'";
   }
-  if (recovered.needs_confirmation) log_writer_.confirm_recovered_log();
   wake();
   parts_.note(NoteKind::recovered, kNoNode, raft.term().value(), raft.log().last_index().value());
   if (damaged) parts_.note(NoteKind::repair_begun);
@@ -156,9 +155,7 @@ void Node::wake() {
 
   // Do everything that Raft has decided.
   for (const Note& note : output_.notes) parts_.notes.push_back(note);
-  for (Envelope& envelope : output_.send_now) {
-    if (log_writer_.may_send(envelope.message)) parts_.network.send(std::move(envelope));
-  }
+  for (Envelope& envelope : output_.send_now) parts_.network.send(std::move(envelope));
   if (output_.must_restore_snapshot) snapshots_.restore();
   log_writer_.persist(output_, now);
   ticks_.handle_raft_output(output_);

@@ -65,10 +65,6 @@ struct Recovered {
   // How many bytes were cut off at the end of the log, because a crash had interrupted the write.
   // This is harmless: such a write was never reported as durable.
   uint64_t torn_bytes = 0;
-  // True if nothing on the disk proves that the newest write was complete, so that later damage to
-  // it could go unnoticed. The node then promises nothing until a write, which may be empty, is
-  // durable.
-  bool needs_confirmation = false;
   // A message for the person who runs the node. It says what was wrong with the stored data: an
   // unfinished write was cut off, something was damaged, or the data directory was refused. Empty
   // if nothing was wrong.

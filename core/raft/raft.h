@@ -329,6 +329,9 @@ class Raft {
   // ChangeMembers inputs are handled after the other inputs and the timeouts. Proposals come last.
   // REQUIRES: `now` never goes backwards.
   void step(Time now, std::span<Input> inputs, Output& out);
+  // Fails a CHECK if the state is not as every step must leave it, unless messages were forged.
+  // REQUIRES: step() has been called.
+  void check_invariants() const;
 
   // Changes the priority of this node, which says how much it is preferred as the leader.
   void set_priority(uint64_t priority) { priority_ = priority; }

@@ -18,6 +18,7 @@
 
 #include "core/check.h"
 #include "lib/simulator/output.h"
+#include "lib/simulator/watchdog.h"
 
 namespace tally::tools {
 namespace {
@@ -216,6 +217,8 @@ SeedReport run_and_make_report(const sim::Scenario& scenario, const sim::RunSpec
   current_scenario = &scenario;
   sim::World world(spec);
   current_world = &world;
+  // Be generous: this formula gives about 50 times the CPU time that the longest normal run needs.
+  const Watchdog watchdog(&world.running_event(), 5 + spec.params.event_count_max() / 20'000);
   RunResult result = world.run();
   sim::apply_expectations(scenario, result);
   current_world = nullptr;
@@ -243,6 +246,9 @@ bool take_report(std::string& received, SeedReport& report) {
 }
 
 SeedReport report_of_dead_child(uint64_t seed, int status) {
+  if (WIFEXITED(status) && WEXITSTATUS(status) == kExitEndlessEvent) {
+    return report_of_crash(seed, "one step of a node does not end");
+  }
   if (WIFSIGNALED(status) && WTERMSIG(status) == SIGVTALRM) {
     return report_of_crash(seed, "no verdict in time");
   }

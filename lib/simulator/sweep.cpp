@@ -4,7 +4,6 @@
 #include <poll.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <sys/time.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -76,13 +75,6 @@ void on_interrupt(int) { interrupted = 1; }
       shared.running[worker].store(kNoSeed);
       continue;
     }
-    // Be generous: this formula gives about 50 times the CPU time that the longest normal run
-    // needs.
-    const int64_t cpu_seconds_max = 5 + spec.params.event_count_max() / 20'000;
-    // This timer kills the worker process if a simulated node is stuck in an endless loop. The
-    // parent process then reports the seed.
-    const itimerval limit{{}, {cpu_seconds_max, 0}};
-    setitimer(ITIMER_VIRTUAL, &limit, nullptr);
     write_report(pipe_fd, run_and_make_report(options.scenario, spec));
     shared.running[worker].store(kNoSeed);
   }

@@ -210,6 +210,8 @@ Scenario vary(const Scenario& scenario, uint64_t seed) {
     // Remove the id that the scenario file gave this fault, because one of the random faults that
     // are added later could get the same id. assign_ids_and_validate() will assign an unused id.
     fault.clear_id();
+    // A repair keeps the damaged log, so with random faults, a disk that stays small may not do.
+    fault.clear_permanent();
     const int64_t calm_ms = variation.params().faults().calm_end_ms();
     const int64_t end_ms = variation.params().duration_ms() - calm_ms;
     if (fault.trigger().at_ms() >= end_ms) continue;

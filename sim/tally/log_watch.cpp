@@ -53,7 +53,9 @@ uint64_t LogWatch::on_synced(std::string_view bytes) {
   });
   // A full disk may have taken only a part of the batch.
   if (batch_end > bytes.size()) return 0;
-  if (batch.position.offset > kSegmentRecordBytes && marked_end_ < batch.position) {
+  // The first batch after a start is confirmed, and its marker covers the batch before it, too.
+  const bool follows_marker = batch.position.offset > kSegmentRecordBytes && !has_unmarked_start_;
+  if (follows_marker && marked_end_ < batch.position) {
     oracles_.violate("durability", "a batch has no marker after the next sync",
                      fmt::format("{} has synced batch {}, but no marker names the batch before it",
                                  name(), batch.number));

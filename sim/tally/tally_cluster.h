@@ -22,6 +22,7 @@ class TallyCluster final : public Cluster {
   Oracles& oracles() override { return oracles_; }
   bool has_sessions() const override { return true; }
   bool has_status() const override { return true; }
+  bool promises_service() const override { return true; }
   bool admit(const Host& host, const Packet& packet, VirtualTime sent_at) override;
   void after_step(Host& host) override;
   std::optional<std::vector<Member>> next_members(

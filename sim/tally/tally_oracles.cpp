@@ -49,6 +49,7 @@ TallyOracles::TallyOracles(const Params& params)
     : clock_rate_ppm_max_(params.clock().rate_ppm_max()),
       needless_elections_(static_cast<uint32_t>(params.nodes()),
                           ms(params.raft().election_timeout_ms())),
+      reads_(static_cast<size_t>(params.nodes())),
       nodes_(static_cast<size_t>(params.nodes())) {
   const auto voter_count = static_cast<size_t>(params.nodes() - params.spares());
   std::vector<Member> voters;
@@ -133,6 +134,7 @@ void TallyOracles::on_start(const TallyHost& host) {
   observed.applied_index = LogIndex(0);
   observed.leading_term = Term(0);
   needless_elections_.on_start(host);
+  reads_.on_start(host);
   reset_log_to_snapshot(host, observed);
   if (raft.log().last_index() > raft.log().base_index()) {
     check_log(host, observed, raft.log().base_index() + 1);
@@ -394,6 +396,7 @@ void TallyOracles::on_send(const TallyHost& host, const Envelope& envelope) {
                     name_of(host), sent_term.value(), observed.on_disk.hard_state.term.value()));
   }
   needless_elections_.on_send(host, envelope, *this);
+  reads_.on_send(host, envelope, *this);
 }
 
 // Checks a message from a node whose damaged log is still being repaired. Such a node must neither
@@ -531,6 +534,9 @@ void TallyOracles::after_step(const TallyHost& host) {
   if (node.state().applied_index() != observed.applied_index) check_applied(host, observed);
   if (observed.repairing) check_repair(host, observed);
   needless_elections_.after_step(host, *this);
+  reads_.after_step(host);
+  // The oracles explain a violation better, so they come first.
+  if (!violation()) node.raft().check_invariants();
 }
 
 // Checks that the node's term has not gone back, and that the node has not changed its vote within

@@ -37,7 +37,8 @@
 //   time.
 // - sessions: see sim/tally/session_oracle.h.
 // - leadership: see sim/tally/needless_elections.h.
-// - reads: see sim/tally/local_reads.h. In addition, a leader can have a lease, which is a time
+// - reads: see sim/tally/local_reads.h and read_oracle.h. A leader can have a lease, which is a
+// time
 //   during which it answers reads without asking its followers. The lease must end before a newer
 //   leader commits something. So at most one leader uses a lease at any time.
 //
@@ -61,6 +62,7 @@
 #include "core/wire/message.h"
 #include "sim/plan/scenario.pb.h"
 #include "sim/tally/needless_elections.h"
+#include "sim/tally/read_oracle.h"
 #include "sim/tally/session_oracle.h"
 #include "sim/world/oracles.h"
 
@@ -92,6 +94,7 @@ class TallyOracles final : public Oracles {
   // Call this before a message is delivered to the host's node.
   void on_receive(const TallyHost& host, const Envelope& envelope) {
     needless_elections_.on_receive(host, envelope);
+    reads_.on_receive(host, envelope);
   }
   // Call this when the node on `host` is told that the process of another node, `gone`, has ended.
   void on_gone(const TallyHost& host, NodeId gone) { needless_elections_.on_gone(host, gone); }
@@ -236,6 +239,7 @@ class TallyOracles final : public Oracles {
   int64_t clock_rate_ppm_max_;
   NeedlessElections needless_elections_;
   SessionOracle sessions_;
+  ReadOracle reads_;
   // What we have observed about each node, indexed by host number.
   std::vector<ObservedNode> nodes_;
   // For each term, the first node that was seen as its leader. There must never be a second one.

@@ -28,6 +28,8 @@ class Cluster {
   // Returns true if the nodes report their roles and their logs to the simulator. If they do not,
   // the simulator can check only the answers that the clients get.
   virtual bool has_status() const = 0;
+  // Returns true if the ordinary clients must be served (see sim/world/service_oracle.h).
+  virtual bool promises_service() const { return false; }
   // Returns true if the system works only while all its nodes are running, and not just a majority.
   virtual bool needs_all_nodes() const { return false; }
 

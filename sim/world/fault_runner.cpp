@@ -103,6 +103,7 @@ void FaultRunner::begin(size_t position) {
   state.begun = true;
   state.begun_at = env_.queue.now();
   has_begun_ = true;
+  changed_at_ = env_.queue.now();
   if (fault.kind() == DISK_FULL) {
     for (const uint32_t number : state.targets) {
       state.capacities.push_back(env_.hosts[number]->disk().used_bytes() +
@@ -174,6 +175,7 @@ void FaultRunner::end(size_t position) {
   FaultState& state = fault_states_[position];
   if (stopped_ || !state.begun || state.ended) return;
   state.ended = true;
+  changed_at_ = env_.queue.now();
   record_affected_hosts(state);
   if (env_.story != nullptr) env_.story->end_fault(position, env_.queue.now());
   if (env_.narrator.is_enabled()) {
@@ -202,6 +204,25 @@ void FaultRunner::stop() {
     state.ended = true;
   }
   for (const auto& host : env_.hosts) set_disk_faults(*host);
+}
+
+VirtualTime FaultRunner::undisturbed_since() const {
+  for (size_t position = 0; position < fault_states_.size(); ++position) {
+    const Fault& fault = env_.plan[position];
+    const FaultState& state = fault_states_[position];
+    const FaultTraits& traits = traits_of(fault.kind());
+    // A change of the members can leave nodes behind that clients keep asking.
+    if (state.begun && traits.group == FaultGroup::kMembers) return VirtualTime::max();
+    const bool is_over = state.ended || (traits.is_instant && !fault.has_period_ms()) ||
+                         (has_field(fault.kind(), "restart") && !fault.restart());
+    if (state.begun && !is_over && !takes_down(fault)) return VirtualTime::max();
+  }
+  std::vector<NodeId> running;
+  for (const auto& host : env_.hosts) {
+    if (host->has_node() && host->status().is_repairing) return VirtualTime::max();
+    if (host->has_node()) running.push_back(host->id());
+  }
+  return !stopped_ && env_.oracles.is_quorum(running) ? changed_at_ : VirtualTime::max();
 }
 
 std::vector<int64_t> FaultRunner::begun_ns() const {
@@ -604,6 +625,7 @@ void FaultRunner::start_node(Host& host) {
 
 void FaultRunner::handle_node_exit(Host& host, Host::ExitReason reason) {
   if (reason == Host::ExitReason::kNone) return;
+  changed_at_ = env_.queue.now();
   env_.narrator.forget_causes(host);
   env_.narrator.write_line(env_.queue.now(), fmt::format("n{}", host.id().value()),
                            reason == Host::ExitReason::kCrashPoint

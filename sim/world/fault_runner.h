@@ -89,6 +89,9 @@ class FaultRunner {
   uint64_t no_effect_count() const { return no_effect_count_; }
   // Returns true once any fault has begun.
   bool has_begun() const { return has_begun_; }
+  // Returns since when nothing has changed, and no fault has acted but crashes that leave a quorum.
+  // Returns VirtualTime::max() if that is not so now.
+  VirtualTime undisturbed_since() const;
   // Returns the time at which each fault began, in the order of the plan. The time is -1 for a
   // fault that never began.
   std::vector<int64_t> begun_ns() const;
@@ -183,6 +186,8 @@ class FaultRunner {
   uint64_t no_effect_count_ = 0;
   // How many times damage() has really changed a disk.
   uint64_t damage_count_ = 0;
+  // When a fault last began or ended, or a node went down by itself.
+  VirtualTime changed_at_;
   std::vector<uint64_t> fired_;
   std::set<std::pair<FaultKind, FaultKind>> coincided_;
 };

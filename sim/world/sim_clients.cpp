@@ -79,6 +79,7 @@ SimClients::SimClients(uint64_t seed, const Params& params,
       config.is_in_node = true;
     }
     config.retry_if_maybe_applied = has_sessions_;
+    client.is_ordinary = !prober && config.retry && !config.is_in_node;
     client.client.emplace(config);
     client.links.resize(static_cast<size_t>(params_.nodes()));
     const auto lanes = prober ? 1 : static_cast<uint64_t>(workload.pipeline());
@@ -208,6 +209,7 @@ void SimClients::on_operation(uint32_t number, uint64_t lane_number) {
   choose(lane.id, lane.operation);
   lane.is_in_flight = true;
   lane.numbered = {};
+  lane.began_at = queue_.now();
   started_operations_.push_back({queue_.now(), lane.id});
   if (lane.operation.get()) {
     client.client->start(now(), lane_number,
@@ -507,6 +509,9 @@ void SimClients::flush(uint32_t number) {
         done.outcome = Outcome::kNotApplied;
       }
       if (ask_outcome(done, client, lane)) continue;
+      if (listener_ && client.is_ordinary && lane.operation.manner() == ClientOperation::NUMBERED) {
+        listener_({lane.operation.get(), lane.began_at, done.outcome, done.reason});
+      }
       record(done, lane);
       if (number + 1 < clients_.size()) {
         schedule_next(number, done.operation_id);

@@ -9,9 +9,11 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "core/client/client.h"
@@ -19,6 +21,7 @@
 #include "sim/plan/scenario.pb.h"
 #include "sim/workload/workload.h"
 #include "sim/world/event_queue.h"
+#include "sim/world/service_oracle.h"
 #include "sim/world/sim_network.h"
 
 namespace tally::sim {
@@ -55,6 +58,10 @@ class SimClients {
   // Starts the clients by scheduling their first operations. Skips the last client, which is
   // reserved for a final health check of the cluster.
   void start();
+  // `listener` learns of each operation that an ordinary client has finished.
+  void set_listener(std::function<void(const ServiceOracle::Finished&)> listener) {
+    listener_ = std::move(listener);
+  }
   // Prevents all clients from beginning new operations. Operations in flight continue.
   void stop() { stopped_ = true; }
   // Checks that the cluster works again, by sending a test command to `nodes`. Gives up if there is
@@ -111,6 +118,7 @@ class SimClients {
     // True while `operation` is in flight.
     bool is_in_flight = false;
     ClientOperation operation;
+    VirtualTime began_at;
     // The current command's idempotency key, if it has one. A retry carries the same key, so that
     // the nodes do not execute the command twice.
     Client::Execute::Keyed key;
@@ -137,6 +145,8 @@ class SimClients {
   struct SimClient {
     std::optional<Client> client;
     std::vector<Lane> lanes;
+    // True if the client knows all nodes, and retries.
+    bool is_ordinary = false;
     // A copy of the newest request in the client's main session. To test the nodes, the client
     // sometimes sends this request again with a different command, which they must reject.
     ExecuteRequest newest_request;
@@ -203,6 +213,7 @@ class SimClients {
   // operations.
   const bool has_random_operations_;
   Counts counts_;
+  std::function<void(const ServiceOracle::Finished&)> listener_;
   std::vector<StartedOperation> started_operations_;
 };
 

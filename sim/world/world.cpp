@@ -72,7 +72,13 @@ World::World(const RunSpec& spec)
                  .cluster = *cluster_,
                  .faults = faults_,
                  .oracles = oracles_,
-                 .narrator = narrator_}) {
+                 .narrator = narrator_}),
+      service_(spec.params) {
+  if (cluster_->promises_service()) {
+    clients_.set_listener([this](const ServiceOracle::Finished& operation) {
+      service_.on_finished(operation, faults_.undisturbed_since());
+    });
+  }
   network_.force_noise(spec.noise);
   if (narrator_.is_enabled()) network_.set_narrator(&narrator_);
   if (narrator_.is_enabled()) {
@@ -116,6 +122,7 @@ RunResult World::run() {
       oracles_.violate("codec", "the wire codec failed", network_.codec_error());
     }
   }
+  running_event_ = 0;
   judge();
   return result();
 }
@@ -142,7 +149,7 @@ bool World::dispatch(const Event& event) {
       break;
     default: break;
   }
-  ++event_count_;
+  running_event_ = ++event_count_;
   oracles_.begin_event(event_count_, event.at);
   if (story_ != nullptr) {
     queue_.set_current_event(event_count_);
@@ -324,6 +331,7 @@ void World::begin_liveness() {
   const Host* leader_host = leader_of(hosts_);
   result_.leader_at_safety_end = leader_host == nullptr ? kNoNode : leader_host->id();
   result_.committed_count = oracles_.committed_index().value();
+  service_.judge(oracles_);
   phase_ = Phase::kLiveness;
   faults_.stop();
   network_.heal();

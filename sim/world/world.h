@@ -45,6 +45,9 @@ class World {
   // If RunSpec::explain is true, the simulator records all events and their causes. This function
   // returns that record. Do not call it if the option is off.
   const Story& story() const { return *story_; }
+  // The number of the event that is being handled, or 0 outside the loop of events. A signal
+  // handler may read it.
+  const volatile uint64_t& running_event() const { return running_event_; }
   // Returns the result for a run that was aborted by a failed CHECK. `message` is the CHECK's error
   // message. The failure is reported as a violation named "check".
   RunResult result_of_failed_check(const std::string& message);
@@ -88,6 +91,7 @@ class World {
   Narrator narrator_;
   FaultRunner faults_;
   LivenessPhase liveness_;
+  ServiceOracle service_;
   Digest digest_;
   RunResult result_;
 
@@ -96,6 +100,7 @@ class World {
   // continued. This flag is true after that switch.
   bool is_redrawn_ = false;
   uint64_t event_count_ = 0;
+  volatile uint64_t running_event_ = 0;
   // The message that is being delivered. This is a member, and not a local variable, so that its
   // memory is used again for the next message.
   Packet arrived_packet_;

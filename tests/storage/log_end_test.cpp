@@ -161,26 +161,21 @@ TEST_F(LogEnd, AGarbledEndWithoutAnyMarkerLosesTheVote) {
   expect_damage({kVote.term, kForgottenVote});
 }
 
-TEST_F(LogEnd, GarbledSlotsAloneAreNoDamageAndAreWrittenAgain) {
+TEST_F(LogEnd, GarbledSlotsAloneAreNoDamage) {
   fill(kSlotsAt, 2 * kBlockBytes, 'g');
   const Recovered recovered = start();
   EXPECT_EQ(recovered.outcome, Outcome::kIntact);
   EXPECT_EQ(recovered.message, "");
-  EXPECT_TRUE(recovered.needs_confirmation);
-  write({});
-  EXPECT_FALSE(start().needs_confirmation);
+  EXPECT_EQ(recovered.entries.size(), count_);
 }
 
-TEST_F(LogEnd, ABatchThatRecoveryFindsWithoutAMarkerIsConfirmedOnAFullDisk) {
+TEST_F(LogEnd, TheFirstWriteOfARestartedNodeConfirmsTheLastBatch) {
   lose_power();
-  world_.disk.set_capacity(0);
-  ASSERT_TRUE(start().needs_confirmation);
+  start();
   const uint64_t begin = last_begin_;
-  const LogPosition end = wal_->end();
-  write({});
-  EXPECT_EQ(wal_->end(), end);
+  write({kVote, {}});
   lose_power();
-  fill(begin, end.offset - begin, '\0');
+  fill(begin, wal_->end().offset - begin, '\0');
   expect_damage();
 }
 
@@ -212,7 +207,7 @@ TEST_F(LogEnd, TheFirstBlockOfANewSegmentIsNeverLostUnnoticed) {
 TEST_F(LogEnd, ABatchThatMakesItsFileGrowHasMarkersBehindIt) {
   append(std::string(kSegmentBytes + 100, 'x'));
   lose_power();
-  EXPECT_FALSE(start().needs_confirmation);
+  EXPECT_EQ(start().outcome, Outcome::kIntact);
   world_.poke(segment_name(2), kSegmentBytes, std::string(512, '\0'));
   expect_damage();
 }

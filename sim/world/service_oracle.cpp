@@ -1,0 +1,59 @@
+#include "sim/world/service_oracle.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace tally::sim {
+namespace {
+
+// Enough for an election, and for the clients to find the new leader.
+constexpr int64_t kSettleTimeouts = 8;
+// A run fails if it has this many failed reads or writes, and they are more than a third of all.
+constexpr uint64_t kFailedCountMin = 20;
+
+// Returns true if the network and the disks are so good that no operation should run out of time.
+bool leaves_time_to_serve(const Params& params) {
+  const auto& network = params.network();
+  const auto& disk = params.disk();
+  const int64_t lost_ppm =
+      network.loss_ppm() + network.codec_ppm() * network.corrupt_ppm() / kMillion;
+  const int64_t round_us = 2 * network.latency_us_max() + params.raft().grouping_us() +
+                           2 * (disk.write_us_max() + disk.sync_us_max());
+  const int64_t patience_ms = std::min(
+      {params.raft().election_timeout_ms(), params.raft().request_timeout_ms(),
+       params.workload().attempt_timeout_ms(), params.workload().operation_timeout_ms() / 4});
+  return lost_ppm <= 10'000 && network.heavy_tail_ppm() <= 20'000 &&
+         network.bandwidth_bytes_per_ms() == 0 && 3 * round_us <= 1000 * patience_ms;
+}
+
+}  // namespace
+
+ServiceOracle::ServiceOracle(const Params& params)
+    : is_enabled_(leaves_time_to_serve(params)),
+      settle_time_(kSettleTimeouts * ms(params.raft().election_timeout_ms())) {}
+
+void ServiceOracle::on_finished(const Finished& operation, VirtualTime undisturbed_since) {
+  if (!is_enabled_ || operation.began_at - settle_time_ < undisturbed_since) return;
+  // A full table of sessions, or their expiry, is a limit that the run has asked for.
+  if (operation.reason == Reason::kSessionsFull || operation.reason == Reason::kExpired) return;
+  Counts& counts = counts_[operation.is_read ? 1 : 0];
+  ++counts.judged;
+  const bool is_served = operation.outcome == Outcome::kOk ||
+                         operation.reason == Reason::kRefused ||
+                         operation.outcome == Outcome::kRejected;
+  if (!is_served) ++counts.failed;
+}
+
+void ServiceOracle::judge(Oracles& oracles) const {
+  for (size_t i = 0; i < counts_.size(); ++i) {
+    const Counts& counts = counts_[i];
+    if (counts.failed < kFailedCountMin || 3 * counts.failed <= counts.judged) continue;
+    oracles.violate("service", "an undisturbed cluster does not serve its clients",
+                    fmt::format("{} of the {} {} that ordinary clients made while a quorum was "
+                                "undisturbed have failed or ended as unknown",
+                                counts.failed, counts.judged, i == 1 ? "reads" : "writes"));
+  }
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,48 @@
+// Requires an undisturbed cluster to serve its ordinary clients. The liveness phase proves only
+// that one patient client gets one answer.
+//
+// A cluster is undisturbed if its only faults are crashes that leave a quorum, and nothing has
+// changed for some election timeouts. Single operations may fail even then, because messages are
+// lost at random, and limits are reached. So the oracle judges the share of failures.
+#pragma once
+
+#include <array>
+#include <cstdint>
+
+#include "core/wire/message.h"
+#include "sim/plan/scenario.pb.h"
+#include "sim/world/event_queue.h"
+#include "sim/world/oracles.h"
+
+namespace tally::sim {
+
+class ServiceOracle {
+ public:
+  // An operation of a client that knows all nodes, retries, and plays no tricks.
+  struct Finished {
+    bool is_read = false;
+    VirtualTime began_at;
+    Outcome outcome = Outcome::kOk;
+    Reason reason = Reason::kNone;
+  };
+
+  explicit ServiceOracle(const Params& params);
+
+  // `undisturbed_since` is VirtualTime::max() if the cluster is disturbed now.
+  void on_finished(const Finished& operation, VirtualTime undisturbed_since);
+  // Call this when the safety phase ends.
+  void judge(Oracles& oracles) const;
+
+ private:
+  struct Counts {
+    uint64_t judged = 0;
+    uint64_t failed = 0;
+  };
+
+  // False if the parameters alone can keep clients from being served.
+  const bool is_enabled_;
+  const Duration settle_time_;
+  std::array<Counts, 2> counts_;  // for writes and for reads
+};
+
+}  // namespace tally::sim
