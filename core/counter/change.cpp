@@ -32,7 +32,7 @@ constexpr char kWithLifetimes = 1;
 
 }  // namespace
 
-void append_operation(const Change& change, std::string& command) {
+void append_change(const Change& change, std::string& command) {
   put_number(static_cast<uint64_t>(change.kind), command);
   put_text(change.name, command);
   put_number(static_cast<uint64_t>(change.lifetime) | (change.lower ? kHasLower : 0) |
@@ -81,7 +81,7 @@ std::optional<std::string_view> take_operation_name(std::string_view& command) {
   return take_operation(command, increment) ? std::optional(increment.name) : std::nullopt;
 }
 
-void append_answer(const ChangeAnswer& answer, std::string& reply) {
+void append_change_answer(const ChangeAnswer& answer, std::string& reply) {
   const CounterAnswer& counter = answer.counter;
   put_number(static_cast<uint64_t>(counter.error) | (counter.name_hash != 0 ? kHasNameHash : 0) |
                  kAnswersChange | (answer.existed ? kExisted : 0) |

@@ -68,7 +68,7 @@ struct ChangeAnswer {
 };
 
 // Appends a change to `command`.
-void append_operation(const Change& change, std::string& command);
+void append_change(const Change& change, std::string& command);
 // Returns true if the first operation in `command` is a Change, and not an Increment.
 inline bool begins_with_change(std::string_view command) {
   return !command.empty() && static_cast<uint8_t>(command[0]) >= uint8_t{8};
@@ -79,7 +79,7 @@ bool take_operation(std::string_view& command, Change& change);
 // Returns nullopt if the bytes are malformed.
 std::optional<std::string_view> take_operation_name(std::string_view& command);
 
-void append_answer(const ChangeAnswer& answer, std::string& reply);
+void append_change_answer(const ChangeAnswer& answer, std::string& reply);
 // Reads the first answer in `reply`, to an operation of either kind, and removes it from `reply`.
 ChangeAnswer take_change_answer(std::string_view& reply);
 

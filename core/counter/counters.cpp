@@ -107,7 +107,7 @@ bool Counters::apply(LogTime time, std::string_view command, std::string& reply)
       ChangeAnswer answer = change(next);
       if (next.wants_name_hash) answer.counter.name_hash = counter_name_hash(next.name);
       if (answer.counter.error != CounterAnswer::Error::kNone) ++failed_count;
-      append_answer(answer, reply);
+      append_change_answer(answer, reply);
       continue;
     }
     Increment increment;

@@ -39,6 +39,8 @@ class Counters final : public StateMachine {
   std::optional<Found> look_up(std::string_view name, LogTime now = {}) const;
   // The number of counters. When many lifetimes end at once, it takes a moment to fall.
   size_t counter_count() const { return counters_.size(); }
+  // The number of counters that have a lifetime.
+  size_t lifetime_count() const { return endings_.size(); }
 
   // ---- StateMachine. core/counter/operations.h creates the commands and queries.
   std::string name() const override { return "counters"; }

@@ -134,6 +134,8 @@ class Node final : public StorageClient {
   // even if the node has since failed.
   const Raft& raft() const { return *parts_.raft; }
   const ReplicatedState& state() const { return parts_.state; }
+  const NodeConfig& config() const { return parts_.config; }
+  bool is_disk_full() const { return parts_.storage.is_full(); }
   // The feature level that the group has reached, as far as this node has applied the log.
   FeatureLevel feature_level() const { return parts_.state.feature_level(); }
   // Returns the log time of the state, plus the time since this node applied its last entry.

@@ -27,6 +27,8 @@ void fit_params(const System& system, Params& params) {
   // Turn off the clients that always talk to the same node. They rely on this node to forward their
   // requests to the leader, which many systems do not do.
   params.mutable_workload()->set_one_node_percent(0);
+  // Lifetimes need log time.
+  params.mutable_workload()->set_lifetime_percent(0);
   system.adjust(params);
   for (int number = FaultKind_MIN; number <= kLastRandomFaultKind; ++number) {
     const auto kind = static_cast<FaultKind>(number);

@@ -74,6 +74,11 @@ const OracleDescription kOracles[] = {
      {"a session ended although it was used in time",
       "a session stays open although it has expired", "an open session is refused as expired",
       "a key is remembered for too long, or not long enough"}},
+    {"lifetimes",
+     "counters expire as in a model that executes the log again, also while nobody writes",
+     {"an answer differs from that of the model of lifetimes",
+      "a change was executed more often than it was sent",
+      "time stands still while nobody writes"}},
     {"leadership",
      "a leader stays in charge while it can do its job, unless it hands over, and steps down when "
      "it cannot",

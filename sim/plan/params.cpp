@@ -163,7 +163,7 @@ void draw_workload(const ParamDrawer& drawer, int64_t election_ms, Params::Workl
   workload.set_unreached_percent(drawer.one_of("workload.unreached_percent", {0, 50}));
   workload.set_map(false);
   workload.set_records(false);
-  workload.set_lifetimes(false);
+  workload.set_lifetime_percent(drawer.one_of("workload.lifetime_percent", {0, 0, 30}));
 }
 
 // Estimates how many log entries the cluster can commit in a run without faults. We use this to
@@ -346,6 +346,7 @@ Params draw_params(uint64_t seed) {
   draw_disk(drawer, election_ms, *params.mutable_disk());
   draw_clock(drawer, *params.mutable_clock());
   draw_workload(drawer, election_ms, *params.mutable_workload());
+  if (params.raft().feature_level() < 2) params.mutable_workload()->set_lifetime_percent(0);
   // An idle client pauses for twice the session timeout, so that its session expires. Disable such
   // pauses if a single pause would take more than a tenth of the run.
   const int64_t idle_ms = 2 * params.workload().session_timeout_ms();

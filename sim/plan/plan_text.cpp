@@ -6,8 +6,10 @@
 #include <algorithm>
 #include <set>
 
+#include "core/counter/operations.h"
 #include "core/text.h"
 #include "sim/plan/plan.h"
+#include "sim/workload/lifetimes.h"
 
 namespace tally::sim {
 namespace {
@@ -296,6 +298,12 @@ std::string noise_text(const NoiseEvent& noise) {
 }
 
 std::string operation_text(const ClientOperation& operation) {
+  if (operation.has_request() && lifetime_operation_error(operation).empty()) {
+    const std::string& request = operation.request();
+    return fmt::format("client {} sends '{}'{}", operation.client(),
+                       operation.get() ? query_text(request) : command_text(request),
+                       details_text(operation));
+  }
   if (operation.has_request()) {
     return fmt::format("client {} {} '{}'{}", operation.client(),
                        operation.get() ? "reads" : "sends", printable(operation.request()),

@@ -15,6 +15,7 @@
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "sim/plan/variations.h"
+#include "sim/workload/lifetimes.h"
 #include "sim/workload/workload.h"
 
 namespace tally::sim {
@@ -154,9 +155,11 @@ std::string operation_error(const ClientOperation& operation, const Params& para
                : "is for counters, but the run has another state machine; it needs the field "
                  "request instead";
   }
-  if (operation.has_request()) {
-    return "has a request for another state machine, but the run has counters, because "
-           "workload.map is false; it needs the field counter, and either add or get";
+  if (operation.has_request()) return lifetime_operation_error(operation);
+  if (operation.counter().starts_with(kWindowPrefix) && workload.lifetime_percent() > 0) {
+    return fmt::format(
+        "uses a counter that begins with '{}', which workload.lifetime_percent needs",
+        kWindowPrefix);
   }
   const std::string name_error = counter_name_error(operation.counter());
   if (!name_error.empty()) return "has an invalid counter name: " + name_error;

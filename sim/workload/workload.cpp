@@ -2,7 +2,7 @@
 
 #include "core/records/records.h"
 #include "core/wire/message.h"
-#include "sim/workload/counters.h"
+#include "sim/workload/lifetimes.h"
 #include "sim/workload/log_witness.h"
 #include "sim/workload/records.h"
 #include "sim/workload/string_map.h"
@@ -31,7 +31,7 @@ std::unique_ptr<Workload> make_workload(uint64_t seed, const Params& params) {
   if (custom_machine != nullptr) {
     return std::make_unique<LogWitness>(seed, *custom_machine, *custom_requests);
   }
-  if (has_counters(params)) return std::make_unique<CounterWorkload>(seed, params);
+  if (has_counters(params)) return std::make_unique<LifetimeWorkload>(seed, params);
   if (params.workload().records()) {
     static const Records records{};
     static const SimpleWorkload requests = records_workload();

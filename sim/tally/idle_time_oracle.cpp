@@ -1,0 +1,51 @@
+#include "sim/tally/idle_time_oracle.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "sim/world/oracles.h"
+
+namespace tally::sim {
+namespace {
+
+constexpr uint64_t kNsPerMs = 1'000'000;
+constexpr uint64_t kLatenessMaxNs = 50 * kNsPerMs;
+
+// Returns true if `node` leads, has nothing under way, and nothing keeps it from appending.
+bool is_idle_leader(const Node& node) {
+  const Raft& raft = node.raft();
+  return raft.is_leader() && node.state().applied_index() == raft.log().last_index() &&
+         node.feature_level() >= FeatureLevel::k2 && raft.transfer_to() == kNoNode &&
+         !node.is_disk_full() && !raft.is_quorum_disk_full();
+}
+
+bool is_late(const Node& node) {
+  const ReplicatedState& state = node.state();
+  const LogTime expiry = state.machine().next_expiry();
+  if (expiry == kEndOfLogTime && state.last_key_expiry() == kEndOfLogTime) return false;
+  const auto pause_ns = static_cast<uint64_t>(node.config().raft.election_timeout_min.count());
+  const LogTime due = std::clamp(expiry, state.log_time(), state.log_time() + pause_ns);
+  return node.estimated_log_time() > due + kLatenessMaxNs;
+}
+
+}  // namespace
+
+void IdleTimeOracle::after_step(const Node& node, Oracles& oracles) {
+  const Raft& raft = node.raft();
+  if (!is_idle_leader(node) || !is_late(node)) {
+    late_.erase(raft.id());
+    return;
+  }
+  const auto [known, is_new] = late_.emplace(raft.id(), raft.log().last_index());
+  if (is_new || known->second != raft.log().last_index()) return;
+  oracles.violate(
+      "lifetimes", "time stands still while nobody writes",
+      fmt::format("the leader n{} has appended nothing for {} ms after entry {}, although a "
+                  "counter or a key waits for the end of its lifetime",
+                  raft.id().value(),
+                  (node.estimated_log_time() - node.state().log_time()) / kNsPerMs,
+                  raft.log().last_index().value()));
+}
+
+}  // namespace tally::sim
