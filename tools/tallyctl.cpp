@@ -25,6 +25,7 @@
 #include <variant>
 #include <vector>
 
+#include "core/counter/change.h"
 #include "core/counter/operations.h"
 #include "core/records/request.h"
 #include "core/text.h"
@@ -80,6 +81,9 @@ struct IncFlags {
   std::string name;
   std::string key;       // the value of --once; empty: tallyctl generates a key
   std::string lifetime;  // the value of --for
+  std::string expire;    // the value of --expire
+  bool keeps_expiry = false;
+  bool saturates = false;
   int64_t delta = 1;
   std::optional<int64_t> lower;
   std::optional<int64_t> upper;
@@ -217,6 +221,11 @@ int print_counter_result(const ClusterFlags& flags, const CtlClient& client,
     case Outcome::kRejected: break;
   }
   std::string why(explanation(reason));
+  if (reason == Reason::kNotUpdated) {
+    why =
+        "--expire and --saturate wait until all members run a release that knows them, and have "
+        "been up together once. 'tallyctl status' shows their versions";
+  }
   if (answer.error == CounterAnswer::Error::kBounds) {
     why = "the new value would be below --min or above --max";
   } else if (answer.error == CounterAnswer::Error::kOverflow) {
@@ -401,8 +410,25 @@ int records_command(const ClusterFlags& flags, const Cluster& cluster, const std
 // Executes `tallyctl inc`.
 int increment(const ClusterFlags& flags, const Cluster& cluster, const IncFlags& inc,
               const Client::Execute::Keyed& keyed) {
-  const Bytes command = increment_command(
+  Bytes command = increment_command(
       {.name = inc.name, .delta = inc.delta, .lower = inc.lower, .upper = inc.upper});
+  if (!inc.expire.empty() || inc.saturates) {
+    Change change{.kind = Change::Kind::kAdd,
+                  .name = inc.name,
+                  .amount = inc.delta,
+                  .lower = inc.lower,
+                  .upper = inc.upper,
+                  .saturates = inc.saturates,
+                  .conditions = inc.keeps_expiry ? Change::kIfNoLifetime : 0};
+    if (!inc.expire.empty()) {
+      change.lifetime = Change::Lifetime::kSet;
+      change.lifetime_ms = static_cast<uint64_t>(
+          std::chrono::ceil<std::chrono::milliseconds>(*parse_time_span(inc.expire)).count());
+    }
+    std::string bytes;
+    append_change(change, bytes);
+    command = Bytes(bytes);
+  }
   const ResultPrinter print_value = [&](const CtlClient& client, const Client::Done& done,
                                         bool refused) {
     return print_counter_result(flags, client, done, &inc, refused);
@@ -472,6 +498,21 @@ std::string parse_key(const IncFlags& flags, Client::Execute::Keyed& keyed) {
   }
   keyed.lifetime = *time;
   return {};
+}
+
+// Adds the flags with which `inc` does what INCREX does at the Redis port.
+void add_flags_of_increx(CLI::App& app, IncFlags& flags) {
+  CLI::Option* expire =
+      app.add_option("--expire", flags.expire, "Let the counter disappear after this time")
+          ->type_name("TIME")
+          ->check([](const std::string& text) {
+            return parse_time_span(text) ? ""
+                                         : "give a number with a unit, such as 60s, 10m, 24h or 7d";
+          });
+  app.add_flag("--keep-expiry", flags.keeps_expiry,
+               "Apply --expire only if the counter has no lifetime yet, as a rate limit needs")
+      ->needs(expire);
+  app.add_flag("--saturate", flags.saturates, "Stop at --min or --max instead of changing nothing");
 }
 
 void add_cluster_flags(CLI::App& app, ClusterFlags& flags) {
@@ -574,6 +615,7 @@ int run(int argc, char** argv) {
   add_number(*inc, "delta", inc_flags.delta, "How much to add. It can be 0 or negative");
   add_number(*inc, "--min", inc_flags.lower, "Change nothing if the new value would be below this");
   add_number(*inc, "--max", inc_flags.upper, "Change nothing if the new value would be above this");
+  add_flags_of_increx(*inc, inc_flags);
   add_key_flags(*inc, inc_flags, "increment");
   IncFlags asked;
   CLI::App* outcome = app.add_subcommand(

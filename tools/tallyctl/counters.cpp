@@ -16,6 +16,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/counter/change.h"
 #include "core/counter/operations.h"
 #include "core/text.h"
 #include "core/user_text.h"
@@ -27,9 +28,13 @@ namespace {
 struct Counter {
   std::string name;
   int64_t value = 0;
+  bool has_lifetime = false;
 
   friend auto operator<=>(const Counter&, const Counter&) = default;
 };
+
+// Begins the third column, which only counters with a lifetime have.
+constexpr std::string_view kExpiresIn = "\texpires in ";
 
 // This is enough for ten million counters with names of usual length.
 constexpr size_t kListBytesMax = size_t{256} << 20;
@@ -37,10 +42,11 @@ constexpr size_t kListBytesMax = size_t{256} << 20;
 // Returns the line that `tallyctl counters` prints for a counter. Control characters in the name
 // become codes such as \x0a. A backslash becomes \x5c, so that parse_line() does not mistake it for
 // the start of such a code.
-std::string to_line(std::string_view name, int64_t value) {
+std::string to_line(std::string_view name, int64_t value, std::optional<uint64_t> left_ms) {
   std::string text;
   for (const char c : name) text += c == '\\' ? std::string("\\x5c") : std::string(1, c);
-  return fmt::format("{}\t{}\n", value, printable(text));
+  if (!left_ms) return fmt::format("{}\t{}\n", value, printable(text));
+  return fmt::format("{}\t{}{}{}s\n", value, printable(text), kExpiresIn, (*left_ms + 999) / 1000);
 }
 
 // Reads a line that to_line() has created, without the line break. Returns what is wrong with it,
@@ -54,6 +60,9 @@ std::string parse_line(std::string_view line, Counter& counter) {
   if (std::from_chars(digits, digits + value.text.size(), counter.value).ec != std::errc()) {
     return fmt::format("{} does not fit in 64 bits", excerpt(value.text));
   }
+  const size_t lifetime_at = line.find(kExpiresIn, tab + 1);
+  counter.has_lifetime = lifetime_at != std::string_view::npos;
+  line = line.substr(0, lifetime_at);
   if (line.find('\t', tab + 1) != std::string_view::npos) return "it has more than two columns";
   counter.name.clear();
   for (size_t i = tab + 1; i < line.size(); ++i) {
@@ -112,6 +121,8 @@ class CounterWalk {
 
   std::string after_;         // the name of the last counter that was read
   bool is_complete_ = false;  // all pages were read
+  // False once a node has refused to list lifetimes. No counter has one while it is a member.
+  bool lists_lifetimes_ = true;
   // The counters for which we have yet to send a removal request.
   std::vector<Counter> to_remove_;
   // The removals that are in progress: operation id -> counter name.
@@ -188,7 +199,8 @@ void CounterWalk::start_next() {
   // there are more to fetch.
   if (client_.open_count() > 0 || is_complete_) return;
   client_.start(monotonic_now(), kPageOperationId,
-                Client::Query{list_query(counters_.prefix, after_)});
+                Client::Query{lists_lifetimes_ ? lifetimes_query(counters_.prefix, after_)
+                                               : list_query(counters_.prefix, after_)});
 }
 
 // Removes a counter by subtracting its value, because a counter with the value 0 is not stored.
@@ -200,9 +212,19 @@ void CounterWalk::remove(Counter&& counter) {
   const int64_t rest = counter.value + delta;
   // Change the counter only if it still has the value that we read. Otherwise, we could wipe out
   // another client's update. `lower` and `upper` enforce this.
-  client_.start(monotonic_now(), ++last_id_,
-                Client::Execute{increment_command(
-                    {.name = counter.name, .delta = delta, .lower = rest, .upper = rest})});
+  std::string command;
+  if (counter.has_lifetime) {
+    append_change({.kind = Change::Kind::kAdd,
+                   .name = counter.name,
+                   .amount = delta,
+                   .lower = rest,
+                   .upper = rest,
+                   .lifetime = Change::Lifetime::kRemove},
+                  command);
+  } else {
+    append_operation({.name = counter.name, .delta = delta, .lower = rest, .upper = rest}, command);
+  }
+  client_.start(monotonic_now(), ++last_id_, Client::Execute{Bytes(command)});
   removing_.emplace(last_id_, std::move(counter.name));
 }
 
@@ -211,6 +233,8 @@ void CounterWalk::on_done(const Client::Done& done) {
     on_removed(done);
   } else if (done.outcome == Outcome::kOk) {
     on_page(done.reply);
+  } else if (lists_lifetimes_ && done.is_refused_query()) {
+    lists_lifetimes_ = false;
   } else {
     failure_ = done;
   }
@@ -223,13 +247,16 @@ void CounterWalk::on_page(const std::string& reply) {
   std::string_view rest = reply;
   for (ListedCounter counter; take_counter(rest, counter); ++found_count_) {
     after_ = counter.name;
+    const std::optional<uint64_t> left_ms = lists_lifetimes_ ? take_left_ms(rest) : std::nullopt;
     if (counters_.remove) {
-      if (counters_.confirmed) to_remove_.push_back({std::string(counter.name), counter.value});
+      if (counters_.confirmed) {
+        to_remove_.push_back({std::string(counter.name), counter.value, left_ms.has_value()});
+      }
     } else if (flags_.json) {
-      text +=
-          fmt::format("{{\"name\":{},\"value\":{}}}\n", json_string(counter.name), counter.value);
+      text += fmt::format("{{\"name\":{},\"value\":{}{}}}\n", json_string(counter.name),
+                          counter.value, left_ms ? fmt::format(",\"ttl_ms\":{}", *left_ms) : "");
     } else {
-      text += to_line(counter.name, counter.value);
+      text += to_line(counter.name, counter.value, left_ms);
     }
   }
   std::fwrite(text.data(), 1, text.size(), stdout);
