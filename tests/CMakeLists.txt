@@ -105,5 +105,5 @@ foreach(script IN LISTS scripts)
   endif()
 endforeach()
 # The tests with real nodes would disturb each other, so they run one after the other.
-set_tests_properties(real_cluster redis_clients records groups strangers tls monitoring watch
+set_tests_properties(real_cluster redis_clients ports records groups strangers tls monitoring watch
   releases PROPERTIES RESOURCE_LOCK cluster)

@@ -1,28 +1,29 @@
 // RecordsServer: serves labelled records (core/records/records.h) as JSON over HTTP. It runs inside
 // each node, and listens on its own port. docs/records.md describes the requests.
+//
+// A write with If-Match or If-None-Match takes two steps. The server reads the record and judges
+// the conditions. Then it writes, on the condition that the record still has the version that was
+// read. If that is refused, it begins again.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
+#include <optional>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "core/limits.h"
 #include "core/wire/message.h"
 #include "net/http/http.h"
+#include "net/records/call.h"
 #include "net/redis/session_pool.h"
 #include "net/system/platform.h"
 #include "net/tcp/front_end.h"
 
 namespace tally {
-
-// Translates an HTTP request into a command or a query for the Records state machine. On success,
-// returns 200 and stores the result in `text`. Otherwise, returns the HTTP status code of the
-// error, and `text` says what is wrong.
-int to_record_request(const HttpRequest& http, std::string& text);
 
 class RecordsServer final : public FrontEnd {
  public:
@@ -50,18 +51,36 @@ class RecordsServer final : public FrontEnd {
   void set_limits(const NodeLimits& limits) override {
     sessions_.set_limits(limits.request_timeout, limits.waiting_count_max);
   }
+  void stop(Time now) override;
+  bool has_stopped() const override { return !http_.has_connections(); }
 
  private:
+  // A request that has no answer yet.
+  struct Job {
+    RecordCall call;
+    // For a write with preconditions: the version that was read last, how often a write was
+    // refused, and why the last one was.
+    uint64_t read_version = 0;
+    size_t refusal_count = 0;
+    std::string refusal = {};
+  };
+
   void on_request(uint64_t client, const HttpRequest& http);
-  void answer_query(const ClientResponse& response);
-  void answer_command(const Client::Done& done);
-  void refuse(uint64_t client, int code, std::string_view error);
+  void ask(uint64_t client, std::string query);
+  void write(uint64_t client, const RecordCall& call);
+  void on_query_done(const ClientResponse& response);
+  void write_if_allowed(uint64_t client, Job& job, uint64_t version);
+  void on_write_done(const Client::Done& done);
+  void finish(uint64_t client, const HttpResponse& response);
 
   Platform& platform_;
   HttpServer http_;
   SessionPool sessions_;
   const NodeId node_;
   const SendToNode send_to_node_;
+  const Duration stop_begins_commands_for_;
+  Time begins_until_ = kNever;    // from this time on, a new request could lose its answer
+  std::map<uint64_t, Job> jobs_;  // the key is the client's number at `http_`
   // Queries that submit() must pass to the node.
   std::vector<ClientRequest> queries_;
   std::vector<std::pair<Endpoint, ClientResponse>> responses_;

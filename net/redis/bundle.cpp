@@ -64,13 +64,9 @@ void RedisBundle::add_transaction(const RedisBundle& transaction) {
   weight_ += 1 + (transaction.increment_count_ + transaction.read_count_) / kOperationsPerWeight;
 }
 
-void RedisBundle::drop_command() {
+void RedisBundle::clear() {
   command_.clear();
   if (command_.capacity() > kKeptCapacityMax) std::string().swap(command_);
-}
-
-void RedisBundle::clear() {
-  drop_command();
   reply_specs_.clear();
   std::string().swap(known_replies_);
   if (reply_specs_.capacity() * sizeof(ReplySpec) > kKeptCapacityMax) {
@@ -118,18 +114,6 @@ size_t RedisBundle::put_replies(std::string_view& answers, bool resp3, std::stri
     }
   }
   return error_count;
-}
-
-size_t RedisBundle::put_errors(std::string_view write_error, std::string_view read_error,
-                               std::string& out) const {
-  size_t count = 0;
-  for (size_t i = 0; i < reply_specs_.size(); ++i, ++count) {
-    const ReplySpec& reply = reply_specs_[i];
-    const bool writes = reply.kind == Kind::kIncrement || reply.kind == Kind::kTransaction;
-    put_error(out, writes ? write_error : read_error);
-    if (reply.kind == Kind::kTransaction) i += reply.count;
-  }
-  return count;
 }
 
 }  // namespace tally

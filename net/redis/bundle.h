@@ -37,6 +37,7 @@ class RedisBundle {
   void add_known_reply(std::string_view reply);
   // Adds all commands of a Redis transaction (MULTI ... EXEC) at once, so that they end up in the
   // same log entry. As in Redis, the client will get their replies in a single array.
+  // REQUIRES: empty()
   void add_transaction(const RedisBundle& transaction);
 
   bool empty() const { return reply_specs_.empty(); }
@@ -58,9 +59,8 @@ class RedisBundle {
   }
   // The encoded commands, which the state machine executes.
   const std::string& command() const { return command_; }
-  // Deletes the encoded commands to save memory. Call this function once they have been submitted
-  // for execution. put_replies() still works afterwards.
-  void drop_command();
+  // Returns true if the bundle is a transaction with its EXEC. Nothing else may be added then.
+  bool has_transaction() const { return !empty() && reply_specs_[0].kind == Kind::kTransaction; }
   void clear();
 
   // ---- Replying
@@ -69,10 +69,6 @@ class RedisBundle {
   // appends them to `out`. Advances `answers` past the results that were used. `resp3` selects
   // version 3 of the Redis protocol. Returns the number of error replies.
   size_t put_replies(std::string_view& answers, bool resp3, std::string& out) const;
-  // Appends an error reply for each command to `out`: `write_error` for increments and
-  // transactions, and `read_error` for reads. Returns the number of replies.
-  size_t put_errors(std::string_view write_error, std::string_view read_error,
-                    std::string& out) const;
 
  private:
   // Most commands get their reply from the state machine. But some replies are known without it:

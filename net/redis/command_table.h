@@ -1,6 +1,6 @@
 // The table of all commands that the Redis port supports, with their names, argument counts and
-// required permissions. The code that executes the commands is in net/redis/commands.cpp and in the
-// other *_commands.cpp files of the same folder.
+// required permissions. The code that executes the commands is in the
+// *_commands.cpp files of the same folder.
 #pragma once
 
 #include <cstddef>
@@ -8,7 +8,6 @@
 #include <span>
 #include <string_view>
 
-#include "core/wire/message.h"
 #include "net/system/permission.h"
 
 namespace tally {
@@ -16,14 +15,6 @@ namespace tally {
 // The Redis version that Tally reports to clients. Client libraries use the version to decide which
 // reply formats they can expect.
 inline constexpr std::string_view kRedisVersion = "7.2.0";
-
-// Errors that several commands use. The texts are the same as in Redis.
-inline constexpr std::string_view kSyntaxError = "ERR syntax error";
-inline constexpr std::string_view kNotAnInteger = "ERR value is not an integer or out of range";
-
-inline constexpr std::string_view kNoLeader =
-    "CLUSTERDOWN NOT_APPLIED no leader could be reached in time: an election is in progress, or a "
-    "majority of the nodes is unreachable; it is safe to try again";
 
 // The kinds of commands. The metrics show the number of commands of each kind. kTally stands for
 // the commands that only Tally has, such as TALLY.INCRBY. kCount is not a kind, but the number of
@@ -93,10 +84,6 @@ const RedisCommand* find_redis_command(std::string_view name);
 // If `name` is a Redis command that Tally does not support, such as SET, returns a text that tells
 // the user what to do instead. Returns an empty string for all other names.
 std::string_view redis_advice(std::string_view name);
-
-// Returns the error reply for a command that was not executed. `reason` says why the state machine
-// or the cluster has rejected the command.
-std::string_view not_executed_text(Reason reason);
 
 // Returns true if `text` equals `lowercase`, ignoring upper and lower case in `text`.
 // REQUIRES: `lowercase` has only lower-case letters.

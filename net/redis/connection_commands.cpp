@@ -1,55 +1,83 @@
-// The commands of RedisServer (net/redis/redis_server.h) that concern the client's connection, such
-// as AUTH, HELLO and CLIENT.
+#include "net/redis/connection_commands.h"
+
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
-#include <utility>
+#include <memory>
+#include <optional>
 
-#include "net/redis/redis_server.h"
+#include "core/check.h"
+#include "net/redis/errors.h"
 
 namespace tally {
+namespace {
 
-void RedisServer::ping(Connection& connection, const Arguments& arguments) {
-  if (arguments.size() > 2) {
-    return fail(connection, "ERR wrong number of arguments for 'ping' command");
+bool authenticate(const RedisCall& call, std::string_view name, std::string_view password) {
+  const RedisUser* user = call.parts.users.authenticate(name, password);
+  if (user != nullptr) {
+    call.connection.user = user;
+    return true;
   }
-  if (arguments.size() == 2) return put_bulk(connection.out, arguments[1]);
-  put_simple(connection.out, "PONG");
+  call.parts.owner.on_redis_event(
+      fmt::format("redis client refused address={} user=\"{}\" error=\"wrong "
+                  "name or password\"",
+                  call.connection.remote_address().text(), truncated(name)));
+  call.fail("WRONGPASS invalid username-password pair or user is disabled.");
+  return false;
 }
 
-void RedisServer::hello(Connection& connection, const Arguments& arguments) {
-  int64_t version = connection.resp3 ? 3 : 2;
-  if (arguments.size() > 1) {
-    if (!parse_integer(arguments[1], version)) {
-      return fail(connection, "ERR Protocol version is not an integer or out of range");
+bool set_name(const RedisCall& call, std::string_view name) {
+  const bool plain =
+      std::all_of(name.begin(), name.end(), [](char c) { return c > ' ' && c <= '~'; });
+  if (!plain || name.size() > 255) {
+    call.fail("ERR Client names cannot contain spaces, newlines or special characters.");
+    return false;
+  }
+  call.connection.name = name;
+  return true;
+}
+
+void ping(const RedisCall& call) {
+  if (call.arguments.size() > 2) {
+    return call.fail("ERR wrong number of arguments for 'ping' command");
+  }
+  if (call.arguments.size() == 2) return put_bulk(call.out(), call.arguments[1]);
+  put_simple(call.out(), "PONG");
+}
+
+void hello(const RedisCall& call) {
+  int64_t version = call.connection.resp3 ? 3 : 2;
+  if (call.arguments.size() > 1) {
+    if (!parse_integer(call.arguments[1], version)) {
+      return call.fail("ERR Protocol version is not an integer or out of range");
     }
     if (version != 2 && version != 3) {
-      return fail(connection, "NOPROTO unsupported protocol version");
+      return call.fail("NOPROTO unsupported protocol version");
     }
   }
   std::optional<std::string_view> name;
-  for (size_t i = 2; i < arguments.size(); ++i) {
-    if (equals_ignoring_case(arguments[i], "auth") && i + 2 < arguments.size()) {
-      if (!authenticate(connection, arguments[i + 1], arguments[i + 2])) return;
+  for (size_t i = 2; i < call.arguments.size(); ++i) {
+    if (equals_ignoring_case(call.arguments[i], "auth") && i + 2 < call.arguments.size()) {
+      if (!authenticate(call, call.arguments[i + 1], call.arguments[i + 2])) return;
       i += 2;
-    } else if (equals_ignoring_case(arguments[i], "setname") && i + 1 < arguments.size()) {
-      name = arguments[++i];
+    } else if (equals_ignoring_case(call.arguments[i], "setname") &&
+               i + 1 < call.arguments.size()) {
+      name = call.arguments[++i];
     } else {
-      return fail(connection,
-                  fmt::format("ERR Syntax error in HELLO option '{}'", truncated(arguments[i])));
+      return call.fail(
+          fmt::format("ERR Syntax error in HELLO option '{}'", truncated(call.arguments[i])));
     }
   }
-  if (connection.user == nullptr) {
-    return fail(connection,
-                "NOAUTH HELLO must be called with the client already authenticated, otherwise the "
-                "HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client "
-                "and select the RESP protocol version at the same time");
+  if (call.connection.user == nullptr) {
+    return call.fail(
+        "NOAUTH HELLO must be called with the client already authenticated, otherwise the "
+        "HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client "
+        "and select the RESP protocol version at the same time");
   }
-  if (name && !set_name(connection, *name)) return;
-  connection.resp3 = version == 3;
-  std::string& out = connection.out;
-  put_map(out, 7, connection.resp3);
+  if (name && !set_name(call, *name)) return;
+  call.connection.resp3 = version == 3;
+  std::string& out = call.out();
+  put_map(out, 7, call.connection.resp3);
   put_bulk(out, "server");
   put_bulk(out, "redis");
   put_bulk(out, "version");
@@ -57,99 +85,95 @@ void RedisServer::hello(Connection& connection, const Arguments& arguments) {
   put_bulk(out, "proto");
   put_integer(out, version);
   put_bulk(out, "id");
-  put_integer(out, static_cast<int64_t>(connection.id));
+  put_integer(out, static_cast<int64_t>(call.connection.id));
   put_bulk(out, "mode");
   put_bulk(out, "standalone");
   put_bulk(out, "role");
-  put_bulk(out, owner_.redis_is_leader() ? "master" : "replica");
+  put_bulk(out, call.parts.owner.redis_is_leader() ? "master" : "replica");
   put_bulk(out, "modules");
   put_array(out, 0);
 }
 
-bool RedisServer::authenticate(Connection& connection, std::string_view name,
-                               std::string_view password) {
-  const RedisUser* user = users_.authenticate(name, password);
-  if (user != nullptr) {
-    connection.user = user;
-    return true;
+void auth(const RedisCall& call) {
+  if (call.arguments.size() > 3) return call.fail(kSyntaxError);
+  const bool named = call.arguments.size() == 3;
+  if (!named && call.parts.users.user_without_password() != nullptr) {
+    return call.fail(
+        "ERR AUTH <password> called without any password configured for the default user. "
+        "Are you sure your configuration is correct?");
   }
-  owner_.on_redis_event(
-      fmt::format("redis client refused address={} user=\"{}\" error=\"wrong "
-                  "name or password\"",
-                  connection.remote_address().text(), truncated(name)));
-  fail(connection, "WRONGPASS invalid username-password pair or user is disabled.");
-  return false;
+  const std::string_view name = named ? call.arguments[1] : "default";
+  if (authenticate(call, name, call.arguments.back())) put_simple(call.out(), "OK");
 }
 
-void RedisServer::auth(Connection& connection, const Arguments& arguments) {
-  if (arguments.size() > 3) return fail(connection, kSyntaxError);
-  const bool named = arguments.size() == 3;
-  if (!named && users_.user_without_password() != nullptr) {
-    return fail(connection,
-                "ERR AUTH <password> called without any password configured for the default user. "
-                "Are you sure your configuration is correct?");
-  }
-  const std::string_view name = named ? arguments[1] : "default";
-  if (authenticate(connection, name, arguments.back())) put_simple(connection.out, "OK");
+void reset(const RedisCall& call) {
+  call.connection.user = call.parts.users.user_without_password();
+  call.connection.resp3 = false;
+  call.connection.transaction = nullptr;
+  call.connection.relies_on_watch = false;
+  call.connection.name.clear();
+  put_simple(call.out(), "RESET");
 }
 
-void RedisServer::reset(Connection& connection) {
-  connection.user = users_.user_without_password();
-  connection.resp3 = false;
-  connection.transaction = nullptr;
-  connection.relies_on_watch = false;
-  connection.name.clear();
-  put_simple(connection.out, "RESET");
-}
-
-void RedisServer::select(Connection& connection, const Arguments& arguments) {
+void select(const RedisCall& call) {
   int64_t database = 0;
-  if (!parse_integer(arguments[1], database)) return fail(connection, kNotAnInteger);
-  if (database != 0) return fail(connection, "ERR DB index is out of range");
-  put_simple(connection.out, "OK");
+  if (!parse_integer(call.arguments[1], database)) return call.fail(kNotAnInteger);
+  if (database != 0) return call.fail("ERR DB index is out of range");
+  put_simple(call.out(), "OK");
 }
 
-bool RedisServer::set_name(Connection& connection, std::string_view name) {
-  const bool plain =
-      std::all_of(name.begin(), name.end(), [](char c) { return c > ' ' && c <= '~'; });
-  if (!plain || name.size() > 255) {
-    fail(connection, "ERR Client names cannot contain spaces, newlines or special characters.");
-    return false;
-  }
-  connection.name = name;
-  return true;
-}
-
-void RedisServer::client(Connection& connection, const Arguments& arguments) {
-  std::string& out = connection.out;
-  const std::string_view what = arguments[1];
-  const size_t count = arguments.size();
+void client(const RedisCall& call) {
+  std::string& out = call.out();
+  const std::string_view what = call.arguments[1];
+  const size_t count = call.arguments.size();
   if (equals_ignoring_case(what, "id") && count == 2) {
-    return put_integer(out, static_cast<int64_t>(connection.id));
+    return put_integer(out, static_cast<int64_t>(call.connection.id));
   }
   if (equals_ignoring_case(what, "getname") && count == 2) {
-    if (connection.name.empty()) return put_null(out, connection.resp3);
-    return put_bulk(out, connection.name);
+    if (call.connection.name.empty()) return put_null(out, call.connection.resp3);
+    return put_bulk(out, call.connection.name);
   }
   if (equals_ignoring_case(what, "setname") && count == 3) {
-    if (set_name(connection, arguments[2])) put_simple(out, "OK");
+    if (set_name(call, call.arguments[2])) put_simple(out, "OK");
     return;
   }
   if (equals_ignoring_case(what, "setinfo") && count == 4) {
-    if (equals_ignoring_case(arguments[2], "lib-name") ||
-        equals_ignoring_case(arguments[2], "lib-ver")) {
+    if (equals_ignoring_case(call.arguments[2], "lib-name") ||
+        equals_ignoring_case(call.arguments[2], "lib-ver")) {
       return put_simple(out, "OK");
     }
-    return fail(connection, fmt::format("ERR Unrecognized option '{}'", truncated(arguments[2])));
+    return call.fail(fmt::format("ERR Unrecognized option '{}'", truncated(call.arguments[2])));
   }
   for (const std::string_view known : {"id", "getname", "setname", "setinfo"}) {
     if (!equals_ignoring_case(what, known)) continue;
-    return fail(connection,
-                fmt::format("ERR wrong number of arguments for 'client|{}' command", known));
+    return call.fail(fmt::format("ERR wrong number of arguments for 'client|{}' command", known));
   }
-  fail(connection, fmt::format("ERR unknown subcommand '{}'. The supported subcommands are ID, "
-                               "GETNAME, SETNAME and SETINFO.",
-                               truncated(what)));
+  call.fail(
+      fmt::format("ERR unknown subcommand '{}'. The supported subcommands are ID, "
+                  "GETNAME, SETNAME and SETINFO.",
+                  truncated(what)));
+}
+
+}  // namespace
+
+void answer_connection_command(const RedisCall& call) {
+  RedisConnection& connection = call.connection;
+  switch (call.command.verb) {
+    case RedisVerb::kPing: return ping(call);
+    case RedisVerb::kEcho: return put_bulk(call.out(), call.arguments[1]);
+    case RedisVerb::kHello: return hello(call);
+    case RedisVerb::kAuth: return auth(call);
+    case RedisVerb::kReset: return reset(call);
+    case RedisVerb::kSelect: return select(call);
+    case RedisVerb::kClient: return client(call);
+    case RedisVerb::kExec: return call.fail("ERR EXEC without MULTI");
+    case RedisVerb::kDiscard: return call.fail("ERR DISCARD without MULTI");
+    case RedisVerb::kQuit: connection.closing = true; break;
+    case RedisVerb::kMulti: connection.transaction = std::make_unique<RedisTransaction>(); break;
+    case RedisVerb::kUnwatch: connection.relies_on_watch = false; break;
+    default: CHECK(false, "'{}' does not concern the connection", call.command.name);
+  }
+  put_simple(call.out(), "OK");
 }
 
 }  // namespace tally

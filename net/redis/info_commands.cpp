@@ -1,13 +1,12 @@
-// The commands of RedisServer (net/redis/redis_server.h) that give information about the server,
-// such as INFO, COMMAND and CONFIG.
+#include "net/redis/info_commands.h"
+
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
 #include <iterator>
 #include <utility>
-
-#include "net/redis/redis_server.h"
+#include <vector>
 
 namespace tally {
 namespace {
@@ -22,35 +21,8 @@ constexpr std::array<std::pair<std::string_view, std::string_view>, 5> kSettings
     {"maxmemory", "0"},
 }};
 
-}  // namespace
-
-void RedisServer::config(Connection& connection, const Arguments& arguments) {
-  if (!equals_ignoring_case(arguments[1], "get")) {
-    return fail(connection,
-                fmt::format("ERR CONFIG {} is not supported: Tally is configured by tallyd's flags "
-                            "and its --config file",
-                            truncated(arguments[1])));
-  }
-  if (arguments.size() < 3) {
-    return fail(connection, "ERR wrong number of arguments for 'config|get' command");
-  }
-  std::vector<size_t> found;
-  for (size_t i = 0; i < kSettings.size(); ++i) {
-    const bool wanted =
-        std::any_of(arguments.begin() + 2, arguments.end(), [&](std::string_view pattern) {
-          return pattern == "*" || equals_ignoring_case(pattern, kSettings[i].first);
-        });
-    if (wanted) found.push_back(i);
-  }
-  put_map(connection.out, found.size(), connection.resp3);
-  for (const size_t i : found) {
-    put_bulk(connection.out, kSettings[i].first);
-    put_bulk(connection.out, kSettings[i].second);
-  }
-}
-
-void RedisServer::put_command_info(Connection& connection, const RedisCommand& command) {
-  std::string& out = connection.out;
+void put_command_info(const RedisCall& call, const RedisCommand& command) {
+  std::string& out = call.out();
   put_array(out, 10);
   put_bulk(out, command.name);
   put_integer(out, command.arity);
@@ -64,85 +36,9 @@ void RedisServer::put_command_info(Connection& connection, const RedisCommand& c
   for (int i = 0; i < 4; ++i) put_array(out, 0);
 }
 
-void RedisServer::command(Connection& connection, const Arguments& arguments) {
-  std::string& out = connection.out;
-  const size_t count = arguments.size();
-  if (count == 1) {
-    put_array(out, redis_commands().size());
-    for (const RedisCommand& each : redis_commands()) put_command_info(connection, each);
-    return;
-  }
-  if (equals_ignoring_case(arguments[1], "count") && count == 2) {
-    return put_integer(out, static_cast<int64_t>(redis_commands().size()));
-  }
-  if (equals_ignoring_case(arguments[1], "list") && count == 2) {
-    put_array(out, redis_commands().size());
-    for (const RedisCommand& each : redis_commands()) put_bulk(out, each.name);
-    return;
-  }
-  if (equals_ignoring_case(arguments[1], "info")) {
-    if (count == 2) return command(connection, {arguments[0]});
-    put_array(out, count - 2);
-    for (size_t i = 2; i < count; ++i) {
-      const RedisCommand* found = find_redis_command(arguments[i]);
-      if (found != nullptr) {
-        put_command_info(connection, *found);
-      } else {
-        put_null(out, connection.resp3);
-      }
-    }
-    return;
-  }
-  if (equals_ignoring_case(arguments[1], "docs")) {
-    std::vector<const RedisCommand*> wanted;
-    for (const RedisCommand& each : redis_commands()) {
-      const bool named =
-          std::any_of(arguments.begin() + 2, arguments.end(),
-                      [&](std::string_view name) { return equals_ignoring_case(name, each.name); });
-      if (named || count == 2) wanted.push_back(&each);
-    }
-    put_map(out, wanted.size(), connection.resp3);
-    for (const RedisCommand* each : wanted) {
-      put_bulk(out, each->name);
-      put_map(out, 3, connection.resp3);
-      put_bulk(out, "summary");
-      put_bulk(out, each->summary);
-      put_bulk(out, "since");
-      put_bulk(out, "1.0.0");
-      put_bulk(out, "group");
-      put_bulk(out, each->last_key == 0 ? "connection" : "string");
-    }
-    return;
-  }
-  fail(connection,
-       fmt::format(
-           "ERR unknown subcommand '{}'. The supported subcommands are COUNT, DOCS, INFO and LIST.",
-           truncated(arguments[1])));
-}
-
-// Executes INFO. Replies with the sections that the client has named, or with all sections if the
-// client has named none.
-void RedisServer::info(Connection& connection, const Arguments& arguments) {
-  constexpr std::array<std::string_view, 6> kSections{"server", "clients",     "persistence",
-                                                      "stats",  "replication", "keyspace"};
-  std::string text;
-  for (const std::string_view section : kSections) {
-    const bool wanted =
-        arguments.size() == 1 ||
-        std::any_of(arguments.begin() + 1, arguments.end(), [&](std::string_view name) {
-          return equals_ignoring_case(name, section) || equals_ignoring_case(name, "all") ||
-                 equals_ignoring_case(name, "default") || equals_ignoring_case(name, "everything");
-        });
-    if (!wanted) continue;
-    if (!text.empty()) text.append("\r\n");
-    text.append(info_text(section));
-  }
-  put_bulk(connection.out, text);
-}
-
-std::string RedisServer::info_text(std::string_view section) const {
+std::string info_text(const RedisCall& call, std::string_view section) {
   net::Status status;
-  owner_.on_status_request(status);
+  call.parts.owner.on_status_request(status);
   std::string text;
   const auto line = [&](std::string_view key, const auto& value) {
     fmt::format_to(std::back_inserter(text), "{}:{}\r\n", key, value);
@@ -152,45 +48,46 @@ std::string RedisServer::info_text(std::string_view section) const {
     line("redis_version", kRedisVersion);
     line("redis_mode", "standalone");
     line("tally_commit", status.commit());
-    const ProcessInfo process = platform_.process_info();
+    const ProcessInfo process = call.parts.platform.process_info();
     line("os", process.system);
     line("arch_bits", 8 * sizeof(void*));
     line("process_id", process.id);
-    line("tcp_port", HostAndPort::parse(config_.listen.text).value_or(HostAndPort()).port);
+    line("tcp_port",
+         HostAndPort::parse(call.parts.config.listen.text).value_or(HostAndPort()).port);
     line("uptime_in_seconds", status.uptime_ms() / 1000);
     line("uptime_in_days", status.uptime_ms() / 86'400'000);
   } else if (section == "clients") {
     text = "# Clients\r\n";
-    line("connected_clients", counts_.connections);
-    line("maxclients", config_.connection_count_max);
-    line("increments_under_way", in_flight_count_);
+    line("connected_clients", call.parts.counts.connections);
+    line("maxclients", call.parts.config.connection_count_max);
+    line("increments_under_way", call.parts.in_flight_count);
   } else if (section == "persistence") {
     text = "# Persistence\r\n";
     line("loading", 0);
     line("aof_enabled", 1);
-    line("aof_last_write_status", "ok");
+    line("aof_last_write_status", status.disk_full() || status.quorum_full() ? "err" : "ok");
     line("sync_count", status.sync_count());
   } else if (section == "stats") {
     text = "# Stats\r\n";
     uint64_t commands = 0;
-    for (const uint64_t count : counts_.commands) commands += count;
-    line("total_connections_received", counts_.accepted);
+    for (const uint64_t count : call.parts.counts.commands) commands += count;
+    line("total_connections_received", call.parts.counts.accepted);
     line("total_commands_processed", commands);
-    line("rejected_connections", counts_.refused_connections);
-    line("total_error_replies", counts_.errors);
+    line("rejected_connections", call.parts.counts.refused_connections);
+    line("total_error_replies", call.parts.counts.errors);
   } else if (section == "replication") {
     text = "# Replication\r\n";
-    line("role", owner_.redis_is_leader() ? "master" : "slave");
-    if (!owner_.redis_is_leader()) {
+    line("role", call.parts.owner.redis_is_leader() ? "master" : "slave");
+    if (!call.parts.owner.redis_is_leader()) {
       const HostAndPort leader =
-          HostAndPort::parse(owner_.redis_leader_address()).value_or(HostAndPort());
+          HostAndPort::parse(call.parts.owner.redis_leader_address()).value_or(HostAndPort());
       line("master_host", leader.host);
       line("master_port", leader.port);
       line("master_link_status", status.leader() == 0 ? "down" : "up");
     }
     const auto connected = std::count_if(status.peers().begin(), status.peers().end(),
                                          [](const auto& peer) { return peer.connected(); });
-    line("connected_slaves", owner_.redis_is_leader() ? connected : 0);
+    line("connected_slaves", call.parts.owner.redis_is_leader() ? connected : 0);
     line("raft_id", status.id());
     line("raft_role", status.role());
     line("raft_term", status.term());
@@ -208,6 +105,107 @@ std::string RedisServer::info_text(std::string_view section) const {
     }
   }
   return text;
+}
+
+}  // namespace
+
+void answer_config(const RedisCall& call) {
+  if (!equals_ignoring_case(call.arguments[1], "get")) {
+    return call.fail(
+        fmt::format("ERR CONFIG {} is not supported: Tally is configured by tallyd's flags "
+                    "and its --config file",
+                    truncated(call.arguments[1])));
+  }
+  if (call.arguments.size() < 3) {
+    return call.fail("ERR wrong number of arguments for 'config|get' command");
+  }
+  std::vector<size_t> found;
+  for (size_t i = 0; i < kSettings.size(); ++i) {
+    const bool wanted = std::any_of(
+        call.arguments.begin() + 2, call.arguments.end(), [&](std::string_view pattern) {
+          return pattern == "*" || equals_ignoring_case(pattern, kSettings[i].first);
+        });
+    if (wanted) found.push_back(i);
+  }
+  put_map(call.out(), found.size(), call.connection.resp3);
+  for (const size_t i : found) {
+    put_bulk(call.out(), kSettings[i].first);
+    put_bulk(call.out(), kSettings[i].second);
+  }
+}
+
+void answer_command(const RedisCall& call) {
+  std::string& out = call.out();
+  const size_t count = call.arguments.size();
+  if (count == 1 || (count == 2 && equals_ignoring_case(call.arguments[1], "info"))) {
+    put_array(out, redis_commands().size());
+    for (const RedisCommand& each : redis_commands()) put_command_info(call, each);
+    return;
+  }
+  if (equals_ignoring_case(call.arguments[1], "count") && count == 2) {
+    return put_integer(out, static_cast<int64_t>(redis_commands().size()));
+  }
+  if (equals_ignoring_case(call.arguments[1], "list") && count == 2) {
+    put_array(out, redis_commands().size());
+    for (const RedisCommand& each : redis_commands()) put_bulk(out, each.name);
+    return;
+  }
+  if (equals_ignoring_case(call.arguments[1], "info")) {
+    put_array(out, count - 2);
+    for (size_t i = 2; i < count; ++i) {
+      const RedisCommand* found = find_redis_command(call.arguments[i]);
+      if (found != nullptr) {
+        put_command_info(call, *found);
+      } else {
+        put_null(out, call.connection.resp3);
+      }
+    }
+    return;
+  }
+  if (equals_ignoring_case(call.arguments[1], "docs")) {
+    std::vector<const RedisCommand*> wanted;
+    for (const RedisCommand& each : redis_commands()) {
+      const bool named =
+          std::any_of(call.arguments.begin() + 2, call.arguments.end(),
+                      [&](std::string_view name) { return equals_ignoring_case(name, each.name); });
+      if (named || count == 2) wanted.push_back(&each);
+    }
+    put_map(out, wanted.size(), call.connection.resp3);
+    for (const RedisCommand* each : wanted) {
+      put_bulk(out, each->name);
+      put_map(out, 3, call.connection.resp3);
+      put_bulk(out, "summary");
+      put_bulk(out, each->summary);
+      put_bulk(out, "since");
+      put_bulk(out, "1.0.0");
+      put_bulk(out, "group");
+      put_bulk(out, each->last_key == 0 ? "connection" : "string");
+    }
+    return;
+  }
+  call.fail(fmt::format(
+      "ERR unknown subcommand '{}'. The supported subcommands are COUNT, DOCS, INFO and LIST.",
+      truncated(call.arguments[1])));
+}
+
+// Executes INFO. Replies with the sections that the client has named, or with all sections if the
+// client has named none.
+void answer_info(const RedisCall& call) {
+  constexpr std::array<std::string_view, 6> kSections{"server", "clients",     "persistence",
+                                                      "stats",  "replication", "keyspace"};
+  std::string text;
+  for (const std::string_view section : kSections) {
+    const bool wanted =
+        call.arguments.size() == 1 ||
+        std::any_of(call.arguments.begin() + 1, call.arguments.end(), [&](std::string_view name) {
+          return equals_ignoring_case(name, section) || equals_ignoring_case(name, "all") ||
+                 equals_ignoring_case(name, "default") || equals_ignoring_case(name, "everything");
+        });
+    if (!wanted) continue;
+    if (!text.empty()) text.append("\r\n");
+    text.append(info_text(call, section));
+  }
+  put_bulk(call.out(), text);
 }
 
 }  // namespace tally

@@ -19,8 +19,8 @@ RespStatus fail(RespCommand& command, std::string_view what) {
   return RespStatus::kError;
 }
 
-RespStatus need_more(RespCommand& command, size_t bytes) {
-  command.bytes_needed = bytes;
+RespStatus need_more(RespProgress& progress, size_t bytes) {
+  progress.bytes_needed = static_cast<uint32_t>(bytes);
   return RespStatus::kNeedMore;
 }
 
@@ -77,11 +77,13 @@ bool take_word(std::string_view line, size_t& at, std::string& out) {
   return quote == 0;
 }
 
-RespStatus parse_inline(std::string_view bytes, const RespLimits& limits, RespCommand& command) {
-  const size_t end = bytes.substr(0, limits.inline_bytes_max).find('\n');
+RespStatus parse_inline(std::string_view bytes, const RespLimits& limits, RespCommand& command,
+                        RespProgress& progress) {
+  const size_t end = bytes.substr(0, limits.inline_bytes_max).find('\n', progress.checked_bytes);
   if (end == std::string_view::npos) {
     if (bytes.size() >= limits.inline_bytes_max) return fail(command, "too big inline request");
-    return need_more(command, bytes.size() + 1);
+    progress.checked_bytes = static_cast<uint32_t>(bytes.size());
+    return need_more(progress, bytes.size() + 1);
   }
   command.consumed = end + 1;
   std::string_view line = bytes.substr(0, end);
@@ -127,40 +129,45 @@ std::string escaped_char(char c) {
   return plain ? std::string(1, c) : fmt::format("\\x{:02x}", static_cast<unsigned char>(c));
 }
 
-}  // namespace
-
-RespStatus parse_command(std::string_view bytes, const RespLimits& limits, RespCommand& command) {
-  command.arguments.clear();
-  command.consumed = 0;
-  if (bytes.front() != '*') return parse_inline(bytes, limits, command);
-
+// Parses an array of bulk strings, but leaves out the arguments that `progress` covers.
+RespStatus parse_array(std::string_view bytes, const RespLimits& limits, RespCommand& command,
+                       RespProgress& progress) {
   size_t at = 0;
   if (line_too_long(bytes, at)) return fail(command, "too big mbulk count string");
   const auto count_text = take_line(bytes, at);
-  if (!count_text) return need_more(command, bytes.size() + 1);
+  if (!count_text) return need_more(progress, bytes.size() + 1);
   int64_t count = 0;
-  const bool fits =
-      parse_integer(*count_text, count) && count <= static_cast<int64_t>(limits.argument_count_max);
-  if (!fits || bytes[at - 1] != '\n') return fail(command, "invalid multibulk length");
-
-  for (int64_t i = 0; i < count; ++i) {
-    if (at == bytes.size()) return need_more(command, at + 1);
+  if (!parse_integer(*count_text, count) || bytes[at - 1] != '\n') {
+    return fail(command, "invalid multibulk length");
+  }
+  if (count > static_cast<int64_t>(limits.argument_count_max)) {
+    return fail(command, fmt::format("invalid multibulk length: at most {} arguments are allowed",
+                                     limits.argument_count_max));
+  }
+  if (progress.checked_count > 0) at = progress.checked_bytes;
+  for (; progress.checked_count < count; ++progress.checked_count) {
+    progress.checked_bytes = static_cast<uint32_t>(at);
+    if (at == bytes.size()) return need_more(progress, at + 1);
     if (bytes[at] != '$') {
       return fail(command, fmt::format("expected '$', got '{}'", escaped_char(bytes[at])));
     }
     if (line_too_long(bytes, at)) return fail(command, "too big bulk count string");
     const auto length_text = take_line(bytes, at);
-    if (!length_text) return need_more(command, bytes.size() + 1);
+    if (!length_text) return need_more(progress, bytes.size() + 1);
     int64_t length = 0;
-    const bool length_fits = parse_integer(*length_text, length) && length >= 0 &&
-                             length <= static_cast<int64_t>(limits.argument_bytes_max);
-    if (!length_fits || bytes[at - 1] != '\n') return fail(command, "invalid bulk length");
+    if (!parse_integer(*length_text, length) || length < 0 || bytes[at - 1] != '\n') {
+      return fail(command, "invalid bulk length");
+    }
+    if (length > static_cast<int64_t>(limits.argument_bytes_max)) {
+      return fail(command, fmt::format("invalid bulk length: an argument may have at most {} bytes",
+                                       limits.argument_bytes_max));
+    }
     const size_t end = at + static_cast<size_t>(length);
     if (end + 2 > limits.command_bytes_max) {
       return fail(command,
                   fmt::format("the command is longer than {} bytes", limits.command_bytes_max));
     }
-    if (bytes.size() < end + 2) return need_more(command, end + 2);
+    if (bytes.size() < end + 2) return need_more(progress, end + 2);
     if (bytes[end] != '\r' || bytes[end + 1] != '\n') {
       return fail(command, "an argument is longer than its bulk length says");
     }
@@ -169,6 +176,23 @@ RespStatus parse_command(std::string_view bytes, const RespLimits& limits, RespC
   }
   command.consumed = at;
   return RespStatus::kOk;
+}
+
+}  // namespace
+
+RespStatus parse_command(std::string_view bytes, const RespLimits& limits, RespCommand& command,
+                         RespProgress& progress) {
+  command.arguments.clear();
+  command.consumed = 0;
+  const bool continues = progress.checked_count > 0;
+  const RespStatus status = bytes.front() == '*' ? parse_array(bytes, limits, command, progress)
+                                                 : parse_inline(bytes, limits, command, progress);
+  if (status == RespStatus::kNeedMore) return status;
+  progress = {};
+  // The command is complete, so a second pass can collect all of its arguments.
+  if (status == RespStatus::kOk && continues)
+    return parse_command(bytes, limits, command, progress);
+  return status;
 }
 
 bool parse_integer(std::string_view text, int64_t& value) {

@@ -33,9 +33,7 @@ struct RespCommand {
   // `unquoted`. The vector is empty if the client has sent an empty line or an empty array. The
   // server does not reply to such input.
   std::vector<std::string_view> arguments;
-  size_t consumed = 0;  // after kOk: the length of the command in bytes
-  size_t bytes_needed =
-      0;                 // after kNeedMore: do not parse again before this many bytes have arrived
+  size_t consumed = 0;   // after kOk: the length of the command in bytes
   std::string error;     // after kError: a message that begins with "Protocol error: "
   std::string unquoted;  // storage for the words of an inline command, without their quotes
 };
@@ -44,9 +42,19 @@ struct RespCommand {
 // connection must be closed, because the parser cannot find the beginning of the next command.
 enum class RespStatus : uint8_t { kOk, kNeedMore, kError };
 
-// Parses the command at the beginning of `bytes`.
+// What the parser knows about an incomplete command. It continues there when more bytes have
+// arrived, so its time grows only with the command's length.
+struct RespProgress {
+  uint32_t bytes_needed = 0;   // the command has at least so many bytes
+  uint32_t checked_bytes = 0;  // so many bytes are valid, and end with a whole argument
+  uint32_t checked_count = 0;  // the number of arguments in these bytes
+};
+
+// Parses the command at the beginning of `bytes`. `progress` is empty at the first call for a
+// command. It is updated after kNeedMore, and cleared otherwise.
 // REQUIRES: `bytes` is not empty.
-RespStatus parse_command(std::string_view bytes, const RespLimits& limits, RespCommand& command);
+RespStatus parse_command(std::string_view bytes, const RespLimits& limits, RespCommand& command,
+                         RespProgress& progress);
 
 // Parses a decimal integer. Like Redis, accepts only 64-bit integers without spaces, without a plus
 // sign, and without leading zeros. Returns false if `text` is not valid.

@@ -12,6 +12,7 @@ constexpr uint64_t kOperationsPerSession = kSessionWindow - 1;
 // A session can run only a limited number of operations at once. In a nearly full session, a client
 // would soon have to wait. So the pool prefers sessions that are at most half full.
 constexpr uint64_t kHalfFullCount = kOperationsPerSession / 2;
+static_assert(kHalfFullCount + SessionPool::kChainLengthMax <= kOperationsPerSession);
 
 // If the leader does not answer a request within this time, the request is sent again. The request
 // or its answer may have been lost.
@@ -38,12 +39,12 @@ bool SessionPool::is_at_most_half_full(uint32_t session_index) const {
   return client.open_count() <= kHalfFullCount && client.has_room();
 }
 
-std::optional<uint32_t> SessionPool::choose() {
+std::optional<uint32_t> SessionPool::choose(size_t count) {
   if (current_ < sessions_.size() && is_at_most_half_full(current_)) return current_;
-  const auto count = static_cast<uint32_t>(sessions_.size());
+  const auto session_count = static_cast<uint32_t>(sessions_.size());
   // Prefer the first sessions in the pool. Under low load, the others then stay unused and expire.
   // This makes room for other clients, because the cluster limits the number of sessions.
-  for (uint32_t i = 0; i < count; ++i) {
+  for (uint32_t i = 0; i < session_count; ++i) {
     if (is_at_most_half_full(i)) return current_ = i;
   }
   if (sessions_.size() < session_count_max()) {
@@ -57,10 +58,11 @@ std::optional<uint32_t> SessionPool::choose() {
     config.is_in_node = true;
     config.operations_max = kOperationsPerSession;
     sessions_.push_back({std::make_unique<Client>(config)});
-    return current_ = count;
+    return current_ = session_count;
   }
-  for (uint32_t i = 0; i < count; ++i) {
-    if (has_room(i)) return i;
+  for (uint32_t i = 0; i < session_count; ++i) {
+    const Client& client = *sessions_[i].client;
+    if (client.has_room() && client.open_count() + count <= kOperationsPerSession) return i;
   }
   return {};
 }
@@ -69,6 +71,13 @@ void SessionPool::start(Time now, uint32_t session_index, uint64_t operation_id,
                         Client::Operation operation) {
   ++open_count_;
   sessions_[session_index].client->start(now, operation_id, std::move(operation));
+  collect_changes(session_index);
+}
+
+void SessionPool::start_chain(Time now, uint32_t session_index, uint64_t first_operation_id,
+                              std::span<Client::Operation> operations) {
+  open_count_ += operations.size();
+  sessions_[session_index].client->start_chain(now, first_operation_id, operations);
   collect_changes(session_index);
 }
 

@@ -16,6 +16,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "core/client/client.h"
@@ -36,19 +37,20 @@ class SessionPool {
  public:
   explicit SessionPool(const SessionPoolConfig& config);
 
-  // Chooses a session for a client's next increments, and returns its index in the pool. Returns
-  // nullopt if all sessions are full and the pool may not open another.
-  std::optional<uint32_t> choose();
-  // Returns true if the given session can start another operation.
-  bool has_room(uint32_t session_index) const {
-    return sessions_[session_index].client->has_room();
-  }
+  // The most operations that start_chain() takes at once.
+  static constexpr size_t kChainLengthMax = kSessionWindow / 2;
+
+  // Chooses a session with room for `count` operations, and returns its index in the pool. Returns
+  // nullopt if there is none, and the pool may not open another.
+  // REQUIRES: count <= kChainLengthMax.
+  std::optional<uint32_t> choose(size_t count = 1);
   // Starts `operation` in the given session. Its result later appears in results(), labelled with
   // `operation_id`.
-  //
-  // To keep increments in order, start them in the same session.
   // REQUIRES: the session was picked by choose(), and has room for another operation.
   void start(Time now, uint32_t session_index, uint64_t operation_id, Client::Operation operation);
+  // Like start(), for operations that must keep their order (see Client::start_chain()).
+  void start_chain(Time now, uint32_t session_index, uint64_t first_operation_id,
+                   std::span<Client::Operation> operations);
   void on_response(Time now, uint32_t session_index, const ClientResponse& response);
   // Handles all timeouts and retries that are due. Must be called at the time next_wake_at() or
   // soon after.

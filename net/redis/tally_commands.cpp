@@ -1,5 +1,5 @@
-// The part of RedisServer (net/redis/redis_server.h) that executes Tally's own commands, such as
-// TALLY.INCRBY. These commands let a client safely repeat an increment, or ask for its outcome.
+#include "net/redis/tally_commands.h"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -10,14 +10,15 @@
 #include <utility>
 
 #include "core/text.h"
-#include "net/redis/redis_server.h"
+#include "net/redis/errors.h"
 
 namespace tally {
 namespace {
 
 constexpr std::string_view kUnknownIncrement =
     "UNKNOWN the increment may have been applied, or may still be applied. Repeat exactly the same "
-    "command: it will be executed only once. Or check with TALLY.OUTCOME";
+    "command before its key or session expires: it will be executed only once. Or check with "
+    "TALLY.OUTCOME";
 constexpr std::string_view kUnknownStale =
     "UNKNOWN SEQ is below the FIRST of an earlier command, so this attempt was not executed. "
     "However, an earlier attempt may have been executed";
@@ -169,166 +170,9 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
   return {};
 }
 
-}  // namespace
-
-std::string_view not_executed_text(Reason reason) {
-  switch (reason) {
-    case Reason::kOtherCommand:
-      return "REUSED REJECTED another command was sent with this SEQ or key before, so nothing was "
-             "executed now. To repeat that command, send it exactly as it was. Give a different "
-             "increment its own SEQ or key";
-    case Reason::kNeverApplied:
-      return "ABANDONED REJECTED TALLY.OUTCOME was called for this increment before the increment "
-             "was executed, so it will never be executed. Send it with another SEQ or key";
-    case Reason::kKeysFull:
-      return "TRYAGAIN NOT_APPLIED there is no room for a new key, because the cluster or the "
-             "clients at your address have too many keys (--keys-max and --keys-per-address-max of "
-             "tallyd). Try again when some have expired, or use TALLY.OPEN";
-    case Reason::kRecordsFull:
-      return "ERR NOT_APPLIED this command would create a counter, but the number of counters has "
-             "reached the limit (--counters-max of tallyd). Existing counters can still change. "
-             "'tallyctl counters' lists all counters, and can remove those that you no longer need";
-    case Reason::kExpired:
-      return "EXPIRED REJECTED nothing was executed now, because SESSION is wrong or the session "
-             "has ended. Compare SESSION with the id that TALLY.OPEN has returned. If it is right, "
-             "open a new session. But if you have sent this increment before, it may have been "
-             "applied then: look at the counter before you send it again";
-    case Reason::kStaleSequence:
-      return "STALE REJECTED SEQ is below the FIRST of an earlier command, so nothing was executed "
-             "now. If you have sent this increment before, it may have been applied then";
-    case Reason::kWindow:
-      return "WINDOW NOT_APPLIED SEQ is too far above FIRST: wait for the answers to earlier "
-             "commands";
-    case Reason::kSessionsFull:
-      return "TRYAGAIN NOT_APPLIED there are too many sessions (--sessions-max of tallyd); try "
-             "again when some have ended";
-    default: return kNoLeader;
-  }
-}
-
-// Returns the client's IP address, for the limits on sessions and idempotency keys per address.
-// Returns 0 for a client that has logged in as an administrator, who is exempt from these limits.
-Origin RedisServer::origin_for_quota(const Connection& connection) const {
-  const bool exempt =
-      !config_.users_file.empty() && permission_of(connection) == Permission::kAdminister;
-  return exempt ? Origin(0) : connection.origin();
-}
-
-// Called before the client opens a session. Returns an error if clients with the same IP address
-// already have too many open sessions.
-std::string RedisServer::reserve_session(const Connection& connection, TallySlot& slot) {
-  const Origin origin = origin_for_quota(connection);
-  if (config_.sessions == nullptr || origin == Origin(0)) return {};
-  std::string error = config_.sessions->try_reserve(origin, now_);
-  if (error.empty()) slot.origin = origin;
-  return error;
-}
-
-RedisServer::Step RedisServer::start_tally_command(Connection& connection,
-                                                   const RedisCommand& command,
-                                                   const Arguments& arguments) {
-  if (!connection.bundle.empty()) return Step::kWait;
-  TallySlot slot{.verb = command.verb};
-  Client::Operation operation = Client::OpenSession{};
-  if (command.verb == RedisVerb::kTallyOpen) {
-    slot.secret = platform_.random_bits();
-    operation = Client::OpenSession{slot.secret};
-  } else {
-    Client::Execute execute;
-    const std::string error = parse(command.verb, arguments, execute);
-    if (!error.empty()) return refuse(connection, error);
-    const bool asks_by_number = execute.command.empty() &&
-                                std::holds_alternative<Client::Execute::Numbered>(execute.identity);
-    if (asks_by_number) slot.name_hash = counter_name_hash(arguments[1]);
-    if (auto* keyed = std::get_if<Client::Execute::Keyed>(&execute.identity)) {
-      keyed->origin = origin_for_quota(connection);
-    }
-    operation = std::move(execute);
-  }
-  if (connection.tally_slots.empty()) {
-    const std::string_view name = arguments.size() > 1 ? arguments[1] : std::string_view();
-    const std::string error = admission_error(name);
-    if (!error.empty()) return refuse(connection, error);
-    const std::optional<uint32_t> session_index = pool_.choose();
-    if (!session_index) return refuse(connection, refuse_for_overload());
-    connection.session_index = *session_index;
-  } else if (in_flight_count_ >= config_.limits.waiting_count_max ||
-             !pool_.has_room(connection.session_index)) {
-    return Step::kWait;
-  }
-  if (command.verb == RedisVerb::kTallyOpen) {
-    const std::string error = reserve_session(connection, slot);
-    if (!error.empty()) {
-      const Step step = refuse(connection, "TRYAGAIN NOT_APPLIED " + error);
-      if (step == Step::kDone) log_refusal(connection, error);
-      return step;
-    }
-  }
-  ++counts_.commands[static_cast<size_t>(command.kind)];
-  ++in_flight_count_;
-  const uint32_t number =
-      connection.first_tally_slot_number + static_cast<uint32_t>(connection.tally_slots.size());
-  connection.tally_slots.push_back(std::move(slot));
-  pool_.start(now_, connection.session_index, uint64_t{connection.index} << 32 | number,
-              std::move(operation));
-  return Step::kDone;
-}
-
-void RedisServer::on_tally_command_done(Connection& connection, const Client::Done& done) {
-  const uint32_t position =
-      static_cast<uint32_t>(done.operation_id) - connection.first_tally_slot_number;
-  --in_flight_count_;
-  TallySlot& finished = connection.tally_slots[position];
-  finished.done = done;
-  if (finished.origin) {
-    const bool opened = done.outcome == Outcome::kOk;
-    config_.sessions->finish_reservation(*finished.origin, opened ? done.index : LogIndex(0));
-  }
-  if (position != 0) return;
-  size_t count = 0;
-  for (; count < connection.tally_slots.size() && connection.tally_slots[count].done; ++count) {
-    reply_to_tally_command(connection, connection.tally_slots[count]);
-  }
-  connection.first_tally_slot_number += static_cast<uint32_t>(count);
-  connection.tally_slots.erase(connection.tally_slots.begin(),
-                               connection.tally_slots.begin() + static_cast<std::ptrdiff_t>(count));
-  resume(connection);
-}
-
-void RedisServer::reply_to_tally_command(Connection& connection, const TallySlot& slot) {
-  if (!connection.is_open()) return;
-  mark_dirty(connection);
-  const Client::Done& done = *slot.done;
-  if (slot.verb == RedisVerb::kTallyOutcome) return reply_outcome(connection, slot);
-  if (done.outcome == Outcome::kUnknown) {
-    ++counts_.unknown;
-    return fail(connection, slot.verb == RedisVerb::kTallyOpen      ? kUnknownOpen
-                            : done.reason == Reason::kExpired       ? kUnknownExpired
-                            : done.reason == Reason::kStaleSequence ? kUnknownStale
-                            : done.reason == Reason::kWindow        ? kUnknownWindow
-                            : done.reason == Reason::kKeysFull      ? kUnknownKeysFull
-                                                                    : kUnknownIncrement);
-  }
-  if (done.outcome == Outcome::kOk) {
-    if (slot.verb == RedisVerb::kTallyOpen) {
-      return put_bulk(connection.out, session_text(SessionId(done.index.value(), slot.secret)));
-    }
-    return put_integer(connection.out, first_answer(done.reply).value);
-  }
-  if (done.reason == Reason::kRefused) {
-    return fail(connection,
-                first_answer(done.reply).error == CounterAnswer::Error::kOverflow
-                    ? "ERR increment or decrement would overflow"
-                    : "BOUNDS REJECTED when this increment was first sent, the new value would "
-                      "have been below MIN or above MAX. Nothing was changed. If you repeat it, "
-                      "you get the same answer. To try again, send it with another key or SEQ");
-  }
-  fail(connection, not_executed_text(done.reason));
-}
-
 // Replies to TALLY.OUTCOME with three values: whether the increment was applied, the new value of
 // the counter, and the index of the log entry that determined the outcome.
-void RedisServer::reply_outcome(Connection& connection, const TallySlot& slot) {
+void reply_outcome(RedisParts& parts, RedisConnection& connection, const TallySlot& slot) {
   const Client::Done& done = *slot.done;
   const bool applied = done.outcome == Outcome::kOk;
   const bool refused = done.reason == Reason::kRefused;
@@ -336,19 +180,19 @@ void RedisServer::reply_outcome(Connection& connection, const TallySlot& slot) {
   // and a sequence number. `name_hash` is set only in the second case.
   const bool by_key = slot.name_hash == 0;
   if (done.reason == Reason::kExpired) {
-    return fail(connection, by_key ? kKeyExpired : kSessionExpired);
+    return put_failure(parts, connection, by_key ? kKeyExpired : kSessionExpired);
   }
-  if (done.reason == Reason::kStaleSequence) return fail(connection, kAnswerDeleted);
-  if (done.reason == Reason::kWindow) return fail(connection, kNotYetExecuted);
-  if (done.reason == Reason::kKeysFull) return fail(connection, kNoRoomForOutcome);
+  if (done.reason == Reason::kStaleSequence) return put_failure(parts, connection, kAnswerDeleted);
+  if (done.reason == Reason::kWindow) return put_failure(parts, connection, kNotYetExecuted);
+  if (done.reason == Reason::kKeysFull) return put_failure(parts, connection, kNoRoomForOutcome);
   // The client asked whether an earlier increment was applied, but the lookup itself failed, for
   // example because there was no leader. So tell the client that the outcome is still unknown.
   if (!applied && !refused && done.reason != Reason::kNeverApplied) {
-    return fail(connection, kUnknownLookupFailed);
+    return put_failure(parts, connection, kUnknownLookupFailed);
   }
   const CounterAnswer answer = first_answer(done.reply);
   if ((applied || refused) && slot.name_hash != 0 && answer.name_hash != slot.name_hash) {
-    return fail(connection, kOtherCounter);
+    return put_failure(parts, connection, kOtherCounter);
   }
   put_array(connection.out, 3);
   // If an idempotency key is unknown, its increment may still have been applied long ago, because
@@ -361,6 +205,63 @@ void RedisServer::reply_outcome(Connection& connection, const TallySlot& slot) {
     put_null(connection.out, connection.resp3);
   }
   put_integer(connection.out, static_cast<int64_t>(done.index.value()));
+}
+
+}  // namespace
+
+Origin origin_for_quota(const RedisCall& call) {
+  const bool exempt = !call.parts.config.users_file.empty() &&
+                      permission_of(call.connection) == Permission::kAdminister;
+  return exempt ? Origin(0) : call.connection.origin();
+}
+
+std::string read_tally_command(const RedisCall& call, TallySlot& slot) {
+  if (call.command.verb == RedisVerb::kTallyOpen) {
+    slot.secret = call.parts.platform.random_bits();
+    slot.operation = Client::OpenSession{slot.secret};
+    return {};
+  }
+  Client::Execute execute;
+  std::string error = parse(call.command.verb, call.arguments, execute);
+  if (!error.empty()) return error;
+  if (auto* keyed = std::get_if<Client::Execute::Keyed>(&execute.identity)) {
+    keyed->origin = origin_for_quota(call);
+  } else if (execute.command.empty()) {
+    slot.name_hash = counter_name_hash(call.arguments[1]);
+  }
+  slot.operation = std::move(execute);
+  return {};
+}
+
+void reply_to_tally_command(RedisParts& parts, RedisConnection& connection, const TallySlot& slot) {
+  const Client::Done& done = *slot.done;
+  if (slot.verb == RedisVerb::kTallyOutcome) return reply_outcome(parts, connection, slot);
+  if (done.outcome == Outcome::kUnknown) {
+    ++parts.counts.unknown;
+    return put_failure(parts, connection,
+                       slot.verb == RedisVerb::kTallyOpen      ? kUnknownOpen
+                       : done.reason == Reason::kExpired       ? kUnknownExpired
+                       : done.reason == Reason::kStaleSequence ? kUnknownStale
+                       : done.reason == Reason::kWindow        ? kUnknownWindow
+                       : done.reason == Reason::kKeysFull      ? kUnknownKeysFull
+                                                               : kUnknownIncrement);
+  }
+  if (done.outcome == Outcome::kOk) {
+    if (slot.verb == RedisVerb::kTallyOpen) {
+      return put_bulk(connection.out, session_text(SessionId(done.index.value(), slot.secret)));
+    }
+    return put_integer(connection.out, first_answer(done.reply).value);
+  }
+  if (done.reason == Reason::kRefused) {
+    return put_failure(
+        parts, connection,
+        first_answer(done.reply).error == CounterAnswer::Error::kOverflow
+            ? "ERR increment or decrement would overflow"
+            : "BOUNDS REJECTED when this increment was first sent, the new value would "
+              "have been below MIN or above MAX. Nothing was changed. If you repeat it, "
+              "you get the same answer. To try again, send it with another key or SEQ");
+  }
+  put_failure(parts, connection, not_executed_text(done.reason));
 }
 
 }  // namespace tally

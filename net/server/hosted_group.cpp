@@ -129,6 +129,7 @@ NodeConfig node_config(Platform& platform, const ServerOptions& options, const I
   // delay short, because the leader will suddenly need that follower if another one fails.
   config.raft.deferral = std::min(kDeferral, options.heartbeat_interval);
   config.incarnation = platform.random_word();
+  config.network_may_duplicate = false;
   return config;
 }
 
@@ -347,7 +348,8 @@ std::string HostedGroup::start_records(const ListenAddress& address) {
       .connection_count_max = std::min(options_.connection_count_max, kHttpConnectionsMax),
       .credentials = process_.port.config().credentials,
       .allows_plain = options_.insecure,
-      .kind = kOfClient};
+      .kind = kOfClient,
+      .thresholds = options_.thresholds};
   const uint64_t seed = process_.platform.random_word();
   const uint64_t secret = process_.platform.random_word();
   records_ = std::make_unique<RecordsServer>(
@@ -591,6 +593,7 @@ void HostedGroup::route(Envelope&& envelope) {
       return;
     }
     if (is_client(envelope.to)) {
+      --unanswered_count_;
       metrics_.on_answer(outcome);
     } else {
       ++forwarded_answer_count_;
@@ -606,6 +609,9 @@ void HostedGroup::on_envelope(Envelope&& envelope) {
     if (!from_client) return;
     return refuse(envelope, Outcome::kNotApplied, Reason::kNotLeader, "the node is starting");
   }
+  if (from_client && is_stopping_) {
+    return refuse(envelope, Outcome::kNotApplied, Reason::kStopping, "the node is stopping");
+  }
   has_new_input_ = true;
   if (request == nullptr) return receive(std::move(envelope));
   metrics_.on_request(from_client, [this] { return now(); });
@@ -618,6 +624,7 @@ void HostedGroup::on_envelope(Envelope&& envelope) {
                   "a command may change only one counter; to change several at once, use MULTI and "
                   "EXEC at the Redis port");
   }
+  if (from_client) ++unanswered_count_;
   submit_or_hold_request(std::move(envelope));
 }
 
@@ -754,8 +761,15 @@ void HostedGroup::on_peer_gone(NodeId peer) {
   node_->report_gone(peer);
 }
 
-void HostedGroup::hand_over() {
-  if (!started_) return;
+bool HostedGroup::has_stopped() const {
+  const auto is_done = [](const FrontEnd* front_end) { return front_end->has_stopped(); };
+  return !is_stopping_ || (!handing_over_ && unanswered_count_ == 0 &&
+                           std::all_of(front_ends_.begin(), front_ends_.end(), is_done));
+}
+
+void HostedGroup::stop() {
+  if (!started_ || std::exchange(is_stopping_, true)) return;
+  for (FrontEnd* front_end : front_ends_) front_end->stop(now());
   has_new_input_ = true;
   handing_over_ = node_->raft().is_leader() && node_->raft().members().voter_count() > 1;
   // Drop to the lowest priority, so that no leader hands leadership to this node while it is

@@ -88,10 +88,11 @@ class HostedGroup final : private Clock,
   const NodeFile& node_file() const { return node_file_; }
   Transport& transport() { return *transport_; }
 
-  // Prepares for the end of the process. If this node leads the group, it hands leadership over,
-  // and is_handing_over() returns true until this has succeeded or failed.
-  void hand_over();
-  bool is_handing_over() const { return handing_over_; }
+  // Takes no more requests from clients, and hands leadership over if this node leads. The group
+  // must keep running until has_stopped(): by then, every request that it has taken is answered,
+  // and the handover has succeeded or failed.
+  void stop();
+  bool has_stopped() const;
   // Disconnects the clients, and begins to save the information that the nodes need to detect lost
   // log entries after a restart. Afterwards, only node_file() may be used, and the port must go.
   void close();
@@ -156,7 +157,9 @@ class HostedGroup final : private Clock,
   const bool has_counters_;   // machine_ consists of counters
   const bool had_node_file_;  // the file NODE existed before this start
   const Time started_at_;
+  bool is_stopping_ = false;
   bool handing_over_ = false;
+  size_t unanswered_count_ = 0;  // the requests of clients at Tally's own port
   std::string failure_;
   // Why this node last failed to use an entry or a snapshot from the leader. `tallyctl status`
   // shows this error until obstacle_until_.

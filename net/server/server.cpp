@@ -95,9 +95,10 @@ void Server::continue_close() {
 
 // Returns true if the process must end now because of a signal.
 bool Server::is_stopped() const {
-  const auto hands_over = [](const auto& group) { return group->is_handing_over(); };
-  return stop_signal_count_ > 1 ||
-         (stop_signal_count_ == 1 && std::none_of(groups_.begin(), groups_.end(), hands_over));
+  if (stop_signal_count_ != 1) return stop_signal_count_ > 1;
+  const auto has_stopped = [](const auto& group) { return group->has_stopped(); };
+  return std::all_of(groups_.begin(), groups_.end(), has_stopped) ||
+         platform_.now() >= step_timeout_;
 }
 
 // Returns an error message if one of the groups cannot continue, and otherwise an empty string.
@@ -232,7 +233,12 @@ void Server::stop() {
   ++stop_signal_count_;
   wants_turn_ = true;
   if (step_ != Step::kServing) return;
-  for (const auto& group : groups_) group->hand_over();
+  for (const auto& group : groups_) group->stop();
+  // This is enough for all clients but those that do not read their answers.
+  const Thresholds& thresholds = options_.thresholds;
+  step_timeout_ = platform_.now() + thresholds.stop_begins_commands_for +
+                  std::max(options_.request_timeout, 2 * options_.election_timeout_min) +
+                  2 * thresholds.linger;
 }
 
 void Server::describe() {
@@ -278,6 +284,10 @@ std::string Server::monitoring_page(std::string_view path, int& code) {
   }
   if (path == "/healthz") return "ok\n";
   if (path == "/readyz") {
+    if (phase() == Phase::kStopping) {
+      code = 503;
+      return "the node is stopping\n";
+    }
     for (const auto& group : groups_) {
       const std::string error = not_ready_reason(group->metrics().status);
       if (error.empty()) continue;

@@ -54,8 +54,8 @@ class Server final {
 
   // ---- What signals do. Call these between two turns, or from a callback of the platform.
 
-  // Ends the server. A leader first hands over leadership, which takes at most one election
-  // timeout. A second call ends it without waiting for that.
+  // Ends the server, as soon as it has answered the requests that it has read, and has handed over
+  // leadership. A second call ends it without waiting for that.
   void stop();
   // Reads the options, the users of the Redis port and the certificates again, and applies what can
   // be changed while the node is running (see ServerOption::is_reloadable).

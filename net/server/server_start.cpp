@@ -251,13 +251,15 @@ std::string Server::listen() {
   if (!options_.metrics_listen.empty()) {
     monitoring_ = std::make_unique<HttpServer>(
         platform_, HttpConfig(), [this](uint64_t client, const HttpRequest& request) {
-          int code = 405;
-          std::string page = "only GET and HEAD are allowed\n";
-          if (request.method == "GET" || request.method == "HEAD") {
-            code = 200;
-            page = monitoring_page(request.path, code);
+          HttpResponse response{.type = "text/plain; version=0.0.4; charset=utf-8"};
+          if (request.only_reads()) {
+            response.body = monitoring_page(request.path, response.code);
+          } else {
+            response.code = request.method == "OPTIONS" ? 204 : 405;
+            response.body = "only GET and HEAD are allowed\n";
+            response.allow = "GET, HEAD, OPTIONS";
           }
-          monitoring_->answer(client, code, "text/plain; version=0.0.4; charset=utf-8", page);
+          monitoring_->answer(client, response);
         });
     error = monitoring_->start(metrics_port_.address);
     if (!error.empty()) return "--metrics-listen: " + error;

@@ -64,6 +64,14 @@ struct Thresholds {
   // for this long.
   Duration unread_timeout = std::chrono::seconds(10);
 
+  // ---- The end of a connection, and of the server
+
+  // If a client may still be sending, the server waits this long for it to close the connection.
+  Duration linger = std::chrono::seconds(1);
+  // A stopping server begins the commands that it has already read for this long, and refuses the
+  // rest.
+  Duration stop_begins_commands_for = std::chrono::seconds(1);
+
   // ---- The file NODE
 
   // A node saves how far every node's log has grown at least this often, to detect an old backup.

@@ -44,6 +44,11 @@ class FrontEnd {
   virtual size_t reply(Time now) = 0;
   // Called when the operator has changed the limits of the running node.
   virtual void set_limits(const NodeLimits& limits) = 0;
+  // Called once, when the node is asked to stop. The front end takes no more requests, but answers
+  // those that it has, so the node must keep running until has_stopped().
+  virtual void stop(Time now) = 0;
+  // REQUIRES: stop() was called.
+  virtual bool has_stopped() const = 0;
 };
 
 }  // namespace tally

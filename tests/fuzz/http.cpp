@@ -1,37 +1,39 @@
 // Fuzz target for the HTTP interface through which clients read and write records. The input is
 // what a client sends on one connection. `./dev fuzz http` builds and runs the target.
-#include "net/http/http.h"
-
 #include <cstddef>
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <variant>
 
 #include "core/check.h"
 #include "core/records/records.h"
-#include "net/records/records_server.h"
+#include "net/http/parser.h"
+#include "net/records/body.h"
+#include "net/records/call.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+  using Status = tally::HttpParser::Status;
   std::string_view bytes(reinterpret_cast<const char*>(data), size);
+  // Few changes of a request keep its length right, so try the input as a body too.
+  tally::read_record_body(bytes, {.id = "a"});
   tally::Records records;
-  tally::HttpRequest http;
-  size_t request_bytes = 0;
-  bool keep_alive = true;
-  while (tally::parse_http_request(bytes, http, request_bytes, keep_alive) == 200) {
-    CHECK(request_bytes > 0 && request_bytes <= bytes.size());
-    std::string text;
+  tally::HttpParser parser;
+  while (parser.parse(bytes) == Status::kComplete) {
+    const auto translated = tally::to_record_call(parser.take_request());
+    const auto* call = std::get_if<tally::RecordCall>(&translated);
+    if (call == nullptr) continue;
+    const std::string text = call->text();
     std::string reply;
-    if (tally::to_record_request(http, text) == 200) {
-      if (http.method == "GET") {
-        records.read(text, reply);
-      } else {
-        // Check that no HTTP request, however malformed, gets translated into an invalid command.
-        CHECK(records.command_error(text).empty(), "{}", text);
-        records.apply(tally::LogTime(1), text, reply);
-      }
-      tally::record_reply_json(reply, tally::LogIndex(1));
+    if (call->reads()) {
+      records.read(text, reply);
+    } else {
+      // Check that no HTTP request, however malformed, gets translated into an invalid command.
+      CHECK(records.command_error(text).empty(), "{}", text);
+      records.apply(tally::LogTime(1), text, reply);
     }
-    bytes.remove_prefix(request_bytes);
+    tally::judge_preconditions(*call, tally::record_version_in(reply));
+    tally::record_reply_json(reply, tally::LogIndex(1));
   }
   return 0;
 }

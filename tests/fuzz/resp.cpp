@@ -27,12 +27,12 @@ constexpr RespLimits kFuzzLimits{.argument_count_max = 8,
 
 // Parses all complete commands in `bytes` and appends them to `seen` as text. An incomplete command
 // stays in `bytes`. If there is an error, sets `failed` and stops.
-void take_commands(std::string& bytes, bool& failed, std::string& seen) {
+void take_commands(std::string& bytes, RespProgress& progress, bool& failed, std::string& seen) {
   RespCommand command;
   while (!failed && !bytes.empty()) {
-    const RespStatus status = parse_command(bytes, kFuzzLimits, command);
+    const RespStatus status = parse_command(bytes, kFuzzLimits, command, progress);
     if (status == RespStatus::kNeedMore) {
-      CHECK(command.bytes_needed > bytes.size());
+      CHECK(progress.bytes_needed > bytes.size());
       CHECK(bytes.size() < kFuzzLimits.command_bytes_max, "{} bytes held", bytes.size());
       return;
     }
@@ -55,13 +55,15 @@ void parse_whole_and_bytewise(std::string_view bytes) {
   std::string whole(bytes);
   std::string whole_seen;
   bool whole_failed = false;
-  take_commands(whole, whole_failed, whole_seen);
+  RespProgress whole_progress;
+  take_commands(whole, whole_progress, whole_failed, whole_seen);
   std::string split;
   std::string split_seen;
   bool split_failed = false;
+  RespProgress split_progress;
   for (const char byte : bytes) {
     split.push_back(byte);
-    take_commands(split, split_failed, split_seen);
+    take_commands(split, split_progress, split_failed, split_seen);
     if (split_failed) break;
   }
   CHECK(whole_seen == split_seen && whole_failed == split_failed);

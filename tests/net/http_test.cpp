@@ -77,18 +77,28 @@ class HttpServerTest : public ::testing::Test {
     return answer;
   }
 
+  // Sends a request that the server does not answer by itself, and waits until it has arrived.
+  void ask_for_later(int client) {
+    const size_t count = waiting_.size();
+    const std::string question = "GET /later HTTP/1.1\r\nHost: x\r\n\r\n";
+    ASSERT_EQ(send(client, question.data(), question.size(), 0), ssize_t(question.size()));
+    const Time until = monotonic_now() + std::chrono::seconds(10);
+    while (waiting_.size() == count && monotonic_now() < until) platform_.poll(until, Poll::kAll);
+    ASSERT_GT(waiting_.size(), count);
+  }
+
   PosixPlatform platform_;
   // The clients that are still waiting for an answer.
   std::vector<uint64_t> waiting_;
-  HttpServer server_{platform_, HttpConfig{.connection_count_max = 2},
-                     [this](uint64_t client, const HttpRequest& request) {
-                       // Leave requests for the path "/later" unanswered, so that a test can choose
-                       // when to answer them.
-                       if (request.path == "/later") return waiting_.push_back(client);
-                       server_.answer(client, 200, "text/plain",
-                                      fmt::format("{} {} {} {}\n", request.method, request.path,
-                                                  request.query, request.body));
-                     }};
+  HttpServer server_{
+      platform_, HttpConfig{.connection_count_max = 2},
+      [this](uint64_t client, const HttpRequest& request) {
+        // Leave requests for the path "/later" unanswered, so that a test can choose
+        // when to answer them.
+        if (request.path == "/later") return waiting_.push_back(client);
+        server_.answer(client, {.body = fmt::format("{} {} {} {}\n", request.method, request.path,
+                                                    request.query, request.body)});
+      }};
 
  private:
   const std::string address_ = free_address();
@@ -110,57 +120,68 @@ TEST_F(HttpServerTest, DoesNotSpinWhenOutOfFileDescriptors) {
     }
     EXPECT_LT(turn_count, 10) << "the loop must not wake up again and again";
   }
-  const std::string answer = ask(client, "GET /hello?a=b HTTP/1.1\r\n\r\n", "\n");
+  const std::string answer = ask(client, "GET /hello?a=b HTTP/1.1\r\nHost: x\r\n\r\n", "\n");
   EXPECT_TRUE(answer.ends_with("\r\n\r\nGET /hello a=b \n")) << answer;
 }
 
 TEST_F(HttpServerTest, AnswersSeveralRequestsOnOneConnection) {
   const int client = connect();
   // The second request arrives together with the first one, but is not complete.
-  std::string answer = ask(
-      client, "GET /1 HTTP/1.1\r\n\r\nPUT /2 HTTP/1.1\r\nHost: x\r\ncontent-length:  5\r\n\r\nab",
-      "GET /1  \n");
+  std::string answer = ask(client,
+                           "GET /1 HTTP/1.1\r\nHost: x\r\n\r\nPUT /2 HTTP/1.1\r\nHost: "
+                           "x\r\ncontent-length:  5\r\n\r\nab",
+                           "GET /1  \n");
   EXPECT_TRUE(answer.starts_with("HTTP/1.1 200 OK\r\n")) << answer;
-  answer = ask(client, "cdeHEAD /3 HTTP/1.1\r\n\r\n", "\r\n\r\n");
+  answer = ask(client, "cdeHEAD /3 HTTP/1.1\r\nHost: x\r\n\r\n", "\r\n\r\n");
   EXPECT_NE(answer.find("\r\n\r\nPUT /2  abcde\n"), std::string::npos) << answer;
   EXPECT_NE(answer.find("Content-Length: 10\r\n\r\n"), std::string::npos) << answer;
-  answer = ask(client, "GET /4 HTTP/1.1\r\nConnection: Close\r\n\r\n", "");
+  answer = ask(client, "GET /4 HTTP/1.1\r\nHost: x\r\nConnection: Close\r\n\r\n", "");
   EXPECT_TRUE(answer.ends_with("GET /4  \nclosed")) << answer;
 }
 
-TEST_F(HttpServerTest, ALateAnswerToAnEvictedClientIsDropped) {
-  const int client = connect();
-  const std::string question = "GET /later HTTP/1.1\r\n\r\n";
-  for (const int each : {client, connect()}) {
-    ASSERT_EQ(send(each, question.data(), question.size(), 0), ssize_t(question.size()));
-  }
-  const Time until = monotonic_now() + std::chrono::seconds(10);
-  while (waiting_.size() < 2 && monotonic_now() < until) platform_.poll(until, Poll::kAll);
-  ASSERT_EQ(waiting_.size(), 2u);
-  // The server allows only two connections. To make room for this third one, it closes the
-  // connection that has been silent for longest.
-  EXPECT_TRUE(ask(connect(), "GET / HTTP/1.0\r\n\r\n", "").ends_with("closed"));
-  for (const uint64_t each : waiting_) server_.answer(each, 200, "text/plain", "done");
-  EXPECT_EQ(ask(client, "", "done"), "closed");
+TEST_F(HttpServerTest, ANewClientNeverCostsAnotherItsAnswer) {
+  // The server allows only two connections.
+  const int first = connect();
+  ask_for_later(first);
+  const int idle = connect();
+  ask_for_later(connect());
+  EXPECT_EQ(ask(idle, "", ""), "closed");
+  EXPECT_TRUE(ask(connect(), "", "").starts_with("HTTP/1.1 503 "));
+  server_.answer(waiting_[0], {.body = "done"});
+  EXPECT_TRUE(ask(first, "", "done").ends_with("done"));
 }
 
-TEST_F(HttpServerTest, RefusesBadRequests) {
-  const std::vector<std::pair<std::string, int>> requests = {
-      {"hello\r\n\r\n", 400},
-      {"GET /\r\n\r\n", 400},
-      {"PUT / HTTP/1.1\r\nContent-Length: 5x\r\n\r\n", 400},
-      {"PUT / HTTP/1.1\r\nContent-Length: -1\r\n\r\n", 400},
-      {"PUT / HTTP/1.1\r\nContent-Length : 5\r\n\r\n", 400},
-      {"PUT / HTTP/1.1\r\nContent-Length: 5\r\nContent-Length: 0\r\n\r\n", 400},
-      {"PUT / HTTP/1.1\r\nContent-Length: 100000\r\n\r\n", 413},
-      {"PUT / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n", 411},
-      {"GET /" + std::string(9000, 'x'), 431},
-  };
-  for (const auto& [request, code] : requests) {
-    const std::string answer = ask(connect(), request, "");
-    EXPECT_TRUE(answer.starts_with(fmt::format("HTTP/1.1 {} ", code))) << request << answer;
-    EXPECT_TRUE(answer.ends_with("closed")) << answer;
-  }
+TEST_F(HttpServerTest, TellsAWaitingClientToSendItsBody) {
+  const int client = connect();
+  EXPECT_EQ(ask(client,
+                "PUT / HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\n"
+                "Transfer-Encoding: chunked\r\n\r\n",
+                "\r\n\r\n"),
+            "HTTP/1.1 100 Continue\r\n\r\n");
+  EXPECT_TRUE(ask(client, "2\r\nab\r\n0\r\n\r\n", "ab\n").ends_with("PUT /  ab\n"));
+}
+
+TEST_F(HttpServerTest, AClientThatKeepsSendingStillGetsItsError) {
+  const int client = connect();
+  const std::string body(20'000, 'x');
+  const std::string answer =
+      ask(client, "PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: 100000\r\n\r\n" + body, "");
+  EXPECT_TRUE(answer.starts_with("HTTP/1.1 413 ")) << answer;
+  EXPECT_TRUE(answer.ends_with("{\"error\":\"the body is longer than 65536 bytes\"}closed"));
+  EXPECT_EQ(ask(client, body, ""), "closed") << "the connection was not reset";
+}
+
+TEST_F(HttpServerTest, AStoppingServerAnswersWhatItHasBegun) {
+  const int idle = connect();
+  const int busy = connect();
+  ask_for_later(busy);
+  server_.stop();
+  EXPECT_EQ(ask(idle, "", ""), "closed");
+  EXPECT_TRUE(server_.has_connections());
+  server_.answer(waiting_[0], {.body = "done"});
+  const std::string answer = ask(busy, "", "");
+  EXPECT_NE(answer.find("Connection: close\r\n"), std::string::npos) << answer;
+  EXPECT_TRUE(answer.ends_with("doneclosed")) << answer;
 }
 
 }  // namespace

@@ -56,6 +56,14 @@ class RedisTest : public testing::Test, protected RedisOwner {
                 .data = data_of(log_command_of(request, limits_))})
         .front();
   }
+  void raise_feature_level() {
+    state_.apply(
+        {.index = state_.applied_index() + 1,
+         .term = Term(1),
+         .log_time = LogTime(1),
+         .type = EntryType::kCommand,
+         .data = data_of({.kind = LogCommand::Kind::kTick, .feature_level = FeatureLevel::k2})});
+  }
   void answer(const Envelope& request, const Answer& answer) {
     ClientResponse response;
     response.request_id = std::get<ClientRequest>(request.message).request_id;
@@ -71,6 +79,13 @@ class RedisTest : public testing::Test, protected RedisOwner {
     EXPECT_EQ(reply.substr(0, 5), "$34\r\n");
     return reply.substr(5, 34);
   }
+  bool exceeds_counter_limit(const ClientRequest& request) const {
+    const Bytes* command = command_in(request);
+    const StateMachine& machine = state_.machine();
+    return command != nullptr &&
+           machine.record_count() + machine.added_record_count(command->view(), 0) >
+               counter_count_max_;
+  }
   // Takes the place of the node: executes the oldest request, and answers it.
   void serve_one() {
     ASSERT_FALSE(requests_.empty());
@@ -80,6 +95,8 @@ class RedisTest : public testing::Test, protected RedisOwner {
     if (is_read(message)) {
       const LogIndex index = state_.applied_index() + apply_lag_;
       answer(request, {.index = index});
+    } else if (exceeds_counter_limit(message)) {
+      answer(request, {.outcome = Outcome::kRejected, .reason = Reason::kRecordsFull});
     } else {
       answer(request, apply(message));
     }
@@ -163,6 +180,7 @@ class RedisTest : public testing::Test, protected RedisOwner {
   ReplicatedState state_ = counter_state();
   Duration clock_offset_{0};  // how far the server's clock is ahead of the real time
   bool leads_ = true;
+  uint64_t counter_count_max_ = 1'000'000;
   std::string leader_address_;
   // How many log entries the node pretends to be behind the leader. A read is answered only after
   // that many more entries are applied.
@@ -415,7 +433,9 @@ TEST_F(RedisTest, AnUnknownOutcomeAppliesToAllIncrementsOfARequest) {
   step();
   const std::string replies = receive(fd);
   EXPECT_EQ(replies.substr(0, 9), "-UNKNOWN ");
-  EXPECT_NE(replies.find("\r\n-CLUSTERDOWN NOT_APPLIED "), std::string::npos);
+  serve();
+  EXPECT_EQ(receive(fd).substr(0, 16), "$1\r\n1\r\n-UNKNOWN ")
+      << "the read does not fail with them";
   EXPECT_EQ(server_->counts().unknown, 2u);
 }
 
@@ -485,8 +505,9 @@ TEST_F(RedisTest, ARefusedNewCounterDoesNotAffectOtherClients) {
   step();
   ASSERT_EQ(requests_.size(), 2u);
   serve_one();
-  refuse_one(Outcome::kRejected, Reason::kRecordsFull);
-  EXPECT_EQ(receive(new_counter_fd).substr(0, 17), "-ERR NOT_APPLIED ");
+  counter_count_max_ = 1;
+  serve();
+  EXPECT_EQ(receive(new_counter_fd).substr(0, 22), ":32\r\n-ERR NOT_APPLIED ");
   for (const int fd : crowd) EXPECT_EQ(receive(fd).substr(0, 1), ":");
 }
 
@@ -519,6 +540,7 @@ TEST_F(RedisTest, ManyCountersAreReadAtOnce) {
 }
 
 TEST_F(RedisTest, RepliesKeepTheOrderOfCommands) {
+  raise_feature_level();
   const std::string session = open_session();
   ask("INCR a");
   const int fd = connect();
@@ -594,6 +616,15 @@ TEST_F(RedisTest, AReadWaitsUntilItsReadIndexIsApplied) {
   apply({.operation = OpenSessionRequest{}});
   step();
   EXPECT_EQ(receive(fd), "$1\r\n1\r\n");
+}
+
+TEST_F(RedisTest, ANodeThatIsBehindDoesNotBlameTheLeader) {
+  apply_lag_ = 1;
+  EXPECT_EQ(ask("GET a"), "");
+  clock_offset_ += config_.limits.request_timeout + seconds(1);
+  step();
+  EXPECT_TRUE(
+      receive(fds_.front()).starts_with("-TRYAGAIN NOT_APPLIED this node has not caught up"));
 }
 
 TEST_F(RedisTest, AReadWithoutALeaderFailsAfterTheTimeout) {
@@ -767,19 +798,109 @@ TEST_F(RedisTest, AFollowerSaysWhyASequenceNumberIsWrong) {
 }
 
 TEST_F(RedisTest, ARefusedNewCounterDoesNotFailTheRestOfAPipeline) {
-  config_.limits.record_count_max = 10;
+  counter_count_max_ = 3;
+  ask("INCR a");
+  const std::string replies = ask("INCR a\r\nINCR b\r\nINCR c\r\nINCR d\r\nGET a\r\nINCR b");
+  EXPECT_TRUE(replies.starts_with(":2\r\n:1\r\n:1\r\n-ERR NOT_APPLIED this command would create"));
+  EXPECT_TRUE(replies.ends_with("no longer need\r\n$1\r\n2\r\n:2\r\n")) << replies;
+  EXPECT_EQ(server_->counts().commands[static_cast<size_t>(RedisCommandKind::kIncrement)], 6u);
+}
+
+TEST_F(RedisTest, CountersNearTheLimitAreCreatedInOneEntry) {
+  counter_count_max_ = config_.limits.record_count_max = 1000;
   start();
-  for (int i = 0; i < 9; ++i) ask("INCR c" + std::to_string(i));
+  const auto create = [&](int first, int end) {
+    std::string lines = "INCR c0";
+    for (int i = first; i < end; ++i) lines += fmt::format("\r\nINCR c{}", i);
+    return ask(lines);
+  };
+  create(1, 900);
+  const LogIndex before = state_.applied_index();
+  EXPECT_EQ(create(900, 1000).find('-'), std::string::npos);
+  EXPECT_EQ(state_.applied_index(), before + 1);
+}
+
+TEST_F(RedisTest, FullDisksFailTheIncrementsOfAPipelineButNotItsReads) {
+  ask("INCR a");
   const int fd = connect();
-  send_bytes(fd, "INCR c0\r\nINCR new\r\nINCR c1\r\nGET c0\r\n");
+  send_bytes(fd, "INCR a\r\nGET a\r\nINCR a\r\n");
   step();
-  serve_one();
-  EXPECT_EQ(receive(fd), ":2\r\n");
+  refuse_one(Outcome::kNotApplied, Reason::kDiskFull);
+  clock_offset_ += std::chrono::milliseconds(50);
   step();
-  refuse_one(Outcome::kRejected, Reason::kRecordsFull);
-  EXPECT_EQ(receive(fd).substr(0, 1), "-");
+  refuse_one(Outcome::kNotApplied, Reason::kDiskFull);
   serve();
-  EXPECT_EQ(receive(fd), ":2\r\n$1\r\n2\r\n");
+  const std::string full = "-TRYAGAIN NOT_APPLIED the disks are full";
+  const std::string replies = receive(fd);
+  EXPECT_TRUE(replies.starts_with(full)) << replies;
+  EXPECT_NE(replies.find("\r\n$1\r\n1\r\n" + full), std::string::npos) << replies;
+}
+
+TEST_F(RedisTest, LongPipelinesLeaveRoomForOtherClients) {
+  config_.limits.waiting_count_max = 1000;
+  start();
+  ask("INCR a");
+  std::string pipeline;
+  for (int i = 0; i < 400; ++i) pipeline += "INCR a\r\n";
+  connect_and_send(10, pipeline);
+  serve();
+  EXPECT_EQ(server_->counts().shed, 0u);
+  EXPECT_EQ(counters_in(state_).value("a"), 4001);
+}
+
+TEST_F(RedisTest, AStoppingServerAnswersWhatItHasReadAndReadsNoMore) {
+  ask("INCR a");
+  const int idle = connect();
+  const int fd = connect();
+  send_bytes(fd, "INCR a\r\nPING\r\nINCR a\r\n");
+  step();
+  server_->stop(monotonic_now());
+  send_bytes(fd, "INCR late\r\n");
+  step();
+  EXPECT_TRUE(is_closed(idle));
+  EXPECT_FALSE(server_->has_stopped());
+  serve();
+  EXPECT_EQ(receive(fd), ":2\r\n+PONG\r\n:3\r\n");
+  EXPECT_TRUE(is_closed(fd));
+  EXPECT_EQ(counters_in(state_).value("late"), 0);
+  clock_offset_ += config_.thresholds.linger;
+  step();
+  EXPECT_TRUE(server_->has_stopped());
+}
+
+TEST_F(RedisTest, AServerThatIsAboutToExitBeginsNothing) {
+  ask("INCR a");
+  const int fd = connect();
+  send_bytes(fd, "INCR a\r\nPING\r\nINCR a\r\n");
+  step();
+  server_->stop(monotonic_now() - config_.thresholds.stop_begins_commands_for);
+  serve();
+  EXPECT_TRUE(
+      receive(fd).starts_with(":2\r\n+PONG\r\n-TRYAGAIN NOT_APPLIED this node is stopping"));
+  EXPECT_EQ(counters_in(state_).value("a"), 2);
+}
+
+TEST_F(RedisTest, CommandsWithKeysKeepTheirOrderThroughRetries) {
+  for (const bool has_chains : {false, true}) {
+    if (has_chains) raise_feature_level();
+    std::string commands;
+    std::string wanted;
+    for (int i = 0; i < 20; ++i) {
+      commands += fmt::format(
+          "TALLY.INCRBY a 1 ONCE up{0}{1}\r\nTALLY.INCRBY a -1 ONCE down{0}{1} MIN 0\r\n", i,
+          has_chains);
+      wanted += ":1\r\n:0\r\n";
+    }
+    const int fd = connect_and_send(1, commands).front();
+    step();
+    EXPECT_EQ(requests_.size(), has_chains ? SessionPool::kChainLengthMax : 1);
+    while (!requests_.empty()) refuse_one(Outcome::kUnknown, Reason::kLeadershipLost);
+    for (int i = 0; i < 100; ++i) {
+      clock_offset_ += std::chrono::milliseconds(1);
+      serve();
+    }
+    EXPECT_EQ(receive(fd), wanted);
+  }
 }
 
 TEST_F(RedisTest, AnIncrementWithAnIdempotencyKeyIsAppliedOnce) {

@@ -24,18 +24,19 @@ constexpr RespLimits kLimits{};
 struct ParsedInput {
   std::vector<Words> commands;
   std::string error;
+  RespProgress progress;
   size_t incomplete_bytes = 0;  // the size of the incomplete command at the end, in bytes
 };
 
 void consume_commands(std::string& bytes, const RespLimits& limits, ParsedInput& parsed) {
   RespCommand command;
   while (!bytes.empty() && parsed.error.empty()) {
-    switch (parse_command(bytes, limits, command)) {
+    switch (parse_command(bytes, limits, command, parsed.progress)) {
       case RespStatus::kOk:
         parsed.commands.emplace_back(command.arguments.begin(), command.arguments.end());
         bytes.erase(0, command.consumed);
         break;
-      case RespStatus::kNeedMore: EXPECT_GT(command.bytes_needed, bytes.size()); return;
+      case RespStatus::kNeedMore: EXPECT_GT(parsed.progress.bytes_needed, bytes.size()); return;
       case RespStatus::kError: parsed.error = command.error; break;
     }
   }
@@ -87,11 +88,13 @@ TEST(Resp, ALineOfWordsIsACommand) {
 
 TEST(Resp, ErrorMessagesMatchThoseOfRedis) {
   EXPECT_EQ(error_of("*x\r\n"), "Protocol error: invalid multibulk length");
-  EXPECT_EQ(error_of("*16385\r\n"), "Protocol error: invalid multibulk length");
+  EXPECT_EQ(error_of("*16385\r\n"),
+            "Protocol error: invalid multibulk length: at most 16384 arguments are allowed");
   EXPECT_EQ(error_of("*01\r\n"), "Protocol error: invalid multibulk length");
   EXPECT_EQ(error_of("*1\r\n:5\r\n"), "Protocol error: expected '$', got ':'");
   EXPECT_EQ(error_of("*1\r\n$-1\r\n"), "Protocol error: invalid bulk length");
-  EXPECT_EQ(error_of("*1\r\n$16385\r\n"), "Protocol error: invalid bulk length");
+  EXPECT_EQ(error_of("*1\r\n$16385\r\n"),
+            "Protocol error: invalid bulk length: an argument may have at most 16384 bytes");
   EXPECT_EQ(error_of("*1\r\n$99999999999999999999\r\n"), "Protocol error: invalid bulk length");
   EXPECT_EQ(error_of("*" + std::string(40, '1')), "Protocol error: too big mbulk count string");
   EXPECT_EQ(error_of("*1\r\n$" + std::string(40, '1')),
@@ -107,9 +110,11 @@ TEST(Resp, LimitsAreEnforcedBeforeThePayloadArrives) {
                           .argument_bytes_max = 10,
                           .command_bytes_max = 30,
                           .inline_bytes_max = 20};
-  EXPECT_EQ(error_of("*4\r\n", limits), "Protocol error: invalid multibulk length");
+  EXPECT_EQ(error_of("*4\r\n", limits),
+            "Protocol error: invalid multibulk length: at most 3 arguments are allowed");
   EXPECT_EQ(parse_all("*3\r\n", limits).error, "");
-  EXPECT_EQ(error_of("*1\r\n$11\r\n", limits), "Protocol error: invalid bulk length");
+  EXPECT_EQ(error_of("*1\r\n$11\r\n", limits),
+            "Protocol error: invalid bulk length: an argument may have at most 10 bytes");
   EXPECT_EQ(parse_all("*1\r\n$10\r\n", limits).error, "");
   EXPECT_EQ(error_of("*2\r\n$9\r\n123456789\r\n$9\r\n", limits),
             "Protocol error: the command is longer than 30 bytes");
@@ -117,9 +122,20 @@ TEST(Resp, LimitsAreEnforcedBeforeThePayloadArrives) {
 }
 
 TEST(Resp, AnIncompleteCommandReportsTheBytesNeeded) {
+  EXPECT_EQ(parse_all("*1\r\n$100\r\nabc").progress.bytes_needed, 4u + 6u + 100u + 2u);
+}
+
+TEST(Resp, ACommandThatArrivesSlowlyIsNotReadAgainFromItsBeginning) {
+  const std::string whole = encoded(Words(1000, "name"));
+  ParsedInput parsed;
   RespCommand command;
-  EXPECT_EQ(parse_command("*1\r\n$100\r\nabc", kLimits, command), RespStatus::kNeedMore);
-  EXPECT_EQ(command.bytes_needed, 4u + 6u + 100u + 2u);
+  size_t argument_count = 0;
+  for (size_t size = 1; size <= whole.size(); ++size) {
+    parse_command(std::string_view(whole).substr(0, size), kLimits, command, parsed.progress);
+    argument_count += command.arguments.size();
+  }
+  EXPECT_EQ(command.arguments.size(), 1000u);
+  EXPECT_LE(argument_count, 2000u);
 }
 
 RC_GTEST_PROP(Resp, AnySplitOfTheBytesGivesTheSameCommands, ()) {
@@ -137,20 +153,13 @@ RC_GTEST_PROP(Resp, AnySplitOfTheBytesGivesTheSameCommands, ()) {
 
   ParsedInput split;
   std::string held;
-  size_t bytes_needed = 0;
   while (!bytes.empty() && split.error.empty()) {
     const size_t count = *rc::gen::inRange<size_t>(1, 9);
     held += bytes.substr(0, count);
     bytes.erase(0, std::min(count, bytes.size()));
     // As the real server does, call the parser again only when all the bytes that it has asked for
     // (`bytes_needed`) have arrived.
-    if (held.size() < bytes_needed) continue;
-    consume_commands(held, kLimits, split);
-    RespCommand command;
-    const bool more = !held.empty() && split.error.empty();
-    bytes_needed = more && parse_command(held, kLimits, command) == RespStatus::kNeedMore
-                       ? command.bytes_needed
-                       : 0;
+    if (held.size() >= split.progress.bytes_needed) consume_commands(held, kLimits, split);
   }
   RC_ASSERT(split.commands == whole.commands);
   RC_ASSERT(split.error == whole.error);

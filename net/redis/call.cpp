@@ -1,0 +1,57 @@
+#include "net/redis/call.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "net/redis/errors.h"
+
+namespace tally {
+
+void put_failure(RedisParts& parts, RedisConnection& connection, std::string_view text) {
+  ++parts.counts.errors;
+  if (connection.transaction != nullptr) connection.transaction->failed = true;
+  put_error(connection.out, text);
+}
+
+Permission permission_of(const RedisConnection& connection) {
+  const TlsIdentity* identity = connection.has_tls() ? connection.identity() : nullptr;
+  const Permission permission = connection.user->permission;
+  return identity == nullptr ? permission : std::min(permission, identity->permission);
+}
+
+RedisStep RedisCall::refuse(std::string_view text) const {
+  if (connection.is_busy()) return RedisStep::kWait;
+  fail(text);
+  return RedisStep::kDone;
+}
+
+RedisStep RedisCall::refuse_and_log(std::string_view text) const {
+  if (connection.is_busy()) return RedisStep::kWait;
+  parts.owner.on_redis_event(fmt::format("redis command refused address={} error=\"{}\"",
+                                         connection.remote_address().text(), text));
+  return refuse(text);
+}
+
+void RedisCall::count() const {
+  if (connection.returned_count == 0) ++parts.counts.commands.at(static_cast<size_t>(command.kind));
+}
+
+std::string RedisCall::redirect_error() const {
+  if (parts.config.forward || parts.owner.redis_is_leader()) return {};
+  const std::optional<HostAndPort> leader = HostAndPort::parse(parts.owner.redis_leader_address());
+  if (!leader) return std::string(kNoLeader);
+  // Redis clients split the address at its last colon, and expect no brackets around IPv6.
+  return fmt::format("MOVED {} {}:{}", key_slot(arguments.size() > 1 ? arguments[1] : ""),
+                     leader->host, leader->port);
+}
+
+std::string RedisCall::admission_error() const {
+  if (parts.is_too_late_to_begin()) return std::string(kStopping);
+  std::string error = redirect_error();
+  if (!error.empty() || parts.in_flight_count < parts.config.limits.waiting_count_max) return error;
+  ++parts.counts.shed;
+  return std::string(kTooManyInFlight);
+}
+
+}  // namespace tally

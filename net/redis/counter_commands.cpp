@@ -1,0 +1,83 @@
+#include "net/redis/counter_commands.h"
+
+#include <algorithm>
+#include <limits>
+
+#include "core/check.h"
+#include "net/redis/errors.h"
+
+namespace tally {
+namespace {
+
+using Names = std::span<const std::string_view>;
+
+Names names_in(const RedisCall& call) {
+  return call.arguments.subspan(1, call.command.last_key == 1 ? 1 : call.arguments.size() - 1);
+}
+
+std::string names_error(Names names) {
+  for (const std::string_view name : names) {
+    const std::string error = counter_name_error(name);
+    if (!error.empty()) return "ERR " + error;
+  }
+  return {};
+}
+
+void put_value(const RedisCall& call, std::string_view name) {
+  const int64_t value = call.parts.counters().value(name);
+  if (value == 0) return put_null(call.out(), call.connection.resp3);
+  put_bulk_integer(call.out(), value);
+}
+
+}  // namespace
+
+bool fits_into_log_entry(const RedisCommand& command) {
+  const bool uses_counters =
+      command.kind == RedisCommandKind::kIncrement || command.kind == RedisCommandKind::kRead;
+  return uses_counters && command.last_key != 0;
+}
+
+std::string add_counter_command(const RedisCall& call, RedisBundle& bundle) {
+  const Names names = names_in(call);
+  std::string error = names_error(names);
+  if (!error.empty()) return error;
+  int64_t delta = 1;
+  if (call.command.arity == 3 && !parse_integer(call.arguments[2], delta)) {
+    return std::string(kNotAnInteger);
+  }
+  switch (call.command.verb) {
+    case RedisVerb::kGet: bundle.add_get(names[0]); return {};
+    case RedisVerb::kMget: bundle.add_mget(names); return {};
+    case RedisVerb::kExists: bundle.add_exists(names); return {};
+    case RedisVerb::kDecr:
+    case RedisVerb::kDecrBy:
+      if (delta == std::numeric_limits<int64_t>::min()) return "ERR decrement would overflow";
+      delta = -delta;
+      break;
+    default: break;
+  }
+  bundle.add_increment({.name = names[0], .delta = delta});
+  return {};
+}
+
+void answer_read(const RedisCall& call) {
+  const Counters& counters = call.parts.counters();
+  const Names names = names_in(call);
+  const std::string error = names_error(names);
+  if (!error.empty()) return call.fail(error);
+  const auto exists = [&](std::string_view name) { return counters.value(name) != 0; };
+  switch (call.command.verb) {
+    case RedisVerb::kGet: return put_value(call, names[0]);
+    case RedisVerb::kMget:
+      put_array(call.out(), names.size());
+      for (const std::string_view name : names) put_value(call, name);
+      return;
+    case RedisVerb::kExists:
+      return put_integer(call.out(), std::count_if(names.begin(), names.end(), exists));
+    case RedisVerb::kDbSize:
+      return put_integer(call.out(), static_cast<int64_t>(counters.counter_count()));
+    default: CHECK(false, "'{}' is not a read", call.command.name);
+  }
+}
+
+}  // namespace tally

@@ -1,0 +1,115 @@
+// What the classes of the Redis port (net/redis/redis_server.h) share.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <string>
+
+#include "core/counter/counters.h"
+#include "core/limits.h"
+#include "core/session/replicated_state.h"
+#include "core/wire/message.h"
+#include "net/redis/command_table.h"
+#include "net/redis/session_pool.h"
+#include "net/redis/users.h"
+#include "net/system/platform.h"
+#include "net/system/thresholds.h"
+#include "net/tcp/held_sessions.h"
+#include "net/tcp/net.pb.h"
+#include "net/tls/credentials.h"
+
+namespace tally {
+
+struct RedisConfig {
+  NodeId node;
+  ListenAddress listen;
+  uint64_t seed = 0;  // for the random part of the delay before a request is repeated
+  // What a follower does with increments. True: it forwards them to the leader. False: it replies
+  // with the error MOVED, which tells the client to connect to the leader.
+  bool forward = true;
+  // The file with the users and the hashes of their passwords (net/redis/users.h). If empty, every
+  // client may use all commands without a password.
+  std::string users_file;
+  // Set this to enable TLS. The object must outlive the server.
+  //
+  // If no `users_file` is given, there are no passwords, so each TLS client must identify itself
+  // with a certificate.
+  TlsCredentials* credentials = nullptr;
+  bool allows_plain = false;  // if `credentials` is set: also accept connections without TLS
+  // Limits how many sessions the clients of one IP address can open with TALLY.OPEN. If null, there
+  // is no limit. Otherwise, `*sessions` must outlive the server.
+  HeldSessions* sessions = nullptr;
+  // Limits that protect the node from overload. For example, a client is told to try again if too
+  // many increments are already in progress.
+  NodeLimits limits;
+  size_t connection_count_max = 20'000;
+  // Maximum number of connections from one IP address; 0: no limit.
+  size_t address_connection_count_max = 0;
+  Thresholds thresholds;
+};
+
+// The functions that RedisServer needs from the node in which it runs.
+class RedisOwner {
+ public:
+  virtual ~RedisOwner() = default;
+  // Passes a request to the node. The node must answer by calling RedisServer::on_response() later,
+  // never from inside this function.
+  virtual void on_redis_request(Envelope&& envelope) = 0;
+  // Several clients may share one request, which the node answers only once. So that the metrics
+  // count every client, the server calls this function for each client except the first.
+  virtual void on_redis_shared_answer(Outcome outcome) = 0;
+  // Returns this node's copy of the replicated state. Its state machine must be a Counters object.
+  virtual const ReplicatedState& redis_state() const = 0;
+  virtual bool redis_is_leader() const = 0;
+  // Returns the address of the leader's Redis port, or an empty string if it is not known.
+  virtual std::string redis_leader_address() const = 0;
+  // Fills in `status`, from which the server creates the reply to the command INFO.
+  virtual void on_status_request(net::Status& status) = 0;
+  // Writes a line to the node's text log. `text` has the form "event key=value ...".
+  virtual void on_redis_event(const std::string& text) = 0;
+};
+
+// Statistics about the Redis port, which the metrics contain.
+struct RedisCounts {
+  size_t connections = 0;            // currently open connections
+  uint64_t accepted = 0;             // accepted connections
+  uint64_t refused_connections = 0;  // connections refused because there were too many
+  uint64_t cut_off = 0;              // clients disconnected for unread replies or too much memory
+  // The number of commands that the server has begun to execute, for each RedisCommandKind.
+  std::array<uint64_t, static_cast<size_t>(RedisCommandKind::kCount)> commands{};
+  uint64_t errors = 0;   // all error replies, including those counted in `shed` and `unknown`
+  uint64_t shed = 0;     // increments refused because too many were unfinished
+  uint64_t unknown = 0;  // increments whose outcome could not be determined
+};
+
+struct RedisParts {
+  Platform& platform;
+  RedisConfig config;
+  RedisOwner& owner;
+  SessionPool pool;
+  RedisUsers users = {};
+  RedisCounts counts = {};
+  Time now = {};
+  // When the node was asked to stop, or kNever.
+  Time stopping_since = kNever;
+  // The number of commands that are waiting for an answer from the node. It is limited by
+  // waiting_count_max. A large command counts as several (see RedisBundle::weight()).
+  size_t in_flight_count = 0;
+
+  const Counters& counters() const {
+    return static_cast<const Counters&>(owner.redis_state().machine());
+  }
+  bool is_stopping() const { return stopping_since != kNever; }
+  // Returns true if the node is so close to its exit that a new command might lose its answer.
+  bool is_too_late_to_begin() const {
+    return is_stopping() && now - stopping_since >= config.thresholds.stop_begins_commands_for;
+  }
+  // Returns true if a pipeline may add `weight` to what it has under way. Pipelines get only half
+  // of the room, so that a few long ones cannot make the node refuse the commands of everybody
+  // else.
+  bool has_room_for_pipeline(size_t weight) const {
+    return 2 * (in_flight_count + weight) < config.limits.waiting_count_max;
+  }
+};
+
+}  // namespace tally

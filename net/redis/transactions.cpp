@@ -1,0 +1,111 @@
+#include "net/redis/transactions.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "net/redis/counter_commands.h"
+
+namespace tally {
+namespace {
+
+// A transaction may have at most this many commands, and may read or increment at most this many
+// counters. All its results come back in a single reply, which must not get too long.
+constexpr size_t kTransactionSizeMax = 4096;
+constexpr size_t kTransactionBytesMax = size_t{48} << 10;
+static_assert(kTransactionBytesMax <= kCommandBytesMax);
+
+// Adds PING or ECHO to a transaction. Many client libraries send PING from time to time to check
+// the connection, also between MULTI and EXEC. Returns an empty string on success, and otherwise an
+// error message for the client.
+std::string add_echo(std::span<const std::string_view> arguments, RedisBundle& transaction) {
+  if (arguments.size() > 2) return "ERR wrong number of arguments for 'ping' command";
+  std::string reply;
+  if (arguments.size() == 2) {
+    put_bulk(reply, arguments[1]);
+  } else {
+    put_simple(reply, "PONG");
+  }
+  transaction.add_known_reply(reply);
+  return {};
+}
+
+// Handles EXEC: starts to execute the queued commands.
+void execute_transaction(const RedisCall& call) {
+  const auto transaction = std::exchange(call.connection.transaction, nullptr);
+  if (std::exchange(call.connection.relies_on_watch, false)) {
+    return call.fail(
+        "EXECABORT NOT_APPLIED this connection sent WATCH earlier, but WATCH is not supported. The "
+        "transaction was not executed, because it could have changed counters that WATCH was meant "
+        "to protect. To change a counter only within limits, use TALLY.INCRBY with MIN and MAX");
+  }
+  // If one command could not be queued, discard the whole transaction, so that it does not run only
+  // in part. The client cannot be relied on to cancel it: many client libraries send the final EXEC
+  // before they read any errors.
+  if (transaction->failed) {
+    return call.fail("EXECABORT NOT_APPLIED Transaction discarded because of previous errors.");
+  }
+  if (transaction->bundle.command().empty()) {
+    // A transaction such as "MULTI, PING, EXEC" neither reads nor changes a counter. It needs no
+    // log entry, so send its replies right away.
+    put_array(call.out(), transaction->bundle.size());
+    std::string_view no_answers;
+    call.parts.counts.errors +=
+        transaction->bundle.put_replies(no_answers, call.connection.resp3, call.out());
+    return;
+  }
+  const std::string error = call.admission_error();
+  if (!error.empty()) return call.fail(error);
+  call.connection.bundle.add_transaction(transaction->bundle);
+}
+
+void queue(const RedisCall& call) {
+  RedisBundle& bundle = call.connection.transaction->bundle;
+  const bool echoes =
+      call.command.verb == RedisVerb::kPing || call.command.verb == RedisVerb::kEcho;
+  std::string error = call.arguments.size() > 1 ? call.redirect_error() : std::string();
+  if (error.empty() && !echoes && !fits_into_log_entry(call.command)) {
+    error = fmt::format("ERR '{}' cannot be part of a transaction", call.command.name);
+  }
+  if (error.empty()) {
+    // As in Redis, a command with an invalid argument, such as "INCRBY a x", is still added to the
+    // transaction. When the client sends EXEC, it gets an error for this command, and the other
+    // commands are executed.
+    const std::string failure =
+        echoes ? add_echo(call.arguments, bundle) : add_counter_command(call, bundle);
+    if (!failure.empty()) {
+      std::string reply;
+      put_error(reply, failure);
+      bundle.add_known_reply(reply);
+    }
+  }
+  if (bundle.command().size() > kTransactionBytesMax || bundle.size() > kTransactionSizeMax ||
+      bundle.increment_count() + bundle.read_count() > kTransactionSizeMax) {
+    error = fmt::format(
+        "ERR the transaction is too long: the limits are {} commands, {} counters and {} KiB. "
+        "Split it into several transactions",
+        kTransactionSizeMax, kTransactionSizeMax, kTransactionBytesMax >> 10);
+    bundle.clear();
+  }
+  if (!error.empty()) return call.fail(error);
+  put_simple(call.out(), "QUEUED");
+}
+
+}  // namespace
+
+void continue_transaction(const RedisCall& call) {
+  switch (call.command.verb) {
+    case RedisVerb::kExec: return execute_transaction(call);
+    case RedisVerb::kDiscard:
+      call.connection.transaction = nullptr;
+      call.connection.relies_on_watch = false;
+      return put_simple(call.out(), "OK");
+    case RedisVerb::kMulti:
+      // As in Redis, this error does not make the later EXEC fail.
+      ++call.parts.counts.errors;
+      return put_error(call.out(), "ERR MULTI calls can not be nested");
+    default: return queue(call);
+  }
+}
+
+}  // namespace tally
