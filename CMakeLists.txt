@@ -222,10 +222,10 @@ function(tally_program_part name)
 endfunction()
 
 tally_program_part(tally_tools
-  SOURCES tools/command_line.cpp tools/dump_paths.cpp tools/terminal.cpp
+  SOURCES lib/cli/command_line.cpp lib/cli/dump_paths.cpp lib/cli/terminal.cpp
   LIBRARIES tally_storage tally_commit)
 # These two libraries are the programs tallyd and tallysim for any state machine.
-tally_program_part(tally_server SOURCES tools/serve.cpp tools/client.cpp
+tally_program_part(tally_server SOURCES lib/serve.cpp lib/client.cpp
   LIBRARIES tally_net tally_tools)
 # libevent is the HTTP server of `tallysim play`.
 file(GLOB sources CONFIGURE_DEPENDS lib/simulator/*.cpp)

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "core/small_state_machine.h"
+#include "lib/serve.h"
 #include "lib/simulate.h"
 #include "lib/tally.h"
-#include "tools/serve.h"
 
 struct tally_bytes {
   std::string text;

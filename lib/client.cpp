@@ -1,4 +1,4 @@
-#include "tools/client.h"
+#include "lib/client.h"
 
 #include <fmt/format.h>
 

@@ -1,4 +1,4 @@
-// BlockingClient sends commands and queries to a cluster that runs serve() (tools/serve.h), and
+// BlockingClient sends commands and queries to a cluster that runs serve() (lib/serve.h), and
 // waits for the answers:
 //
 //     tally::BlockingClient client({.peers = "1=127.0.0.1:8081"});

@@ -1,4 +1,4 @@
-#include "tools/serve.h"
+#include "lib/serve.h"
 
 #include <fcntl.h>
 #include <fmt/format.h>
@@ -17,12 +17,12 @@
 #include <variant>
 
 #include "core/text.h"
+#include "lib/cli/command_line.h"
 #include "net/posix/posix_platform.h"
 #include "net/posix/service.h"
 #include "net/server/config.h"
 #include "net/server/server.h"
 #include "tally_commit.h"
-#include "tools/command_line.h"
 
 namespace tally::tools {
 namespace {

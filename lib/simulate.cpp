@@ -16,6 +16,8 @@
 
 #include "core/text.h"
 #include "core/user_text.h"
+#include "lib/cli/command_line.h"
+#include "lib/cli/dump_paths.h"
 #include "lib/simulator/check.h"
 #include "lib/simulator/crash_reports.h"
 #include "lib/simulator/diverge.h"
@@ -29,8 +31,6 @@
 #include "lib/simulator/sweep.h"
 #include "sim/plan/plan.h"
 #include "sim/workload/workload.h"
-#include "tools/command_line.h"
-#include "tools/dump_paths.h"
 
 namespace tally::tools {
 namespace {

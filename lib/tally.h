@@ -1,7 +1,7 @@
 // The C interface of Tally. It lets you write a state machine in any language that can call C, and
 // run it in a real server or in the simulator. examples/locks/locks.py is an example in Python.
 //
-// Link the shared library libtally.so. In C++, use tools/serve.h and lib/simulate.h instead.
+// Link the shared library libtally.so. In C++, use lib/serve.h and lib/simulate.h instead.
 #pragma once
 
 #include <stddef.h>

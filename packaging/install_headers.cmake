@@ -18,14 +18,13 @@ set(public
 foreach(from IN ITEMS "${SOURCE_DIR}" "${GENERATED_DIR}")
   file(GLOB_RECURSE headers RELATIVE "${from}"
     "${from}/core/*.h" "${from}/storage/*.h" "${from}/net/*.h" "${from}/sim/*.h")
-  file(GLOB entry_points RELATIVE "${from}"
-    "${from}/lib/*.h" "${from}/tools/serve.h" "${from}/tools/client.h")
+  file(GLOB entry_points RELATIVE "${from}" "${from}/lib/*.h")
   foreach(header IN LISTS headers entry_points)
     file(READ "${from}/${header}" text)
     string(REGEX REPLACE "#include \"(core|storage|net|sim)/" "#include \"tally/\\1/" text
       "${text}")
     string(REPLACE "#include \"lib/" "#include \"tally/" text "${text}")
-    string(REGEX REPLACE "^(lib|tools)/([^/]+)$" "\\2" name "${header}")
+    string(REGEX REPLACE "^lib/" "" name "${header}")
     if(NOT name IN_LIST public)
       string(PREPEND text "// This header is internal to Tally, and may change in any release.\n")
     endif()

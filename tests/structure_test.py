@@ -24,7 +24,7 @@ LAYERS = {
     "storage": {"core", "storage"},
     "sim": {"core", "storage", "sim"},
     "net": {"core", "storage", "net"},
-    "lib": {"core", "storage", "sim", "net", "lib", "tools"},
+    "lib": {"core", "storage", "sim", "net", "lib"},
     "tools": {"core", "storage", "sim", "net", "lib", "tools"},
     "bench": {"core", "storage", "sim", "net", "lib", "bench"},
     "tests": set(FOLDERS),

@@ -34,9 +34,9 @@
 #include <string_view>
 #include <vector>
 
+#include "lib/cli/command_line.h"
 #include "net/posix/loop.h"
 #include "net/posix/posix_socket.h"
-#include "tools/command_line.h"
 
 namespace tally::tools {
 namespace {

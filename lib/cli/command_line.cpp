@@ -1,4 +1,4 @@
-#include "tools/command_line.h"
+#include "lib/cli/command_line.h"
 
 #include <fmt/format.h>
 

@@ -1,4 +1,4 @@
-#include "tools/dump_paths.h"
+#include "lib/cli/dump_paths.h"
 
 #include <fmt/format.h>
 

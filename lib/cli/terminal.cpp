@@ -1,4 +1,4 @@
-#include "tools/terminal.h"
+#include "lib/cli/terminal.h"
 
 #include <sys/ioctl.h>
 #include <unistd.h>

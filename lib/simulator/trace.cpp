@@ -6,7 +6,7 @@
 #include <array>
 #include <cctype>
 
-#include "tools/terminal.h"
+#include "lib/cli/terminal.h"
 
 namespace tally::tools {
 namespace {

@@ -16,10 +16,10 @@
 #include <vector>
 
 #include "core/text.h"
+#include "lib/cli/terminal.h"
 #include "net/admin/admin.h"
 #include "net/posix/loop.h"
 #include "net/server/metrics.h"
-#include "tools/terminal.h"
 
 namespace tally::tools {
 namespace {
