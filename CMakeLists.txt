@@ -117,6 +117,7 @@ find_package(prometheus-cpp REQUIRED COMPONENTS core)
 # generated headers by their full path, such as "core/wire/wire.pb.h".
 function(tally_layer folder)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} ${folder}/*.cpp)
+  list(FILTER sources EXCLUDE REGEX "^sim/server/")  # see tally_sim_server
   file(GLOB_RECURSE protos CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} ${folder}/*.proto)
   set(proto_libraries "")
   foreach(dependency IN LISTS ARGN)
@@ -233,6 +234,11 @@ tally_program_part(tally_simulator SOURCES lib/simulate.cpp ${sources}
   LIBRARIES tally_sim tally_tools Threads::Threads event_core event_extra)
 target_link_libraries(tally_simulator PRIVATE simdjson::simdjson)
 tally_precompile(tally_simulator)
+# The server level of the simulator is a library of its own, because only it needs net/.
+file(GLOB sources CONFIGURE_DEPENDS sim/server/*.cpp)
+tally_program_part(tally_sim_server SOURCES ${sources} LIBRARIES tally_sim tally_net)
+target_compile_options(tally_sim_server PRIVATE $<$<CONFIG:Sanitize>:-O1>)
+tally_precompile(tally_sim_server)
 
 function(tally_finish_program name)
   target_link_libraries(${name} PRIVATE tally_flags ${ARGN} tally_commit CLI11::CLI11)
@@ -257,7 +263,7 @@ function(tally_program name)
   tally_finish_program(${name} ${ARGN})
 endfunction()
 
-tally_program(tallysim tally_simulator)
+tally_program(tallysim tally_simulator tally_sim_server)
 tally_program(tallyd tally_server)
 tally_program(tallyproxy tally_net tally_tools)
 tally_program(tallyctl tally_server)

@@ -114,12 +114,24 @@ CLI::Option* add_scenario(CLI::App& command, std::string& scenario, const std::s
       ->type_name("NAME|FILE")
       ->check(non_empty_name);
 }
-// Adds the option --set, which several subcommands have.
+// Adds the options --set and --level, which several subcommands have. Returns the first.
 CLI::Option* add_set(CLI::App& command, std::vector<std::string>& assignments) {
+  command
+      .add_option_function<std::string>(
+          "--level",
+          [&assignments](const std::string& level) { assignments.push_back("level=" + level); },
+          "What to simulate: whole servers with their sockets, or only their nodes, which is "
+          "faster [default: the scenario's level, or else the seed decides]")
+      ->type_name("server|node")
+      ->check(is_one_of({"server", "node"}));
   return command
-      .add_option("--set", assignments,
-                  "Set a parameter, for example network.loss_ppm=1000. 'run --parameters' "
-                  "lists them all. Can be given several times")
+      .add_option_function<std::vector<std::string>>(
+          "--set",
+          [&assignments](const std::vector<std::string>& all) {
+            assignments.insert(assignments.end(), all.begin(), all.end());
+          },
+          "Set a parameter, for example network.loss_ppm=1000. 'run --parameters' "
+          "lists them all. Can be given several times")
       ->type_name("path=value")
       ->allow_extra_args(false);
 }

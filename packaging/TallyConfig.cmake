@@ -3,11 +3,15 @@
 #     Tally::core       the Raft implementation, state machines and the storage
 #     Tally::server     serve(), a server program for a state machine, and BlockingClient
 #     Tally::simulator  simulate(), a simulator program for a state machine
+#     Tally::server_simulator  the same, and enable_server_level()
 #
 # `find_package(Tally COMPONENTS server)` looks only for the packages that this library needs.
 include(CMakeFindDependencyMacro)
 if(NOT Tally_FIND_COMPONENTS)
-  set(Tally_FIND_COMPONENTS core server simulator)
+  set(Tally_FIND_COMPONENTS core server simulator server_simulator)
+endif()
+if("server_simulator" IN_LIST Tally_FIND_COMPONENTS)
+  list(APPEND Tally_FIND_COMPONENTS server simulator)
 endif()
 find_dependency(Protobuf)
 find_dependency(fmt)
@@ -30,12 +34,15 @@ if("simulator" IN_LIST Tally_FIND_COMPONENTS)
   find_dependency(simdjson)
   include(${CMAKE_CURRENT_LIST_DIR}/Tally_simulator.cmake)
 endif()
+if("server_simulator" IN_LIST Tally_FIND_COMPONENTS)
+  include(${CMAKE_CURRENT_LIST_DIR}/Tally_server_simulator.cmake)
+endif()
 foreach(component IN LISTS Tally_FIND_COMPONENTS)
   if(TARGET Tally::${component})
     set(Tally_${component}_FOUND TRUE)
   elseif(Tally_FIND_REQUIRED_${component})
     set(Tally_FOUND FALSE)
     set(Tally_NOT_FOUND_MESSAGE
-      "Tally has no component '${component}'. There are core, server and simulator")
+      "Tally has no component '${component}'. Use core, server, simulator or server_simulator")
   endif()
 endforeach()

@@ -20,6 +20,7 @@ endfunction()
 tally_install(core tally_core tally_core_proto tally_storage tally_commit tally_tools)
 tally_install(server tally_server tally_net tally_net_proto)
 tally_install(simulator tally_simulator tally_sim tally_sim_proto)
+tally_install(server_simulator tally_sim_server)
 
 install(TARGETS tallyd tallyctl tallysim COMPONENT programs)
 install(PROGRAMS tools/dev/certs.py TYPE BIN RENAME tallycerts COMPONENT programs)

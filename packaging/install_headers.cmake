@@ -13,7 +13,8 @@ set(public
   client.h serve.h simulate.h tally.h
   core/client/client.h core/counter/counters.h core/env.h core/map_capture.h core/node/node.h
   core/small_state_machine.h core/state_machine.h core/types.h
-  sim/foreign/journal.h sim/foreign/system.h sim/workload/simple_workload.h)
+  sim/foreign/journal.h sim/foreign/system.h sim/server/server_level.h
+  sim/workload/simple_workload.h)
 
 foreach(from IN ITEMS "${SOURCE_DIR}" "${GENERATED_DIR}")
   file(GLOB_RECURSE headers RELATIVE "${from}"

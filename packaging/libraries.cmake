@@ -1,4 +1,4 @@
-# Defines Tally::core, Tally::server and Tally::simulator, the libraries that other projects link.
+# Defines Tally::core, Tally::server and so on, the libraries that other projects link.
 # They pass on the headers below tally/ and the packages that these include, and nothing else.
 
 # The headers in the form in which they are installed, for projects that build Tally themselves.
@@ -33,3 +33,5 @@ endfunction()
 tally_public_library(core CODE tally_storage tally_core)
 tally_public_library(server CODE tally_server PACKAGES Threads::Threads OpenSSL::SSL)
 tally_public_library(simulator CODE tally_simulator PACKAGES Threads::Threads)
+tally_public_library(server_simulator CODE tally_simulator tally_sim_server
+  PACKAGES Threads::Threads OpenSSL::SSL)

@@ -3,7 +3,9 @@
 #include <memory>
 #include <utility>
 
+#include "core/check.h"
 #include "sim/foreign/foreign_cluster.h"
+#include "sim/plan/levels.h"
 #include "sim/tally/groups_system.h"
 #include "sim/tally/tally_cluster.h"
 #include "sim/world/cluster.h"
@@ -14,6 +16,7 @@ namespace {
 // A user can call set_system() to test another system instead of Tally. This variable then holds
 // the function that creates that system. Otherwise, it is null.
 MakeSystem custom_system_factory;
+MakeCluster server_cluster_factory = nullptr;
 
 }  // namespace
 
@@ -21,12 +24,20 @@ void set_system(MakeSystem make) { custom_system_factory = std::move(make); }
 
 bool has_own_system() { return custom_system_factory != nullptr; }
 
+void set_server_cluster(MakeCluster make) { server_cluster_factory = make; }
+
+bool has_server_level() { return server_cluster_factory != nullptr && !has_own_system(); }
+
 std::unique_ptr<System> make_system(const Params& params) {
   if (custom_system_factory) return custom_system_factory();
-  return params.groups() > 1 ? make_groups_system(params) : nullptr;
+  return params.groups() > 1 && !is_server_level(params) ? make_groups_system(params) : nullptr;
 }
 
 std::unique_ptr<Cluster> make_cluster(const HostEnv& env, Workload& workload, bool is_traced) {
+  if (is_server_level(env.params)) {
+    CHECK(has_server_level());
+    return server_cluster_factory(env, workload);
+  }
   std::unique_ptr<System> system = make_system(env.params);
   if (system == nullptr) return std::make_unique<TallyCluster>(env, workload);
   return std::make_unique<ForeignCluster>(env, std::move(system), is_traced);

@@ -52,7 +52,7 @@ file(GLOB sources CONFIGURE_DEPENDS core/*.cpp storage/*.cpp net/*.cpp)
 tally_test_program(tally_tests ${sources} fuzz_corpus_test.cpp)
 file(GLOB sources CONFIGURE_DEPENDS sim/*.cpp checker/*.cpp)
 tally_test_program(sim_tests ${sources})
-target_link_libraries(sim_tests PRIVATE tally_simulator)
+target_link_libraries(sim_tests PRIVATE tally_simulator tally_sim_server)
 
 # Builds two more versions of tallysim, each with a patched sim/world/world.cpp. In the first, event
 # 1500 happens one nanosecond later, and `tallysim diverge` must find this event. The second has
@@ -68,7 +68,7 @@ function(tally_patched_sim name patch)
     DEPENDS ${CMAKE_SOURCE_DIR}/sim/world/world.cpp ${CMAKE_CURRENT_SOURCE_DIR}/${patch}
     VERBATIM)
   add_executable(${name} $<TARGET_OBJECTS:tallysim> ${patched})
-  target_link_libraries(${name} PRIVATE tally_flags tally_simulator)
+  target_link_libraries(${name} PRIVATE tally_flags tally_simulator tally_sim_server)
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
 endfunction()
 tally_patched_sim(tallysim_disturbed sim/one-byte.patch)

@@ -36,12 +36,13 @@ DETERMINISTIC = {"core", "storage", "sim"}
 SYSTEMS_UNDER_TEST = ("sim/tally/", "sim/foreign/", "core/node/", "core/raft/raft.h")
 # The subfolders of sim/ that the simulator's lower layers must not include.
 ABOVE_IN_SIM = {
-    "sim/checker": ("plan", "world", "workload", "foreign", "tally", "replay"),
-    "sim/plan": ("tally", "replay"),
-    "sim/world": ("checker", "replay"),
-    "sim/workload": ("foreign", "tally", "replay"),
-    "sim/foreign": ("tally", "replay"),
-    "sim/tally": ("replay",),
+    "sim/checker": ("plan", "world", "workload", "foreign", "tally", "server", "replay"),
+    "sim/plan": ("tally", "server", "replay"),
+    "sim/world": ("checker", "server", "replay"),
+    "sim/workload": ("foreign", "tally", "server", "replay"),
+    "sim/foreign": ("tally", "server", "replay"),
+    "sim/tally": ("server", "replay"),
+    "sim/replay": ("server",),
 }
 GENERATED_HEADERS = {"tally_commit.h"}
 LINE_COLUMNS_MAX = 100
@@ -162,6 +163,9 @@ class Checker:
                     report("include-direction", f"{name} is for tools and tests")
             elif quoted and (folder not in LAYERS or "/" not in name or ".." in name):
                 report("include-path", f'include it from the top of the tree: "folder/{name}"')
+            elif quoted and folder == "net" and source.directory == "sim/server":
+                if name.startswith("net/posix/"):
+                    report("include-direction", "the simulator has its own Platform")
             elif quoted and folder not in LAYERS[source.folder]:
                 allowed = ", ".join(sorted(LAYERS[source.folder]))
                 report("include-direction", f"{source.folder}/ may include only {allowed}")

@@ -6,6 +6,7 @@
 
 #include "core/text.h"
 #include "sim/plan/failure_id.h"
+#include "sim/plan/levels.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "tally_commit.h"
@@ -63,8 +64,9 @@ std::string run_header_text(const RunSpec& spec) {
       spec.variation_of.empty() ? "" : "; begins like the scenario " + printable(spec.variation_of);
   const sim::Params& params = spec.params;
   const int64_t loss_ppm = params.network().loss_ppm();
-  return fmt::format("seed {}, commit {}, {} planned{}\nsimulated: {} and {}{}\n", spec.seed,
-                     commit_id(), counted(spec.plan.size(), "fault"), origin,
+  return fmt::format("seed {}, commit {}, {} level, {} planned{}\nsimulated: {} and {}{}\n",
+                     spec.seed, commit_id(), sim::level_name(spec.params),
+                     counted(spec.plan.size(), "fault"), origin,
                      counted(static_cast<uint64_t>(params.nodes()), "node"),
                      counted(static_cast<uint64_t>(params.workload().clients()), "client"),
                      loss_ppm == 0 ? ""
@@ -81,10 +83,10 @@ std::string parameters_text(const RunSpec& spec) {
 }
 
 std::string run_header_json(const RunSpec& spec) {
-  return fmt::format(R"({{"seed":{},"commit":{},"faults_planned":{},"parameters":{}}})"
+  return fmt::format(R"({{"seed":{},"commit":{},"level":"{}","faults_planned":{},"parameters":{}}})"
                      "\n",
-                     spec.seed, json_string(commit_id()), spec.plan.size(),
-                     json_string(sim::params_text(spec.params)));
+                     spec.seed, json_string(commit_id()), sim::level_name(spec.params),
+                     spec.plan.size(), json_string(sim::params_text(spec.params)));
 }
 
 namespace {
@@ -188,7 +190,10 @@ std::string result_json(const RunResult& result, const std::string& replay, uint
 std::string run_flags(const std::string& scenario, const std::vector<std::string>& assignments) {
   std::string flags;
   if (!scenario.empty()) flags += " --scenario " + shell_word(scenario);
-  for (const std::string& assignment : assignments) flags += " --set " + shell_word(assignment);
+  for (const std::string& assignment : assignments) {
+    const bool is_level = assignment == "level=server" || assignment == "level=node";
+    flags += is_level ? " --level " + assignment.substr(6) : " --set " + shell_word(assignment);
+  }
   return flags;
 }
 

@@ -24,6 +24,8 @@
 #include "lib/simulator/output.h"
 #include "sim/foreign/fit_plan.h"
 #include "sim/foreign/foreign_host.h"
+#include "sim/plan/fault_kinds.h"
+#include "sim/plan/levels.h"
 #include "sim/plan/plan.h"
 #include "sim/replay/capsule.h"
 #include "sim/replay/shrink.h"
@@ -52,6 +54,17 @@ void on_interrupt(int) { interrupted = 1; }
 
 // ---- Code of the worker processes
 
+#ifdef TALLY_COVERAGE
+extern "C" void __gcov_dump();
+#endif
+
+[[noreturn]] void end_worker() {
+#ifdef TALLY_COVERAGE
+  __gcov_dump();  // _exit() would not write the counters
+#endif
+  _exit(kExitOk);
+}
+
 // Runs one seed after the other, and sends a report on each of them through the pipe. Ends the
 // process when no seeds are left.
 [[noreturn]] void work(const SweepOptions& options, Shared& shared, unsigned worker, int pipe_fd) {
@@ -60,7 +73,7 @@ void on_interrupt(int) { interrupted = 1; }
   keep_freed_memory();
   for (;;) {
     const uint64_t seed = shared.next_seed.fetch_add(1);
-    if (seed > options.last_seed) _exit(kExitOk);
+    if (seed > options.last_seed) end_worker();
     shared.running[worker].store(seed);
     sim::RunSpec spec;
     const std::string error = sim::make_run_spec(options.scenario, seed, options.assignments, spec);
@@ -274,18 +287,22 @@ class Sweep {
     const sim::Violation violation{report.oracle(), report.clause(), report.message(),
                                    static_cast<uint64_t>(report.violation_event())};
     const std::string json = report.verdict() == "violation" ? violation_json(violation) : "null";
+    sim::RunSpec spec;
+    sim::make_run_spec(options_.scenario, seed, options_.assignments, spec);
+    const std::string_view level = sim::level_name(spec.params);
     output_json_line(fmt::format(
-        R"({{"verdict":"{}","seed":{},"events":{},"violation":{},"reason":{},"replay":{}}})"
+        R"({{"verdict":"{}","seed":{},"events":{},"violation":{},"reason":{},"replay":{},)"
+        R"("commit":{},"level":"{}"}})"
         "\n",
         report.verdict(), seed, report.events(), json,
-        report.reason().empty() ? "null" : json_string(report.reason()),
-        json_string(replay(seed))));
+        report.reason().empty() ? "null" : json_string(report.reason()), json_string(replay(seed)),
+        json_string(commit_id()), level));
     if (!options_.json) {
-      fmt::print("seed {}: {}: {}\n  replay: {}\n", seed, report.verdict(),
+      fmt::print("seed {}: {}: {}\n  commit {}, {} level\n  replay: {}\n", seed, report.verdict(),
                  report.verdict() == "violation"
                      ? fmt::format("{}\n  {}", fingerprint(violation), violation.message)
                      : report.reason(),
-                 replay(seed));
+                 commit_id(), level, replay(seed));
     }
     std::fflush(stdout);
   }
@@ -337,12 +354,15 @@ class Sweep {
       const auto count = notes_.find(static_cast<int>(i));
       all[std::string(kNoteNames[i])] = count == notes_.end() ? 0 : count->second;
     }
+    const bool has_servers = has_server_runs();
     for (int kind = sim::FaultKind_MIN; kind <= sim::FaultKind_MAX; ++kind) {
       const auto found = faults_.find(kind);
       const uint64_t count = found == faults_.end() ? 0 : found->second;
       // The kinds of faults with a higher number than kLastRandomFaultKind are never chosen at
       // random. They occur only if a scenario asks for them, so do not list them as untested.
       if (count == 0 && kind > sim::kLastRandomFaultKind) continue;
+      const auto group = sim::traits_of(static_cast<sim::FaultKind>(kind)).group;
+      if (count == 0 && group == sim::FaultGroup::kServer && !has_servers) continue;
       all["fault_" + sim::fault_name(static_cast<sim::FaultKind>(kind))] = count;
     }
     all["fault_corrupt_frame"] = frames_corrupted_;
@@ -354,6 +374,16 @@ class Sweep {
     all["change_abandoned"] = changes_.abandoned;
     drop_inapplicable_events(all);
     return all;
+  }
+
+  bool has_server_runs() const {
+    for (uint64_t offset = 0; offset < std::min<uint64_t>(seed_count_, 100); ++offset) {
+      sim::RunSpec spec;
+      sim::make_run_spec(options_.scenario, options_.first_seed + offset, options_.assignments,
+                         spec);
+      if (sim::is_server_level(spec.params)) return true;
+    }
+    return false;
   }
 
   // When a system other than Tally is simulated, removes Tally-specific events from `counts`, so

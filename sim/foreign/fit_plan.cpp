@@ -15,7 +15,8 @@ bool is_allowed(const System& system, FaultKind kind) {
   // system:
   // - LOST_WRITE and NEW_DISK depend on Tally's file format.
   // - FALSE_ALARM (a false report that a node has died) depends on how Tally watches connections.
-  const bool needs_tally = kind == LOST_WRITE || kind == NEW_DISK || kind == FALSE_ALARM;
+  const bool needs_tally = kind == LOST_WRITE || kind == NEW_DISK || kind == FALSE_ALARM ||
+                           traits_of(kind).group == FaultGroup::kServer;
   return !needs_tally && system.survives(kind);
 }
 

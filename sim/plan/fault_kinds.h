@@ -23,6 +23,7 @@ enum class FaultGroup : uint8_t {
   kSlow,      // disks, links or clocks misbehave, but no node fails
   kDisk,      // disks fail, are full, or damage stored data
   kMembers,   // administrators change the members of the group
+  kServer,    // signals, sockets and addresses, which only the server level has
   kScenario,  // used only in scenario files, never in random runs
 };
 

@@ -2,18 +2,15 @@
 
 #include <fmt/format.h>
 #include <google/protobuf/text_format.h>
-#define XXH_INLINE_ALL
-#include <xxhash.h>
 
 #include <algorithm>
 #include <charconv>
-#include <initializer_list>
 
-#include "core/draw.h"
 #include "core/user_text.h"
 #include "sim/plan/fault_kinds.h"
+#include "sim/plan/levels.h"
+#include "sim/plan/param_drawer.h"
 #include "sim/plan/plan.h"
-#include "sim/plan/streams.h"
 #include "sim/plan/text_format.h"
 
 namespace tally::sim {
@@ -22,33 +19,12 @@ namespace {
 using google::protobuf::FieldDescriptor;
 using ProtoMessage = google::protobuf::Message;
 
-// Provides the random choices for the parameters of a run. Each choice is computed only from the
-// seed and a name, such as "raft.heartbeat_ms". So adding a parameter does not change the choices
-// for the others.
-class ParamDrawer {
- public:
-  explicit ParamDrawer(uint64_t seed) : seed_(seed) {}
-
-  uint64_t bits(std::string_view path) const {
-    return draw(seed_, static_cast<uint64_t>(Stream::kParam),
-                XXH3_64bits(path.data(), path.size()));
-  }
-  int64_t between(std::string_view path, int64_t low, int64_t high) const {
-    return low + static_cast<int64_t>(scale(bits(path), static_cast<uint64_t>(high - low) + 1));
-  }
-  bool chance(std::string_view path, int64_t percent) const {
-    return between(path, 1, 100) <= percent;
-  }
-  int64_t one_of(std::string_view path, std::initializer_list<int64_t> values) const {
-    return values.begin()[scale(bits(path), values.size())];
-  }
-
- private:
-  const uint64_t seed_;
-};
-
-void draw_raft(const ParamDrawer& drawer, Params::Raft& raft) {
-  const int64_t election_ms = drawer.one_of("raft.election_timeout_ms", {50, 100, 200, 400, 1000});
+void draw_raft(const ParamDrawer& drawer, Params::Level level, Params::Raft& raft) {
+  // A server's own timeouts last seconds, so a run must be long enough for them.
+  const int64_t election_ms =
+      level == Params::SERVER
+          ? drawer.one_of("raft.election_timeout_ms", {400, 1000})
+          : drawer.one_of("raft.election_timeout_ms", {50, 100, 200, 400, 1000});
   raft.set_election_timeout_ms(election_ms);
   raft.set_heartbeat_ms(election_ms / drawer.one_of("raft.heartbeat_ms", {3, 5, 10}));
   raft.set_append_entries(drawer.one_of("raft.append_entries", {1, 1, 2, 8, 64, 256}));
@@ -265,12 +241,13 @@ void draw_theme(const ParamDrawer& drawer, int64_t election_ms, Params& params) 
 
 // Returns true if most runs do not use this group of parameters, and so leave it out.
 bool is_optional(const google::protobuf::Descriptor& group) {
-  return &group == Params::Tcp::descriptor();
+  return &group == Params::Tcp::descriptor() || &group == Params::Server::descriptor();
 }
 
 std::string field_error(const ProtoMessage& message, const FieldDescriptor& field,
                         const std::string& path) {
   const auto* reflection = message.GetReflection();
+  if (field.cpp_type() == FieldDescriptor::CPPTYPE_ENUM) return {};
   if (!reflection->HasField(message, &field)) {
     return is_optional(*message.GetDescriptor()) ? "" : fmt::format("{} is not set", path);
   }
@@ -306,7 +283,7 @@ void set_defaults(ProtoMessage& group) {
       set_defaults(*reflection.MutableMessage(&group, field));
     } else if (field->cpp_type() == FieldDescriptor::CPPTYPE_BOOL) {
       reflection.SetBool(&group, field, field->default_value_bool());
-    } else {
+    } else if (field->cpp_type() == FieldDescriptor::CPPTYPE_INT64) {
       reflection.SetInt64(&group, field, field->default_value_int64());
     }
   }
@@ -326,7 +303,7 @@ Params calm_params() {
   return params;
 }
 
-Params draw_params(uint64_t seed) {
+Params draw_params(uint64_t seed, Params::Level level) {
   const ParamDrawer drawer(seed);
   Params params;
   // Spares are nodes that do not belong to the group when the run begins. In one of four runs,
@@ -336,7 +313,7 @@ Params draw_params(uint64_t seed) {
   params.set_event_count_max(2'000'000);
   params.set_steady_ms(0);
   params.set_groups(1);
-  draw_raft(drawer, *params.mutable_raft());
+  draw_raft(drawer, level, *params.mutable_raft());
   const int64_t election_ms = params.raft().election_timeout_ms();
   // Give larger clusters less simulated time. They have more events per simulated second, so their
   // runs would otherwise take too long.
@@ -346,6 +323,7 @@ Params draw_params(uint64_t seed) {
   draw_disk(drawer, election_ms, *params.mutable_disk());
   draw_clock(drawer, *params.mutable_clock());
   draw_workload(drawer, election_ms, *params.mutable_workload());
+  if (level == Params::SERVER) draw_server(drawer, params);
   if (params.raft().feature_level() < 2) params.mutable_workload()->set_lifetime_percent(0);
   // An idle client pauses for twice the session timeout, so that its session expires. Disable such
   // pauses if a single pause would take more than a tenth of the run.
@@ -354,8 +332,9 @@ Params draw_params(uint64_t seed) {
   // Choose roughly how many operations the clients should send in this run. The pauses between
   // their operations are computed from this number.
   auto& workload = *params.mutable_workload();
-  const int64_t operations = std::clamp<int64_t>(
-      entry_capacity(params) / 3, 20, drawer.one_of("workload.think_us_max", {400, 1000, 2500}));
+  const int64_t operations_max =
+      drawer.one_of("workload.think_us_max", {400, 1000, 2500}) / (level == Params::SERVER ? 2 : 1);
+  const int64_t operations = std::clamp<int64_t>(entry_capacity(params) / 3, 20, operations_max);
   const int64_t lanes = workload.clients() * workload.pipeline();
   workload.set_think_us_max(2 * params.duration_ms() * 1000 * lanes / operations);
   // Frequent retries could keep a slow cluster overloaded forever. So raise the clients' timeout
@@ -364,6 +343,7 @@ Params draw_params(uint64_t seed) {
       std::max(workload.attempt_timeout_ms(),
                3 * params.duration_ms() * lanes / std::max<int64_t>(1, entry_capacity(params))));
   draw_faults(drawer, election_ms, params.nodes(), *params.mutable_faults());
+  if (level == Params::SERVER) draw_server_faults(drawer, params);
   draw_theme(drawer, election_ms, params);
   // Leader leases are only safe if clocks do not jump. So disable them in runs with clock jumps, or
   // correct code could fail the test.
@@ -431,6 +411,7 @@ std::string set_param(Params& params, std::string_view assignment) {
     return fmt::format("no parameter is called '{}'; `tallysim run --seed 1` prints all of them",
                        path);
   }
+  if (field->cpp_type() == FieldDescriptor::CPPTYPE_ENUM) return set_level(params, value);
   if (field->cpp_type() == FieldDescriptor::CPPTYPE_BOOL) {
     if (value != "true" && value != "false") {
       return fmt::format("{} must be 'true' or 'false', not '{}'", path, value);
@@ -456,6 +437,10 @@ std::string params_error(const Params& params) {
   const auto& network = params.network();
   const auto& disk = params.disk();
   const std::string errors[] = {
+      is_server_level(params) && !has_server_level()
+          ? "level is 'server', but this program has only the node level. A program for Tally's "
+            "nodes gets the other by calling tally::sim::enable_server_level()"
+          : "",
       order_error("spares + 1", params.spares() + 1, "nodes", params.nodes()),
       order_error("raft.heartbeat_ms", raft.heartbeat_ms(), "half of raft.election_timeout_ms",
                   raft.election_timeout_ms() / 2),

@@ -16,7 +16,7 @@ Params calm_params();
 
 // Turns `seed` into a random configuration: cluster size, timing, message loss and which faults
 // occur (at least one kind). The same seed always gives the same result.
-Params draw_params(uint64_t seed);
+Params draw_params(uint64_t seed, Params::Level level = Params::NODE);
 
 // Makes the nodes take snapshots less often, if sending large snapshots would slow down the
 // simulation too much. Call this for every state machine except the default one, which stores

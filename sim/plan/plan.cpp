@@ -201,6 +201,12 @@ void draw_fault_fields(const FaultDrawer& drawer, uint64_t fault_id, const Param
     case WIPE:
     case LOST_WRITE:
     case OLD_COPY:
+    case STOP:
+    case RELOAD:
+    case NO_DESCRIPTORS:
+    case RESET_CLIENTS:
+    case FOREIGN_NODE:
+    case SECOND_BOOTSTRAP:
     case TAKE_SNAPSHOT: drawer.add_one_target(fault_id, fault); break;
     case TRANSFER:
       // In two cases out of three, request a single leadership transfer. Otherwise, keep passing
@@ -216,6 +222,11 @@ void draw_fault_fields(const FaultDrawer& drawer, uint64_t fault_id, const Param
       drawer.add_side(fault_id, *fault.mutable_target());
       fault.set_period_ms(drawer.period_ms(fault_id));
       break;
+    case ROLLING_RESTART:
+      for (int64_t node = 1; node <= params.nodes(); ++node) fault.add_target()->set_node(node);
+      fault.set_period_ms(drawer.period_ms(fault_id));
+      break;
+    case MOVE_ADDRESS:
     case NEW_DISK:
       drawer.add_one_target(fault_id, fault);
       fault.set_period_ms(drawer.period_ms(fault_id));

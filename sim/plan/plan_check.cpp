@@ -10,6 +10,7 @@
 
 #include "core/text.h"
 #include "sim/plan/fault_kinds.h"
+#include "sim/plan/levels.h"
 #include "sim/plan/plan.h"
 
 namespace tally::sim {
@@ -232,8 +233,9 @@ PlanError messages_error(const Fault& fault) {
 PlanError amount_error(const Fault& fault) {
   const FaultKind kind = fault.kind();
   PlanError error = time_error("duration_ms", fault.duration_ms(), 0);
-  const bool needs_period =
-      kind == FLAP || kind == CHANGE_MEMBERS || kind == NEW_DISK || fault.has_period_ms();
+  const bool needs_period = kind == FLAP || kind == CHANGE_MEMBERS || kind == NEW_DISK ||
+                            kind == ROLLING_RESTART || kind == MOVE_ADDRESS ||
+                            fault.has_period_ms();
   if (error.empty() && needs_period) error = time_error("period_ms", fault.period_ms(), 1);
   const bool needs_by = kind == CLOCK_JUMP || kind == SLOW_LINK;
   if (error.empty() && needs_by) error = time_error("by_ms", fault.by_ms(), 1);
@@ -258,6 +260,7 @@ PlanError amount_error(const Fault& fault) {
 
 PlanError fault_error(const Fault& fault, const Params& params) {
   if (!fault.has_kind()) return {"has no kind", ""};
+  if (std::string error = level_error(fault, params); !error.empty()) return {error, "kind"};
   // A field that would be ignored is probably a mistake, so report it as an error.
   const std::string field = unused_field(fault);
   if (!field.empty()) {

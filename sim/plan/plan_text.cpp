@@ -112,6 +112,16 @@ std::string details_text(const ClientOperation& operation) {
   std::string text;
   if (operation.has_lower()) text += fmt::format(", not below {}", operation.lower());
   if (operation.has_upper()) text += fmt::format(", not above {}", operation.upper());
+  if (operation.via() == ClientOperation::HTTP) return text + ", over HTTP";
+  if (operation.via() == ClientOperation::REDIS) {
+    switch (operation.manner()) {
+      case ClientOperation::KEYED:
+      case ClientOperation::RESUMED: return text + ", over Redis with a key";
+      case ClientOperation::ASKED: return text + ", over Redis with a key that expires soon";
+      case ClientOperation::PIPELINED: return text + ", in a Redis transaction";
+      default: return text + ", over Redis";
+    }
+  }
   switch (operation.manner()) {
     case ClientOperation::KEYED: return text + ", with a key";
     case ClientOperation::ASKED: return text + ", with a key, and asks whether it was executed";
@@ -223,6 +233,21 @@ std::string action_text(const Fault& fault) {
       return fmt::format("ask the leader to hand over to {}{}, every {} ms{}", target,
                          fault.target_size() > 1 ? " in turn" : "", fault.period_ms(), duration);
     case TAKE_SNAPSHOT: return fmt::format("ask {} to take a snapshot", target);
+    case STOP: return fmt::format("stop {} with SIGTERM{}", target, duration);
+    case ROLLING_RESTART:
+      return fmt::format("restart {} with SIGTERM, one every {} ms{}", target, fault.period_ms(),
+                         duration);
+    case RELOAD: return "send SIGHUP and SIGUSR2 to " + target;
+    case NO_DESCRIPTORS: return fmt::format("let {} run out of descriptors{}", target, duration);
+    case RESET_CLIENTS: return "reset the connections of all clients to " + target;
+    case MOVE_ADDRESS:
+      return fmt::format("move {} to a new address, and let the old one be dead{}", target,
+                         duration);
+    case FOREIGN_NODE:
+      return fmt::format("crash {}, and give its address to another cluster{}", target, duration);
+    case SECOND_BOOTSTRAP:
+      return fmt::format("run two new nodes with --bootstrap, and with {} in --peers{}", target,
+                         duration);
     case MESSAGES: return messages_text(fault) + duration;
   }
   return fault_name(fault.kind());
@@ -310,7 +335,8 @@ std::string operation_text(const ClientOperation& operation) {
                        details_text(operation));
   }
   if (operation.get()) {
-    return fmt::format("client {} reads {}", operation.client(), operation.counter());
+    return fmt::format("client {} reads {}{}", operation.client(), operation.counter(),
+                       operation.has_via() ? details_text(operation) : "");
   }
   return fmt::format("client {} increments {} by {}{}", operation.client(), operation.counter(),
                      operation.add(), details_text(operation));

@@ -11,6 +11,7 @@
 #include "core/text.h"
 #include "sim/foreign/fit_plan.h"
 #include "sim/plan/failure_id.h"
+#include "sim/plan/levels.h"
 #include "sim/plan/oracle_list.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
@@ -147,6 +148,14 @@ std::string operation_error(const ClientOperation& operation, const Params& para
   const std::string time_error = at_us_error(operation.at_us());
   if (!time_error.empty()) return time_error;
   if (operation.plus_ns() < 0 || operation.plus_ns() > 999) return "needs plus_ns within 0 .. 999";
+  if (operation.via() != ClientOperation::TALLY) {
+    if (!is_server_level(params) || !has_counters(params)) {
+      return "has the field via, which needs the level SERVER and counters";
+    }
+    if (operation.via() == ClientOperation::HTTP && params.groups() < 2) {
+      return "is sent over HTTP, which needs at least 2 groups";
+    }
+  }
   const bool for_counters = operation.has_counter() || operation.has_add() ||
                             operation.has_lower() || operation.has_upper();
   if (!has_counters(params)) {
@@ -219,6 +228,15 @@ std::string combine_params(const Params& base, const Scenario& scenario,
     if (!error.empty()) return error;
   }
   return {};
+}
+
+// Returns the level that the command line or the scenario asks for. A wrong assignment is reported
+// later.
+Params::Level requested_level(const Scenario& scenario,
+                              const std::vector<std::string>& assignments) {
+  Params params;
+  combine_params({}, scenario, assignments, params);
+  return params.level();
 }
 
 uint64_t note_count(const RunResult& result, const std::string& name) {
@@ -324,7 +342,10 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   // sim/plan/variations.h). A run is a variation in two cases:
   // - The user asked for variations only, with `--scenario like:all`.
   // - The user named no scenario. Then one seed in four gives a variation.
-  if (varies_all || (bytes == swarm_scenario().SerializeAsString() && is_variation(seed))) {
+  const Params::Level requested = requested_level(scenario, assignments);
+  const Params::Level level = requested == Params::ANY ? draw_level(seed) : requested;
+  const bool is_swarm = bytes == swarm_scenario().SerializeAsString();
+  if (varies_all || (is_swarm && level == Params::NODE && is_variation(seed))) {
     const Scenario variation = draw_variation(seed);
     // A varied scenario can run only on a single Raft group of Tally's own nodes. If the user is
     // testing something else, or the user's options do not fit the scenario, use a fully random run
@@ -349,9 +370,12 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   }
   spec.seed = seed;
   spec.variation_of.clear();
-  Params base = scenario.swarm() ? draw_params(seed) : calm_params();
+  Params base = scenario.swarm() ? draw_params(seed, level) : calm_params();
   std::string error = combine_params(base, scenario, assignments, spec.params);
   if (!error.empty()) return error;
+  spec.params.set_level(level);
+  // Only counters can run beside other groups.
+  if (!has_counters(spec.params)) base.set_groups(1);
   // The default parameters are meant for one cluster of our own Raft library. Adapt them to any
   // other system, for example by disabling faults that it cannot survive.
   const std::unique_ptr<System> system = make_system(spec.params);
@@ -362,6 +386,8 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   // We have just adjusted the default parameters for the system under test. The user's own settings
   // must still override these defaults. So apply the user's settings again.
   combine_params(base, scenario, assignments, spec.params);
+  spec.params.set_level(level);
+  if (level == Params::NODE) spec.params.clear_level();
   error = params_error(spec.params);
   if (error.empty() && spec.params.groups() > 1 && !has_counters(spec.params)) {
     error = "groups must be 1, because only counters can be divided among several groups";
@@ -446,6 +472,7 @@ std::string location_prefix(const ScenarioPart& part, const FieldLocations& loca
 Scenario swarm_scenario() {
   Scenario scenario;
   scenario.set_swarm(true);
+  scenario.mutable_params()->set_level(Params::ANY);
   return scenario;
 }
 

@@ -832,6 +832,7 @@ class Shrinker {
     candidate.params.set_nodes(best_.params.nodes());
     candidate.params.set_spares(best_.params.spares());
     candidate.params.set_groups(best_.params.groups());
+    if (best_.params.has_level()) candidate.params.set_level(best_.params.level());
     candidate.params.set_duration_ms(duration_ms);
     candidate.params.set_steady_ms(best_.params.steady_ms());
     // If the bug is a hang, keep the current event limit. A higher limit would only make each

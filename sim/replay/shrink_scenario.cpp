@@ -45,7 +45,8 @@ void clear_default_fields(const ProtoMessage& usual, ProtoMessage& message) {
       if (reflection.GetBool(message, &field) == reflection.GetBool(usual, &field)) {
         reflection.ClearField(&message, &field);
       }
-    } else if (reflection.GetInt64(message, &field) == reflection.GetInt64(usual, &field)) {
+    } else if (field.cpp_type() == FieldDescriptor::CPPTYPE_INT64 &&
+               reflection.GetInt64(message, &field) == reflection.GetInt64(usual, &field)) {
       reflection.ClearField(&message, &field);
     }
   }

@@ -7,12 +7,15 @@
 
 namespace tally::sim {
 
-TallyCluster::TallyCluster(const HostEnv& env, Workload& workload)
+TallyCluster::TallyCluster(const HostEnv& env, Workload& workload, NoHosts)
     : env_(env),
       workload_(workload),
       oracles_(env.params),
       local_reads_(env.seed, env.params, env.queue, workload, oracles_),
-      directories_(env.params) {
+      directories_(env.params) {}
+
+TallyCluster::TallyCluster(const HostEnv& env, Workload& workload)
+    : TallyCluster(env, workload, NoHosts()) {
   for (uint32_t number = 0; number < env.params.nodes(); ++number) {
     hosts_.push_back(std::make_unique<TallyHost>(env, number, oracles_, &local_reads_));
   }

@@ -14,7 +14,7 @@
 
 namespace tally::sim {
 
-class TallyCluster final : public Cluster {
+class TallyCluster : public Cluster {
  public:
   TallyCluster(const HostEnv& env, Workload& workload);
 
@@ -38,7 +38,10 @@ class TallyCluster final : public Cluster {
     return local_reads_.begin_read(host.number());
   }
 
- private:
+ protected:
+  // For a subclass that adds hosts of its own kind.
+  struct NoHosts {};
+  TallyCluster(const HostEnv& env, Workload& workload, NoHosts);
   TallyHost& host_at(size_t number) const { return static_cast<TallyHost&>(*hosts_[number]); }
   bool can_connect(const Host& one, const Host& other) const;
   void connect_to_running_nodes(const TallyHost& host);

@@ -117,7 +117,16 @@ void TallyHost::choose_directory_id() {
 
 void TallyHost::set_seed(uint64_t seed) {
   Host::set_seed(seed);
-  if (has_node()) node_->set_seed(election_seed());
+  if (has_node()) own_node_->set_seed(election_seed());
+}
+
+void TallyHost::set_identity(uint64_t directory_id, uint64_t known_batch) {
+  directory_id_ = directory_id;
+  known_batch_ = known_batch;
+}
+
+bool TallyHost::is_founder() const {
+  return number() < env_.params.nodes() - env_.params.spares() && disk_replacement_count_ == 0;
 }
 
 NodeConfig TallyHost::node_config() const {
@@ -129,8 +138,7 @@ NodeConfig TallyHost::node_config() const {
   config.raft.id = id();
   config.raft.directory_id = directory_id();
   const int64_t voter_count = env_.params.nodes() - env_.params.spares();
-  const bool is_initial_voter = number() < voter_count && disk_replacement_count_ == 0;
-  for (int64_t node = 1; node <= voter_count && is_initial_voter; ++node) {
+  for (int64_t node = 1; node <= voter_count && is_founder(); ++node) {
     config.raft.voters.push_back(NodeId(static_cast<uint64_t>(node)));
   }
   config.raft.seed = election_seed();
@@ -141,18 +149,22 @@ NodeConfig TallyHost::node_config() const {
 }
 
 void TallyHost::create_node() {
-  log_watch_.before_start();
+  before_log_is_read();
   io_error_count_at_start_ = disk_.io_error_count();
   wal_.emplace(disk_, wal_config_of(env_.params, known_batch_));
-  node_.emplace(node_config(), *this, static_cast<tally::Network&>(*this), *wal_,
-                env_.workload.make_machine());
-  node_->start();
+  node_ = &own_node_.emplace(node_config(), *this, static_cast<tally::Network&>(*this), *wal_,
+                             env_.workload.make_machine());
+  own_node_->start();
+  if (node_->running()) newest_batch_ = std::max(newest_batch_, wal_->durable_batch());
+  check_start();
+}
+
+void TallyHost::check_start() {
   if (!node_->running()) {
     refusal_ = node_->message();
     oracles_.on_start_refused(*this);
     return;
   }
-  newest_batch_ = std::max(newest_batch_, wal_->durable_batch());
   if (node_->raft().votes_lost()) log_watch_.on_vote_lost(known_batch_);
   crash_copies_.on_notes(node_->last_notes());
   oracles_.on_start(*this);
@@ -166,7 +178,8 @@ void TallyHost::destroy_node() {
         fmt::format("n{} stops, although no disk call has failed with an I/O error: {}",
                     id().value(), node_->message()));
   }
-  node_.reset();
+  node_ = nullptr;
+  own_node_.reset();
   wal_.reset();
 }
 
@@ -211,23 +224,23 @@ void TallyHost::clear_damage_if_recovered() {
 }
 
 bool TallyHost::request_transfer(NodeId to) {
-  node_->request_transfer(to);
+  own_node_->request_transfer(to);
   return request_wake();
 }
 
 bool TallyHost::report_gone(NodeId other) {
   oracles_.on_gone(*this, other);
-  node_->report_gone(other);
+  own_node_->report_gone(other);
   return request_wake();
 }
 
 bool TallyHost::request_snapshot() {
-  node_->request_snapshot();
+  own_node_->request_snapshot();
   return request_wake();
 }
 
 bool TallyHost::request_members(std::vector<Member> members, std::string& refusal) {
-  refusal = node_->change_members(node_->raft().members().list(), std::move(members));
+  refusal = own_node_->change_members(node_->raft().members().list(), std::move(members));
   return refusal.empty() && request_wake();
 }
 
@@ -245,12 +258,12 @@ uint64_t TallyHost::priority() const {
   return scale(bits, 4);
 }
 
-// Sets each of the node's limits, at random, to its configured value or to twice that value. This
+// From time to time, returns limits of which each is its configured value or twice that value. This
 // imitates an operator who changes the limits of a running node. Nodes with different limits must
 // still reach the same state.
-void TallyHost::change_limits() {
+std::optional<NodeLimits> TallyHost::take_new_limits() {
   const Duration period = ms(env_.params.raft().limits_ms());
-  if (period == Duration(0) || env_.queue.now() < next_limits_change_at_) return;
+  if (period == Duration(0) || env_.queue.now() < next_limits_change_at_) return std::nullopt;
   next_limits_change_at_ = env_.queue.now() + period;
   uint64_t bits = draw(env_.seed, static_cast<uint64_t>(Stream::kLimits), number(),
                        env_.queue.now().time_since_epoch() / period);
@@ -261,22 +274,26 @@ void TallyHost::change_limits() {
     *limit <<= bits & 1;
     bits >>= 1;
   }
-  node_->set_limits(limits);
+  return limits;
 }
 
 void TallyHost::run_node() {
-  change_limits();
-  node_->set_priority(priority());
-  node_->wake();
+  if (const std::optional<NodeLimits> limits = take_new_limits()) own_node_->set_limits(*limits);
+  own_node_->set_priority(priority());
+  own_node_->wake();
   crash_copies_.on_notes(node_->last_notes());
 }
 
 void TallyHost::send(Envelope&& envelope) {
   if (is_crashing()) return;
   if (local_reads_ != nullptr && local_reads_->take_answer(number(), envelope)) return;
+  check_sent(envelope);
+  env_.network.send({std::move(envelope)});
+}
+
+void TallyHost::check_sent(const Envelope& envelope) {
   log_watch_.on_send(envelope.message);
   oracles_.on_send(*this, envelope);
-  env_.network.send({std::move(envelope)});
 }
 
 void TallyHost::disk_synced(std::string_view file, uint64_t /*offset*/, std::string_view bytes) {

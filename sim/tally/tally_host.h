@@ -26,7 +26,7 @@ WalConfig wal_config_of(const Params& params, uint64_t known_batch = 0);
 // REQUIRES: the node has started.
 NodeStatus status_of(const Node& node);
 
-class TallyHost final : public Host, private tally::Network {
+class TallyHost : public Host, private tally::Network {
  public:
   // Creates a simulated computer that runs one Tally node. Pass `local_reads` to also run a
   // read-only client on this computer; it may be null.
@@ -59,7 +59,7 @@ class TallyHost final : public Host, private tally::Network {
   bool request_snapshot() override;
   bool request_members(std::vector<Member> members, std::string& refusal) override;
   void set_seed(uint64_t seed) override;
-  bool has_node() const override { return node_.has_value() && node_->running(); }
+  bool has_node() const override { return node_ != nullptr && node_->running(); }
   NodeStatus status() const override;
   const Members& members() const override { return node_->raft().members(); }
   const StateMachine* machine() const override { return &node_->state().machine(); }
@@ -71,31 +71,46 @@ class TallyHost final : public Host, private tally::Network {
   const std::vector<Note>& last_notes() const override { return node_->last_notes(); }
   std::string step_text(const std::string& causes) const override;
 
+ protected:
+  // A subclass that runs the node in another way tells this class about it with these functions.
+  void before_log_is_read() { log_watch_.before_start(); }
+  void set_identity(uint64_t directory_id, uint64_t known_batch);
+  void watch_node(const Node* node) { node_ = node; }
+  bool has_watched_node() const { return node_ != nullptr; }
+  // Lets the oracles judge the start of the watched node.
+  void check_start();
+  void check_sent(const Envelope& envelope);
+  void disk_synced(std::string_view file, uint64_t offset, std::string_view bytes) override;
+
+  // Returns true if the node is one of the voters with which the cluster begins.
+  bool is_founder() const;
+  uint64_t priority() const;
+  std::optional<NodeLimits> take_new_limits();
+
+  TallyOracles& oracles_;
+
  private:
   void create_node() override;
   void destroy_node() override;
-  void receive(Packet&& packet) override { node_->receive(std::move(packet)); }
+  void receive(Packet&& packet) override { own_node_->receive(std::move(packet)); }
   void run_node() override;
   void send(Envelope&& envelope) override;
-  void disk_synced(std::string_view file, uint64_t offset, std::string_view bytes) override;
   void after_disk_change(std::string_view file) override;
 
   void choose_directory_id();
-  uint64_t priority() const;
-  void change_limits();
   NodeConfig node_config() const;
   std::string proposals_text(const std::string& causes) const;
 
-  TallyOracles& oracles_;
   LocalReads* const local_reads_;
   // The node and its write-ahead log. Both are nullopt while the host is down.
   std::optional<Wal> wal_;
-  std::optional<Node> node_;
+  std::optional<Node> own_node_;
+  const Node* node_ = nullptr;  // `own_node_`, or the node of a subclass
   LogWatch log_watch_;
   CrashCopies crash_copies_;
   // What SimDisk::io_error_count() returned when the node started.
   uint64_t io_error_count_at_start_ = 0;
-  // When the node gets new limits again (see change_limits()).
+  // When the node gets new limits again (see take_new_limits()).
   VirtualTime next_limits_change_at_;
   // How many times the fault NEW_DISK has replaced this host's data directory by an empty one. The
   // id of the data directory is computed from this number.

@@ -41,6 +41,9 @@ enum Aspect : uint64_t {
 // all real ids.
 constexpr uint64_t kCounterSettingsLane = 1'000'000;
 
+// In the history, this begins the name of a counter that an HTTP client keeps in a record.
+constexpr std::string_view kRecordPrefix = "record ";
+
 Increment increment_of(const ClientOperation& operation) {
   Increment increment{.name = operation.counter(), .delta = operation.add()};
   if (operation.has_lower()) increment.lower = operation.lower();
@@ -153,7 +156,7 @@ std::string CounterWorkload::request(const OperationId& /*id*/,
   std::string command;
   append_operation(increment_of(operation), command);
   if (operation.manner() == ClientOperation::PIPELINED) {
-    append_operation({.name = operation.counter()}, command);
+    append_operation(Increment{.name = operation.counter()}, command);
   }
   return command;
 }
@@ -183,6 +186,10 @@ Operation::Status CounterWorkload::record(const OperationId& id, const ClientOpe
   seen.kind = operation.get() ? Operation::Kind::kGet : Operation::Kind::kAdd;
   seen.status = result.status;
   seen.counter = operation.counter();
+  if (operation.via() == ClientOperation::HTTP) seen.counter.insert(0, kRecordPrefix);
+  if (result.denial != OperationResult::Denial::kNone && !operation.get()) {
+    denials_.emplace_back(history_.size() - 1, result.denial);
+  }
   seen.delta = increment.delta;
   seen.lower = increment.lower;
   seen.upper = increment.upper;
@@ -197,6 +204,36 @@ Operation::Status CounterWorkload::record(const OperationId& id, const ClientOpe
                              : Operation::RejectReason::kOverflow;
   }
   return result.status;
+}
+
+// The counter is `excess` further from 0 than it may be. Returns true, and reports a violation, if
+// increments that a server has called "not applied" in one way can explain this.
+bool CounterWorkload::blame_denial(const std::string& name, __int128 excess,
+                                   Oracles& oracles) const {
+  using Denial = OperationResult::Denial;
+  for (const Denial blamed : {Denial::kPlannedStop, Denial::kError}) {
+    std::vector<size_t> denied;
+    __int128 sum = 0;
+    for (const auto& [index, denial] : denials_) {
+      if (denial != blamed || history_[index].counter != name) continue;
+      denied.push_back(index);
+      sum += history_[index].delta;
+    }
+    if (excess > 0 ? sum < excess : sum > excess) continue;
+    const bool is_stop = blamed == Denial::kPlannedStop;
+    oracles.violate(
+        is_stop ? "planned stop" : "errors",
+        is_stop ? "a planned stop drops the answer to an applied increment"
+                : "an increment is applied although its error denies this",
+        fmt::format("counter {} differs by {} from what its other increments can explain. {} {}",
+                    name, static_cast<int64_t>(excess), describe_operation(history_[denied[0]]),
+                    is_stop ? "got no answer from a server that was asked to stop, so a client "
+                              "library would have repeated it"
+                            : "got an error which says that it was not applied"),
+        denied);
+    return true;
+  }
+  return false;
 }
 
 // Checks that each increment was counted exactly once: the final value of a counter must be the sum
@@ -220,6 +257,7 @@ void CounterWorkload::check_sums(const StateMachine& final_state, Oracles& oracl
   for (size_t index = 0; index < history_.size(); ++index) {
     const Operation& operation = history_[index];
     if (operation.kind != Operation::Kind::kAdd) continue;
+    if (operation.counter.starts_with(kRecordPrefix)) continue;
     Sum& sum = sums[operation.counter];
     sum.operations.push_back(index);
     if (operation.status == Operation::Status::kOk) sum.certain += operation.delta;
@@ -232,6 +270,7 @@ void CounterWorkload::check_sums(const StateMachine& final_state, Oracles& oracl
     const __int128 low = std::min(sum.certain, sum.certain + sum.possible);
     const __int128 high = std::max(sum.certain, sum.certain + sum.possible);
     if (value >= low && value <= high) continue;
+    if (blame_denial(name, value - sum.certain - sum.possible, oracles)) return;
     oracles.violate(
         "exactly-once", "a counter is not the sum of its increments",
         fmt::format("counter {} is {}, but its successful increments add up to {}, and those with "

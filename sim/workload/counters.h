@@ -15,6 +15,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "core/counter/history.h"
@@ -59,12 +60,15 @@ class CounterWorkload final : public Workload {
   };
 
   uint64_t bits(uint64_t lane, uint64_t number, uint64_t aspect) const;
+  bool blame_denial(const std::string& name, __int128 excess, Oracles& oracles) const;
   void check_sums(const StateMachine& final_state, Oracles& oracles, RunResult& result) const;
 
   const uint64_t seed_;
   const Params::Workload params_;
   std::vector<CounterSpec> counter_specs_;
   History history_;
+  // The increments that have a denial, as positions in history_.
+  std::vector<std::pair<size_t, OperationResult::Denial>> denials_;
 };
 
 // Makes `reason`, an error message from the linearizability checker, easier to read. The message

@@ -62,6 +62,9 @@ struct OperationResult {
   LogIndex index = {};
   // What the state machine has answered.
   std::string reply = {};
+  // For the status kFailed at the Redis port: why the client believes that nothing was applied.
+  enum class Denial : uint8_t { kNone, kError, kPlannedStop };
+  Denial denial = Denial::kNone;
 };
 
 // Executes `query` on `machine`, whose last applied log entry is `index`, and returns the result as

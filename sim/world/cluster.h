@@ -14,6 +14,9 @@
 
 namespace tally::sim {
 
+class ClientConnections;
+class SimClients;
+
 // The simulator can test Tally as well as other replicated systems. This interface hides the
 // differences. Its implementations are TallyCluster and ForeignCluster.
 class Cluster {
@@ -65,6 +68,19 @@ class Cluster {
   // Called when the host gets an empty disk. The old node has stopped, and no new one runs yet.
   virtual void on_new_disk(const Host& /*host*/) {}
 
+  // ---- The server level
+
+  // Returns what carries the requests of the clients, or null if SimNetwork does. Called once.
+  virtual ClientConnections* connect_clients(SimClients& /*clients*/) { return nullptr; }
+  // Called when the client's machine has sockets that are ready, and for events kClientWake.
+  virtual void wake_client(uint32_t /*client*/) {}
+  // These functions carry out a fault of FaultGroup::kServer on one of its targets. begin_fault()
+  // returns false if it has no effect. If the fault has a period, step_fault() is then called for
+  // one target after the other. `step` says how often it was this target's turn before.
+  virtual bool begin_fault(const Fault& /*fault*/, Host& /*host*/) { return false; }
+  virtual void step_fault(const Fault& /*fault*/, Host& /*host*/, uint64_t /*step*/) {}
+  virtual void end_fault(const Fault& /*fault*/, Host& /*host*/) {}
+
   // ---- Local reads
   //
   // Some simulated clients run inside a node's process, and read from that node without using the
@@ -81,6 +97,10 @@ class Cluster {
   // nullopt if such reads are not supported, or have been turned off.
   virtual std::optional<Envelope> begin_local_read(const Host& /*host*/) { return std::nullopt; }
 };
+
+// Registers the cluster of the server level, which is in another library.
+using MakeCluster = std::unique_ptr<Cluster> (*)(const HostEnv& env, Workload& workload);
+void set_server_cluster(MakeCluster make);
 
 // Creates the cluster for a run: Tally's own nodes, or those of another system under test. If
 // `is_traced` is true, the nodes write trace messages. Defined in sim/make_cluster.cpp.

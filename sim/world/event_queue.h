@@ -94,6 +94,8 @@ enum class EventKind : uint8_t {
   kSegment,
   // The sockets of a host have become ready while it was paused. `who` is the host.
   kSocketsReady,
+  // A timer of a program on a client's machine expires, at the server level. `who` is the client.
+  kClientWake,
 };
 
 // Events are small and cheap to copy. They do not contain messages or disk calls, only their ids.

@@ -30,6 +30,9 @@ inline constexpr std::string_view kLastBatchGivenBack = "last_batch_given_back";
 // Damage in several places has erased the end of a log and every marker that names it, so the disk
 // is exactly as it was at an earlier time. The bytes are given back.
 inline constexpr std::string_view kBatchAndMarkersGivenBack = "batch_and_markers_given_back";
+// A server starts from an old backup, and reaches no peer that remembers a longer log. It cannot
+// know what it has forgotten, so it is stopped before it sends anything, and gets its files back.
+inline constexpr std::string_view kOldCopyWithdrawn = "old_copy_withdrawn";
 
 // ---- Progress that is not demanded
 

@@ -7,6 +7,7 @@
 
 #include "core/check.h"
 #include "sim/plan/fault_kinds.h"
+#include "sim/plan/levels.h"
 #include "sim/plan/plan.h"
 
 namespace tally::sim {
@@ -37,6 +38,10 @@ std::string roles_text(const Fault& fault, const std::vector<uint32_t>& targets,
   add_side(fault.target(), targets);
   add_side(fault.peer(), peers);
   return text.empty() ? text : " (" + text + ")";
+}
+
+bool is_for_servers(const Fault& fault) {
+  return traits_of(fault.kind()).group == FaultGroup::kServer;
 }
 
 DiskPoint disk_point(const Fault& fault) {
@@ -122,7 +127,8 @@ void FaultRunner::begin(size_t position) {
     state.flap_cut = true;
     env_.queue.push(env_.queue.now() + ms(fault.period_ms()), EventKind::kFaultStep, 0, position);
   }
-  if (fault.kind() == CHANGE_MEMBERS || fault.kind() == NEW_DISK) {
+  if (fault.kind() == CHANGE_MEMBERS || fault.kind() == NEW_DISK ||
+      (is_for_servers(fault) && fault.has_period_ms())) {
     env_.queue.push(env_.queue.now(), EventKind::kFaultStep, 0, position);
   } else if (fault.kind() == TRANSFER && fault.has_period_ms()) {
     env_.queue.push(env_.queue.now() + ms(fault.period_ms()), EventKind::kFaultStep, 0, position);
@@ -164,6 +170,11 @@ void FaultRunner::step(size_t position) {
     state.flap_cut = !state.flap_cut;
   } else if (fault.kind() == TRANSFER) {
     transfer(fault, *env_.hosts[state.targets[state.step_count % state.targets.size()]]);
+  } else if (is_for_servers(fault)) {
+    const uint64_t step = state.step_count - 1;
+    Host& host = *env_.hosts[state.targets[step % state.targets.size()]];
+    if (env_.story != nullptr) env_.story->mark_host_affected(host.number());
+    env_.cluster.step_fault(fault, host, step / state.targets.size());
   } else {
     change_members(fault, state.targets);
   }
@@ -201,6 +212,12 @@ void FaultRunner::stop() {
     const bool waits = state.begun && traits_of(env_.plan[position].kind()).waits_for_call;
     if (waits && !state.hit) ++no_effect_count_;
     if (env_.story != nullptr) env_.story->end_fault(position, env_.queue.now());
+    for (const uint32_t number : state.targets) {
+      const Fault& fault = env_.plan[position];
+      if (is_for_servers(fault) && acts_on(position, number)) {
+        env_.cluster.end_fault(fault, *env_.hosts[number]);
+      }
+    }
     state.ended = true;
   }
   for (const auto& host : env_.hosts) set_disk_faults(*host);
@@ -361,6 +378,11 @@ bool FaultRunner::apply_to_hosts(size_t position) {
 
 // Applies the fault to one host. Returns false if it had no effect on this host.
 bool FaultRunner::apply_to_host(const Fault& fault, Host& host) {
+  if (is_for_servers(fault)) {
+    if (!env_.cluster.begin_fault(fault, host)) return false;
+    if (fault.kind() == FOREIGN_NODE) take_down(fault, host);
+    return true;
+  }
   switch (fault.kind()) {
     case CRASH:
     case CRASH_ALL:
@@ -423,6 +445,7 @@ void FaultRunner::tell_clients_node_down(const Host& host) {
 // their connections to it are closed. `peers` lists the hosts to tell. If it is empty, all other
 // hosts are told.
 void FaultRunner::tell_peers_node_gone(const Host& gone, const std::vector<uint32_t>& peers) {
+  if (is_server_level(env_.params)) return;  // a server notices this by itself
   for (const auto& other : env_.hosts) {
     if (!peers.empty() && !contains(peers, other->number())) continue;
     if (other.get() == &gone || other->state() != Host::State::kUp || !other->has_node()) continue;
@@ -535,6 +558,7 @@ bool FaultRunner::snapshot(Host& host) {
 // Called when the fault no longer acts on this host. Restarts or resumes the host's node, unless
 // another active fault still keeps it down or paused.
 void FaultRunner::release_host(const Fault& fault, Host& host) {
+  if (is_for_servers(fault)) env_.cluster.end_fault(fault, host);
   set_disk_faults(host);
   const bool restored = fault.kind() == OLD_COPY && damage(fault, host);
   // A copy alone does nothing, so this fault counts only now.
@@ -630,7 +654,7 @@ void FaultRunner::handle_node_exit(Host& host, Host::ExitReason reason) {
   env_.narrator.write_line(env_.queue.now(), fmt::format("n{}", host.id().value()),
                            reason == Host::ExitReason::kCrashPoint
                                ? "crashes at the planned point in a disk call"
-                               : "stops itself after an error");
+                               : host.exit_text());
   tell_clients_node_down(host);
   for (size_t position = 0; position < fault_states_.size(); ++position) {
     const Fault& fault = env_.plan[position];
@@ -648,7 +672,7 @@ void FaultRunner::handle_node_exit(Host& host, Host::ExitReason reason) {
   if (reason == Host::ExitReason::kStopped) {
     // Try to restart the node now. If an active fault requires the node to stay down, it starts
     // when that fault ends instead.
-    env_.queue.push(env_.queue.now(), EventKind::kStart, host.number());
+    env_.queue.push(env_.queue.now() + host.restart_delay(), EventKind::kStart, host.number());
   }
   set_disk_faults(host);
 }

@@ -102,6 +102,7 @@ void Host::pause() {
 void Host::resume() {
   if (state_ != State::kPaused) return;
   state_ = State::kUp;
+  resumed_at_ = env_.queue.now();
   for (const Event& event : deferred_events_) {
     env_.queue.push(env_.queue.now(), event.kind, event.who, event.a);
   }

@@ -188,6 +188,11 @@ class Host : public tally::Clock, private SimDiskHost {
   virtual bool has_node() const = 0;
   // Like has_node(), but also true while a process prepares to start its node, or is about to exit.
   virtual bool has_process() const { return has_node(); }
+  virtual bool is_starting_or_stopping() const { return false; }
+  // How long after a process has ended by itself the next one starts.
+  virtual Duration restart_delay() const { return Duration(0); }
+  // Says for the trace why the last process has ended by itself.
+  virtual std::string exit_text() const { return "stops itself after an error"; }
   const SimDisk& disk() const { return disk_; }
   // How many times a node was started on this host.
   uint64_t start_count() const { return start_count_; }
@@ -255,6 +260,8 @@ class Host : public tally::Clock, private SimDiskHost {
 
   bool request_wake();
   uint64_t election_seed() const;
+  // When the last pause has ended.
+  VirtualTime resumed_at() const { return resumed_at_; }
   // Returns true if the host has lost power while the node's code was running. The simulator cannot
   // stop a function halfway, so it lets the code finish, but drops all messages that the node still
   // sends.
@@ -297,6 +304,7 @@ class Host : public tally::Clock, private SimDiskHost {
   Duration clock_offset_;
   State state_ = State::kDown;
   uint64_t start_count_ = 0;
+  VirtualTime resumed_at_{};
   // The seed for this host's random choices, such as disk delays. It can change during a run, so do
   // not derive permanent ids from it. Use HostEnv::seed for those.
   uint64_t seed_;

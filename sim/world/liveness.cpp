@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/plan/levels.h"
+
 namespace tally::sim {
 namespace {
 
@@ -34,6 +36,9 @@ bool excuse_if_vote_is_lost(Oracles& oracles, const Host& host) {
   return true;
 }
 
+// The timeouts of connections do not depend on the election timeout, so servers get this much more.
+constexpr Duration kReconnectTime = ms(5000);
+
 }  // namespace
 
 LivenessPhase::LivenessPhase(const Env& env) : env_(env), snapshot_piece_max_(env.hosts.size()) {}
@@ -41,7 +46,16 @@ LivenessPhase::LivenessPhase(const Env& env) : env_(env), snapshot_piece_max_(en
 void LivenessPhase::begin(const std::vector<int64_t>& healed) {
   begun_at_ = env_.queue.now();
   for (const int64_t node : healed) healed_.push_back(static_cast<uint32_t>(node - 1));
-  heal_until_quorum();
+  goal_ = Goal::kStart;
+  continue_healing();
+  if (goal_ != Goal::kStart) return;
+  deadline_ = env_.queue.now() + progress_time_max();
+  env_.queue.push(deadline_, EventKind::kPhase, 0);
+}
+
+// Freezes the other nodes and sets the first goal, as soon as the healed nodes have started.
+void LivenessPhase::continue_healing() {
+  if (!heal_until_quorum()) return;
   bool all = true;
   for (const auto& host : env_.hosts) {
     if (std::binary_search(healed_.begin(), healed_.end(), host->number())) continue;
@@ -65,13 +79,15 @@ std::string LivenessPhase::healed_text() const {
   return text;
 }
 
-// Resumes the host if it is paused, and otherwise starts its node if it is down.
-void LivenessPhase::heal(Host& host) {
+// Resumes the host if it is paused, and otherwise starts its node if it is down. Returns false
+// if it is too early to say whether the node runs.
+bool LivenessPhase::heal(Host& host) {
   if (host.state() == Host::State::kPaused) {
     host.resume();
   } else {
     env_.faults.start_node(host);
   }
+  return !host.is_starting_or_stopping();
 }
 
 // Heals the chosen nodes, which means that they run again. If the undamaged nodes among them do not
@@ -81,19 +97,23 @@ void LivenessPhase::heal(Host& host) {
 // repair, it stays among the healed nodes, and its repair must be complete at the end of the run.
 // If it refuses to start, it is removed from the healed nodes, provided that a quorum is undamaged
 // without it.
-void LivenessPhase::heal_until_quorum() {
+//
+// Returns false if it must be called again later, because a server is still starting.
+bool LivenessPhase::heal_until_quorum() {
+  bool have_started = true;
   std::vector<NodeId> undamaged;
   const auto counts_for_quorum = [](const Host& host) {
     return host.has_undamaged_node() && !host.is_pending_replacement();
   };
   for (const uint32_t number : healed_) {
-    heal(*env_.hosts[number]);
+    have_started &= heal(*env_.hosts[number]);
     if (counts_for_quorum(*env_.hosts[number])) undamaged.push_back(env_.hosts[number]->id());
   }
+  if (!have_started) return false;
   for (uint32_t number = 0; number < env_.hosts.size(); ++number) {
     if (env_.oracles.is_quorum(undamaged)) break;
     if (std::find(healed_.begin(), healed_.end(), number) != healed_.end()) continue;
-    heal(*env_.hosts[number]);
+    if (!heal(*env_.hosts[number])) return false;
     if (!counts_for_quorum(*env_.hosts[number])) continue;
     env_.oracles.excuse(excuse::kFurtherNodeHealed,
                         fmt::format("n{} is needed for a quorum of undamaged nodes", number + 1));
@@ -118,6 +138,7 @@ void LivenessPhase::heal_until_quorum() {
     });
   }
   std::sort(healed_.begin(), healed_.end());
+  return true;
 }
 
 // Returns the longest possible election timeout, in virtual time. A node measures the timeout with
@@ -129,12 +150,18 @@ Duration LivenessPhase::election_timeout_max() const {
   return ms(timeout_ms + 1);
 }
 
+// Returns how long the nodes may go without progress.
+Duration LivenessPhase::progress_time_max() const {
+  return election_timeout_max() * kProgressTimeouts +
+         (is_server_level(env_.params) ? kReconnectTime : Duration(0));
+}
+
 void LivenessPhase::set_goal(Goal goal) {
   goal_ = goal;
   if (goal == Goal::kNone) return;
   if (goal == Goal::kConvergeWithoutClients) env_.network.set_clients_cut_off(true);
   if (goal == Goal::kCommitTestCommand) send_test_command();
-  deadline_ = env_.queue.now() + election_timeout_max() * kProgressTimeouts;
+  deadline_ = env_.queue.now() + progress_time_max();
   if (goal == Goal::kKeepLeader) {
     // The faults are over, and all nodes have the same log and state. So from now on, the current
     // leader is expected to stay in office.
@@ -180,6 +207,7 @@ void LivenessPhase::next_goal() {
     case Goal::kConverge:
       say("the healed nodes have the same state; they must now keep their leader");
       return set_goal(Goal::kKeepLeader);
+    case Goal::kStart:
     case Goal::kKeepLeader:
     case Goal::kNone: return set_goal(Goal::kNone);
   }
@@ -228,13 +256,14 @@ uint64_t LivenessPhase::measure_progress() const {
 
 void LivenessPhase::after_event() {
   if (goal_ == Goal::kNone || goal_ == Goal::kKeepLeader) return;
+  if (goal_ == Goal::kStart) return continue_healing();
   const bool reached =
       goal_ == Goal::kCommitTestCommand ? env_.clients.probe_done() : have_converged();
   if (reached) return next_goal();
   const uint64_t done = measure_progress();
   if (done <= progress_) return;
   progress_ = done;
-  deadline_ = env_.queue.now() + election_timeout_max() * kProgressTimeouts;
+  deadline_ = env_.queue.now() + progress_time_max();
 }
 
 // After the faults, the simulator restores and reconnects some of the nodes (the "healed" nodes).
@@ -349,6 +378,12 @@ void LivenessPhase::on_deadline() {
     env_.queue.push(deadline_, EventKind::kPhase, 0);
     return;
   }
+  if (goal_ == Goal::kStart) {
+    return env_.oracles.violate(
+        "liveness", "a healed server does not start",
+        fmt::format("a server is still starting or stopping, {} ms after all faults have ended",
+                    progress_time_max() / ms(1)));
+  }
   if (goal_ != Goal::kKeepLeader) {
     // The nodes have not recovered in time. But the leader may just be working through a backlog of
     // client retries, which is not a bug. In that case, extend the deadline, but only once.
@@ -357,7 +392,7 @@ void LivenessPhase::on_deadline() {
       if (!had_stranded_hosts) {
         env_.oracles.excuse(excuse::kBacklog, "the leader is still committing, and gets more time");
       }
-      deadline_ = env_.queue.now() + election_timeout_max() * kProgressTimeouts;
+      deadline_ = env_.queue.now() + progress_time_max();
       wait_for_progress();
       return after_event();
     }
@@ -423,7 +458,7 @@ void LivenessPhase::report_failure() {
   const std::string within = fmt::format(
       "the healed nodes made no progress for {} ms ({} times the longest election timeout), "
       "although all faults were over and they could reach each other",
-      election_timeout_max() * kProgressTimeouts / ms(1), kProgressTimeouts);
+      progress_time_max() / ms(1), kProgressTimeouts);
   if (leader() == nullptr && env_.cluster.has_status()) {
     env_.oracles.violate("liveness", "the healed nodes do not elect a leader", within);
   } else if (goal_ == Goal::kCommitTestCommand) {

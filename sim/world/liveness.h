@@ -80,6 +80,7 @@ class LivenessPhase {
 
  private:
   enum class Goal : uint8_t {
+    kStart,  // a server needs time to start
     kConvergeWithoutClients,
     kCommitTestCommand,
     kConverge,
@@ -87,8 +88,9 @@ class LivenessPhase {
     kNone
   };
 
-  void heal(Host& host);
-  void heal_until_quorum();
+  void continue_healing();
+  bool heal(Host& host);
+  bool heal_until_quorum();
   void set_goal(Goal goal);
   void next_goal();
   void send_test_command();
@@ -102,6 +104,7 @@ class LivenessPhase {
   void report_failure();
   const Host* leader() const;
   Duration election_timeout_max() const;
+  Duration progress_time_max() const;
   std::string healed_text() const;
 
   const Env env_;

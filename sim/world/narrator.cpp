@@ -184,7 +184,9 @@ void Narrator::add_message_cause(const Host& host, const Packet& packet, Duratio
 }
 
 void Narrator::add_cause(const Host& host, std::string text) {
-  add_to_list(pending(host.number()).causes, " + ", text);
+  std::string& causes = pending(host.number()).causes;
+  if (causes == kSocketsReadyText) causes.clear();
+  add_to_list(causes, " + ", text);
   running_host_ = host.number();
 }
 

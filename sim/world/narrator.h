@@ -33,6 +33,9 @@ std::string trace_line(VirtualTime at, std::string_view who, std::string_view te
 // In the trace, the report of a lost message begins with these words.
 inline constexpr std::string_view kLostText = "lost on the way";
 
+// The cause of a step for which nothing more exact is known.
+inline constexpr std::string_view kSocketsReadyText = "its sockets are ready";
+
 // Writes the trace: a readable account of what happens in a simulated run. The narrator only
 // observes, and never affects the run. When tracing is off, it costs almost nothing.
 class Narrator {

@@ -1,5 +1,7 @@
 #include "sim/world/sim_clients.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <set>
 #include <utility>
@@ -33,6 +35,11 @@ enum Aspect : uint64_t {
   kUnreached,
   kCloseSession = 100,
   kHalveTimeout,
+  kRedis,
+  kHttp,
+  kRedisKey,
+  kRedisManner,
+  kOwnCounter,
 };
 
 // Returns true if `request` is newer than `other`: it belongs to a later session, or has a higher
@@ -123,6 +130,9 @@ void SimClients::schedule_next(uint32_t client, uint64_t lane_number) {
   if (percent_chance(bits(lane.id.lane, operation, kIdle), workload.idle_percent())) {
     pause += ms(2 * workload.session_timeout_ms());
   }
+  if (const Duration burst = us(params_.server().burst_us()); burst > Duration(0)) {
+    pause += burst - (queue_.now() + pause).time_since_epoch() % burst;
+  }
   queue_.push(queue_.now() + pause, EventKind::kClientOperation, client, lane_number);
 }
 
@@ -140,10 +150,38 @@ void SimClients::choose(const OperationId& id, ClientOperation& operation) const
   operation.Clear();
   if (percent_chance(bits(id.lane, id.sequence, kKind), params_.workload().get_percent())) {
     workload_.draw_query(bits(id.lane, id.sequence, kQuery), operation);
+  } else {
+    workload_.draw_command(id, operation);
+    if (has_sessions_) operation.set_manner(draw_manner(id));
+  }
+  if (connections_ != nullptr && operation.has_counter()) draw_protocol(id, operation);
+}
+
+// Each client keeps to one protocol.
+void SimClients::draw_protocol(const OperationId& id, ClientOperation& operation) const {
+  const Params::Server& server = params_.server();
+  const uint32_t client = client_of_lane(id.lane);
+  if (!percent_chance(bits(client, 0, kRedis), server.redis_percent())) {
+    if (params_.groups() > 1 && percent_chance(bits(client, 0, kHttp), server.http_percent())) {
+      operation.set_via(ClientOperation::HTTP);
+      operation.clear_manner();
+    }
     return;
   }
-  workload_.draw_command(id, operation);
-  if (has_sessions_) operation.set_manner(draw_manner(id));
+  operation.set_via(ClientOperation::REDIS);
+  if (operation.get()) return;
+  constexpr ClientOperation::Manner kManners[2][4] = {
+      {ClientOperation::NUMBERED, ClientOperation::NUMBERED, ClientOperation::NUMBERED,
+       ClientOperation::PIPELINED},
+      {ClientOperation::KEYED, ClientOperation::KEYED, ClientOperation::RESUMED,
+       ClientOperation::ASKED}};
+  const bool has_key =
+      percent_chance(bits(id.lane, id.sequence, kRedisKey), server.keyed_percent());
+  operation.set_manner(kManners[has_key][scale(bits(id.lane, id.sequence, kRedisManner), 4)]);
+  // On a counter that all clients use, the increments with unknown outcomes could hide a wrong one.
+  if (percent_chance(bits(id.lane, id.sequence, kOwnCounter), server.own_counter_percent())) {
+    operation.set_counter(fmt::format("{}.{}.{}", operation.counter(), client, id.sequence / 16));
+  }
 }
 
 std::vector<ClientOperation> SimClients::started_operations() const {
@@ -211,7 +249,9 @@ void SimClients::on_operation(uint32_t number, uint64_t lane_number) {
   lane.numbered = {};
   lane.began_at = queue_.now();
   started_operations_.push_back({queue_.now(), lane.id});
-  if (lane.operation.get()) {
+  if (lane.operation.via() != ClientOperation::TALLY) {
+    connections_->begin(number, lane_number, lane.id, lane.operation);
+  } else if (lane.operation.get()) {
     client.client->start(now(), lane_number,
                          Client::Query{workload_.request(lane.id, lane.operation)});
   } else {
@@ -358,7 +398,37 @@ void SimClients::send_once(uint32_t number, const Lane& lane, Operation operatio
   request.operation = std::move(operation);
   const uint64_t node = 1 + scale(bits(lane.id.lane, lane.id.sequence, kNode),
                                   static_cast<uint64_t>(params_.nodes()));
-  network_.send({{endpoint(number), endpoint_of(NodeId(node)), std::move(request)}});
+  send(number, NodeId(node), std::move(request));
+}
+
+void SimClients::send(uint32_t client, NodeId to, ClientRequest&& request) {
+  if (connections_ != nullptr) return connections_->send(client, to, std::move(request));
+  network_.send({{endpoint(client), endpoint_of(to), std::move(request)}});
+}
+
+void SimClients::on_connection_ended(uint32_t client, NodeId node, bool maybe_arrived) {
+  Client& own = *clients_[client].client;
+  maybe_arrived ? own.on_connection_lost(now(), node) : own.on_connect_failed(now(), node);
+  flush(client);
+}
+
+void SimClients::end_operation(uint32_t client, uint64_t lane, std::optional<VirtualTime> sent_at,
+                               OperationResult result) {
+  Lane& ended = clients_[client].lanes[lane];
+  ended.is_in_flight = false;
+  schedule_next(client, lane);
+  if (!sent_at) return count(Operation::Status::kFailed);
+  result.invoke_ns = sent_at->time_since_epoch().count();
+  result.return_ns = queue_.now().time_since_epoch().count();
+  count(workload_.record(ended.id, ended.operation, std::move(result)));
+}
+
+void SimClients::leave_open(uint32_t client, uint64_t lane, std::optional<VirtualTime> sent_at) {
+  Lane& open = clients_[client].lanes[lane];
+  open.is_in_flight = false;
+  if (!sent_at) return;
+  count(workload_.record(open.id, open.operation,
+                         {.invoke_ns = sent_at->time_since_epoch().count()}));
 }
 
 void SimClients::probe(Duration limit, std::vector<NodeId> nodes) {
@@ -456,11 +526,13 @@ bool SimClients::take_timer(uint32_t number, uint64_t generation) {
 }
 
 void SimClients::on_timer(uint32_t number) {
+  if (connections_ != nullptr) connections_->give_up_handshakes(number);
   clients_[number].client->wake(now());
   flush(number);
 }
 
 void SimClients::on_node_down(NodeId node, uint64_t crash_number) {
+  if (connections_ != nullptr) return;  // their sockets tell them
   for (uint32_t client = 0; client < clients_.size(); ++client) {
     const uint64_t notices =
         draw(seed_, static_cast<uint64_t>(Stream::kCrash), node.value(), crash_number, client);
@@ -488,7 +560,7 @@ void SimClients::flush(uint32_t number) {
         unreached.insert(send.to);
         continue;
       }
-      network_.send({{endpoint(number), endpoint_of(send.to), std::move(send.request)}});
+      this->send(number, send.to, std::move(send.request));
     }
     client.client->sends().clear();
     for (const NodeId node : unreached) {
@@ -528,6 +600,7 @@ void SimClients::flush(uint32_t number) {
       }
     }
   }
+  if (connections_ != nullptr) connections_->flush(number);
   const Time deadline = client.client->deadline();
   if (deadline == kNever) return;
   const VirtualTime at = std::max(VirtualTime(deadline.time_since_epoch()), queue_.now());
@@ -598,6 +671,7 @@ void SimClients::record(Client::Done& done, Lane& lane) {
 }
 
 void SimClients::finish() {
+  if (connections_ != nullptr) connections_->finish();
   for (SimClient& client : clients_) {
     for (Lane& lane : client.lanes) {
       if (!lane.is_in_flight) continue;

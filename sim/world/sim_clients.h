@@ -38,6 +38,23 @@ inline uint32_t client_of_lane(uint64_t number) {
   return static_cast<uint32_t>((number - 1) / kLanesPerClient);
 }
 
+// At the server level, this carries the operations of the clients to the nodes, in place of
+// SimNetwork. It reports back through the functions of SimClients.
+class ClientConnections {
+ public:
+  virtual ~ClientConnections() = default;
+  // Queues a request of Tally's own protocol. flush() sends the queue.
+  virtual void send(uint32_t client, NodeId to, ClientRequest&& request) = 0;
+  virtual void flush(uint32_t client) = 0;
+  // Called before the client handles a timeout (see ClientNetwork::give_up_handshakes()).
+  virtual void give_up_handshakes(uint32_t client) = 0;
+  // Executes an operation of another protocol, and calls SimClients::end_operation() later.
+  virtual void begin(uint32_t client, uint64_t lane, const OperationId& id,
+                     const ClientOperation& operation) = 0;
+  // Calls SimClients::leave_open() for all such operations that have not ended.
+  virtual void finish() = 0;
+};
+
 class SimClients {
  public:
   // Creates `params.workload.clients` clients, and one more client, the prober, which has the
@@ -70,6 +87,14 @@ class SimClients {
   // Returns true once the cluster has proved that it works, by committing a request from probe().
   // The answer does not matter: even a rejection or "all sessions are in use" counts.
   bool probe_done() const { return probe_done_; }
+
+  // `connections` must outlive all calls of this object. Null: the clients use SimNetwork.
+  void set_connections(ClientConnections* connections) { connections_ = connections; }
+  // These three functions are for ClientConnections. `sent_at` is empty if nothing was sent.
+  void on_connection_ended(uint32_t client, NodeId node, bool maybe_arrived);
+  void end_operation(uint32_t client, uint64_t lane, std::optional<VirtualTime> sent_at,
+                     OperationResult result);
+  void leave_open(uint32_t client, uint64_t lane, std::optional<VirtualTime> sent_at);
 
   void on_receive(uint32_t client, const Envelope& envelope);
   void on_connection_lost(uint32_t client, NodeId node);
@@ -175,6 +200,8 @@ class SimClients {
   uint64_t bits(uint64_t client, uint64_t operation, uint64_t aspect) const;
   void choose(const OperationId& id, ClientOperation& operation) const;
   ClientOperation::Manner draw_manner(const OperationId& id) const;
+  void draw_protocol(const OperationId& id, ClientOperation& operation) const;
+  void send(uint32_t client, NodeId to, ClientRequest&& request);
   void flush(uint32_t client);
   void begin_probe();
   void begin_command(uint32_t client, uint64_t lane);
@@ -206,6 +233,7 @@ class SimClients {
   Oracles& oracles_;
   Workload& workload_;
   const bool has_sessions_;
+  ClientConnections* connections_ = nullptr;
   std::vector<SimClient> clients_;
   bool stopped_ = false;
   bool probe_done_ = false;

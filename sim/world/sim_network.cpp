@@ -34,6 +34,8 @@ NetworkAspect aspect_of(NoiseEvent::Effect effect) {
   CHECK(false, "no such effect");
 }
 
+}  // namespace
+
 MessageType type_of(const Packet& packet) {
   struct Visitor {
     MessageType operator()(const VoteRequest& request) const {
@@ -54,8 +56,6 @@ MessageType type_of(const Packet& packet) {
   };
   return packet.foreign != nullptr ? packet.foreign->type : std::visit(Visitor(), packet.message);
 }
-
-}  // namespace
 
 SimNetwork::SimNetwork(uint64_t seed, const Params::Network& params, int64_t steady_ms,
                        uint32_t node_count, uint32_t client_count, GroupId group, EventQueue& queue)

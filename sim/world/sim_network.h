@@ -61,6 +61,8 @@ struct Packet : Envelope {
   std::shared_ptr<const ForeignMessage> foreign = nullptr;
 };
 
+MessageType type_of(const Packet& packet);
+
 // What has happened to a message on its way to the receiver.
 enum class MessageFate : uint8_t {
   kArrived,
@@ -96,6 +98,7 @@ class SimNetwork {
   // From now on, the network reports sent and lost messages to `narrator`, which writes the trace.
   // `narrator` must outlive the network.
   void set_narrator(Narrator* narrator) { narrator_ = narrator; }
+  Narrator* narrator() const { return narrator_; }
 
   // Replaces the seed from which the random delays and losses are computed. The simulator does this
   // in the middle of a run, to see how else the run could have continued (see RunSpec::redraw).

@@ -87,9 +87,10 @@ SimTcp::Opened SimTcp::connect(uint32_t machine, TcpAddress to) {
 
 SimTcp::Moved SimTcp::send(TcpSocket socket, std::string_view bytes) {
   End& own = end(socket);
+  if (own.error == TcpStatus::kReset && own.got_end) return {TcpStatus::kBrokenPipe};
   if (own.error != TcpStatus::kOk) return {own.error};
   if (own.state == End::State::kConnecting) return {TcpStatus::kWouldBlock};
-  if (own.state != End::State::kOpen || own.sent_end) return {TcpStatus::kReset};
+  if (own.state != End::State::kOpen || own.sent_end) return {TcpStatus::kBrokenPipe};
   Connection& both = connection(socket);
   End& remote = end(other(socket));
   const size_t room = both.capacity - (remote.stream.size() - remote.read_count);
@@ -130,6 +131,11 @@ void SimTcp::shutdown(TcpSocket socket) {
   if (own.state != End::State::kOpen || std::exchange(own.sent_end, true)) return;
   transmit(socket, Segment::Kind::kEnd);
   if (own.got_end) notify(socket);
+}
+
+void SimTcp::shutdown_receiving(TcpSocket socket) {
+  end(socket).got_end = true;
+  notify(socket);
 }
 
 void SimTcp::release_descriptor(TcpSocket socket) {

@@ -51,6 +51,7 @@ enum class TcpStatus : uint8_t {
   kEnded,  // the other end has stopped sending, and all its bytes were read
   kRefused,
   kReset,
+  kBrokenPipe,  // send(): the connection was ended before
   kTimedOut,
   kNoDescriptors,
   kAddressInUse,
@@ -92,6 +93,8 @@ class SimTcp {
   Moved receive(TcpSocket socket, size_t bytes_max, std::string& out);
   // Stops sending. The other end reads kEnded after the last byte.
   void shutdown(TcpSocket socket);
+  // Stops waiting for bytes: receive() returns kEnded whenever none have arrived.
+  void shutdown_receiving(TcpSocket socket);
   // Like shutdown(), but resets the connection if bytes are unread, or if more arrive.
   void close(TcpSocket socket);
   // The connection fails with kTimedOut if something that it has sent stays unacknowledged for this
@@ -122,6 +125,9 @@ class SimTcp {
   void set_out_of_descriptors(uint32_t machine, bool is_out) {
     machines_[machine].is_out_of_descriptors = is_out;
   }
+  bool is_out_of_descriptors(uint32_t machine) const {
+    return machines_[machine].is_out_of_descriptors;
+  }
   // From now on, new connections to `ip` reach `machine`. With nullopt, they get no answer.
   void route(uint32_t ip, std::optional<uint32_t> machine) { routes_[ip] = machine; }
 
@@ -130,6 +136,7 @@ class SimTcp {
   const std::vector<TcpSocket>& sockets_of(uint32_t machine) const {
     return machines_[machine].sockets;
   }
+  static TcpSocket other_end(TcpSocket socket) { return other(socket); }
   // The machine at the other end of the connection, or nullopt if there is none.
   std::optional<uint32_t> remote_machine(TcpSocket socket) const;
   // Returns true if the connection has ever suffered from a fault: a cut link, a loss of power or

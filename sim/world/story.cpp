@@ -13,7 +13,8 @@ constexpr uint32_t kNoEndpoint = ~uint32_t{0};
 
 bool is_client_event(EventKind kind) {
   return kind == EventKind::kClientReceive || kind == EventKind::kClientConnectionLost ||
-         kind == EventKind::kClientOperation || kind == EventKind::kClientTimer;
+         kind == EventKind::kClientOperation || kind == EventKind::kClientTimer ||
+         kind == EventKind::kClientWake;
 }
 
 bool is_host_event(EventKind kind) {

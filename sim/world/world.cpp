@@ -85,6 +85,7 @@ World::World(const RunSpec& spec)
     oracles_.set_excuse_reader(
         [this](const std::string& text) { narrator_.write_line(queue_.now(), "excuse", text); });
   }
+  clients_.set_connections(cluster_->connect_clients(clients_));
   if (story_ != nullptr) queue_.remember_origins();
   result_.seed = spec.seed;
   result_.notes.resize(kNoteCount);
@@ -165,6 +166,7 @@ bool World::dispatch(const Event& event) {
     case EventKind::kSocketsReady:
     case EventKind::kDisk: dispatch_to_host(event); break;
     case EventKind::kSegment: on_segment(event); break;
+    case EventKind::kClientWake: cluster_->wake_client(event.who); break;
     case EventKind::kLocalRead: begin_local_read(*hosts_[event.who]); break;
     case EventKind::kClientReceive: on_client_receive(event); break;
     case EventKind::kClientConnectionLost:
@@ -203,7 +205,9 @@ bool World::dispatch(const Event& event) {
 
 // The kernel of a machine takes a segment even while the program is paused.
 void World::on_segment(const Event& event) {
-  if (!tcp_.on_segment(event) || event.who >= hosts_.size()) return;
+  if (!tcp_.on_segment(event)) return;
+  const auto host_count = static_cast<uint32_t>(hosts_.size());
+  if (event.who >= host_count) return cluster_->wake_client(event.who - host_count);
   dispatch_to_host({.at = event.at, .kind = EventKind::kSocketsReady, .who = event.who});
 }
 
@@ -276,7 +280,7 @@ void World::dispatch_to_host(const Event& event) {
       stepped = host.on_wake(event.a);
       break;
     case EventKind::kSocketsReady:
-      if (narrator_.is_enabled()) narrator_.add_wake_cause(host, "its sockets are ready");
+      if (narrator_.is_enabled()) narrator_.add_wake_cause(host, kSocketsReadyText);
       stepped = host.on_sockets_ready();
       break;
     default:

@@ -15,6 +15,7 @@ std::string_view kind_name(EventKind kind) {
     case EventKind::kStart: return "starts";
     case EventKind::kDeliver: return "receives";
     case EventKind::kTimer: return "gets a timer event";
+    case EventKind::kClientWake:
     case EventKind::kWake: return "wakes up";
     case EventKind::kDisk: return "completes disk operation";
     case EventKind::kClientReceive: return "receives";
@@ -57,6 +58,7 @@ std::string World::describe(const Event& event) const {
     case EventKind::kClientReceive:
     case EventKind::kClientConnectionLost:
     case EventKind::kClientOperation:
+    case EventKind::kClientWake:
     case EventKind::kClientTimer: who = fmt::format("client {}", event.who); break;
     case EventKind::kSegment:
       if (event.who >= hosts_.size()) who = fmt::format("client {}", event.who - hosts_.size());

@@ -15,6 +15,7 @@
 #include <stdexcept>
 
 #include "core/check.h"
+#include "sim/plan/levels.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "sim/plan/scenario.h"
@@ -137,7 +138,10 @@ void add_optional_fields(Fault& fault, const Params& params) {
 rc::Gen<Fault> fault_of(const Params& params) {
   return rc::gen::exec([params] {
     Fault fault;
-    fault.set_kind(static_cast<FaultKind>(random_in_range<int>(FaultKind_MIN, FaultKind_MAX + 1)));
+    do {
+      fault.set_kind(
+          static_cast<FaultKind>(random_in_range<int>(FaultKind_MIN, FaultKind_MAX + 1)));
+    } while (!level_error(fault, params).empty());
     Trigger& trigger = *fault.mutable_trigger();
     if (random_in_range(0, 3) > 0) {
       trigger.set_at_ms(random_in_range<int64_t>(0, kDurationMs));

@@ -9,7 +9,8 @@ Each bug is a patch file, tests/bugs/NAME.patch. The file begins with lines that
     Args: --scenario NAME
 
 `Oracle` lists the oracles that are expected to catch the bug. One of them is enough. `Args` is
-optional and contains arguments for the sweep.
+optional and contains arguments for the sweep. Unless it names a level or a scenario, a bug in net/
+is looked for at the server level, and any other at the node level.
 
 The first failing seed of each range of seeds is shrunk to a small scenario, which is written to
 build/bugs/out/NAME/NAME-SEED.txtpb.
@@ -50,8 +51,8 @@ TREE = WORK / "tree"
 BUILD = TREE / "build" / "release"
 NOT_COPIED = {"build", ".git", "__pycache__"}
 # tallysim is built from these files and folders.
-SOURCES = ("CMakeLists.txt", "CMakePresets.json", "core", "storage", "sim", "scenarios", "tools",
-           "lib", "bench", "packaging")
+SOURCES = ("CMakeLists.txt", "CMakePresets.json", "core", "storage", "net", "sim", "scenarios",
+           "tools", "lib", "bench", "packaging")
 # The bugs that --smoke selects. Each is inserted into the code on purpose, to check that it is
 # detected. `./dev check` tests only these bugs, and `./dev check --full` tests all of them.
 SMOKE = ("reply-on-append", "no-log-check-in-vote", "prev-term-unchecked",
@@ -203,7 +204,12 @@ class Bug:
 
     @property
     def arguments(self):
-        return shlex.split(self.fields.get("Args", ""))
+        given = shlex.split(self.fields.get("Args", ""))
+        if "--level" in given or "--scenario" in given:
+            return given
+        # Only the server level runs net/, and the node level finds all other bugs sooner.
+        is_in_net = "\n+++ b/net/" in self.patch.read_text(encoding="utf-8")
+        return [*given, "--level", "server" if is_in_net else "node"]
 
 
 def json_lines(text):

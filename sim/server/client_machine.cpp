@@ -1,0 +1,74 @@
+#include "sim/server/client_machine.h"
+
+#include <algorithm>
+
+#include "core/draw.h"
+#include "sim/plan/streams.h"
+#include "sim/world/narrator.h"
+
+namespace tally::sim {
+
+ClientMachine::ClientMachine(const HostEnv& env, uint32_t client, Oracles& oracles)
+    : env_(env), client_(client), oracles_(oracles), poller_(*env.tcp) {}
+
+SimPlatform::Config ClientMachine::platform_config(uint64_t process) const {
+  return {.tcp = *env_.tcp,
+          .machine = number(),
+          .seed = draw(env_.seed, static_cast<uint64_t>(Stream::kProcess), number(), process),
+          .clock = [this] { return Time(now().time_since_epoch()); },
+          .has_dead_addresses = env_.params.server().names() == 2};
+}
+
+void ClientMachine::wake_at(VirtualTime at) {
+  at = std::max(at, now());
+  if (at >= wake_at_) return;
+  wake_at_ = at;
+  env_.queue.push(at, EventKind::kClientWake, client_);
+}
+
+void ClientMachine::wake_at(Time at) {
+  if (at != kNever) wake_at(VirtualTime(at.time_since_epoch()));
+}
+
+void ClientMachine::on_wake() {
+  if (now() >= wake_at_) wake_at_ = VirtualTime::max();
+  ready_.clear();
+  poller_.poll(ready_);
+}
+
+void ClientMachine::trace(std::string_view text) const {
+  if (!is_traced()) return;
+  env_.network.narrator()->write_line(now(), endpoint_text(kFirstClient + client_), text);
+}
+
+ByteConnection::ByteConnection(ClientMachine& machine, uint32_t host, uint16_t port)
+    : tcp_(*machine.env().tcp),
+      host_(host),
+      socket_(tcp_.connect(machine.number(), {host, port}).socket) {
+  machine.poller_.watch(socket_, kTcpReadable | kTcpWritable | kTcpEdge);
+}
+
+void ByteConnection::send() {
+  if (out.empty()) return;
+  const size_t count = tcp_.send(socket_, out).bytes;
+  has_sent_ |= count > 0;
+  out.erase(0, count);
+}
+
+bool ByteConnection::receive() {
+  for (;;) {
+    const TcpStatus status = tcp_.receive(socket_, SIZE_MAX, in).status;
+    if (status != TcpStatus::kOk) return status == TcpStatus::kWouldBlock;
+  }
+}
+
+std::string_view ByteConnection::end_text() const {
+  switch (tcp_.error(socket_)) {
+    case TcpStatus::kOk: return "is closed by the server";
+    case TcpStatus::kRefused: return "is refused";
+    case TcpStatus::kTimedOut: return "times out";
+    default: return "is reset";
+  }
+}
+
+}  // namespace tally::sim

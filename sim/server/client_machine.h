@@ -1,0 +1,78 @@
+// ClientMachine is the computer of one simulated client at the server level, and ByteConnection is
+// a connection that a program on it has opened.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "sim/server/sim_platform.h"
+#include "sim/world/host.h"
+#include "sim/world/oracles.h"
+
+namespace tally::sim {
+
+class ClientMachine {
+ public:
+  ClientMachine(const HostEnv& env, uint32_t client, Oracles& oracles);
+
+  const HostEnv& env() const { return env_; }
+  uint32_t client() const { return client_; }
+  uint32_t number() const { return static_cast<uint32_t>(env_.params.nodes()) + client_; }
+  VirtualTime now() const { return env_.queue.now(); }
+  Oracles& oracles() const { return oracles_; }
+  // The configuration for a process on this machine. `process` tells the processes apart.
+  SimPlatform::Config platform_config(uint64_t process) const;
+
+  // Makes sure that the machine is woken at `at` or earlier. It also wakes when its sockets are
+  // ready. Each wake-up forgets the earlier requests, so they must be repeated.
+  void wake_at(VirtualTime at);
+  void wake_at(Time at);
+  // Call this first at each wake-up.
+  void on_wake();
+
+  bool is_traced() const { return env_.network.narrator() != nullptr; }
+  // Writes a line about this client to the trace.
+  void trace(std::string_view text) const;
+
+ private:
+  friend class ByteConnection;
+
+  const HostEnv env_;
+  const uint32_t client_;
+  Oracles& oracles_;
+  VirtualTime wake_at_ = VirtualTime::max();
+  TcpPoller poller_;  // only wakes the machine; each program then looks at its own connections
+  std::vector<TcpPoller::Ready> ready_;
+};
+
+class ByteConnection {
+ public:
+  // Begins to connect to `port` of the host.
+  ByteConnection(ClientMachine& machine, uint32_t host, uint16_t port);
+  ByteConnection(const ByteConnection&) = delete;
+  ~ByteConnection() { tcp_.close(socket_); }
+
+  uint32_t host() const { return host_; }
+  TcpSocket socket() const { return socket_; }
+  bool is_established() const { return (tcp_.readiness(socket_) & kTcpWritable) != 0 || has_sent_; }
+
+  // Sends as much of `out` as the socket takes, and removes it.
+  void send();
+  // Appends what has arrived to `in`. Returns false if nothing more will ever arrive.
+  bool receive();
+  // Says why receive() has returned false.
+  std::string_view end_text() const;
+
+  std::string out;
+  std::string in;
+
+ private:
+  SimTcp& tcp_;
+  const uint32_t host_;
+  const TcpSocket socket_;
+  bool has_sent_ = false;
+};
+
+}  // namespace tally::sim

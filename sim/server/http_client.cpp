@@ -1,0 +1,134 @@
+#include "sim/server/http_client.h"
+
+#include <fmt/format.h>
+
+#include <charconv>
+#include <utility>
+
+#include "sim/server/addresses.h"
+#include "sim/server/redis_client.h"
+
+namespace tally::sim {
+
+namespace {
+
+// Returns the number that follows the first `label` in `text`, or nullopt.
+std::optional<int64_t> number_after(std::string_view text, std::string_view label) {
+  const size_t at = text.find(label);
+  if (at == std::string_view::npos) return std::nullopt;
+  int64_t value = 0;
+  const char* end = text.data() + text.size();
+  const bool is_valid =
+      std::from_chars(text.data() + at + label.size(), end, value).ec == std::errc();
+  return is_valid ? std::optional(value) : std::nullopt;
+}
+
+}  // namespace
+
+void HttpConnection::send(std::string_view line, std::string_view headers, std::string_view body) {
+  bytes_.out += fmt::format("{} HTTP/1.1\r\nHost: tally\r\n{}", line, headers);
+  if (!body.empty()) bytes_.out += fmt::format("Content-Length: {}\r\n", body.size());
+  bytes_.out += fmt::format("\r\n{}", body);
+  bytes_.send();
+}
+
+std::optional<HttpConnection::Response> HttpConnection::poll() {
+  bytes_.send();
+  const bool is_open = bytes_.receive();
+  const std::string_view in = bytes_.in;
+  if (const size_t end = in.find("\r\n\r\n"); end != std::string_view::npos) {
+    const std::string_view head = in.substr(0, end);
+    const auto size = static_cast<size_t>(number_after(head, "Content-Length: ").value_or(0));
+    if (in.size() >= end + 4 + size) {
+      Response response{static_cast<int>(number_after(head, "HTTP/1.1 ").value_or(-1)),
+                        std::string(in.substr(end + 4, size))};
+      bytes_.in.erase(0, end + 4 + size);
+      return response;
+    }
+  }
+  return is_open ? std::nullopt : std::optional(Response());
+}
+
+RecordClient::RecordClient(ClientMachine& machine, SimClients& clients, uint64_t lane)
+    : machine_(machine),
+      clients_(clients),
+      lane_(lane),
+      next_host_(machine.client() + static_cast<uint32_t>(lane)) {}
+
+void RecordClient::begin(const OperationId& id, const ClientOperation& operation) {
+  id_ = id;
+  operation_ = operation;
+  begun_at_ = machine_.now();
+  step_ = Step::kReading;
+  if (!connection_) {
+    const auto host_count = static_cast<uint32_t>(machine_.env().params.nodes());
+    connection_.emplace(machine_, next_host_++ % host_count, kHttpPort);
+  }
+  if (machine_.is_traced()) {
+    machine_.trace(fmt::format("asks n{} over HTTP: GET {}", connection_->host() + 1, path()));
+  }
+  connection_->send("GET " + path());
+  machine_.wake_at(begun_at_ + ms(machine_.env().params.workload().operation_timeout_ms()));
+}
+
+void RecordClient::on_wake() {
+  if (!connection_) return;
+  const VirtualTime gives_up_at =
+      begun_at_ + ms(machine_.env().params.workload().operation_timeout_ms());
+  std::optional<HttpConnection::Response> response = connection_->poll();
+  if (!response && step_ != Step::kIdle && machine_.now() >= gives_up_at) response.emplace();
+  if (response && step_ != Step::kIdle && machine_.is_traced()) {
+    machine_.trace(response->code == 0 ? "gets no HTTP response"
+                                       : fmt::format("from n{}: {} {}", connection_->host() + 1,
+                                                     response->code, response->body));
+  }
+  if (response && (response->code == 0 || response->code >= 500)) connection_.reset();
+  if (response && step_ == Step::kReading) {
+    on_read(*response);
+  } else if (response && step_ == Step::kWriting) {
+    on_written(*response);
+  }
+  if (step_ != Step::kIdle) machine_.wake_at(gives_up_at);
+}
+
+void RecordClient::on_read(const HttpConnection::Response& response) {
+  if (response.code != 200 && response.code != 404) {
+    return end({.status = Operation::Status::kFailed});
+  }
+  // A label cannot begin with a minus sign, so a letter stands before the number.
+  const int64_t value = number_after(response.body, R"("value":"v)").value_or(0);
+  const int64_t version = number_after(response.body, R"("version":)").value_or(0);
+  if (operation_.get()) return end(counter_result({.value = value}));
+  if (__builtin_add_overflow(value, operation_.add(), &new_value_)) {
+    return end(counter_result({.error = CounterAnswer::Error::kOverflow}));
+  }
+  if ((operation_.has_lower() && new_value_ < operation_.lower()) ||
+      (operation_.has_upper() && new_value_ > operation_.upper())) {
+    return end(counter_result({.error = CounterAnswer::Error::kBounds}));
+  }
+  step_ = Step::kWriting;
+  const std::string line = fmt::format("PUT {}?version={}", path(), version);
+  const std::string body = fmt::format(R"({{"labels":{{"value":"v{}"}}}})", new_value_);
+  if (machine_.is_traced()) {
+    machine_.trace(fmt::format("asks n{} over HTTP: {} {}", connection_->host() + 1, line, body));
+  }
+  connection_->send(line, {}, body);
+}
+
+void RecordClient::on_written(const HttpConnection::Response& response) {
+  if (response.code == 200) return end(counter_result({.value = new_value_}));
+  const bool is_unknown = response.code == 0 || response.code == 504;
+  end({.status = is_unknown ? Operation::Status::kUnknown : Operation::Status::kFailed});
+}
+
+void RecordClient::end(OperationResult result) {
+  step_ = Step::kIdle;
+  clients_.end_operation(machine_.client(), lane_, begun_at_, std::move(result));
+}
+
+void RecordClient::finish() {
+  if (std::exchange(step_, Step::kIdle) == Step::kIdle) return;
+  clients_.leave_open(machine_.client(), lane_, begun_at_);
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,84 @@
+#include "sim/server/monitor.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "sim/server/addresses.h"
+#include "sim/world/narrator.h"
+
+namespace tally::sim {
+
+Monitor::Monitor(ClientMachine& machine, const Hosts& hosts)
+    : machine_(machine),
+      hosts_(hosts),
+      period_(ms(machine.env().params.server().monitor_ms())),
+      questions_(hosts.size()) {}
+
+void Monitor::on_wake() {
+  if (period_ == Duration(0)) return;
+  for (uint32_t number = 0; number < questions_.size(); ++number) {
+    std::optional<HttpConnection>& connection = questions_[number].connection;
+    if (!connection) continue;
+    if (const std::optional<HttpConnection::Response> response = connection->poll()) {
+      connection.reset();
+      check_answer(number, *response);
+    }
+  }
+  if (machine_.now() >= next_at_) {
+    next_at_ = machine_.now() + period_;
+    ask(static_cast<uint32_t>(question_count_++ % hosts_.size()));
+    check_sockets();
+  }
+  machine_.wake_at(next_at_);
+}
+
+void Monitor::ask(uint32_t number) {
+  Question& question = questions_[number];
+  // The metrics take much longer to compute than anything else in a run.
+  question.is_about_readiness = question_count_ % 64 != 11;
+  question.asked_at = machine_.now();
+  question.connection.emplace(machine_, number, kMetricsPort);
+  question.connection->send(question.is_about_readiness ? "GET /readyz" : "GET /metrics");
+}
+
+void Monitor::check_answer(uint32_t number, const HttpConnection::Response& response) {
+  const Question& question = questions_[number];
+  if (!question.is_about_readiness || response.code != 200) return;
+  if (host(number).able_at() >= question.asked_at) return;
+  machine_.trace(fmt::format("from n{}: ready", number + 1));
+  machine_.oracles().violate(
+      "readiness", "a server says that it is ready, but cannot answer",
+      fmt::format("n{} answers /readyz with 200, but since the question at {} ms it has been "
+                  "starting or stopping, or has had no leader or no data",
+                  number + 1, ms_text(question.asked_at.time_since_epoch().count())));
+}
+
+void Monitor::check_sockets() {
+  const Params& params = machine_.env().params;
+  const SimTcp& tcp = *machine_.env().tcp;
+  // Each command of a pipeline may wait for a whole timeout, and the server's clock may be slow.
+  const Duration allowed =
+      2 * (ms(params.raft().request_timeout_ms()) * params.workload().pipeline() + ms(2000));
+  std::map<TcpSocket, VirtualTime> before = std::exchange(abandoned_, {});
+  for (uint32_t number = 0; number < hosts_.size(); ++number) {
+    if (hosts_[number]->state() != Host::State::kUp) continue;
+    for (const TcpSocket socket : tcp.sockets_of(number)) {
+      // While a link is cut, the server may still be trying to deliver its last bytes.
+      const TcpEvents gone = tcp.was_disturbed(socket) ? kTcpBroken : kTcpPeerEnded;
+      if ((tcp.readiness(socket) & gone) == 0) continue;
+      const VirtualTime seen_at = before.try_emplace(socket, machine_.now()).first->second;
+      abandoned_[socket] = seen_at;
+      if (machine_.now() - std::max(seen_at, host(number).running_since()) <= allowed) continue;
+      machine_.oracles().violate(
+          "resources", "a socket is not closed",
+          fmt::format("n{} still has a connection at its port {}, although the other end has been "
+                      "gone since {} ms",
+                      number + 1, tcp.local_address(socket).port,
+                      ms_text(seen_at.time_since_epoch().count())));
+    }
+  }
+}
+
+}  // namespace tally::sim

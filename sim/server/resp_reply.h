@@ -1,0 +1,30 @@
+// Reads the replies of a Redis server. It shares no code with net/redis, whose output it checks.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace tally::sim {
+
+struct RespReply {
+  // The first byte: '+', '-', ':', '$' or '*'. '_' stands for a null, and '?' for bytes that are no
+  // reply.
+  char type = '?';
+  std::string text;
+  std::vector<RespReply> items;
+
+  std::optional<int64_t> number() const;
+  // Such as "5", "(nil)" or "[5, 5]".
+  std::string describe() const;
+};
+
+// Removes the first reply from `bytes`, and returns it. Returns nullopt if it is incomplete.
+std::optional<RespReply> take_reply(std::string_view& bytes);
+
+// Returns the bytes of a command.
+std::string resp_command(const std::vector<std::string>& words);
+
+}  // namespace tally::sim

@@ -1,0 +1,97 @@
+// ServerCluster is the cluster of the server level. It has the oracles of TallyCluster, but each of
+// its hosts runs a whole server, and everybody else talks to the servers through sockets.
+#include <memory>
+#include <optional>
+
+#include "sim/server/administrator.h"
+#include "sim/server/careless_client.h"
+#include "sim/server/message_trace.h"
+#include "sim/server/monitor.h"
+#include "sim/server/server_clients.h"
+#include "sim/server/server_host.h"
+#include "sim/server/server_level.h"
+#include "sim/tally/tally_cluster.h"
+
+namespace tally::sim {
+
+namespace {
+
+class ServerCluster final : public TallyCluster, private ServerHostOwner {
+ public:
+  ServerCluster(const HostEnv& env, Workload& workload) : TallyCluster(env, workload, NoHosts()) {
+    ServerHostOwner& owner = *this;
+    for (uint32_t number = 0; number < env.params.nodes(); ++number) {
+      hosts_.push_back(std::make_unique<ServerHost>(env, number, oracles_, owner));
+    }
+  }
+
+  // A host reports each step at once, because a process may end in the same turn.
+  void after_step(Host& /*host*/) override {}
+
+  // There are no clients inside the servers. Those that run outside begin and end instead.
+  void start_local_reads() override { clients_->own_machine().wake_at(VirtualTime()); }
+  void stop_local_reads() override { careless_client_->stop(); }
+
+  ClientConnections* connect_clients(SimClients& clients) override {
+    if (env_.network.narrator() != nullptr) trace_.emplace(env_);
+    clients_.emplace(env_, clients, hosts_, oracles_, trace_ ? &*trace_ : nullptr);
+    administrator_.emplace(clients_->own_machine(), hosts_);
+    monitor_.emplace(clients_->own_machine(), hosts_);
+    careless_client_.emplace(clients_->own_machine());
+    return &*clients_;
+  }
+
+  void wake_client(uint32_t client) override {
+    clients_->on_wake(client);
+    if (client != clients_->own_machine().client()) return;
+    administrator_->on_wake();
+    monitor_->on_wake();
+    careless_client_->on_wake();
+  }
+
+  bool begin_fault(const Fault& fault, Host& host) override {
+    return administrator_->begin_fault(fault, static_cast<ServerHost&>(host));
+  }
+  void step_fault(const Fault& fault, Host& host, uint64_t step) override {
+    administrator_->step_fault(fault, static_cast<ServerHost&>(host), step);
+  }
+  void end_fault(const Fault& fault, Host& host) override {
+    administrator_->end_fault(fault, static_cast<ServerHost&>(host));
+  }
+
+ private:
+  void on_node_step(ServerHost& host) override { TallyCluster::after_step(host); }
+
+  void on_node_receive(ServerHost& host, const Envelope& envelope) override {
+    oracles_.on_receive(host, envelope);
+    if (trace_) trace_->on_node_receive(host, envelope);
+    if (is_client(envelope.from)) return;
+    // The servers decide whom they accept. The model only follows, to tell who is stranded.
+    const TallyHost& sender = host_at(node_of(envelope.from).value() - 1);
+    if (sender.has_node()) directories_.try_connect(sender, env_.queue.now(), host);
+  }
+
+  void on_node_send(ServerHost& host, const Envelope& envelope) override {
+    if (trace_) trace_->on_node_send(host, envelope);
+  }
+
+  void send_command(const ServerHost& host, const net::NetMessage& command) override {
+    administrator_->send_command(host, command);
+  }
+
+  std::optional<MessageTrace> trace_;
+  std::optional<ServerClients> clients_;
+  std::optional<Administrator> administrator_;
+  std::optional<Monitor> monitor_;
+  std::optional<CarelessClient> careless_client_;
+};
+
+}  // namespace
+
+void enable_server_level() {
+  set_server_cluster([](const HostEnv& env, Workload& workload) -> std::unique_ptr<Cluster> {
+    return std::make_unique<ServerCluster>(env, workload);
+  });
+}
+
+}  // namespace tally::sim

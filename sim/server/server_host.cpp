@@ -1,0 +1,333 @@
+#include "sim/server/server_host.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/check.h"
+#include "core/draw.h"
+#include "sim/plan/streams.h"
+#include "sim/server/addresses.h"
+#include "sim/server/server_options.h"
+#include "sim/tally/tally_oracles.h"
+#include "sim/workload/workload.h"
+#include "sim/world/excuses.h"
+#include "sim/world/narrator.h"
+#include "storage/log_format.h"
+
+namespace tally::sim {
+
+namespace {
+
+// The least time between two turns that nothing from outside has caused. Without it, a server that
+// always asks for another turn would stop the clock.
+constexpr Duration kTurnTime = us(5);
+
+}  // namespace
+
+ServerHost::ServerHost(const HostEnv& env, uint32_t number, TallyOracles& oracles,
+                       ServerHostOwner& owner)
+    : TallyHost(env, number, oracles), owner_(owner), machine_(env.workload.make_machine()) {}
+
+ServerHost::~ServerHost() {
+  disk_.detach_client();
+  env_.tcp->power_off(number());
+}
+
+bool ServerHost::has_process() const {
+  return server_ != nullptr && server_->phase() != Server::Phase::kEnded && !is_withdrawn_;
+}
+
+bool ServerHost::is_starting_or_stopping() const {
+  return has_process() && (server_->phase() != Server::Phase::kRunning || !has_node() ||
+                           std::ranges::count(signals_, Signal::kStop) > 0);
+}
+
+// ---- The life of a process
+
+void ServerHost::create_node() {
+  options_ = server_options_of(env_.params, number(), is_founder());
+  options_.priority = priority();
+  options_.observer = this;
+  SimPlatform::Config config{
+      .tcp = *env_.tcp,
+      .machine = number(),
+      .seed = draw(env_.seed, static_cast<uint64_t>(Stream::kProcess), number(), start_count()),
+      .clock = [this] { return clock(); },
+      .disk = &disk_,
+      .main_directory = main_directory_of(env_.params),
+      .has_dead_addresses = env_.params.server().names() == 2};
+  if (env_.network.narrator() != nullptr) {
+    config.on_log = [this](std::string_view lines) { on_log(lines); };
+  }
+  platform_ = std::make_unique<SimPlatform>(std::move(config));
+  server_ = std::make_unique<Server>(*platform_, options_, *machine_, [this](ServerOptions& fresh) {
+    fresh = options_;
+    return std::string();
+  });
+  started_at_ = env_.queue.now();
+  is_failure_expected_ = env_.tcp->is_out_of_descriptors(number());
+  server_->start();
+  after_turn();
+}
+
+void ServerHost::destroy_node() {
+  const bool is_clean =
+      !is_crashing() && server_->phase() == Server::Phase::kEnded && server_->failure().empty();
+  for (const TcpSocket socket : std::exchange(sockets_at_stop_, {})) {
+    if (!is_clean) stopped_sockets_.erase(socket);
+  }
+  watch_node(nullptr);
+  server_.reset();
+  platform_.reset();
+  signals_.clear();
+  logged_.clear();
+  has_stepped_ = is_asked_to_stop_ = false;
+  if (std::exchange(is_withdrawn_, false)) {
+    replace_main_directory(*std::exchange(files_before_loss_, {}), disk_.copy());
+  }
+}
+
+void ServerHost::receive(Packet&& /*packet*/) { CHECK(false, "a server gets only bytes"); }
+
+void ServerHost::run_node() {
+  has_stepped_ = false;
+  logged_.clear();
+  note_if_able();
+  handle_signals();
+  if (server_->phase() != Server::Phase::kEnded) server_->turn(Time::min());
+  after_turn();
+}
+
+void ServerHost::after_turn() {
+  if (is_crashing()) return;
+  if (!has_process()) return judge_exit();
+  note_if_able();
+  const Time deadline = std::min(server_->deadline(), platform_->deadline(server_->poll_kind()));
+  set_deadline(std::max(deadline, clock() + kTurnTime));
+}
+
+void ServerHost::note_if_able() {
+  const bool is_able = has_node() && node().raft().leader() != kNoNode &&
+                       node().state().applied_index() != LogIndex(0);
+  if (is_able) able_at_ = env_.queue.now();
+}
+
+void ServerHost::judge_exit() {
+  if (is_withdrawn_) {
+    exit_text_ = "cannot know that its disk is older, so the simulator puts the newer one back";
+    return;
+  }
+  const std::string& failure = server_->failure();
+  exit_text_ = failure.empty() ? "has stopped" : "exits with an error: " + failure;
+  // A full disk may keep a server from starting, but must not end one that runs.
+  const bool is_disk_at_fault = platform_->has_met(DiskStatus::kIoError) ||
+                                (platform_->has_met(DiskStatus::kNoSpace) && !has_watched_node());
+  const bool has_cause = failure.empty() ? is_asked_to_stop_
+                                         : is_disk_at_fault || is_failure_expected_ ||
+                                               is_damaged() || has_lost_write();
+  if (has_cause) return;
+  oracles_.violate("process", "a process ends without a cause",
+                   fmt::format("n{} {}", id().value(), exit_text_));
+}
+
+bool ServerHost::send_signal(Signal signal) {
+  if (!has_process()) return false;
+  // A second SIGTERM would ask the server to give up its promises.
+  const bool is_stopping = is_asked_to_stop_ || std::ranges::count(signals_, Signal::kStop) > 0;
+  if (signal == Signal::kStop && is_stopping) return true;
+  signals_.push_back(signal);
+  env_.queue.push(env_.queue.now(), EventKind::kSocketsReady, number());
+  return true;
+}
+
+void ServerHost::handle_signals() {
+  // The operator edits the configuration file from time to time.
+  const std::optional<NodeLimits> limits = take_new_limits();
+  if (limits) {
+    static_cast<NodeLimits&>(options_) = *limits;
+    options_.record_count_max = static_cast<uint64_t>(env_.params.server().counters_max());
+  }
+  if (std::exchange(options_.priority, priority()) != priority() || limits) {
+    signals_.push_back(Signal::kReload);
+  }
+  for (const Signal signal : std::exchange(signals_, {})) {
+    if (signal == Signal::kReload) server_->reload();
+    if (signal == Signal::kDescribe) server_->describe();
+    if (signal != Signal::kStop) continue;
+    is_asked_to_stop_ = true;
+    sockets_at_stop_ = env_.tcp->sockets_of(number());
+    server_->stop();
+  }
+}
+
+// ---- Watching the node
+
+void ServerHost::configure(size_t group, NodeConfig& node, WalConfig& wal) {
+  const NodeConfig given = node_config_of(env_.params);
+  node.raft.election_timeout_min = given.raft.election_timeout_min;
+  node.raft.heartbeat_interval = given.raft.heartbeat_interval;
+  node.raft.append_entry_count_max = given.raft.append_entry_count_max;
+  node.raft.append_bytes_max = given.raft.append_bytes_max;
+  node.raft.inflight_append_count_max = given.raft.inflight_append_count_max;
+  node.raft.deferral = given.raft.deferral;
+  node.raft.lease = given.raft.lease;
+  node.raft.seed = draw(election_seed(), group);
+  node.snapshot_piece_bytes = given.snapshot_piece_bytes;
+  wal = wal_config_of(env_.params, wal.known_batch);
+  if (group != 0) return;
+  set_identity(node.raft.directory_id, wal.known_batch);
+  before_log_is_read();
+}
+
+void ServerHost::on_start(size_t group, const Node& node) {
+  if (!is_watched(group)) return;
+  if (files_before_loss_ && node.running() && !node.raft().votes_lost()) {
+    is_withdrawn_ = true;
+    oracles_.excuse(excuse::kOldCopyWithdrawn, fmt::format("n{} is stopped", id().value()));
+    disk_.freeze();
+    env_.tcp->end_process(number());
+    return;
+  }
+  watch_node(&node);
+  check_start();
+  refusal_.clear();  // the server reports it, and ends
+  if (!node.running()) return;
+  has_stepped_ = true;
+  owner_.on_node_step(*this);
+}
+
+void ServerHost::on_receive(size_t group, const Envelope& envelope) {
+  if (is_watched(group)) owner_.on_node_receive(*this, envelope);
+}
+
+void ServerHost::on_gone(size_t group, NodeId peer) {
+  if (!is_watched(group)) return;
+  oracles_.on_gone(*this, peer);
+  if (Narrator* narrator = env_.network.narrator()) {
+    narrator->add_cause(*this, fmt::format("notices that n{} refuses connections", peer.value()));
+  }
+}
+
+void ServerHost::on_send(size_t group, const Envelope& envelope) {
+  if (!is_watched(group)) return;
+  const auto* vote = std::get_if<VoteReply>(&envelope.message);
+  has_promised_ |= (vote != nullptr && !vote->pre_vote && vote->granted) ||
+                   node().raft().commit_index() != LogIndex(0);
+  check_sent(envelope);
+  owner_.on_node_send(*this, envelope);
+}
+
+void ServerHost::on_step(size_t group) {
+  if (!is_watched(group) || !node().running()) return;
+  has_stepped_ = true;
+  owner_.on_node_step(*this);
+}
+
+void ServerHost::disk_synced(std::string_view file, uint64_t offset, std::string_view bytes) {
+  if (!is_in_main_directory(file)) return;
+  // From now on, the log itself says that it needs a repair.
+  if (segment_number(file)) files_before_loss_.reset();
+  TallyHost::disk_synced(file, offset, bytes);
+}
+
+const std::vector<Note>& ServerHost::last_notes() const {
+  static const std::vector<Note> kNone;
+  return has_stepped_ ? node().last_notes() : kNone;
+}
+
+// Keeps the lines of the text log for the trace, apart from those that repeat the node's notes.
+void ServerHost::on_log(std::string_view lines) {
+  const size_t node_at = lines.find(" node=");
+  std::string_view text = lines.substr(lines.find(' ', node_at + 1) + 1);
+  text = text.substr(0, text.find('\n'));
+  const auto is_same = [&](const Note& note) { return text.ends_with(note_text(note)); };
+  const bool is_routine = text.starts_with("listening") || text.starts_with("insecure") ||
+                          text.starts_with("group=metadata") || text.starts_with("group=group");
+  if (is_routine || std::ranges::any_of(last_notes(), is_same)) return;
+  add_to_list(logged_, "; ", fmt::format("logs '{}'", text));
+}
+
+std::string ServerHost::step_text(const std::string& causes) const {
+  std::string text = has_stepped_ ? TallyHost::step_text(causes) : "";
+  add_to_list(text, "; ", logged_);
+  return text;
+}
+
+// ---- What the administrator asks for
+
+bool ServerHost::request_transfer(NodeId to) {
+  net::NetMessage command;
+  command.mutable_transfer()->set_to(to.value());
+  owner_.send_command(*this, command);
+  return false;
+}
+
+bool ServerHost::request_snapshot() {
+  net::NetMessage command;
+  command.mutable_snapshot();
+  owner_.send_command(*this, command);
+  return false;
+}
+
+bool ServerHost::request_members(std::vector<Member> wanted, std::string& /*refusal*/) {
+  net::NetMessage command;
+  // An administrator knows only the data directories of new nodes.
+  for (Member member : members().list()) {
+    member.directory_id = 0;
+    *command.mutable_members()->add_from() = to_message(member);
+  }
+  for (Member& member : wanted) {
+    if (members().find(member.id) != nullptr) {
+      member.directory_id = 0;
+    } else {
+      member.address = peer_address(env_.params, static_cast<uint32_t>(member.id.value() - 1));
+    }
+    *command.mutable_members()->add_to() = to_message(member);
+  }
+  owner_.send_command(*this, command);
+  return false;
+}
+
+// ---- Damage
+
+// Gives the disk the main directory of `from`, and the other directories of `others`.
+void ServerHost::replace_main_directory(const SimDisk::Files& from, const SimDisk::Files& others) {
+  SimDisk::Files files;
+  for (const auto& file : from) {
+    if (is_in_main_directory(file.first)) files.push_back(file);
+  }
+  for (const auto& file : others) {
+    if (!is_in_main_directory(file.first)) files.push_back(file);
+  }
+  disk_.restore(files);
+}
+
+// Only the first group is damaged, because only its repair is watched. The file NODE is spared,
+// because a server cannot start without it.
+std::string ServerHost::damage(const Fault& fault) {
+  if (fault.kind() == NEW_DISK) {
+    files_before_loss_.reset();
+    has_promised_ = false;
+  }
+  if (fault.kind() != WIPE && fault.kind() != OLD_COPY) {
+    Fault aimed = fault;
+    if (!fault.has_file()) aimed.set_file(fault.place() % 4 == 3 ? "snapshot-" : "wal-");
+    return TallyHost::damage(aimed);
+  }
+  const SimDisk::Files before = disk_.copy();
+  const std::string what = TallyHost::damage(fault);
+  if (what.empty()) return what;
+  SimDisk::Files after = disk_.copy();
+  const auto is_node_file = [](const auto& file) { return file.first == "NODE"; };
+  const auto node_file = std::ranges::find_if(before, is_node_file);
+  if (node_file != before.end() && std::ranges::none_of(after, is_node_file)) {
+    after.push_back(*node_file);
+  }
+  replace_main_directory(after, before);
+  // NODE says that there was a log before the node promises anything, so a wipe must be noticed.
+  const bool must_be_noticed = fault.kind() == WIPE && has_promised_;
+  if (!files_before_loss_ && !must_be_noticed) files_before_loss_ = before;
+  return what;
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,119 @@
+// ServerHost is a simulated computer that runs the class Server, which is all of tallyd above the
+// operating system. The oracles of sim/tally watch the node of the server's first group.
+//
+// It also checks that no process ends without a cause.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "net/server/group_observer.h"
+#include "net/server/server.h"
+#include "sim/server/sim_platform.h"
+#include "sim/tally/tally_host.h"
+
+namespace tally::sim {
+
+class ServerHost;
+
+// What a ServerHost needs from the rest of the simulated cluster.
+class ServerHostOwner {
+ public:
+  virtual ~ServerHostOwner() = default;
+  // The node of the first group has started, or has executed a step.
+  virtual void on_node_step(ServerHost& host) = 0;
+  // The node is about to get this message, or has sent it.
+  virtual void on_node_receive(ServerHost& host, const Envelope& envelope) = 0;
+  virtual void on_node_send(ServerHost& host, const Envelope& envelope) = 0;
+  // Sends a command to the server as an administrator, without waiting for the answer.
+  virtual void send_command(const ServerHost& host, const net::NetMessage& command) = 0;
+};
+
+class ServerHost final : public TallyHost, private GroupObserver {
+ public:
+  enum class Signal : uint8_t { kStop, kReload, kDescribe };
+
+  ServerHost(const HostEnv& env, uint32_t number, TallyOracles& oracles, ServerHostOwner& owner);
+  ~ServerHost() override;
+
+  // Returns false if there is no process. A paused process gets the signal when it is resumed.
+  bool send_signal(Signal signal);
+  // Returns true if the server had this socket when it was asked to stop, and nothing has disturbed
+  // the stop. The server then owes an answer to every command that it has executed.
+  bool owes_answers(TcpSocket socket) const { return stopped_sockets_.contains(socket); }
+  // The last time at which the server ran, and was able to serve clients.
+  VirtualTime able_at() const { return able_at_; }
+  // Says that a fault may make the current process end with an error.
+  void expect_failure() { is_failure_expected_ = true; }
+  // The time since which the current process has run without a pause.
+  VirtualTime running_since() const { return std::max(started_at_, resumed_at()); }
+
+  // The class Host explains the following functions.
+  bool has_node() const override { return has_process() && TallyHost::has_node(); }
+  bool has_process() const override;
+  bool is_starting_or_stopping() const override;
+  Duration restart_delay() const override { return ms(100); }
+  std::string exit_text() const override { return exit_text_; }
+  std::string damage(const Fault& fault) override;
+  bool request_transfer(NodeId to) override;
+  bool report_gone(NodeId /*other*/) override { return false; }  // it notices this by itself
+  bool request_snapshot() override;
+  bool request_members(std::vector<Member> members, std::string& refusal) override;
+  void set_seed(uint64_t seed) override { Host::set_seed(seed); }
+  const std::vector<Note>& last_notes() const override;
+  std::string step_text(const std::string& causes) const override;
+
+ private:
+  void create_node() override;
+  void destroy_node() override;
+  void receive(Packet&& packet) override;
+  void run_node() override;
+  void disk_synced(std::string_view file, uint64_t offset, std::string_view bytes) override;
+  void after_disk_change(std::string_view /*file*/) override {}  // no crash copies
+
+  // These functions implement GroupObserver.
+  void configure(size_t group, NodeConfig& node, WalConfig& wal) override;
+  void on_start(size_t group, const Node& node) override;
+  void on_receive(size_t group, const Envelope& envelope) override;
+  void on_gone(size_t group, NodeId peer) override;
+  void on_send(size_t group, const Envelope& envelope) override;
+  void on_step(size_t group) override;
+
+  bool is_watched(size_t group) const { return group == 0 && !is_crashing() && !is_withdrawn_; }
+  void handle_signals();
+  void after_turn();
+  void note_if_able();
+  void on_log(std::string_view lines);
+  void judge_exit();
+  void replace_main_directory(const SimDisk::Files& from, const SimDisk::Files& others);
+
+  ServerHostOwner& owner_;
+  const std::unique_ptr<StateMachine> machine_;
+  ServerOptions options_;  // what a reload would read now
+  std::unique_ptr<SimPlatform> platform_;
+  std::unique_ptr<Server> server_;
+  std::vector<Signal> signals_;
+  VirtualTime started_at_{};
+  VirtualTime able_at_ = VirtualTime::min();
+  bool has_stepped_ = false;  // the node has started or stepped in the last turn
+  bool is_asked_to_stop_ = false;
+  bool is_failure_expected_ = false;
+  std::set<TcpSocket> stopped_sockets_;
+  std::vector<TcpSocket> sockets_at_stop_;  // those of `stopped_sockets_` that this process had
+  std::string logged_;                      // for the trace: the text log of the last turn
+  std::string exit_text_;
+
+  // A node notices an old backup only if it reaches a peer that remembers a longer log. Otherwise
+  // Tally promises nothing, so the simulator ends the process before it has sent anything, and puts
+  // these newer files back. Empty once the node has noticed the loss for good.
+  std::optional<SimDisk::Files> files_before_loss_;
+  bool is_withdrawn_ = false;
+  bool has_promised_ = false;  // the node has sent a vote or an acknowledgement
+};
+
+}  // namespace tally::sim

@@ -1,0 +1,84 @@
+#include "sim/server/server_options.h"
+
+#include <algorithm>
+
+#include "sim/server/addresses.h"
+#include "sim/tally/tally_host.h"
+#include "sim/workload/workload.h"
+
+namespace tally::sim {
+
+namespace {
+
+constexpr std::string_view kDataDirectory = "/data";
+
+std::string any_address(uint16_t port) { return fmt::format("0.0.0.0:{}", port); }
+
+Thresholds thresholds_of(const Params::Server& server) {
+  Thresholds thresholds;
+  thresholds.combined_clients_min = static_cast<size_t>(server.combined_clients());
+  thresholds.answered_clients_max = std::max<size_t>(1, thresholds.combined_clients_min - 1);
+  thresholds.batch_wait_max = us(server.batch_wait_us());
+  thresholds.store_batch_counts_interval = ms(server.store_ms());
+  if (const auto bytes = static_cast<size_t>(server.read_bytes()); bytes > 0) {
+    thresholds.all_clients_read_bytes = thresholds.client_read_bytes_min = bytes;
+    thresholds.send_early_bytes_min = thresholds.held_input_bytes_max = bytes;
+    thresholds.bundle_bytes_max = std::min(thresholds.bundle_bytes_max, bytes);
+  }
+  if (const auto bytes = static_cast<size_t>(server.unread_bytes()); bytes > 0) {
+    thresholds.client_queue_bytes_max = thresholds.unread_bytes_max = bytes;
+    thresholds.peer_queue_bytes_max = thresholds.all_clients_queue_bytes_max = bytes;
+    thresholds.slow_client_queue_bytes_max = bytes / 2 + 1;
+  }
+  return thresholds;
+}
+
+}  // namespace
+
+std::vector<PeerAddress> peers_of(const Params& params, int64_t count) {
+  std::vector<PeerAddress> peers;
+  for (uint32_t host = 0; host < count; ++host) {
+    peers.push_back({NodeId(host + 1), peer_address(params, host)});
+  }
+  return peers;
+}
+
+std::string main_directory_of(const Params& params) {
+  return fmt::format("{}{}", kDataDirectory, params.groups() > 1 ? "/counter" : "");
+}
+
+ServerOptions server_options_of(const Params& params, uint32_t host, bool is_founder) {
+  const Params::Server& server = params.server();
+  ServerOptions options;
+  static_cast<NodeLimits&>(options) = node_config_of(params);
+  options.record_count_max = static_cast<uint64_t>(server.counters_max());
+  options.id = NodeId(host + 1);
+  options.data_directory = kDataDirectory;
+  options.members = peers_of(params, params.nodes() - (is_founder ? params.spares() : 0));
+  options.bootstrap = is_founder;
+  options.join = !is_founder;
+  options.insecure = true;
+  options.listen = any_address(kMainPort);
+  options.metrics_listen = any_address(kMetricsPort);
+  if (has_counters(params)) {
+    options.redis_listen = any_address(kRedisPort);
+    options.redis_advertise = to_socket_address({host, kRedisPort}).text();
+    options.redis_forward = !server.redirect();
+  }
+  if (params.groups() > 1) {
+    options.groups = "counter=counters,metadata=records";
+    for (int64_t group = 3; group <= params.groups(); ++group) {
+      options.groups += fmt::format(",group{}=counters", group);
+    }
+    options.http_listen = any_address(kHttpPort);
+  }
+  options.connection_count_max = static_cast<uint64_t>(server.connections_max());
+  // A run may have timers that the options of tallyd do not allow. ServerHost::configure() gives
+  // the node the exact ones.
+  options.election_timeout_min = ms(std::max<int64_t>(20, params.raft().election_timeout_ms()));
+  options.heartbeat_interval = options.election_timeout_min / 10;
+  options.thresholds = thresholds_of(server);
+  return options;
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,24 @@
+// Turns the parameters of a run into the options of its servers.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "net/server/config.h"
+#include "sim/plan/scenario.pb.h"
+
+namespace tally::sim {
+
+// Returns the options of the server on `host`, which founds the group or waits to be added to it.
+// The first group has the state machine of the run. A second one has records, and further ones have
+// counters that nobody uses.
+ServerOptions server_options_of(const Params& params, uint32_t host, bool is_founder);
+
+// Returns the data directory of the first group.
+std::string main_directory_of(const Params& params);
+
+// Returns the first `count` hosts as a list for --peers.
+std::vector<PeerAddress> peers_of(const Params& params, int64_t count);
+
+}  // namespace tally::sim

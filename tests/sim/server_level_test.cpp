@@ -1,0 +1,88 @@
+// Tests the server level: how it is chosen, and that its runs can be repeated like any others.
+#include "sim/server/server_level.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <string>
+#include <vector>
+
+#include "sim/plan/levels.h"
+#include "sim/plan/scenario.h"
+#include "sim/world/cluster.h"
+#include "sim/world/world.h"
+
+namespace tally::sim {
+namespace {
+
+using testing::HasSubstr;
+
+class ServerLevelTest : public testing::Test {
+ protected:
+  ServerLevelTest() { enable_server_level(); }
+  ~ServerLevelTest() override { set_server_cluster(nullptr); }
+
+  static RunSpec short_run(uint64_t seed, std::vector<std::string> assignments = {}) {
+    assignments.insert(assignments.end(), {"level=server", "duration_ms=15000"});
+    RunSpec spec;
+    EXPECT_EQ(make_run_spec(swarm_scenario(), seed, assignments, spec), "");
+    return spec;
+  }
+  static std::string error_of(std::string_view text, RunSpec& spec) {
+    Scenario scenario;
+    const std::string error = parse_scenario(text, "test", scenario);
+    return error.empty() ? make_run_spec(scenario, 1, {}, spec) : error;
+  }
+  static int server_seed_count(const Scenario& scenario) {
+    int count = 0;
+    for (uint64_t seed = 1; seed <= 100; ++seed) {
+      RunSpec spec;
+      EXPECT_EQ(make_run_spec(scenario, seed, {}, spec), "");
+      count += is_server_level(spec.params) ? 1 : 0;
+    }
+    return count;
+  }
+};
+
+TEST_F(ServerLevelTest, TheSeedDecidesUnlessThereIsAScenario) {
+  Scenario scenario;
+  scenario.set_swarm(true);
+  EXPECT_EQ(server_seed_count(scenario), 0);
+}
+
+TEST_F(ServerLevelTest, AProgramThatHasNotEnabledItStaysAtTheNodeLevel) {
+  set_server_cluster(nullptr);
+  EXPECT_EQ(server_seed_count(swarm_scenario()), 0);
+  RunSpec spec;
+  EXPECT_THAT(error_of("params { level: SERVER }", spec), HasSubstr("enable_server_level()"));
+}
+
+TEST_F(ServerLevelTest, AFaultOfTheOtherLevelIsAnError) {
+  RunSpec spec;
+  EXPECT_THAT(error_of("fault { kind: STOP trigger { at_ms: 1 } target { node: 1 } }", spec),
+              HasSubstr("only the server level"));
+}
+
+TEST_F(ServerLevelTest, ARunIsTheSameWithATraceAndAsAScenario) {
+  for (uint64_t seed = 1; seed <= 4; ++seed) {
+    RunSpec spec = short_run(seed);
+    const RunResult result = run(spec);
+    EXPECT_FALSE(result.violation) << "seed " << seed << ": " << result.violation->message;
+    Scenario scenario;
+    ASSERT_EQ(parse_scenario(scenario_text(explicit_scenario(spec)), "spelled", scenario), "");
+    ASSERT_EQ(make_run_spec(scenario, seed, {}, spec), "");
+    spec.explain = true;
+    EXPECT_EQ(run(spec).digest, result.digest) << "seed " << seed;
+  }
+}
+
+TEST_F(ServerLevelTest, RunsOtherStateMachines) {
+  for (const char* workload : {"workload.map=true", "workload.records=true"}) {
+    const RunResult result = run(short_run(1, {workload, "faults.interval_ms=0"}));
+    EXPECT_FALSE(result.violation) << workload << ": " << result.violation->message;
+    EXPECT_GT(result.ops.ok, 20u) << workload;
+  }
+}
+
+}  // namespace
+}  // namespace tally::sim
