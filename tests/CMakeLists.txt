@@ -106,4 +106,4 @@ foreach(script IN LISTS scripts)
 endforeach()
 # The tests with real nodes would disturb each other, so they run one after the other.
 set_tests_properties(real_cluster redis_clients ports records groups strangers tls monitoring watch
-  releases PROPERTIES RESOURCE_LOCK cluster)
+  releases expiry PROPERTIES RESOURCE_LOCK cluster)

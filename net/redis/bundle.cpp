@@ -12,12 +12,66 @@ constexpr size_t kKeptCapacityMax = 256;
 // 16 counters that it accesses.
 constexpr size_t kOperationsPerWeight = 16;
 
-void put_value(int64_t value, bool resp3, std::string& out) {
-  if (value == 0) return put_null(out, resp3);
-  put_bulk_integer(out, value);
+// Tells from the answer to an increment by 0 whether the counter exists (see CounterAnswer).
+bool exists(const CounterAnswer& answer) { return answer.value != 0 || answer.name_hash != 0; }
+
+void put_value(const CounterAnswer& answer, bool resp3, std::string& out) {
+  if (!exists(answer)) return put_null(out, resp3);
+  put_bulk_integer(out, answer.value);
+}
+
+// Returns false if the reply is an error.
+bool put_change(RedisBundle::Reply reply, const ChangeAnswer& answer, bool resp3,
+                std::string& out) {
+  using enum RedisBundle::Reply;
+  switch (reply) {
+    case kOneIfApplied: put_integer(out, answer.is_applied ? 1 : 0); break;
+    case kOkIfApplied: answer.is_applied ? put_simple(out, "OK") : put_null(out, resp3); break;
+    case kOldValue:
+      answer.existed ? put_bulk_integer(out, answer.counter.value) : put_null(out, resp3);
+      break;
+    case kSaturatedSum:
+      if (!answer.is_applied) {
+        put_error(out, "ERR applied increment would overflow");
+        return false;
+      }
+      [[fallthrough]];
+    case kSum:
+      put_array(out, 2);
+      put_integer(out, answer.counter.value);
+      put_integer(out, answer.added);
+      break;
+    case kSecondsLeft: put_lifetime(out, answer.existed, answer.left_ms, 1000); break;
+    case kMsLeft: put_lifetime(out, answer.existed, answer.left_ms, 1); break;
+  }
+  return true;
 }
 
 }  // namespace
+
+void put_lifetime(std::string& out, bool exists, std::optional<uint64_t> left_ms,
+                  uint64_t unit_ms) {
+  if (!left_ms) return put_integer(out, exists ? -1 : -2);
+  put_integer(out, static_cast<int64_t>((*left_ms + unit_ms / 2) / unit_ms));
+}
+
+void RedisBundle::add_change(const Change& change, Reply reply) {
+  append_change(change, command_);
+  reply_specs_.push_back({Kind::kChange, static_cast<uint32_t>(reply)});
+  const bool reads = reply == Reply::kSecondsLeft || reply == Reply::kMsLeft;
+  ++(reads ? read_count_ : increment_count_);
+  ++weight_;
+}
+
+void RedisBundle::add_delete(std::span<const std::string_view> names) {
+  for (const std::string_view name : names) {
+    append_change({.kind = Change::Kind::kSet, .name = name, .lifetime = Change::Lifetime::kRemove},
+                  command_);
+  }
+  reply_specs_.push_back({Kind::kDelete, static_cast<uint32_t>(names.size())});
+  increment_count_ += names.size();
+  weight_ += 1 + names.size() / kOperationsPerWeight;
+}
 
 void RedisBundle::add_increment(const Increment& increment) {
   append_operation(increment, command_);
@@ -92,16 +146,27 @@ size_t RedisBundle::put_replies(std::string_view& answers, bool resp3, std::stri
         }
         break;
       }
-      case Kind::kGet: put_value(take_answer(answers).value, resp3, out); break;
+      case Kind::kGet: put_value(take_answer(answers), resp3, out); break;
       case Kind::kMget:
         put_array(out, reply.count);
         for (uint32_t i = 0; i < reply.count; ++i) {
-          put_value(take_answer(answers).value, resp3, out);
+          put_value(take_answer(answers), resp3, out);
         }
         break;
       case Kind::kExists: {
         int64_t count = 0;
-        for (uint32_t i = 0; i < reply.count; ++i) count += take_answer(answers).value != 0;
+        for (uint32_t i = 0; i < reply.count; ++i) count += exists(take_answer(answers));
+        put_integer(out, count);
+        break;
+      }
+      case Kind::kChange: {
+        const auto kind = static_cast<Reply>(reply.count);
+        if (!put_change(kind, take_change_answer(answers), resp3, out)) ++error_count;
+        break;
+      }
+      case Kind::kDelete: {
+        int64_t count = 0;
+        for (uint32_t i = 0; i < reply.count; ++i) count += take_change_answer(answers).existed;
         put_integer(out, count);
         break;
       }

@@ -4,11 +4,13 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "core/counter/change.h"
 #include "core/counter/operations.h"
 
 namespace tally {
@@ -28,8 +30,21 @@ class RedisBundle {
   // counters in `names`.
   void add_mget(std::span<const std::string_view> names);
   // Adds an EXISTS command to this bundle. The client will be told how many of the counters in
-  // `names` exist. A counter with the value 0 is treated as not existing.
+  // `names` exist.
   void add_exists(std::span<const std::string_view> names);
+  // The replies that the commands of Redis make of the answer to a Change.
+  enum class Reply : uint8_t {
+    kOneIfApplied,  // EXPIRE, PERSIST, SETNX: 1 or 0
+    kOkIfApplied,   // SET: OK or nil
+    kOldValue,      // SET with GET, GETDEL: the value or nil
+    kSum,           // INCREX: the value, and what was added
+    kSaturatedSum,  // the same, but an error if what was added does not fit into 64 bits
+    kSecondsLeft,   // TTL
+    kMsLeft,        // PTTL
+  };
+  void add_change(const Change& change, Reply reply);
+  // Adds a DEL command. The client will be told how many of the counters in `names` existed.
+  void add_delete(std::span<const std::string_view> names);
   // Adds a command to a transaction when its reply is already known, as with PING. Such a command
   // does not need the state machine, but its reply must be sent in order with the others. `reply`
   // is already encoded for Redis, and can be an error.
@@ -47,7 +62,7 @@ class RedisBundle {
   // Returns the cost of these commands, which the server uses to limit its load. A simple command
   // costs 1, and a large one costs more.
   size_t weight() const { return weight_; }
-  // Returns how many increment commands, such as INCR, were added. A transaction with three
+  // Returns how many writes, such as INCR or EXPIRE, were added. A transaction with three
   // increments counts as three.
   size_t increment_count() const { return increment_count_; }
   // The number of counters that the commands in the bundle read. For example, MGET with three
@@ -73,11 +88,21 @@ class RedisBundle {
  private:
   // Most commands get their reply from the state machine. But some replies are known without it:
   // PING, for example, gets PONG. Such commands have the kind kKnownReply.
-  enum class Kind : uint8_t { kIncrement, kGet, kMget, kExists, kKnownReply, kTransaction };
+  enum class Kind : uint8_t {
+    kIncrement,
+    kGet,
+    kMget,
+    kExists,
+    kChange,
+    kDelete,
+    kKnownReply,
+    kTransaction
+  };
   struct ReplySpec {
     Kind kind;
     // The meaning depends on `kind`:
-    // - kMget, kExists: the number of counters to read.
+    // - kMget, kExists, kDelete: the number of counters.
+    // - kChange: its Reply.
     // - kKnownReply: the size of the reply in `known_replies_`, in bytes.
     // - kTransaction: the number of its commands, which follow directly in `reply_specs_`.
     uint32_t count = 1;
@@ -92,5 +117,8 @@ class RedisBundle {
   size_t read_count_ = 0;
   size_t weight_ = 0;
 };
+
+// Appends the reply to TTL (`unit_ms` is 1000) or PTTL (1) for a counter that has `left_ms`.
+void put_lifetime(std::string& out, bool exists, std::optional<uint64_t> left_ms, uint64_t unit_ms);
 
 }  // namespace tally

@@ -23,7 +23,35 @@ constexpr std::array kCommands{
     RedisCommand{Verb::kMget, Kind::kRead, Needs::kRead, "mget", -2, -1,
                  "Returns the values of several counters"},
     RedisCommand{Verb::kExists, Kind::kRead, Needs::kRead, "exists", -2, -1,
-                 "Returns how many of the given counters are not 0"},
+                 "Returns how many of the given counters exist"},
+    RedisCommand{Verb::kIncrEx, Kind::kIncrement, Needs::kCount, "increx", -2, 1,
+                 "Adds to a counter within bounds, and sets its lifetime"},
+    RedisCommand{Verb::kExpire, Kind::kIncrement, Needs::kCount, "expire", -3, 1,
+                 "Sets the lifetime of a counter in seconds"},
+    RedisCommand{Verb::kPExpire, Kind::kIncrement, Needs::kCount, "pexpire", -3, 1,
+                 "Sets the lifetime of a counter in milliseconds"},
+    RedisCommand{Verb::kExpireAt, Kind::kIncrement, Needs::kCount, "expireat", -3, 1,
+                 "Ends the lifetime of a counter at a Unix time in seconds"},
+    RedisCommand{Verb::kPExpireAt, Kind::kIncrement, Needs::kCount, "pexpireat", -3, 1,
+                 "Ends the lifetime of a counter at a Unix time in milliseconds"},
+    RedisCommand{Verb::kPersist, Kind::kIncrement, Needs::kCount, "persist", 2, 1,
+                 "Removes the lifetime of a counter"},
+    RedisCommand{Verb::kSet, Kind::kIncrement, Needs::kCount, "set", -3, 1,
+                 "Sets a counter to an integer"},
+    RedisCommand{Verb::kSetEx, Kind::kIncrement, Needs::kCount, "setex", 4, 1,
+                 "Sets a counter, and its lifetime in seconds"},
+    RedisCommand{Verb::kPSetEx, Kind::kIncrement, Needs::kCount, "psetex", 4, 1,
+                 "Sets a counter, and its lifetime in milliseconds"},
+    RedisCommand{Verb::kSetNx, Kind::kIncrement, Needs::kCount, "setnx", 3, 1,
+                 "Sets a counter if it does not exist"},
+    RedisCommand{Verb::kGetDel, Kind::kIncrement, Needs::kCount, "getdel", 2, 1,
+                 "Removes a counter, and returns its value"},
+    RedisCommand{Verb::kDel, Kind::kIncrement, Needs::kCount, "del", -2, -1, "Removes counters"},
+    RedisCommand{Verb::kDel, Kind::kIncrement, Needs::kCount, "unlink", -2, -1, "Removes counters"},
+    RedisCommand{Verb::kTtl, Kind::kRead, Needs::kRead, "ttl", 2, 1,
+                 "Returns the seconds that a counter has left"},
+    RedisCommand{Verb::kPTtl, Kind::kRead, Needs::kRead, "pttl", 2, 1,
+                 "Returns the milliseconds that a counter has left"},
     RedisCommand{Verb::kDbSize, Kind::kRead, Needs::kRead, "dbsize", 1, 0,
                  "Returns the number of counters"},
     RedisCommand{Verb::kPing, Kind::kOther, Needs::kNone, "ping", -1, 0,
@@ -65,43 +93,39 @@ struct UnsupportedCommand {
   std::string_view name;
   std::string_view advice;
 };
-// Tally does not emulate SET and similar commands by a read followed by an increment, because
-// another client could change the counter between the two.
-constexpr std::string_view kNoSet =
-    "change a counter with INCR, INCRBY, DECR or DECRBY. A new counter begins at 0";
+constexpr std::string_view kNoSet = "use SET, which also has the option GET, or several in MULTI";
+constexpr std::string_view kNoText = "counters are 64-bit integers; use SET or INCRBY";
 constexpr std::string_view kNoDelete =
-    "subtract the value of the counter with DECRBY, or use another name. A counter that is 0 does "
-    "not exist any more. To remove many counters, use 'tallyctl counters PREFIX --remove'";
+    "use DEL. To remove many counters, use 'tallyctl counters PREFIX --remove'";
+// An interpreter inside the state machine would put its determinism at risk.
+constexpr std::string_view kNoScripts =
+    "Tally runs no scripts. For a rate limit, use INCREX name UBOUND limit EX seconds ENX, which "
+    "counts, checks the limit and begins the window in one step";
 // Tally cannot support SCAN, because SCAN's cursor is a number. Tally keeps its counters sorted by
 // name, so it can continue a listing only from a name, not from a number.
 constexpr std::string_view kNoScan =
     "use 'tallyctl counters PREFIX' to list counters. DBSIZE returns the number of counters";
-constexpr std::string_view kNoExpiry = "counters do not expire";
 constexpr std::array kUnsupportedCommands{
-    UnsupportedCommand{"set", kNoSet},
-    UnsupportedCommand{"setnx", kNoSet},
-    UnsupportedCommand{"setex", kNoSet},
-    UnsupportedCommand{"psetex", kNoSet},
     UnsupportedCommand{"mset", kNoSet},
     UnsupportedCommand{"msetnx", kNoSet},
     UnsupportedCommand{"getset", kNoSet},
-    UnsupportedCommand{"append", kNoSet},
-    UnsupportedCommand{"setrange", kNoSet},
+    UnsupportedCommand{"append", kNoText},
+    UnsupportedCommand{"setrange", kNoText},
     UnsupportedCommand{"incrbyfloat", "counters are 64-bit integers; use INCRBY"},
-    UnsupportedCommand{"getdel", kNoDelete},
-    UnsupportedCommand{"del", kNoDelete},
-    UnsupportedCommand{"unlink", kNoDelete},
-    UnsupportedCommand{"rename", kNoDelete},
+    UnsupportedCommand{"rename", "use GETDEL and SET"},
     UnsupportedCommand{"flushdb", kNoDelete},
     UnsupportedCommand{"flushall", kNoDelete},
     UnsupportedCommand{"scan", kNoScan},
     UnsupportedCommand{"keys", kNoScan},
-    UnsupportedCommand{"getex", kNoExpiry},
-    UnsupportedCommand{"expire", kNoExpiry},
-    UnsupportedCommand{"pexpire", kNoExpiry},
-    UnsupportedCommand{"expireat", kNoExpiry},
-    UnsupportedCommand{"pexpireat", kNoExpiry},
-    UnsupportedCommand{"persist", kNoExpiry},
+    UnsupportedCommand{"getex", "use GET and EXPIRE in MULTI"},
+    UnsupportedCommand{"eval", kNoScripts},
+    UnsupportedCommand{"evalsha", kNoScripts},
+    UnsupportedCommand{"eval_ro", kNoScripts},
+    UnsupportedCommand{"evalsha_ro", kNoScripts},
+    UnsupportedCommand{"script", kNoScripts},
+    UnsupportedCommand{"fcall", kNoScripts},
+    UnsupportedCommand{"fcall_ro", kNoScripts},
+    UnsupportedCommand{"function", kNoScripts},
     UnsupportedCommand{"watch",
                        "to change a counter only within limits, use TALLY.INCRBY with MIN and MAX"},
 };

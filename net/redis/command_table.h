@@ -26,6 +26,20 @@ enum class RedisVerb : uint8_t {
   kIncrBy,
   kDecr,
   kDecrBy,
+  kIncrEx,
+  kExpire,
+  kPExpire,
+  kExpireAt,
+  kPExpireAt,
+  kPersist,
+  kSet,
+  kSetEx,
+  kPSetEx,
+  kSetNx,
+  kGetDel,
+  kDel,
+  kTtl,
+  kPTtl,
   kGet,
   kMget,
   kExists,
@@ -81,7 +95,7 @@ std::span<const RedisCommand> redis_commands();
 // Returns the command called `name`, ignoring upper and lower case. Returns null if Tally does not
 // support such a command.
 const RedisCommand* find_redis_command(std::string_view name);
-// If `name` is a Redis command that Tally does not support, such as SET, returns a text that tells
+// If `name` is a Redis command that Tally does not support, such as SCAN, returns a text that tells
 // the user what to do instead. Returns an empty string for all other names.
 std::string_view redis_advice(std::string_view name);
 

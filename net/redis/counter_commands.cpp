@@ -5,6 +5,7 @@
 
 #include "core/check.h"
 #include "net/redis/errors.h"
+#include "net/redis/lifetime_commands.h"
 
 namespace tally {
 namespace {
@@ -24,9 +25,15 @@ std::string names_error(Names names) {
 }
 
 void put_value(const RedisCall& call, std::string_view name) {
-  const int64_t value = call.parts.counters().value(name);
-  if (value == 0) return put_null(call.out(), call.connection.resp3);
-  put_bulk_integer(call.out(), value);
+  const std::optional<Counters::Found> found = call.parts.counters().look_up(name);
+  if (!found) return put_null(call.out(), call.connection.resp3);
+  put_bulk_integer(call.out(), found->value);
+}
+
+void put_time_left(const RedisCall& call, std::string_view name, uint64_t unit_ms) {
+  const std::optional<Counters::Found> found =
+      call.parts.counters().look_up(name, call.parts.owner.redis_log_time());
+  put_lifetime(call.out(), found.has_value(), found ? found->left_ms : std::nullopt, unit_ms);
 }
 
 }  // namespace
@@ -41,20 +48,24 @@ std::string add_counter_command(const RedisCall& call, RedisBundle& bundle) {
   const Names names = names_in(call);
   std::string error = names_error(names);
   if (!error.empty()) return error;
+  const RedisVerb verb = call.command.verb;
+  switch (verb) {
+    case RedisVerb::kGet: bundle.add_get(names[0]); return {};
+    case RedisVerb::kMget: bundle.add_mget(names); return {};
+    case RedisVerb::kExists: bundle.add_exists(names); return {};
+    case RedisVerb::kIncr:
+    case RedisVerb::kIncrBy:
+    case RedisVerb::kDecr:
+    case RedisVerb::kDecrBy: break;
+    default: return add_lifetime_command(call, bundle);
+  }
   int64_t delta = 1;
   if (call.command.arity == 3 && !parse_integer(call.arguments[2], delta)) {
     return std::string(kNotAnInteger);
   }
-  switch (call.command.verb) {
-    case RedisVerb::kGet: bundle.add_get(names[0]); return {};
-    case RedisVerb::kMget: bundle.add_mget(names); return {};
-    case RedisVerb::kExists: bundle.add_exists(names); return {};
-    case RedisVerb::kDecr:
-    case RedisVerb::kDecrBy:
-      if (delta == std::numeric_limits<int64_t>::min()) return "ERR decrement would overflow";
-      delta = -delta;
-      break;
-    default: break;
+  if (verb == RedisVerb::kDecr || verb == RedisVerb::kDecrBy) {
+    if (delta == std::numeric_limits<int64_t>::min()) return "ERR decrement would overflow";
+    delta = -delta;
   }
   bundle.add_increment({.name = names[0], .delta = delta});
   return {};
@@ -65,7 +76,7 @@ void answer_read(const RedisCall& call) {
   const Names names = names_in(call);
   const std::string error = names_error(names);
   if (!error.empty()) return call.fail(error);
-  const auto exists = [&](std::string_view name) { return counters.value(name) != 0; };
+  const auto exists = [&](std::string_view name) { return counters.look_up(name).has_value(); };
   switch (call.command.verb) {
     case RedisVerb::kGet: return put_value(call, names[0]);
     case RedisVerb::kMget:
@@ -74,6 +85,8 @@ void answer_read(const RedisCall& call) {
       return;
     case RedisVerb::kExists:
       return put_integer(call.out(), std::count_if(names.begin(), names.end(), exists));
+    case RedisVerb::kTtl: return put_time_left(call, names[0], 1000);
+    case RedisVerb::kPTtl: return put_time_left(call, names[0], 1);
     case RedisVerb::kDbSize:
       return put_integer(call.out(), static_cast<int64_t>(counters.counter_count()));
     default: CHECK(false, "'{}' is not a read", call.command.name);

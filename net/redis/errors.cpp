@@ -38,6 +38,9 @@ std::string_view not_executed_text(Reason reason) {
              "'tallyctl status' shows which nodes need room";
     case Reason::kBusy: return kTooManyInFlight;
     case Reason::kStopping: return kStopping;
+    case Reason::kNotUpdated:
+      return "ERR NOT_APPLIED this command waits until all nodes run a release that knows it, and "
+             "have been up together once. 'tallyctl status' shows their versions";
     case Reason::kBadRequest:
       return "ERR NOT_APPLIED the leader does not accept this command as valid. Check with "
              "'tallyctl status' that all nodes run the same release";

@@ -101,7 +101,8 @@ std::string info_text(const RedisCall& call, std::string_view section) {
   } else {
     text = "# Keyspace\r\n";
     if (status.counters() > 0) {
-      line("db0", fmt::format("keys={},expires=0,avg_ttl=0", status.counters()));
+      line("db0", fmt::format("keys={},expires={},avg_ttl=0", status.counters(),
+                              call.parts.counters().lifetime_count()));
     }
   }
   return text;

@@ -60,6 +60,8 @@ class RedisOwner {
   virtual void on_redis_shared_answer(Outcome outcome) = 0;
   // Returns this node's copy of the replicated state. Its state machine must be a Counters object.
   virtual const ReplicatedState& redis_state() const = 0;
+  // Returns the log time as it is now, which in an idle group is later than that of the state.
+  virtual LogTime redis_log_time() const { return redis_state().log_time(); }
   virtual bool redis_is_leader() const = 0;
   // Returns the address of the leader's Redis port, or an empty string if it is not known.
   virtual std::string redis_leader_address() const = 0;

@@ -126,6 +126,7 @@ class HostedGroup final : private Clock,
   void on_redis_request(Envelope&& envelope) override;
   void on_redis_shared_answer(Outcome outcome) override { metrics_.on_answer(outcome); }
   const ReplicatedState& redis_state() const override { return node_->state(); }
+  LogTime redis_log_time() const override { return node_->estimated_log_time(); }
   bool redis_is_leader() const override { return node_->raft().is_leader(); }
   std::string redis_leader_address() const override;
   void on_redis_event(const std::string& text) override { log_event(text); }

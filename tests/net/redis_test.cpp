@@ -222,7 +222,7 @@ TEST_F(RedisTest, ErrorMessagesMatchThoseOfRedis) {
 
 TEST_F(RedisTest, NonCounterCommandsAreRefusedAsUnsupported) {
   for (const char* line :
-       {"SET a 1", "del a", "EXPIRE a 1", "WATCH a", "INCRBYFLOAT a 0.5", "SCAN 0", "KEYS *"}) {
+       {"MSET a 1", "flushdb", "EVAL x 0", "WATCH a", "INCRBYFLOAT a 0.5", "SCAN 0", "KEYS *"}) {
     const std::string answer = ask(line);
     EXPECT_EQ(answer.substr(0, 5), "-ERR ") << line;
     EXPECT_NE(answer.find("is not supported: "), std::string::npos) << answer;
@@ -262,7 +262,7 @@ TEST_F(RedisTest, CommandInfoAndPingGiveWellFormedReplies) {
        {"COMMAND", "COMMAND DOCS", "COMMAND INFO incr nothing", "COMMAND LIST"}) {
     EXPECT_EQ(ask(line).front(), '*') << line;
   }
-  EXPECT_EQ(ask("COMMAND COUNT"), ":26\r\n");
+  EXPECT_EQ(ask("COMMAND COUNT"), ":41\r\n");
   EXPECT_NE(ask("INFO").find("role:master\r\n"), std::string::npos);
   leads_ = false;
   EXPECT_NE(ask("INFO replication").find("role:slave\r\n"), std::string::npos);
@@ -333,7 +333,7 @@ TEST_F(RedisTest, ATransactionIsOneRequest) {
 }
 
 TEST_F(RedisTest, ACommandThatCannotBeQueuedAbortsTheTransaction) {
-  for (const char* wrong : {"SET a 1", "INCR", "WATCH a", "TALLY.OPEN", "AUTH a b", "HELLO 3",
+  for (const char* wrong : {"MSET a 1", "INCR", "WATCH a", "TALLY.OPEN", "AUTH a b", "HELLO 3",
                             "SELECT 0", "CLIENT SETNAME a", "nonsense"}) {
     EXPECT_EQ(ask("MULTI"), "+OK\r\n");
     EXPECT_EQ(ask("INCR a"), "+QUEUED\r\n");
