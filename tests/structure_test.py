@@ -31,7 +31,13 @@ LAYERS = {
 }
 # The folders whose code runs in the simulator. This code must be deterministic: the same inputs
 # must lead to the same outputs in every build.
-DETERMINISTIC = {"core", "storage", "sim"}
+DETERMINISTIC = {"core", "storage", "sim", "net"}
+# The one exception. Only programs may include its files.
+OPERATING_SYSTEM = "net/posix/"
+# The library that formats metrics takes floating-point numbers. They steer nothing.
+ONLY_REPORTS = ("net/server/metrics.cpp",)
+# In these folders, subfolders must not include each other, not even through others.
+WITHOUT_CIRCLES = ("net",)
 # The simulated world must work for any system, so it may not include these files.
 SYSTEMS_UNDER_TEST = ("sim/tally/", "sim/foreign/", "core/node/", "core/raft/raft.h")
 # The subfolders of sim/ that the simulator's lower layers must not include.
@@ -72,7 +78,7 @@ BANNED = [
      "draw by key (core/draw.h)"),
     ("thread", r"\bstd::(jthread|thread|async|this_thread)\b|\bpthread_\w+\s*\(|"
                r"(?<![\w.>])u?sleep\s*\(|\bnanosleep\s*\(",
-     "one node is one logical thread; threads belong to net/"),
+     "one node is one logical thread; threads belong to net/posix"),
     ("environment", r"\b(secure_)?getenv\s*\(|(?<![\w.>])getpid\s*\(|\bsetlocale\s*\(",
      "pass it in as a parameter"),
     ("address", r"\bu?intptr_t\b|\bstd::(hash|less|greater)\s*<[^<>]*\*\s*>|"
@@ -110,6 +116,8 @@ class Source:
         self.folder = path.split("/")[0]
         self.name = path.split("/")[-1]
         self.directory = path.rpartition("/")[0]
+        self.is_deterministic = (self.folder in DETERMINISTIC
+                                 and not path.startswith(OPERATING_SYSTEM))
         self.lines = text.split("\n")
         self.code = blank_out(text)
         self.code_lines = self.code.split("\n")
@@ -144,8 +152,9 @@ class Checker:
         for source in self.sources.values():
             self.check_includes(source)
             self.check_house_rules(source)
-            if source.folder in DETERMINISTIC:
+            if source.is_deterministic:
                 self.check_determinism(source)
+        self.check_circles()
         self.check_raft_is_plain()
         self.check_texts()
         self.check_mutants()
@@ -169,20 +178,42 @@ class Checker:
             elif quoted and folder not in LAYERS[source.folder]:
                 allowed = ", ".join(sorted(LAYERS[source.folder]))
                 report("include-direction", f"{source.folder}/ may include only {allowed}")
+            if source.folder == "net" and source.is_deterministic and name.startswith(
+                    OPERATING_SYSTEM):
+                report("os-header", f"{name} reaches past the seam: go through Platform")
             if source.directory == "sim/world" and name.startswith(SYSTEMS_UNDER_TEST):
                 report("include-direction", "sim/world/ reaches nodes only through its cluster.h")
             if folder == "sim" and name.split("/")[1] in ABOVE_IN_SIM.get(source.directory, ()):
                 report("include-direction", f"{name} is in a layer above {source.directory}/")
-            if quoted or source.folder not in DETERMINISTIC:
+            if quoted or not source.is_deterministic:
                 continue
             if OS_HEADERS.search(name):
-                report("os-header", f"<{name}> reaches past the seam: go through core/env.h")
+                report("os-header", f"<{name}> reaches past the seam: go through core/env.h, or "
+                                    "through Platform in net/")
             if THREAD_HEADERS.search(name):
-                report("thread", f"<{name}>: one node is one logical thread; threads are net/'s")
+                report("thread", f"<{name}>: one node is one logical thread; see net/posix")
             if RANDOM_HEADERS.search(name):
                 report("random", f"<{name}>: draw by key (core/draw.h)")
             if MATH_HEADERS.search(name):
                 report("libm", f"<{name}> differs between systems: use integers or a table")
+
+    def check_circles(self):
+        """Reports each include that leads from a subfolder back to itself through others."""
+        edges = [(source, line, name.rpartition("/")[0])
+                 for source in self.sources.values() if source.folder in WITHOUT_CIRCLES
+                 for line, name, quoted in source.includes if quoted and name.count("/") > 1]
+        edges = [edge for edge in edges if edge[2] != edge[0].directory]
+        reaches = {}
+        for source, _, target in edges:
+            reaches.setdefault(source.directory, set()).add(target)
+        for middle in reaches:
+            for targets in reaches.values():
+                if middle in targets:
+                    targets |= reaches[middle]
+        for source, line, target in edges:
+            if source.directory in reaches.get(target, ()):
+                self.report(source.path, line, "include-circle",
+                            f"{target}/ depends on {source.directory}/", source.lines)
 
     def check_raft_is_plain(self):
         """Checks that no file in core/raft/ includes protobuf, either directly or through
@@ -219,7 +250,8 @@ class Checker:
                 if match:
                     self.report(source.path, number, rule, f"`{match.group().strip()}`: {remedy}",
                                 source.lines)
-            if FLOATING.search(code) and NOT_STEERING not in source.lines[number - 1]:
+            if (FLOATING.search(code) and NOT_STEERING not in source.lines[number - 1]
+                    and source.path not in ONLY_REPORTS):
                 self.report(source.path, number, "floating-point",
                             "use integers; what only reports says so at the end of the line: "
                             f"{NOT_STEERING}", source.lines)
@@ -347,6 +379,9 @@ BAD = [
     ("core/a.cpp", '#include "../core/raft/log.h"', ["include-path"]),
     ("core/a.cpp", "#include <unistd.h>", ["os-header"]),
     ("storage/a.cpp", "#include <sys/stat.h>", ["os-header"]),
+    ("net/tcp/a.cpp", "#include <sys/socket.h>", ["os-header"]),
+    ("net/tcp/a.cpp", '#include "net/posix/loop.h"', ["os-header"]),
+    ("net/server/a.cpp", "std::thread worker;", ["thread"]),
     ("core/a.h", "#include <mutex>", ["thread"]),
     ("sim/a.cpp", "#include <atomic>", ["thread"]),
     ("sim/a.cpp", "std::thread worker;", ["thread"]),
@@ -391,7 +426,7 @@ BAD = [
 GOOD = [
     ("core/a.cpp", '#include "core/raft/log.h"\n#include "core/wire/wire.pb.h"\n#include <chrono>'),
     ("storage/a.cpp", '#include "core/env.h"\n#include "storage/a.h"'),
-    ("net/a.cpp", '#include <sys/epoll.h>\n#include <thread>\nauto t = time(nullptr);'),
+    ("net/posix/a.cpp", '#include <sys/epoll.h>\n#include <thread>\nauto t = time(nullptr);'),
     ("tools/a.cpp", '#include "sim/a.h"\n#include "net/b.h"\n#include "tally_commit.h"'),
     ("core/a.cpp", '// std::thread and rand() are banned\nconst char* s = "getenv(time(0))";'),
     ("core/a.cpp", "LogTime log_time();\nTime time();\nint operand(int);\nx.rand(1);"),
@@ -447,6 +482,14 @@ def self_test():
                   ("core/raft/raft.h", 2, "raft-protobuf")]
         if fired != wanted:
             failures.append(f"two files: wanted {wanted}, got {fired}")
+    with tempfile.TemporaryDirectory() as directory:
+        for here, there in ("ab", "bc", "ca", "da"):
+            folder = pathlib.Path(directory) / "net" / here
+            folder.mkdir(parents=True)
+            (folder / "x.cpp").write_text(f'#include "net/{there}/x.h"')
+        fired = [finding[0] for finding in Checker(pathlib.Path(directory)).run()]
+        if fired != ["net/a/x.cpp", "net/b/x.cpp", "net/c/x.cpp"]:
+            failures.append(f"a circle of three folders: got {fired}")
     return failures
 
 
