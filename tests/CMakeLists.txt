@@ -83,6 +83,12 @@ if(NOT TALLY_SANITIZE)
   set_target_properties(power_loss PROPERTIES
     PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
   list(APPEND test_environment TALLY_POWER_LOSS=${CMAKE_CURRENT_BINARY_DIR}/power_loss.so)
+  # This one freezes files, invents the answers of DNS, and imitates an old kernel.
+  add_library(odd_system MODULE cluster/preload/odd_system.cpp)
+  target_link_libraries(odd_system PRIVATE tally_flags ${CMAKE_DL_LIBS})
+  set_target_properties(odd_system PROPERTIES
+    PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
+  list(APPEND test_environment TALLY_ODD_SYSTEM_LIBRARY=${CMAKE_CURRENT_BINARY_DIR}/odd_system.so)
 endif()
 
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
@@ -106,4 +112,4 @@ foreach(script IN LISTS scripts)
 endforeach()
 # The tests with real nodes would disturb each other, so they run one after the other.
 set_tests_properties(real_cluster redis_clients ports records groups strangers tls monitoring watch
-  releases expiry PROPERTIES RESOURCE_LOCK cluster)
+  releases expiry system PROPERTIES RESOURCE_LOCK cluster)

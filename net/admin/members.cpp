@@ -261,7 +261,7 @@ Problem MembersChanger::check_new_node(const std::string& text, net::Member& mem
   // Adding the same node twice is not an error, so succeed if the group already has a member with
   // this id and address.
   const auto old = now.find(member.id());
-  if (old != now.end() && old->second.address() == member.address()) return {};
+  if (old != now.end() && is_same_address(old->second.address(), member.address())) return {};
   return {fmt::format("node {} at {} is not waiting to be added. Start it with an empty data "
                       "directory and --join",
                       member.id(), member.address()),

@@ -18,6 +18,10 @@ constexpr size_t kQueuedBytesMax = size_t{256} << 10;
 // After a failed write, for example to a full disk, the thread tries again after this time.
 constexpr auto kRetryDelay = std::chrono::milliseconds(200);
 
+// Waiting this long for the thread keeps a line ahead of what follows it, such as an answer or a
+// crash. Nobody waits while earlier lines are still queued.
+constexpr auto kWaitMax = std::chrono::milliseconds(2);
+
 bool is_file(int fd) {
   struct stat status {};
   return fstat(fd, &status) == 0 && S_ISREG(status.st_mode);
@@ -37,6 +41,7 @@ struct LogOutput::Queue {
       lock.lock();
       if (count > 0) {
         bytes.erase(0, static_cast<size_t>(count));
+        changed.notify_all();
       } else if (changed.wait_for(lock, kRetryDelay, [&] { return ending; })) {
         break;
       }
@@ -62,10 +67,12 @@ bool LogOutput::write(std::string_view lines) {
     queue_ = std::make_shared<Queue>();
     std::thread([queue = queue_] { queue->work(); }).detach();
   }
-  const std::lock_guard lock(queue_->mutex);
+  std::unique_lock lock(queue_->mutex);
   if (queue_->bytes.size() + lines.size() > kQueuedBytesMax) return false;
+  const bool was_idle = queue_->bytes.empty();
   queue_->bytes += lines;
   queue_->changed.notify_all();
+  if (was_idle) queue_->changed.wait_for(lock, kWaitMax, [&] { return queue_->bytes.empty(); });
   return true;
 }
 

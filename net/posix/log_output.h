@@ -1,4 +1,4 @@
-// LogOutput: writes the text log to stderr, and never waits.
+// LogOutput: writes the text log to stderr, without ever hanging.
 //
 // A pipe, a socket or a terminal says whether it has room. A file always claims to have room, but a
 // write to it hangs while its file system is frozen. So a thread writes to a file.

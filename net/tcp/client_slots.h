@@ -61,7 +61,7 @@ class ClientSlots {
   size_t count_ = 0;
   // Maps each client IP address to its open connections. An address is removed when its last
   // connection closes.
-  std::map<uint64_t, OriginEntry> by_origin_;
+  std::map<uint64_t, OriginEntry> origins_;
 };
 
 }  // namespace tally

@@ -1,0 +1,124 @@
+// A library that is loaded into a program (with LD_PRELOAD) to make its operating system behave
+// oddly. TALLY_ODD_SYSTEM names a directory. Each of these files in it turns one behaviour on:
+//
+//   old_kernel   there is no epoll_pwait2(), as before Linux 5.11
+//   frozen       calls that change a file do not return, as during fsfreeze
+//   full         writing the file NODE fails with ENOSPC if the data contains this file's text
+//   NAME.test    line N has the addresses that look-up N of this name finds, with spaces between
+//                them. The last line also serves later look-ups. An empty line is a failure
+#include <dlfcn.h>
+#include <netdb.h>
+#include <sys/epoll.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <atomic>
+#include <cerrno>
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
+#include <sstream>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <vector>
+
+namespace {
+
+template <class Function>
+Function* next(const char* name) {
+  return reinterpret_cast<Function*>(dlsym(RTLD_NEXT, name));
+}
+
+std::string path_of(std::string_view name) {
+  const char* directory = std::getenv("TALLY_ODD_SYSTEM");
+  return directory == nullptr ? "" : std::string(directory) + "/" + std::string(name);
+}
+
+bool is_on(std::string_view name) { return access(path_of(name).c_str(), F_OK) == 0; }
+
+std::vector<std::string> lines_of(std::string_view name) {
+  std::ifstream file(path_of(name));
+  std::vector<std::string> lines;
+  for (std::string line; std::getline(file, line);) lines.push_back(line);
+  return lines;
+}
+
+void wait_while_frozen(int fd) {
+  struct stat status {};
+  if (fstat(fd, &status) != 0 || !(S_ISREG(status.st_mode) || S_ISDIR(status.st_mode))) return;
+  while (is_on("frozen")) usleep(5000);
+}
+
+bool is_refused(int fd, std::string_view data) {
+  const std::vector<std::string> text = lines_of("full");
+  if (text.empty() || data.find(text.front()) == std::string_view::npos) return false;
+  std::error_code ignored;
+  const auto path = std::filesystem::read_symlink("/proc/self/fd/" + std::to_string(fd), ignored);
+  return path.filename() == "NODE.new";
+}
+
+}  // namespace
+
+// The C library declares these functions with reserved names for their parameters.
+// NOLINTBEGIN(readability-inconsistent-declaration-parameter-name)
+extern "C" {
+
+int epoll_pwait2(int epoll, epoll_event* events, int count, const timespec* timeout,
+                 const sigset_t* signals) {
+  if (!is_on("old_kernel")) {
+    return next<decltype(epoll_pwait2)>("epoll_pwait2")(epoll, events, count, timeout, signals);
+  }
+  errno = ENOSYS;
+  return -1;
+}
+
+ssize_t write(int fd, const void* data, size_t length) {
+  wait_while_frozen(fd);
+  return next<decltype(write)>("write")(fd, data, length);
+}
+
+ssize_t pwrite(int fd, const void* data, size_t length, off_t offset) {
+  wait_while_frozen(fd);
+  if (!is_refused(fd, {static_cast<const char*>(data), length})) {
+    return next<decltype(pwrite)>("pwrite")(fd, data, length, offset);
+  }
+  errno = ENOSPC;
+  return -1;
+}
+
+int fsync(int fd) {
+  wait_while_frozen(fd);
+  return next<int(int)>("fsync")(fd);
+}
+
+int fdatasync(int fd) {
+  wait_while_frozen(fd);
+  return next<int(int)>("fdatasync")(fd);
+}
+
+int unlinkat(int directory, const char* name, int flags) {
+  wait_while_frozen(directory);
+  return next<int(int, const char*, int)>("unlinkat")(directory, name, flags);
+}
+
+int getaddrinfo(const char* name, const char* port, const addrinfo* hints, addrinfo** list) {
+  auto* real = next<decltype(getaddrinfo)>("getaddrinfo");
+  const bool is_odd = name != nullptr && std::string_view(name).ends_with(".test") &&
+                      (hints->ai_flags & AI_NUMERICHOST) == 0;
+  if (!is_odd) return real(name, port, hints, list);
+  static std::atomic<size_t> count = 0;
+  const std::vector<std::string> lines = lines_of(name);
+  std::istringstream words(lines.empty() ? "" : lines[std::min(count++, lines.size() - 1)]);
+  *list = nullptr;
+  addrinfo** end = list;
+  for (std::string word; words >> word && real(word.c_str(), port, hints, end) == 0;) {
+    while (*end != nullptr) end = &(*end)->ai_next;
+  }
+  return *list == nullptr ? EAI_AGAIN : 0;
+}
+
+}  // extern "C"
+// NOLINTEND(readability-inconsistent-declaration-parameter-name)
