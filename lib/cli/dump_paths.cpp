@@ -12,6 +12,7 @@
 #include "core/text.h"
 #include "storage/dump.h"
 #include "storage/log_format.h"
+#include "storage/marker.h"
 
 namespace tally::tools {
 namespace {
@@ -38,10 +39,12 @@ bool add_files_of(const fs::path& directory, std::vector<fs::path>& files) {
   return !code;
 }
 
-// Reads a file into `bytes`. On failure, returns false and leaves the reason in errno.
-bool read_file(const fs::path& path, std::string& bytes) {
+// Reads a file from `offset` on into `bytes`. On failure, returns false and leaves the reason in
+// errno.
+bool read_file(const fs::path& path, std::string& bytes, uint64_t offset = 0) {
   std::FILE* file = std::fopen(path.c_str(), "rb");
   if (file == nullptr) return false;
+  if (offset > 0) std::fseek(file, static_cast<long>(offset), SEEK_SET);
   char buffer[65536];
   size_t count = 0;
   while ((count = std::fread(buffer, 1, sizeof(buffer), file)) > 0) bytes.append(buffer, count);
@@ -49,6 +52,19 @@ bool read_file(const fs::path& path, std::string& bytes) {
   std::fclose(file);
   errno = error;
   return error == 0;
+}
+
+// Like read_file(), but reads the slots of a segment first. A running node could otherwise write a
+// marker for a batch that came too late for this reading.
+bool read_markers_first(const fs::path& path, std::string& bytes) {
+  std::error_code code;
+  const uint64_t size = fs::file_size(path, code);
+  if (code || !segment_number(path.filename().string())) return read_file(path, bytes);
+  const uint64_t slots_at = SegmentLayout(size).capacity();
+  std::string slots;
+  if (!read_file(path, slots, slots_at) || !read_file(path, bytes)) return false;
+  if (bytes.size() == size && slots_at + slots.size() == size) bytes.replace(slots_at, size, slots);
+  return true;
 }
 
 // Prints which log files are missing between the files `before` and `path`, judging by the numbers
@@ -90,7 +106,7 @@ std::string dump_paths(const std::vector<std::string>& paths, size_t& problem_co
     problem_count += print_missing(before, path);
     before = path;
     std::string bytes;
-    if (!read_file(path, bytes)) {
+    if (!read_markers_first(path, bytes)) {
       return fmt::format("{} cannot be read: {}", path.string(), std::strerror(errno));
     }
     size_t marked = 0;

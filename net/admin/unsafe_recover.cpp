@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <algorithm>
 #include <chrono>
 #include <memory>
 #include <optional>
@@ -16,6 +17,7 @@
 #include "core/session/snapshot.h"
 #include "core/text.h"
 #include "net/tcp/node_file.h"
+#include "storage/recovery.h"
 #include "storage/wal.h"
 
 namespace tally::tools {
@@ -43,7 +45,9 @@ class Survivor final : private StorageClient {
   const NodeFile& node_file() const { return node_file_; }
   const Identity& identity() const { return identity_; }
   const Members& members() const { return members_; }
-  // The last entry of the log.
+  // What is wrong with the log, or "" if it is undamaged.
+  const std::string& damage() const { return damage_; }
+  // The last entry of the log, or of its undamaged beginning.
   const EntryMark& last() const { return last_; }
   // Returns the path of the newest file of the log.
   std::string log_path() const { return directory_ + "/" + segment_name(wal_->end().segment); }
@@ -56,7 +60,9 @@ class Survivor final : private StorageClient {
   void on_snapshot_written(bool /*ok*/, const std::string& /*error*/) override {}
   void on_snapshot_read(const SnapshotId& /*id*/, uint64_t /*piece*/,
                         std::string /*data*/) override {}
+  bool keep_undamaged_beginning(Recovered& recovered);
   std::string read_members(const Recovered& recovered);
+  std::string write_and_wait(const StorageWrite& write);
 
   Platform& platform_;
   std::string directory_;
@@ -67,6 +73,9 @@ class Survivor final : private StorageClient {
   HardState hard_state_;
   EntryMark last_;
   Members members_;
+  std::string damage_;
+  // The write that forms the new group. It may begin by copying the entries of a damaged log.
+  StorageWrite write_;
   // True if the write to the log has succeeded, and false if it has failed. Empty until the write
   // is complete.
   std::optional<bool> durable_;
@@ -94,16 +103,20 @@ std::string Survivor::open(const std::string& directory) {
     return fmt::format("node {} is still running: stop it first", identity_.node_id.value());
   }
   wal_ = std::make_unique<Wal>(*disk_, WalConfig{.known_batch = node_file_.batch()});
-  const Recovered recovered = wal_->recover(identity_, this);
+  Recovered recovered = wal_->recover(identity_, this);
   switch (recovered.outcome) {
     case Recovered::Outcome::kIntact: break;
     case Recovered::Outcome::kEmpty: return "the log is empty, so there is nothing to recover";
     case Recovered::Outcome::kRefused: return recovered.message;
     case Recovered::Outcome::kDamaged:
+      // The message ends with advice for a node that still has a group.
+      damage_ = recovered.message.substr(0, std::min(recovered.message.find("; the node will be"),
+                                                     recovered.message.find("; the term and the")));
+      if (keep_undamaged_beginning(recovered)) break;
       return fmt::format(
-          "the log of this node is damaged, so a new group cannot be formed from it. Use another "
-          "surviving node, or an undamaged copy of this directory. Details: {}",
-          recovered.message);
+          "the log of this node is damaged from its beginning, and no snapshot is usable. Use "
+          "another surviving node, or an undamaged copy of this directory. Details: {}",
+          damage_);
   }
   hard_state_ = recovered.hard_state;
   last_ = recovered.base;
@@ -112,6 +125,23 @@ std::string Survivor::open(const std::string& directory) {
     last_ = {last.index, last.term, last.log_time};
   }
   return read_members(recovered);
+}
+
+// Replaces the entries in `recovered` by those before the damage. Returns false if neither an entry
+// nor a snapshot is left.
+bool Survivor::keep_undamaged_beginning(Recovered& recovered) {
+  const EntryMark base = recovered.snapshot ? recovered.snapshot->last : EntryMark{};
+  std::vector<Entry> entries = undamaged_entries(*disk_, identity_, base);
+  // The log of an unfinished repair may have them all. Rewriting it would only endanger them.
+  if (!entries.empty() && !recovered.entries.empty() &&
+      entries.back() == recovered.entries.back()) {
+    return true;
+  }
+  write_.reset = base;
+  write_.entries = entries;
+  recovered.base = base;
+  recovered.entries = std::move(entries);
+  return recovered.snapshot || !recovered.entries.empty();
 }
 
 // Copies the list of members from the snapshot in `pieces` into `members`, if the snapshot has such
@@ -153,7 +183,7 @@ std::string Survivor::read_members(const Recovered& recovered) {
     return fmt::format("node {} does not belong to its group any more, so its data is outdated",
                        identity_.node_id.value());
   }
-  if (members_.all().size() == 1) {
+  if (members_.all().size() == 1 && damage_.empty()) {
     return fmt::format("node {} is the only member of its group, so there is nothing to recover",
                        identity_.node_id.value());
   }
@@ -173,10 +203,17 @@ std::string Survivor::remove_others() {
 
   // Make this node the only member, by writing an ordinary membership change to its log. No other
   // node is asked to agree.
-  NewGroup group = form_new_group(hard_state_.term, last_, members_, self);
-  StorageWrite write;
-  write.hard_state = group.hard_state;
-  write.entries = std::move(group.entries);
+  NewGroup group = form_new_group(std::max(hard_state_.term, last_.term), last_, members_, self);
+  write_.hard_state = group.hard_state;
+  for (Entry& entry : group.entries) write_.entries.push_back(std::move(entry));
+  error = write_and_wait(write_);
+  if (!error.empty() || damage_.empty()) return error;
+  // The damaged files stay until this write, so an interrupted command finds them again.
+  return write_and_wait({.hard_state = group.hard_state, .entries = {}, .completes_repair = true});
+}
+
+std::string Survivor::write_and_wait(const StorageWrite& write) {
+  durable_.reset();
   wal_->write(write);
   while (!durable_) {
     if (wal_->is_full()) return "the disk is full: free some space, and repeat the command";
@@ -208,12 +245,14 @@ std::string check_majority_lost(Platform& platform, const Survivor& survivor, Cl
   });
   if (nodes.nodes.empty()) return {};
   std::vector<uint64_t> running;
-  std::vector<NodeId> with_self{self};
+  std::vector<NodeId> with_self;
+  if (survivor.damage().empty()) with_self.push_back(self);
   for (const NodeAnswer& answer : ask_status(nodes, std::chrono::milliseconds(1000))) {
     const std::string& role = answer.message.status().role();
     // Only nodes that can still vote help to form a majority. A "waiting" node has lost its data,
-    // and a "removed" node has left the group.
-    if (answer.error.empty() && role != "waiting" && role != "removed") {
+    // a "removed" node has left the group, and a damaged node waits for a leader.
+    const bool is_damaged = answer.message.status().repairing();
+    if (answer.error.empty() && role != "waiting" && role != "removed" && !is_damaged) {
       running.push_back(answer.id.value());
       with_self.push_back(answer.id);
     }
@@ -236,14 +275,22 @@ std::vector<uint64_t> others(const Survivor& survivor) {
 
 void print_plan(const Console& console, const Survivor& survivor, const UnsafeRecoverFlags& flags) {
   const uint64_t self = survivor.identity().node_id.value();
-  const std::string left = nodes_text(others(survivor));
+  const std::string left = others(survivor).empty() ? "" : nodes_text(others(survivor));
   const uint64_t last = survivor.last().index.value();
   console.print("This command affects only the group '{}'.\n", survivor.node_file().group());
-  console.print("The log of node {} ends at entry {} (term {}). The node last wrote to it at {}.\n",
-                self, last, survivor.last().term.value(),
-                flags.written_at ? flags.written_at(survivor.log_path()) : "an unknown time");
-  console.print("If you continue, node {} will form a new group on its own, without {}:\n", self,
-                left);
+  if (survivor.damage().empty()) {
+    console.print(
+        "The log of node {} ends at entry {} (term {}). The node last wrote to it at {}.\n", self,
+        last, survivor.last().term.value(),
+        flags.written_at ? flags.written_at(survivor.log_path()) : "an unknown time");
+  } else {
+    console.print(
+        "The log of node {} is damaged: {}.\nIts undamaged beginning ends at entry {} (term {}). "
+        "The rest will be deleted, so copy the directory first.\n",
+        self, printable(survivor.damage()), last, survivor.last().term.value());
+  }
+  console.print("If you continue, node {} will form a new group on its own{}:\n", self,
+                left.empty() ? "" : ", without " + left);
   console.print(
       "- All entries after {} will be lost, including any acknowledged increments in them. If your "
       "monitoring has seen a higher value of tally_index{{what=\"commit\"}}, the difference is the "
@@ -251,6 +298,10 @@ void print_plan(const Console& console, const Survivor& survivor, const UnsafeRe
       last);
   console.print(
       "- Increments that were never acknowledged may take effect if this log contains them.\n");
+  if (left.empty()) {
+    return console.print(
+        "Nothing was changed. To continue, repeat the command with --accept-data-loss.\n");
+  }
   console.print(
       "- The data of {} will become useless. Continue only if so many nodes are lost for good that "
       "no majority will ever come back.\n",
@@ -267,6 +318,7 @@ void print_done(const Console& console, const std::string& group, uint64_t self,
       "Node {} is now the only member of a new group. Start it as usual. Then start new nodes with "
       "empty data directories and --join, and add them with '{} add ID=HOST:PORT'.\n",
       self, members_command_text(group));
+  if (left.empty()) return;
   console.print(
       "Delete the data {} of {} {}. If a former member starts with its old data and reaches node "
       "{}, it will be refused and will stop.\n",
@@ -292,12 +344,13 @@ int unsafe_recover(Platform& platform, const ClusterFlags& cluster,
   if (cluster.json) {
     console.print(
         "{{\"outcome\":\"{}\",\"reason\":{},\"node\":{},\"last_index\":{},\"last_term\":{},"
-        "\"left_behind\":[{}]}}\n",
+        "\"left_behind\":[{}],\"damage\":{}}}\n",
         !error.empty()       ? "not_applied"
         : flags.accepts_loss ? "ok"
                              : "planned",
         error.empty() ? "\"none\"" : json_string(error), self, last.index.value(),
-        last.term.value(), fmt::join(left, ","));
+        last.term.value(), fmt::join(left, ","),
+        survivor.damage().empty() ? "null" : json_string(survivor.damage()));
   } else if (error.empty() && flags.accepts_loss) {
     print_done(console, survivor.node_file().group(), self, left);
   } else if (error.empty()) {

@@ -241,6 +241,11 @@ std::vector<ServerOption> make_table() {
        .member = &Options::segment_bytes,
        .value_min = kSegmentBytesMin,
        .value_max = kSegmentBytesMax},
+      {.name = "confirm_syncs",
+       .value = "",
+       .help = "Sync twice before each acknowledgement, so that even a newest write that reads as "
+               "zeros after a power loss is noticed and repaired. Writes take twice as long",
+       .member = &Options::confirms_syncs},
       {.name = "snapshot_log_bytes",
        .value = "BYTES",
        .help = "Take a snapshot when this much of the log has been applied since the last snapshot",

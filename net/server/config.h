@@ -88,6 +88,7 @@ struct ServerOptions : NodeLimits {
   // 7 * 12,000 is still below 100,000.
   uint64_t address_session_count_max = 12'000;
   uint64_t segment_bytes = uint64_t{64} << 20;  // the size of each log file
+  bool confirms_syncs = false;                  // see WalConfig::confirms_syncs
   // A program that embeds the server can set this to learn about leader changes. If the process
   // runs several Raft groups, only changes in the first group are reported. May be null.
   LeaderListener* leader_listener = nullptr;

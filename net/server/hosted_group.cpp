@@ -284,6 +284,7 @@ std::string HostedGroup::start_node() {
   // files, and even an empty one takes up its full size on disk.
   wal_config.segment_bytes = std::max(options_.segment_bytes / process_.groups.size(),
                                       std::min(options_.segment_bytes, kDividedSegmentBytesMin));
+  wal_config.confirms_syncs = options_.confirms_syncs;
   wal_config.known_batch = std::max(node_file_.batch(), transport_->known_batch());
   Clock& clock = *this;
   Network& network = *this;

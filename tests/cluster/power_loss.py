@@ -13,6 +13,7 @@ import pathlib
 import random
 
 SECTOR = 512
+MARKER_BYTES = 72
 
 
 class Note:
@@ -65,7 +66,7 @@ def has_unsynced(log, directory):
     writing process is paused.
 
     Only writes to files in `directory` count. The process also writes to stderr, which is never
-    synced.
+    synced. A marker does not count either, because one is unsynced after almost every batch.
     """
     if not pathlib.Path(log).exists():
         return False
@@ -73,7 +74,7 @@ def has_unsynced(log, directory):
     covered = synced(notes)
     files = by_inode(pathlib.Path(directory))
     return any(int(note.words[0]) in files and note.number >= covered.get(int(note.words[0]), 0)
-               for note in notes if note.kind in ("W", "T"))
+               for note in notes if note.kind in ("W", "T") and len(note.content) != MARKER_BYTES)
 
 
 def forget_writes(notes, directory, draw, tail):

@@ -36,7 +36,7 @@ TEST(Config, AChangeToAnyOptionIsDetected) {
   const ServerOptions defaults;
   for (const ServerOption& option : server_options()) {
     if (option.is_flag_only) continue;
-    std::string value = option.name == "segment_bytes" ? "77777" : "7";
+    std::string value = option.value_min > 7 ? "777777" : "7";
     if (std::holds_alternative<std::string ServerOptions::*>(option.member)) value = "'7'";
     if (std::holds_alternative<bool ServerOptions::*>(option.member)) {
       value = option_text(option, defaults) == "true" ? "false" : "true";

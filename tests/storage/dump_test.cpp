@@ -11,6 +11,7 @@
 #include "core/draw.h"
 #include "core/session/log_command.h"
 #include "storage/log_format.h"
+#include "storage/marker.h"
 #include "storage/snapshot_store.h"
 
 namespace tally {
@@ -248,6 +249,29 @@ TEST(Dump, DoesNotCrashOnRandomlyCorruptedFiles) {
     const std::string text = dump("wal-0000000000000001", bytes, &problem_count);
     EXPECT_FALSE(text.empty());
   }
+}
+
+TEST(DumpOfMarkers, AMarkerBeyondTheBatchesIsAProblem) {
+  SegmentHeader segment;
+  segment.number = 1;
+  segment.file_bytes = 2048;
+  BatchHeader batch;
+  batch.position = {1, kSegmentRecordBytes};
+  std::string bytes;
+  append_segment_record(segment, bytes);
+  append_batch_record(batch, bytes);
+  const uint64_t end = bytes.size();
+  for (const uint64_t slot : {0u, 1u}) {
+    bytes.resize(SegmentLayout(2048).marker_offset(end, slot));
+    append_marker_record({{1, bytes.size()}, 0, end + slot * 88, {}, 1 + slot}, bytes);
+  }
+  bytes.resize(2048);
+  Identity owner;
+  size_t problem_count = 0;
+  const std::string text = dump_file(segment_name(1), bytes, owner, problem_count);
+  EXPECT_EQ(problem_count, 1u) << text;
+  EXPECT_NE(text.find("marker: synced up to batch 1, which ends at offset 240"), std::string::npos);
+  EXPECT_NE(text.find("no vote: the batches end before that"), std::string::npos) << text;
 }
 
 }  // namespace
