@@ -31,8 +31,10 @@
 namespace tally {
 namespace {
 
-// Runs all stored inputs of one fuzz target and returns how many there were.
-int run_corpus(const std::string& what, int (*fuzz)(const uint8_t*, size_t)) {
+// Runs all stored inputs of one fuzz target and returns how many there were. Also runs
+// `stretched_count` long variants of each (see tests/fuzz/slow_inputs.h).
+int run_corpus(const std::string& what, int (*fuzz)(const uint8_t*, size_t),
+               uint64_t stretched_count = 0) {
   int count = 0;
   for (const auto& file :
        std::filesystem::directory_iterator(TALLY_SOURCE_DIR "/tests/fuzz/" + what)) {
@@ -42,6 +44,10 @@ int run_corpus(const std::string& what, int (*fuzz)(const uint8_t*, size_t)) {
     // Run the fuzz target on this file. A bug shows up as a crash (a failed CHECK or a sanitizer
     // report), not in the return value.
     EXPECT_EQ(fuzz(reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size()), 0);
+    for (uint64_t choice = 0; choice < stretched_count && !bytes.empty(); ++choice) {
+      const std::string longer = stretched(bytes, choice);
+      EXPECT_EQ(fuzz(reinterpret_cast<const uint8_t*>(longer.data()), longer.size()), 0);
+    }
     ++count;
   }
   return count;
@@ -49,10 +55,10 @@ int run_corpus(const std::string& what, int (*fuzz)(const uint8_t*, size_t)) {
 
 // Regression tests: run each fuzzer on its saved inputs. (For the fuzzer that damages data
 // directories, see recovery_fuzz_test.cpp.)
-TEST(FuzzCorpus, Frames) { EXPECT_GE(run_corpus("frame", fuzz_frame), 5); }
-TEST(FuzzCorpus, ConfigurationFiles) { EXPECT_GE(run_corpus("config", fuzz_config), 2); }
-TEST(FuzzCorpus, RedisCommands) { EXPECT_GE(run_corpus("resp", fuzz_resp), 5); }
-TEST(FuzzCorpus, HttpRequests) { EXPECT_GE(run_corpus("http", fuzz_http), 3); }
+TEST(FuzzCorpus, Frames) { EXPECT_GE(run_corpus("frame", fuzz_frame, 8), 5); }
+TEST(FuzzCorpus, ConfigurationFiles) { EXPECT_GE(run_corpus("config", fuzz_config, 8), 2); }
+TEST(FuzzCorpus, RedisCommands) { EXPECT_GE(run_corpus("resp", fuzz_resp, 8), 5); }
+TEST(FuzzCorpus, HttpRequests) { EXPECT_GE(run_corpus("http", fuzz_http, 8), 3); }
 TEST(FuzzCorpus, ForgedMessages) { EXPECT_GE(run_corpus("peer", fuzz_peer), 1); }
 
 TEST(FuzzCorpus, RandomForgedMessages) {

@@ -15,8 +15,8 @@ inline constexpr std::string_view kSyntaxError = "ERR syntax error";
 inline constexpr std::string_view kNotAnInteger = "ERR value is not an integer or out of range";
 
 inline constexpr std::string_view kNoLeader =
-    "CLUSTERDOWN NOT_APPLIED no leader could be reached in time: an election is in progress, or a "
-    "majority of the nodes is unreachable; it is safe to try again";
+    "CLUSTERDOWN NOT_APPLIED no leader has accepted this in time: an election is in progress, a "
+    "majority of the nodes is unreachable, or the leader is overloaded; it is safe to try again";
 inline constexpr std::string_view kBehindLeader =
     "TRYAGAIN NOT_APPLIED this node has not caught up with the leader in time; try again, or ask "
     "another node";

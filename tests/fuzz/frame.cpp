@@ -13,6 +13,7 @@
 #include "core/little_endian.h"
 #include "core/wire/codec.h"
 #include "net/tcp/frame.h"
+#include "tests/fuzz/slow_inputs.h"
 
 namespace tally {
 namespace {
@@ -84,11 +85,12 @@ std::string core_frame(std::string_view data) {
 }  // namespace tally
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  const std::string_view bytes(reinterpret_cast<const char*>(data), size);
-  tally::read_stream(bytes);
-  // Nearly all raw inputs fail because of their checksums. So also wrap the input in frames with
-  // correct checksums.
-  tally::read_stream(tally::net_frame(bytes));
-  tally::read_stream(tally::core_frame(bytes));
+  tally::fuzz_with_time_limit(data, size, [](std::string_view bytes) {
+    tally::read_stream(bytes);
+    // Nearly all raw inputs fail because of their checksums. So also wrap the input in frames with
+    // correct checksums.
+    tally::read_stream(tally::net_frame(bytes));
+    tally::read_stream(tally::core_frame(bytes));
+  });
   return 0;
 }

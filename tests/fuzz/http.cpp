@@ -11,29 +11,31 @@
 #include "net/http/parser.h"
 #include "net/records/body.h"
 #include "net/records/call.h"
+#include "tests/fuzz/slow_inputs.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  using Status = tally::HttpParser::Status;
-  std::string_view bytes(reinterpret_cast<const char*>(data), size);
-  // Few changes of a request keep its length right, so try the input as a body too.
-  tally::read_record_body(bytes, {.id = "a"});
-  tally::Records records;
-  tally::HttpParser parser;
-  while (parser.parse(bytes) == Status::kComplete) {
-    const auto translated = tally::to_record_call(parser.take_request());
-    const auto* call = std::get_if<tally::RecordCall>(&translated);
-    if (call == nullptr) continue;
-    const std::string text = call->text();
-    std::string reply;
-    if (call->reads()) {
-      records.read(text, reply);
-    } else {
-      // Check that no HTTP request, however malformed, gets translated into an invalid command.
-      CHECK(records.command_error(text).empty(), "{}", text);
-      records.apply(tally::LogTime(1), text, reply);
+  tally::fuzz_with_time_limit(data, size, [](std::string_view bytes) {
+    using Status = tally::HttpParser::Status;
+    // Few changes of a request keep its length right, so try the input as a body too.
+    tally::read_record_body(bytes, {.id = "a"});
+    tally::Records records;
+    tally::HttpParser parser;
+    while (parser.parse(bytes) == Status::kComplete) {
+      const auto translated = tally::to_record_call(parser.take_request());
+      const auto* call = std::get_if<tally::RecordCall>(&translated);
+      if (call == nullptr) continue;
+      const std::string text = call->text();
+      std::string reply;
+      if (call->reads()) {
+        records.read(text, reply);
+      } else {
+        // Check that no HTTP request, however malformed, gets translated into an invalid command.
+        CHECK(records.command_error(text).empty(), "{}", text);
+        records.apply(tally::LogTime(1), text, reply);
+      }
+      tally::judge_preconditions(*call, tally::record_version_in(reply));
+      tally::record_reply_json(reply, tally::LogIndex(1));
     }
-    tally::judge_preconditions(*call, tally::record_version_in(reply));
-    tally::record_reply_json(reply, tally::LogIndex(1));
-  }
+  });
   return 0;
 }

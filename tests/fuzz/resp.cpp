@@ -16,6 +16,7 @@
 #include "core/check.h"
 #include "net/posix/posix_platform.h"
 #include "net/redis/redis_server.h"
+#include "tests/fuzz/slow_inputs.h"
 
 namespace tally {
 namespace {
@@ -148,9 +149,10 @@ void serve(std::string_view bytes) {
 }  // namespace tally
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  const std::string_view bytes(reinterpret_cast<const char*>(data), size);
-  if (bytes.empty()) return 0;
-  tally::parse_whole_and_bytewise(bytes);
-  tally::serve(bytes);
+  tally::fuzz_with_time_limit(data, size, [](std::string_view bytes) {
+    if (bytes.empty()) return;
+    tally::parse_whole_and_bytewise(bytes);
+    tally::serve(bytes);
+  });
   return 0;
 }

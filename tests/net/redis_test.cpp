@@ -1140,6 +1140,19 @@ TEST_F(RedisTest, AnIdleClientWithUnreadRepliesTimesOut) {
   EXPECT_EQ(server_->counts().cut_off, 1u);
 }
 
+TEST_F(RedisTest, AClientThatReadsSlowlyIsNotCutOff) {
+  const int fd = connect(/*buffer_bytes=*/100'000);
+  for (int i = 0; i < 100; ++i) send_all(fd, "COMMAND DOCS\r\nCOMMAND DOCS\r\n");
+  // The client never reads so much that the socket is reported as writable.
+  std::string bytes(25'000, '\0');
+  for (int i = 0; i < 3; ++i) {
+    ASSERT_GT(recv(fd, bytes.data(), bytes.size(), 0), 0);
+    clock_offset_ += config_.thresholds.unread_timeout * 3 / 4;
+    step();
+  }
+  EXPECT_EQ(server_->counts().cut_off, 0u);
+}
+
 TEST_F(RedisTest, ASlowReaderReceivesAllReplies) {
   const int fd = connect(/*buffer_bytes=*/4096);
   std::string command;
