@@ -50,6 +50,11 @@ constexpr std::string_view kSessionExpired =
     "EXPIRED the cluster cannot tell whether the increment was applied, because SESSION is wrong "
     "or the session has ended. Compare SESSION with the id that TALLY.OPEN has returned. If it is "
     "right, look at the counter";
+// Release a6ac1cb had numbers as ids. Its sessions end when its data is migrated.
+constexpr std::string_view kSessionOfOldRelease =
+    "EXPIRED REJECTED nothing was executed now, because sessions with a number as their id ended "
+    "when the cluster was updated. Open a new one with TALLY.OPEN. But if you have sent this "
+    "increment before, it may have been applied then: look at the counter before you send it again";
 constexpr std::string_view kAnswerDeleted =
     "EXPIRED the cluster has deleted the answer to this increment, because SEQ is below the FIRST "
     "of a later command. By sending that FIRST, the client confirmed that it had received the "
@@ -162,6 +167,9 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
   if (*first < 1 || *sequence < *first) {
     return "ERR FIRST must be at least 1, and SEQ must be at least FIRST. FIRST is the lowest SEQ "
            "for which you have no answer yet";
+  }
+  if (int64_t number = 0; parse_integer(*session, number) && number > 0) {
+    return std::string(kSessionOfOldRelease);
   }
   const auto id = parse_session(*session);
   if (!id) return "ERR SESSION must be an id that TALLY.OPEN returned";

@@ -13,6 +13,7 @@
 #include "core/records/records.h"
 #include "net/server/group_observer.h"
 #include "storage/log_format.h"
+#include "storage/migration/migration.h"
 
 namespace tally {
 namespace {
@@ -85,6 +86,7 @@ bool is_worth_logging(NoteKind kind) {
     case NoteKind::recovered:
     case NoteKind::recovered_torn_tail:
     case NoteKind::leader_gone:
+    case NoteKind::feature_level_raised:
     case NoteKind::request_lost_leadership: return true;
     default: return false;
   }
@@ -197,6 +199,14 @@ std::string HostedGroup::open_directory() {
 }
 
 std::string HostedGroup::load_identity() {
+  const MigrationResult migration = migrate_data_directory(*disk_, [this] {
+    process_.platform.poll(kNever, Poll::kAll);
+    return true;
+  });
+  if (!migration.error.empty()) return fmt::format("{}: {}", directory_, migration.error);
+  if (migration.outcome == MigrationResult::Outcome::kMigrated) {
+    log("info", "migrated the data directory of release a6ac1cb; its sessions have expired");
+  }
   node_file_.store_in(*disk_);
   std::string error = node_file_.load(process_.platform, directory_);
   if (!error.empty()) return error;

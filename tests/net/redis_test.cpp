@@ -758,7 +758,8 @@ TEST_F(RedisTest, ASessionIdIsLongAndCannotBeGuessed) {
   guessed.back() = guessed.back() == '0' ? '1' : '0';
   const std::string rest = " SEQ 1 FIRST 1";
   EXPECT_EQ(ask("TALLY.INCRBY a 1 SESSION " + guessed + rest).substr(0, 9), "-EXPIRED ");
-  for (const std::string& wrong : {"1"s, "0"s + session.substr(1), session + "0", session.substr(1),
+  EXPECT_EQ(ask("TALLY.INCRBY a 1 SESSION 1" + rest).substr(0, 9), "-EXPIRED ") << "as in a6ac1cb";
+  for (const std::string& wrong : {"0"s, "0"s + session.substr(1), session + "0", session.substr(1),
                                    "x"s + session.substr(1)}) {
     EXPECT_EQ(ask("TALLY.INCRBY a 1 SESSION " + wrong + rest).substr(0, 5), "-ERR ") << wrong;
   }
