@@ -79,6 +79,9 @@ const OracleDescription kOracles[] = {
      {"an answer differs from that of the model of lifetimes",
       "a change was executed more often than it was sent",
       "time stands still while nobody writes"}},
+    {"catching up",
+     "one snapshot is enough for a follower that keeps answering",
+     {"a follower needs snapshot after snapshot"}},
     {"leadership",
      "a leader stays in charge while it can do its job, unless it hands over, and steps down when "
      "it cannot",

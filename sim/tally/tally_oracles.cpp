@@ -538,6 +538,7 @@ void TallyOracles::after_step(const TallyHost& host) {
   // The oracles explain a violation better, so they come first.
   if (!violation()) node.raft().check_invariants();
   idle_time_.after_step(node, *this);
+  catch_up_.after_step(node, *this);
 }
 
 // Checks that the node's term has not gone back, and that the node has not changed its vote within

@@ -61,6 +61,7 @@
 #include "core/types.h"
 #include "core/wire/message.h"
 #include "sim/plan/scenario.pb.h"
+#include "sim/tally/catch_up_oracle.h"
 #include "sim/tally/idle_time_oracle.h"
 #include "sim/tally/needless_elections.h"
 #include "sim/tally/read_oracle.h"
@@ -242,6 +243,7 @@ class TallyOracles final : public Oracles {
   SessionOracle sessions_;
   ReadOracle reads_;
   IdleTimeOracle idle_time_;
+  CatchUpOracle catch_up_;
   // What we have observed about each node, indexed by host number.
   std::vector<ObservedNode> nodes_;
   // For each term, the first node that was seen as its leader. There must never be a second one.
