@@ -147,6 +147,17 @@ std::string make_options(Platform& platform, const Flags& flags, size_t descript
   return {};
 }
 
+// Gives the memory of expired and removed counters back to Linux, which malloc does by itself only
+// at the end of its heap. Small portions keep each call short. `peak` is the highest number of
+// records since the last one.
+void return_freed_memory(uint64_t record_count, uint64_t& peak) {
+  constexpr uint64_t kPortion = 16'384;
+  peak = std::max(peak, record_count);
+  if (peak - record_count < kPortion) return;
+  malloc_trim(0);
+  peak = record_count;
+}
+
 // Drives the server, passes it the signals, and tells a service manager how far it has come.
 void run_until_ended(PosixPlatform& platform, Server& server) {
   // Make all threads share one malloc arena. Two threads take turns to run the event loop. With
@@ -162,6 +173,7 @@ void run_until_ended(PosixPlatform& platform, Server& server) {
   });
   server.start();
   Server::Phase announced = Server::Phase::kStarting;
+  uint64_t peak_record_count = 0;
   platform.run([&] {
     if (server.phase() != announced) {
       announced = server.phase();
@@ -170,6 +182,7 @@ void run_until_ended(PosixPlatform& platform, Server& server) {
         server.log("warning", "cannot send a message to the socket in NOTIFY_SOCKET");
       }
     }
+    return_freed_memory(server.record_count(), peak_record_count);
     return server.turn(server.deadline());
   });
   platform.flush_log();

@@ -84,6 +84,7 @@ class HostedGroup final : private Clock,
   // error, the caller must stop without sending the messages that the group has queued.
   const std::string& failure() const { return failure_; }
   const std::string& directory() const { return directory_; }
+  uint64_t record_count() const { return node_ ? node_->state().machine().record_count() : 0; }
   DataDirectory& disk() { return *disk_; }
   const NodeFile& node_file() const { return node_file_; }
   Transport& transport() { return *transport_; }

@@ -121,6 +121,12 @@ Poll Server::poll_kind() {
   return pauses ? Poll::kWithoutClients : Poll::kAll;
 }
 
+uint64_t Server::record_count() const {
+  uint64_t count = 0;
+  for (const auto& group : groups_) count += group->record_count();
+  return count;
+}
+
 Time Server::deadline() {
   if (step_ == Step::kEnded) return kNever;
   if (wants_turn_) return Time::min();

@@ -42,6 +42,8 @@ class Server final {
   Phase phase() const;
   // Why the server has ended, or is about to. Empty if there was no error.
   const std::string& failure() const { return failure_; }
+  // The number of counters and records in all groups.
+  uint64_t record_count() const;
 
   void start();
   // turn() must be called at this time, or as soon as the platform has events of poll_kind().
