@@ -151,7 +151,7 @@ std::string make_options(Platform& platform, const Flags& flags, size_t descript
 // at the end of its heap. Small portions keep each call short. `peak` is the highest number of
 // records since the last one.
 void return_freed_memory(uint64_t record_count, uint64_t& peak) {
-  constexpr uint64_t kPortion = 16'384;
+  constexpr uint64_t kPortion = 8192;
   peak = std::max(peak, record_count);
   if (peak - record_count < kPortion) return;
   malloc_trim(0);

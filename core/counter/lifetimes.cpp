@@ -12,7 +12,7 @@ constexpr uint64_t kNsPerMs = 1'000'000;
 // up to kRemovalsMax. That leaves most of the processor to the clients, however entries are
 // batched.
 constexpr uint64_t kRemovalNs = 5'000;
-constexpr uint64_t kRemovalsMax = 2048;
+constexpr uint64_t kRemovalsMax = 1024;
 
 // Lifetimes begin at the next full millisecond, so that none ends early.
 uint64_t ms_rounded_up(LogTime time) {

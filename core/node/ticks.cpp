@@ -10,7 +10,7 @@ namespace {
 // No request of a client has this context (see Requests::next_context_).
 constexpr uint64_t kTickContext = 0;
 // The shortest pause before a tick. Lifetimes that end within it share one entry.
-constexpr Duration kPauseMin = std::chrono::milliseconds(10);
+constexpr Duration kPauseMin = std::chrono::milliseconds(5);
 // A change of leader loses the time since the last entry. So the pause between ticks is at most
 // this fraction of the lifetime that is left, from one heartbeat interval to one election timeout.
 constexpr uint64_t kTicksPerLifetime = 16;

@@ -82,7 +82,7 @@ TEST_F(Lifetimes, ManyThatEndAtOnceAreAbsentAtOnceAndRemovedInSteps) {
   constexpr size_t kCount = 10'000;
   for (size_t i = 0; i < kCount; ++i) set(std::to_string(i), 1, 5);
   move_to(1000 * kMs);
-  EXPECT_EQ(counters_.counter_count(), kCount - 2048);
+  EXPECT_EQ(counters_.counter_count(), kCount - 1024);
   EXPECT_EQ(counters_.value("9999"), 0);
   std::string listing;
   counters_.read(list_query("", ""), listing);
@@ -91,7 +91,7 @@ TEST_F(Lifetimes, ManyThatEndAtOnceAreAbsentAtOnceAndRemovedInSteps) {
 
   // A node that begins with a snapshot removes the same counters at the same entries.
   const std::unique_ptr<StateMachine> copy = load(*counters_.begin_snapshot());
-  for (int step = 0; step < 4; ++step) {
+  for (int step = 0; step < 9; ++step) {
     EXPECT_EQ(copy->hash(), counters_.hash());
     copy->pass_time(now_, now_ + 10 * kMs);
     move_to(now_.value() + 10 * kMs);
