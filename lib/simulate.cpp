@@ -30,6 +30,7 @@
 #include "lib/simulator/shrink.h"
 #include "lib/simulator/sweep.h"
 #include "sim/plan/plan.h"
+#include "sim/workload/call_workload.h"
 #include "sim/workload/workload.h"
 
 namespace tally::tools {
@@ -186,6 +187,7 @@ int list_command(bool json) {
   for (const std::string& name : scenario_names()) {
     LoadedRun loaded;
     const std::string error = load(name, loaded);
+    if (loaded.is_misfit) continue;
     if (!error.empty()) {
       fmt::print(stderr, "{}: not listed: {}\n", program_name(), printable(error));
       continue;
@@ -556,4 +558,14 @@ int tally::simulate(int argc, char** argv, sim::MakeSystem make_system) {
   sim::set_system(std::move(make_system));
   const tools::CrashReports crash_reports;
   return simulate(argc, argv);
+}
+
+int tally::simulate(int argc, char** argv, sim::MakeSystem make_system,
+                    const sim::ModelWorkload& workload) {
+  tools::program_name() = tools::file_name_of_program(argc, argv);
+  if (workload.model == nullptr || !workload.command) {
+    return tools::usage_error("the workload passed to simulate() must set 'model' and 'command'");
+  }
+  sim::set_model_workload(&workload);
+  return simulate(argc, argv, std::move(make_system));
 }

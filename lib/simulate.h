@@ -11,6 +11,7 @@
 
 #include "core/state_machine.h"
 #include "sim/foreign/system.h"
+#include "sim/workload/model_workload.h"
 #include "sim/workload/simple_workload.h"
 
 namespace tally {
@@ -29,5 +30,8 @@ int simulate(int argc, char** argv);
 // code of the program. `make_system` is called for each run. docs/own-system.md shows how to use
 // this function.
 int simulate(int argc, char** argv, sim::MakeSystem make_system);
+// The same for a system that has other operations than those of counters, such as kv_workload().
+int simulate(int argc, char** argv, sim::MakeSystem make_system,
+             const sim::ModelWorkload& workload);
 
 }  // namespace tally

@@ -70,7 +70,7 @@ int main(int, char** argv) {
   }
 }
 """
-# C++ code for a function crash(), which a test inserts into singlesim.cpp. The environment variable
+# C++ code for a function crash(), which a test inserts into single.h. The environment variable
 # CRASH selects how the function crashes.
 CRASHES = """
 #include <unistd.h>
@@ -258,10 +258,10 @@ class LibraryTest(unittest.TestCase):
     def test_long_commands_and_replies_cause_no_false_alarms_in_the_simulator(self):
         # Give one lock a long name, so that its commands cannot have an idempotency key. Also make
         # the reply to one query too long to send.
-        self.edit_example("locksim.cpp", 'lock = random % 2 == 0 ? "door" : "gate"',
+        self.edit_example("locks_workload.h", 'lock = random % 2 == 0 ? "door" : "gate"',
                           'lock = random % 2 == 0 ? "door" : std::string(3000, 103)')
-        self.edit_example("locksim.cpp", '"door" : "gate"; }', '"door" : "all"; }')
-        for name in "locks.h", "locksim.cpp":
+        self.edit_example("locks_workload.h", '"door" : "gate"; }', '"door" : "all"; }')
+        for name in "locks.h", "locks_workload.h":
             self.edit_example(name, "owner;\n    return true;",
                               'owner;\n    if (lock == "all") reply.resize(200000);\n'
                               "    return true;")
@@ -270,7 +270,7 @@ class LibraryTest(unittest.TestCase):
             "workload.keyed_percent=30")
 
     def test_a_run_with_binary_commands_can_be_shrunk_and_explained(self):
-        self.edit_example("locksim.cpp", 'lock = random % 2 == 0 ? "door" : "gate"',
+        self.edit_example("locks_workload.h", 'lock = random % 2 == 0 ? "door" : "gate"',
                           r'lock = std::string("g\0e", 3)')
         self.assertIn("g\\x00e", self.find_mistake("anybody-can-free")[2])
 
@@ -329,7 +329,7 @@ class LibraryTest(unittest.TestCase):
         self.edit_example("locks.h", end_of_read, "owner;\n    return lease != leases_.end();")
         self.build()
         self.assertRegex(run(*sweep, code=1), r"refused at entry \d+.*model answered 'nobody'")
-        self.edit_example("locksim.cpp", end_of_read, 'owner;\n    return reply != "nobody";')
+        self.edit_example("locks_workload.h", end_of_read, 'owner;\n    return reply != "nobody";')
         self.build()
         run(*sweep)
 
@@ -404,7 +404,7 @@ class LibraryTest(unittest.TestCase):
     def test_crashes_of_a_third_party_system_are_violations(self):
         project = self.home / "crashing"
         shutil.copytree(OTHER_SYSTEM, project)
-        source = project / "singlesim.cpp"
+        source = project / "single.h"
         code = source.read_text(encoding="utf-8").replace("class Server", CRASHES + "class Server")
         source.write_text(code.replace("    if (request.is_read) return", "    crash();\n"
                                        "    if (request.is_read) return"), encoding="utf-8")
@@ -440,6 +440,18 @@ class LibraryTest(unittest.TestCase):
         run(*hasty, "shrink", capsule, "--out", scenario)
         self.assertLessEqual(scenario.read_text(encoding="utf-8").count("operation {"), 5)
         self.assertIn("linearizability", run(*hasty, "explain", scenario, code=1))
+        self.assertEqual(run(program, "list"), "", "Tally's scenarios need several nodes")
+        run("cmake", "--build", "build", "--target", "single_test", cwd=project)
+        tests = project / "build" / "single_test"
+        run("env", "RC_PARAMS=max_success=20", tests)
+        said = run("env", "ANSWER_EARLY=1", f"TMPDIR={self.home}", tests,
+                   "--gtest_filter=*RandomRuns", code=1)
+        run(*hasty, "replay", re.search(r"capsule: +(.*)", said)[1], code=1)
+
+    def test_the_unit_tests_of_the_lock_example_pass(self):
+        run("cmake", "--build", "build", "--target", "locks_test", cwd=self.example)
+        self.assertIn("3 tests", run("env", "RC_PARAMS=max_success=10",
+                                     self.example / "build" / "locks_test"))
 
     def test_the_core_is_usable_without_tls_json_or_cli_packages(self):
         project = self.home / "core"

@@ -309,7 +309,8 @@ class Sweep(unittest.TestCase):
         links = re.findall(r'<a href="([^"]+)">(\d)</a>', page)
         self.assertEqual(sorted(seed for _, seed in links), list("12345"))
         for link, _ in links:
-            self.assertTrue((self.directory / urllib.parse.unquote(link)).is_file(), link)
+            picture = (self.directory / urllib.parse.unquote(link)).read_text(encoding="utf-8")
+            self.assertIn("<canvas", picture)
         replay = re.search("<code>tallysim (replay [^<]+)</code>", page)[1]
         self.assertEqual(tallysim(*shlex.split(html.unescape(replay))).returncode, 1)
 
@@ -423,6 +424,25 @@ class Page(unittest.TestCase):
             forVisibleStates([{ at: run.end }], (state, x, end) => (pixels = end - x));
             return pixels;
         })()"""), 30)
+
+    def test_a_failure_opens_at_its_decisive_step_with_labelled_arrows(self):
+        self.open_run("--scenario", "lease-with-wrong-clocks")
+        self.assertRegex(self.view()["s"], r"^e\d+$")
+        self.browser.open(self.page)
+        self.browser.evaluate("show(messages[0].sent - usualTime, messages[0].at + 8 * usualTime)")
+        self.view()
+        self.assertIn("vote request", self.browser.evaluate("messageLabels[0].text"))
+
+    def test_five_nodes_and_their_clients_fit_on_a_small_screen(self):
+        size = self.browser.call("GET", "/window/rect")
+        self.addCleanup(self.browser.call, "POST", "/window/rect", size)
+        frame = size["height"] - self.browser.evaluate("innerHeight")
+        self.browser.call("POST", "/window/rect", {"width": 1366, "height": 680 + frame})
+        self.open_run("--scenario", "ring-of-five")
+        self.view()
+        self.assertEqual(self.browser.evaluate(
+            "[run.nodes, innerHeight, contentHeight <= height, document.body.scrollHeight]"),
+            [5, 680, True, 680])
 
     def test_story_messages_are_clickable_when_zoomed_out(self):
         self.open_run("--scenario", "lease-with-wrong-clocks")

@@ -2,6 +2,7 @@
 // libraft is the Raft library of dqlite and LXD. `./dev foreign` builds and runs this program, and
 // docs/libraft.md describes the bugs that it has found.
 #include <algorithm>
+#include <cstdlib>
 #include <cstring>
 #include <memory_resource>
 
@@ -62,11 +63,14 @@ class Heap {
   raft_heap heap_ = {};
 };
 
+// With LIBRAFT_MAP in the environment, the nodes are a key-value store.
+bool is_map() { return std::getenv("LIBRAFT_MAP") != nullptr; }
+
 class Libraft final : public sim::System {
  public:
   std::unique_ptr<sim::SystemNode> start_node(sim::NodeEnv& env) override {
     heap_.install();
-    return libraft::start_node(env);
+    return libraft::start_node(env, is_map());
   }
 
   bool survives(sim::FaultKind kind) const override {
@@ -74,16 +78,14 @@ class Libraft final : public sim::System {
            System::survives(kind);
   }
 
+  bool names_messages_like_tally() const override { return true; }
+
   void adjust(sim::Params& params) const override {
     // Make the simulated network behave like TCP, which libraft normally uses. A broken connection
     // can lose messages, but they are never duplicated or reordered.
     params.mutable_network()->set_fifo(true);
     params.mutable_network()->set_duplicate_ppm(0);
     params.mutable_network()->set_replay_ppm(0);
-    // A follower may keep outdated entries until the new leader appends an entry. A new libraft
-    // leader appends nothing by itself. So the clients must keep sending requests until the run
-    // ends, or the logs might never become equal.
-    params.mutable_workload()->set_silent_end(false);
   }
 
  private:
@@ -94,5 +96,7 @@ class Libraft final : public sim::System {
 }  // namespace tally::libraft
 
 int main(int argc, char** argv) {
-  return tally::simulate(argc, argv, [] { return std::make_unique<tally::libraft::Libraft>(); });
+  const auto make = [] { return std::make_unique<tally::libraft::Libraft>(); };
+  if (tally::libraft::is_map()) return tally::simulate(argc, argv, make, tally::sim::kv_workload());
+  return tally::simulate(argc, argv, make);
 }

@@ -7,3 +7,12 @@ find_package(Tally REQUIRED COMPONENTS simulator)
 
 add_executable(singlesim singlesim.cpp)
 target_link_libraries(singlesim PRIVATE Tally::simulator)
+
+# Build the unit tests with `cmake --build build --target single_test`.
+find_package(GTest QUIET)
+find_package(rapidcheck QUIET)
+if(GTest_FOUND AND rapidcheck_FOUND)
+  add_executable(single_test EXCLUDE_FROM_ALL single_test.cpp)
+  target_link_libraries(single_test PRIVATE
+    Tally::simulator GTest::gtest_main rapidcheck rapidcheck_gtest)
+endif()

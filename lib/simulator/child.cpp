@@ -57,6 +57,11 @@ SeedReport to_report(const RunResult& result) {
     pair.set_first(first);
     pair.set_second(second);
   }
+  for (const auto& [name, count] : result.reached) {
+    sim::Reached& reached = *report.add_reached();
+    reached.set_name(name);
+    reached.set_count(static_cast<int64_t>(count));
+  }
   report.set_operations(static_cast<int64_t>(result.ops.total()));
   report.set_committed(static_cast<int64_t>(result.committed_count));
   report.set_frames_corrupted(static_cast<int64_t>(result.frames_corrupted));
@@ -211,6 +216,8 @@ void install_check_handler(int pipe_fd) {
   set_check_handler(report_failed_check);
 }
 
+RunResult run_or_terminate(sim::World& world) noexcept { return world.run(); }
+
 SeedReport run_and_make_report(const sim::Scenario& scenario, const sim::RunSpec& spec) {
   const uint64_t began = cpu_ns(RUSAGE_SELF);
   current_seed = spec.seed;
@@ -219,7 +226,7 @@ SeedReport run_and_make_report(const sim::Scenario& scenario, const sim::RunSpec
   current_world = &world;
   // Be generous: this formula gives about 50 times the CPU time that the longest normal run needs.
   const Watchdog watchdog(&world.running_event(), 5 + spec.params.event_count_max() / 20'000);
-  RunResult result = world.run();
+  RunResult result = run_or_terminate(world);
   sim::apply_expectations(scenario, result);
   current_world = nullptr;
   SeedReport report = to_report(result);

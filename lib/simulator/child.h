@@ -26,6 +26,8 @@ void keep_freed_memory();
 // Installs a handler for failed CHECKs in this process. The handler writes a report of the failure
 // to the pipe and ends the process with kExitViolation.
 void install_check_handler(int pipe_fd);
+// Returns world.run(). An exception ends the process while `world` still exists for the report.
+sim::RunResult run_or_terminate(sim::World& world) noexcept;
 // Simulates the run `spec` in this process, and then checks whether the result is what `scenario`
 // expects.
 sim::SeedReport run_and_make_report(const sim::Scenario& scenario, const sim::RunSpec& spec);

@@ -1,6 +1,7 @@
 #include "lib/simulator/explain.h"
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cctype>
@@ -9,12 +10,15 @@
 #include <cstring>
 #include <filesystem>
 #include <fstream>
+#include <map>
+#include <numeric>
 #include <string>
 #include <system_error>
 #include <vector>
 
 #include "core/text.h"
 #include "core/user_text.h"
+#include "lib/simulator/child.h"
 #include "lib/simulator/load.h"
 #include "lib/simulator/output.h"
 #include "sim/replay/explain.h"
@@ -40,24 +44,65 @@ std::string prepare(const RunOptions& options, LoadedRun& loaded, sim::RunSpec& 
   return spec_of(loaded, seed_of(options, loaded.scenario), options.assignments, spec);
 }
 
-// Adds a download link and replay commands to `run`, for the HTML report. Does nothing if the run
-// was not saved.
-// - `directory`: where failed runs are saved.
-// - `page`: the folder of the HTML report.
-void add_capsule(const fs::path& directory, const fs::path& page, sim::FailedRun& run) {
+// Adds the commands for the capsule of `run` in `directory`, and returns its path. Returns an empty
+// path if the run was not saved.
+fs::path add_capsule(const fs::path& directory, sim::FailedRun& run) {
   std::error_code error;
-  const fs::path capsule = directory / fmt::format("seed-{}.capsule", run.seed);
-  if (!fs::is_regular_file(capsule, error)) return;
+  fs::path capsule = directory / fmt::format("seed-{}.capsule", run.seed);
+  if (!fs::is_regular_file(capsule, error)) return {};
   const std::string path = shell_word(capsule.string());
   run.replay = program_name() + " replay " + path;
   run.report = fmt::format("{} report {} --out seed-{}.html", program_name(), path, run.seed);
-  // The link must be relative to the web page.
-  const std::string link = fs::relative(capsule, page.empty() ? "." : page, error).string();
-  for (const char c : link) {
-    const bool is_plain = std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '/' ||
-                          c == '.' || c == '-' || c == '_';
-    run.link += is_plain ? std::string(1, c) : fmt::format("%{:02X}", static_cast<uint8_t>(c));
+  return capsule;
+}
+
+// Returns the page about a capsule, or an empty string if this program does not reproduce it.
+std::string picture_of(const fs::path& capsule, const std::string& replay) {
+  constexpr uint64_t kWallNsMax = 60'000'000'000;
+  RunOptions options;
+  options.scenario = capsule.string();
+  LoadedRun loaded;
+  sim::RunSpec spec;
+  if (!prepare(options, loaded, spec).empty() || !loaded.capsule) return {};
+  const auto draw = [&](int pipe_fd) {
+    run_in_this_process(spec, [&](const sim::World& world, sim::RunResult& result, uint64_t) {
+      sim::apply_expectations(loaded.scenario, result);
+      if (fingerprint(result) != fingerprint(*loaded.capsule)) return kExitUndecided;
+      write_to_parent(pipe_fd, report_html(spec, result, world.story(),
+                                           fmt::format("seed {}", spec.seed), replay));
+      return kExitOk;
+    });
+  };
+  ChildOutput output = run_in_child(draw, kWallNsMax);
+  return output.in_time ? std::move(output.bytes) : "";
+}
+
+// Draws the shortest runs of each kind of failure into files next to `out`, and links them. A
+// picture has megabytes, so there are only a few.
+bool add_pictures(const std::vector<fs::path>& capsules, const fs::path& out,
+                  std::vector<sim::FailedRun>& runs) {
+  constexpr size_t kPerKindMax = 5;
+  std::vector<size_t> order(runs.size());
+  std::iota(order.begin(), order.end(), size_t{0});
+  std::ranges::stable_sort(order, {}, [&](size_t i) { return runs[i].event_count; });
+  std::map<std::string, size_t> counts;
+  for (const size_t i : order) {
+    if (capsules[i].empty() || ++counts[runs[i].kind] > kPerKindMax) continue;
+    const bool is_shown = isatty(STDERR_FILENO) == 1;
+    if (is_shown) fmt::print(stderr, "drawing seed {}", runs[i].seed);
+    const std::string page = picture_of(capsules[i], runs[i].replay);
+    if (is_shown) fmt::print(stderr, "\r\033[K");
+    if (page.empty()) continue;
+    const std::string name = fmt::format("{}-seed-{}.html", out.stem().string(), runs[i].seed);
+    if (!write_text_file(out.parent_path() / name, page)) return false;
+    for (const char c : name) {
+      const bool is_plain =
+          std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '.' || c == '-';
+      runs[i].link +=
+          is_plain ? std::string(1, c) : fmt::format("%{:02X}", static_cast<uint8_t>(c));
+    }
   }
+  return true;
 }
 
 }  // namespace
@@ -139,6 +184,7 @@ int sweep_report_command(const std::string& source, const std::string& out) {
     files.push_back(source);
   }
   sim::SweepRecord record;
+  std::vector<fs::path> capsules;  // one for each failure
   for (const fs::path& file : files) {
     const CleanText lines = read_clean_text(std::ifstream(file), kSweepBytesMax);
     if (!lines.ok()) return usage_error(fmt::format("{}: {}", file.string(), lines.error));
@@ -146,9 +192,11 @@ int sweep_report_command(const std::string& source, const std::string& out) {
     const std::string wrong = read_sweep(lines.text, file.string(), record);
     if (!wrong.empty()) return usage_error(wrong);
     for (size_t i = first; i < record.failures.size(); ++i) {
-      add_capsule(file.parent_path(), fs::path(out).parent_path(), record.failures[i]);
+      capsules.push_back(add_capsule(file.parent_path(), record.failures[i]));
     }
   }
+  if (!may_write_file(out) || !add_pictures(capsules, out, record.failures))
+    return kExitEnvironment;
   if (!write_text_file(out, sweep_html(record, program_name()))) return kExitEnvironment;
   fmt::print("{}: {} failed\n", out, counted(record.failures.size(), "run"));
   return kExitOk;

@@ -15,6 +15,7 @@
 #include "core/text.h"
 #include "core/user_text.h"
 #include "lib/simulator/output.h"
+#include "sim/foreign/general_scenario.h"
 #include "sim/plan/variations.h"
 
 namespace tally::tools {
@@ -65,7 +66,7 @@ std::set<std::string> scenario_names() {
   for (const auto& entry : fs::directory_iterator("scenarios", error)) {
     if (entry.path().extension() == ".txtpb") names.insert(entry.path().stem().string());
   }
-  if (!names.empty()) return names;
+  if (!names.empty() && !sim::has_own_system()) return names;
   for (const auto& [name, text] : built_in_scenarios()) names.insert(name);
   return names;
 }
@@ -125,7 +126,17 @@ std::string load(const std::string& name_or_file, LoadedRun& loaded) {
                        path.string(), trimmed(text).empty() ? "" : " except for comments");
   }
   if (!sim::looks_like_capsule(text)) {
-    return sim::parse_scenario(text, path.string(), loaded.scenario, &loaded.locations);
+    std::string wrong =
+        sim::parse_scenario(text, path.string(), loaded.scenario, &loaded.locations);
+    if (!wrong.empty() || !sim::has_own_system()) return wrong;
+    const auto texts = sim::scenario_texts();
+    if (std::ranges::find(texts, text) == texts.end()) return {};
+    // This is one of Tally's scenarios, and not one of the user's.
+    const auto misfit = generalize(*sim::make_system({}), loaded.scenario);
+    loaded.is_misfit = misfit.has_value();
+    return misfit ? fmt::format("the scenario {} does not fit this system: {}",
+                                loaded.scenario.name(), *misfit)
+                  : "";
   }
   sim::Capsule capsule;
   const std::string wrong = sim::parse_capsule(text, path.string(), capsule, &loaded.locations);

@@ -126,9 +126,7 @@ class Debugger {
 
   WebResponse page(size_t number) const {
     const sim::RunSpec& spec = runs_[number].spec;
-    const std::string replay =
-        number == 0 ? replay_
-                    : fmt::format("{} run --scenario run-{}.txtpb", program_name(), number);
+    const std::string replay = number == 0 ? replay_ : "";
     const ChildOutput output = run_in_child(
         [&](int pipe_fd) {
           run_in_this_process(spec, [&](const sim::World& world, const sim::RunResult& result,

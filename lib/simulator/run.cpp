@@ -11,6 +11,7 @@
 #include "core/check.h"
 #include "core/counter/history.h"
 #include "core/text.h"
+#include "lib/simulator/child.h"
 #include "lib/simulator/load.h"
 #include "lib/simulator/output.h"
 #include "sim/replay/capsule.h"
@@ -48,7 +49,8 @@ int run_in_this_process(const RunSpec& spec, const ResultHandler& on_result) {
   current_world = &world;
   current_result_handler = &on_result;
   set_check_handler(report_failed_check);
-  RunResult result = world.run();
+  // A run that prints throws if it cannot, and the caller handles that.
+  RunResult result = spec.explain ? run_or_terminate(world) : world.run();
   current_world = nullptr;
   const int code =
       on_result(world, result, static_cast<uint64_t>((WallClock::now() - began).count()));

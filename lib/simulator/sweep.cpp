@@ -16,6 +16,7 @@
 #include <cstring>
 #include <map>
 #include <new>
+#include <set>
 
 #include "core/note.h"
 #include "core/text.h"
@@ -129,6 +130,8 @@ class Sweep {
     print_summary();
     munmap(memory, sizeof(Shared));
     if (violation_count_ > 0) return kExitViolation;
+    // Another part of a divided sweep may reach the state.
+    if (options_.shard.empty() && !missed_states().empty()) return kExitUndecided;
     return seed_count_ == 0 || vacuous_count_ + undecided_count_ > 0 ? kExitUndecided : kExitOk;
   }
 
@@ -250,6 +253,9 @@ class Sweep {
     changes_.committed += static_cast<uint64_t>(report.changes_committed());
     changes_.rolled_back += static_cast<uint64_t>(report.changes_rolled_back());
     changes_.abandoned += static_cast<uint64_t>(report.changes_abandoned());
+    for (const sim::Reached& one : report.reached()) {
+      reached_[one.name()] += static_cast<uint64_t>(one.count());
+    }
     for (const sim::FaultPair& pair : report.faults_coincided()) {
       ++coincided_[sim::fault_name(pair.first()) + "+" + sim::fault_name(pair.second())];
     }
@@ -373,6 +379,8 @@ class Sweep {
     all["change_rolled_back"] = changes_.rolled_back;
     all["change_abandoned"] = changes_.abandoned;
     drop_inapplicable_events(all);
+    all.insert(reached_.begin(), reached_.end());
+    for (const std::string& state : missed_states()) all[state] = 0;
     return all;
   }
 
@@ -401,12 +409,55 @@ class Sweep {
       // Give each Raft event that never happened a count of 0, so that the summary lists it as
       // untested.
       for (const NoteKind note : sim::kGeneralNotes) {
+        if (sim::has_own_system() && missing_field(note) != nullptr) continue;
         counts.emplace(kNoteNames[static_cast<size_t>(note)], 0);
       }
     }
     for (int number = sim::FaultKind_MIN; number <= sim::kLastRandomFaultKind; ++number) {
       const auto kind = static_cast<sim::FaultKind>(number);
       if (sim::is_allowed(*system, kind)) counts.emplace("fault_" + sim::fault_name(kind), 0);
+    }
+  }
+
+  // Returns the required states of the system that no run has reached.
+  std::vector<std::string> missed_states() const {
+    std::vector<std::string> missed;
+    if (!sim::has_own_system()) return missed;
+    for (const std::string& state : sim::make_system({})->required_states()) {
+      if (!reached_.contains(sim::state_label(state))) missed.push_back(sim::state_label(state));
+    }
+    return missed;
+  }
+
+  // The simulator infers a foreign node's notes from its status. Returns the field that it would
+  // need for this note if no run has shown that field, and otherwise null.
+  const char* missing_field(NoteKind note) const {
+    const auto lacks = [&](NoteKind one, NoteKind other) {
+      const auto is_seen = [&](NoteKind kind) {
+        const auto found = notes_.find(static_cast<int>(kind));
+        return found != notes_.end() && found->second > 0;
+      };
+      return (note == one || note == other) && !is_seen(one) && !is_seen(other);
+    };
+    if (lacks(NoteKind::vote_granted, NoteKind::vote_granted)) return "voted_for";
+    if (lacks(NoteKind::leader_found, NoteKind::leader_found)) return "leader";
+    if (lacks(NoteKind::snapshot_saved, NoteKind::snapshot_installed)) return "base_index";
+    const bool lacks_changes = lacks(NoteKind::members_change_begun, NoteKind::members_changed);
+    return lacks_changes ? "is_changing_members" : nullptr;
+  }
+
+  void print_gaps_of_own_system() const {
+    if (!sim::has_own_system()) return;
+    std::set<std::string_view> fields;
+    for (const NoteKind note : sim::kGeneralNotes) {
+      if (const char* field = missing_field(note)) fields.insert(field);
+    }
+    if (!fields.empty() && coverage_counts().contains("committed")) {
+      fmt::print("unknown, because no follower's status() has shown it: {}\n",
+                 fmt::join(fields, ", "));
+    }
+    for (const std::string& state : missed_states()) {
+      fmt::print("not passed, because no run has reached the required {}\n", state);
     }
   }
 
@@ -470,6 +521,7 @@ class Sweep {
     if (!never_text.empty() && !stopped_early) {
       fmt::print("not tested, because it happened in no run: {}\n", never_text);
     }
+    if (!stopped_early) print_gaps_of_own_system();
   }
 
   const SweepOptions& options_;
@@ -495,6 +547,7 @@ class Sweep {
   std::map<std::string, std::vector<uint64_t>> failed_seeds_by_kind_;
   std::map<int, uint64_t> notes_;
   std::map<int, uint64_t> faults_;
+  std::map<std::string, uint64_t> reached_;  // see Cluster::reached()
   // For each pair of fault kinds, such as "crash+partition", the number of runs in which faults of
   // both kinds were active at the same time.
   std::map<std::string, uint64_t> coincided_;

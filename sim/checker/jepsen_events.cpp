@@ -116,7 +116,7 @@ class EventReader {
     const char closer = first == '[' ? ']' : ')';
     if (is_list) reader.skip_byte();
     Datum event;
-    while (reader.peek() && !(is_list && reader.peek() == closer)) {
+    for (auto next = reader.peek(); next && !(is_list && next == closer); next = reader.peek()) {
       move_to(reader.offset());
       if (!reader.read(event)) return fail(reader.error());
       if (event.kind != Kind::kMap) {

@@ -30,6 +30,9 @@ void fit_params(const System& system, Params& params) {
   params.mutable_workload()->set_one_node_percent(0);
   // Lifetimes need log time.
   params.mutable_workload()->set_lifetime_percent(0);
+  if (has_own_system() && params.faults().interval_ms() > 0) {
+    params.mutable_workload()->set_rare_branch_percent(25);
+  }
   system.adjust(params);
   for (int number = FaultKind_MIN; number <= kLastRandomFaultKind; ++number) {
     const auto kind = static_cast<FaultKind>(number);

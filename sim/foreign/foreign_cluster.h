@@ -3,8 +3,10 @@
 #pragma once
 
 #include <algorithm>
+#include <map>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -34,7 +36,25 @@ class ForeignCluster final : public Cluster {
   void after_step(Host& stepped) override {
     const auto& host = static_cast<const ForeignHost&>(stepped);
     has_status_ = has_status_ || host.node().status().has_value();
-    oracles_.after_step({host.id(), host.start_count(), host.node()});
+    const NodeStatus status = host.status();
+    reported_.durable_index |= status.durable_index > LogIndex(0);
+    reported_.commit_index |= status.commit_index > LogIndex(0);
+    reported_.applied_index |= status.applied_index > LogIndex(0);
+    reported_.leader |= !status.is_leader() && status.leader != kNoNode;
+    oracles_.after_step({host.id(), host.start_count(), host.node(), &host.log(),
+                         host.disk().unsynced_bytes() > 0});
+  }
+  Reported reported() const override { return reported_; }
+  bool may_lead_without_entry() const override { return has_own_system(); }
+
+  std::map<std::string, uint64_t> reached() const override {
+    std::map<std::string, uint64_t> all;
+    for (const auto& host : hosts_) {
+      for (const auto& [name, count] : static_cast<const ForeignHost&>(*host).reached()) {
+        all[name] += count;
+      }
+    }
+    return all;
   }
 
   std::optional<std::vector<Member>> next_members(
@@ -54,6 +74,7 @@ class ForeignCluster final : public Cluster {
   Hosts hosts_;
   GeneralOracles oracles_{hosts_};
   bool has_status_ = false;
+  Reported reported_{false, false, false, false};
 };
 
 }  // namespace tally::sim

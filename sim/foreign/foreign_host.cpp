@@ -7,6 +7,9 @@
 
 #include "core/check.h"
 #include "core/draw.h"
+#include "core/text.h"
+#include "sim/plan/streams.h"
+#include "sim/workload/call_workload.h"
 #include "sim/world/narrator.h"
 
 namespace tally::sim {
@@ -24,6 +27,7 @@ void ForeignHost::create_node() {
   step_text_.clear();
   node_ = system_.start_node(*this);
   CHECK(node_ != nullptr, "System::start_node() must return a node");
+  log_.emplace(*node_, is_traced_);
   if (has_stopped_) {
     refusal_ = "the node stopped during startup";
     if (is_damaged() || is_crashing()) return;
@@ -32,6 +36,7 @@ void ForeignHost::create_node() {
                                  id().value()));
     return;
   }
+  read_status();
   const NodeStatus now = status();
   note(NoteKind::recovered,
        node_->status() ? "has read its disk: term {}, log ends at {}" : "has read its disk",
@@ -57,7 +62,15 @@ void ForeignHost::run_node() {
   notes_.clear();
   step_text_.clear();
   node_->wake();
-  if (!has_ended()) end_step(status());
+  if (has_ended()) return;
+  read_status();
+  end_step(status_);
+}
+
+void ForeignHost::read_status() {
+  status_ = node_->status().value_or(NodeStatus());
+  log_->update(status_);
+  if (status_.is_leader() && status_.leader == kNoNode) status_.leader = id();
 }
 
 bool ForeignHost::request_transfer(NodeId to) {
@@ -106,6 +119,7 @@ void ForeignHost::answer(SystemAnswer answer) {
   if (has_ended()) return;
   CHECK(answer.number < senders_.size(),
         "n{} answers a request that it has not received since its start", id().value());
+  if (has_model_workload()) answer.reply.insert(0, 1, kCallReplyMark);
   CHECK(answer.result != SystemAnswer::Result::kDone || !answer.reply.empty(),
         "n{} answers kDone without a reply", id().value());
   const Sender& sender = senders_[answer.number];
@@ -136,6 +150,30 @@ void ForeignHost::trace(std::string_view text) {
 
 void ForeignHost::violate(std::string_view rule, std::string details) {
   if (!has_ended()) oracles_.violate("system", rule, fmt::format("n{}: {}", id().value(), details));
+}
+
+bool ForeignHost::rare_branch(std::string_view name) {
+  if (has_ended()) return false;
+  uint64_t& taken_count = reached_[fmt::format("branch '{}'", printable(name))];
+  const int64_t percent = params().workload().rare_branch_percent();
+  if (percent == 0 || env_.queue.now() >= VirtualTime(ms(params().duration_ms()))) return false;
+  uint64_t key = 0;
+  for (const char c : name) key = draw(key, static_cast<uint8_t>(c));
+  // All nodes of a run switch the same branches on.
+  if (percent < 100 && draw(env_.seed, key) % 2 == 0) return false;
+  if (!percent_chance(draw(election_seed(), key, ++offered_[std::string(name)]), percent))
+    return false;
+  ++taken_count;
+  trace(fmt::format("takes the rare branch '{}'", printable(name)));
+  return true;
+}
+
+void ForeignHost::reach(std::string_view state) {
+  if (!has_ended()) ++reached_[state_label(state)];
+}
+
+std::string state_label(std::string_view state) {
+  return fmt::format("state '{}'", printable(state));
 }
 
 // ---- Notes and texts for the trace
@@ -191,15 +229,21 @@ void ForeignHost::note_log_changes(const NodeStatus& now) {
       note(NoteKind::snapshot_saved, "compacts its log up to entry {}", now.base_index.value());
     }
   }
-  const bool is_replaced =
-      now.last_index < old_end ||
-      (old_end > now.base_index && term_at(old_end) != previous_status_.last_term);
+  // The term 0 is unknown.
+  const Term old_term = previous_status_.last_term;
+  const Term new_term = old_end > now.base_index ? term_at(old_end) : Term(0);
+  const bool is_replaced = now.last_index < old_end ||
+                           (old_term != Term(0) && new_term != Term(0) && old_term != new_term);
+  const bool has_term = now.last_term != Term(0);
   if (is_replaced) {
-    note(NoteKind::log_truncated, "drops entries: its log now ends at {} (term {})",
+    note(NoteKind::log_truncated,
+         has_term ? "drops entries: its log now ends at {} (term {})"
+                  : "drops entries: its log now ends at {}",
          now.last_index.value(), now.last_term.value());
   } else if (now.last_index > std::max(old_end, now.base_index)) {
-    note(NoteKind::entries_appended, "its log grows to entry {} (term {})", now.last_index.value(),
-         now.last_term.value());
+    note(NoteKind::entries_appended,
+         has_term ? "its log grows to entry {} (term {})" : "its log grows to entry {}",
+         now.last_index.value(), now.last_term.value());
   }
   if (now.commit_index > previous_status_.commit_index) {
     note(NoteKind::committed, "committed up to {}", now.commit_index.value());

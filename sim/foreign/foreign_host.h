@@ -4,11 +4,13 @@
 #pragma once
 
 #include <array>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "sim/foreign/log_view.h"
 #include "sim/foreign/system.h"
 #include "sim/world/host.h"
 #include "sim/world/oracles.h"
@@ -33,6 +35,9 @@ inline constexpr std::array kGeneralNotes = {NoteKind::recovered,
                                              NoteKind::members_change_begun,
                                              NoteKind::members_changed};
 
+// Returns the name under which a sweep counts a state of NodeEnv::reach().
+std::string state_label(std::string_view state);
+
 class ForeignHost final : public Host, private NodeEnv {
  public:
   // Creates the simulated computer for one node of `system`. If `is_traced` is false, the node can
@@ -42,6 +47,9 @@ class ForeignHost final : public Host, private NodeEnv {
 
   // REQUIRES: has_node()
   const SystemNode& node() const { return *node_; }
+  const LogView& log() const { return *log_; }
+  // How often the nodes of this host have reached each state, and taken each rare branch.
+  const std::map<std::string, uint64_t, std::less<>>& reached() const { return reached_; }
 
   // The class Host explains the following functions.
   bool request_transfer(NodeId to) override;
@@ -49,12 +57,14 @@ class ForeignHost final : public Host, private NodeEnv {
   bool request_snapshot() override;
   bool request_members(std::vector<Member> members, std::string& refusal) override;
   bool has_node() const override { return node_ != nullptr && !has_stopped_; }
-  NodeStatus status() const override { return node_->status().value_or(NodeStatus()); }
+  NodeStatus status() const override { return status_; }
   const Members& members() const override;
   const StateMachine* machine() const override { return node_->counters(); }
-  uint64_t state_hash() const override { return machine() == nullptr ? 0 : machine()->hash(); }
-  Term term_at(LogIndex index) const override { return node_->entry(index).term; }
-  std::string entry_text(LogIndex index) const override { return node_->entry_text(index); }
+  uint64_t state_hash() const override { return node_->state_hash().value_or(0); }
+  Term term_at(LogIndex index) const override {
+    return log_->at(index).value_or(LogView::Entry()).term;
+  }
+  std::string entry_text(LogIndex index) const override { return log_->text(index); }
   const std::vector<Note>& last_notes() const override { return notes_; }
   std::string step_text(const std::string& /*causes*/) const override { return step_text_; }
 
@@ -77,6 +87,8 @@ class ForeignHost final : public Host, private NodeEnv {
   bool is_traced() const override { return is_traced_; }
   void trace(std::string_view text) override;
   void violate(std::string_view rule, std::string details) override;
+  bool rare_branch(std::string_view name) override;
+  void reach(std::string_view state) override;
 
   // Returns true if the node has stopped or crashed. From then on, the host ignores the node's
   // calls, because a dead process could not make them. Such calls can still come, because the
@@ -85,12 +97,18 @@ class ForeignHost final : public Host, private NodeEnv {
   void note(NoteKind kind, std::string_view format, uint64_t a, uint64_t b = 0);
   void note_role_changes(const NodeStatus& now);
   void note_log_changes(const NodeStatus& now);
+  void read_status();
   void end_step(const NodeStatus& now);
 
   System& system_;
   Oracles& oracles_;
   const bool is_traced_;
   std::unique_ptr<SystemNode> node_;
+  std::optional<LogView> log_;
+  NodeStatus status_;  // after the node's last step
+  std::map<std::string, uint64_t, std::less<>> reached_;
+  // How often each rare branch was offered, for drawing whether it is taken.
+  std::map<std::string, uint64_t, std::less<>> offered_;
   bool has_stopped_ = false;
   // How often the node has called random_bits() since its start.
   uint64_t random_count_ = 0;

@@ -10,8 +10,14 @@
 namespace tally::sim {
 namespace {
 
-uint64_t hash_of(const SystemNode::LogEntry& entry) {
-  return XXH3_64bits(entry.bytes.data(), entry.bytes.size());
+std::optional<LogView::Entry> entry_of(const GeneralOracles::RunningNode& running, LogIndex index) {
+  if (running.log != nullptr) return running.log->at(index);
+  const SystemNode::LogEntry entry = running.node.entry(index);
+  return LogView::Entry{entry.term, XXH3_64bits(entry.bytes.data(), entry.bytes.size())};
+}
+
+uint64_t unsynced_start_of(const GeneralOracles::RunningNode& running) {
+  return running.has_unsynced_writes ? running.start_count : 0;
 }
 
 }  // namespace
@@ -29,7 +35,10 @@ void GeneralOracles::after_step(const RunningNode& running) {
   const NodeStatus now = running.node.status().value_or(NodeStatus());
   PreviousStatus& previous = previous_statuses_[running.id];
   if (previous.start_count != running.start_count) previous = {running.start_count, {}};
+  commit_index_max_ = std::max(commit_index_max_, now.commit_index);
+  if (running.node.is_status_tentative()) return;
   const NodeStatus before = std::exchange(previous.status, now);
+  has_last_index_ = has_last_index_ || now.last_index > LogIndex(0);
   if (now.term < before.term) {
     violate("monotone", "a term decreases",
             fmt::format("n{} goes from term {} to {}", running.id.value(), before.term.value(),
@@ -45,30 +54,52 @@ void GeneralOracles::after_step(const RunningNode& running) {
 // Returns true if the node's log entry at this index is not the entry that was committed there.
 bool GeneralOracles::differs_from_committed(const RunningNode& running, LogIndex index) const {
   const Committed& committed = committed_[index.value() - 1];
-  const SystemNode::LogEntry entry = running.node.entry(index);
-  return committed.node != kNoNode &&
-         (committed.term != entry.term || committed.hash != hash_of(entry));
+  const std::optional<LogView::Entry> entry = entry_of(running, index);
+  if (!entry || committed.term == Term(0)) return false;
+  return committed.term != entry->term ||
+         (committed.hash && entry->hash && committed.hash != entry->hash);
+}
+
+// A node may have reported something that was not durable yet, and lost it in a crash. That is no
+// bug if it had told nobody.
+std::string GeneralOracles::hint(NodeId node, uint64_t unsynced_start) const {
+  if (unsynced_start == 0) return {};
+  const Host& host = *hosts_[node.value() - 1];
+  if (host.has_node() && host.start_count() == unsynced_start) return {};
+  return fmt::format(
+      ". Hint: n{} reported this while it had unsynced writes, and has gone down since. If it told "
+      "nobody before its sync, this is a false alarm: return true from is_status_tentative() until "
+      "then",
+      node.value());
 }
 
 // Checks a node that has just become the leader.
 void GeneralOracles::check_leader(const RunningNode& running, const NodeStatus& status) {
-  const NodeId first = leaders_.emplace(status.term, running.id).first->second;
-  if (first != running.id) {
+  const Leader first =
+      leaders_.emplace(status.term, Leader{running.id, unsynced_start_of(running)}).first->second;
+  // Without terms, there is no rule for leaders.
+  if (status.term == Term(0)) return;
+  if (first.node != running.id) {
     return violate(
         "election safety", "two leaders in one term",
-        fmt::format("n{} becomes the leader of term {}, but n{} was already elected in that term",
-                    running.id.value(), status.term.value(), first.value()));
+        fmt::format("n{} becomes the leader of term {}, but n{} was already elected in that term{}",
+                    running.id.value(), status.term.value(), first.node.value(),
+                    hint(first.node, first.unsynced_start)));
   }
-  for (LogIndex index = status.base_index + 1; index <= committed_index(); ++index) {
+  for (LogIndex index = status.base_index + 1; index.value() <= committed_.size(); ++index) {
     const Committed& committed = committed_[index.value() - 1];
     if (committed.node == kNoNode || committed.committed_in >= status.term) continue;
-    if (index <= status.last_index && !differs_from_committed(running, index)) continue;
+    if ((index <= status.last_index || !has_last_index_) && !differs_from_committed(running, index))
+      continue;
     return violate(
         "leader completeness", "a leader lacks a committed entry",
-        fmt::format("n{} becomes the leader of term {}, but lacks entry {} of term {}, which n{} "
-                    "committed in term {}",
-                    running.id.value(), status.term.value(), index.value(), committed.term.value(),
-                    committed.node.value(), committed.committed_in.value()),
+        fmt::format(
+            "n{} becomes the leader of term {}, but lacks entry {}{}, which n{} "
+            "committed in term {}{}",
+            running.id.value(), status.term.value(), index.value(),
+            committed.term == Term(0) ? "" : fmt::format(" of term {}", committed.term.value()),
+            committed.node.value(), committed.committed_in.value(),
+            hint(committed.node, committed.unsynced_start)),
         {}, {}, index);
   }
 }
@@ -77,39 +108,40 @@ void GeneralOracles::check_leader(const RunningNode& running, const NodeStatus& 
 // already checked its log up to index `checked`.
 void GeneralOracles::check_committed(const RunningNode& running, const NodeStatus& status,
                                      LogIndex checked) {
-  if (status.commit_index > status.last_index) {
+  if (status.commit_index > status.last_index && has_last_index_) {
     return violate(
         "state machine safety", "a commit index is beyond the end of the log",
         fmt::format("n{} commits entry {}, but its log ends at entry {}", running.id.value(),
                     status.commit_index.value(), status.last_index.value()));
   }
-  if (status.commit_index > committed_index()) committed_.resize(status.commit_index.value());
+  if (status.commit_index.value() > committed_.size())
+    committed_.resize(status.commit_index.value());
   // Start at the last entry that we have already checked, not after it, because the node may have
   // overwritten that entry since.
   for (LogIndex index = std::max(checked, status.base_index + 1); index <= status.commit_index;
        ++index) {
     Committed& committed = committed_[index.value() - 1];
-    const SystemNode::LogEntry entry = running.node.entry(index);
-    if (committed.node == kNoNode) {
-      committed = {running.id, status.term, entry.term, hash_of(entry)};
+    const LogView::Entry entry = entry_of(running, index).value_or(LogView::Entry());
+    if (committed.node == kNoNode || (committed.term == Term(0) && entry.term != Term(0))) {
+      committed = {running.id, status.term, entry.term, entry.hash, unsynced_start_of(running)};
     }
     if (!differs_from_committed(running, index)) continue;
-    return violate("state machine safety", "different entries are committed at one index",
-                   fmt::format("n{} commits entry {} of term {}, but n{} has committed a different "
-                               "entry, of term {}, at that index",
-                               running.id.value(), index.value(), entry.term.value(),
-                               committed.node.value(), committed.term.value()),
-                   {}, {}, index);
+    return violate(
+        "state machine safety", "different entries are committed at one index",
+        fmt::format("n{} commits entry {} of term {}, but n{} has committed a different "
+                    "entry, of term {}, at that index{}",
+                    running.id.value(), index.value(), entry.term.value(), committed.node.value(),
+                    committed.term.value(), hint(committed.node, committed.unsynced_start)),
+        {}, {}, index);
   }
 }
 
 void GeneralOracles::check_state(const RunningNode& running, LogIndex applied) {
-  const Counters* counters = running.node.counters();
-  const uint64_t hash = counters == nullptr ? 0 : counters->hash();
+  const uint64_t hash = running.node.state_hash().value_or(0);
   const State& first = states_.try_emplace(applied, State{running.id, hash}).first->second;
   if (first.hash == hash) return;
   violate("state machine safety", "the same entries lead to different states",
-          fmt::format("after entry {}, the counters of n{} differ from those that n{} had",
+          fmt::format("after entry {}, the state of n{} differs from the one that n{} had",
                       applied.value(), running.id.value(), first.node.value()),
           {}, {}, applied);
 }

@@ -10,6 +10,8 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
+#include <string>
 #include <vector>
 
 #include "sim/foreign/foreign_host.h"
@@ -28,11 +30,14 @@ class GeneralOracles final : public Oracles {
     NodeId id;
     uint64_t start_count;
     const SystemNode& node;
+    // What is known of its log. If this is null, the node is asked for every entry.
+    const LogView* log = nullptr;
+    bool has_unsynced_writes = false;
   };
   // Call this each time that a node has run.
   void after_step(const RunningNode& running);
 
-  LogIndex committed_index() const override { return LogIndex(committed_.size()); }
+  LogIndex committed_index() const override { return commit_index_max_; }
   bool is_quorum(const std::vector<NodeId>& ids) const override;
 
  private:
@@ -45,7 +50,13 @@ class GeneralOracles final : public Oracles {
     Term committed_in;
     // The term of the entry, and a hash of its content.
     Term term;
-    uint64_t hash = 0;
+    std::optional<uint64_t> hash;
+    uint64_t unsynced_start = 0;  // see Leader
+  };
+  struct Leader {
+    NodeId node;
+    // If the node had unsynced writes when it reported this: its start_count. Otherwise 0.
+    uint64_t unsynced_start = 0;
   };
   // A hash of one node's counters after it applied a log entry. Every other node must have the same
   // hash after that entry.
@@ -60,6 +71,7 @@ class GeneralOracles final : public Oracles {
     NodeStatus status;
   };
 
+  std::string hint(NodeId node, uint64_t unsynced_start) const;
   bool differs_from_committed(const RunningNode& running, LogIndex index) const;
   void check_leader(const RunningNode& running, const NodeStatus& status);
   void check_committed(const RunningNode& running, const NodeStatus& status, LogIndex checked);
@@ -67,10 +79,12 @@ class GeneralOracles final : public Oracles {
 
   const Hosts& hosts_;
   std::map<NodeId, PreviousStatus> previous_statuses_;
-  std::map<Term, NodeId> leaders_;
+  std::map<Term, Leader> leaders_;
   // All committed entries. The first element is the entry at index 1.
   std::vector<Committed> committed_;
   std::map<LogIndex, State> states_;
+  LogIndex commit_index_max_;
+  bool has_last_index_ = false;  // whether any node has reported one
 };
 
 }  // namespace tally::sim

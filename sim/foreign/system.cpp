@@ -14,6 +14,11 @@ std::vector<NodeId> NodeEnv::first_voters() const {
 
 SimTcp& NodeEnv::tcp() { CHECK(false, "this environment has no sockets"); }
 
+std::optional<uint64_t> SystemNode::state_hash() const {
+  if (counters() == nullptr) return std::nullopt;
+  return counters()->hash();
+}
+
 bool System::survives(FaultKind kind) const {
   switch (kind) {
     case CRASH:

@@ -5,8 +5,9 @@
 //   only through NodeEnv.
 // - System starts these nodes, and says which faults your system promises to survive.
 //
-// The simulated clients increment and read counters, and a checker judges the answers that they
-// get. docs/own-system.md explains how to write an adapter.
+// The simulated clients increment and read counters, or make the calls of a ModelWorkload
+// (sim/workload/model_workload.h). A checker judges the answers that they get.
+// docs/own-system.md explains how to write an adapter.
 #pragma once
 
 #include <cstdint>
@@ -37,14 +38,15 @@ struct SystemMessage {
   std::string text = {};
 };
 
-// A client's request to increment or read a counter. Your system need not detect duplicates,
-// because clients never repeat an increment that may have been executed.
+// A client's request. Your system need not detect duplicates, because clients never repeat
+// a command that may have been executed.
 struct SystemRequest {
   // Identifies the request. The node must copy this number into SystemAnswer::number.
   uint64_t number = 0;
   bool is_read = false;
   // The encoded request. Pass it to Counters::read() if it is a read, or to Counters::apply() if it
-  // is an increment. To look inside it, use the decoders in core/counter/operations.h.
+  // is an increment. To look inside it, use the decoders in core/counter/operations.h. With
+  // a ModelWorkload, use a ModelStore or decode_call().
   std::string bytes;
 };
 
@@ -106,6 +108,14 @@ class NodeEnv {
   // the same `rule` are treated as the same bug, so `rule` must be a fixed text. Put names and
   // numbers in `details`.
   virtual void violate(std::string_view rule, std::string details) = 0;
+
+  // Marks a rare branch, such as "the send buffer is full". Returns true if the node should take it
+  // although it need not. Each random run switches about half of the names on, and only until the
+  // faults end.
+  virtual bool rare_branch(std::string_view /*name*/) { return false; }
+  // Counts that the node has reached a state, for the summary of a sweep. System::required_states()
+  // names those that a sweep must reach.
+  virtual void reach(std::string_view /*state*/) {}
 };
 
 // One running process of the system. To simulate a crash, the simulator destroys this object. So
@@ -128,7 +138,15 @@ class SystemNode {
   // Returns the role, the term and the log indexes of the node. Implementing this function is
   // optional. If it returns nullopt, the simulator checks only the answers that the clients get,
   // and does not look at the node's log or counters.
+  // Fields that are never set count as unknown (see docs/own-system.md).
   virtual std::optional<NodeStatus> status() const { return std::nullopt; }
+  // Return true while the status shows what a crash would undo, and the node holds back all that
+  // depends on it: for example a new term that is not synced yet. The simulator then checks
+  // nothing.
+  virtual bool is_status_tentative() const { return false; }
+  // Return true if a `base_index` of 0 means that the log is whole. The simulator can then compare
+  // all committed entries, and not only those that it has seen before their commit.
+  virtual bool reports_base_index() const { return false; }
   struct LogEntry {
     Term term;
     // The content of the entry, in any format. The simulator compares these bytes between nodes, to
@@ -142,6 +160,8 @@ class SystemNode {
   // Returns this node's state machine, so that the simulator can inspect it. It must reflect all
   // entries applied so far. Returns null if the state machine is not a Counters object.
   virtual const Counters* counters() const { return nullptr; }
+  // Returns a hash of the state after the applied entries, for a state machine other than Counters.
+  virtual std::optional<uint64_t> state_hash() const;
   // Returns the voters of the group, as far as this node knows them. The result nullopt means that
   // the voters never change.
   virtual std::optional<std::vector<NodeId>> voters() const { return std::nullopt; }
@@ -180,6 +200,11 @@ class System {
   // Changes the parameters that the simulator has chosen for a run. For example, a system that uses
   // TCP can switch off duplicated messages. Scenarios and `--set` can override these changes.
   virtual void adjust(Params& /*params*/) const {}
+  // The states that a sweep must reach at least once (see NodeEnv::reach()), or it has not passed.
+  virtual std::vector<std::string> required_states() const { return {}; }
+  // Return true if SystemMessage::name is "APPEND", "VOTE_REQUEST" and so on (see MessageType in
+  // scenario.proto). The system can then run Tally's scenarios that lose certain messages.
+  virtual bool names_messages_like_tally() const { return false; }
 };
 
 using MakeSystem = std::function<std::unique_ptr<System>()>;

@@ -308,6 +308,9 @@ function saveLinks() {
   return run.verdict === "ok" ? [scenario] : [scenario, " or ", link("capsule", "capsule")];
 }
 
+// A changed run exists only in the debugger, so there is no command for it until it is saved.
+if (!run.replay) byId("facts").append(" To repeat it, save it first: ", ...saveLinks());
+
 const panel = element(
   "div",
   [

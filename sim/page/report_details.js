@@ -87,6 +87,7 @@ function element(tag, content, style = "") {
 function fillDetails(thing) {
   const parts = thing ? [...wordsAbout(thing), stateTable(thing), ...notesOn(thing)] : [legend()];
   byId("details").replaceChildren(...parts);
+  byId("details").classList.toggle("legend", !thing);
   // Tell the debugger (play.js) that the page shows other details now, so that it can add its own
   // buttons to them.
   document.dispatchEvent(new CustomEvent("details", { detail: thing }));
@@ -232,8 +233,8 @@ function legend() {
     Esc: "deselect",
   };
   if (!run.violation) delete keys.v;
-  return element("div", [
-    element("p", "Click anything to see its details. Drag to move, and scroll to zoom."),
+  return element("details", [
+    element("summary", "Legend. Click anything to see its details, drag to move, scroll to zoom."),
     element("p", [
       "Nodes: ",
       key("leader", "leader"),

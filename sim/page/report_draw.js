@@ -32,8 +32,10 @@ function resize() {
   canvas.style.width = `${width}px`;
   canvas.style.height = `${height}px`;
   chart = CHART_MIN;
-  const free = height - placeRows();
-  chart += Math.max(Math.min(Math.floor(free / run.nodes), 50), 0);
+  gap = 24;
+  const free = Math.floor((height - placeRows()) / run.nodes);
+  if (free < 0) gap = Math.max(gap + free, 12);
+  chart = Math.max(chart + Math.min(free + 24 - gap, 50), CHART_SQUEEZED);
   contentHeight = placeRows();
   // The canvas is only as large as the visible part of the picture. If the rows need more space
   // than that, the empty element `below` makes the picture scroll.
@@ -53,6 +55,7 @@ function draw() {
   drawMessages();
   for (let node = 0; node < run.nodes; ++node) drawRoles(node);
   drawOperations();
+  drawMessageLabels();
   drawFaults();
   drawMoments();
   document.dispatchEvent(new Event("draw")); // the debugger adds its own marks here
@@ -103,7 +106,7 @@ function drawFaultedRows() {
     pen.globalAlpha = 0.1;
     for (let node = 0; node < run.nodes; ++node) {
       if (!((fault.hosts >> node) & 1)) continue;
-      pen.fillRect(x, endpointRows[node].top - 6, end - x, BAND + chart + 18);
+      pen.fillRect(x, endpointRows[node].top - 6, end - x, BAND + chart + gap - 6);
     }
   }
   pen.globalAlpha = 1;
@@ -324,13 +327,51 @@ function drawMessages() {
         const standsOut = isFound(shown[0]) && !isFaint(shown[0]);
         pen.globalAlpha = standsOut ? 0.95 : (bright ? 1 : 0.25) * Math.max(opacity, least);
         pen.lineWidth = bright && highlighted ? 1.8 : 1.1;
-        pen.strokeStyle = pen.fillStyle = lost ? colour("bad") : colour(kind.name);
+        pen.strokeStyle = pen.fillStyle = lost ? colour("bad") : colour(kind.colour);
         drawArrows(shown);
       }
     });
   }
   pen.globalAlpha = 1;
   pen.lineWidth = 1;
+}
+
+// The labels of arrows in the current picture, as { text, x, y, width }.
+let messageLabels = [];
+
+// Writes what a message says next to its arrow, where that covers neither a row nor another label.
+// Highlighted messages come first.
+function drawMessageLabels() {
+  messageLabels = [];
+  if (isSteep()) return;
+  const visible = [];
+  forVisibleMessages((message) => visible.push(message));
+  if (visible.length > 200) return;
+  const isFree = (x, y, room) =>
+    x > left &&
+    x + room < width &&
+    endpointRows.every((row) => y + 6 < row.top || y - 6 > row.bottom) &&
+    messageLabels.every(
+      (one) => Math.abs(one.y - y) > 13 || x > one.x + one.width + 6 || x + room + 6 < one.x,
+    );
+  for (const message of visible.sort((a, b) => b.isBright - a.isBright)) {
+    const whole = messageText(message);
+    const short = whole.split(/:| \(/)[0].slice(0, 30);
+    const texts = visible.length <= 24 && whole.length <= 70 ? [whole, short] : [short];
+    const { x, y, endX, endY } = arrowOf(message);
+    const parts = [0.5, 0.35, 0.65, 0.2, 0.8];
+    const spots = parts.map((part) => ({ x: x + (endX - x) * part + 6, y: y + (endY - y) * part }));
+    const place = texts
+      .flatMap((text) => spots.map((spot) => ({ ...spot, text, width: widthOf(text) })))
+      .find((one) => isFree(one.x, one.y, one.width));
+    if (!place) continue;
+    messageLabels.push(place);
+    pen.globalAlpha = 0.8;
+    box(place.x - 2, place.y - 7, place.width + 4, 14, colour("card"));
+    pen.globalAlpha = 1;
+    pen.fillStyle = colour(message.isBright ? "ink" : "soft");
+    pen.fillText(place.text, place.x, place.y);
+  }
 }
 
 // Draws messages that all have the same style.
@@ -468,9 +509,13 @@ function drawNames() {
     if (endpoint >= run.nodes) return;
     pen.save();
     pen.font = "10px system-ui, 'DejaVu Sans', sans-serif";
-    write(`${chartRange.high}`, row.bottom + 6, colour("soft"));
-    write("log index", row.bottom + 4 + chart / 2, colour("soft"));
-    write(`${chartRange.low}`, row.bottom + chart + 2, colour("soft"));
+    if (chart < CHART_MIN) {
+      write(`${chartRange.low}..${chartRange.high}`, row.bottom + 2 + chart / 2, colour("soft"));
+    } else {
+      write(`${chartRange.high}`, row.bottom + 6, colour("soft"));
+      write("log index", row.bottom + 4 + chart / 2, colour("soft"));
+      write(`${chartRange.low}`, row.bottom + chart + 2, colour("soft"));
+    }
     pen.restore();
   });
   pen.textAlign = "left";

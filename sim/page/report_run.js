@@ -51,7 +51,12 @@ const KINDS = [
   { name: "heartbeats", types: [6] },
   { name: "snapshots", types: [8, 9] },
   { name: "requests", types: [10, 11] },
-];
+].map((kind) => ({ ...kind, colour: kind.name }));
+// Each name of a foreign system's messages is a kind of its own. The URL separates names by spaces.
+run.names.forEach(([name], number) => {
+  const types = [100 + number];
+  KINDS.push({ name: name.replaceAll(" ", "_"), types, colour: `named-${number % 8}` });
+});
 const kindOfType = [];
 KINDS.forEach((kind, number) => kind.types.forEach((type) => (kindOfType[type] = number)));
 

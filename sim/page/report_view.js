@@ -141,8 +141,8 @@ function showMoment(at) {
   show(at - size / 2, at + size / 2);
 }
 
-// The page about a run with at most this many events, such as a shrunken failure, opens with
-// showStory().
+// If a run with at most this many events got stuck, no single step is to blame, and its page opens
+// with showStory().
 const SMALL_EVENT_COUNT = 3000;
 
 // Shows the time from the first fault to the violation. If there was no fault, the picture begins
@@ -165,6 +165,13 @@ function showViolation() {
   const margin = (end - begin) / 12;
   show(begin - margin, end + margin);
   if (shownTab === "outline") byId("story").scrollTop = byId("story").scrollHeight;
+}
+
+// Selects the step at which the violation showed, and shows the last steps before it.
+function showDecisiveStep() {
+  const step = run.outline.findLast((row) => row[0] > 0 && row[1] <= run.violation.at);
+  if (step) select(`e${step[0]}`);
+  showViolation();
 }
 
 // ---- The URL ------------------------------------------------------------------------------------
@@ -220,6 +227,8 @@ const BAND = 20; // the height of the bar that shows the role of a node
 const ROW = 22; // the height of a row of client operations
 const left = 76; // where the picture begins; the names are on the left of it
 const CHART_MIN = 34;
+const CHART_SQUEEZED = 12; // if the rows would not fit into the window otherwise
+let gap = 24; // between a node's chart and the next row
 let chart = CHART_MIN; // the height of the chart of a node's log; it grows with the window
 let width = 0;
 let height = 0;
@@ -266,7 +275,7 @@ function placeRows() {
   let y = AXIS + (faultRows.length ? faultRows.length * 20 + 10 : 0) + 10;
   for (let node = 0; node < run.nodes; ++node) {
     endpointRows.push({ top: y, bottom: y + BAND });
-    y += BAND + chart + 24;
+    y += BAND + chart + gap;
   }
   clientLanes.forEach((own, client) => {
     const top = y;

@@ -139,6 +139,7 @@ void draw_workload(const ParamDrawer& drawer, int64_t election_ms, Params::Workl
   workload.set_unreached_percent(drawer.one_of("workload.unreached_percent", {0, 50}));
   workload.set_map(false);
   workload.set_records(false);
+  workload.set_rare_branch_percent(0);  // see fit_params()
   workload.set_lifetime_percent(drawer.one_of("workload.lifetime_percent", {0, 0, 30}));
 }
 

@@ -16,6 +16,7 @@
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "sim/plan/variations.h"
+#include "sim/workload/call_workload.h"
 #include "sim/workload/lifetimes.h"
 #include "sim/workload/workload.h"
 
@@ -159,6 +160,8 @@ std::string operation_error(const ClientOperation& operation, const Params& para
   const bool for_counters = operation.has_counter() || operation.has_add() ||
                             operation.has_lower() || operation.has_upper();
   if (!has_counters(params)) {
+    const std::optional<std::string> refusal = call_request_error(operation);
+    if (operation.has_request() && refusal) return "has a wrong request: " + *refusal;
     return operation.has_request() && !for_counters
                ? ""
                : "is for counters, but the run has another state machine; it needs the field "
@@ -393,7 +396,8 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
     error = "groups must be 1, because only counters can be divided among several groups";
   }
   if (error.empty() && has_own_system() &&
-      (spec.params.groups() > 1 || !has_counters(spec.params))) {
+      (spec.params.groups() > 1 || spec.params.workload().map() ||
+       spec.params.workload().records())) {
     error =
         "groups, workload.map and workload.records work only with Tally, and not with this system";
   }

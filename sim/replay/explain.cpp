@@ -12,6 +12,7 @@
 #include "core/counter/operations.h"
 #include "sim/plan/oracle_list.h"
 #include "sim/plan/plan.h"
+#include "sim/replay/sides.h"
 #include "sim/world/sim_clients.h"
 
 namespace tally::sim {
@@ -92,14 +93,6 @@ std::vector<uint64_t> root_events(const RunResult& result, const Story& story) {
     events.push_back(commit->event);
     if (violation.oracle == "reads") events.push_back(violation.event);
   }
-  // If one term had two leaders, the user needs to see both elections. To be sure that neither is
-  // missed, include every election.
-  if (violation.clause == "two leaders in one term") {
-    for (const Story::Line& line : story.lines()) {
-      if (line.has_note(NoteKind::became_leader)) events.push_back(line.event);
-    }
-    events.push_back(violation.event);
-  }
   std::erase(events, uint64_t{0});
   if (events.empty()) events.push_back(std::min(violation.event, story.event_count()));
   return events;
@@ -112,6 +105,8 @@ struct RequestMatcher {
   // The client waited for the answer to its request from `from_ns` to `to_ns`.
   int64_t from_ns;
   int64_t to_ns;
+  // If this is not 0, the matcher finds the lines of this event instead (see sides_of()).
+  uint64_t event = 0;
 };
 
 // Returns the requests that are involved in the violation, so that the explanation can show all
@@ -146,6 +141,7 @@ std::vector<RequestMatcher> request_matchers(const RunResult& result,
 bool mentions_request(const std::vector<RequestMatcher>& matchers, const Story::Line& line) {
   const int64_t at_ns = line.at.time_since_epoch().count();
   return std::any_of(matchers.begin(), matchers.end(), [&](const RequestMatcher& one) {
+    if (one.event != 0) return line.event == one.event;
     return at_ns >= one.from_ns && at_ns <= one.to_ns &&
            line.text.find(one.words) != std::string::npos;
   });
@@ -339,17 +335,31 @@ Outline outline_of(const RunResult& result, const Story& story, size_t line_coun
     std::erase_if(outline.lines, [](const Story::Line& line) { return !is_key_event({}, line); });
     return outline;
   }
-  const std::vector<Story::Line> causal_lines = story.lines_leading_to(root_events(result, story));
-  const std::vector<RequestMatcher> matchers = request_matchers(result, causal_lines);
+  const bool is_stall = checks_final_state(result.violation->oracle);
+  std::vector<Story::Line> sides;
+  if (!is_stall) sides = sides_of(*result.violation, story);
+  std::vector<uint64_t> roots = root_events(result, story);
+  for (const Story::Line& side : sides) roots.push_back(side.event);
+  std::vector<Story::Line> causal_lines = story.lines_leading_to(roots);
+  // Messages without an effect explain only why nothing happens.
+  if (!is_stall)
+    std::erase_if(causal_lines, [](const Story::Line& line) { return line.is_idle(); });
+  std::vector<RequestMatcher> matchers = request_matchers(result, causal_lines);
+  for (const Story::Line& side : sides) {
+    matchers.push_back({"", 0, 0, side.event});
+    // The trace need not have a line for this moment.
+    const auto later = std::ranges::upper_bound(causal_lines, side.event, {}, &Story::Line::event);
+    if (later == causal_lines.begin() || later[-1].event != side.event)
+      causal_lines.insert(later, side);
+  }
   outline.lines = from_first_fault(matchers, causal_lines);
   outline.causal_line_count = causal_lines.size();
   outline.relevant_count = outline.lines.size();
   if (line_count_max == 0) return outline;
   ActionCounts action_counts;
   outline.lines = collapse_repeats(outline.lines, [&](const Story::Line& line) {
-    return checks_final_state(result.violation->oracle)
-               ? is_repeat(line, action_counts)
-               : is_exact_repeat(matchers, line, action_counts);
+    return is_stall ? is_repeat(line, action_counts)
+                    : is_exact_repeat(matchers, line, action_counts);
   });
   if (outline.lines.size() > line_count_max) {
     outline.lines = last_lines(matchers, outline.lines, line_count_max);
@@ -366,7 +376,7 @@ std::string explain_text(const RunSpec& spec, const RunResult& result, const Sto
   if (outline.relevant_count < outline.causal_line_count) {
     text +=
         " Lines before the first relevant fault are left out,\n"
-        "except for the last election and the requests that are involved in the violation.";
+        "except for the last election, and the steps and requests that the violation is about.";
   }
   text += "\n";
   if (outline.lines.size() < outline.relevant_count) {

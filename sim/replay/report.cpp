@@ -5,7 +5,8 @@
 //   reason             why the run is vacuous or undecided, otherwise ""
 //   violation          null, or an object with the texts promise and message, `at`, the time at
 //                      which the violation shows, and `entry`, the index of the log entry that it
-//                      is about, or 0. `is_stall` is true if the nodes did not recover in time.
+//                      is about, or 0. `is_stall` is true if the nodes did not recover in time,
+//                      and `is_hang` if the run had too many events.
 //   events, end        the number of events, and the time at the end of the run
 //   first, last        the events that the page contains: see kEventCountMax
 //   nodes, clients     how many there are
@@ -13,7 +14,8 @@
 //                      that the class TextCompressor writes.
 //   messages           [event, at, how long it took, from, to, type, fate, TEXT]: see
 //                      Story::Message
-//   states             [event, at, host, power, role, term, voted for, leader, last index,
+//   names              [name]: the names of a foreign system's messages, which have the types from
+//   100 states             [event, at, host, power, role, term, voted for, leader, last index,
 //                      durable index, commit index, applied index, sessions, unsynced bytes]:
 //                      see Story::NodeState
 //   members, followers, sessions, unsynced
@@ -126,9 +128,11 @@ class Report {
     append_rows("messages", visible_rows(story_.messages()), [this](const Story::Message& message) {
       append_moment(message.event, message.at);
       append("{},{},{},{},{},", us_of(message.at) - us_of(message.sent_at), number_of(message.from),
-             number_of(message.to), static_cast<int>(message.type), static_cast<int>(message.fate));
+             number_of(message.to), type_of(message), static_cast<int>(message.fate));
       texts_.append(message.text, out_);
     });
+    append_rows("names", names_,
+                [this](const std::string& name) { append_json_string(name, out_); });
     append_rows("states", visible_states(story_.node_states()),
                 [this](const Story::NodeState& state) {
                   append_moment(state.event, state.at);
@@ -278,6 +282,16 @@ class Report {
     return entries;
   }
 
+  size_t type_of(const Story::Message& message) {
+    constexpr size_t kFirstNamedType = 100;
+    constexpr size_t kNameCountMax = 16;
+    const auto place =
+        static_cast<size_t>(std::ranges::find(names_, message.name) - names_.begin());
+    if (message.name.empty() || place == kNameCountMax) return static_cast<size_t>(message.type);
+    if (place == names_.size()) names_.push_back(message.name);
+    return kFirstNamedType + place;
+  }
+
   // Returns the number that stands for a node or a client in the HTML report. Nodes come first:
   // with three nodes, the nodes are 0 to 2, and the clients are 3, 4 and so on.
   uint64_t number_of(Endpoint endpoint) const {
@@ -303,9 +317,10 @@ class Report {
     out_ += "\"violation\":{";
     field("promise", rule_of(violation.oracle));
     field("message", violation.message);
-    append(R"("at":{},"entry":{},"is_stall":{}}},)", violation_ns(result_, story_) / 1000,
-           violation.entry.value(),
-           violation.oracle == "liveness" || violation.oracle == "convergence");
+    append(R"("at":{},"entry":{},"is_stall":{},"is_hang":{}}},)",
+           violation_ns(result_, story_) / 1000, violation.entry.value(),
+           violation.oracle == "liveness" || violation.oracle == "convergence",
+           violation.oracle == "hang");
   }
 
   void append_operations() {
@@ -378,6 +393,7 @@ class Report {
   int64_t previous_event_ = 0;
   int64_t previous_us_ = 0;
   TextCompressor texts_;
+  std::vector<std::string> names_;
   std::string out_;
 };
 

@@ -193,7 +193,8 @@ class SweepPage {
     append("</p>\n<p class=\"seeds\">{}", runs.size() == 1 ? "Seed" : "Seeds");
     for (size_t i = 0; i < std::min(runs.size(), kSeedsMax); ++i) {
       if (runs[i]->link.empty()) {
-        append(" {}", runs[i]->seed);
+        append(" <span title=\"{}\">{}</span>",
+               escaped(runs[i]->report.empty() ? runs[i]->replay : runs[i]->report), runs[i]->seed);
       } else {
         append(" <a href=\"{}\">{}</a>", escaped(runs[i]->link), runs[i]->seed);
       }

@@ -22,8 +22,7 @@ struct FailedRun {
   // The commands that repeat and draw the run.
   std::string replay;
   std::string report;
-  // The relative URL of the .capsule file with which this run can be repeated. Empty if there is no
-  // such file.
+  // The relative URL of the page that draws this run. Empty if there is no such page.
   std::string link;
 };
 

@@ -195,6 +195,7 @@ class Process final : public SystemNode {
     end_step();
   }
   std::optional<NodeStatus> status() const override { return nodes_.front().status(); }
+  bool reports_base_index() const override { return true; }
   LogEntry entry(LogIndex index) const override { return nodes_.front().entry(index); }
   void transfer_leadership(NodeId to) override {
     for (GroupNode& node : nodes_) node.transfer_leadership(to);

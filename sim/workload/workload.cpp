@@ -2,6 +2,7 @@
 
 #include "core/records/records.h"
 #include "core/wire/message.h"
+#include "sim/workload/call_workload.h"
 #include "sim/workload/lifetimes.h"
 #include "sim/workload/log_witness.h"
 #include "sim/workload/records.h"
@@ -27,7 +28,13 @@ void set_state_machine(const StateMachine& machine, const SimpleWorkload& reques
   custom_requests = &requests;
 }
 
+void reset_state_machine() {
+  custom_machine = nullptr;
+  custom_requests = nullptr;
+}
+
 std::unique_ptr<Workload> make_workload(uint64_t seed, const Params& params) {
+  if (has_model_workload()) return make_call_workload(seed, params);
   if (custom_machine != nullptr) {
     return std::make_unique<LogWitness>(seed, *custom_machine, *custom_requests);
   }
@@ -43,7 +50,8 @@ std::unique_ptr<Workload> make_workload(uint64_t seed, const Params& params) {
 }
 
 bool has_counters(const Params& params) {
-  return custom_machine == nullptr && !params.workload().map() && !params.workload().records();
+  return custom_machine == nullptr && !has_model_workload() && !params.workload().map() &&
+         !params.workload().records();
 }
 
 }  // namespace tally::sim

@@ -138,6 +138,7 @@ class Workload {
 // with the commands and queries from `requests`. The call affects all later runs in this process.
 // Both objects must outlive all runs.
 void set_state_machine(const StateMachine& machine, const SimpleWorkload& requests);
+void reset_state_machine();
 
 // Creates the object that generates the clients' requests and checks the answers. Its type depends
 // on which state machine the run simulates.

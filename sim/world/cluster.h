@@ -5,8 +5,10 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "sim/world/host.h"
@@ -33,6 +35,19 @@ class Cluster {
   virtual bool has_status() const = 0;
   // Returns true if the ordinary clients must be served (see sim/world/service_oracle.h).
   virtual bool promises_service() const { return false; }
+  // The fields of NodeStatus that some node has set in this run. The others are unknown, not zero.
+  struct Reported {
+    bool durable_index = true;
+    bool commit_index = true;
+    bool applied_index = true;
+    bool leader = true;
+  };
+  virtual Reported reported() const { return {}; }
+  // Returns true if a new leader need not append an entry. Until it does, it cannot commit the
+  // entries of earlier terms, and followers may keep entries that it lacks.
+  virtual bool may_lead_without_entry() const { return false; }
+  // How often the nodes have reached the states and branches that their system has marked.
+  virtual std::map<std::string, uint64_t> reached() const { return {}; }
   // Returns true if the system works only while all its nodes are running, and not just a majority.
   virtual bool needs_all_nodes() const { return false; }
 

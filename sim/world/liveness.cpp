@@ -304,15 +304,8 @@ bool LivenessPhase::have_converged() const {
   if (leader_host == nullptr) return false;
   const NodeStatus leader = leader_host->status();
   if (leader.is_changing_members) return false;
-  const LogIndex end = leader.last_index;
   return std::all_of(healed_.begin(), healed_.end(), [&](uint32_t number) {
-    const Host& host = *env_.hosts[number];
-    if (host.find_in(leader_host->members()) == nullptr) return true;
-    if (!host.has_undamaged_node()) return false;
-    const NodeStatus node = host.status();
-    return node.leader == leader_host->id() && node.term == leader.term && node.last_index == end &&
-           node.durable_index == end && node.applied_index == end &&
-           host.state_hash() == leader_host->state_hash();
+    return lag_of(*env_.hosts[number], *leader_host) == Lag::kNone;
   });
 }
 
@@ -383,6 +376,12 @@ void LivenessPhase::on_deadline() {
         "liveness", "a healed server does not start",
         fmt::format("a server is still starting or stopping, {} ms after all faults have ended",
                     progress_time_max() / ms(1)));
+  }
+  if (goal_ == Goal::kConvergeWithoutClients && leads_without_entry()) {
+    env_.narrator.write_line(env_.queue.now(), "phase",
+                             "the leader appends no entry by itself; clients can reach it again");
+    env_.network.set_clients_cut_off(false);
+    return set_goal(Goal::kCommitTestCommand);
   }
   if (goal_ != Goal::kKeepLeader) {
     // The nodes have not recovered in time. But the leader may just be working through a backlog of
@@ -464,7 +463,8 @@ void LivenessPhase::report_failure() {
   } else if (goal_ == Goal::kCommitTestCommand) {
     env_.oracles.violate("liveness", "the healed nodes do not execute commands", within);
   } else {
-    env_.oracles.violate("convergence", "the healed nodes do not reach the same state", within);
+    env_.oracles.violate("convergence", "the healed nodes do not reach the same state",
+                         within + lag_text());
   }
 }
 

@@ -18,8 +18,10 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "core/note.h"
@@ -60,6 +62,8 @@ class LivenessPhase {
   // Once the faults have ended, call this for each event that a node reports, such as "received a
   // piece of a snapshot".
   void on_note(const Host& host, const Note& note);
+  // Call this when a message reaches a node. A failure names the last message of each late node.
+  void on_message(const Host& host, const Packet& packet, const Workload& workload);
   // Checks how far the cluster has recovered, and gives it more time if it is making progress. Call
   // this after every event once the faults have ended.
   void after_event();
@@ -89,6 +93,13 @@ class LivenessPhase {
   };
 
   void continue_healing();
+  // The first respect in which a node differs from the leader.
+  enum class Lag : uint8_t { kNone, kDown, kLeader, kLog, kDurable, kApplied, kState };
+  Lag lag_of(const Host& host, const Host& leader_host) const;
+  bool leads_without_entry() const;
+  std::string lag_text() const;
+  std::string last_message_text(const Host& host) const;
+
   bool heal(Host& host);
   bool heal_until_quorum();
   void set_goal(Goal goal);
@@ -146,6 +157,8 @@ class LivenessPhase {
   // have not yet. From then on, the voter with the highest priority has a limited time to become
   // the leader.
   std::optional<VirtualTime> converged_at_;
+  std::map<uint32_t, std::pair<VirtualTime, Packet>> last_messages_;  // by host
+  const Workload* workload_ = nullptr;                                // describes them
 };
 
 }  // namespace tally::sim

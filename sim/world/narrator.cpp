@@ -27,6 +27,25 @@ bool is_client_message(const Message& message) {
          std::holds_alternative<ClientResponse>(message);
 }
 
+// Returns true for the messages that the trace leaves out if they have no effect: a heartbeat from
+// the node's leader, an acknowledgement to a leader, and requests, which have lines of their own.
+bool is_routine(const Host& host, const Packet& packet) {
+  if (!host.has_node()) return true;
+  const NodeStatus status = host.status();
+  const bool is_from_leader = packet.from == endpoint_of(status.leader);
+  if (packet.foreign != nullptr) {
+    return (packet.foreign->type == HEARTBEAT && is_from_leader) ||
+           (packet.foreign->type == APPEND_REPLY && status.is_leader());
+  }
+  if (const auto* append = std::get_if<AppendRequest>(&packet.message)) {
+    return append->entries.empty() && is_from_leader && append->term == status.term;
+  }
+  if (const auto* reply = std::get_if<AppendReply>(&packet.message)) {
+    return reply->success && status.is_leader() && reply->term == status.term;
+  }
+  return is_client_message(packet.message);
+}
+
 // Returns the words that follow a result and name its request, such as " for 'get c0'". Returns an
 // empty string if the request is not known.
 std::string for_request(std::string_view request) {
@@ -107,7 +126,7 @@ std::string members_text(const Members& members) {
 }
 
 std::string message_text(const Packet& packet, const Workload& workload) {
-  if (packet.foreign != nullptr) return packet.foreign->text;
+  if (packet.foreign != nullptr) return printable(packet.foreign->text);
   const Message& message = packet.message;
   if (const auto* append = std::get_if<AppendRequest>(&message)) return append_text(*append);
   if (const auto* reply = std::get_if<AppendReply>(&message)) {
@@ -181,6 +200,7 @@ Narrator::Pending& Narrator::pending(size_t number) {
 
 void Narrator::add_message_cause(const Host& host, const Packet& packet, Duration late_by) {
   add_cause(host, arrival_text(packet, late_by));
+  pending(host.number()).has_news |= !is_routine(host, packet);
 }
 
 void Narrator::add_cause(const Host& host, std::string text) {
@@ -205,6 +225,7 @@ void Narrator::step(VirtualTime at, const Host& host, bool always) {
     effects += fmt::format(", from its state after entry {}", host.status().applied_index.value());
   }
   if (effects.empty() && always) effects = "nothing to report";
+  if (effects.empty() && collected.has_news) effects = kIdleText;
   if (effects.empty()) return;
   std::vector<NoteKind> notes;
   for (const Note& note : host.last_notes()) notes.push_back(note.kind);
@@ -260,13 +281,15 @@ void Narrator::on_sent(VirtualTime at, const Packet& packet) {
 void Narrator::record_message_fate(VirtualTime at, const Packet& packet, MessageType type,
                                    VirtualTime sent_at, MessageFate fate) {
   if (story_ == nullptr) return;
-  story_->add_message({.sent_at = sent_at,
-                       .at = at,
-                       .from = packet.from,
-                       .to = packet.to,
-                       .type = type,
-                       .fate = fate,
-                       .text = text_of(packet)});
+  story_->add_message(
+      {.sent_at = sent_at,
+       .at = at,
+       .from = packet.from,
+       .to = packet.to,
+       .type = type,
+       .fate = fate,
+       .text = text_of(packet),
+       .name = packet.foreign != nullptr && type == OTHER ? printable(packet.foreign->name) : ""});
 }
 
 void Narrator::on_lost(VirtualTime at, const Packet& packet, bool by_chance) {

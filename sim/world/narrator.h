@@ -70,7 +70,7 @@ class Narrator {
   void forget_causes(const Host& host);
   // Writes a trace line that says which inputs the node has just handled and what it did in
   // response. If the node did nothing worth reporting, the line is skipped, unless `always` is
-  // true.
+  // true or the node has ignored a message.
   void step(VirtualTime at, const Host& host, bool always);
   // Call this when a CHECK has failed. It writes the error message `why` to the trace, and names
   // the node that was running, if any.
@@ -122,6 +122,8 @@ class Narrator {
     // True if this trace line reports a message that the network dropped at random. Messages that
     // are lost because of a cut link do not count.
     bool noise = false;
+    // True if the line is printed even if the node does nothing (see is_routine()).
+    bool has_news = false;
     // True if the node has answered a client's read from its own data. False if it only forwarded
     // the leader's answer.
     bool read = false;

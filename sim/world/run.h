@@ -123,6 +123,8 @@ struct RunResult {
   uint64_t faults_without_effect = 0;
   // How often the simulator has declined a fault or let the nodes off, by reason.
   ExcuseCounts excuses;
+  // See Cluster::reached().
+  std::map<std::string, uint64_t> reached;
   // The final values of all counters that the clients have incremented.
   std::map<std::string, int64_t> values;
   // How many messages the network has corrupted on purpose. The receivers must reject them.

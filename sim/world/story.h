@@ -31,6 +31,8 @@
 
 namespace tally::sim {
 
+inline constexpr std::string_view kIdleText = "no effect";
+
 class Story {
  public:
   // One line of the trace, and the event to which it belongs.
@@ -48,6 +50,8 @@ class Story {
     // kinds of notes in this trace line, if any.
     std::vector<NoteKind> notes = {};
 
+    // True if the line only says that a message has arrived, and that the node did nothing.
+    bool is_idle() const { return text.ends_with(kIdleText); }
     bool has_note(NoteKind kind) const {
       return std::find(notes.begin(), notes.end(), kind) != notes.end();
     }
@@ -66,6 +70,7 @@ class Story {
     MessageType type = HEARTBEAT;
     MessageFate fate = MessageFate::kArrived;
     std::string text;
+    std::string name = {};  // of a foreign message whose type is OTHER
   };
 
   // The state of one simulated host at one point in time. The inherited NodeStatus fields are

@@ -268,6 +268,7 @@ void World::dispatch_to_host(const Event& event) {
         return;
       }
       if (narrator_.is_enabled()) narrator_.add_message_cause(host, arrived_packet_, late_by);
+      if (phase_ == Phase::kLiveness) liveness_.on_message(host, arrived_packet_, *workload_);
       stepped = host.on_deliver(std::move(arrived_packet_));
       break;
     }
@@ -398,6 +399,7 @@ void World::fill_counts() {
   result_.sim_time = queue_.now().time_since_epoch();
   result_.ops = clients_.counts();
   result_.faults_fired = faults_.fired();
+  result_.reached = cluster_->reached();
   result_.faults_coincided = faults_.coincided();
   result_.faults_without_effect = faults_.no_effect_count();
   result_.excuses = oracles_.excuses();

@@ -28,7 +28,7 @@ void World::check_if_vacuous() {
   // One answer may belong to the simulator's own health check at the end of the run. So only a
   // second answer proves that a client got one.
   const bool has_enough_answers = answer_count >= 2;
-  if (result_.committed_count == 0 && cluster_->has_status()) {
+  if (result_.committed_count == 0 && cluster_->has_status() && cluster_->reported().commit_index) {
     result_.reason = "nothing was committed in the safety phase";
   } else if (!has_enough_answers) {
     result_.reason = "the clients received too few answers to check";

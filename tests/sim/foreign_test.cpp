@@ -7,8 +7,11 @@
 
 #include "core/counter/operations.h"
 #include "sim/foreign/foreign_host.h"
+#include "sim/foreign/general_scenario.h"
 #include "sim/plan/plan.h"
 #include "sim/plan/scenario.h"
+#include "sim/plan/variations.h"
+#include "sim/replay/explain.h"
 #include "sim/replay/report.h"
 
 namespace tally::sim {
@@ -40,7 +43,12 @@ struct Puppet final : SystemNode {
     ++act_count;
   }
   std::optional<NodeStatus> status() const override { return reported_status; }
-  LogEntry entry(LogIndex) const override { return {reported_status->last_term, content}; }
+  LogEntry entry(LogIndex index) const override {
+    EXPECT_GT(index, compacted);
+    return {std::max(reported_status->last_term, Term(1)), content};
+  }
+  bool reports_base_index() const override { return has_base_index; }
+  bool is_status_tentative() const override { return is_tentative; }
   const Counters* counters() const override { return reported_counters; }
   void transfer_leadership(NodeId to) override { successor = to; }
 
@@ -71,6 +79,9 @@ struct Puppet final : SystemNode {
   SystemAnswer::Result result = SystemAnswer::Result::kDone;
   std::set<std::string> received;
   NodeId successor = kNoNode;
+  LogIndex compacted;
+  bool has_base_index = true;
+  bool is_tentative = false;
 };
 
 struct Puppets final : System {
@@ -118,6 +129,17 @@ class ForeignSystem : public testing::Test {
     });
   }
 
+  // Repeats the last run, and returns its story. If it has no violation, returns the whole trace.
+  std::string story() {
+    spec_.explain = true;
+    World world(spec_);
+    const RunResult result = world.run();
+    if (result.violation) return explain_text(spec_, result, world.story(), 10);
+    std::string text;
+    for (const Story::Line& line : world.story().lines()) text += line.text + "\n";
+    return text;
+  }
+
   RunSpec spec_;
   RunResult result_;
 };
@@ -148,6 +170,102 @@ TEST_F(ForeignSystem, TheGeneralOraclesNoticeBrokenRules) {
             "a leader lacks a committed entry");
   EXPECT_EQ(verdict_with_bug([](Puppet& node) { node.reported_status->durable_index = {}; }),
             "the healed nodes do not reach the same state");
+}
+
+// Commits each entry one act after appending it, discards it at once, and sets few fields.
+void act_tersely(Puppet& node) {
+  const LogIndex count(static_cast<uint64_t>(std::min(node.act_count, 10)));
+  node.has_base_index = false;
+  node.compacted = count;
+  node.reported_status = {
+      .role = node.id() == 1 ? NodeStatus::Role::kLeader : NodeStatus::Role::kFollower,
+      .term = Term(1),
+      .last_index = std::min(count + 1, LogIndex(10)),
+      .commit_index = count};
+}
+
+TEST_F(ForeignSystem, WhatAStatusLeavesOutIsUnknown) {
+  EXPECT_EQ(verdict(act_tersely), "ok");
+  EXPECT_THAT(story(), AllOf(HasSubstr("grows to entry 10"), Not(HasSubstr("drops entries"))));
+}
+
+TEST_F(ForeignSystem, AStoryShowsBothCommitsEvenWithoutABaseIndex) {
+  const auto act = [](Puppet& node) {
+    if (node.id() == 3) node.content = "another entry";
+    // n3 falls behind, so that the first commit is long before the fault and the second commit.
+    if (node.id() == 3) node.act_count -= 8;
+    if (node.act_count >= 0) act_tersely(node);
+    if (node.id() == 3) node.act_count += 8;
+  };
+  EXPECT_EQ(
+      verdict(act,
+              "fault { kind: PAUSE trigger { at_ms: 500 } target { node: 3 } duration_ms: 9 }"),
+      "different entries are committed at one index");
+  EXPECT_THAT(story(), testing::ContainsRegex(
+                           "n[12] [^\n]*committed up to 1\n.*n3 [^\n]*committed up to 1\n"));
+}
+
+TEST_F(ForeignSystem, ALeaderNeedNotAppendAnEntryByItself) {
+  const auto with_last_term = [](uint64_t term) {
+    return [term](Puppet& node) {
+      node.follow(1, 2);
+      node.reported_status->last_term = Term(term);
+      // n3 catches up only when the test command has come.
+      if (node.id() == 3 && node.shared.value("liveness") == 0)
+        node.reported_status->applied_index = {};
+      if (node.id() == 1) node.env.send(NodeId(3), {"", "Ping"});
+    };
+  };
+  const std::string silent = "params { workload { silent_end: true } }";
+  EXPECT_EQ(verdict(with_last_term(1), silent), "ok");
+  EXPECT_THAT(story(), HasSubstr("from n1: Ping -> no effect"));
+  EXPECT_EQ(verdict(with_last_term(2), silent), "the healed nodes do not reach the same state");
+  EXPECT_THAT(result_.violation->message,
+              testing::ContainsRegex("n3 has committed up to 1 and applied up to 0; its last "
+                                     "message came from n1 at .* ms .Ping."));
+}
+
+TEST_F(ForeignSystem, AStatusBeforeItsSyncGetsAHintAndCanBeMarked) {
+  // n3 makes itself leader of term 3, and crashes before it has synced or told anybody.
+  struct Deaf final : DiskClient {
+    void on_disk_done(DiskToken, DiskStatus) override {}
+  } deaf;
+  const auto act = [&](bool marks) {
+    return [&deaf, marks](Puppet& node) {
+      node.follow(node.act_count < 8 ? 1 : 2, node.act_count < 8 ? 2 : 3);
+      if (node.id() != 3 || node.act_count != 5 || node.shared.value("once") != 0) return;
+      std::string reply;
+      node.shared.apply({}, increment_command({.name = "once", .delta = 1}).view(), reply);
+      node.env.node_disk().set_client(&deaf);
+      node.env.node_disk().create("term", 0);
+      node.env.node_disk().write("term", 0, std::as_bytes(std::span("3")), 0);
+      node.follow(3, 3);
+      node.is_tentative = marks;
+    };
+  };
+  const std::string crash =
+      "fault { kind: CRASH trigger { at_ms: 550 } target { node: 3 } duration_ms: 9 }";
+  EXPECT_EQ(verdict(act(false), crash), "two leaders in one term");
+  EXPECT_THAT(result_.violation->message, HasSubstr("is_status_tentative()"));
+  EXPECT_EQ(verdict(act(true), crash), "ok");
+}
+
+TEST_F(ForeignSystem, TallysGeneralScenariosRunWithoutItsExpectations) {
+  const Puppets system(nullptr);
+  prepare([](Puppet&) {}, "");
+  std::set<std::string> names;
+  for (const std::string_view text : scenario_texts()) {
+    Scenario scenario;
+    ASSERT_EQ(parse_scenario(text, "test", scenario), "");
+    if (generalize(system, scenario)) continue;
+    names.insert(scenario.name());
+    EXPECT_TRUE(scenario.expect().empty());
+    EXPECT_EQ(make_run_spec(scenario, 1, {}, spec_), "") << scenario.name();
+  }
+  EXPECT_THAT(names, testing::IsSupersetOf({"bridge-node", "ring-of-five", "half-is-no-quorum"}));
+  for (const char* name : {"figure-8", "wiped-node-is-repaired", "lease-with-wrong-clocks"}) {
+    EXPECT_FALSE(names.contains(name)) << name;
+  }
 }
 
 TEST_F(ForeignSystem, ASystemCanNeedAllItsNodes) {

@@ -13,6 +13,7 @@
 #include "core/check.h"
 #include "core/counter/operations.h"
 #include "core/draw.h"
+#include "sim/workload/model_workload.h"
 #include "tools/libraft/store.h"
 
 namespace tally::libraft {
@@ -32,7 +33,7 @@ bool is_refusal(const raft_message& message) {
 
 class Node final : public sim::SystemNode {
  public:
-  explicit Node(sim::NodeEnv& env);
+  Node(sim::NodeEnv& env, bool is_map);
 
   void receive(NodeId from, std::string_view bytes) override;
   void request(sim::SystemRequest request) override;
@@ -42,7 +43,11 @@ class Node final : public sim::SystemNode {
     return {Term(entry_at(index).term), view_of(entry_at(index).buf)};
   }
   std::string entry_text(LogIndex index) const override;
-  const Counters* counters() const override { return counters_.get(); }
+  bool reports_base_index() const override { return true; }
+  bool is_status_tentative() const override { return is_map_; }
+  const Counters* counters() const override {
+    return is_map_ ? nullptr : static_cast<const Counters*>(machine_.get());
+  }
   std::optional<std::vector<NodeId>> voters() const override;
   void transfer_leadership(NodeId to) override;
   void change_voters(const std::vector<NodeId>& voters) override {
@@ -65,7 +70,7 @@ class Node final : public sim::SystemNode {
   static Node& of(raft_fsm* fsm) { return *static_cast<Node*>(fsm->data); }
   void connect_disk();
   void connect_network_and_clock();
-  void connect_counters();
+  void connect_machine();
   void send(raft_io_send* request, const raft_message& message, raft_io_send_cb sent);
   Store::Done as_input(std::function<void()> input) {
     return [this, input = std::move(input)] { inputs_.push_back(input); };
@@ -80,6 +85,7 @@ class Node final : public sim::SystemNode {
   const raft_entry& entry_at(LogIndex index) const;
 
   sim::NodeEnv& env_;
+  const bool is_map_;
   Store store_;
   // This is `mutable` because libraft takes a non-const pointer to it, even in functions that only
   // read it.
@@ -98,18 +104,19 @@ class Node final : public sim::SystemNode {
   // Messages and answers that must wait until the term and the vote are durable.
   std::vector<std::function<void()>> outputs_;
   std::map<uint64_t, PendingRequest> pending_requests_;
-  std::unique_ptr<Counters> counters_ = std::make_unique<Counters>();
+  std::unique_ptr<StateMachine> machine_ = std::make_unique<Counters>();
   // The result of the last increment or read: whether it succeeded, and the reply for the client.
   bool is_accepted_ = false;
   std::string reply_;
 };
 
-Node::Node(sim::NodeEnv& env) : env_(env), store_(env) {
+Node::Node(sim::NodeEnv& env, bool is_map) : env_(env), is_map_(is_map), store_(env) {
+  if (is_map) machine_ = std::make_unique<sim::ModelStore>(sim::kv_model());
   io_.version = fsm_.version = 1;
   io_.impl = fsm_.data = this;
   connect_disk();
   connect_network_and_clock();
-  connect_counters();
+  connect_machine();
   const raft_id id = env.node_id().value();
   CHECK(raft_init(&raft_, &io_, &fsm_, id, address_of(id).c_str()) == 0);
   const sim::Params::Raft& params = env.params().raft();
@@ -220,26 +227,26 @@ void Node::send(raft_io_send* request, const raft_message& message, raft_io_send
   });
 }
 
-void Node::connect_counters() {
+void Node::connect_machine() {
   fsm_.apply = [](raft_fsm* fsm, const raft_buffer* command, void** result) {
     Node& node = of(fsm);
     node.reply_.clear();
-    node.is_accepted_ = node.counters_->apply(LogTime(), view_of(*command), node.reply_);
+    node.is_accepted_ = node.machine_->apply(LogTime(), view_of(*command), node.reply_);
     *result = nullptr;
     return 0;
   };
   fsm_.snapshot = [](raft_fsm* fsm, raft_buffer** buffers, unsigned* count) {
     std::string bytes;
-    const std::unique_ptr<SnapshotSource> source = of(fsm).counters_->begin_snapshot();
+    const std::unique_ptr<SnapshotSource> source = of(fsm).machine_->begin_snapshot();
     for (std::string item; source->read(item); item.clear()) put_text(item, bytes);
     *buffers = new (raft_malloc(sizeof(raft_buffer))) raft_buffer(make_buffer(bytes));
     *count = 1;
     return 0;
   };
   fsm_.restore = [](raft_fsm* fsm, raft_buffer* buffer) {
-    of(fsm).counters_ = std::make_unique<Counters>();
+    of(fsm).machine_ = of(fsm).machine_->make_new();
     for (PackedReader reader(view_of(*buffer)); !reader.rest().empty();) {
-      CHECK(of(fsm).counters_->load(reader.text()).empty());
+      CHECK(of(fsm).machine_->load(reader.text()).empty());
     }
     raft_free(buffer->base);
     return 0;
@@ -312,7 +319,7 @@ void Node::on_applied(void* data, int status) {
   if (status != 0) return node.answer(pending, Result::kUnknown);
   if (pending.request.is_read) {
     node.reply_.clear();
-    node.is_accepted_ = node.counters_->read(pending.request.bytes, node.reply_);
+    node.is_accepted_ = node.machine_->read(pending.request.bytes, node.reply_);
   }
   node.answer(pending, node.is_accepted_ ? Result::kDone : Result::kRefused);
 }
@@ -391,7 +398,8 @@ std::optional<NodeStatus> Node::status() const {
 
 std::string Node::entry_text(LogIndex index) const {
   const raft_entry& entry = entry_at(index);
-  if (entry.type == RAFT_COMMAND) return command_text(view_of(entry.buf));
+  if (entry.type == RAFT_COMMAND)
+    return is_map_ ? std::string(view_of(entry.buf)) : command_text(view_of(entry.buf));
   return entry.type == RAFT_BARRIER ? "barrier" : "new members";
 }
 
@@ -405,8 +413,8 @@ std::optional<std::vector<NodeId>> Node::voters() const {
 
 }  // namespace
 
-std::unique_ptr<sim::SystemNode> start_node(sim::NodeEnv& env) {
-  return std::make_unique<Node>(env);
+std::unique_ptr<sim::SystemNode> start_node(sim::NodeEnv& env, bool is_map) {
+  return std::make_unique<Node>(env, is_map);
 }
 
 }  // namespace tally::libraft
