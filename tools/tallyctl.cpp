@@ -38,6 +38,7 @@
 #include "net/admin/unsafe_recover.h"
 #include "net/posix/posix_platform.h"
 #include "net/tcp/node_file.h"
+#include "tools/tallyctl/backup.h"
 #include "tools/tallyctl/bench.h"
 #include "tools/tallyctl/counters.h"
 #include "tools/tallyctl/members_verbs.h"
@@ -701,6 +702,12 @@ int run(int argc, char** argv) {
   add_members_verbs(*members, change);
   CLI::App* snapshot = app.add_subcommand(
       "snapshot", "Ask every node to take a snapshot, and wait until all have finished");
+  std::string backup_path;
+  CLI::App* backup = app.add_subcommand(
+      "backup", "Save all groups in a file, from which 'tallyd --restore' founds a new cluster");
+  backup->add_option("file", backup_path, "The file. It is replaced when the backup is complete")
+      ->required()
+      ->type_name("FILE");
   uint64_t transfer_to = 0;
   CLI::App* transfer = app.add_subcommand("transfer", "Hand leadership over to another node");
   add_count(*transfer, "node", transfer_to,
@@ -847,6 +854,7 @@ int run(int argc, char** argv) {
   if (*members && change.verb.empty()) return members_command(flags, cluster);
   if (*members) return change_members(flags, cluster, change);
   if (*snapshot) return snapshot_command(flags, cluster);
+  if (*backup) return backup_command(flags, cluster, backup_path);
   if (*transfer) return transfer_command(flags, cluster, transfer_to);
   if (*rebalance) return rebalance_command(flags, cluster);
   return bench(flags, cluster, bench_options);

@@ -84,6 +84,14 @@ class Node final : public StorageClient {
   // being written or sent. Nothing happens if no entry was applied since the last snapshot.
   void request_snapshot() { snapshots_.request(); }
 
+  // Begins a snapshot of the current state that the caller reads from export_encoder(), at its own
+  // pace. The node takes no snapshot of its own until end_export(). Returns false if another
+  // snapshot is being encoded.
+  bool begin_export(size_t piece_bytes) { return snapshots_.begin_export(piece_bytes); }
+  // Null if there is no export, or if a snapshot from the leader has ended it. Valid until wake().
+  SnapshotEncoder* export_encoder() { return snapshots_.export_encoder(); }
+  void end_export() { snapshots_.end_export(); }
+
   // If this node is the leader, it hands leadership over to `to`, or to a follower of its choice if
   // `to` is kNoNode. The transfer starts in the next wake(), and is cancelled after one election
   // timeout.

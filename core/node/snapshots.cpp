@@ -164,7 +164,7 @@ void Snapshots::maybe_begin(Time now) {
   const bool to_free_space = disk_full_ && now >= full_disk_snapshot_at_;
   const bool due = to_free_space || requested_ || unreadable_ || now >= due_at_ ||
                    applied_bytes_ >= node_.config.snapshot_log_bytes;
-  if (!due || phase_ != Phase::kNone) return;
+  if (!due || phase_ != Phase::kNone || export_) return;
   // Wait until the log is on disk. If a crash left a snapshot without a log, the node would believe
   // that its log was lost.
   if (node_.raft->durable_index() == LogIndex(0)) return;
@@ -213,6 +213,12 @@ void Snapshots::on_own_snapshot_written() {
     phase_ = Phase::kFinishing;
     node_.storage.finish_snapshot();
   }
+}
+
+bool Snapshots::begin_export(size_t piece_bytes) {
+  if (encoder_ || export_) return false;
+  export_.emplace(node_.state, piece_bytes);
+  return true;
 }
 
 // ---- Sending pieces to a follower
@@ -325,6 +331,7 @@ void Snapshots::on_incoming_written() {
 
 void Snapshots::restore() {
   CHECK(phase_ == Phase::kInstalling);
+  export_.reset();
   node_.state = incoming_->loader.take_state();
   drop();
   last_attempt_index_ = node_.state.applied_index();

@@ -28,6 +28,11 @@ class Snapshots {
   // Asks for a new snapshot, which the node begins as soon as possible.
   void request() { requested_ = true; }
 
+  // ---- Exports. See Node::begin_export().
+  bool begin_export(size_t piece_bytes);
+  SnapshotEncoder* export_encoder() { return export_ ? &*export_ : nullptr; }
+  void end_export() { export_.reset(); }
+
   // ---- Results of the storage. See StorageClient.
   void on_written(bool ok, const std::string& error);
   void on_read(const SnapshotId& id, uint64_t piece, const std::string& data);
@@ -132,6 +137,8 @@ class Snapshots {
   // wasteful, so all pieces use this buffer.
   std::string own_piece_;
   std::optional<Incoming> incoming_;
+  // The state can have only one encoder, so this one and encoder_ exclude each other.
+  std::optional<SnapshotEncoder> export_;
   std::deque<PieceRead> piece_reads_;  // oldest first; reads usually complete in this order
 
   // ---- When to take the next snapshot

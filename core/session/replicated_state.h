@@ -47,6 +47,8 @@ class ReplicatedState {
   // Returns the members of the group after the last entry that was applied. The result is empty if
   // no entry has changed the members yet.
   const Members& members() const { return members_; }
+  // For a state with which another group is founded, which has members of its own.
+  void forget_members() { members_ = {}; }
   size_t session_count() const { return sessions_.size(); }
   std::vector<uint64_t> session_numbers() const { return sessions_.numbers(); }
   size_t key_count() const { return keys_.size(); }

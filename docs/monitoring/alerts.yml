@@ -70,6 +70,17 @@ groups:
             majority of the nodes has free disk space.
             What to do: free disk space. 'tallyctl status' says how many bytes the node needs.
 
+      - alert: TallyCertificateExpires
+        expr: tally_certificate_expiry_timestamp_seconds{job=~"tally.*"} - time() < 14 * 24 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "the certificate of node {{ $labels.instance }} expires within 14 days"
+          description: >-
+            What it means: when the node's certificate or one that signs it has expired, no client and no
+            other node can connect.
+            What to do: renew the certificates, and send SIGHUP to the node. If your certificates are
+            valid for less than a month, lower the limit in this rule.
+
       - alert: TallyDiskFillsUp
         expr: predict_linear(tally_disk_free_bytes{job=~"tally.*"}[6h], 24 * 3600) < 0
         for: 1h

@@ -12,6 +12,7 @@
 
 #include "core/limits.h"
 #include "core/text.h"
+#include "net/admin/mixed_clusters.h"
 
 namespace tally::tools {
 namespace {
@@ -19,6 +20,7 @@ namespace {
 using std::chrono::milliseconds;
 
 constexpr Duration kPollTimeout = milliseconds(500);
+constexpr uint64_t kCertificateWarningSeconds = uint64_t{14} * 24 * 3600;
 constexpr Duration kPollInterval = milliseconds(20);
 
 Duration left_until(const Cluster& cluster, Time until) {
@@ -48,7 +50,17 @@ std::string peers_json(const net::Status& status) {
   return "[" + text + "]";
 }
 
+std::string identity_json(const net::Status& status) {
+  return status.identity() == 0 ? "null" : json_string(identity_text(status.identity()));
+}
+
 std::string node_json(const NodeAnswer& answer) {
+  if (answer.foreign) {
+    return fmt::format(
+        "{{\"id\":{},\"role\":\"foreign\",\"address\":{},\"identity\":{},\"error\":{}}}",
+        answer.id.value(), json_string(answer.address), identity_json(*answer.foreign),
+        json_string(answer.error));
+  }
   if (!answer.error.empty()) {
     return fmt::format("{{\"id\":{},\"role\":\"unreachable\",\"address\":{},\"error\":{}}}",
                        answer.id.value(), json_string(answer.address), json_string(answer.error));
@@ -65,7 +77,7 @@ std::string node_json(const NodeAnswer& answer) {
       "\"distrusted\":{},\"repairing\":{},"
       "\"repair_index\":{},\"damage\":{},\"syncs\":{},\"uptime_ms\":{},"
       "\"state_hash\":\"{:016x}\",\"commit\":{},\"version\":{},\"group_version\":{},\"priority\":{}"
-      ","
+      ",\"identity\":{},\"not_ready\":{},\"certificate_expires_at\":{},"
       "\"peers\":{}}}",
       status.id(), json_string(status.role()), json_string(answer.address), status.term(),
       status.leader(), status.first_index(), status.last_index(), status.durable_index(),
@@ -78,7 +90,11 @@ std::string node_json(const NodeAnswer& answer) {
       status.repairing(), status.repair_index(),
       status.damage().empty() ? "null" : json_string(status.damage()), status.sync_count(),
       status.uptime_ms(), status.state_hash(), json_string(status.commit()), status.wire_version(),
-      status.group_wire_version(), status.priority(), peers_json(status));
+      status.group_wire_version(), status.priority(), identity_json(status),
+      status.not_ready().empty() ? "null" : json_string(status.not_ready()),
+      status.certificate_expires_at() == 0 ? "null"
+                                           : std::to_string(status.certificate_expires_at()),
+      peers_json(status));
 }
 
 // If a node does not belong to the group, returns a line that says so, and what the user can do.
@@ -133,8 +149,9 @@ void print_table(const ClusterFlags& flags, const std::vector<NodeAnswer>& answe
     row[1] = answer.address;
     row[9] = replication_of(answer.id, leader);
     if (!answer.error.empty()) {
-      row[2] = "unreachable";
-      errors += fmt::format("node {}: {}\n", answer.id.value(), answer.error) + outsider;
+      row[2] = answer.foreign ? "foreign" : "unreachable";
+      errors += fmt::format("node {}: {}\n", answer.id.value(), answer.error);
+      if (!answer.foreign) errors += outsider;
       continue;
     }
     const net::Status& status = answer.message.status();
@@ -154,7 +171,9 @@ void print_table(const ClusterFlags& flags, const std::vector<NodeAnswer>& answe
   for (const std::string& line : table_lines(rows, /*left=*/{1, 2}, std::string::npos)) {
     flags.console.print("{}\n", line);
   }
-  flags.console.print("{}{}", errors, refused_nodes_text(answers));
+  // Between two clusters, the reasons for refusals blame the wrong nodes.
+  if (mixed_clusters_text(answers).empty()) errors += refused_nodes_text(answers);
+  flags.console.print("{}", errors);
 }
 
 // Returns the priority that node `id` has for becoming the leader, as a text such as ", priority
@@ -320,6 +339,13 @@ std::string warnings_text(const net::Status& status) {
         "entries\n",
         status.id(), status.distrusted());
   }
+  const uint64_t expires_at = status.certificate_expires_at();
+  if (expires_at != 0 && expires_at < status.wall_time() + kCertificateWarningSeconds) {
+    const uint64_t hours = (expires_at - std::min(expires_at, status.wall_time()) + 3599) / 3600;
+    text += fmt::format(
+        "node {}: its certificate, or one that signs it, {}. Renew it, and send SIGHUP\n",
+        status.id(), hours == 0 ? "has expired" : "expires within " + counted(hours, "hour"));
+  }
   if (status.insecure()) {
     text +=
         fmt::format("node {}: insecure: other computers can connect without TLS\n", status.id());
@@ -411,7 +437,16 @@ int status_command(const ClusterFlags& flags, const Cluster& cluster) {
     flags.console.print_error("tallyctl: {}\n", kPeersMissing);
     return kExitUsage;
   }
-  if (find_leader(answers) != nullptr) return kExitDone;
+  if (const std::string mixed = mixed_clusters_text(answers); !mixed.empty()) {
+    flags.console.print_error("tallyctl: {}", mixed);
+    return kExitViolation;
+  }
+  if (const net::Status* leader = find_leader(answers)) {
+    if (!leader->lacks_quorum()) return kExitDone;
+    flags.console.print_error("tallyctl: node {} still leads, but too few voters answer it\n",
+                              leader->id());
+    return kExitNotApplied;
+  }
   const NoLeader why = why_no_leader(flags, answers);
   // Explain why there is no leader, but only if at least one node has answered. If none has, the
   // table already shows the error of each node.

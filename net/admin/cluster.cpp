@@ -13,6 +13,7 @@ namespace tally::tools {
 
 std::string parse_cluster(Platform& platform, const ClusterFlags& flags, Cluster& cluster) {
   cluster.platform = &platform;
+  cluster.are_nodes_guessed = !flags.has_peers && flags.peers == ClusterFlags().peers;
   cluster.name = flags.cluster;
   cluster.group = flags.group;
   const std::string error = parse_members(flags.peers, cluster.nodes);
@@ -94,6 +95,7 @@ CtlClient::CtlClient(const Cluster& cluster, const ClientConfig& config, OnDone 
                static_cast<ClientNetworkOwner&>(*this)),
       on_done_(std::move(on_done)) {
   network_.require_kind(cluster.kind);
+  network_.share_identity(cluster.identity());
   for (const PeerAddress& node : cluster.nodes) {
     node_states_.push_back({.node = node.id, .address = node.address, .text = {}});
   }
@@ -366,6 +368,16 @@ class AnswerCollector final : public ClientNetworkOwner {
   }
 };
 
+// Returns true if a client that keeps to `kept` must not believe the status in `answer`.
+bool is_foreign(const NodeAnswer& answer, KeptIdentity& kept) {
+  const net::Status& status = answer.message.status();
+  // A node that is starting or joining has no identity yet.
+  const bool is_new = status.has_identity() && status.identity() == 0 && status.role() != "leader";
+  net::HelloReply reply;
+  reply.set_identity(status.identity());
+  return answer.message.has_status() && !is_new && !kept.admit(reply);
+}
+
 }  // namespace
 
 std::vector<NodeAnswer> ask_nodes(const Cluster& cluster, const net::NetMessage& question,
@@ -375,17 +387,27 @@ std::vector<NodeAnswer> ask_nodes(const Cluster& cluster, const net::NetMessage&
   AnswerCollector collector(cluster);
   ClientNetwork network(platform, cluster.name, cluster.group, cluster.nodes,
                         cluster.credentials.get(), collector);
+  const std::shared_ptr<KeptIdentity> kept = cluster.identity();
+  network.share_identity(kept);
   const Time until = platform.now() + timeout;
   for (const PeerAddress& node : cluster.nodes) network.send(node.id, question);
   network.flush();
   const auto is_enough = [&] {
-    return enough && std::any_of(collector.answers.begin(), collector.answers.end(), enough);
+    return enough && network.choose_identity(/*is_patient=*/true) &&
+           std::any_of(collector.answers.begin(), collector.answers.end(),
+                       [&](const auto& each) { return !is_foreign(each, *kept) && enough(each); });
   };
   while (!collector.all_done() && !is_enough() && platform.now() < until) {
     platform.poll(until, Poll::kAll);
     network.flush();
   }
+  network.choose_identity(/*is_patient=*/false);
   for (NodeAnswer& answer : collector.answers) {
+    if (is_foreign(answer, *kept)) {
+      answer.foreign = answer.message.status();
+      answer.error = kept->objection(answer.foreign->identity());
+      answer.message.Clear();
+    }
     answer.refused = network.is_refused_by(answer.id);
     const bool silent = answer.message.message_case() == net::NetMessage::MESSAGE_NOT_SET;
     if (!silent || !answer.error.empty()) continue;
@@ -398,8 +420,9 @@ std::vector<NodeAnswer> ask_nodes(const Cluster& cluster, const net::NetMessage&
 
 bool is_peers_missing(const ClusterFlags& flags, const std::vector<NodeAnswer>& answers) {
   return !flags.has_peers &&
-         std::all_of(answers.begin(), answers.end(),
-                     [](const NodeAnswer& answer) { return !answer.error.empty(); });
+         std::all_of(answers.begin(), answers.end(), [](const NodeAnswer& answer) {
+           return !answer.error.empty() && !answer.foreign;
+         });
 }
 
 std::string refusal_error(const std::vector<NodeAnswer>& answers) {

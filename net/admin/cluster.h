@@ -3,6 +3,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -42,7 +43,16 @@ struct ClusterFlags {
 };
 
 struct Cluster {
-  Platform* platform = nullptr;  // through which the nodes are reached
+  Platform* platform = nullptr;    // through which the nodes are reached
+  bool are_nodes_guessed = false;  // `nodes` has the default addresses
+  // The identity of each group that this client keeps to. All copies of this object share them.
+  using Identities = std::map<std::string, std::shared_ptr<KeptIdentity>>;
+  std::shared_ptr<Identities> identities = std::make_shared<Identities>();
+
+  std::shared_ptr<KeptIdentity> identity() const {
+    return identities->try_emplace(group, std::make_shared<KeptIdentity>(are_nodes_guessed))
+        .first->second;
+  }
   std::string name;
   std::string group;
   std::vector<PeerAddress> nodes;
@@ -207,6 +217,9 @@ struct NodeAnswer {
   // wrong cluster name, and no other node accepted it.
   bool refused = false;
   bool timed_out = false;  // the waiting has ended before there was an answer or an error
+  // The status of a node that belongs to another cluster, or may do so. It has an `error` and no
+  // `message`, so that nothing relies on it by accident.
+  std::optional<net::Status> foreign = {};
 };
 // Sends `question` to all nodes, and returns one NodeAnswer for each. Waits at most `timeout` for
 // the answers. The optional callback `enough` sees each answer, and can end the wait early by

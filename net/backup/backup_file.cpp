@@ -83,9 +83,13 @@ std::string BackupWriter::data(std::string_view bytes) { return block(kData, byt
 
 std::string BackupWriter::end() { return block(kEnd, {}); }
 
+bool begins_like_backup(std::string_view bytes) {
+  return kMagic.starts_with(bytes.substr(0, kMagic.size()));
+}
+
 Backup read_backup(std::string_view file) {
   if (file.empty()) return {.error = "the file is empty"};
-  if (!kMagic.starts_with(file.substr(0, kMagic.size()))) {
+  if (!begins_like_backup(file)) {
     return {.error = "it is no file of 'tallyctl backup', or is damaged in its first 8 bytes"};
   }
   Backup backup;

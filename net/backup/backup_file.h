@@ -64,6 +64,8 @@ struct Backup {
   uint64_t checksum = 0;  // of the whole file; not 0
 };
 
+// Returns false if a file that begins with these bytes is no backup.
+bool begins_like_backup(std::string_view bytes);
 Backup read_backup(std::string_view file);
 
 }  // namespace tally

@@ -156,6 +156,22 @@ FileContent PosixPlatform::read_file(const std::string& path) {
   return {.status = status, .bytes = std::move(file.bytes), .error = error_text(code)};
 }
 
+FileContent PosixPlatform::read_file_part(const std::string& path, uint64_t offset, size_t length) {
+  FileContent file{.bytes = std::string(length, '\0')};
+  // O_NONBLOCK, because opening a pipe would wait for a writer.
+  const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+  const ssize_t count =
+      fd < 0 ? -1 : pread(fd, file.bytes.data(), length, static_cast<off_t>(offset));
+  const int code = errno;
+  if (fd >= 0) close(fd);
+  if (count < 0) {
+    return {.status = FileContent::Status::kFailed,
+            .error = code == ESPIPE ? "it is a pipe, not a regular file" : error_text(code)};
+  }
+  file.bytes.resize(static_cast<size_t>(count));
+  return file;
+}
+
 std::vector<std::string> PosixPlatform::list_directories(const std::string& path) {
   std::vector<std::string> names;
   std::error_code ignored;

@@ -82,6 +82,12 @@ std::vector<ServerOption> make_table() {
                "this flag",
        .member = &Options::bootstrap,
        .is_flag_only = true},
+      {.name = "restore",
+       .value = "FILE",
+       .help = "With --bootstrap: the new cluster begins with the data in this file of 'tallyctl "
+               "backup'. Give all nodes the same file. Later starts ignore this flag",
+       .member = &Options::restore,
+       .is_flag_only = true},
       {.name = "join",
        .value = "",
        .help = "Start with an empty data directory, and wait until 'tallyctl members add' or "
@@ -660,6 +666,11 @@ std::string options_error(const ServerOptions& options, const OptionPositions& p
   if (options.members.empty()) {
     return "--peers is missing. List all nodes of the group, including this one, as in --peers "
            "1=HOST:PORT,2=HOST:PORT,3=HOST:PORT";
+  }
+  if (!options.restore.empty() && options.join) {
+    return "--restore founds a new cluster, and needs --bootstrap. A node that uses --join gets "
+           "its "
+           "data from the other nodes";
   }
   if (options.bootstrap && options.join) {
     return "--bootstrap and --join cannot be used together. Use --join if the cluster is already "

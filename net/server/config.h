@@ -61,6 +61,7 @@ struct ServerOptions : NodeLimits {
   // Accept connections without TLS, even from other computers.
   bool insecure = false;
   bool bootstrap = false;  // allow the node to start with an empty data directory, in a new cluster
+  std::string restore;     // with `bootstrap`: the backup with which the new cluster begins
   // Allow the node to start with an empty data directory. It then waits until it is added to a
   // running group.
   bool join = false;

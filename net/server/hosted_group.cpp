@@ -12,8 +12,8 @@
 #include "core/next_multiple.h"
 #include "core/records/records.h"
 #include "net/server/group_observer.h"
-#include "storage/log_format.h"
-#include "storage/migration/migration.h"
+#include "net/server/node_commands.h"
+#include "net/server/node_status.h"
 
 namespace tally {
 namespace {
@@ -25,8 +25,6 @@ constexpr Duration kProgressReportInterval = std::chrono::seconds(1);
 // peer has reported. It first waits this long, so that a peer that has just connected can report
 // its count.
 constexpr Duration kStoreBatchCountsDelay = 2 * kProgressReportInterval;
-// How often a node looks whether its files have been deleted.
-constexpr Duration kCheckFilesInterval = std::chrono::seconds(1);
 // Further messages that would have to wait for the file NODE are dropped, as if they were lost.
 constexpr size_t kWithheldMax = 4096;
 // How long the leader may hold back new entries from a follower that is not needed for a quorum.
@@ -41,65 +39,6 @@ constexpr uint64_t kHttpConnectionsMax = 1000;
 // With several Raft groups, the configured log file size (--segment-bytes) is divided by the number
 // of groups. This division never shrinks a file below this size.
 constexpr uint64_t kDividedSegmentBytesMin = uint64_t{1} << 20;
-
-const char* role_text(const Raft& raft) {
-  switch (raft.role()) {
-    case Raft::Role::kLeader: return "leader";
-    case Raft::Role::kFollower:
-      if (raft.members().list().empty()) return "waiting";
-      if (raft.members().find(raft.id()) == nullptr) return "removed";
-      return raft.members().is_voter(raft.id()) ? "follower" : "learner";
-    case Raft::Role::kPreCandidate:
-    case Raft::Role::kCandidate: return "candidate";
-  }
-  return "?";
-}
-
-// Returns true if events of this kind are interesting for an operator. The node's text log contains
-// only these events. All others are only counted in the metrics.
-bool is_worth_logging(NoteKind kind) {
-  switch (kind) {
-    case NoteKind::election_timeout:
-    case NoteKind::became_leader:
-    case NoteKind::leader_found:
-    case NoteKind::stepped_down_higher_term:
-    case NoteKind::stepped_down_no_quorum:
-    case NoteKind::stepped_down_slow_disk:
-    case NoteKind::stepped_down_full_disk:
-    case NoteKind::disk_full:
-    case NoteKind::disk_has_room:
-    case NoteKind::repair_begun:
-    case NoteKind::repair_waits:
-    case NoteKind::repair_complete:
-    case NoteKind::follower_damaged:
-    case NoteKind::follower_whole:
-    case NoteKind::follower_lost_entries:
-    case NoteKind::transfer_begun:
-    case NoteKind::transfer_refused:
-    case NoteKind::transfer_given_up:
-    case NoteKind::transfer_received:
-    case NoteKind::log_truncated:
-    case NoteKind::snapshot_needed:
-    case NoteKind::snapshot_installed:
-    case NoteKind::snapshot_failed:
-    case NoteKind::snapshot_saved:
-    case NoteKind::recovered:
-    case NoteKind::recovered_torn_tail:
-    case NoteKind::leader_gone:
-    case NoteKind::feature_level_raised:
-    case NoteKind::request_lost_leadership: return true;
-    default: return false;
-  }
-}
-
-bool is_log_file(const std::string& name) { return segment_number(name).has_value(); }
-
-std::vector<uint64_t> voters_of(const ServerOptions& options) {
-  std::vector<uint64_t> voters;
-  for (const PeerAddress& member : options.members) voters.push_back(member.id.value());
-  std::sort(voters.begin(), voters.end());
-  return voters;
-}
 
 // Returns true if the request contains a command with more than one counter operation.
 bool has_several_operations(const ClientRequest& request) {
@@ -143,12 +82,12 @@ HostedGroup::HostedGroup(const Process& process, size_t position, std::string di
       options_(process.options),
       position_(position),
       name_(process.groups[position].name),
-      directory_(std::move(directory)),
       log_prefix_(is_only_group() ? "" : fmt::format("group={} ", name_)),
       machine_(std::move(machine)),
       has_counters_(dynamic_cast<const Counters*>(machine_.get()) != nullptr),
-      had_node_file_(has_node_file(process.platform, directory_)),
       started_at_(process.platform.now()),
+      directory_(process.platform, options_, name_, *machine_, std::move(directory),
+                 [this](std::string_view level, const std::string& text) { log(level, text); }),
       sessions_(options_.address_session_count_max,
                 [this](LogIndex index) { return node_->state().has_session(index); }),
       batching_(options_.thresholds) {}
@@ -160,9 +99,9 @@ bool HostedGroup::has_records() const {
 // Stops the disk's worker threads before the node and its storage are destroyed, because the
 // threads access the memory of both.
 HostedGroup::~HostedGroup() {
-  if (disk_ != nullptr) {
-    disk_->set_client(nullptr);
-    disk_->stop();
+  if (directory_.is_open()) {
+    disk().set_client(nullptr);
+    disk().stop();
   }
 }
 
@@ -173,9 +112,7 @@ void HostedGroup::undo_first_start() {
   // already, we must keep it. If we came back with a new id, that peer would think our disk was
   // wiped, and refuse us.
   const bool known = transport_ != nullptr && transport_->may_be_known_to_peers();
-  // Delete the node's identity file only if it is new and unused: this start created it, no peer
-  // knows the identity, and the node never ran. A node that ran may have written a log.
-  if (!had_node_file_ && !known && !started_) node_file_.remove();
+  if (!known) directory_.undo_first_start();
   disconnect();
 }
 
@@ -185,94 +122,24 @@ void HostedGroup::close() {
 }
 
 void HostedGroup::disconnect() {
-  if (disk_ != nullptr) disk_->set_client(nullptr);
+  if (directory_.is_open()) disk().set_client(nullptr);
   front_ends_.clear();
   redis_ = nullptr;
   records_ = nullptr;
   transport_ = nullptr;
 }
 
-std::string HostedGroup::open_directory() {
-  OpenedDirectory opened = process_.platform.open_directory(directory_);
-  disk_ = std::move(opened.directory);
-  return opened.error;
-}
-
-std::string HostedGroup::load_identity() {
-  const MigrationResult migration = migrate_data_directory(*disk_, [this] {
-    process_.platform.poll(kNever, Poll::kAll);
-    return true;
-  });
-  if (!migration.error.empty()) return fmt::format("{}: {}", directory_, migration.error);
-  if (migration.outcome == MigrationResult::Outcome::kMigrated) {
-    log("info", "migrated the data directory of release a6ac1cb; its sessions have expired");
-  }
-  node_file_.store_in(*disk_);
-  std::string error = node_file_.load(process_.platform, directory_);
-  if (!error.empty()) return error;
-  identity_ = {name_id(options_.cluster), name_id(name_), options_.id,
-               process_.platform.random_word() | 1};
-  const std::vector<uint64_t> first_voters =
-      options_.join ? std::vector<uint64_t>() : voters_of(options_);
-  if (node_file_.exists()) {
-    error = node_file_.check(identity_, voters_of(options_));
-    if (!error.empty()) return error;
-    if (!node_file_.kind().empty() && node_file_.kind() != machine_->name()) {
-      return fmt::format(
-          "the data directory {} contains {}, but this node was started to store {} in the group "
-          "'{}'. Check --data and --groups, and whether this is the right program",
-          directory_, node_file_.kind(), machine_->name(), name_);
-    }
-    first_start_ = node_file_.batch() == 0;
-    identity_.directory_id = node_file_.directory_id();
-    if (options_.bootstrap || options_.join) {
-      log("info", fmt::format("{} ignored: this node has used its data directory before",
-                              options_.join ? "join" : "bootstrap"));
-    }
-    return {};
-  }
-  std::vector<std::string> files = disk_->list();
-  // A first start that was interrupted may have left its temporary file.
-  std::erase(files, "NODE.new");
-  if (std::any_of(files.begin(), files.end(), is_log_file)) {
-    return fmt::format(
-        "{} contains a log, but the file NODE is missing. That file says which node the log "
-        "belongs to. Restore it from any copy of this directory",
-        directory_);
-  }
-  for (const std::string& other : process_.platform.list_directories(directory_)) {
-    if (!has_node_file(process_.platform, fmt::format("{}/{}", directory_, other))) continue;
-    return fmt::format(
-        "{} contains no data for the group '{}', but it does contain data for the group '{}'. "
-        "Check the names in --groups",
-        directory_, name_, other);
-  }
-  if (!options_.bootstrap && !options_.join) {
-    return fmt::format(
-        "{0} is empty. Only if the whole group is new, start each node with --bootstrap. "
-        "If this node has run before, do not use --bootstrap. Check --data and whether the disk "
-        "is mounted, or restore the data directory (at least the file NODE) from any copy. The "
-        "other nodes will then repair it. "
-        "If its data is lost, or if you are adding it to a running cluster, start it with "
-        "--join, and then use '{1} replace' or '{1} add'",
-        directory_, members_command_text(name_));
-  }
-  if (!files.empty()) {
-    return fmt::format(
-        "{} is not empty: it contains {}, which does not belong to Tally. Give this node a "
-        "directory of its own",
-        directory_, files.front());
-  }
-  first_start_ = true;
-  node_file_.create(identity_, options_.cluster, name_, first_voters);
-  return {};
+bool HostedGroup::restore() {
+  const std::optional<std::string> error = directory_.restore(wal_config());
+  if (error && failure_.empty()) failure_ = *error;
+  return error.has_value();
 }
 
 void HostedGroup::start_transport(bool serves_redis) {
   TransportConfig config;
   config.group = name_;
   config.kind = machine_->name();
-  config.identity = identity_;
+  config.identity = directory_.identity();
   config.members = options_.members;
   if (serves_redis) {
     config.redis_address = options_.redis_advertise.empty() ? redis_listen_address(options_)
@@ -288,21 +155,26 @@ void HostedGroup::start_transport(bool serves_redis) {
   if (!members_.members.empty() || node_file_.was_added()) transport_->set_members(members_);
 }
 
-std::string HostedGroup::start_node() {
-  WalConfig wal_config;
+WalConfig HostedGroup::wal_config() const {
+  WalConfig config;
   // Divide the configured log file size by the number of Raft groups. Each group has its own log
   // files, and even an empty one takes up its full size on disk.
-  wal_config.segment_bytes = std::max(options_.segment_bytes / process_.groups.size(),
-                                      std::min(options_.segment_bytes, kDividedSegmentBytesMin));
-  wal_config.confirms_syncs = options_.confirms_syncs;
-  wal_config.known_batch = std::max(node_file_.batch(), transport_->known_batch());
+  config.segment_bytes = std::max(options_.segment_bytes / process_.groups.size(),
+                                  std::min(options_.segment_bytes, kDividedSegmentBytesMin));
+  config.confirms_syncs = options_.confirms_syncs;
+  config.known_batch = std::max(node_file_.batch(), transport_->known_batch());
+  return config;
+}
+
+std::string HostedGroup::start_node() {
+  WalConfig log_config = wal_config();
   Clock& clock = *this;
   Network& network = *this;
-  NodeConfig config = node_config(process_.platform, options_, identity_);
+  NodeConfig config = node_config(process_.platform, options_, directory_.identity());
   config.raft.voters = node_file_.voters();
   config.raft.aligns_heartbeats = !is_only_group();
-  if (options_.observer != nullptr) options_.observer->configure(position_, config, wal_config);
-  wal_ = std::make_unique<Wal>(*disk_, wal_config);
+  if (options_.observer != nullptr) options_.observer->configure(position_, config, log_config);
+  wal_ = std::make_unique<Wal>(disk(), log_config);
   node_ = std::make_unique<Node>(config, clock, network, *wal_, machine_->make_new());
   if (position_ == 0) {
     node_->set_leader_listener(options_.leader_listener);
@@ -313,13 +185,16 @@ std::string HostedGroup::start_node() {
     // The start may have failed because a different state machine wrote the log. If the file NODE
     // cannot rule this out, ask the operator to check --groups.
     const bool may_be_other_kind = node_file_.kind().empty() && !options_.groups.empty();
-    return fmt::format("{}: {}{}", directory_, node_->message(),
+    return fmt::format("{}: {}{}", directory_.path(), node_->message(),
                        may_be_other_kind ? ". Also check that --groups still gives the right "
                                            "kind (counters or records) for this group"
                                          : "");
   }
   if (!node_->message().empty()) log("warning", node_->message());
   started_ = true;
+  directory_.on_node_started();
+  backup_source_.emplace(*node_,
+                         [this](Endpoint client) { return process_.port.is_connected(client); });
   if (members_.members.empty()) members_.members = initial_members(config.raft).list();
   if (node_->raft().members().list().empty()) {
     log("info", fmt::format("this node is waiting to be added to its group: use '{0} add {1}={2}', "
@@ -327,7 +202,7 @@ std::string HostedGroup::start_node() {
                             members_command_text(name_), options_.id.value(),
                             process_.port.config().listen.text));
   }
-  disk_->hold_short_operations();
+  disk().hold_short_operations();
   return after_step();
 }
 
@@ -382,22 +257,24 @@ std::string HostedGroup::start_records(const ListenAddress& address) {
 // ---- One iteration of the event loop ----
 
 Time HostedGroup::deadline(bool polls_clients) const {
-  const bool has_disk_work = disk_->delivered_count() != last_delivered_count_ ||
-                             disk_->held() != DataDirectory::Held::kNothing;
-  if (has_new_input_ || has_disk_work || may_send_withheld()) return Time::min();
-  return std::min({node_deadline_, check_files_at_, transport_->deadline(), batching_.hold_until(),
-                   polls_clients ? front_end_deadline() : kNever});
+  const bool has_disk_work = disk().delivered_count() != last_delivered_count_ ||
+                             disk().held() != DataDirectory::Held::kNothing;
+  if (has_new_input_ || has_disk_work || may_send_withheld() || identity_keeper_.can_continue())
+    return Time::min();
+  return std::min({node_deadline_, directory_.deadline(), transport_->deadline(),
+                   batching_.hold_until(), polls_clients ? front_end_deadline() : kNever});
 }
 
 void HostedGroup::begin_turn(Time at, bool had_events) {
-  if (failure_.empty()) failure_ = check_files(at);
+  if (failure_.empty()) failure_ = directory_.check_files(at);
   if (!failure_.empty()) return;
   if (may_send_withheld()) {
     for (Envelope& envelope : std::exchange(withheld_, {})) route(std::move(envelope));
   }
   if (at >= transport_->deadline()) transport_->on_time(at);
   // The Raft node has work to do if a message has arrived or a disk operation has finished.
-  const bool has_work = has_new_input_ || disk_->delivered_count() != last_delivered_count_;
+  const bool has_work = has_new_input_ || identity_keeper_.can_continue() ||
+                        disk().delivered_count() != last_delivered_count_;
   // The Redis and HTTP servers do not tell us when a request arrives. So assume that any socket
   // event may have been such a request.
   const bool may_have_request = had_events && !front_ends_.empty();
@@ -408,33 +285,7 @@ void HostedGroup::begin_turn(Time at, bool had_events) {
   const std::string error = step(at);
   if (failure_.empty()) failure_ = error;
   has_new_input_ = false;
-  last_delivered_count_ = disk_->delivered_count();
-}
-
-// Returns an error message if the node must stop because it cannot trust its data directory.
-std::string HostedGroup::check_files(Time at) {
-  if (disk_->has_failed_to_sync()) {
-    return fmt::format("the node is stopping: sync of the directory {} failed", directory_);
-  }
-  if (node_file_.store_error() != logged_store_error_) {
-    logged_store_error_ = node_file_.store_error();
-    if (logged_store_error_.empty()) {
-      log("info", fmt::format("{}/NODE was written", directory_));
-    } else {
-      log("warning", logged_store_error_ + "; the node keeps running and tries again");
-    }
-  }
-  if (at < check_files_at_) return {};
-  check_files_at_ = next_multiple(at, kCheckFilesInterval);
-  const std::string lost = disk_->find_lost_file();
-  if (lost.empty()) return {};
-  return fmt::format(
-      "the node is stopping: {} while the node was running, so a restart would not find what the "
-      "node writes. If the data is gone, replace this node with '{} replace'",
-      lost == "."
-          ? fmt::format("the data directory {} was deleted, moved or replaced", directory_)
-          : fmt::format("the file {}/{} was deleted, replaced or cut short", directory_, lost),
-      members_command_text(name_));
+  last_delivered_count_ = disk().delivered_count();
 }
 
 void HostedGroup::end_turn(Time at, bool polled_clients, size_t answered) {
@@ -513,7 +364,7 @@ std::string HostedGroup::after_step() {
     if (note.kind == NoteKind::disk_full) {
       log("warning",
           fmt::format("writes are refused until {} bytes are free in {}; only {} are free now",
-                      wal_->room_needed_bytes(), directory_, disk_->free_bytes()));
+                      wal_->room_needed_bytes(), directory_.path(), disk().free_bytes()));
     }
   }
   if (!node_->last_obstacle().empty()) {
@@ -525,7 +376,6 @@ std::string HostedGroup::after_step() {
   }
   update_members();
   const uint64_t batch = wal_->durable_batch();
-  first_start_ = first_start_ && batch == 0;
   if (transport_->known_batch() > batch) {
     // This node has lost log entries: it once told a peer that it had written more than its log now
     // contains. The log can be repaired only at startup, so stop and ask the operator to restart
@@ -534,12 +384,10 @@ std::string HostedGroup::after_step() {
         "the data directory {} is an older copy, or the end of its log is damaged or missing: "
         "another node remembers that more was written to it. Start this node again, and the others "
         "will repair it",
-        directory_);
+        directory_.path());
   }
-  if (at >= progress_due_at_) {
-    progress_due_at_ = next_multiple(at, kProgressReportInterval);
-    transport_->broadcast_log_progress(batch);
-  }
+  report_progress(at);
+  backup_source_->on_time(at);
   // A stopped peer may be restarted from an old backup. Its log then has fewer writes than the peer
   // last reported to us, which reveals the loss. The reported counts must survive our own restart
   // too. So save them to disk soon after any peer stops or starts.
@@ -557,6 +405,29 @@ std::string HostedGroup::after_step() {
   store_batch_counts_at_ = at + options_.thresholds.store_batch_counts_interval;
   node_file_.store_batch_counts();
   return {};
+}
+
+// Tells the peers and the clients what they must know about this node.
+void HostedGroup::report_progress(Time at) {
+  const bool has_news = identity_keeper_.step(node_->raft());
+  transport_->announce_identity(node_->feature_level() >= FeatureLevel::k2);
+  if (!has_news && at < progress_due_at_) return;
+  progress_due_at_ = next_multiple(at, kProgressReportInterval);
+  net::LogProgress progress;
+  progress.set_commit_index(node_->raft().commit_index().value());
+  identity_keeper_.fill_in(progress);
+  transport_->broadcast_log_progress(wal_->durable_batch(), std::move(progress));
+}
+
+void HostedGroup::on_peer_reached() {
+  progress_due_at_ = Time::min();
+  has_new_input_ = true;
+}
+
+void HostedGroup::on_progress(NodeId peer, const net::LogProgress& progress) {
+  identity_keeper_.on_progress(peer, progress);
+  readiness_.on_commit_index(peer, LogIndex(progress.commit_index()), now());
+  if (node_file_.group_identity() == 0) has_new_input_ = true;
 }
 
 // If the group's members have changed, passes the new list to the transport, and saves it in the
@@ -679,66 +550,33 @@ std::string HostedGroup::on_snapshot_command() {
   return {};
 }
 
+net::BackupPart HostedGroup::on_backup_request(Endpoint client, const net::BackupRequest& request) {
+  if (backup_source_) return backup_source_->answer(client, request, now());
+  net::BackupPart part;
+  part.set_error("it has not started yet");
+  return part;
+}
+
 std::string HostedGroup::on_transfer_command(NodeId to) {
-  if (!started_ || !node_->raft().is_leader()) return "the node is not the leader";
-  if (to == options_.id) return "it is already the leader";
-  if (to != kNoNode && !node_->raft().members().is_voter(to)) {
-    return fmt::format("node {} is not a voter. 'tallyctl members' lists all members", to.value());
-  }
-  // Refuse to transfer the leadership to a follower that cannot take over. The attempt would only
-  // block the clients, because the leader accepts no increments during a transfer.
-  for (const Raft::Follower& follower : node_->raft().followers()) {
-    if (follower.id != to) continue;
-    if (follower.is_silent) return fmt::format("node {} does not answer the leader", to.value());
-    if (follower.state == "repair") return fmt::format("node {} is being repaired", to.value());
-  }
   has_new_input_ = true;
-  node_->request_transfer(to);
-  return {};
+  return started_ ? transfer_leadership(*node_, to) : "the node is not the leader";
 }
 
 std::string HostedGroup::on_members_command(const net::MembersCommand& command) {
-  if (!started_ || !node_->raft().is_leader()) return "the node is not the leader";
-  const auto read = [&](const auto& messages) {
-    std::vector<Member> members;
-    for (const net::Member& message : messages) {
-      Member member = from_message(message);
-      // Clients do not know the data directory ids of existing members, so fill them in from the
-      // current member list.
-      const Member* current = node_->raft().members().find(member.id);
-      if (current != nullptr && member.directory_id == 0) {
-        member.directory_id = current->directory_id;
-      }
-      members.push_back(std::move(member));
-    }
-    return members;
-  };
-  std::vector<Member> to = read(command.to());
-  // Fill in each member's network address and data directory id, where they are missing. The list
-  // of members becomes part of the log, so nodes that are added later can read this information
-  // there.
-  fill_in_addresses(to, options_.members);
-  for (Member& member : to) {
-    if (member.directory_id != 0) continue;
-    member.directory_id =
-        member.id == options_.id ? identity_.directory_id : node_file_.peer_directory_id(member.id);
-  }
-  std::vector<PeerAddress> addresses;
-  for (const Member& member : to) {
-    if (!member.address.empty()) addresses.push_back({member.id, member.address});
-  }
-  const std::string error = members_error(addresses);
   has_new_input_ = true;
-  return error.empty() ? node_->change_members(read(command.from()), to) : error;
+  return started_ ? change_members(*node_, command, options_.members, node_file_)
+                  : "the node is not the leader";
 }
 
 // Called when a peer has refused the handshake of this node. Decides whether this node must stop.
 //
-// If this node's log is still empty, the node stops if any peer knows it with another data
-// directory: the node's disk was wiped, so it has forgotten its votes and must not vote again. It
-// also stops if most peers refuse it for any reason, because its options are probably wrong.
+// A founder that has never seen a leader stops if any peer knows it with another data directory:
+// the node's disk was wiped, so it has forgotten its votes and must not vote again. It stops if any
+// peer belongs to a group of the same name that it is no part of, because the other founders could
+// elect a leader without that peer. And at its first start, it stops if most peers refuse it for
+// any reason, because its options are probably wrong.
 //
-// If the log is not empty, a single peer cannot stop the node, because the peer itself may be
+// Later, a single peer cannot stop the node, because the peer itself may be
 // wrong. The node stops only if most peers refuse it and one of them knows it with another data
 // directory.
 //
@@ -760,7 +598,19 @@ void HostedGroup::on_refused(net::Refusal refusal, const std::string& error) {
   if (node_file_.voters().empty()) return;
   const bool other_directory = refusal == net::REFUSAL_OTHER_DIRECTORY;
   const bool refused_by_most = 2 * transport_->refusing_count() > options_.members.size() - 1;
-  if (first_start_ ? other_directory || refused_by_most : other_directory && refused_by_most) {
+  const bool other_group = refusal == net::REFUSAL_UNKNOWN_NODE ||
+                           refusal == net::REFUSAL_OTHER_VOTERS ||
+                           refusal == net::REFUSAL_WRONG_NODE;
+  if (!node_file_.is_founding()) {
+    if (other_directory && refused_by_most) failure_ = error;
+  } else if (other_group) {
+    failure_ = fmt::format(
+        "{}. This node stops, because --bootstrap would found a second cluster beside that node. "
+        "To enlarge a running cluster, start this node with --join and an empty data directory, "
+        "and run '{} add {}=HOST:PORT'",
+        error, members_command_text(name_), options_.id.value());
+  } else if (other_directory || refusal == net::REFUSAL_OTHER_BACKUP ||
+             (refused_by_most && node_file_.batch() == 0)) {
     failure_ = error;
   }
 }
@@ -812,83 +662,40 @@ void HostedGroup::apply_options() {
 void HostedGroup::on_status_request(net::Status& status) {
   status.set_id(options_.id.value());
   status.set_role("starting");
+  status.set_not_ready("the node is starting");
   status.set_cluster(options_.cluster);
   status.set_group(name_);
   for (const GroupOption& group : process_.groups) status.add_groups(group.name);
   status.set_commit(options_.commit);
   status.set_uptime_ms(static_cast<uint64_t>(
       std::chrono::duration_cast<std::chrono::milliseconds>(now() - started_at_).count()));
-  status.set_disk_free_bytes(disk_->free_bytes());
-  status.set_sync_count(disk_->sync_count());
+  status.set_disk_free_bytes(disk().free_bytes());
+  status.set_sync_count(disk().sync_count());
   status.set_insecure(process_.insecure);
   transport_->add_status(status);
   if (!started_) return;
+  describe_node(*node_, *wal_, options_, now(), status);
   const Raft& raft = node_->raft();
-  status.set_role(role_text(raft));
-  for (const Member& member : raft.members().list()) {
-    net::Member& out = *status.add_members();
-    out = to_message(member);
-    out.clear_directory_id();
-  }
-  status.set_changing_members(raft.is_changing_members());
   // Just after a restart, Raft may not know yet that this node is already a member of the group. So
   // also ask `node_file_`, which has the member list on disk.
   const bool is_joining = !raft.has_joined() && node_file_.is_waiting_to_join();
   // The operator needs the id of our data directory to add this node to the group. After the node
   // has joined, keep the id secret, because an attacker could use it to impersonate the node.
-  if (is_joining) status.set_new_directory_id(identity_.directory_id);
-  status.set_priority(raft.priority());
-  status.set_transfer_to(raft.transfer_to().value());
-  status.set_term(raft.term().value());
-  status.set_leader(raft.leader().value());
-  status.set_first_index(raft.log().base().index.value() + 1);
-  status.set_last_index(raft.log().last_index().value());
-  status.set_durable_index(raft.durable_index().value());
-  status.set_commit_index(raft.commit_index().value());
-  status.set_applied_index(node_->state().applied_index().value());
-  status.set_snapshot_index(raft.snapshot() ? raft.snapshot()->last.index.value() : 0);
-  status.set_counters(node_->state().machine().record_count());
-  status.set_sessions(node_->state().session_count());
-  status.set_sessions_max(options_.session_count_max);
-  status.set_keys(node_->state().key_count());
-  status.set_keys_max(options_.key_count_max);
-  status.set_sessions_per_address_max(options_.address_session_count_max);
+  if (is_joining) status.set_new_directory_id(directory_.identity().directory_id);
   status.set_sessions_refused(sessions_.refused_count());
-  status.set_counters_max(options_.record_count_max);
-  status.set_state_hash(node_->state().state_hash());
-  status.set_waiting(node_->waiting_count());
   metrics_.add_to(status);
-  for (const Raft::Follower& follower : raft.followers()) {
-    for (net::Status::Peer& peer : *status.mutable_peers()) {
-      if (peer.id() != follower.id.value()) continue;
-      peer.set_replication(std::string(follower.state));
-      peer.set_match_index(follower.match_index.value());
-      peer.set_snapshot_pieces(follower.piece_count);
-      peer.set_snapshot_pieces_received(follower.received_piece_count);
-      peer.set_silent(follower.is_silent);
-      peer.set_silent_ms(static_cast<uint64_t>(
-          std::chrono::duration_cast<std::chrono::milliseconds>(now() - follower.contact_at)
-              .count()));
-    }
-  }
-  status.set_disk_full(wal_->is_full());
-  status.set_disk_needed_bytes(wal_->room_needed_bytes());
-  status.set_quorum_full(raft.is_quorum_disk_full());
-  status.set_distrusted(raft.distrusted().value());
   if (now() < obstacle_until_) status.set_obstacle(obstacle_);
-  status.set_repairing(raft.is_repairing());
-  status.set_repair_index(raft.repair_index().value());
-  if (raft.is_repairing()) status.set_damage(node_->message());
+  readiness_.judge(raft, status);
 }
 
 void HostedGroup::write_status_file() {
-  if (disk_->is_changing(kDescriptionFile)) return;
+  if (disk().is_changing(kDescriptionFile)) return;
   net::Status status;
   on_status_request(status);
   std::string text;
   CHECK(google::protobuf::TextFormat::PrintToString(status, &text));
-  disk_->replace_file(kDescriptionFile, std::move(text), [this](DiskStatus result) {
-    const std::string line = fmt::format("description {}/{}", directory_, kDescriptionFile);
+  disk().replace_file(kDescriptionFile, std::move(text), [this](DiskStatus result) {
+    const std::string line = fmt::format("description {}/{}", directory_.path(), kDescriptionFile);
     if (result == DiskStatus::kOk) return log("info", line);
     log("warning", fmt::format("{}: {}", line, to_string(result)));
   });

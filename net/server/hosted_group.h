@@ -7,15 +7,20 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "core/node/node.h"
+#include "net/backup/backup_source.h"
 #include "net/records/records_server.h"
 #include "net/redis/redis_server.h"
 #include "net/server/batching.h"
 #include "net/server/config.h"
+#include "net/server/group_directory.h"
+#include "net/server/identity_keeper.h"
 #include "net/server/metrics.h"
+#include "net/server/readiness.h"
 #include "net/system/logger.h"
 #include "net/system/platform.h"
 #include "net/tcp/front_end.h"
@@ -51,16 +56,17 @@ class HostedGroup final : private Clock,
   const std::string& name() const { return name_; }
   bool has_counters() const { return has_counters_; }
   bool has_records() const;
+  const StateMachine& machine() const { return *machine_; }
 
-  // To start the group, call these functions in this order. start_redis() and start_records() are
-  // optional. The functions return an empty string on success, and otherwise an error message.
-  std::string open_directory();
-  // REQUIRES: disk() is locked.
-  std::string load_identity();
+  // To start the group, prepare its directory(), and call these functions in this order.
+  // start_redis() and start_records() are optional. The functions return an empty string on
+  // success, and otherwise an error message.
   // REQUIRES: node_file().is_stored().
   void start_transport(bool serves_redis);
   std::string start_redis(const ListenAddress& address);
   std::string start_records(const ListenAddress& address);
+  // Writes the state from the backup. Call this until it returns true, and then check failure().
+  bool restore();
   std::string start_node();
   // Like close(), but deletes the identity file that a failed first start has created, so that the
   // operator can retry with other options. Keeps the file if a log or a peer may already depend on
@@ -83,9 +89,9 @@ class HostedGroup final : private Clock,
   // Returns an error message if the group cannot continue, and otherwise an empty string. After an
   // error, the caller must stop without sending the messages that the group has queued.
   const std::string& failure() const { return failure_; }
-  const std::string& directory() const { return directory_; }
   uint64_t record_count() const { return node_ ? node_->state().machine().record_count() : 0; }
-  DataDirectory& disk() { return *disk_; }
+  GroupDirectory& directory() { return directory_; }
+  DataDirectory& disk() const { return directory_.disk(); }
   const NodeFile& node_file() const { return node_file_; }
   Transport& transport() { return *transport_; }
 
@@ -121,6 +127,9 @@ class HostedGroup final : private Clock,
   std::string on_snapshot_command() override;
   std::string on_transfer_command(NodeId to) override;
   std::string on_members_command(const net::MembersCommand& command) override;
+  net::BackupPart on_backup_request(Endpoint client, const net::BackupRequest& request) override;
+  void on_peer_reached() override;
+  void on_progress(NodeId peer, const net::LogProgress& progress) override;
   void on_refused(net::Refusal refusal, const std::string& error) override;
   void on_peer_gone(NodeId peer) override;
   void on_transport_event(const std::string& text) override { log_event(text); }
@@ -136,9 +145,10 @@ class HostedGroup final : private Clock,
   Time front_end_deadline() const;
   std::string step(Time at);
   std::string after_step();
+  WalConfig wal_config() const;
+  void report_progress(Time at);
   void update_members();
   void disconnect();
-  std::string check_files(Time at);
   void receive(Envelope&& envelope);
   void route(Envelope&& envelope);
   bool may_send_withheld() const { return !withheld_.empty() && node_file_.has_stored_batch(); }
@@ -153,11 +163,9 @@ class HostedGroup final : private Clock,
   const ServerOptions& options_;
   const size_t position_;
   const std::string name_;
-  const std::string directory_;
   const std::string log_prefix_;  // names the group in the text log, if there are several groups
   const std::unique_ptr<StateMachine> machine_;
-  const bool has_counters_;   // machine_ consists of counters
-  const bool had_node_file_;  // the file NODE existed before this start
+  const bool has_counters_;  // machine_ consists of counters
   const Time started_at_;
   bool is_stopping_ = false;
   bool handing_over_ = false;
@@ -173,15 +181,12 @@ class HostedGroup final : private Clock,
   uint64_t last_delivered_count_ = 0;  // DataDirectory::delivered_count() after the last step
   bool has_stepped_ = false;  // the node has executed a step in this iteration of the event loop
 
-  std::unique_ptr<DataDirectory> disk_;
-  NodeFile node_file_;
-  Identity identity_;
-  bool first_start_ = false;        // nothing was ever durable in this node's log
-  Time progress_due_at_;            // when to report the size of the log to the peers again
-  Time store_batch_counts_at_;      // when to write the file NODE again
-  bool started_ = false;            // node_ exists, and takes part in its Raft group
-  Time check_files_at_;             // when to look for deleted files again
-  std::string logged_store_error_;  // what the text log has last said about writing NODE
+  GroupDirectory directory_;
+  NodeFile& node_file_ = directory_.node_file();
+  IdentityKeeper identity_keeper_{node_file_};
+  Time progress_due_at_;        // when to report the size of the log to the peers again
+  Time store_batch_counts_at_;  // when to write the file NODE again
+  bool started_ = false;        // node_ exists, and takes part in its Raft group
   // What the node has sent while the file NODE does not say durably that there is a log. Nobody may
   // rely on the log until then, because a lost log would look like one that was never written.
   std::vector<Envelope> withheld_;
@@ -189,6 +194,8 @@ class HostedGroup final : private Clock,
   std::unique_ptr<Transport> transport_;
   std::unique_ptr<Wal> wal_;
   std::unique_ptr<Node> node_;
+  std::optional<BackupSource> backup_source_;  // set when the node has started
+  Readiness readiness_;
   // The members that the transport has been told to connect to. update_members() updates this list
   // when the group's membership changes.
   MemberList members_;

@@ -270,6 +270,13 @@ std::string Metrics::text(const std::vector<Source>& groups, const PortCounts& p
   }
   add_gauge(families, "tally_connections", "Connections that other nodes and clients have opened",
             groups.front().status.connections());
+  families.push_back(family("tally_certificate_expiry_timestamp_seconds",
+                            "Only with TLS: when this node's certificate, or one that signs it, "
+                            "expires, in seconds since 1970",
+                            MetricType::Gauge));
+  if (const uint64_t expires_at = groups.front().status.certificate_expires_at(); expires_at != 0) {
+    add_value(families.back(), expires_at);
+  }
   add_counter(families, "tally_clients_cut_off_total",
               "Clients disconnected because they did not read their answers", port.cut_off);
   add_counter(families, "tally_sent_messages_total", "Messages to other nodes", port.peer_messages);

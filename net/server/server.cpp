@@ -21,23 +21,6 @@ constexpr Duration kSlowSyncThreshold = std::chrono::milliseconds(1);
 // the slow sync took.
 constexpr int kSlowSyncFactor = 10;
 
-// Returns an empty string if this node can serve clients. Otherwise, returns the reason why clients
-// should use another node.
-std::string not_ready_reason(const net::Status& status) {
-  if (status.leader() == 0) return "no leader is known";
-  if (!status.obstacle().empty()) return printable(status.obstacle());
-  if (status.applied_index() == 0) return "no log entry has been applied yet";
-  if (status.disk_full()) {
-    return fmt::format(
-        "the disk is full: writes are refused until {} bytes are free; only {} are free now",
-        status.disk_needed_bytes(), status.disk_free_bytes());
-  }
-  if (status.quorum_full()) {
-    return "writes are refused because too many voters have a full disk or do not answer";
-  }
-  return {};
-}
-
 }  // namespace
 
 Server::Server(Platform& platform, const ServerOptions& options, const StateMachine& machine,
@@ -295,7 +278,7 @@ std::string Server::monitoring_page(std::string_view path, int& code) {
       return "the node is stopping\n";
     }
     for (const auto& group : groups_) {
-      const std::string error = not_ready_reason(group->metrics().status);
+      const std::string error = group->metrics().status.not_ready();
       if (error.empty()) continue;
       code = 503;
       return fmt::format("{}\n", with_group_name(*group, error));

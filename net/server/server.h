@@ -75,6 +75,7 @@ class Server final {
     kLocking,      // the data directories, which a process that was just killed may still hold
     kStoring,      // new files NODE, which peers must not hear of before they are durable
     kAskingPeers,  // whether this node's disk was wiped or restored from an old backup
+    kRestoring,    // the state from a backup, if there is one
     kServing,
     kClosing,  // the last changes of the files NODE
     kEnded,
@@ -94,14 +95,16 @@ class Server final {
   PortConfig port_config();
   std::string create_groups();
   std::string lock_directories();
+  std::string load_backup();
   std::string listen();
   std::string ask_peers();
+  std::string restore();
   std::string start_nodes();
 
   void enter(Step step, Time timeout);
   void close();
   void continue_close();
-  bool has_connections() const { return step_ == Step::kAskingPeers || step_ == Step::kServing; }
+  bool has_connections() const { return step_ >= Step::kAskingPeers && step_ <= Step::kServing; }
   bool is_stopped() const;
   std::string failure_of_groups() const;
   std::string with_group_name(const HostedGroup& group, const std::string& error) const;

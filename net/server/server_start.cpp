@@ -88,6 +88,7 @@ void Server::continue_start() {
     if (step_ == Step::kLocking) failure_ = lock_directories();
     if (step_ == Step::kStoring) failure_ = listen();
     if (step_ == Step::kAskingPeers) failure_ = ask_peers();
+    if (step_ == Step::kRestoring) failure_ = restore();
   }
   if (!failure_.empty() || is_stopped()) close();
 }
@@ -209,30 +210,60 @@ std::string Server::lock_directories() {
   while (locked_count_ < groups_.size()) {
     HostedGroup& group = *groups_[locked_count_];
     if (opened_count_ == locked_count_) {
-      const std::string error = group.open_directory();
+      const std::string error = group.directory().open();
       if (!error.empty()) return with_group_name(group, error);
       ++opened_count_;
       step_timeout_ = platform_.now() + kLockWaitMax;
     }
     if (group.disk().lock()) {
       ++locked_count_;
-      const std::string error = group.load_identity();
+      const std::string error = group.directory().load_identity();
       if (!error.empty()) return with_group_name(group, error);
       continue;
     }
     const DataDirectory::LockFailure why = group.disk().lock_failure();
     if (!why.is_locked_elsewhere) {
       return with_group_name(group, fmt::format("{}: cannot open the files in this directory: {}",
-                                                group.directory(), why.error));
+                                                group.directory().path(), why.error));
     }
     retry_lock_at_ = platform_.now() + kLockRetryDelay;
     if (platform_.now() < step_timeout_) return {};
     return with_group_name(
         group, fmt::format("--data: the directory {} is in use by another process (its file LOCK "
                            "is locked). Is this node already running?",
-                           group.directory()));
+                           group.directory().path()));
   }
-  enter(Step::kStoring, kNever);
+  std::string error = load_backup();
+  if (error.empty()) enter(Step::kStoring, kNever);
+  return error;
+}
+
+// Reads the file of --restore, if this start founds the cluster or continues an interrupted
+// restore.
+std::string Server::load_backup() {
+  const bool is_first_start = std::all_of(groups_.begin(), groups_.end(), [](const auto& each) {
+    return each->directory().is_unused();
+  });
+  std::vector<HostedGroup*> wanting;
+  std::map<std::string, const StateMachine*> machines;
+  for (const auto& group : groups_) {
+    machines[group->name()] = &group->machine();
+    const bool was_interrupted =
+        group->directory().is_unused() && group->node_file().restored_from() != 0;
+    if (is_first_start || was_interrupted) wanting.push_back(group.get());
+  }
+  LoadedBackup backup;
+  if (!options_.restore.empty() && wanting.empty()) {
+    log("info", "restore ignored: this node has used its data directory before");
+  } else if (!options_.restore.empty()) {
+    backup = tally::load_backup(platform_, options_.restore, machines,
+                                [this](const std::string& text) { log("info", text); });
+    if (!backup.error.empty()) return backup.error;
+  }
+  for (HostedGroup* group : wanting) {
+    const std::string error = group->directory().begin_with(backup);
+    if (!error.empty()) return with_group_name(*group, error);
+  }
   return {};
 }
 
@@ -280,6 +311,22 @@ std::string Server::ask_peers() {
   });
   std::string error = failure_of_groups();
   if (!error.empty() || (!has_tried_all && now < step_timeout_)) return error;
+  enter(Step::kRestoring, kNever);
+  return {};
+}
+
+// Writes what the backup has for each group, and then starts the nodes.
+std::string Server::restore() {
+  const Time now = platform_.now();
+  port_->on_time(now);
+  bool has_ended = true;
+  for (const auto& group : groups_) {
+    group->transport().on_time(now);
+    has_ended = group->restore() && has_ended;
+  }
+  port_->flush();
+  std::string error = failure_of_groups();
+  if (!error.empty() || !has_ended) return error;
   error = start_nodes();
   if (error.empty()) enter(Step::kServing, kNever);
   return error;

@@ -27,7 +27,15 @@ inline std::string_view to_string(Permission permission) {
 }
 
 // The commands of Tally's own protocol, as opposed to those of the Redis protocol.
-enum class NativeCommand : uint8_t { kQuery, kStatus, kChange, kSnapshot, kTransfer, kMembers };
+enum class NativeCommand : uint8_t {
+  kQuery,
+  kStatus,
+  kChange,
+  kSnapshot,
+  kBackup,
+  kTransfer,
+  kMembers
+};
 
 struct NativeCommandRow {
   NativeCommand command;
@@ -42,6 +50,7 @@ inline constexpr NativeCommandRow kNativeCommands[] = {
     {NativeCommand::kChange, Permission::kCount,
      "inc, outcome, bench, counters --remove, execute, put, merge, delete"},
     {NativeCommand::kSnapshot, Permission::kAdminister, "snapshot"},
+    {NativeCommand::kBackup, Permission::kAdminister, "backup"},
     {NativeCommand::kTransfer, Permission::kAdminister, "transfer, rebalance"},
     {NativeCommand::kMembers, Permission::kAdminister, "members add, members replace, ..."},
 };

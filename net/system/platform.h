@@ -93,6 +93,12 @@ class Platform {
   // ---- Files. These calls wait for the disk, so they are for starting and for reloading.
 
   virtual FileContent read_file(const std::string& path) = 0;
+  // For files of any size: reads up to `length` bytes at `offset`, and none at the end of the file.
+  virtual FileContent read_file_part(const std::string& path, uint64_t offset, size_t length) {
+    FileContent file = read_file(path);
+    file.bytes = file.bytes.erase(0, offset).substr(0, length);
+    return file;
+  }
   // Returns the sorted names of the directories in `path`.
   virtual std::vector<std::string> list_directories(const std::string& path) = 0;
   // Opens a data directory, and creates it durably if its parent exists and it does not.

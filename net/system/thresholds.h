@@ -31,10 +31,11 @@ struct Thresholds {
 
   // Answers are sent at the end of a turn, or earlier if a client has this many bytes of them.
   size_t send_early_bytes_min = size_t{2} << 10;
-  // A client is disconnected if its unread answers have more bytes than this.
-  size_t client_queue_bytes_max = size_t{4} << 20;
-  // While the unread answers of all clients together have more bytes than this, a client may have
-  // only `slow_client_queue_bytes_max`.
+  // A client is disconnected if its unread answers have more bytes than this. That is above
+  // the longest answers to all requests that a client may have under way.
+  size_t client_queue_bytes_max = size_t{9} << 20;
+  // While the unread answers of all clients together have more bytes than this, the clients with
+  // the most are disconnected, if they have more than `slow_client_queue_bytes_max`.
   size_t all_clients_queue_bytes_max = size_t{256} << 20;
   size_t slow_client_queue_bytes_max = size_t{64} << 10;
   // Messages to a peer are dropped while its connection has more unsent bytes than this.

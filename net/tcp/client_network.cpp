@@ -12,6 +12,8 @@ namespace {
 // After a connection to a node has failed or was refused, the client waits this long before it
 // connects to the same node again.
 constexpr Duration kRetryAfter = std::chrono::milliseconds(50);
+// How long a new client waits for the other nodes after the first has answered its handshake.
+constexpr Duration kPatience = std::chrono::milliseconds(100);
 
 }  // namespace
 
@@ -65,7 +67,8 @@ ClientNetwork::Link* ClientNetwork::open_link(NodeId to) {
   }
   link.retry_at = now + kRetryAfter;
   link.connected = false;
-  link.handshake_accepted = false;
+  link.reply.reset();
+  link.is_admitted = link.asks_status = false;
   link.waiting.clear();
   link.why = link.connection->connect(link.address, {credentials_, link.id});
   if (link.why.empty()) return &link;
@@ -78,7 +81,9 @@ std::string ClientNetwork::connection_error(NodeId node) const {
   if (!link.connection->is_open()) return "not connected";
   if (link.connection->stream().is_handshaking()) return "no answer to the TLS handshake in time";
   if (!link.connected) return "the connection attempt timed out";
-  if (link.handshake_accepted) return {};
+  if (link.reply) {
+    return link.waiting.empty() ? "" : identity_->objection(link.reply->identity());
+  }
   return "connected, but got no answer to the handshake: the node is paused, or the port belongs "
          "to another program";
 }
@@ -101,8 +106,9 @@ bool ClientNetwork::are_all_hosts_unknown() const {
 void ClientNetwork::send(NodeId to, ClientRequest&& request) {
   Link* link = open_link(to);
   if (link == nullptr) return;
-  if (!link->handshake_accepted) {
+  if (!link->is_admitted) {
     link->waiting.push_back(std::move(request));
+    if (identity_->value() == 0 && !is_choosing_) greet_all();
     return;
   }
   link->connection->queue({kFirstClient, endpoint_of(to), std::move(request)});
@@ -110,10 +116,80 @@ void ClientNetwork::send(NodeId to, ClientRequest&& request) {
 
 void ClientNetwork::send(NodeId to, const net::NetMessage& message) {
   Link* link = open_link(to);
-  if (link != nullptr) link->connection->queue(message);
+  if (link == nullptr) return;
+  link->asks_status = message.has_status_request();
+  link->connection->queue(message);
+}
+
+void ClientNetwork::greet_all() {
+  is_choosing_ = true;
+  for (Link& link : links_) {
+    if (platform_.now() >= link.retry_at) open_link(link.id);
+  }
+}
+
+std::vector<Witness> ClientNetwork::witnesses() const {
+  std::vector<Witness> all;
+  for (const Link& link : links_) {
+    if (identity_->has_guessed_list() && !link.reply && !link.connection->is_open()) continue;
+    Witness& witness = all.emplace_back(Witness{link.id, link.address});
+    if (link.reply) {
+      witness.state = Witness::State::kAnswered;
+      witness.reply = *link.reply;
+    } else if (!link.connection->is_open()) {
+      witness.state = Witness::State::kSilent;
+    }
+  }
+  return all;
+}
+
+bool ClientNetwork::admits(const Link& link) {
+  return identity_->admit(*link.reply) &&
+         (identity_->value() != 0 || fits_without_identity(link.id, witnesses()));
+}
+
+bool ClientNetwork::choose_identity(bool is_patient) {
+  if (identity_->value() != 0) return true;
+  const std::optional<uint64_t> choice =
+      tally::choose_identity(witnesses(), is_patient && platform_.now() < patient_until_);
+  if (choice) identity_->choose(*choice);
+  return choice.has_value();
+}
+
+// Sends the waiting requests to the nodes of this client's cluster, and fails the others.
+void ClientNetwork::admit_nodes() {
+  if (is_choosing_ && !choose_identity(/*is_patient=*/true)) return;
+  const bool has_chosen = std::exchange(is_choosing_, false);
+  for (Link& link : links_) {
+    if (link.is_admitted || !link.connection->is_open()) continue;
+    if (link.waiting.empty()) {
+      if (!has_chosen) continue;
+      link.connection->close();  // it was only a witness, and would occupy a slot of its node
+      link.retry_at = Time();
+    } else if (link.reply && admits(link)) {
+      link.is_admitted = true;
+      for (ClientRequest& request : std::exchange(link.waiting, {})) {
+        link.connection->queue({kFirstClient, endpoint_of(link.id), std::move(request)});
+      }
+    } else if (link.reply) {
+      reject(link, identity_->objection(link.reply->identity()));
+    }
+  }
+  if (!has_chosen) return;
+  patient_until_ = kNever;
+  patience_ = nullptr;
+}
+
+// Closes a connection on which no request was sent.
+void ClientNetwork::reject(Link& link, const std::string& why) {
+  link.connection->close();
+  link.retry_at = platform_.now() + kRetryAfter;
+  link.broken = true;
+  link.why = why;
 }
 
 void ClientNetwork::flush() {
+  admit_nodes();
   for (Link& link : links_) {
     if (link.connection->queued_bytes() > 0) link.connection->flush();
     if (!std::exchange(link.broken, false)) continue;
@@ -132,7 +208,8 @@ net::Hello ClientNetwork::make_hello(const Link& link) const {
   hello.set_group(group_name_);
   hello.set_kind(kind_);
   hello.set_wanted_node_id(link.id.value());
-  hello.set_has_requests(!link.waiting.empty());
+  hello.set_has_requests(!link.waiting.empty() || is_choosing_);
+  if (!link.asks_status) hello.set_identity(identity_->value());
   return hello;
 }
 
@@ -159,20 +236,26 @@ void ClientNetwork::on_net_message(Connection& connection, const net::NetMessage
     return;
   }
   const net::Refusal refusal = message.hello_reply().refusal();
-  link.handshake_accepted = refusal == net::REFUSAL_NONE;
-  link.refused = !link.handshake_accepted && refusal != net::REFUSAL_TOO_MANY;
-  any_node_accepted_ = any_node_accepted_ || link.handshake_accepted;
-  if (link.handshake_accepted) {
-    connection.set_version(common_version(kWireVersion, message.hello_reply().wire_version()));
-    for (ClientRequest& request : std::exchange(link.waiting, {})) {
-      connection.queue({kFirstClient, endpoint_of(link.id), std::move(request)});
-    }
+  link.refused = refusal != net::REFUSAL_NONE && refusal != net::REFUSAL_TOO_MANY;
+  if (refusal == net::REFUSAL_NONE) return on_accepted(link, message.hello_reply());
+  reject(link, fmt::format("refused: {}", refusal_text(make_hello(link), refusal)));
+}
+
+void ClientNetwork::on_accepted(Link& link, const net::HelloReply& reply) {
+  any_node_accepted_ = true;
+  link.reply = reply;
+  link.connection->set_version(common_version(kWireVersion, reply.wire_version()));
+  if (!link.is_admitted) {
+    if (identity_->value() != 0 || patience_ != nullptr) return;
+    patient_until_ = platform_.now() + kPatience;
+    patience_ = platform_.call_at(patient_until_, [] {});
     return;
   }
-  connection.close();
-  link.retry_at = platform_.now() + kRetryAfter;
-  link.broken = true;
-  link.why = fmt::format("refused: {}", refusal_text(make_hello(link), refusal));
+  // The node has learned more about the identity since it was admitted.
+  if (identity_->value() == 0) identity_->choose(reply.identity());
+  if (identity_->admit(reply)) return;
+  link.connection->close();
+  on_broken(*link.connection, identity_->objection(reply.identity()));
 }
 
 void ClientNetwork::on_broken(Connection& connection, const std::string& why) {
@@ -181,21 +264,24 @@ void ClientNetwork::on_broken(Connection& connection, const std::string& why) {
   const bool refused = connection.tls_failure() == TlsFailure::kCertificate;
   link.refused = link.refused || refused;
   const bool connected = std::exchange(link.connected, false) && !refused;
-  const bool handshake_accepted = std::exchange(link.handshake_accepted, false);
+  const bool was_admitted = std::exchange(link.is_admitted, false);
   owner_.on_node_broken(link.id,
-                        handshake_accepted || !connected
+                        link.reply || !connected
                             ? why
                             : fmt::format("{} (before the node answered the handshake)", why),
-                        /*maybe_arrived=*/handshake_accepted);
+                        /*maybe_arrived=*/was_admitted);
 }
 
 void ClientNetwork::give_up_handshakes() {
+  if (is_choosing_) choose_identity(/*is_patient=*/false);
   for (Link& link : links_) {
-    if (!link.connection->is_open() || link.handshake_accepted) continue;
+    const bool is_stuck = !link.reply || !link.waiting.empty();
+    if (!link.connection->is_open() || !is_stuck) continue;
     const std::string why = connection_error(link.id);
     link.connection->close();
     owner_.on_node_broken(link.id, why, /*maybe_arrived=*/false);
   }
+  is_choosing_ = false;  // the next request greets the nodes again
 }
 
 }  // namespace tally

@@ -10,17 +10,23 @@
 // or if another program uses its address, the client knows that its request was not executed, and
 // can safely send it to another node.
 //
+// And they are sent only to nodes of one cluster, even if another has the same name
+// (net/tcp/identity_choice.h).
+//
 // If there are TLS credentials, all connections use TLS, and each node must prove its identity with
 // a certificate.
 #pragma once
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "core/wire/message.h"
 #include "net/tcp/connection.h"
+#include "net/tcp/identity_choice.h"
 #include "net/tcp/transport.h"
 
 namespace tally {
@@ -57,6 +63,12 @@ class ClientNetwork final : private ConnectionOwner {
   // Makes nodes refuse this client unless their state machine has this name, such as "counters".
   void require_kind(const std::string& kind) { kind_ = kind; }
 
+  // Makes this object keep to the same cluster as all others that share `identity`.
+  void share_identity(std::shared_ptr<KeptIdentity> identity) { identity_ = std::move(identity); }
+  // Chooses an identity from the handshakes so far, unless there is one. Returns false if that
+  // needs more of them. Requests do this by themselves, but messages do not.
+  bool choose_identity(bool is_patient);
+
   void send(NodeId to, ClientRequest&& request);
   void send(NodeId to, const net::NetMessage& message);
   // Sends all queued messages. Must be called once in every iteration of the event loop. Calls
@@ -84,13 +96,15 @@ class ClientNetwork final : private ConnectionOwner {
     NodeId id;
     std::string address;
     std::unique_ptr<Connection> connection;
-    Time retry_at{};                  // do not connect again before this time
-    bool broken = false;              // flush() must report that there is no connection
-    std::string why;                  // the error message that flush() must report
-    bool connected = false;           // the connection is established, including the TLS handshake
-    bool handshake_accepted = false;  // the node has accepted the handshake
-    bool refused = false;  // the node has refused the last handshake, and would refuse it again
-    // Requests that must wait until the node has accepted the handshake.
+    Time retry_at{};         // do not connect again before this time
+    bool broken = false;     // flush() must report that there is no connection
+    std::string why;         // the error message that flush() must report
+    bool connected = false;  // the connection is established, including the TLS handshake
+    std::optional<net::HelloReply> reply;  // the node has accepted the handshake
+    bool is_admitted = false;  // the node belongs to this client's cluster, and gets its requests
+    bool asks_status = false;  // a node of another cluster may answer, too
+    bool refused = false;      // the node has refused the last handshake, and would refuse it again
+    // Requests that must wait until the node is admitted.
     std::vector<ClientRequest> waiting;
   };
 
@@ -99,6 +113,12 @@ class ClientNetwork final : private ConnectionOwner {
   void on_net_message(Connection& connection, const net::NetMessage& message) override;
   void on_broken(Connection& connection, const std::string& why) override;
   Link* open_link(NodeId to);
+  void greet_all();
+  std::vector<Witness> witnesses() const;
+  bool admits(const Link& link);
+  void admit_nodes();
+  void on_accepted(Link& link, const net::HelloReply& reply);
+  void reject(Link& link, const std::string& why);
   net::Hello make_hello(const Link& link) const;
   size_t index_of(NodeId node) const;
 
@@ -110,6 +130,11 @@ class ClientNetwork final : private ConnectionOwner {
   ClientNetworkOwner& owner_;
   std::string kind_;  // see require_kind(); empty: any kind
   std::vector<Link> links_;
+  std::shared_ptr<KeptIdentity> identity_ = std::make_shared<KeptIdentity>();
+  bool is_choosing_ = false;  // all nodes were greeted, to choose an identity
+  // While choosing: from when on slow nodes are not waited for, and the timer that wakes the owner.
+  Time patient_until_ = kNever;
+  std::unique_ptr<Pending> patience_;
   bool any_node_accepted_ = false;  // any node has accepted a handshake since the start
 };
 

@@ -5,9 +5,10 @@
 namespace tally {
 namespace {
 
-// The minimum time between two checks for expired sessions of one IP address. A check takes about a
-// millisecond, which is too slow to repeat for every request.
-constexpr Duration kCleanupInterval = std::chrono::seconds(1);
+// The time between two checks for ended sessions of one IP address, for each of its sessions. A
+// check takes a hundredth of this. A longer pause would refuse clients for sessions that they have
+// closed.
+constexpr Duration kCleanupPause = std::chrono::microseconds(10);
 constexpr size_t kCleanupThresholdMin = 1024;
 
 }  // namespace
@@ -19,7 +20,7 @@ std::string HeldSessions::try_reserve(Origin origin, Time now) {
   // refusing the request.
   if (is_full() && now >= entry.next_cleanup_at) {
     remove_expired(entry);
-    entry.next_cleanup_at = now + kCleanupInterval;
+    entry.next_cleanup_at = now + kCleanupPause * static_cast<int64_t>(entry.sessions.size());
   }
   if (is_full()) {
     ++refused_count_;

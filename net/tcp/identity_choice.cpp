@@ -6,6 +6,7 @@
 #include <map>
 
 #include "core/check.h"
+#include "net/system/address.h"
 
 namespace tally {
 namespace {
@@ -13,26 +14,32 @@ namespace {
 // How well a node knows the other nodes in the client's list.
 enum class Acquaintance : uint8_t {
   kNone,
-  // It knows their ids, and cannot reach them either. That is all that a node can show if the
-  // client uses other names or addresses than the nodes do.
+  // It knows their ids, and is not connected to them. That is all that a node can show if they
+  // have yet to join, or if the client uses other addresses than the nodes do.
   kMissesThem,
   kKnowsAnAddress,
 };
+
+bool is_of_older_release(const net::HelloReply& reply) {
+  return reply.wire_version() < kFirstVersionWithIdentities;
+}
 
 Acquaintance acquaintance_of(const Witness& witness, const std::vector<Witness>& witnesses) {
   bool misses_one = false;
   bool is_contradicted = false;
   for (const Witness& other : witnesses) {
     if (other.id == witness.id) continue;
-    is_contradicted = is_contradicted || other.reply.identity() != 0;
+    const bool client_reaches = other.state == Witness::State::kAnswered;
+    const bool has_own_cluster = other.reply.identity() != 0 || is_of_older_release(other.reply);
+    is_contradicted = is_contradicted || (client_reaches && has_own_cluster);
     for (const net::HelloReply::Neighbour& neighbour : witness.reply.neighbours()) {
       if (neighbour.id() != other.id.value()) continue;
       const auto& addresses = neighbour.addresses();
-      if (std::find(addresses.begin(), addresses.end(), other.address) != addresses.end()) {
+      const auto is_same = [&](const auto& each) { return is_same_address(each, other.address); };
+      if (std::any_of(addresses.begin(), addresses.end(), is_same)) {
         return Acquaintance::kKnowsAnAddress;
       }
-      const bool client_reaches = other.state == Witness::State::kAnswered;
-      misses_one = misses_one || (!neighbour.connected() && !client_reaches);
+      misses_one = misses_one || !neighbour.connected();
       is_contradicted = is_contradicted || (neighbour.connected() && !client_reaches);
     }
   }
@@ -75,15 +82,30 @@ std::optional<uint64_t> choose_identity(const std::vector<Witness>& witnesses, b
   return winner;
 }
 
+bool fits_without_identity(NodeId id, const std::vector<Witness>& witnesses) {
+  size_t count = 0;
+  bool another_fits = false;
+  for (const Witness& witness : witnesses) {
+    if (witness.state != Witness::State::kAnswered || witness.reply.identity() != 0) continue;
+    ++count;
+    const bool knows_others = acquaintance_of(witness, witnesses) != Acquaintance::kNone;
+    if (witness.id == id && (knows_others || is_of_older_release(witness.reply))) return true;
+    another_fits = another_fits || knows_others;
+  }
+  return !another_fits && (count > 1 || witnesses.size() == 1);
+}
+
 void KeptIdentity::choose(uint64_t value) {
   CHECK(value_ == 0, "a client changes its cluster");
   value_ = value;
 }
 
 bool KeptIdentity::admit(const net::HelloReply& reply) {
-  if (reply.identity() == 0) return admits_nodes_without_;
+  if (reply.identity() == 0) {
+    return value_ == 0 || (admits_older_release_ && is_of_older_release(reply));
+  }
   if (reply.identity() != value_) return false;
-  if (reply.all_know_identities()) admits_nodes_without_ = false;
+  if (reply.all_know_identities()) admits_older_release_ = false;
   return true;
 }
 

@@ -16,6 +16,9 @@
 
 namespace tally {
 
+// The first version of the message format whose nodes know identities.
+inline constexpr uint32_t kFirstVersionWithIdentities = 13;
+
 // A node in the client's list, and what has become of the client's greeting.
 struct Witness {
   enum class State : uint8_t { kPending, kSilent, kAnswered };
@@ -33,22 +36,32 @@ struct Witness {
 // foreign node while the client's own cluster is down.
 std::optional<uint64_t> choose_identity(const std::vector<Witness>& witnesses, bool is_patient);
 
+// Returns true if a client that has no identity may use the node `id`, which has none either: its
+// cluster is new, or is being updated. It must not look like a stranger among the witnesses.
+bool fits_without_identity(NodeId id, const std::vector<Witness>& witnesses);
+
 // The identity that a client keeps to. All connections of the client to one group share it.
 class KeptIdentity {
  public:
+  // `has_guessed_list`: the client tries default addresses, so silence there means nothing.
+  explicit KeptIdentity(bool has_guessed_list = false) : has_guessed_list_(has_guessed_list) {}
+
+  bool has_guessed_list() const { return has_guessed_list_; }
   uint64_t value() const { return value_; }  // 0: none was chosen yet
   // REQUIRES: value() is 0.
   void choose(uint64_t value);
   // Returns true if the node that has sent `reply` may get requests, and learns from the reply.
-  // Until an identity is chosen, only nodes without one may.
+  // Until an identity is chosen, only nodes without one may. Afterwards, a node without one may
+  // only if it runs an older release.
   bool admit(const net::HelloReply& reply);
   // Says why a node with this identity is not admitted.
   std::string objection(uint64_t identity) const;
 
  private:
+  const bool has_guessed_list_;
   uint64_t value_ = 0;
   // While a cluster is being updated, some of its nodes cannot name its identity.
-  bool admits_nodes_without_ = true;
+  bool admits_older_release_ = true;
 };
 
 // Returns an identity as people see it: 16 hexadecimal digits.

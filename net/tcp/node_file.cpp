@@ -146,6 +146,34 @@ void NodeFile::remove() {
   if (exists()) save(net::NodeFile());
 }
 
+void NodeFile::store_identity_record(const net::IdentityRecord& record) {
+  *content_.mutable_identity() = record;
+  save(content_);
+}
+
+uint64_t NodeFile::fingerprint(const std::vector<Member>& members) const {
+  std::string text = "identity";
+  for (const Member& member : members) {
+    const bool is_self = member.id.value() == content_.node_id();
+    text += fmt::format(" {}", is_self ? directory_id() : peer_directory_id(member.id));
+  }
+  char hash[EVP_MAX_MD_SIZE];
+  CHECK(EVP_Digest(text.data(), text.size(), reinterpret_cast<unsigned char*>(hash), nullptr,
+                   EVP_sha256(), nullptr) == 1);
+  return std::max<uint64_t>(get_little_endian<uint64_t>(hash), 1);
+}
+
+void NodeFile::store_restored_from(uint64_t checksum) {
+  content_.set_restored_from(checksum);
+  save(content_);
+}
+
+std::vector<NodeId> NodeFile::known_peers() const {
+  std::vector<NodeId> ids;
+  for (const auto& peer : content_.peers()) ids.emplace_back(peer.id());
+  return ids;
+}
+
 std::vector<NodeId> NodeFile::voters() const {
   return {content_.voters().begin(), content_.voters().end()};
 }

@@ -100,6 +100,24 @@ class NodeFile {
   const std::string& kind() const { return content_.kind(); }
   // Records the name of the state machine. It is written to disk with the next change of the file.
   void set_kind(const std::string& kind) { content_.set_kind(kind); }
+  // What this node has stored about its group's identity (net/server/identity_agreement.h).
+  const net::IdentityRecord& identity_record() const { return content_.identity(); }
+  void store_identity_record(const net::IdentityRecord& record);
+  // Returns the identity of the group, or 0 if it is not settled.
+  uint64_t group_identity() const {
+    return identity_record().settled() ? identity_record().value() : 0;
+  }
+  // Returns a hash of the data directories of `members`, as far as they are known. It is not 0,
+  // and does not reveal their ids. It serves as a fresh identity, so that a group whose nodes all
+  // go back to release 1d7198a1, and forget theirs, usually gets the same one again.
+  uint64_t fingerprint(const std::vector<Member>& members) const;
+  // The checksum of the backup from which this node was founded, or 0.
+  uint64_t restored_from() const { return content_.restored_from(); }
+  void store_restored_from(uint64_t checksum);
+  // Returns true if this node has founded its group, but has never seen it work.
+  bool is_founding() const { return !was_added() && (batch() == 0 || kind().empty()); }
+  // Returns the ids of all nodes whose data directories are known, including former members.
+  std::vector<NodeId> known_peers() const;
   // Returns the voters with which the group began. The result is empty if this node joined the
   // group later.
   std::vector<NodeId> voters() const;

@@ -10,6 +10,9 @@ namespace {
 
 using std::chrono::milliseconds;
 
+// An accepted connection is closed if its handshake takes longer than this. It is long enough for a
+// busy client that loses a packet or two. A flood is handled by closing the oldest connections.
+constexpr Duration kAcceptedHandshakeTimeout = std::chrono::seconds(5);
 // The node always has room for this many connections that are still in their handshake, even when
 // it has reached its client limit.
 constexpr size_t kReservedHandshakeCount = 128;
@@ -66,6 +69,10 @@ void Port::remember_peer_origin(const Connection& connection) {
 
 void Port::add_status(net::Status& status) const {
   status.set_connections(inbound_.size());
+  if (config_.credentials != nullptr) {
+    status.set_wall_time(static_cast<uint64_t>(platform_.wall_time() / std::chrono::seconds(1)));
+    status.set_certificate_expires_at(config_.credentials->expires_at());
+  }
   // allow(unordered-iteration): it only counts
   const auto plain_count = std::count_if(inbound_.begin(), inbound_.end(), [&](const auto& each) {
     return each.second.handshake_accepted && lacks_tls(*each.second.connection);
@@ -163,23 +170,34 @@ void Port::enforce_queue_limits(Inbound& inbound) {
   const size_t left = inbound.connection->queued_bytes();
   unsent_bytes_ += left - inbound.unsent_bytes;
   inbound.unsent_bytes = left;
-  if (unsent_bytes_ > config_.thresholds.all_clients_queue_bytes_max) {
-    // The answers that clients have not read yet seem to use more memory than allowed. But
-    // unsent_bytes_ may be out of date, because clients may have read some answers in the meantime.
-    // Compute it again before disconnecting anybody.
-    unsent_bytes_ = 0;
-    // allow(unordered-iteration): it only adds up
-    for (auto& [endpoint, each] : inbound_) {
-      each.unsent_bytes = each.connection->queued_bytes();
-      unsent_bytes_ += each.unsent_bytes;
+  const Thresholds& limits = config_.thresholds;
+  if (left > limits.client_queue_bytes_max) return cut_off(inbound);
+  if (unsent_bytes_ <= limits.all_clients_queue_bytes_max) return;
+  // The answers that clients have not read yet seem to use more memory than allowed. But
+  // unsent_bytes_ may be out of date, because clients may have read some answers in the meantime.
+  // Compute it again before disconnecting anybody.
+  unsent_bytes_ = 0;
+  std::vector<std::pair<size_t, uint64_t>> slow;
+  // allow(unordered-iteration): it adds up, and `slow` is sorted
+  for (auto& [endpoint, each] : inbound_) {
+    each.unsent_bytes = each.connection->queued_bytes();
+    unsent_bytes_ += each.unsent_bytes;
+    if (each.unsent_bytes > limits.slow_client_queue_bytes_max) {
+      slow.emplace_back(each.unsent_bytes, endpoint);
     }
   }
-  const bool too_much = left > config_.thresholds.client_queue_bytes_max ||
-                        (left > config_.thresholds.slow_client_queue_bytes_max &&
-                         unsent_bytes_ > config_.thresholds.all_clients_queue_bytes_max);
-  if (!too_much) return;
+  // Those who use the most go first, and not the client that happens to be answered now.
+  std::sort(slow.begin(), slow.end());
+  for (; !slow.empty() && unsent_bytes_ > limits.all_clients_queue_bytes_max; slow.pop_back()) {
+    cut_off(inbound_.at(slow.back().second));
+  }
+}
+
+void Port::cut_off(Inbound& inbound) {
   ++counts_.cut_off;
-  on_event_(fmt::format("client cut off: it does not read its answers queued_bytes={}", left));
+  on_event_(fmt::format("client cut off: it does not read its answers queued_bytes={}",
+                        inbound.unsent_bytes));
+  unsent_bytes_ -= std::exchange(inbound.unsent_bytes, 0);
   close_inbound(inbound);
 }
 
@@ -274,7 +292,7 @@ void Port::accept(std::unique_ptr<Socket> socket) {
       std::make_unique<Connection>(platform_, self, GroupId{cluster_id_, 0}, endpoint);
   inbound.connection->accept_all_groups();
   const Time now = platform_.now();
-  inbound.handshake_deadline = now + kHandshakeTimeout;
+  inbound.handshake_deadline = now + kAcceptedHandshakeTimeout;
   inbound.connection->set_frame_bytes_max(kSmallFrameBytesMax);
   inbound.connection->adopt(std::move(socket), config_.credentials);
   pending_handshakes_.insert(endpoint);
@@ -287,8 +305,8 @@ bool Port::has_room_for_handshake(Time now) const {
   if (pending_handshakes_.size() < kReservedHandshakeCount + slots_.free_count()) return true;
   // Too many connections are still in their handshake. We may close the oldest to make room, but
   // only if its handshake began at least kHandshakeGracePeriod ago.
-  return now >= inbound_.at(*pending_handshakes_.begin()).handshake_deadline - kHandshakeTimeout +
-                    kHandshakeGracePeriod;
+  return now >= inbound_.at(*pending_handshakes_.begin()).handshake_deadline -
+                    kAcceptedHandshakeTimeout + kHandshakeGracePeriod;
 }
 
 // Assigns one of the limited connection slots to the client. If there is no free slot, this may
@@ -429,6 +447,15 @@ void Port::accept_handshake(Inbound& inbound, uint64_t group_id) {
   *message.mutable_hello_reply() =
       users_.at(group_id)->make_hello_reply(inbound.senders.at(group_id));
   answer(inbound, group_id, message);
+}
+
+void Port::greet_clients_again(uint64_t group_id) {
+  for (const uint64_t endpoint : inbound_from(kNoNode)) {
+    Inbound& inbound = inbound_.at(endpoint);
+    if (inbound.handshake_accepted && inbound.senders.contains(group_id)) {
+      accept_handshake(inbound, group_id);
+    }
+  }
 }
 
 // Refuses a handshake. The answer contains only the general reason, because the sender may be an
@@ -575,9 +602,8 @@ void Port::on_broken(Connection& connection, const std::string& why) {
   // read all its answers.
   const bool is_normal_end =
       why == "closed by the other end" || (peer == kNoNode && why.ends_with("reset by peer"));
-  if (!found->second.handshake_accepted || !is_normal_end) {
-    on_event_(fmt::format("connection lost error=\"{}\"", why));
-  }
+  // A new client greets all nodes, and leaves those that it does not need, even in the handshake.
+  if (!is_normal_end) on_event_(fmt::format("connection lost error=\"{}\"", why));
   erase_inbound(connection.tag());
   if (peer == kNoNode) return;
   for (const auto& [group_id, user] : users_) user->on_inbound_broken(peer);

@@ -28,7 +28,7 @@ namespace tally {
 
 // The maximum number of groups in one process.
 inline constexpr size_t kGroupsMax = 256;
-// A new connection is closed if no handshake was accepted on it within this time.
+// A node gives up its attempt to connect to a peer after this time.
 inline constexpr Duration kHandshakeTimeout = std::chrono::seconds(1);
 
 // The maximum size of a message, including its frame header, before the handshake is complete.
@@ -173,6 +173,10 @@ class Port final : private ConnectionOwner {
   void send_to_peer(uint64_t group_id, Outbound& outbound, net::NetMessage message);
   void send_to_client(uint64_t group_id, const Envelope& envelope);
 
+  // Sends every client of the group a new HelloReply.
+  void greet_clients_again(uint64_t group_id);
+  bool is_connected(Endpoint client) const { return inbound_.contains(client.value()); }
+
   // Stops accepting messages from `peer` for the Raft group `group_id`, until the peer has made a
   // new handshake.
   void revoke_handshake(uint64_t group_id, NodeId peer);
@@ -229,6 +233,7 @@ class Port final : private ConnectionOwner {
   void limit_peer_connections(NodeId member, uint64_t group_id);
   void erase_closed_inbound();
   void enforce_queue_limits(Inbound& inbound);
+  void cut_off(Inbound& inbound);
   void erase_inbound(uint64_t endpoint);
   void limit_client_reads();
   bool has_room_for_handshake(Time now) const;

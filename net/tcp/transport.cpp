@@ -1,15 +1,16 @@
 #include "net/tcp/transport.h"
 
-#include <fmt/ranges.h>
+#include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "core/check.h"
 #include "core/draw.h"
 #include "core/next_multiple.h"
 #include "core/raft/replaced.h"
-#include "core/text.h"
+#include "net/tcp/identity_choice.h"
 
 namespace tally {
 namespace {
@@ -23,7 +24,6 @@ constexpr Duration kLookupTimeout = seconds(15);
 constexpr Duration kRetryMin = milliseconds(15);
 constexpr Duration kRetryMax = milliseconds(750);
 
-constexpr size_t kNameBytesMax = 255;
 // Further messages that would have to wait for the file NODE are dropped. Raft repeats them.
 constexpr size_t kDeferredMax = 32;
 
@@ -45,132 +45,19 @@ bool is_valid(const Member& member) {
 
 }  // namespace
 
-void fill_in_addresses(std::vector<Member>& members, const std::vector<PeerAddress>& nodes) {
-  for (Member& member : members) {
-    for (const PeerAddress& node : nodes) {
-      if (node.id == member.id && member.address.empty()) member.address = node.address;
-    }
-  }
-}
-
-std::string members_error(const std::vector<PeerAddress>& members) {
-  for (auto node = members.begin(); node != members.end(); ++node) {
-    if (node->id == kNoNode || node->id.value() >= kFirstClient.value()) {
-      return fmt::format("node {}: a node id must be from 1 to {}", node->id.value(),
-                         kFirstClient.value() - 1);
-    }
-    std::string host;
-    std::string port;
-    const std::string error = parse_address(node->address, host, port);
-    if (!error.empty()) return fmt::format("node {}: {}", node->id.value(), error);
-    if (std::stoul(port) == 0) {
-      return fmt::format("node {}: '{}' has port 0. Give the port that the node listens on",
-                         node->id.value(), node->address);
-    }
-    const auto same_id = [&](const PeerAddress& other) { return other.id == node->id; };
-    if (std::any_of(members.begin(), node, same_id)) {
-      return fmt::format("node {} is listed twice", node->id.value());
-    }
-    const auto other = std::find_if(members.begin(), node, [&](const PeerAddress& each) {
-      return is_same_address(each.address, node->address);
-    });
-    if (other != node) {
-      return fmt::format("nodes {} and {} have the same address {}. Each needs its own",
-                         other->id.value(), node->id.value(), node->address);
-    }
-  }
-  return {};
-}
-
-std::string cluster_or_group_name_error(std::string_view what, std::string_view label) {
-  if (label.empty() || label.size() > kNameBytesMax) {
-    return fmt::format("{}: the name has {} bytes. Give a name of 1 to {} bytes", what,
-                       label.size(), kNameBytesMax);
-  }
-  while (!label.empty()) {
-    const size_t size = utf8_sequence_bytes(label);
-    if (size == 0) return fmt::format("{}: the name is not valid UTF-8", what);
-    label.remove_prefix(size);
-  }
-  return {};
-}
-
-std::string members_command_text(std::string_view group) {
-  if (group == TransportConfig().group) return "tallyctl members";
-  return fmt::format("tallyctl --group {} members", group);
-}
-
-std::string group_subdirectory_hint(std::string_view group) {
-  return fmt::format("(if a node hosts several groups, only the subdirectory '{}')", group);
-}
-
-std::string refusal_text(const net::Hello& hello, net::Refusal refusal) {
-  // A refusing node sends only a code and no text, so that attackers learn nothing about the
-  // cluster.
-  switch (refusal) {
-    case net::REFUSAL_VERSION:
-      return fmt::format(
-          "it does not speak any of the protocol versions {} to {}, which this program speaks; "
-          "update whichever of the two is older",
-          hello.wire_version(), hello.newest_wire_version());
-    case net::REFUSAL_CLUSTER:
-      return fmt::format("it does not belong to cluster '{}'; check --cluster and the addresses",
-                         hello.cluster());
-    case net::REFUSAL_GROUP:
-      return fmt::format("it does not serve group '{}'; check --group", hello.group());
-    case net::REFUSAL_WRONG_NODE:
-      return fmt::format("it is not node {}; check --peers", hello.wanted_node_id());
-    case net::REFUSAL_UNKNOWN_NODE:
-      return fmt::format(
-          "its group has no node {}; check --id and --peers, or add the node with '{} add'",
-          hello.node_id(), members_command_text(hello.group()));
-    case net::REFUSAL_OTHER_KIND:
-      return fmt::format("its group '{}' does not store {}; {}", hello.group(), hello.kind(),
-                         hello.node_id() == 0
-                             ? "check --group and --peers"
-                             : "run the same program with the same --groups on all nodes");
-    case net::REFUSAL_OTHER_VOTERS:
-      return fmt::format("its group does not consist of nodes {}; give all nodes the same --peers",
-                         fmt::join(hello.voters(), ", "));
-    case net::REFUSAL_OTHER_DIRECTORY:
-      return fmt::format(
-          "it remembers a different data directory for node {0}: the disk of node {0} was wiped or "
-          "replaced. Restore the old directory (at least its file NODE) from any copy, and the "
-          "other nodes will repair the rest. If there is no copy, empty the directory {1}, start "
-          "the node with --join, and run '{2} replace {0} {0}=HOST:PORT'",
-          hello.node_id(), group_subdirectory_hint(hello.group()),
-          members_command_text(hello.group()));
-    case net::REFUSAL_LEFT_BEHIND:
-      return fmt::format(
-          "most nodes of the group were lost, and the group has continued without node {0} "
-          "('tallyctl unsafe-recover'). So the data of node {0} is no longer valid. To add the "
-          "node again, empty its data directory {1}, start it with --join, and run '{2} add "
-          "{0}=HOST:PORT'",
-          hello.node_id(), group_subdirectory_hint(hello.group()),
-          members_command_text(hello.group()));
-    case net::REFUSAL_CERTIFICATE:
-      return "it does not accept this connection without a suitable certificate; give --tls DIR "
-             "with a certificate for this cluster and this node or client. The log output of the "
-             "refusing node says what was wrong";
-    case net::REFUSAL_TOO_MANY:
-      return "it accepts no more connections at the moment (see tallyd's --connections-max and "
-             "--connections-per-address-max); try another node";
-    default:
-      return "it gives a reason that this release does not know; run the same release everywhere";
-  }
-}
-
 Transport::Transport(Port& port, const TransportConfig& config, NodeFile& node_file,
                      TransportOwner& owner)
     : port_(port),
       config_(config),
       group_{config.identity.cluster_id, config.identity.group_id},
       node_file_(node_file),
-      owner_(owner) {
+      owner_(owner),
+      admission_(config_, node_file, member_lists_),
+      clients_(port, config_, owner),
+      announced_identity_(node_file.group_identity()) {
   port_.add_group(group_.group_id, *this);
   set_members({});
-  for (const PeerAddress& member : config_.members) voters_.push_back(member.id.value());
-  std::sort(voters_.begin(), voters_.end());
+  admission_.expect_voters();
 }
 
 // Adds a node to peers_. Does nothing if the node is already there, or if it is this node itself.
@@ -188,9 +75,7 @@ void Transport::add_peer(NodeId id) {
 }
 
 void Transport::set_members(MemberList list) {
-  // The handshake normally refuses a peer whose list of voters differs from `voters_`. Switch this
-  // check off for good, because the nodes learn of membership changes at different times.
-  voters_.clear();
+  admission_.forget_voters();
   if (list.members.empty()) {
     for (const PeerAddress& node : config_.members) list.members.push_back({.id = node.id});
   }
@@ -304,22 +189,10 @@ Transport::Peer* Transport::find_peer(NodeId id) {
   return found == peers_.end() ? nullptr : &*found;
 }
 
-// A peer whose disk was wiped has forgotten its votes, and could vote twice. We recognise such a
-// peer by its changed `directory_id`. Returns false if `peer` must be refused for this reason.
-bool Transport::accepts(NodeId peer, uint64_t directory_id, bool was_added) const {
-  // Also accept a peer that other nodes list as a member, because it may have been added while we
-  // were down (see core/raft/member_lists.h).
-  return node_file_.accepts(peer, directory_id, was_added) ||
-         member_lists_.contains(peer, directory_id);
-}
-
 // ---- Sending ----
 
 void Transport::send(Envelope&& envelope) {
-  if (is_client(envelope.to)) {
-    if (!pending_sessions_.empty()) finish_opening_session(envelope);
-    return port_.send_to_client(group_.group_id, envelope);
-  }
+  if (is_client(envelope.to)) return clients_.send(std::move(envelope));
   Peer* peer = find_peer(node_of(envelope.to));
   // The receiver has left the group, or is so new that we do not know it yet. Dropping the message
   // is safe, because Raft retries.
@@ -336,16 +209,27 @@ void Transport::send(Envelope&& envelope) {
   port_.send_to_peer(group_.group_id, *link.outbound, envelope);
 }
 
-void Transport::broadcast_log_progress(uint64_t batch) {
-  net::NetMessage message;
-  net::LogProgress& progress = *message.mutable_log_progress();
+void Transport::broadcast_log_progress(uint64_t batch, net::LogProgress progress) {
   progress.set_batch(batch);
   progress.set_batch_proof(node_file_.sign_batch_count(batch));
   fill_in_members(progress);
+  net::NetMessage message;
+  *message.mutable_log_progress() = std::move(progress);
   for (const Peer& peer : peers_) {
     const Link& link = peer.lanes[kControl];
     if (link.ready) port_.send_to_peer(group_.group_id, *link.outbound, message);
   }
+}
+
+void Transport::announce_identity(bool all_know_identities) {
+  const uint64_t identity = node_file_.group_identity();
+  if (identity == announced_identity_ && all_know_identities == all_know_identities_) return;
+  if (identity != announced_identity_) {
+    owner_.on_transport_event(fmt::format("identity settled value={}", identity_text(identity)));
+  }
+  announced_identity_ = identity;
+  all_know_identities_ = all_know_identities;
+  if (identity != 0) port_.greet_clients_again(group_.group_id);
 }
 
 // ---- Links: the connections that this node opens to its peers ----
@@ -529,9 +413,11 @@ net::Hello Transport::make_hello(const Peer& peer) const {
   // Warning: without TLS, we might be sending it to an attacker, who could then impersonate us.
   hello.set_directory_id(config_.identity.directory_id);
   hello.set_wanted_node_id(peer.id.value());
-  for (const uint64_t voter : voters_) hello.add_voters(voter);
+  for (const uint64_t voter : admission_.voters()) hello.add_voters(voter);
   hello.set_redis_address(config_.redis_address);
   hello.set_was_added(node_file_.was_added());
+  hello.set_identity(node_file_.group_identity());
+  hello.set_restored_from(node_file_.restored_from());
   return hello;
 }
 
@@ -594,7 +480,7 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
   std::string error;
   if (reply.node_id() != peer.id.value()) {
     error = fmt::format("the node at this address is node {}", reply.node_id());
-  } else if (!accepts(peer.id, reply.directory_id(), reply.was_added())) {
+  } else if (!admission_.accepts(peer.id, reply.directory_id(), reply.was_added())) {
     error = fmt::format(
         "it has a data directory that the group does not know: it was wiped, or it is a new node "
         "that has not been added yet. Use '{0} replace' or '{0} add'",
@@ -638,6 +524,7 @@ void Transport::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
     const bool without_tls = port_.lacks_tls(connection);
     owner_.on_transport_event(fmt::format("peer reached id={} address={}{}", peer.id.value(),
                                           link.address, without_tls ? " without TLS" : ""));
+    owner_.on_peer_reached();
   }
   on_members_reported(peer.id, reply);
 }
@@ -667,64 +554,6 @@ bool Transport::has_tried_all() const {
 
 // ---- Inbound: the connections that peers and clients have opened to this node ----
 
-// Returns an empty string if the client has the permission to use `command`, and otherwise an error
-// message.
-std::string Transport::permission_error(const Sender& sender, NativeCommand command) {
-  const Permission needed = row_of(command).needs;
-  if (sender.permission >= needed) return {};
-  std::string error = fmt::format("this needs a certificate with the permission '{}', not '{}'",
-                                  to_string(needed), to_string(sender.permission));
-  owner_.on_transport_event(
-      fmt::format("request refused address={} error=\"{}\"", sender.connection->address(), error));
-  return error;
-}
-
-// Each IP address has a quota of sessions and idempotency keys. Returns the sender's address, or 0
-// ("no quota") for an administrator with a certificate.
-Origin Transport::origin_for_quota(const Sender& sender) {
-  const Connection& connection = *sender.connection;
-  const bool exempt = connection.stream().has_tls() && sender.permission == Permission::kAdminister;
-  return exempt ? Origin(0) : connection.origin();
-}
-
-// Called when a client wants to open a session. Returns an empty string if the client may do so,
-// and otherwise an error message. The number of sessions for each IP address is limited.
-std::string Transport::begin_opening_session(const Sender& sender, Envelope& envelope) {
-  const Connection& connection = *sender.connection;
-  const Origin origin = origin_for_quota(sender);
-  if (config_.sessions == nullptr || origin == Origin(0)) return {};
-  std::string error = config_.sessions->try_reserve(origin, port_.platform().now());
-  if (error.empty()) {
-    // Give the request a unique id, so that we can recognise its answer later. The client's own
-    // request id may clash with another client's.
-    const Endpoint endpoint = port_.new_endpoint();
-    pending_sessions_[endpoint.value()] = {envelope.from, origin};
-    envelope.from = endpoint;
-  } else {
-    owner_.on_transport_event(
-        fmt::format("session refused address={} error=\"{}\"", connection.address(), error));
-  }
-  return error;
-}
-
-// If `answer` responds to an "open session" request, updates the session count of the client's IP
-// address, and addresses `answer` to that client.
-void Transport::finish_opening_session(Envelope& answer) {
-  // `pending_sessions_` holds the unanswered requests to open a session.
-  const auto pending = pending_sessions_.find(answer.to.value());
-  const auto* response = std::get_if<ClientResponse>(&answer.message);
-  if (pending == pending_sessions_.end() || response == nullptr) return;
-  // Each IP address may have only a limited number of sessions. If this request has opened one,
-  // count it.
-  const bool opened = response->outcome == Outcome::kOk;
-  config_.sessions->finish_reservation(pending->second.origin,
-                                       opened ? response->index : LogIndex(0));
-  // begin_opening_session() gave the request a temporary sender address, so that we could recognize
-  // the answer. Send the answer to the real client instead.
-  answer.to = pending->second.client;
-  pending_sessions_.erase(pending);
-}
-
 net::HelloReply Transport::make_hello_reply(const Sender& sender) const {
   net::HelloReply reply;
   reply.set_node_id(config_.identity.node_id.value());
@@ -738,52 +567,39 @@ net::HelloReply Transport::make_hello_reply(const Sender& sender) const {
     reply.set_has_tls(port_.config().credentials != nullptr);
     reply.set_was_added(node_file_.was_added());
     fill_in_members(reply);
+  } else {
+    reply.set_identity(node_file_.group_identity());
+    reply.set_all_know_identities(all_know_identities_);
+    fill_in_neighbours(reply);
   }
   return reply;
 }
 
+// Lists the nodes that a client of this group may have in its own list: the members, the nodes in
+// --peers, former members, and applicants.
+void Transport::fill_in_neighbours(net::HelloReply& reply) const {
+  std::map<NodeId, net::HelloReply::Neighbour> neighbours;
+  for (const PeerAddress& node : config_.members) neighbours[node.id].add_addresses(node.address);
+  for (const Peer& peer : peers_) {
+    if (!peer.is_in_use) continue;
+    net::HelloReply::Neighbour& neighbour = neighbours[peer.id];
+    neighbour.set_connected(peer.lanes[kControl].ready);
+    const std::string address = addresses_of(peer).front();
+    const bool is_new = neighbour.addresses().empty() || neighbour.addresses(0) != address;
+    if (is_new) neighbour.add_addresses(address);
+  }
+  for (const NodeId id : node_file_.known_peers()) neighbours.try_emplace(id);
+  for (const NodeId id : admission_.applicants()) neighbours.try_emplace(id);
+  neighbours.erase(config_.identity.node_id);
+  for (auto& [id, neighbour] : neighbours) {
+    if (reply.neighbours_size() == static_cast<int>(2 * kMembersMax)) break;
+    neighbour.set_id(id.value());
+    *reply.add_neighbours() = std::move(neighbour);
+  }
+}
+
 Transport::Verdict Transport::check_handshake(const net::Hello& hello) {
-  const NodeId id(hello.node_id());
-  if (!hello.kind().empty() && hello.kind() != config_.kind) {
-    return {net::REFUSAL_OTHER_KIND,
-            fmt::format("it asks for {}, but the group stores {} on this node",
-                        hello.kind().substr(0, 100), config_.kind)};
-  }
-  if (id == kNoNode) return {};  // the remaining checks are for peers
-  if (node_file_.was_left_behind(hello.directory_id())) {
-    return {net::REFUSAL_LEFT_BEHIND,
-            fmt::format("node {0} still has its old data, but this group was formed without it "
-                        "('tallyctl unsafe-recover'). Empty its data directory {1}, start it with "
-                        "--join, and run '{2} add {0}=HOST:PORT'",
-                        hello.node_id(), group_subdirectory_hint(config_.group),
-                        members_command_text(config_.group)),
-            config_.identity.directory_id};
-  }
-  if (id == config_.identity.node_id || member_lists_.find(id).empty()) {
-    return {net::REFUSAL_UNKNOWN_NODE,
-            fmt::format("it is node {}, which does not belong to the group", hello.node_id())};
-  }
-  const bool is_comparable = !voters_.empty() && hello.voters_size() > 0;
-  if (is_comparable &&
-      !std::equal(voters_.begin(), voters_.end(), hello.voters().begin(), hello.voters().end())) {
-    return {net::REFUSAL_OTHER_VOTERS, fmt::format("node {} and this node list different nodes in "
-                                                   "--peers. Give all nodes the same --peers",
-                                                   hello.node_id())};
-  }
-  // A peer that has lost its disk comes back with a new directory id. It has forgotten its votes,
-  // and could vote twice in one term. So refuse it (the exact rules are in core/raft/members.h).
-  if (!accepts(id, hello.directory_id(), hello.was_added())) {
-    return {
-        net::REFUSAL_OTHER_DIRECTORY,
-        fmt::format("node {0} has a different data directory than before: its disk was wiped or "
-                    "replaced, or its option --data is wrong. Restore the old directory (at least "
-                    "its file NODE) from any copy. If there is no copy, empty the directory {1}, "
-                    "start the node with --join, and run '{2} replace {0} {0}=HOST:PORT'",
-                    hello.node_id(), group_subdirectory_hint(config_.group),
-                    members_command_text(config_.group))};
-  }
-  node_file_.remember_peer(id, hello.directory_id(), hello.was_added());
-  return {};
+  return admission_.check(hello);
 }
 
 void Transport::on_handshake_checked(NodeId id, const Verdict& verdict) {
@@ -793,7 +609,10 @@ void Transport::on_handshake_checked(NodeId id, const Verdict& verdict) {
     add_peer(id);
     connect_soon(*find_peer(id));
   }
-  if (Peer* peer = find_peer(id)) peer->refused_because = verdict.error;
+  Peer* peer = find_peer(id);
+  if (peer == nullptr) return;
+  peer->refused_because = verdict.error;
+  if (verdict.refusal == net::REFUSAL_TOO_MANY) connect_soon(*peer);
 }
 
 bool Transport::on_net_message(const Sender& sender, const net::NetMessage& message,
@@ -803,33 +622,10 @@ bool Transport::on_net_message(const Sender& sender, const net::NetMessage& mess
     node_file_.record_peer_batch_count(sender.directory_id,
                                        {progress.batch(), progress.batch_proof()});
     on_members_reported(sender.peer, progress);
+    owner_.on_progress(sender.peer, progress);
     return true;
   }
-  // Executes an administrator's command by calling `function`, and writes the result into `reply`.
-  // `function` returns an error message, or an empty string on success. It is not called if the
-  // client lacks the permission for the command.
-  const auto execute = [&](NativeCommand command, const auto& function) {
-    net::CommandReply& result = *reply.mutable_command_reply();
-    std::string error = permission_error(sender, command);
-    result.set_forbidden(!error.empty());
-    if (error.empty()) error = function();
-    result.set_accepted(error.empty());
-    result.set_error(error);
-  };
-  if (message.has_status_request()) {
-    if (!permission_error(sender, NativeCommand::kStatus).empty()) return false;
-    owner_.on_status_request(*reply.mutable_status());
-  } else if (message.has_snapshot()) {
-    execute(NativeCommand::kSnapshot, [&] { return owner_.on_snapshot_command(); });
-  } else if (message.has_transfer()) {
-    execute(NativeCommand::kTransfer,
-            [&] { return owner_.on_transfer_command(NodeId(message.transfer().to())); });
-  } else if (message.has_members()) {
-    execute(NativeCommand::kMembers, [&] { return owner_.on_members_command(message.members()); });
-  } else {
-    return false;
-  }
-  return true;
+  return clients_.answer(sender, message, reply);
 }
 
 void Transport::on_frame(const Sender& sender, Envelope& envelope) {
@@ -844,31 +640,7 @@ void Transport::on_frame(const Sender& sender, Envelope& envelope) {
     if (deferred_.size() < kDeferredMax) deferred_.push_back(std::move(envelope));
     return;
   }
-  if (sender.peer == kNoNode) {
-    envelope.from = Endpoint(sender.connection->tag());
-    auto& client_request = std::get<ClientRequest>(envelope.message);
-    client_request.forwarded = false;
-    if (auto* once = std::get_if<ExecuteOnceRequest>(&client_request.operation)) {
-      once->origin = origin_for_quota(sender);
-    } else if (auto* open = std::get_if<OpenSessionRequest>(&client_request.operation)) {
-      open->for_node = false;
-    }
-    Reason reason = Reason::kBadRequest;
-    std::string error = permission_error(
-        sender, is_read(client_request) ? NativeCommand::kQuery : NativeCommand::kChange);
-    if (error.empty() && std::holds_alternative<OpenSessionRequest>(client_request.operation)) {
-      reason = Reason::kSessionsFull;
-      error = begin_opening_session(sender, envelope);
-    }
-    if (!error.empty()) {
-      ClientResponse refusal;
-      refusal.request_id = client_request.request_id;
-      refusal.outcome = Outcome::kRejected;
-      refusal.reason = reason;
-      refusal.error_msg = std::move(error);
-      return send({envelope.to, envelope.from, std::move(refusal)});
-    }
-  }
+  if (sender.peer == kNoNode) return clients_.on_request(sender, envelope);
   owner_.on_envelope(std::move(envelope));
 }
 
@@ -901,6 +673,7 @@ bool Transport::is_outdated() const {
 void Transport::add_status(net::Status& status) const {
   status.set_wire_version(port_.config().wire_version);
   status.set_group_wire_version(group_version());
+  status.set_identity(node_file_.group_identity());
   port_.add_status(status);
   for (const Peer& peer : peers_) {
     if (!peer.is_member) continue;

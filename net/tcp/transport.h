@@ -1,7 +1,7 @@
 // Transport: the network of a node in one group. It implements the interface Network (core/env.h).
-// It knows the members of the group, decides which peers to accept, and handles the requests of
-// clients. The TCP connections belong to the class Port (net/tcp/port.h), because all groups of a
-// process share them.
+// It keeps the links to the members of the group. Admission decides which peers to accept, and
+// ClientGate handles the requests of clients. The TCP connections belong to the class Port
+// (net/tcp/port.h), because all groups of a process share them.
 //
 // Each node opens two connections to each peer. It only sends messages on them, and receives the
 // peer's messages on the connections that the peer has opened. The first connection is for small
@@ -30,7 +30,6 @@
 #include <deque>
 #include <string>
 #include <string_view>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -38,86 +37,13 @@
 #include "core/node/storage.h"
 #include "core/raft/member_lists.h"
 #include "core/wire/message.h"
-#include "net/tcp/held_sessions.h"
+#include "net/tcp/admission.h"
+#include "net/tcp/client_gate.h"
 #include "net/tcp/node_file.h"
 #include "net/tcp/port.h"
+#include "net/tcp/refusal_text.h"
 
 namespace tally {
-
-struct PeerAddress {
-  NodeId id;
-  std::string address;  // the node's address, as HOST:PORT
-
-  friend bool operator==(const PeerAddress&, const PeerAddress&) = default;
-};
-
-// Checks the list of the nodes in a group: all ids and addresses must be valid and different from
-// each other. Returns an empty string if there is no error, and otherwise an error message.
-std::string members_error(const std::vector<PeerAddress>& members);
-// Fills in the missing addresses in `members` by looking up each member's id in `nodes`. Existing
-// addresses are not changed.
-void fill_in_addresses(std::vector<Member>& members, const std::vector<PeerAddress>& nodes);
-// Checks the name of a cluster or group. It must be valid UTF-8 with 1 to 255 bytes. Returns an
-// empty string if there is no error, and otherwise an error message. The message begins with
-// `what`, such as "--cluster".
-std::string cluster_or_group_name_error(std::string_view what, std::string_view label);
-// Turns the code `refusal` into an error message that says what is wrong and which option to check.
-// `hello` is the handshake that was refused.
-std::string refusal_text(const net::Hello& hello, net::Refusal refusal);
-// Returns the command that changes the members of `group`, for use in error messages. This is
-// "tallyctl members" for the default group, and otherwise "tallyctl --group NAME members".
-std::string members_command_text(std::string_view group);
-// Returns the text "(if a node hosts several groups, only the subdirectory 'GROUP')". Error
-// messages add this text when they tell the operator to empty a data directory, so that the
-// operator does not delete the data of other groups.
-std::string group_subdirectory_hint(std::string_view group);
-
-struct TransportConfig {
-  std::string group = "counter";
-  std::string kind = "counters";  // what the group stores; all its nodes must agree about this
-  Identity identity;
-  // All nodes of the group, including this one. set_members() can replace them.
-  std::vector<PeerAddress> members;
-  // The address of this node's Redis port, or empty if there is none. The node sends it to its
-  // peers, so that they can direct Redis clients to the leader.
-  std::string redis_address;
-  // Limits how many sessions the clients at one IP address may have open. The object must outlive
-  // the transport. If null, there is no limit.
-  HeldSessions* sessions = nullptr;
-  // The largest message (frame) that a client may send, in bytes. The default is large enough for
-  // any request to increment a counter.
-  size_t client_frame_bytes_max = kSmallFrameBytesMax;
-};
-
-// The object to which Transport passes received messages and events.
-class TransportOwner {
- public:
-  virtual ~TransportOwner() = default;
-  // Called for each message from a peer, and for each request from a client. The transport has
-  // already checked that `envelope.from` is the real sender.
-  virtual void on_envelope(Envelope&& envelope) = 0;
-  // Called when a client asks for the status of this node. The function must fill in `status`.
-  virtual void on_status_request(net::Status& status) = 0;
-  // Called when a client asks this node to take a snapshot. Returns an empty string if the node
-  // accepts the command, and otherwise an error message.
-  virtual std::string on_snapshot_command() = 0;
-  // Called when a client asks this node to hand over leadership to the node `to`. If `to` is
-  // kNoNode, this node chooses the next leader. Returns an empty string if the node accepts the
-  // command, and otherwise an error message.
-  virtual std::string on_transfer_command(NodeId to) = 0;
-  // Called when a client asks this node to change the members of the group. Returns an empty string
-  // if the node accepts the command, and otherwise an error message.
-  virtual std::string on_members_command(const net::MembersCommand& command) = 0;
-  // Called when a peer has refused this node's handshake. `error` explains the refusal to the user.
-  // net/tcp/net.proto describes the values of `refusal`.
-  virtual void on_refused(net::Refusal refusal, const std::string& error) = 0;
-  // Called when the process of a peer seems to have ended: all connections to and from the peer are
-  // broken, and its address refuses new ones. This function can be called several times for the
-  // same failure.
-  virtual void on_peer_gone(NodeId peer) = 0;
-  // Writes a line to the node's text log. `text` has the form "event key=value ...".
-  virtual void on_transport_event(const std::string& text) = 0;
-};
 
 class Transport final : public Network, private PortUser {
  public:
@@ -147,7 +73,11 @@ class Transport final : public Network, private PortUser {
 
   // Tells all peers the number of this node's latest log write. If this node is ever restored from
   // an old backup, they can then warn it that writes are missing.
-  void broadcast_log_progress(uint64_t batch);
+  // The other fields of `progress` are sent as they are.
+  void broadcast_log_progress(uint64_t batch, net::LogProgress progress = {});
+  // Tells the clients if the group's identity, or `all_know_identities` (see HelloReply in
+  // net/tcp/net.proto), has changed since the last call.
+  void announce_identity(bool all_know_identities);
   // Each node tells its peers how many times it has written to its log. This function returns the
   // highest count that any peer remembers for this node, or 0 if unknown. If this node's own count
   // is lower, the node has lost data.
@@ -243,13 +173,9 @@ class Transport final : public Network, private PortUser {
   void fill_in_members(NetMessage& message) const;
   Peer* find_peer(NodeId id);
   std::vector<std::string> addresses_of(const Peer& peer) const;
-  bool accepts(NodeId peer, uint64_t directory_id, bool was_added) const;
   Time connect_deadline(const Peer& peer, const Link& link) const;
-  std::string permission_error(const Sender& sender, NativeCommand command);
-  static Origin origin_for_quota(const Sender& sender);
-  std::string begin_opening_session(const Sender& sender, Envelope& envelope);
-  void finish_opening_session(Envelope& answer);
   net::Hello make_hello(const Peer& peer) const;
+  void fill_in_neighbours(net::HelloReply& reply) const;
   void on_hello_reply(Peer& peer, Link& link, const net::HelloReply& reply);
   void connect(Peer& peer, Lane lane);
   void connect_soon(Peer& peer);
@@ -262,29 +188,22 @@ class Transport final : public Network, private PortUser {
   Port& port_;
   const TransportConfig config_;
   const GroupId group_;
-  // The sorted node ids from --peers. We refuse peers that were started with different ids. Empty
-  // after a membership change, which turns this check off.
-  std::vector<uint64_t> voters_;
   NodeFile& node_file_;
   TransportOwner& owner_;
   Time now_;  // the time when the clock was last read
 
   // This node's own list of the group's members, plus the lists that other nodes have sent it.
   MemberLists member_lists_;
+  Admission admission_;
+  ClientGate clients_;
   // The peers with which this node talks. This is a deque and not a vector, so that the existing
   // elements do not move in memory when a peer is added.
   std::deque<Peer> peers_;
-  // A client's request to open a session, which has not been answered yet.
-  struct PendingSession {
-    Endpoint client;
-    Origin origin;
-  };
-  // The "open session" requests that have not been answered yet. The key is a unique id that
-  // appears in both the request and its answer.
-  std::unordered_map<uint64_t, PendingSession> pending_sessions_;
   // Messages from peers whose data directories the file NODE does not name durably yet. If this
   // node relied on such a peer and crashed, it would not notice when the peer's disk is wiped.
   std::vector<Envelope> deferred_;
+  uint64_t announced_identity_;
+  bool all_know_identities_ = false;
   bool may_be_known_to_peers_ = false;
   uint64_t known_batch_ = 0;
   bool has_peer_change_ = false;

@@ -68,6 +68,35 @@ std::string last_error() {
   return reason == nullptr ? "unknown error" : reason;
 }
 
+uint64_t expiry_of(const X509* certificate) {
+  constexpr int64_t kDaySeconds = int64_t{24} * 3600;
+  ASN1_TIME* epoch = ASN1_TIME_set(nullptr, 0);
+  int days = 0;
+  int seconds = 0;
+  ASN1_TIME_diff(&days, &seconds, epoch, X509_get0_notAfter(certificate));
+  ASN1_TIME_free(epoch);
+  return static_cast<uint64_t>(std::max<int64_t>(days * kDaySeconds + seconds, 1));
+}
+
+// Returns the earliest end of validity from the context's certificate up to its authority.
+uint64_t first_expiry(SSL_CTX* context) {
+  X509* own = SSL_CTX_get0_certificate(context);
+  uint64_t first = expiry_of(own);
+  STACK_OF(X509)* intermediates = nullptr;
+  SSL_CTX_get0_chain_certs(context, &intermediates);
+  X509_STORE_CTX* check = X509_STORE_CTX_new();
+  if (check != nullptr &&
+      X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(context), own, intermediates) == 1 &&
+      X509_verify_cert(check) == 1) {
+    const STACK_OF(X509)* chain = X509_STORE_CTX_get0_chain(check);
+    for (int i = 0; i < sk_X509_num(chain); ++i) {
+      first = std::min(first, expiry_of(sk_X509_value(chain, i)));
+    }
+  }
+  X509_STORE_CTX_free(check);
+  return first;
+}
+
 }  // namespace
 
 void TlsCredentials::FreeContext::operator()(SSL_CTX* context) const { SSL_CTX_free(context); }
@@ -133,6 +162,7 @@ std::string TlsCredentials::load() {
     return fmt::format("{}: the certificate is for {}, not for {}", certificate, uris_in(own),
                        self_ == kNoNode ? uri_prefix_ + "..." : uri_of(self_));
   }
+  expires_at_ = first_expiry(context);
   context_ = std::move(fresh);
   return {};
 }

@@ -53,6 +53,9 @@ class TlsCredentials {
   // and keeps the old certificates.
   std::string load();
 
+  // When the first of this program's certificate and of those that sign it expires, in seconds
+  // since 1970.
+  uint64_t expires_at() const { return expires_at_; }
   // Returns the URI that a certificate for `node` must contain.
   std::string uri_of(NodeId node) const;
   // Returns the node or client to which `certificate` belongs. Does not check that a trusted
@@ -98,6 +101,7 @@ class TlsCredentials {
   const std::string directory_;
   const std::string uri_prefix_;  // all URIs for this cluster begin with this text
   const NodeId self_;
+  uint64_t expires_at_ = 0;
   Context context_;                   // null: load() was not successful yet
   std::vector<Origin> node_origins_;  // the IP addresses of other nodes, newest last
   // The time spent on TLS handshakes in this iteration of the event loop: [1] for other nodes, [0]

@@ -1363,10 +1363,11 @@ def test_a_wiped_node_is_refused_by_its_peers():
 
 def test_a_node_with_foreign_data_does_not_stop_the_cluster():
     with Cluster(BIN, flags=FAST) as old, Cluster(BIN, flags=FAST) as cluster:
-        old.wait_leader()
+        for each in (old, cluster):
+            wait_for(lambda each=each: all(node.get("identity") for node in each.status()),
+                     "an identity")
         for node in old.ids:
             old.stop(node)
-        cluster.wait_leader()
         cluster.kill(3)
         dead = free_ports(2)
         peers = f"1=127.0.0.1:{dead[0]},2=127.0.0.1:{dead[1]},3={cluster.address(3)}"
@@ -1385,8 +1386,8 @@ def test_a_node_with_foreign_data_does_not_stop_the_cluster():
 
             def advice_is_right():
                 said = cluster.ctl("status", code=None).stdout
-                return "node 3: refuses connections from node" in said and "refused by" not in said
-            wait_for(advice_is_right, "the status says that node 3 refuses the others")
+                return "node 3: it belongs to another cluster" in said and "refused by" not in said
+            wait_for(advice_is_right, "the status says that node 3 is foreign")
         finally:
             stray.kill()
             stray.wait()

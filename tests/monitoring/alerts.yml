@@ -24,6 +24,8 @@ tests:
          values: "0+9000x120"}
       - {series: 'tally_stage_seconds_bucket{job="tally", stage="replied", le="+Inf"}',
          values: "0+9000x120"}
+      - {series: 'tally_certificate_expiry_timestamp_seconds{job="tally", instance="a"}',
+         values: "1300000x120"}
       - {series: 'tally_sessions{job="tally", instance="a"}', values: "500x120"}
       - {series: 'tally_sessions_max{job="tally", instance="a"}', values: "1000x120"}
     promql_expr_test:
@@ -59,6 +61,8 @@ tests:
          values: "0+9900x120"}
       - {series: 'tally_stage_seconds_bucket{job="tally", stage="replied", le="+Inf"}',
          values: "0+9900x120"}
+      - {series: 'tally_certificate_expiry_timestamp_seconds{job="tally", instance="a"}',
+         values: "1200000x120"}
       - {series: 'tally_keys{job="tally", instance="a"}', values: "900x120"}
       - {series: 'tally_keys_max{job="tally", instance="a"}', values: "1000x120"}
     promql_expr_test:
@@ -66,6 +70,7 @@ tests:
         eval_time: 2h
         exp_samples:
           - {labels: '{alertname="TallyAllDisksFull"}', value: 1}
+          - {labels: '{alertname="TallyCertificateExpires"}', value: 1}
           - {labels: '{alertname="TallyDamagedData"}', value: 1}
           - {labels: '{alertname="TallyDiskFillsUp"}', value: 1}
           - {labels: '{alertname="TallyDiskFull"}', value: 1}

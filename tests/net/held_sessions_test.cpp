@@ -35,7 +35,7 @@ TEST_F(HeldSessionsTest, SessionsThatHaveEndedMakeRoom) {
   for (int i = 0; i < 3; ++i) EXPECT_TRUE(open(1));
   EXPECT_FALSE(open(1));
   open_.erase(2);
-  now_ += std::chrono::seconds(1);
+  now_ += std::chrono::milliseconds(1);
   EXPECT_TRUE(open(1));
   EXPECT_FALSE(open(1));
 }

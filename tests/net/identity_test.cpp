@@ -82,7 +82,9 @@ TEST(IdentityAgreement, OneValueIsSettledWhateverHappensAndAQuorumIsEnough) {
 constexpr uint64_t kOurs = 0xA;
 constexpr uint64_t kTheirs = 0xB;
 
-std::string address(const std::string& host, uint64_t id) { return host + std::to_string(id); }
+std::string address(const std::string& host, uint64_t id) {
+  return host + ":" + std::to_string(id);
+}
 
 Witness node(uint64_t id, Witness::State state) { return {NodeId(id), address("a", id), state}; }
 Witness down(uint64_t id) { return node(id, Witness::State::kSilent); }
@@ -126,6 +128,22 @@ TEST(IdentityChoice, OneNodeIsEnoughIfItKnowsTheOthers) {
   EXPECT_EQ(choose_identity({down(1), down(2), ours(3)}, true), kOurs);
   EXPECT_EQ(choose_identity({slow(1), slow(2), ours(3)}, false), kOurs);
   EXPECT_EQ(choose_identity({down(1), up(2, kOurs, "other-name", false)}, true), kOurs);
+}
+
+TEST(IdentityChoice, ANewNodeWithoutAnIdentityMustKnowTheOthers) {
+  const auto fresh = [](Witness witness) {
+    witness.reply.set_identity(0);
+    witness.reply.set_wire_version(13);
+    return witness;
+  };
+  const std::vector<Witness> founding{fresh(theirs(1)), fresh(ours(2)), down(3)};
+  EXPECT_FALSE(fits_without_identity(NodeId(1), founding));
+  EXPECT_TRUE(fits_without_identity(NodeId(2), founding));
+  EXPECT_FALSE(fits_without_identity(NodeId(1), {fresh(theirs(1)), down(2), down(3)}));
+  EXPECT_TRUE(fits_without_identity(NodeId(1), {old_release(1), down(2), down(3)}));
+  KeptIdentity kept;
+  kept.choose(kOurs);
+  EXPECT_FALSE(kept.admit(fresh(theirs(1)).reply));
 }
 
 TEST(KeptIdentity, AdmitsNodesWithoutAnIdentityOnlyDuringAnUpdate) {

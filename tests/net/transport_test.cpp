@@ -95,6 +95,9 @@ class TestGroup final : private TransportOwner {
   std::string on_snapshot_command() override { return {}; }
   std::string on_transfer_command(NodeId) override { return {}; }
   std::string on_members_command(const net::MembersCommand&) override { return {}; }
+  net::BackupPart on_backup_request(Endpoint, const net::BackupRequest&) override { return {}; }
+  void on_peer_reached() override {}
+  void on_progress(NodeId, const net::LogProgress&) override {}
   void on_peer_gone(NodeId) override {}
   void on_refused(net::Refusal, const std::string&) override {}
   void on_transport_event(const std::string& text) override { events.push_back(text); }

@@ -1,0 +1,199 @@
+#include "net/backup/restore.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "core/node/config.h"
+#include "core/session/snapshot.h"
+#include "core/text.h"
+#include "net/backup/backup_file.h"
+
+namespace tally {
+namespace {
+
+// Stops early if the file is no backup, because it may be endless.
+FileContent read_backup_file(Platform& platform, const std::string& path) {
+  constexpr size_t kPartBytes = size_t{1} << 20;
+  FileContent file;
+  for (;;) {
+    FileContent part = platform.read_file_part(path, file.bytes.size(), kPartBytes);
+    if (part.status != FileContent::Status::kOk) return part;
+    file.bytes += part.bytes;
+    if (part.bytes.empty() || !begins_like_backup(file.bytes)) return file;
+  }
+}
+
+// Returns an error message, or an empty string after filling in `restored` and `summary`.
+std::string convert(const Backup::Group& group, const StateMachine& machine,
+                    RestoredState& restored, std::string& summary) {
+  SnapshotLoader loader(machine);
+  for (const std::string_view data : group.data) {
+    if (std::string error = loader.add(data); !error.empty()) return error;
+  }
+  if (!loader.is_complete()) return "its snapshot is incomplete";
+  ReplicatedState state = loader.take_state();
+  if (state.applied_index() != group.last.index) return "its snapshot ends at another entry";
+  state.forget_members();
+  summary = fmt::format("{}={} keys={} index={}", machine.name(), state.machine().record_count(),
+                        state.key_count(), group.last.index.value());
+  restored.last = group.last;
+  SnapshotEncoder encoder(state, NodeConfig().snapshot_piece_bytes);
+  while (!encoder.take_piece(restored.pieces.emplace_back())) {
+  }
+  return {};
+}
+
+}  // namespace
+
+LoadedBackup load_backup(Platform& platform, const std::string& path,
+                         const std::map<std::string, const StateMachine*>& machines,
+                         const std::function<void(const std::string&)>& report) {
+  const auto refusal = [&](const std::string& why) {
+    return LoadedBackup{.error = fmt::format("--restore: {}: {}", path, why)};
+  };
+  const FileContent file = read_backup_file(platform, path);
+  if (file.status != FileContent::Status::kOk) return refusal(file.error);
+  const Backup backup = read_backup(file.bytes);
+  if (!backup.error.empty()) return refusal(backup.error);
+  for (const Backup::Group& group : backup.groups) {
+    const auto machine = machines.find(group.name);
+    if (machine == machines.end()) {
+      return refusal(fmt::format(
+          "the backup has the group '{}', which stores {}, but this node would not host it. Name "
+          "every group of the backup in --group or --groups",
+          group.name, group.kind));
+    }
+    if (machine->second->name() != group.kind) {
+      return refusal(fmt::format(
+          "the backup's group '{}' stores {}, but this node would store {} in it. Check --groups, "
+          "and whether this is the right program",
+          group.name, group.kind, machine->second->name()));
+    }
+  }
+  report(fmt::format("restoring file={} bytes={} cluster={} taken_at={}", path, file.bytes.size(),
+                     backup.cluster, backup.seconds_since_1970));
+  LoadedBackup loaded{.checksum = backup.checksum};
+  for (const Backup::Group& group : backup.groups) {
+    std::string summary;
+    const std::string error =
+        convert(group, *machines.at(group.name), loaded.groups[group.name], summary);
+    if (!error.empty()) {
+      return refusal(fmt::format("the group '{}' cannot be loaded: {}", group.name, error));
+    }
+    report(fmt::format("backup checked group={} ({} of {}) {}", group.name, loaded.groups.size(),
+                       backup.groups.size(), summary));
+  }
+  return loaded;
+}
+
+bool is_restored_file(const std::string& name) {
+  return name.starts_with("wal") || name.starts_with("snapshot");
+}
+
+// Knows whether an operation is under way. A Wal prepares files in the background, and must not be
+// destroyed meanwhile.
+class Restorer::CountingDisk final : public Disk, private DiskClient {
+ public:
+  explicit CountingDisk(Disk& disk) : disk_(disk) { disk_.set_client(this); }
+
+  bool is_idle() const { return open_count_ == 0; }
+  // The first failure of an operation that had no client.
+  DiskStatus own_status() const { return own_status_; }
+
+  void set_client(DiskClient* client) override { client_ = client; }
+  std::vector<std::string> list() override { return disk_.list(); }
+  std::optional<uint64_t> size(std::string_view file) override { return disk_.size(file); }
+  DiskStatus read(std::string_view file, uint64_t at, size_t length, std::string& out) override {
+    return disk_.read(file, at, length, out);
+  }
+  bool lock() override { return disk_.lock(); }
+  uint64_t free_bytes() override { return disk_.free_bytes(); }
+  void start_read(std::string_view file, uint64_t at, size_t length, std::string* out,
+                  DiskToken token) override {
+    begin().start_read(file, at, length, out, token);
+  }
+  void create(std::string_view file, DiskToken token) override { begin().create(file, token); }
+  void write(std::string_view file, uint64_t at, std::span<const std::byte> data,
+             DiskToken token) override {
+    begin().write(file, at, data, token);
+  }
+  void truncate(std::string_view file, uint64_t bytes, DiskToken token) override {
+    begin().truncate(file, bytes, token);
+  }
+  void sync(std::string_view file, DiskToken token) override { begin().sync(file, token); }
+  void rename(std::string_view from, std::string_view to, DiskToken token) override {
+    begin().rename(from, to, token);
+  }
+  void remove(std::string_view file, DiskToken token) override { begin().remove(file, token); }
+  void sync_directory(DiskToken token) override { begin().sync_directory(token); }
+
+ private:
+  Disk& begin() {
+    ++open_count_;
+    return disk_;
+  }
+  void on_disk_done(DiskToken token, DiskStatus status) override {
+    --open_count_;
+    if (client_ != nullptr) return client_->on_disk_done(token, status);
+    if (own_status_ == DiskStatus::kOk) own_status_ = status;
+  }
+
+  Disk& disk_;
+  DiskClient* client_ = nullptr;
+  size_t open_count_ = 0;
+  DiskStatus own_status_ = DiskStatus::kOk;
+};
+
+Restorer::Restorer(Disk& disk, const WalConfig& config, const Identity& identity,
+                   RestoredState state)
+    : disk_(std::make_unique<CountingDisk>(disk)),
+      config_(config),
+      identity_(identity),
+      state_(std::move(state)) {
+  for (const std::string& file : disk_->list()) {
+    if (is_restored_file(file)) disk_->remove(file, 0);
+  }
+}
+
+Restorer::~Restorer() = default;
+
+bool Restorer::has_ended() {
+  if (!wal_ && disk_->is_idle() && error_.empty()) begin();
+  if (wal_ && wal_->is_full() && !is_durable_ && error_.empty()) error_ = "the disk is full";
+  return !error_.empty() || (is_durable_ && disk_->is_idle());
+}
+
+void Restorer::begin() {
+  if (disk_->own_status() != DiskStatus::kOk) {
+    error_ = fmt::format("an old file cannot be removed: {}", to_string(disk_->own_status()));
+    return;
+  }
+  const Recovered recovered = wal_.emplace(*disk_, config_).recover(identity_, this);
+  if (recovered.outcome != Recovered::Outcome::kEmpty) {
+    error_ = "the directory is not empty. " + recovered.message;
+    return;
+  }
+  wal_->begin_snapshot(state_.last);
+  wal_->write_piece(state_.pieces.front());
+}
+
+void Restorer::on_snapshot_written(bool ok, const std::string& error) {
+  if (!ok) {
+    error_ = error;
+  } else if (++written_count_ < state_.pieces.size()) {
+    wal_->write_piece(state_.pieces[written_count_]);
+  } else if (written_count_ == state_.pieces.size()) {
+    wal_->finish_snapshot();
+  } else {
+    wal_->write(
+        {.hard_state = HardState{state_.last.term, kNoNode}, .entries = {}, .reset = state_.last});
+  }
+}
+
+void Restorer::on_storage_done(bool durable, const std::string& error) {
+  is_durable_ = durable;
+  if (!durable) error_ = error;
+}
+
+}  // namespace tally

@@ -1,0 +1,112 @@
+#include "net/server/node_status.h"
+
+#include <chrono>
+#include <string>
+
+#include "net/tcp/node_file.h"
+
+namespace tally {
+namespace {
+
+const char* role_text(const Raft& raft) {
+  switch (raft.role()) {
+    case Raft::Role::kLeader: return "leader";
+    case Raft::Role::kFollower:
+      if (raft.members().list().empty()) return "waiting";
+      if (raft.members().find(raft.id()) == nullptr) return "removed";
+      return raft.members().is_voter(raft.id()) ? "follower" : "learner";
+    case Raft::Role::kPreCandidate:
+    case Raft::Role::kCandidate: return "candidate";
+  }
+  return "?";
+}
+
+}  // namespace
+
+void describe_node(const Node& node, const Wal& wal, const ServerOptions& options, Time now,
+                   net::Status& status) {
+  const Raft& raft = node.raft();
+  status.set_role(role_text(raft));
+  for (const Member& member : raft.members().list()) {
+    net::Member& out = *status.add_members();
+    out = to_message(member);
+    out.clear_directory_id();
+  }
+  status.set_changing_members(raft.is_changing_members());
+  status.set_priority(raft.priority());
+  status.set_transfer_to(raft.transfer_to().value());
+  status.set_term(raft.term().value());
+  status.set_leader(raft.leader().value());
+  status.set_first_index(raft.log().base().index.value() + 1);
+  status.set_last_index(raft.log().last_index().value());
+  status.set_durable_index(raft.durable_index().value());
+  status.set_commit_index(raft.commit_index().value());
+  status.set_applied_index(node.state().applied_index().value());
+  status.set_snapshot_index(raft.snapshot() ? raft.snapshot()->last.index.value() : 0);
+  status.set_counters(node.state().machine().record_count());
+  status.set_sessions(node.state().session_count());
+  status.set_sessions_max(options.session_count_max);
+  status.set_keys(node.state().key_count());
+  status.set_keys_max(options.key_count_max);
+  status.set_sessions_per_address_max(options.address_session_count_max);
+  status.set_counters_max(options.record_count_max);
+  status.set_state_hash(node.state().state_hash());
+  status.set_waiting(node.waiting_count());
+  for (const Raft::Follower& follower : raft.followers()) {
+    for (net::Status::Peer& peer : *status.mutable_peers()) {
+      if (peer.id() != follower.id.value()) continue;
+      peer.set_replication(std::string(follower.state));
+      peer.set_match_index(follower.match_index.value());
+      peer.set_snapshot_pieces(follower.piece_count);
+      peer.set_snapshot_pieces_received(follower.received_piece_count);
+      peer.set_silent(follower.is_silent);
+      peer.set_silent_ms(static_cast<uint64_t>(
+          std::chrono::duration_cast<std::chrono::milliseconds>(now - follower.contact_at)
+              .count()));
+    }
+  }
+  status.set_disk_full(wal.is_full());
+  status.set_disk_needed_bytes(wal.room_needed_bytes());
+  status.set_quorum_full(raft.is_quorum_disk_full());
+  status.set_distrusted(raft.distrusted().value());
+  status.set_repairing(raft.is_repairing());
+  status.set_repair_index(raft.repair_index().value());
+  if (raft.is_repairing()) status.set_damage(node.message());
+}
+
+bool is_worth_logging(NoteKind kind) {
+  switch (kind) {
+    case NoteKind::election_timeout:
+    case NoteKind::became_leader:
+    case NoteKind::leader_found:
+    case NoteKind::stepped_down_higher_term:
+    case NoteKind::stepped_down_no_quorum:
+    case NoteKind::stepped_down_slow_disk:
+    case NoteKind::stepped_down_full_disk:
+    case NoteKind::disk_full:
+    case NoteKind::disk_has_room:
+    case NoteKind::repair_begun:
+    case NoteKind::repair_waits:
+    case NoteKind::repair_complete:
+    case NoteKind::follower_damaged:
+    case NoteKind::follower_whole:
+    case NoteKind::follower_lost_entries:
+    case NoteKind::transfer_begun:
+    case NoteKind::transfer_refused:
+    case NoteKind::transfer_given_up:
+    case NoteKind::transfer_received:
+    case NoteKind::log_truncated:
+    case NoteKind::snapshot_needed:
+    case NoteKind::snapshot_installed:
+    case NoteKind::snapshot_failed:
+    case NoteKind::snapshot_saved:
+    case NoteKind::recovered:
+    case NoteKind::recovered_torn_tail:
+    case NoteKind::leader_gone:
+    case NoteKind::feature_level_raised:
+    case NoteKind::request_lost_leadership: return true;
+    default: return false;
+  }
+}
+
+}  // namespace tally

@@ -1,0 +1,66 @@
+#include "net/server/readiness.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <vector>
+
+#include "core/text.h"
+
+namespace tally {
+namespace {
+
+// A little less than the time between two reports of a peer.
+constexpr Duration kLagMax = std::chrono::milliseconds(900);
+
+}  // namespace
+
+void Readiness::on_commit_index(NodeId peer, LogIndex index, Time now) {
+  Commits& commits = commits_.try_emplace(peer, Commits{index, index, now}).first->second;
+  if (now - commits.next_reported_at >= kLagMax) commits = {commits.next, index, now};
+}
+
+void Readiness::judge(const Raft& raft, net::Status& status) const {
+  std::vector<NodeId> answering{raft.id()};
+  for (const net::Status::Peer& peer : status.peers()) {
+    if (peer.connected() && !peer.silent()) answering.emplace_back(peer.id());
+  }
+  status.set_lacks_quorum(raft.is_leader() && !raft.members().has_quorum(answering));
+  status.set_not_ready(problem(status));
+}
+
+std::string Readiness::problem(const net::Status& status) const {
+  if (status.role() == "waiting") return "the node is waiting to be added to its group";
+  if (status.role() == "removed") return "the node is no member of its group";
+  if (status.leader() == 0) return "no leader is known";
+  if (!status.obstacle().empty()) return printable(status.obstacle());
+  if (status.applied_index() == 0) return "no log entry has been applied yet";
+  if (status.disk_full()) {
+    return fmt::format(
+        "the disk is full: writes are refused until {} bytes are free; only {} are free now",
+        status.disk_needed_bytes(), status.disk_free_bytes());
+  }
+  if (status.quorum_full()) {
+    return "writes are refused because too many voters have a full disk or do not answer";
+  }
+  if (status.lacks_quorum()) return "the node leads, but too few voters answer it";
+  if (status.certificate_expires_at() < status.wall_time()) {
+    return "the node's certificate has expired, so nobody can connect with TLS";
+  }
+  if (status.leader() == status.id()) return {};
+  const auto is_leader = [&](const net::Status::Peer& peer) {
+    return peer.id() == status.leader() && peer.connected();
+  };
+  if (std::none_of(status.peers().begin(), status.peers().end(), is_leader)) {
+    return fmt::format("there is no connection to the leader, node {}", status.leader());
+  }
+  const auto commits = commits_.find(NodeId(status.leader()));
+  if (commits != commits_.end() && status.applied_index() < commits->second.due.value()) {
+    return fmt::format("the node is catching up: it has applied {} of {} log entries",
+                       status.applied_index(), commits->second.next.value());
+  }
+  return {};
+}
+
+}  // namespace tally

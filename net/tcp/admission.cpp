@@ -1,0 +1,108 @@
+#include "net/tcp/admission.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <string>
+
+#include "net/tcp/identity_choice.h"
+#include "net/tcp/refusal_text.h"
+
+namespace tally {
+
+void Admission::expect_voters() {
+  for (const PeerAddress& member : config_.members) voters_.push_back(member.id.value());
+  std::sort(voters_.begin(), voters_.end());
+}
+
+// A peer whose disk was wiped has forgotten its votes, and could vote twice. We recognise such a
+// peer by its changed `directory_id`. Returns false if `peer` must be refused for this reason.
+bool Admission::accepts(NodeId peer, uint64_t directory_id, bool was_added) const {
+  // Also accept a peer that other nodes list as a member, because it may have been added while we
+  // were down (see core/raft/member_lists.h).
+  return node_file_.accepts(peer, directory_id, was_added) ||
+         member_lists_.contains(peer, directory_id);
+}
+
+Admission::Verdict Admission::check_identity(const net::Hello& hello) const {
+  const uint64_t own = node_file_.group_identity();
+  if (own == 0 || hello.identity() == 0 || hello.identity() == own) return {};
+  const NodeId id(hello.node_id());
+  std::string who = "the client keeps";
+  if (id != kNoNode) {
+    // A known data directory proves that the peer belongs here, whatever it says.
+    const uint64_t known = node_file_.peer_directory_id(id);
+    if (known != 0 && known == hello.directory_id()) return {};
+    who = fmt::format("node {} {}belongs", id.value(),
+                      known == 0 ? "" : "has a different data directory than before, and ");
+  }
+  return {net::REFUSAL_OTHER_IDENTITY,
+          fmt::format("{} to the cluster with the identity {}, but this node has the identity {}",
+                      who, identity_text(hello.identity()), identity_text(own))};
+}
+
+Admission::Verdict Admission::check(const net::Hello& hello) {
+  const NodeId id(hello.node_id());
+  if (!hello.kind().empty() && hello.kind() != config_.kind) {
+    return {net::REFUSAL_OTHER_KIND,
+            fmt::format("it asks for {}, but the group stores {} on this node",
+                        hello.kind().substr(0, 100), config_.kind)};
+  }
+  if (Verdict verdict = check_identity(hello); verdict.refusal != net::REFUSAL_NONE) return verdict;
+  if (id == kNoNode) return {};  // the remaining checks are for peers
+  if (node_file_.was_left_behind(hello.directory_id())) {
+    return {net::REFUSAL_LEFT_BEHIND,
+            fmt::format("node {0} still has its old data, but this group was formed without it "
+                        "('tallyctl unsafe-recover'). Empty its data directory {1}, start it with "
+                        "--join, and run '{2} add {0}=HOST:PORT'",
+                        hello.node_id(), group_subdirectory_hint(config_.group),
+                        members_command_text(config_.group)),
+            config_.identity.directory_id};
+  }
+  if (id == config_.identity.node_id || member_lists_.find(id).empty()) {
+    const bool is_new =
+        hello.identity() == 0 && hello.newest_wire_version() >= kFirstVersionWithIdentities;
+    if (is_new && applicants_.size() < kMembersMax) applicants_.insert(id);
+    return {net::REFUSAL_UNKNOWN_NODE,
+            fmt::format("it is node {}, which does not belong to the group", hello.node_id())};
+  }
+  const bool is_comparable = !voters_.empty() && hello.voters_size() > 0;
+  if (is_comparable &&
+      !std::equal(voters_.begin(), voters_.end(), hello.voters().begin(), hello.voters().end())) {
+    return {net::REFUSAL_OTHER_VOTERS, fmt::format("node {} and this node list different nodes in "
+                                                   "--peers. Give all nodes the same --peers",
+                                                   hello.node_id())};
+  }
+  // A running cluster may call a new node that has got the address of one of its own. If the new
+  // node remembered the caller, it would refuse its real peer for good.
+  if (hello.identity() != 0 && !hello.was_added() && node_file_.is_founding() &&
+      node_file_.peer_directory_id(id) != hello.directory_id()) {
+    return {
+        net::REFUSAL_TOO_MANY,
+        fmt::format("node {} already has a cluster, and must first accept this node", id.value())};
+  }
+  // A peer that has lost its disk comes back with a new directory id. It has forgotten its votes,
+  // and could vote twice in one term. So refuse it (the exact rules are in core/raft/members.h).
+  if (!accepts(id, hello.directory_id(), hello.was_added())) {
+    return {
+        net::REFUSAL_OTHER_DIRECTORY,
+        fmt::format("node {0} has a different data directory than before: its disk was wiped or "
+                    "replaced, or its option --data is wrong. Restore the old directory (at least "
+                    "its file NODE) from any copy. If there is no copy, empty the directory {1}, "
+                    "start the node with --join, and run '{2} replace {0} {0}=HOST:PORT'",
+                    hello.node_id(), group_subdirectory_hint(config_.group),
+                    members_command_text(config_.group))};
+  }
+  // Founders with different data must not meet: an empty majority could overwrite the others.
+  const bool is_first_meeting = node_file_.peer_directory_id(id) == 0 || node_file_.is_founding();
+  if (is_first_meeting && !hello.was_added() && !node_file_.was_added() &&
+      hello.restored_from() != node_file_.restored_from()) {
+    return {
+        net::REFUSAL_OTHER_BACKUP,
+        fmt::format("node {} and this node were not founded with the same --restore", id.value())};
+  }
+  node_file_.remember_peer(id, hello.directory_id(), hello.was_added());
+  return {};
+}
+
+}  // namespace tally

@@ -1,0 +1,229 @@
+#!/usr/bin/env python3
+"""Tests that clients, nodes and operators tell two clusters with the same name apart, and that a
+node says what is true of it.
+"""
+
+import contextlib
+import os
+import pathlib
+import shutil
+import socket
+import subprocess
+import sys
+import time
+import urllib.error
+import urllib.request
+
+from cluster import Cluster, expect, run_tests, wait_for
+from tls_test import certificates
+
+BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
+FAST = ("--election-timeout-ms", "500", "--heartbeat-ms", "50", "--segment-bytes", "65536")
+
+
+@contextlib.contextmanager
+def unstarted(**options):
+    with contextlib.ExitStack() as stack:
+        yield stack.push(Cluster(BIN, **{"flags": FAST, **options}))
+
+
+def identity_of(cluster, *nodes):
+    """Waits until `nodes`, or all running nodes, name the same identity, and returns it."""
+    def common():
+        named = {node.get("identity") for node in cluster.status()
+                 if node["id"] in (nodes or cluster.processes)}
+        return named.pop() if len(named) == 1 else None
+    return wait_for(common, "one identity")
+
+
+def last_words(cluster, node):
+    """Waits until `node` has stopped with an error, and returns its last line."""
+    process = cluster.processes[node]
+    wait_for(lambda: process.poll() is not None, f"the end of node {node}")
+    cluster.kill(node)
+    expect(process.returncode == 3, f"node {node} ended with {process.returncode}")
+    return cluster.log(node).splitlines()[-1]
+
+
+def wipe(cluster, *nodes):
+    for node in nodes:
+        cluster.kill(node)
+        shutil.rmtree(cluster.data(node))
+
+
+def readiness(cluster, node):
+    url = f"http://127.0.0.1:{cluster.metrics_ports[node]}/readyz"
+    try:
+        with urllib.request.urlopen(url, timeout=10) as answer:
+            return answer.read().decode().strip()
+    except urllib.error.HTTPError as error:
+        return error.read().decode().strip()
+    except OSError:
+        return "no answer"
+
+
+def test_the_identity_outlives_restarts_and_members():
+    with unstarted(nodes=4, starts=3) as cluster:
+        cluster.start(1)
+        cluster.start(2)
+        identity = identity_of(cluster)
+        cluster.start(3)
+        cluster.join(4)
+        cluster.ctl("members", "add", f"4={cluster.address(4)}")
+        expect(identity_of(cluster) == identity, "later nodes learn the identity")
+        for node in cluster.ids:
+            cluster.kill(node)
+        cluster.start(1)
+        expect(identity_of(cluster) == identity, "a node knows it without a leader")
+
+
+def test_a_foreign_node_at_the_address_of_a_stopped_node_gets_no_increment():
+    with Cluster(BIN, flags=FAST) as ours, unstarted() as theirs:
+        identity = identity_of(ours)
+        ours.kill(1)
+        theirs.ports[1] = ours.ports[1]
+        theirs.start(1)
+        wait_for(lambda: "must first accept" in theirs.log(1), "a call from our cluster")
+        theirs.start(2)
+        theirs.start(3)
+        foreign = identity_of(theirs)
+        expect(foreign != identity, "each cluster has its own identity")
+        for value in range(1, 16):
+            expect(ours.ctl("inc", "hits").stdout == f"{value}\n", "an increment of our cluster")
+        ours.ctl("bench", "--clients", "9", "--spread", "--operations", "90")
+        said = ours.ctl("status", code=1)
+        expect(identity in said.stderr and foreign in said.stderr, said.stderr)
+        expect(theirs.address(2) not in said.stdout, said.stdout)
+        expect(ours.status()[0]["role"] == "foreign", ours.status())
+        term = theirs.status()[0]["term"]
+        ours.ctl("transfer")
+        ours.ctl("snapshot", code=3)
+        expect(theirs.status()[0]["term"] == term, "the other cluster has kept its leader")
+
+        ours.kill(2)
+        expect(ours.ctl("--timeout-ms", "700", "inc", "hits", code=None).returncode, "no majority")
+        expect("wiped" not in ours.log(3), ours.log(3))
+        ours.kill(3)
+        said = ours.ctl("--timeout-ms", "700", "inc", "hits", code=3).stderr
+        expect("may belong to another cluster" in said, said)
+        ours.ctl("status", code=1)
+        expect(theirs.ctl("counters").stdout == "", "the other cluster has counted nothing")
+
+
+def test_a_running_client_keeps_to_its_cluster():
+    with Cluster(BIN, nodes=1, flags=FAST) as cluster:
+        identity = identity_of(cluster)
+        with subprocess.Popen([BIN / "tallyctl", "--peers", cluster.peers(), "--timeout-ms", "300",
+                               "bench", "--clients", "2", "--rate", "50", "--seconds", "60"],
+                              stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as client:
+            try:
+                wait_for(lambda: cluster.ctl("counters").stdout, "the first increment")
+                wipe(cluster, 1)
+                cluster.start(1)
+                expect(identity_of(cluster) != identity, "a new cluster")
+                wait_for(lambda: f"keeps to the cluster with the identity {identity}"
+                         in cluster.log(1), "a refusal")
+                expect(cluster.ctl("counters").stdout == "", "nothing was counted here")
+            finally:
+                client.kill()
+
+
+def test_a_second_bootstrap_stops_and_points_to_join():
+    with Cluster(BIN, flags=FAST, starts=1) as cluster:
+        cluster.ctl("inc", "hits", "5")
+        cluster.starts = 3
+        for _restart in range(2):
+            for node in (2, 3):
+                cluster.start(node)
+            for node in (2, 3):
+                said = last_words(cluster, node)
+                expect("--join" in said and "second cluster" in said, said)
+        expect(cluster.ctl("get", "hits").stdout == "5\n", "a client that lists all three")
+        for node in (2, 3):
+            cluster.join(node)
+            cluster.ctl("members", "add", f"{node}={cluster.address(node)}")
+        expect(cluster.ctl("get", "hits", "--node", "3").stdout == "5\n", "the advice works")
+
+
+def test_a_second_bootstrap_stops_if_the_first_cluster_answers_late():
+    with Cluster(BIN, flags=FAST, nodes=5, starts=1) as cluster:
+        cluster.ctl("inc", "hits", "5")
+        cluster.kill(1)
+        cluster.starts = 5
+        cluster.start(2)
+        wait_for(lambda: cluster.status()[1]["role"] == "candidate", "an election")
+        cluster.starts = 1
+        cluster.start(1)
+        expect("--join" in last_words(cluster, 2), cluster.log(2))
+        cluster.starts = 2
+        wipe(cluster, 2)
+        cluster.join(2)
+        cluster.wait_leader()
+        cluster.ctl("members", "add", f"2={cluster.address(2)}")
+        expect(cluster.ctl("get", "hits", "--node", "2").stdout == "5\n", "the advice works")
+
+
+def test_status_names_the_survivor_if_wiped_nodes_have_founded_a_new_cluster():
+    with Cluster(BIN, flags=FAST) as cluster:
+        cluster.ctl("inc", "hits", "5")
+        cluster.wait_equal()
+        identity = identity_of(cluster)
+        wait_for(lambda: "settled: true" in (cluster.data(1) / "NODE").read_text(), "NODE")
+        cluster.kill(1)
+        wipe(cluster, 2, 3)
+        cluster.start(2)
+        cluster.start(3)
+        expect(identity_of(cluster) != identity, "a new cluster")
+        cluster.start(1)
+        wait_for(lambda: "node 1 has the earlier data" in cluster.ctl("status", code=None).stderr,
+                 "the truth")
+        said = cluster.ctl("status", code=1)
+        expect("wrong option" not in said.stdout + said.stderr, said)
+        cluster.assert_running()
+
+
+def test_a_node_is_ready_only_while_it_can_answer():
+    slow = ("--election-timeout-ms", "2000", "--heartbeat-ms", "50", "--segment-bytes", "65536")
+    with Cluster(BIN, flags=slow, nodes=4, starts=3) as cluster:
+        cluster.join(4)
+        wait_for(lambda: "waiting to be added" in readiness(cluster, 4), "a new node")
+        leader = cluster.wait_leader()
+        cluster.ctl("members", "add", f"4={cluster.address(4)}")
+        wait_for(lambda: readiness(cluster, 4) == "ready", "a new member")
+        cluster.ctl("members", "remove", "4")
+        wait_for(lambda: readiness(cluster, 4) != "ready", "a removed node", limit=1.5)
+        expect(readiness(cluster, leader) == "ready", readiness(cluster, leader))
+        for node in {1, 2, 3} - {leader}:
+            cluster.kill(node)
+        wait_for(lambda: "too few voters" in readiness(cluster, leader), "a leader on its own")
+        cluster.ctl("status", code=3)
+
+
+def test_a_certificate_that_soon_expires_is_reported():
+    with certificates("--days", "3") as home:
+        with Cluster(BIN, nodes=1, flags=FAST, tls=home) as cluster:
+            cluster.wait_leader()
+            left = cluster.metric("tally_certificate_expiry_timestamp_seconds") - time.time()
+            expect(2.9 < left / 86400 <= 3, f"{left} seconds are left")
+            expect("expires within 72 hours" in cluster.ctl("status").stdout, "a warning")
+
+
+def test_a_client_may_take_two_seconds_for_its_handshake():
+    with Cluster(BIN, nodes=1, flags=FAST) as cluster:
+        cluster.wait_leader()
+        with socket.create_connection(("127.0.0.1", cluster.ports[1]), timeout=2) as slow:
+            with contextlib.suppress(TimeoutError):
+                expect(slow.recv(1), "the node has closed the connection")
+
+
+def test_clients_that_close_their_sessions_are_not_refused():
+    flags = (*FAST, "--groups", "counter,hosts=records", "--sessions-per-address-max", "2")
+    with Cluster(BIN, nodes=1, flags=flags) as cluster:
+        for number in range(12):
+            cluster.ctl("--group", "hosts", "put", "hosts", f"web-{number}", "env=prod")
+            wait_for(lambda: cluster.status("--group", "hosts")[0]["sessions"] == 0, "its end")
+        expect(cluster.metric("tally_sessions_refused_total") == 0, "a client was refused")
+
+
+if __name__ == "__main__":
+    sys.exit(run_tests(BIN, globals(), processes=2))
