@@ -35,6 +35,7 @@ class Cleaner {
   CleanText run() && {
     result_.text.reserve(text_.size());
     while (!rest_.empty() && result_.ok()) next_token();
+    if (result_.ok()) check_value_was_given();
     return std::move(result_);
   }
 
@@ -52,6 +53,7 @@ class Cleaner {
     if (c == '"' || c == '\'') return string_literal();
     if (c == '{' || c == '<' || c == '[') return open(c == '[');
     if (c == '}' || c == '>' || c == ']') {
+      check_value_was_given();
       if (blocks_.size() > 1) blocks_.pop_back();
       expects_value_ = false;
       return copy(1);
@@ -66,7 +68,13 @@ class Cleaner {
     if (c == '=') return fail("write ':' instead of '=' between a name and its value");
     if (expects_value_ || blocks_.back().is_list) return value();
     if (rest_.starts_with("//") || rest_.starts_with("/*")) return fail("comments begin with '#'");
+    if (rest_.starts_with("---")) return fail("'---' belongs to YAML. Remove this line");
     field_name();
+  }
+
+  void check_value_was_given() {
+    const FieldDescriptor* field = blocks_.back().field;
+    if (expects_value_ && field != nullptr) fail(fmt::format("{} has no value", field->name()));
   }
 
   void open(bool is_list) {
@@ -93,6 +101,10 @@ class Cleaner {
     }
     if (end >= rest_.size() || rest_[end] == '\n') {
       return fail("this text has no closing quote on its line");
+    }
+    const FieldDescriptor* field = blocks_.back().field;
+    if (field != nullptr && is_integer(*field)) {
+      return fail(fmt::format("{}: write a number, without quotes", field->name()));
     }
     expects_value_ = false;
     copy(end + 1);

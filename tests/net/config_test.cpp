@@ -94,6 +94,10 @@ TEST(Config, CommonMistakesAreNamed) {
   EXPECT_THAT(error_of("counters_max: 5,000"), HasSubstr("without separators"));
   EXPECT_THAT(error_of("counters_max: 5 000"), HasSubstr("without spaces"));
   EXPECT_THAT(error_of("counters_max:\nid: 1"), HasSubstr("counters_max has no value"));
+  EXPECT_THAT(error_of("counters_max:\n"), HasSubstr("counters_max has no value"));
+  EXPECT_THAT(error_of("peers { id: }"), HasSubstr("id has no value"));
+  EXPECT_THAT(error_of("id: '1'"), HasSubstr("without quotes"));
+  EXPECT_THAT(error_of("---\nid: 1"), HasSubstr("YAML"));
   EXPECT_THAT(error_of("// a\nid: 1"), HasSubstr("comments begin with '#'"));
   EXPECT_THAT(error_of("```\nid: 1\n```"), HasSubstr("code fence"));
   EXPECT_THAT(error_of("listen: 'tcp://a:1'"), HasSubstr("without 'tcp://'"));
