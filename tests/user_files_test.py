@@ -187,7 +187,8 @@ class UserFilesTest(unittest.TestCase):
         self.assertIn(r"increment X\x0a\x1b[31m\x1b]0;T\x07\xc2\x9bY by 10", said[0])
         said += [self.ran("tallysim", "list"), self.ran("tallysim", "explain", file),
                  self.ran("tallysim", "run", "--set", "\x1b[1m=1", code=2),
-                 self.ran("tallysim", "run", "--\x1b[1m", code=2)]
+                 self.ran("tallysim", "run", "--\x1b[1m", code=2),
+                 self.ran("tallyctl", "get", "a", "--at-least", "\x1b[1m", code=2)]
         for kind in ("html", "jsonl", "chrome", "shiviz", "mermaid"):
             self.ran("tallysim", "report", *run, "--format", kind, "--out", f"out.{kind}")
         said += [path.read_text("utf-8") for path in self.home.iterdir() if path.is_file()]

@@ -13,7 +13,6 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
-#include <cctype>
 #include <chrono>
 #include <cstdio>
 #include <functional>
@@ -31,6 +30,7 @@
 #include "core/text.h"
 #include "lib/cli/command_line.h"
 #include "lib/cli/dump_paths.h"
+#include "lib/cli/terminal.h"
 #include "net/admin/admin.h"
 #include "net/admin/cluster.h"
 #include "net/admin/members.h"
@@ -98,20 +98,8 @@ struct GetFlags {
 };
 
 int usage_error(const std::string& error) {
-  fmt::print(stderr, "tallyctl: {}\n", error);
+  fmt::print(stderr, "tallyctl: {}\n", printable(error));
   return kExitUsage;
-}
-
-// Quotes `text`, if necessary, so that a shell treats it as a single word.
-std::string shell_word(std::string_view text) {
-  const auto is_plain = [](char c) {
-    return std::isalnum(static_cast<unsigned char>(c)) != 0 ||
-           std::string_view("_-.:/,@%+=").find(c) != std::string_view::npos;
-  };
-  if (!text.empty() && std::all_of(text.begin(), text.end(), is_plain)) return std::string(text);
-  std::string word = "'";
-  for (const char c : text) word += c == '\'' ? std::string("'\\''") : std::string(1, c);
-  return word + "'";
 }
 
 int64_t seconds_since_1970() {

@@ -5,6 +5,8 @@
 
 #include <cstdlib>
 
+#include "core/text.h"
+
 namespace tally::tools {
 
 bool is_ansi_terminal(int fd) {
@@ -37,6 +39,23 @@ std::string wrap(std::string_view line, size_t width, size_t indent) {
     line.remove_prefix(line[end] == ' ' ? end + 1 : end);
   }
   return result += line;
+}
+
+std::string shell_word(std::string_view text) {
+  constexpr std::string_view kPlain =
+      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789@%+=:,./_-";
+  if (!text.empty() && text.find_first_not_of(kPlain) == std::string::npos)
+    return std::string(text);
+  if (printable(text) != text) {
+    // In $'...', the shell understands the codes that printable() writes.
+    std::string escaped;
+    for (const char c : text)
+      escaped += c == '\'' || c == '\\' ? std::string{'\\', c} : std::string{c};
+    return "$'" + printable(escaped) + "'";
+  }
+  std::string quoted = "'";
+  for (const char c : text) quoted += c == '\'' ? std::string("'\\''") : std::string(1, c);
+  return quoted + "'";
 }
 
 }  // namespace tally::tools

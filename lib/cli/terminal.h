@@ -24,4 +24,8 @@ TerminalSize terminal_size(int fd);
 // newlines. All parts after the first one are indented by `indent` columns.
 std::string wrap(std::string_view line, size_t width, size_t indent);
 
+// Quotes `text`, if necessary, so that a shell treats it as a single word. The result has no
+// control characters.
+std::string shell_word(std::string_view text);
+
 }  // namespace tally::tools

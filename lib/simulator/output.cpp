@@ -32,22 +32,6 @@ int exit_code(RunResult::Verdict verdict) {
   return kExitEnvironment;
 }
 
-std::string shell_word(const std::string& text) {
-  constexpr std::string_view kPlain =
-      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789@%+=:,./_-";
-  if (!text.empty() && text.find_first_not_of(kPlain) == std::string::npos) return text;
-  if (printable(text) != text) {
-    // In $'...', the shell understands the codes that printable() writes.
-    std::string escaped;
-    for (const char c : text)
-      escaped += c == '\'' || c == '\\' ? std::string{'\\', c} : std::string{c};
-    return "$'" + printable(escaped) + "'";
-  }
-  std::string quoted = "'";
-  for (const char c : text) quoted += c == '\'' ? std::string("'\\''") : std::string(1, c);
-  return quoted + "'";
-}
-
 std::string fingerprint(const Violation& violation) {
   return violation.oracle + ": " + violation.clause;
 }

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "lib/cli/terminal.h"
 #include "sim/plan/scenario.h"
 #include "sim/world/world.h"
 
@@ -25,8 +26,6 @@ int exit_code(sim::RunResult::Verdict verdict);
 // lib/simulate.h).
 std::string& program_name();
 
-// Quotes `text` for use as a single word in a shell command, if quoting is necessary.
-std::string shell_word(const std::string& text);
 // Returns the fingerprint of a violation: the name of the check that found it, and the name of the
 // rule that was broken. Violations with the same fingerprint are assumed to have the same cause.
 std::string fingerprint(const sim::Violation& violation);

@@ -335,19 +335,20 @@ std::string operation_text(const ClientOperation& operation) {
                        details_text(operation));
   }
   if (operation.get()) {
-    return fmt::format("client {} reads {}{}", operation.client(), operation.counter(),
+    return fmt::format("client {} reads {}{}", operation.client(), printable(operation.counter()),
                        operation.has_via() ? details_text(operation) : "");
   }
-  return fmt::format("client {} increments {} by {}{}", operation.client(), operation.counter(),
-                     operation.add(), details_text(operation));
+  return fmt::format("client {} increments {} by {}{}", operation.client(),
+                     printable(operation.counter()), operation.add(), details_text(operation));
 }
 
 std::string operation_name(const ClientOperation& operation) {
   if (operation.get()) {
-    return fmt::format("client {}'s read of {}", operation.client(), operation.counter());
+    return fmt::format("client {}'s read of {}", operation.client(),
+                       printable(operation.counter()));
   }
-  return fmt::format("client {}'s increment of {} by {}{}", operation.client(), operation.counter(),
-                     operation.add(), details_text(operation));
+  return fmt::format("client {}'s increment of {} by {}{}", operation.client(),
+                     printable(operation.counter()), operation.add(), details_text(operation));
 }
 
 }  // namespace tally::sim
