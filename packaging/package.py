@@ -92,7 +92,9 @@ def library_dependencies(root: pathlib.Path) -> list[str]:
                 and path.read_bytes().startswith(b"\x7fELF")]
     if not loadable:
         return []
-    put(root.parent / "debian/control", b"")  # dpkg-shlibdeps insists on this file
+    # dpkg-shlibdeps expects the layout of a Debian build.
+    put(root.parent / "debian/control", b"")
+    (root / "DEBIAN").mkdir(exist_ok=True)
     printed = run("dpkg-shlibdeps", "-O", "--warnings=0", *loadable, cwd=root.parent)
     return printed.strip().removeprefix("shlibs:Depends=").split(", ")
 
@@ -136,16 +138,17 @@ def main() -> None:
         old.unlink()
     version = package_version(build)
     shared = "libtally" + ".".join(version.split(".")[:2])
+    packages: list[tuple[str, str, str, list[str], str]] = [
+        ("tally", "programs", "database", ["passwd"],
+         "replicated counter service and its simulator\n"
+         " The server tallyd, the client tallyctl, and the simulator tallysim."),
+        (shared, "shared", "libs", [],
+         "Tally's C interface\n Serves and simulates state machines in any language."),
+        ("libtally-dev", "development", "libdevel",
+         [f"{shared} (= {version})", *DEVELOPMENT_PACKAGES],
+         "Tally's C++ libraries\n Headers, static libraries, CMake files and examples.")]
     with tempfile.TemporaryDirectory() as work:
-        for name, component, section, depends, description in (
-                ("tally", "programs", "database", ["passwd"],
-                 "replicated counter service and its simulator\n"
-                 " The server tallyd, the client tallyctl, and the simulator tallysim."),
-                (shared, "shared", "libs", [],
-                 "Tally's C interface\n Serves and simulates state machines in any language."),
-                ("libtally-dev", "development", "libdevel",
-                 [f"{shared} (= {version})", *DEVELOPMENT_PACKAGES],
-                 "Tally's C++ libraries\n Headers, static libraries, CMake files and examples.")):
+        for name, component, section, depends, description in packages:
             root = pathlib.Path(work, name)
             run("env", f"DESTDIR={root}", "cmake", "--install", build, "--prefix", "/usr",
                 "--component", component, "--strip")
