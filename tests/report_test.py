@@ -431,7 +431,7 @@ class Page(unittest.TestCase):
         self.browser.open(self.page)
         self.browser.evaluate("show(messages[0].sent - usualTime, messages[0].at + 8 * usualTime)")
         self.view()
-        self.assertIn("vote request", self.browser.evaluate("messageLabels[0].text"))
+        self.assertIn("open a session", self.browser.evaluate("messageLabels[0].text"))
 
     def test_five_nodes_and_their_clients_fit_on_a_small_screen(self):
         size = self.browser.call("GET", "/window/rect")
@@ -466,9 +466,9 @@ class Page(unittest.TestCase):
         self.browser.open(self.page)
         at, node, last = self.browser.evaluate("""(() => {
             const state = statesOf[0].findLast((one) => one.last > one.durable && one.sessions);
-            return [state.event, 1, state.last];
+            return [state.at, 1, state.last];
         })()""")
-        self.browser.open(self.page, f"#s=e{at}")
+        self.browser.open(self.page, f"#s=n1@{at}")
         details = self.browser.evaluate("byId('details').innerText")
         self.assertRegex(details, rf"Open sessions on n{node}[n\d, ]*: \d")
         self.assertRegex(details, rf"Not synced on n{node}[n\d, ]*: entr.*{last}; writes to .*wal-")

@@ -1,4 +1,5 @@
 // Simulates the lock service from googletest and rapidcheck.
+#include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 #include <tally/testing_gtest.h>
 #include <tally/testing_rapidcheck.h>

@@ -1,6 +1,7 @@
 // Simulates the single server from googletest and rapidcheck. With ANSWER_EARLY, the tests fail.
 #include "single.h"
 
+#include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 #include <tally/testing_gtest.h>
 #include <tally/testing_rapidcheck.h>

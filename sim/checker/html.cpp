@@ -46,6 +46,12 @@ class VerdictPage {
     for (const size_t index : segment_.shown) rows_.push_back(history[index].client);
     std::sort(rows_.begin(), rows_.end());
     rows_.erase(std::unique(rows_.begin(), rows_.end()), rows_.end());
+    // With many clients, the marked operations would otherwise be too far apart to see at once.
+    std::stable_partition(rows_.begin(), rows_.end(), [&](uint64_t client) {
+      return std::ranges::any_of(segment_.shown, [&](size_t index) {
+        return history[index].client == client && is_marked(index);
+      });
+    });
     place_path();
   }
 
@@ -215,7 +221,7 @@ class VerdictPage {
 
   // Returns the y-coordinate of the middle of this client's row.
   int64_t row_middle(uint64_t client) const {
-    const auto row = std::lower_bound(rows_.begin(), rows_.end(), client) - rows_.begin();
+    const auto row = std::find(rows_.begin(), rows_.end(), client) - rows_.begin();
     return value_height() + static_cast<int64_t>(row) * kRowHeight + kRowHeight / 2;
   }
   bool has_chart() const { return !steps_.empty() && captions_ == nullptr; }

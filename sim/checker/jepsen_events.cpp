@@ -111,7 +111,7 @@ class EventReader {
 
   bool read_maps(Syntax syntax) {
     DatumReader reader(text_, syntax);
-    const std::optional<char> first = reader.peek();
+    const char first = reader.peek().value_or(' ');
     const bool is_list = first == '[' || first == '(';
     const char closer = first == '[' ? ']' : ')';
     if (is_list) reader.skip_byte();

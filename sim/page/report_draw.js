@@ -352,9 +352,10 @@ function drawMessageLabels() {
     x + room < width &&
     endpointRows.every((row) => y + 6 < row.top || y - 6 > row.bottom) &&
     messageLabels.every(
-      (one) => Math.abs(one.y - y) > 13 || x > one.x + one.width + 6 || x + room + 6 < one.x,
+      (one) => Math.abs(one.y - y) > 13 || x > one.x + one.width + 24 || x + room + 24 < one.x,
     );
   for (const message of visible.sort((a, b) => b.isBright - a.isBright)) {
+    if (visible.length > 50 && !isFound(message)) return;
     const whole = messageText(message);
     const short = whole.split(/:| \(/)[0].slice(0, 30);
     const texts = visible.length <= 24 && whole.length <= 70 ? [whole, short] : [short];

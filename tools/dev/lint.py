@@ -48,7 +48,12 @@ class Linter:
         self.top = top
         self.jobs = jobs
         self.work = top / "build" / "lint"
-        self.work.mkdir(parents=True, exist_ok=True)
+        # The examples include the headers by their installed paths, such as <tally/simulate.h>.
+        (self.work / "tally").mkdir(parents=True, exist_ok=True)
+        for source in (top / "core", top / "sim", *(top / "lib").glob("*.h")):
+            link = self.work / "tally" / source.name
+            link.unlink(missing_ok=True)
+            link.symlink_to(source.resolve())
 
     def run(self, *command: str) -> tuple[int, str]:
         # Debian's eslint finds its modules only with this path if node comes from elsewhere.

@@ -283,6 +283,7 @@ void Node::wake() {
     env_.trace(fmt::format("has stored its log up to entry {}", raft_.last_stored));
   }
   if (raft_state(&raft_) == RAFT_UNAVAILABLE) {
+    if (is_map_) return env_.stop();
     env_.violate("the library shuts itself down", "its state is RAFT_UNAVAILABLE");
   }
 }
