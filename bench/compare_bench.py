@@ -59,8 +59,11 @@ def median_interval(values):
 def simulate(binaries, first_seed):
     """Measures how many events the simulator can handle per second of processor time."""
     seeds = f"{first_seed}..{first_seed + SEEDS_PER_ROUND - 1}"
-    done = subprocess.run([binaries / "tallysim", "sweep", "--seeds", seeds, "--jobs", "1",
-                           "--json"], capture_output=True, text=True, check=False)
+    sweep = [binaries / "tallysim", "sweep"]
+    usage = subprocess.run([*sweep, "--help"], capture_output=True, text=True, check=False).stdout
+    level = ["--level", "node"] if "--level" in usage else []  # older releases have no other
+    done = subprocess.run([*sweep, "--seeds", seeds, "--jobs", "1", "--json", *level],
+                          capture_output=True, text=True, check=False)
     expect(done.returncode == 0, f"{binaries}/tallysim sweep --seeds {seeds}: {done.stderr}")
     summary = json.loads(done.stdout.splitlines()[-1])
     return summary["events"] / summary["cpu_ns"] * 1e9

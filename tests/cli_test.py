@@ -317,6 +317,20 @@ class CliTest(unittest.TestCase):
         self.assertEqual(len(traced.out.splitlines()), len(plain.out.splitlines()))
         self.assertIn("elected leader of term", traced.err)
 
+    def test_a_failure_at_the_server_level_can_be_replayed_shrunk_and_explained(self):
+        slow = ["--set", "network.latency_us_min=8000000", "--set", "duration_ms=5000",
+                "--set", "network.latency_us_max=9000000"]
+        swept = Ran("sweep", "--seeds", "1..1", "--level", "server", *slow, "--out", self.directory)
+        self.assertEqual(swept.code, VIOLATION, swept.out + swept.err)
+        self.assertRegex(swept.out, r"commit \S+, server level")
+        capsule = self.directory / "seed-1.capsule"
+        self.assertIn("reproduced", Ran("replay", capsule).out)
+        small = self.directory / "small.txtpb"
+        self.assertEqual(Ran("shrink", capsule, "--for", "1s", "--out", small).code, OK)
+        self.assertIn("level: SERVER", small.read_text())
+        self.assertEqual(Ran("explain", small).code, VIOLATION)
+        self.assertEqual(Ran("report", small, "--out", self.directory / "run.html").code, OK)
+
     def test_a_trace_can_be_filtered(self):
         all_lines = Ran("run", "--seed", "3", "--trace", "text", *SMALL).out.splitlines()
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/check.h"
+#include "net/admin/admin.h"
 #include "sim/server/addresses.h"
 #include "sim/server/server_options.h"
 
@@ -12,9 +13,8 @@ namespace tally::sim {
 
 namespace {
 
-std::string moved_address(const Host& host) {
-  return to_socket_address({kMovedIps + host.number(), kMainPort}).text();
-}
+// With more of them, most of a run's time would go into their questions.
+constexpr size_t kCommandCountMax = 3;
 
 }  // namespace
 
@@ -22,31 +22,86 @@ Administrator::Administrator(ClientMachine& machine, const Hosts& hosts)
     : machine_(machine),
       hosts_(hosts),
       tcp_(*machine.env().tcp),
-      platform_(machine.platform_config(1)),
-      network_(platform_, ServerOptions().cluster, ServerOptions().group,
-               peers_of(machine.env().params, machine.env().params.nodes()), nullptr, *this),
+      peers_(peers_of(machine.env().params, machine.env().params.nodes())),
       address_faults_(hosts.size()),
       descriptor_fault_counts_(hosts.size()) {}
 
 void Administrator::on_wake() {
-  platform_.poll(Time::min(), Poll::kAll);
-  network_.flush();
-  machine_.wake_at(platform_.deadline(Poll::kAll));
+  for (const auto& [words, command] : commands_) command->on_wake();
+  std::erase_if(commands_, [](const auto& each) { return each.second->is_done(); });
   if (!mistake_) return;
   for (const auto& outsider : mistake_->outsiders) outsider->on_wake();
   check(*mistake_);
 }
 
-void Administrator::send_command(const Host& host, const net::NetMessage& command) {
-  network_.send(host.id(), command);
-  machine_.wake_at(machine_.now());
+// ---- Commands
+
+void Administrator::run_tallyctl(const std::string& words, Tallyctl::Command command) {
+  if (commands_.contains(words) || commands_.size() == kCommandCountMax) return;
+  commands_[words] =
+      std::make_unique<Tallyctl>(machine_, ++process_count_, words, peers_, std::move(command));
 }
 
-void Administrator::on_node_message(NodeId from, const net::NetMessage& message) {
-  const std::string& error = message.command_reply().error();
-  if (error.empty()) return;
-  machine_.trace(fmt::format("n{} refuses the administrator's command: {}", from.value(), error));
+void Administrator::run_members(const std::string& words, const tools::MembersChange& change) {
+  run_tallyctl(fmt::format("members {} {}", change.verb, words),
+               [change](const auto& flags, const auto& cluster) {
+                 return tools::change_members(flags, cluster, change);
+               });
 }
+
+void Administrator::transfer(NodeId to) {
+  run_tallyctl(to == kNoNode ? "transfer" : fmt::format("transfer {}", to.value()),
+               [to](const auto& flags, const auto& cluster) {
+                 return tools::transfer_command(flags, cluster, to.value());
+               });
+}
+
+void Administrator::take_snapshot(NodeId node) {
+  run_tallyctl(fmt::format("snapshot --node {}", node.value()),
+               [only = peers_[node.value() - 1]](const auto& flags, tools::Cluster cluster) {
+                 cluster.nodes = {only};
+                 return tools::snapshot_command(flags, cluster);
+               });
+}
+
+void Administrator::change_members(const Fault& fault, const Members& now,
+                                   const std::vector<uint32_t>& targets) {
+  std::vector<std::string> voters;
+  for (const uint32_t number : targets) {
+    const Host& host = *hosts_[number];
+    const std::string id = std::to_string(host.id().value());
+    tools::MembersChange change;
+    change.added = fmt::format("{}={}", id, peers_[number].address);
+    const bool is_lost = now.find(host.id()) != nullptr && host.find_in(now) == nullptr;
+    if (fault.kind() == NEW_DISK || is_lost) {
+      change.verb = "replace";
+      change.node = host.id().value();
+      return run_members(fmt::format("{} {}", id, change.added), change);
+    }
+    voters.push_back(now.find(host.id()) != nullptr ? id : change.added);
+  }
+  tools::MembersChange change;
+  change.verb = "set";
+  change.voters = fmt::to_string(fmt::join(voters, ","));
+  change.learners = "";
+  run_members("--voters " + *change.voters, change);
+}
+
+// Tells the cluster that the host has a new address, unless its leaders know this.
+void Administrator::announce_move(const ServerHost& moved) {
+  tools::MembersChange change;
+  change.verb = "move";
+  change.node = moved.id().value();
+  change.address = peers_[moved.number()].address;
+  for (const auto& host : hosts_) {
+    if (!host->has_node() || !host->status().is_leader()) continue;
+    const Member* known = host->members().find(moved.id());
+    if (known == nullptr || known->address == change.address) continue;
+    run_members(fmt::format("{} {}", change.node, change.address), change);
+  }
+}
+
+// ---- Faults
 
 bool Administrator::begin_fault(const Fault& fault, ServerHost& host) {
   switch (fault.kind()) {
@@ -70,7 +125,8 @@ bool Administrator::begin_fault(const Fault& fault, ServerHost& host) {
     case MOVE_ADDRESS:
       if (!take_address(fault, host, std::nullopt)) return false;
       tcp_.route(kMovedIps + host.number(), host.number());
-      network_.set_node({host.id(), moved_address(host)});
+      peers_[host.number()].address =
+          to_socket_address({kMovedIps + host.number(), kMainPort}).text();
       return true;
     case FOREIGN_NODE: return start_foreign_node(fault, host);
     case SECOND_BOOTSTRAP: return bootstrap_again(fault, host);
@@ -104,23 +160,6 @@ bool Administrator::take_address(const Fault& fault, const Host& host,
     tcp_.reset_connections(from, host.number());
   }
   return true;
-}
-
-// Tells each leader that has not heard of it that the host has a new address.
-void Administrator::announce_move(const ServerHost& moved) {
-  for (const auto& host : hosts_) {
-    if (!host->has_node() || !host->status().is_leader()) continue;
-    const Member* known = host->members().find(moved.id());
-    if (known == nullptr || known->address == moved_address(moved)) continue;
-    net::NetMessage command;
-    for (Member member : host->members().list()) {
-      member.directory_id = 0;
-      *command.mutable_members()->add_from() = to_message(member);
-      if (member.id == moved.id()) member.address = moved_address(moved);
-      *command.mutable_members()->add_to() = to_message(member);
-    }
-    send_command(*host, command);
-  }
 }
 
 // A cluster of one node, with the same name and node id, gets the address of the host.

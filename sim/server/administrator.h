@@ -1,27 +1,35 @@
-// Administrator is the person who runs the simulated servers. It sends them signals and commands,
+// Administrator is the person who runs the simulated servers. It sends signals, runs tallyctl,
 // and makes the mistakes of the fault kinds that only the server level has. It checks that these
 // mistakes never mix up two clusters.
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "net/tcp/client_network.h"
+#include "net/admin/members.h"
 #include "sim/server/client_machine.h"
 #include "sim/server/outsider.h"
 #include "sim/server/server_host.h"
+#include "sim/server/tallyctl.h"
 
 namespace tally::sim {
 
-class Administrator final : private ClientNetworkOwner {
+class Administrator final {
  public:
   Administrator(ClientMachine& machine, const Hosts& hosts);
 
   void on_wake();
-  void send_command(const Host& host, const net::NetMessage& command);
+
+  // Each of these starts tallyctl, unless it is still busy with the same job.
+  void transfer(NodeId to);
+  void take_snapshot(NodeId node);
+  // `fault` is a CHANGE_MEMBERS or NEW_DISK, and `targets` are the numbers of its hosts.
+  void change_members(const Fault& fault, const Members& now, const std::vector<uint32_t>& targets);
+  void interrupt_commands() { commands_.clear(); }
 
   // See the functions with these names in the class Cluster.
   bool begin_fault(const Fault& fault, ServerHost& host);
@@ -39,10 +47,8 @@ class Administrator final : private ClientNetworkOwner {
     bool could_be_told = true;
   };
 
-  void on_response(NodeId /*from*/, const ClientResponse& /*response*/) override {}
-  void on_node_broken(NodeId /*node*/, const std::string& /*why*/, bool /*arrived*/) override {}
-  void on_node_message(NodeId from, const net::NetMessage& message) override;
-
+  void run_tallyctl(const std::string& words, Tallyctl::Command command);
+  void run_members(const std::string& words, const tools::MembersChange& change);
   bool take_address(const Fault& fault, const Host& host, std::optional<uint32_t> machine);
   bool start_foreign_node(const Fault& fault, ServerHost& host);
   bool bootstrap_again(const Fault& fault, ServerHost& host);
@@ -52,8 +58,8 @@ class Administrator final : private ClientNetworkOwner {
   ClientMachine& machine_;
   const Hosts& hosts_;
   SimTcp& tcp_;
-  SimPlatform platform_;
-  ClientNetwork network_;
+  std::vector<PeerAddress> peers_;                             // where each host is now
+  std::map<std::string, std::unique_ptr<Tallyctl>> commands_;  // by their words
   // For each host: the fault that has taken its first IP address away, or null.
   std::vector<const Fault*> address_faults_;
   std::vector<uint32_t> descriptor_fault_counts_;  // for each host

@@ -25,10 +25,8 @@ std::optional<int64_t> number_after(std::string_view text, std::string_view labe
 
 }  // namespace
 
-void HttpConnection::send(std::string_view line, std::string_view headers, std::string_view body) {
-  bytes_.out += fmt::format("{} HTTP/1.1\r\nHost: tally\r\n{}", line, headers);
-  if (!body.empty()) bytes_.out += fmt::format("Content-Length: {}\r\n", body.size());
-  bytes_.out += fmt::format("\r\n{}", body);
+void HttpConnection::send(std::string_view line, std::string_view rest) {
+  bytes_.out += fmt::format("{} HTTP/1.1\r\nHost: tally\r\n{}", line, rest);
   bytes_.send();
 }
 
@@ -107,12 +105,31 @@ void RecordClient::on_read(const HttpConnection::Response& response) {
     return end(counter_result({.error = CounterAnswer::Error::kBounds}));
   }
   step_ = Step::kWriting;
-  const std::string line = fmt::format("PUT {}?version={}", path(), version);
+  write(version);
+}
+
+// Takes turns between the ways in which a request can have a condition, and a body.
+void RecordClient::write(int64_t version) {
+  std::string line =
+      fmt::format("{} {}", version != 0 && id_.sequence % 5 == 0 ? "PATCH" : "PUT", path());
+  std::string condition;
+  if (id_.sequence % 2 == 0) {
+    line += fmt::format("?version={}", version);
+  } else {
+    condition = version == 0 ? "If-None-Match: *" : fmt::format("If-Match: \"{}\"", version);
+  }
   const std::string body = fmt::format(R"({{"labels":{{"value":"v{}"}}}})", new_value_);
   if (machine_.is_traced()) {
-    machine_.trace(fmt::format("asks n{} over HTTP: {} {}", connection_->host() + 1, line, body));
+    machine_.trace(fmt::format("asks n{} over HTTP: {} {} {}", connection_->host() + 1, line, body,
+                               condition));
   }
-  connection_->send(line, {}, body);
+  if (!condition.empty()) condition += "\r\n";
+  const std::string rest =
+      id_.sequence % 3 == 0
+          ? fmt::format("Transfer-Encoding: chunked\r\n\r\n5\r\n{}\r\n{:x}\r\n{}\r\n0\r\n\r\n",
+                        body.substr(0, 5), body.size() - 5, body.substr(5))
+          : fmt::format("Content-Length: {}\r\n\r\n{}", body.size(), body);
+  connection_->send(line, condition + rest);
 }
 
 void RecordClient::on_written(const HttpConnection::Response& response) {

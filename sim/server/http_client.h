@@ -25,8 +25,9 @@ class HttpConnection {
       : bytes_(machine, host, port) {}
 
   uint32_t host() const { return bytes_.host(); }
-  // `line` is a request line without the version, such as "GET /readyz". `headers` are whole lines.
-  void send(std::string_view line, std::string_view headers = {}, std::string_view body = {});
+  // `line` is a request line without the version, such as "GET /readyz". `rest` has the further
+  // headers, the empty line and the body.
+  void send(std::string_view line, std::string_view rest = "\r\n");
   // Moves bytes. Returns the response once it is complete.
   std::optional<Response> poll();
 
@@ -48,6 +49,7 @@ class RecordClient {
 
   std::string path() const { return "/v1/tables/counters/records/" + operation_.counter(); }
   void on_read(const HttpConnection::Response& response);
+  void write(int64_t version);
   void on_written(const HttpConnection::Response& response);
   void end(OperationResult result);
 

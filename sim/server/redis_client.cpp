@@ -258,7 +258,7 @@ bool RedisClient::on_result(uint64_t lane, const RespReply& reply) {
 void RedisClient::on_value(uint64_t lane, int64_t value) {
   const Open& open = open_.at(lane);
   // A repeated command gets the answer of its first attempt, which has no place in this order.
-  if (!open.may_be_applied && open.operation.get()) {
+  if (!open.may_be_applied) {
     auto& [command, seen] = last_seen_[open.operation.counter()];
     if (magnitude(value) < magnitude(seen) + magnitude(open.operation.add()) && !command.empty()) {
       machine_.oracles().violate(

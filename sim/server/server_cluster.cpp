@@ -30,12 +30,24 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
 
   // There are no clients inside the servers. Those that run outside begin and end instead.
   void start_local_reads() override { clients_->own_machine().wake_at(VirtualTime()); }
-  void stop_local_reads() override { careless_client_->stop(); }
+  void stop_local_reads() override {
+    careless_client_->stop();
+    administrator_->interrupt_commands();
+  }
+
+  // tallyctl chooses the steps, so there are none for the caller.
+  std::optional<std::vector<Member>> next_members(
+      const Host& leader, const Fault& fault, const std::vector<uint32_t>& targets) const override {
+    if (TallyCluster::next_members(leader, fault, targets)) {
+      administrator_->change_members(fault, leader.members(), targets);
+    }
+    return std::nullopt;
+  }
 
   ClientConnections* connect_clients(SimClients& clients) override {
     if (env_.network.narrator() != nullptr) trace_.emplace(env_);
     clients_.emplace(env_, clients, hosts_, oracles_, trace_ ? &*trace_ : nullptr);
-    administrator_.emplace(clients_->own_machine(), hosts_);
+    administrator_ = std::make_unique<Administrator>(clients_->own_machine(), hosts_);
     monitor_.emplace(clients_->own_machine(), hosts_);
     careless_client_.emplace(clients_->own_machine());
     return &*clients_;
@@ -66,8 +78,9 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
     oracles_.on_receive(host, envelope);
     if (trace_) trace_->on_node_receive(host, envelope);
     if (is_client(envelope.from)) return;
+    auto& sender = static_cast<ServerHost&>(host_at(node_of(envelope.from).value() - 1));
+    sender.on_heard(envelope);
     // The servers decide whom they accept. The model only follows, to tell who is stranded.
-    const TallyHost& sender = host_at(node_of(envelope.from).value() - 1);
     if (sender.has_node()) directories_.try_connect(sender, env_.queue.now(), host);
   }
 
@@ -75,13 +88,12 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
     if (trace_) trace_->on_node_send(host, envelope);
   }
 
-  void send_command(const ServerHost& host, const net::NetMessage& command) override {
-    administrator_->send_command(host, command);
-  }
+  void ask_for_transfer(NodeId to) override { administrator_->transfer(to); }
+  void ask_for_snapshot(NodeId node) override { administrator_->take_snapshot(node); }
 
   std::optional<MessageTrace> trace_;
   std::optional<ServerClients> clients_;
-  std::optional<Administrator> administrator_;
+  std::unique_ptr<Administrator> administrator_;
   std::optional<Monitor> monitor_;
   std::optional<CarelessClient> careless_client_;
 };

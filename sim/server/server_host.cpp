@@ -6,7 +6,6 @@
 #include "core/check.h"
 #include "core/draw.h"
 #include "sim/plan/streams.h"
-#include "sim/server/addresses.h"
 #include "sim/server/server_options.h"
 #include "sim/tally/tally_oracles.h"
 #include "sim/workload/workload.h"
@@ -107,7 +106,8 @@ void ServerHost::after_turn() {
 }
 
 void ServerHost::note_if_able() {
-  const bool is_able = has_node() && node().raft().leader() != kNoNode &&
+  const bool is_able = has_node() && server_->phase() == Server::Phase::kRunning &&
+                       node().raft().leader() != kNoNode &&
                        node().state().applied_index() != LogIndex(0);
   if (is_able) able_at_ = env_.queue.now();
 }
@@ -122,9 +122,12 @@ void ServerHost::judge_exit() {
   // A full disk may keep a server from starting, but must not end one that runs.
   const bool is_disk_at_fault = platform_->has_met(DiskStatus::kIoError) ||
                                 (platform_->has_met(DiskStatus::kNoSpace) && !has_watched_node());
+  // A founder that has never seen a leader ends if the others have gone on without it.
+  const bool is_left_out = env_.params.spares() > 0 && !has_promised_ &&
+                           failure.find("refuses the connection") != std::string::npos;
   const bool has_cause = failure.empty() ? is_asked_to_stop_
                                          : is_disk_at_fault || is_failure_expected_ ||
-                                               is_damaged() || has_lost_write();
+                                               is_left_out || is_damaged() || has_lost_write();
   if (has_cause) return;
   oracles_.violate("process", "a process ends without a cause",
                    fmt::format("n{} {}", id().value(), exit_text_));
@@ -156,6 +159,7 @@ void ServerHost::handle_signals() {
     if (signal != Signal::kStop) continue;
     is_asked_to_stop_ = true;
     sockets_at_stop_ = env_.tcp->sockets_of(number());
+    stopped_sockets_.insert(sockets_at_stop_.begin(), sockets_at_stop_.end());
     server_->stop();
   }
 }
@@ -210,11 +214,16 @@ void ServerHost::on_gone(size_t group, NodeId peer) {
 
 void ServerHost::on_send(size_t group, const Envelope& envelope) {
   if (!is_watched(group)) return;
-  const auto* vote = std::get_if<VoteReply>(&envelope.message);
-  has_promised_ |= (vote != nullptr && !vote->pre_vote && vote->granted) ||
-                   node().raft().commit_index() != LogIndex(0);
   check_sent(envelope);
   owner_.on_node_send(*this, envelope);
+}
+
+void ServerHost::on_heard(const Envelope& envelope) {
+  const auto* vote = std::get_if<VoteReply>(&envelope.message);
+  has_promised_ |= (vote != nullptr && !vote->pre_vote && vote->granted) ||
+                   std::holds_alternative<AppendRequest>(envelope.message);
+  const auto* reply = std::get_if<AppendReply>(&envelope.message);
+  has_promised_ |= reply != nullptr && reply->success && reply->match_index != LogIndex(0);
 }
 
 void ServerHost::on_step(size_t group) {
@@ -256,35 +265,12 @@ std::string ServerHost::step_text(const std::string& causes) const {
 // ---- What the administrator asks for
 
 bool ServerHost::request_transfer(NodeId to) {
-  net::NetMessage command;
-  command.mutable_transfer()->set_to(to.value());
-  owner_.send_command(*this, command);
+  owner_.ask_for_transfer(to);
   return false;
 }
 
 bool ServerHost::request_snapshot() {
-  net::NetMessage command;
-  command.mutable_snapshot();
-  owner_.send_command(*this, command);
-  return false;
-}
-
-bool ServerHost::request_members(std::vector<Member> wanted, std::string& /*refusal*/) {
-  net::NetMessage command;
-  // An administrator knows only the data directories of new nodes.
-  for (Member member : members().list()) {
-    member.directory_id = 0;
-    *command.mutable_members()->add_from() = to_message(member);
-  }
-  for (Member& member : wanted) {
-    if (members().find(member.id) != nullptr) {
-      member.directory_id = 0;
-    } else {
-      member.address = peer_address(env_.params, static_cast<uint32_t>(member.id.value() - 1));
-    }
-    *command.mutable_members()->add_to() = to_message(member);
-  }
-  owner_.send_command(*this, command);
+  owner_.ask_for_snapshot(id());
   return false;
 }
 
@@ -315,7 +301,7 @@ std::string ServerHost::damage(const Fault& fault) {
     return TallyHost::damage(aimed);
   }
   const SimDisk::Files before = disk_.copy();
-  const std::string what = TallyHost::damage(fault);
+  std::string what = TallyHost::damage(fault);
   if (what.empty()) return what;
   SimDisk::Files after = disk_.copy();
   const auto is_node_file = [](const auto& file) { return file.first == "NODE"; };

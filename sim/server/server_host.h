@@ -30,8 +30,9 @@ class ServerHostOwner {
   // The node is about to get this message, or has sent it.
   virtual void on_node_receive(ServerHost& host, const Envelope& envelope) = 0;
   virtual void on_node_send(ServerHost& host, const Envelope& envelope) = 0;
-  // Sends a command to the server as an administrator, without waiting for the answer.
-  virtual void send_command(const ServerHost& host, const net::NetMessage& command) = 0;
+  // These functions let the administrator run tallyctl.
+  virtual void ask_for_transfer(NodeId to) = 0;
+  virtual void ask_for_snapshot(NodeId node) = 0;
 };
 
 class ServerHost final : public TallyHost, private GroupObserver {
@@ -48,6 +49,8 @@ class ServerHost final : public TallyHost, private GroupObserver {
   bool owes_answers(TcpSocket socket) const { return stopped_sockets_.contains(socket); }
   // The last time at which the server ran, and was able to serve clients.
   VirtualTime able_at() const { return able_at_; }
+  // Says that another node has received this message from this host's node.
+  void on_heard(const Envelope& envelope);
   // Says that a fault may make the current process end with an error.
   void expect_failure() { is_failure_expected_ = true; }
   // The time since which the current process has run without a pause.
@@ -63,7 +66,7 @@ class ServerHost final : public TallyHost, private GroupObserver {
   bool request_transfer(NodeId to) override;
   bool report_gone(NodeId /*other*/) override { return false; }  // it notices this by itself
   bool request_snapshot() override;
-  bool request_members(std::vector<Member> members, std::string& refusal) override;
+  // NOLINTNEXTLINE(bugprone-parent-virtual-call): TallyHost would look for a node of its own.
   void set_seed(uint64_t seed) override { Host::set_seed(seed); }
   const std::vector<Note>& last_notes() const override;
   std::string step_text(const std::string& causes) const override;
@@ -113,7 +116,7 @@ class ServerHost final : public TallyHost, private GroupObserver {
   // these newer files back. Empty once the node has noticed the loss for good.
   std::optional<SimDisk::Files> files_before_loss_;
   bool is_withdrawn_ = false;
-  bool has_promised_ = false;  // the node has sent a vote or an acknowledgement
+  bool has_promised_ = false;  // a peer has got a vote or an acknowledgement from the node
 };
 
 }  // namespace tally::sim

@@ -146,7 +146,8 @@ bool SimPlatform::has_pending_events(Poll which) {
          (!timers_.empty() && timers_.begin()->first.first <= now());
 }
 
-bool SimPlatform::poll(Time /*deadline*/, Poll which) {
+bool SimPlatform::poll(Time until, Poll which) {
+  if (config_.wait && until > now() && !has_pending_events(which)) config_.wait(until);
   // Timers that the callbacks below set must wait for the next poll.
   const uint64_t known_timers = timer_count_;
   bool has_called = directories_.report_results();

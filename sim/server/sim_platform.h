@@ -1,6 +1,6 @@
 // SimPlatform is one process on a simulated machine: the Platform of net/system/platform.h, made of
-// SimTcp and SimDisk. It never waits. Its owner calls poll() when the machine's sockets are ready,
-// when a disk call has completed, and at deadline().
+// SimTcp and SimDisk. Without Config::wait, it never waits. Its owner calls poll() when the
+// machine's sockets are ready, when a disk call has completed, and at deadline().
 //
 // The standby thread and the disk's workers of a real process are not simulated: every disk call
 // runs in the background.
@@ -33,6 +33,8 @@ class SimPlatform final : public Platform {
     // Every name has a first address that does not answer.
     bool has_dead_addresses = false;
     std::function<void(std::string_view lines)> on_log = nullptr;
+    // For a process on a Fiber: returns at this time, or when something else is due.
+    std::function<void(Time until)> wait = nullptr;
   };
 
   explicit SimPlatform(Config config);

@@ -37,6 +37,7 @@ void ServiceOracle::on_finished(const Finished& operation, VirtualTime undisturb
   if (!is_enabled_ || operation.began_at - settle_time_ < undisturbed_since) return;
   // A full table of sessions, or their expiry, is a limit that the run has asked for.
   if (operation.reason == Reason::kSessionsFull || operation.reason == Reason::kExpired) return;
+  if (operation.reason == Reason::kRecordsFull) return;  // and so is server.counters_max
   // No group may accept a new command while a member that has never been seen could be older.
   if (operation.reason == Reason::kNotUpdated) return;
   Counts& counts = counts_[operation.is_read ? 1 : 0];

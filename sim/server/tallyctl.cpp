@@ -1,0 +1,63 @@
+#include "sim/server/tallyctl.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+namespace tally::sim {
+
+Tallyctl::Tallyctl(ClientMachine& machine, uint64_t process, std::string words,
+                   std::vector<PeerAddress> peers, Command command)
+    : machine_(machine),
+      words_(std::move(words)),
+      platform_(platform_config(process)),
+      fiber_([this, nodes = std::move(peers), what = std::move(command)] { run(nodes, what); }) {
+  machine_.trace("runs 'tallyctl " + words_ + "'");
+  machine_.wake_at(machine_.now());
+}
+
+Tallyctl::~Tallyctl() {
+  is_interrupted_ = true;
+  if (!is_done()) fiber_.resume();
+}
+
+SimPlatform::Config Tallyctl::platform_config(uint64_t process) {
+  SimPlatform::Config config = machine_.platform_config(process);
+  config.clock = [this] { return Time(machine_.now().time_since_epoch() + skipped_time_); };
+  config.wait = [this](Time until) { wait(until); };
+  return config;
+}
+
+void Tallyctl::run(std::vector<PeerAddress> peers, const Command& command) {
+  if (is_interrupted_) return;
+  std::string said;
+  tools::ClusterFlags flags;
+  flags.has_peers = true;
+  flags.console.write_output =
+      flags.console.write_error = [&](std::string_view text) { said += text; };
+  const tools::Cluster cluster{.platform = &platform_,
+                               .name = flags.cluster,
+                               .group = flags.group,
+                               .nodes = std::move(peers),
+                               .credentials = nullptr};
+  const int exit_code = command(flags, tools::with_current_members(cluster));
+  if (is_interrupted_) return;
+  machine_.trace(fmt::format("'tallyctl {}' exits with {}: {}", words_, exit_code,
+                             said.substr(0, said.find('\n'))));
+}
+
+void Tallyctl::wait(Time until) {
+  wakes_at_ = until;
+  if (!is_interrupted_) fiber_.suspend();
+  if (is_interrupted_) skipped_time_ += std::chrono::hours(1);
+}
+
+void Tallyctl::on_wake() {
+  if (is_done()) return;
+  const auto due_at = [&] { return std::min(wakes_at_, platform_.deadline(Poll::kAll)); };
+  if (due_at() <= platform_.now()) fiber_.resume();
+  if (!is_done()) machine_.wake_at(due_at());
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,45 @@
+// Tallyctl is one run of the real tallyctl (net/admin) on a client's machine.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "net/admin/cluster.h"
+#include "sim/server/client_machine.h"
+#include "sim/server/fiber.h"
+
+namespace tally::sim {
+
+class Tallyctl {
+ public:
+  // Returns the exit code.
+  using Command = std::function<int(const tools::ClusterFlags&, const tools::Cluster&)>;
+
+  // `words` is the command line for the trace, and `peers` is the value of --peers.
+  Tallyctl(ClientMachine& machine, uint64_t process, std::string words,
+           std::vector<PeerAddress> peers, Command command);
+  // Ends the command, as Ctrl-C does.
+  ~Tallyctl();
+
+  // Lets the command go on if something has happened that it waits for.
+  void on_wake();
+  bool is_done() const { return fiber_.is_done(); }
+
+ private:
+  SimPlatform::Config platform_config(uint64_t process);
+  void run(std::vector<PeerAddress> peers, const Command& command);
+  void wait(Time until);
+
+  ClientMachine& machine_;
+  const std::string words_;
+  Time wakes_at_ = Time::min();
+  // An interrupted command must return, to free its memory. So its clock races past all timeouts.
+  bool is_interrupted_ = false;
+  Duration skipped_time_{};
+  SimPlatform platform_;
+  Fiber fiber_;
+};
+
+}  // namespace tally::sim
