@@ -109,6 +109,11 @@ Raft::Raft(const RaftConfig& config, HardState hard_state, Log log,
       next_handover_at_(now) {
   const std::string error = config_error(config_);
   CHECK(error.empty(), "{}", error);
+  // The leader's snapshot may have reached the disk before its term did. The node has then sent no
+  // vote in that term.
+  if (snapshot_ && snapshot_->last.term > hard_state_.term) {
+    hard_state_ = {snapshot_->last.term, votes_lost() ? kForgottenVote : kNoNode};
+  }
   if (snapshot_) commit_index_ = snapshot_->last.index;
   CHECK(commit_index_ >= log_.base_index() && commit_index_ <= log_.last_index(),
         "a snapshot up to {} beside a log of {}..{}", commit_index_.value(),

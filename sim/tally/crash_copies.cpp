@@ -77,8 +77,12 @@ std::string TallyOracles::crash_copy_error(const ObservedNode& observed,
   const uint64_t base = found.base.index.value();
   for (uint64_t i = base; i < committed_entries_.size(); ++i) {
     const Term term = committed_entries_[i].term;
-    const bool is_needed = (i < terms.size() && terms[i] == term) ||
-                           (observed.repairing && i < observed.committed_at_repair_start);
+    // A new snapshot can close the gap before an old log, and so end a repair by itself. The node
+    // then needs only what it had before.
+    const std::vector<Term>& lost = observed.before_damage.terms;
+    const bool was_lost = observed.repairing && i < observed.committed_at_repair_start &&
+                          i < lost.size() && lost[i] == term;
+    const bool is_needed = was_lost || (i < terms.size() && terms[i] == term);
     if (!is_needed) break;
     if (i - base >= found.entries.size() || found.entries[i - base].term != term) {
       return fmt::format("it would lack the committed entry {}", i + 1);

@@ -22,7 +22,6 @@ bool read_body(std::string_view rest, ScannedBatch& batch) {
 
 ScannedSegment scan_segment(uint64_t number, std::string_view bytes) {
   ScannedSegment found;
-  HardState hard_state;
   const char* const data = bytes.data();
   const uint64_t size = bytes.size();
   for (uint64_t at = 0; at + kRecordHeaderBytes <= size; at += kRecordAlignment) {
@@ -39,10 +38,8 @@ ScannedSegment scan_segment(uint64_t number, std::string_view bytes) {
     Marker marker;
     if (to_segment_header(record, segment) && at == 0 && segment.number == number) {
       found.proven = std::max(found.proven, segment.previous_end);
-      hard_state = segment.hard_state;
     } else if (to_batch_header(record, batch.header) && batch.header.position == here) {
       found.proven = std::max(found.proven, batch.header.synced_up_to);
-      batch.hard_state_before = std::exchange(hard_state, batch.header.hard_state);
       if (read_body(bytes.substr(at + consumed), batch)) found.batches.push_back(std::move(batch));
     } else if (to_marker(record, marker) && marker.position == here) {
       found.proven = std::max(found.proven, marker.end());

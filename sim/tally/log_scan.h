@@ -14,8 +14,6 @@ namespace tally::sim {
 // A batch whose records are all valid.
 struct ScannedBatch {
   BatchHeader header;
-  // The term and the vote before this batch.
-  HardState hard_state_before;
   std::vector<Entry> entries;
   bool has_hard_state = false;
   bool has_reset = false;

@@ -153,10 +153,9 @@ bool LogWatch::settle_unnoticeable_damage() {
                     what + " is erased, and so are its markers: the simulator undoes this");
   } else if (was_never_acknowledged(batch, written)) {
     const bool has_entries = !batch.entries.empty();
-    oracles_.forget_unacknowledged(host_, batch.hard_state_before,
-                                   batch.has_reset ? LogIndex(1)
-                                   : has_entries   ? batch.entries.front().index
-                                                   : LogIndex(0));
+    oracles_.forget_unacknowledged(host_, batch.has_reset ? LogIndex(1)
+                                          : has_entries   ? batch.entries.front().index
+                                                          : LogIndex(0));
     disk_.accept_damage(end.file, batch.begin(), batch.end().offset);
     return true;
   } else if (try_lose(batch)) {

@@ -126,6 +126,11 @@ void TallyOracles::on_start(const TallyHost& host) {
   observed.repairing |= raft.is_repairing();
   observed.votes_lost = raft.votes_lost();
   observed.on_disk = DurableState{raft.hard_state(), committed_terms(raft.log().base_index())};
+  // A newer term or vote that the node has found is no promise until its first write confirms it.
+  const bool found_newer =
+      raft.term() > before.hard_state.term ||
+      (raft.term() == before.hard_state.term && before.hard_state.voted_for == kNoNode);
+  if (found_newer && !raft.votes_lost()) observed.on_disk.hard_state = before.hard_state;
   for (LogIndex i = raft.log().base_index() + 1; i <= raft.log().last_index(); ++i) {
     observed.on_disk.terms.push_back(raft.log().term_at(i));
   }
@@ -250,10 +255,8 @@ bool TallyOracles::try_lose_entries(uint32_t host, const std::vector<Entry>& ent
   return harmless;
 }
 
-void TallyOracles::forget_unacknowledged(uint32_t host, const HardState& hard_state,
-                                         LogIndex first) {
+void TallyOracles::forget_unacknowledged(uint32_t host, LogIndex first) {
   DurableState& on_disk = nodes_[host].on_disk;
-  on_disk.hard_state = hard_state;
   if (first != LogIndex(0) && first.value() <= on_disk.terms.size()) {
     on_disk.terms.resize(first.value() - 1);
   }

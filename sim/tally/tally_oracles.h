@@ -83,8 +83,8 @@ class TallyOracles final : public Oracles {
   // case, this function records the entries as lost, and the caller must delete them.
   bool try_lose_entries(uint32_t host, const std::vector<Entry>& entries);
   // Call this if the host's disk has lost a batch that the node has never acknowledged. The batch
-  // followed `hard_state`, and changed the log from `first` on. 0: it did not change the log.
-  void forget_unacknowledged(uint32_t host, const HardState& hard_state, LogIndex first);
+  // changed the log from `first` on. 0: it did not change the log.
+  void forget_unacknowledged(uint32_t host, LogIndex first);
   // Judges what recovery has `found` on a copy of the host's disk (see sim/tally/crash_copies.h).
   void check_crash_copy(const TallyHost& host, const Recovered& found);
   // Call this when the host has lost its data directory, before it starts a new node with an empty

@@ -1071,5 +1071,17 @@ TEST(RaftConfigError, NamesWhatDoesNotFit) {
   EXPECT_EQ(config_error(config), "the group would have 17 voters, but at most 16 are supported");
 }
 
+TEST(RaftRestart, ANodeAdoptsTheTermOfASnapshotThatOutranItsHardState) {
+  RaftConfig config;
+  config.id = NodeId(1);
+  config.voters = {NodeId(1), NodeId(2), NodeId(3)};
+  const EntryMark last{LogIndex(9), Term(3), LogTime(9)};
+  for (const uint64_t term : {1u, 3u}) {
+    const HardState stored{Term(term), NodeId(2)};
+    const Raft raft(config, stored, Log(last, {}), SnapshotId{last, 1, 1}, Time(), 0, Members());
+    EXPECT_EQ(raft.hard_state(), (HardState{Term(3), term == 3 ? NodeId(2) : kNoNode}));
+  }
+}
+
 }  // namespace
 }  // namespace tally
