@@ -349,7 +349,8 @@ class CliTest(unittest.TestCase):
         for line in trace("--from", "500", "--to", "700"):
             self.assertTrue(500 <= float(line.split()[0]) < 701, line)
         who = {line.split()[2] for line in trace("--node", "2", "--node", "3")}
-        self.assertTrue({"n2", "n3"} <= who <= {"n2", "n3", "fault", "phase", "world"}, who)
+        others = {"fault", "phase", "world", "excuse"}
+        self.assertEqual(who - others, {"n2", "n3"})
         self.assertEqual(trace("--node", "n2"), trace("--node", "2"))
         self.expect_usage(Ran("run", "--node", "n0", *SMALL), "'n0' is not a node")
         self.expect_usage(Ran("run", "--node", "9", "--set", "nodes=3"), "only 3 nodes")
@@ -432,7 +433,7 @@ class CliTest(unittest.TestCase):
         ran = subprocess.run([TALLYSIM, "run", "--scenario", path, "--seed", "1", "--json", *SMALL],
                              stdin=subprocess.DEVNULL, capture_output=True, check=False)
         replay = json.loads(ran.stdout.decode("utf-8").splitlines()[-1])["replay"]
-        self.assertIn("\ufffd.txtpb", replay)
+        self.assertIn("\\xff.txtpb", replay)
 
     @unittest.skipIf(os.geteuid() == 0, "root may read everything")
     def test_a_permission_error_names_the_file(self):
