@@ -197,10 +197,14 @@ std::string HostedGroup::start_node() {
                          [this](Endpoint client) { return process_.port.is_connected(client); });
   if (members_.members.empty()) members_.members = initial_members(config.raft).list();
   if (node_->raft().members().list().empty()) {
+    // Other computers cannot connect to an address such as 0.0.0.0.
+    const ListenAddress& listen = process_.port.config().listen;
+    const SocketAddress& first = listen.candidates.front();
+    const std::string address =
+        first.is_wildcard() ? fmt::format("HOST:{}", first.port) : listen.text;
     log("info", fmt::format("this node is waiting to be added to its group: use '{0} add {1}={2}', "
                             "or '{0} replace' if it takes the place of another node",
-                            members_command_text(name_), options_.id.value(),
-                            process_.port.config().listen.text));
+                            members_command_text(name_), options_.id.value(), address));
   }
   disk().hold_short_operations();
   return after_step();
