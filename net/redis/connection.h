@@ -39,6 +39,9 @@ struct TallySlot {
 struct RedisTransaction {
   RedisBundle bundle;
   bool failed = false;  // a command could not be queued, so EXEC must fail
+  bool writes = false;
+  // As long as no command writes: all commands, encoded in RESP. They then need no log entry.
+  std::string reads;
 };
 
 // `in` has the commands that are not executed yet, and new replies go to `out`. A closed connection

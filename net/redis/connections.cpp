@@ -236,7 +236,9 @@ void RedisConnections::flush_one(RedisConnection& connection) {
 void RedisConnections::update_memory_usage(RedisConnection& connection) {
   size_t held = connection.in.size() + connection.out.size() + connection.block_bytes() +
                 connection.bundle_input.size();
-  if (connection.transaction != nullptr) held += connection.transaction->bundle.held_bytes();
+  if (connection.transaction != nullptr) {
+    held += connection.transaction->bundle.held_bytes() + connection.transaction->reads.size();
+  }
   held_bytes_ += held - connection.held_bytes;
   connection.held_bytes = held;
   const auto bytes = [](const auto& each) { return each == nullptr ? 0 : each->held_bytes; };

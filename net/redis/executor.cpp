@@ -91,6 +91,8 @@ RedisStep RedisExecutor::execute(RedisConnection& connection, const ReadPass* pa
   if (const std::string error = permission_error(call); !error.empty()) {
     return call.refuse_and_log(error);
   }
+  const bool needs_pass = pass == nullptr && !parts_.is_too_late_to_begin();
+  if (needs_pass && executes_reads(call)) return RedisStep::kWait;
   if (connection.transaction == nullptr && command->accepts_argument_count(call.arguments.size())) {
     switch (command->kind) {
       case RedisCommandKind::kIncrement:
@@ -98,7 +100,7 @@ RedisStep RedisExecutor::execute(RedisConnection& connection, const ReadPass* pa
       case RedisCommandKind::kTally: return chains_.add(call);
       case RedisCommandKind::kRead:
         if (bundles_.may_take_read(call, parsed_.consumed)) return bundles_.add(call);
-        if (pass == nullptr && !parts_.is_too_late_to_begin()) return RedisStep::kWait;
+        if (needs_pass) return RedisStep::kWait;
         break;
       default: break;
     }
@@ -109,15 +111,15 @@ RedisStep RedisExecutor::execute(RedisConnection& connection, const ReadPass* pa
 // Executes a command that has nothing to wait for.
 RedisStep RedisExecutor::execute_alone(const RedisCall& call, const ReadPass* pass) {
   const RedisVerb verb = call.command.verb;
+  const std::string_view read_error = pass == nullptr ? kStopping : pass->error;
   call.count();
   if (!call.command.accepts_argument_count(call.arguments.size())) {
     call.fail(fmt::format("ERR wrong number of arguments for '{}' command", call.command.name));
   } else if (call.connection.transaction != nullptr && verb != RedisVerb::kReset &&
              verb != RedisVerb::kQuit) {
-    continue_transaction(call);
+    continue_transaction(call, read_error);
   } else if (call.command.kind == RedisCommandKind::kRead) {
-    const std::string_view error = pass == nullptr ? kStopping : pass->error;
-    error.empty() ? answer_read(call) : call.fail(error);
+    read_error.empty() ? answer_read(call) : call.fail(read_error);
   } else if (verb == RedisVerb::kInfo) {
     answer_info(call);
   } else if (verb == RedisVerb::kCommand) {

@@ -4,6 +4,8 @@
 
 #include <utility>
 
+#include "core/check.h"
+#include "net/redis/connection_commands.h"
 #include "net/redis/counter_commands.h"
 
 namespace tally {
@@ -30,8 +32,23 @@ std::string add_echo(std::span<const std::string_view> arguments, RedisBundle& t
   return {};
 }
 
+void answer_reads(const RedisCall& exec, const RedisTransaction& transaction) {
+  put_array(exec.out(), transaction.bundle.size());
+  RespCommand parsed;
+  RespProgress progress;
+  for (std::string_view rest = transaction.reads; !rest.empty();
+       rest.remove_prefix(parsed.consumed)) {
+    // A command that was sent inline is longer in this encoding, but still within the limits.
+    CHECK(parse_command(rest, {}, parsed, progress) == RespStatus::kOk, "{}", parsed.error);
+    const RedisCall call{exec.parts, exec.connection, *find_redis_command(parsed.arguments[0]),
+                         parsed.arguments};
+    call.command.kind == RedisCommandKind::kRead ? answer_read(call)
+                                                 : answer_connection_command(call);
+  }
+}
+
 // Handles EXEC: starts to execute the queued commands.
-void execute_transaction(const RedisCall& call) {
+void execute_transaction(const RedisCall& call, std::string_view read_error) {
   const auto transaction = std::exchange(call.connection.transaction, nullptr);
   if (std::exchange(call.connection.relies_on_watch, false)) {
     return call.fail(
@@ -54,13 +71,17 @@ void execute_transaction(const RedisCall& call) {
         transaction->bundle.put_replies(no_answers, call.connection.resp3, call.out());
     return;
   }
+  if (!transaction->writes) {
+    return read_error.empty() ? answer_reads(call, *transaction) : call.fail(read_error);
+  }
   const std::string error = call.admission_error();
   if (!error.empty()) return call.fail(error);
   call.connection.bundle.add_transaction(transaction->bundle);
 }
 
 void queue(const RedisCall& call) {
-  RedisBundle& bundle = call.connection.transaction->bundle;
+  RedisTransaction& transaction = *call.connection.transaction;
+  RedisBundle& bundle = transaction.bundle;
   const bool echoes =
       call.command.verb == RedisVerb::kPing || call.command.verb == RedisVerb::kEcho;
   std::string error = call.arguments.size() > 1 ? call.redirect_error() : std::string();
@@ -89,13 +110,23 @@ void queue(const RedisCall& call) {
   }
   if (!error.empty()) return call.fail(error);
   put_simple(call.out(), "QUEUED");
+  transaction.writes = transaction.writes || call.command.kind == RedisCommandKind::kIncrement;
+  if (transaction.writes || transaction.failed) return;
+  put_array(transaction.reads, call.arguments.size());
+  for (const std::string_view argument : call.arguments) put_bulk(transaction.reads, argument);
 }
 
 }  // namespace
 
-void continue_transaction(const RedisCall& call) {
+bool executes_reads(const RedisCall& call) {
+  const RedisTransaction* transaction = call.connection.transaction.get();
+  return call.command.verb == RedisVerb::kExec && transaction != nullptr && !transaction->writes &&
+         !transaction->failed && !transaction->bundle.command().empty();
+}
+
+void continue_transaction(const RedisCall& call, std::string_view read_error) {
   switch (call.command.verb) {
-    case RedisVerb::kExec: return execute_transaction(call);
+    case RedisVerb::kExec: return execute_transaction(call, read_error);
     case RedisVerb::kDiscard:
       call.connection.transaction = nullptr;
       call.connection.relies_on_watch = false;

@@ -332,6 +332,24 @@ TEST_F(RedisTest, ATransactionIsOneRequest) {
   EXPECT_EQ(ask("EXEC"), "-ERR EXEC without MULTI\r\n");
 }
 
+TEST_F(RedisTest, ATransactionThatOnlyReadsNeedsAReadIndexAndNoLogEntry) {
+  ask("INCR a");
+  const LogIndex before = state_.applied_index();
+  const int fd = connect_and_send(1, "MULTI\r\nGET a\r\nPING\r\nMGET a b\r\nEXEC\r\n").front();
+  step();
+  EXPECT_EQ(receive(fd), "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n");
+  serve();
+  EXPECT_EQ(receive(fd), "*3\r\n$1\r\n1\r\n+PONG\r\n*2\r\n$1\r\n1\r\n$-1\r\n");
+  EXPECT_EQ(state_.applied_index(), before);
+
+  send_bytes(fd, "MULTI\r\nGET a\r\nEXEC\r\n");
+  step();
+  refuse_one(Outcome::kNotApplied, Reason::kNoMajority);
+  EXPECT_TRUE(receive(fd).starts_with("+OK\r\n+QUEUED\r\n-CLUSTERDOWN NOT_APPLIED "));
+  EXPECT_EQ(ask("MULTI\r\nGET a\r\nINCR a\r\nEXEC"),
+            "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n$1\r\n1\r\n:2\r\n");
+}
+
 TEST_F(RedisTest, ACommandThatCannotBeQueuedAbortsTheTransaction) {
   for (const char* wrong : {"MSET a 1", "INCR", "WATCH a", "TALLY.OPEN", "AUTH a b", "HELLO 3",
                             "SELECT 0", "CLIENT SETNAME a", "nonsense"}) {
