@@ -102,10 +102,18 @@ def agree(command, ours, theirs):
     return abs(int(ours[1:]) - int(theirs[1:])) < (60_000 if command[0] == "P" else 60)
 
 
+def wait_for_lifetimes(cluster):
+    """Returns the leader, once it has heard from all nodes that they know lifetimes."""
+    leader = cluster.wait_served()
+    with Client(cluster.redis_ports[leader]) as client:
+        wait_for(lambda: client.ask("PERSIST warm").startswith(b":"), "commands for lifetimes")
+    return leader
+
+
 def test_random_commands_get_the_answers_of_redis():
     seed = int(os.environ.get("TALLY_SEED", "1"))
     with RedisCluster() as cluster, redis_server() as redis:
-        cluster.wait_served()
+        wait_for_lifetimes(cluster)
         commands = Commands(seed, has_increx=b"unknown" not in redis.ask("INCREX probe"))
         redis.ask("DEL probe")
         clients = [Client(port) for port in cluster.redis_ports.values()]
@@ -126,7 +134,7 @@ def test_random_commands_get_the_answers_of_redis():
 
 def test_increx_and_what_is_refused():
     with RedisCluster() as cluster:
-        cluster.wait_served()
+        wait_for_lifetimes(cluster)
         with Client(cluster.redis_ports[2]) as client:
             for command, answer in (
                     ("INCREX n UBOUND 2 EX 1000 ENX", "*2 :1 :1"),
@@ -150,7 +158,7 @@ def test_increx_and_what_is_refused():
 
 def test_a_lifetime_ends_in_an_idle_cluster_which_then_writes_nothing():
     with RedisCluster() as cluster:
-        leader = cluster.wait_served()
+        leader = wait_for_lifetimes(cluster)
         with Client(cluster.redis_ports[leader]) as client:
             began = time.monotonic()
             client.ask("SET window 0 PX 1500")
@@ -169,7 +177,7 @@ def test_a_lifetime_ends_in_an_idle_cluster_which_then_writes_nothing():
 
 def test_a_limit_holds_while_its_leader_is_killed():
     with RedisCluster() as cluster:
-        leader = cluster.wait_served()
+        leader = wait_for_lifetimes(cluster)
         admitted, unknown = [], []
 
         def send(number):
@@ -204,14 +212,14 @@ def test_a_limit_holds_while_its_leader_is_killed():
 
 def test_rack_attack_throttles_and_bans():
     with RedisCluster() as cluster:
-        cluster.wait_served()
+        wait_for_lifetimes(cluster)
         said = run("ruby", HERE / "clients/rack_attack.rb", str(cluster.redis_ports[2]))
         expect(json.loads(said) == [[200] * 5 + [429] * 2, [200, 200, 403]], said)
 
 
 def test_tallyctl_sets_shows_and_removes_lifetimes():
     with RedisCluster() as cluster:
-        cluster.wait_served()
+        wait_for_lifetimes(cluster)
         cluster.ctl("inc", "w:a", "0", "--expire", "10m")
         cluster.ctl("inc", "w:b", "2", "--expire", "1h")
         cluster.ctl("inc", "w:b", "9", "--max", "5", "--expire", "1s", code=5)
