@@ -514,7 +514,7 @@ std::string explain_missing_leader(const std::vector<NodeAnswer>& answers) {
   return fmt::format(
       "there is no leader, because only {} of {} voters {}, and a majority is {}. Restart {} of "
       "these nodes with {} old data: {}. If the data is lost for good, see 'When a majority is "
-      "lost for good' in docs/operations.md",
+      "lost for good' in docs/troubleshooting.md",
       running, voters, running == 1 ? "answers" : "answer", majority, majority - running,
       majority - running == 1 ? "its" : "their", fmt::join(silent, ", "));
 }

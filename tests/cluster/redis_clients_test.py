@@ -311,7 +311,7 @@ def test_client_libraries_lose_no_increments_in_failovers():
             print(f"   {name}, {where}: {said}, counted {value}")
             expect(said["ok"] > 100, f"{name}, {where}: {said}")
             # By default, ioredis sends its unanswered commands again when its node is killed. Some
-            # increments may then be applied twice, as net/README.md explains.
+            # increments may then be applied twice, as docs/redis.md explains.
             repeats = name == "ioredis" and where == "all"
             expect(said["ok"] <= value and (repeats or value <= said["ok"] + said["unknown"]),
                    f"{name}, {where}: {said}, but the counter is {value}")
@@ -378,7 +378,7 @@ PYTHON = 'import redis, sys; print(redis.Redis(port=int(sys.argv[1])).incr("lost
 
 
 def test_libraries_retry_after_a_lost_reply_as_documented():
-    """Checks the table "Libraries that repeat commands" in net/README.md."""
+    """Checks the table "Libraries that repeat commands" in docs/redis.md."""
     programs = {
         "redis-py before version 6": (["/usr/bin/python3", "-c", PYTHON], False),
         "Perl's Redis": (["perl", "-MRedis", "-e", PERL], False),
