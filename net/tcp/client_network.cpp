@@ -131,12 +131,15 @@ void ClientNetwork::greet_all() {
 std::vector<Witness> ClientNetwork::witnesses() const {
   std::vector<Witness> all;
   for (const Link& link : links_) {
-    if (identity_->has_guessed_list() && !link.reply && !link.connection->is_open()) continue;
+    const bool is_silent = !link.reply && !link.connection->is_open();
+    const bool has_other_name = link.reply && link.reply->refusal() == net::REFUSAL_CLUSTER;
+    // Nobody misses a node at a guessed address, or one of a cluster with another name.
+    if (has_other_name || (is_silent && identity_->has_guessed_list())) continue;
     Witness& witness = all.emplace_back(Witness{link.id, link.address});
     if (link.reply) {
       witness.state = Witness::State::kAnswered;
       witness.reply = *link.reply;
-    } else if (!link.connection->is_open()) {
+    } else if (is_silent) {
       witness.state = Witness::State::kSilent;
     }
   }
@@ -238,6 +241,7 @@ void ClientNetwork::on_net_message(Connection& connection, const net::NetMessage
   const net::Refusal refusal = message.hello_reply().refusal();
   link.refused = refusal != net::REFUSAL_NONE && refusal != net::REFUSAL_TOO_MANY;
   if (refusal == net::REFUSAL_NONE) return on_accepted(link, message.hello_reply());
+  if (refusal == net::REFUSAL_CLUSTER) link.reply = message.hello_reply();  // for witnesses()
   reject(link, fmt::format("refused: {}", refusal_text(make_hello(link), refusal)));
 }
 

@@ -1377,7 +1377,7 @@ def test_a_node_with_foreign_data_does_not_stop_the_cluster():
         try:
             for node in (1, 2):
                 until = time.monotonic() + 20
-                while "a different data directory" not in cluster.log(node):
+                while "belongs to another cluster" not in cluster.log(node):
                     expect(time.monotonic() < until, f"it refuses nobody: {cluster.log(node)}")
                     time.sleep(0.05)
             expect(cluster.ctl("inc", "hits").stdout == "1\n", "the others go on")
