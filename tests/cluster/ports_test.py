@@ -158,15 +158,21 @@ def test_full_disks_refuse_increments_at_once_and_reads_go_on():
                     disk.fill()
                 wait_for(lambda: b"disks are full" in
                          pipeline(client, ["INCR " + "x" * 250] * 300)[-1], "full disks", 120)
-            cluster.wait_leader()
-            for node in cluster.ids:
-                with Client(cluster.redis_ports[node]) as client:
-                    wait_for(lambda each=client: each.ask("GET a") == b"$1\r\n1\r\n", "a read")
+            with Client(cluster.redis_ports[cluster.wait_leader()]) as client:
+                wait_for(lambda: client.ask("GET a") == b"$1\r\n1\r\n", "a read at the leader")
+            nodes = cluster.status()
+            committed = max(node["commit_index"] for node in nodes)
+            for node in nodes:
+                with Client(cluster.redis_ports[node["id"]]) as client:
                     begun = time.monotonic()
-                    replies = pipeline(client, ["INCR a", "GET a", "TALLY.INCRBY a 1 ONCE k"])
-                    expect_within(1, time.monotonic() - begun, f"node {node} answers")
-                expect(replies[1] == b"$1\r\n1\r\n" and replies[0] == replies[2] and
-                       replies[0].startswith(b"-TRYAGAIN NOT_APPLIED the disks are full"), replies)
+                    replies = pipeline(client, ["INCR a", "TALLY.INCRBY a 1 ONCE k"])
+                    expect_within(1, time.monotonic() - begun, f"node {node['id']} answers")
+                    replies += pipeline(client, ["INCR a", "GET a"])
+                expect(all(reply.startswith(b"-TRYAGAIN NOT_APPLIED the disks are full")
+                           for reply in replies[:3]), replies)
+                # The disk that was full first may lack committed entries (docs/storage.md).
+                is_behind = node["last_index"] < committed and b"not caught up" in replies[3]
+                expect(replies[3] == b"$1\r\n1\r\n" or is_behind, replies)
 
 
 def request(connection, method, body=None, path=RECORD, **headers):
