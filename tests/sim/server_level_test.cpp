@@ -45,6 +45,7 @@ class ServerLevelTest : public testing::Test {
 };
 
 TEST_F(ServerLevelTest, TheSeedDecidesUnlessThereIsAScenario) {
+  EXPECT_EQ(server_seed_count(swarm_scenario()), 30);
   Scenario scenario;
   scenario.set_swarm(true);
   EXPECT_EQ(server_seed_count(scenario), 0);
