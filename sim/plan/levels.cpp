@@ -80,7 +80,7 @@ void draw_server_faults(const ParamDrawer& drawer, Params& params) {
     const FaultTraits& traits = traits_of(kind);
     if (traits.group != FaultGroup::kServer) continue;
     const bool fits = params.nodes() - params.spares() >= traits.nodes_min &&
-                      (kind != MOVE_ADDRESS || params.groups() == 1) && kind < FOREIGN_NODE;
+                      (kind != MOVE_ADDRESS || params.groups() == 1);
     const int64_t weight = drawer.one_of("faults." + fault_name(kind), {0, 0, 1, 4});
     set_weight(*params.mutable_faults(), kind, fits ? weight : 0);
   }
