@@ -19,9 +19,9 @@ function(tally_test_program name)
     tally_flags tally_sim tally_net tally_commit CLI11::CLI11
     rapidcheck rapidcheck_gtest GTest::gmock GTest::gtest GTest::gtest_main)
   tally_precompile(${name} <gmock/gmock.h> <gtest/gtest.h> <rapidcheck.h>)
-  # The tests are numerous and large, so they are compiled with -O1, which saves compile time. The
+  # The tests are numerous and large, so they are compiled with -O0, which saves compile time. The
   # tests themselves need not be fast.
-  target_compile_options(${name} PRIVATE $<$<CONFIG:Release>:-O1>)
+  target_compile_options(${name} PRIVATE $<$<CONFIG:Release>:-O0>)
   if(TALLY_SANITIZE MATCHES undefined)
     target_compile_options(${name} PRIVATE -fno-sanitize=alignment,object-size,vptr)
   endif()

@@ -21,6 +21,9 @@ constexpr int kHandoverBackoffMax = 256;
 // A leader keeps its snapshot and its log for a follower that catches up, until the follower has
 // not answered for this many election timeouts. A busy link or disk can delay it for several.
 constexpr int kCatchUpPatienceTimeouts = 10;
+// Commands of a new feature level wait this many election timeouts for a silent member, and are
+// then refused.
+constexpr int kFirstAnswerTimeouts = 6;
 
 }  // namespace
 
@@ -627,7 +630,9 @@ FeatureLevel Raft::common_level() const {
 
 bool Raft::has_member_without(FeatureLevel level) const {
   const auto lacks_it = [&](const Progress& progress) {
-    return is_silent(progress) || progress.feature_level.value_or(level) < level;
+    // The members of a new group do not all start at once, so give each some time to answer.
+    return now_ - progress.contact_at >= kFirstAnswerTimeouts * config_.election_timeout_min ||
+           progress.feature_level.value_or(level) < level;
   };
   return config_.feature_level < level ||
          std::any_of(leadership_->followers.begin(), leadership_->followers.end(), lacks_it);

@@ -155,7 +155,8 @@ struct IncrexOptions {
   bool keeps_lifetime = false;  // ENX
 };
 
-std::string read_increx_options(std::span<const std::string_view> words, IncrexOptions& options) {
+std::string_view read_increx_options(std::span<const std::string_view> words,
+                                     IncrexOptions& options) {
   for (size_t i = 0; i < words.size(); ++i) {
     const auto is = [&](std::string_view name) { return equals_ignoring_case(words[i], name); };
     if (is("byfloat")) return "ERR BYFLOAT is not supported: counters are 64-bit integers";
@@ -175,19 +176,19 @@ std::string read_increx_options(std::span<const std::string_view> words, IncrexO
       *value = words[++i];
       if (unit != nullptr) options.unit = unit;
     } else {
-      return std::string(kSyntaxError);
+      return kSyntaxError;
     }
   }
   const bool contradicts = options.persists && (options.time || options.keeps_lifetime);
-  return contradicts ? std::string(kSyntaxError) : std::string();
+  return contradicts ? kSyntaxError : std::string_view();
 }
 
 // INCREX name [BYINT n] [LBOUND n] [UBOUND n] [SATURATE] [EX | PX | EXAT | PXAT time | PERSIST]
 // [ENX]
 std::string add_increx(const RedisCall& call, RedisBundle& bundle) {
   IncrexOptions options;
-  std::string error = read_increx_options(call.arguments.subspan(2), options);
-  if (!error.empty()) return error;
+  const std::string_view wrong = read_increx_options(call.arguments.subspan(2), options);
+  if (!wrong.empty()) return std::string(wrong);
   Change change{.kind = Change::Kind::kAdd,
                 .name = call.arguments[1],
                 .amount = 1,
@@ -207,7 +208,7 @@ std::string add_increx(const RedisCall& call, RedisBundle& bundle) {
     return "ERR LBOUND can't be greater than UBOUND";
   }
   if (options.keeps_lifetime && !options.time) return "ERR ENX flag requires an expiration";
-  if (options.time) error = set_lifetime(call, *options.unit, *options.time, change);
+  std::string error = options.time ? set_lifetime(call, *options.unit, *options.time, change) : "";
   if (error.empty()) {
     bundle.add_change(change, change.saturates ? Reply::kSaturatedSum : Reply::kSum);
   }

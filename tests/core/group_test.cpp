@@ -225,6 +225,8 @@ TEST_F(GroupTest, AMemberThatIsDownMayHaveGoneBackAndHoldsTheLevel) {
   run(seconds(2));
   start(2);
   run(seconds(2));
+  EXPECT_EQ(begin_window(1000).reason, Reason::kBusy);
+  run(seconds(4));
   EXPECT_EQ(leader().feature_level(), FeatureLevel::k1);
   EXPECT_EQ(begin_window(1000).reason, Reason::kNotUpdated);
 }
