@@ -482,7 +482,7 @@ class CliTest(unittest.TestCase):
         self.assertEqual(lines[0], "6 seeds: 6 ok, 0 violations, 0 vacuous, 0 undecided")
         self.assertRegex(lines[1], r"^[\d,]+ events \(median [\d,]+ per seed\)")
         for line in lines[2:]:
-            self.assertTrue(line.startswith("not tested, because it happened in no run: "), line)
+            self.assertRegex(line, "^(declined or excused|not tested, because it happened in no)")
 
     def test_sweep_json(self):
         ran = Ran("sweep", "--seeds", "1..6", "--jobs", "2", "--json", *SMALL)

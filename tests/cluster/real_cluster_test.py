@@ -1859,13 +1859,14 @@ def trouble_is_named(config):
         expect("keys_full" in done.stderr and "timed_out" not in done.stderr, done.stderr)
         expect(json.loads(cluster.ctl("--json", "get", "hits").stdout)["value"] == 2, "get --json")
 
-        # Point tallyctl at two programs that are not Tally nodes: first an HTTP server, and then a
+        # Point tallyctl at two programs that are not Tally nodes: first a silent one, and then a
         # program that sends invalid data. In both cases, tallyctl must explain the problem.
-        http_peer = f"1=127.0.0.1:{cluster.metrics_ports[1]}"
-        done = cluster.ctl("--timeout-ms", "500", "inc", "hits", peers=http_peer, code=3)
-        expect("got no answer to the handshake" in done.stderr, done.stderr)
-        done = cluster.ctl("--timeout-ms", "500", "status", peers=http_peer, code=3)
-        expect("got no answer to the handshake" in done.stdout, done.stdout)
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            silent = f"1=127.0.0.1:{listener.getsockname()[1]}"
+            done = cluster.ctl("--timeout-ms", "500", "inc", "hits", peers=silent, code=3)
+            expect("got no answer to the handshake" in done.stderr, done.stderr)
+            done = cluster.ctl("--timeout-ms", "500", "status", peers=silent, code=3)
+            expect("got no answer to the handshake" in done.stdout, done.stdout)
         with socket.create_server(("127.0.0.1", 0)) as listener:
             def shout():
                 while True:
