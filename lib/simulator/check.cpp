@@ -273,8 +273,8 @@ int read_and_judge(const CheckFlags& flags) {
   options.memory_bytes = flags.memory_mb << 20;
   options.time_unit = history.time_unit;
   progress.start_judging(op_count);
-  options.on_progress = [&](uint64_t op_count, uint64_t state_count) {
-    progress.add_judged(op_count, state_count);
+  options.on_progress = [&](uint64_t judged_count, uint64_t state_count) {
+    progress.add_judged(judged_count, state_count);
   };
   const sim::ForEach for_each = [&](size_t count, const sim::Task& task) {
     for_each_on_threads(flags.job_count, count, task);

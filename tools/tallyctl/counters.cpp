@@ -247,7 +247,9 @@ void CounterWalk::on_page(const std::string& reply) {
   std::string_view rest = reply;
   for (ListedCounter counter; take_counter(rest, counter); ++found_count_) {
     after_ = counter.name;
-    const std::optional<uint64_t> left_ms = lists_lifetimes_ ? take_left_ms(rest) : std::nullopt;
+    // Without lifetimes, there is nothing to take.
+    std::string_view nothing;
+    const std::optional<uint64_t> left_ms = take_left_ms(lists_lifetimes_ ? rest : nothing);
     if (counters_.remove) {
       if (counters_.confirmed) {
         to_remove_.push_back({std::string(counter.name), counter.value, left_ms.has_value()});

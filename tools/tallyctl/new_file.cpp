@@ -21,7 +21,7 @@ NewFile::NewFile(const std::string& path) : path_(path) {
   }
   if (const fs::path target = fs::canonical(path, ignored); !target.empty()) path_ = target;
   directory_ = fs::path(path_).parent_path();
-  if (directory_.empty()) directory_ = ".";
+  if (directory_.empty()) directory_ = std::string(".");
   // commit() needs /proc to give a name to a file that has none.
   if (fs::exists("/proc/self/fd", ignored)) {
     fd_ = open(directory_.c_str(), O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
