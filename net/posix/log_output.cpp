@@ -20,7 +20,7 @@ constexpr auto kRetryDelay = std::chrono::milliseconds(200);
 
 // Waiting this long for the thread keeps a line ahead of what follows it, such as an answer or a
 // crash. Nobody waits while earlier lines are still queued.
-constexpr auto kWaitMax = std::chrono::milliseconds(2);
+constexpr auto kWaitMax = std::chrono::milliseconds(20);
 
 bool is_file(int fd) {
   struct stat status {};

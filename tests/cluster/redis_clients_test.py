@@ -245,7 +245,7 @@ def test_redis_users_are_authenticated_and_reloaded():
                 expect(client.ask("AUTH shop first").startswith(b"-WRONGPASS"), "an old password")
                 expect(client.ask("AUTH shop second") == b"+OK\r\n", "the new password")
                 expect(client.ask("INCR a").startswith(b"-NOPERM"), "shop may only read now")
-            expect("redis client refused" in cluster.log(leader), "the log tells of the refusal")
+            wait_for(lambda: "redis client refused" in cluster.log(leader), "a logged refusal")
 
 
 def test_client_libraries_lose_no_increments_in_failovers():
