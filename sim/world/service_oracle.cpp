@@ -42,7 +42,9 @@ void ServiceOracle::on_finished(const Finished& operation, VirtualTime undisturb
   if (operation.reason == Reason::kNotUpdated) return;
   Counts& counts = counts_[operation.is_read ? 1 : 0];
   ++counts.judged;
-  const bool is_served = operation.outcome == Outcome::kOk ||
+  // A query that the state machine refuses, or whose reply is too long, has got its answer.
+  const bool is_refused_query = operation.is_read && operation.reason == Reason::kBadRequest;
+  const bool is_served = operation.outcome == Outcome::kOk || is_refused_query ||
                          operation.reason == Reason::kRefused ||
                          operation.outcome == Outcome::kRejected;
   if (!is_served) ++counts.failed;

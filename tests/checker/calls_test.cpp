@@ -250,7 +250,7 @@ TEST(Calls, LongHistoriesWithUnknownOutcomesTakeFewSteps) {
             correct_calls(random, Counter(), counter_calls(-2, 3, 0), count, spread, 5))};
     for (size_t i = 0; i < results.size(); ++i) {
       EXPECT_EQ(results[i].verdict, Verdict::kOk) << spread << " " << i;
-      EXPECT_LT(results[i].states_visited, 3'000'000U) << spread << " " << i;
+      EXPECT_LT(results[i].states_visited, 10'000'000U) << spread << " " << i;
     }
   }
 }

@@ -1740,15 +1740,17 @@ class LastWords:
         threading.Thread(target=self.serve, daemon=True).start()
 
     def serve(self):
-        client, _ = self.listener.accept()
-        node = socket.create_connection(("127.0.0.1", self.node_port))
-        threading.Thread(target=self.pass_on, args=(client, node), daemon=True).start()
+        # A client may first connect only to learn the identity of the cluster.
         seen = b""
-        for data in iter(lambda: node.recv(65536), b""):
-            seen += data
-            if seen.count(b"TLLY") > self.frames:
-                break
-            client.sendall(data)
+        while seen.count(b"TLLY") <= self.frames:
+            client, _ = self.listener.accept()
+            node = socket.create_connection(("127.0.0.1", self.node_port))
+            threading.Thread(target=self.pass_on, args=(client, node), daemon=True).start()
+            for data in iter(lambda: node.recv(65536), b""):
+                seen += data
+                if seen.count(b"TLLY") > self.frames:
+                    break
+                client.sendall(data)
         self.listener.close()
         # Break the connection to the client with a reset, as after a crash. A plain close() is not
         # enough: another thread is waiting in recv() on this socket, which would keep it open.
@@ -1762,6 +1764,7 @@ class LastWords:
         try:
             for data in iter(lambda: source.recv(65536), b""):
                 target.sendall(data)
+            target.shutdown(socket.SHUT_WR)
         except OSError:
             pass
 

@@ -508,7 +508,7 @@ TEST_F(OraclesTest, TwoEntriesCommittedAtOneIndexAreReported) {
 TEST_F(OraclesTest, TheSameEntryCommittedByAllIsFine) {
   mark_durable_on_quorum(1, {entry(1, 1)});
   for (const uint32_t node : {1u, 2u, 3u}) {
-    check_step(Actor(node).receive_entries(2, 1, {entry(1, 1)}, 1));
+    check_step(Actor(node).receive_entries(node % 3 + 1, 1, {entry(1, 1)}, 1));
   }
   expect_no_violation();
   EXPECT_EQ(oracles_.committed_index(), LogIndex(1));
@@ -737,6 +737,7 @@ TEST_F(OraclesTest, AVoteLostByRestoringAnOldDiskCopyIsReported) {
 
 TEST_F(OraclesTest, ADamagedNodeThatGrantsAPreVoteIsReported) {
   Actor actor(1);
+  mark_durable(1, {Term(1), kNoNode});
   check_start(actor.receive_entries(2, 1, {entry(1, 1)}).corrupt_log_and_restart());
   report_sent(actor, 2, VoteReply{.term = Term(1), .pre_vote = true, .granted = false});
   expect_no_violation();

@@ -692,7 +692,8 @@ TEST_F(RealNetwork, StrangersLearnNeitherClusterNameNorDirectoryId) {
   hello.set_cluster_id(name_id("tally"));
   hello.set_group_id(name_id("counter"));
   EXPECT_EQ(answer_to(hello).ShortDebugString(),
-            fmt::format("node_id: 1 wire_version: {}", kWireVersion))
+            fmt::format("node_id: 1 wire_version: {} neighbours {{ id: 2 addresses: \"{}\" }}",
+                        kWireVersion, members_[1].address))
       << "a client";
   hello.set_wanted_node_id(7);
   EXPECT_EQ(answer_to(hello).ShortDebugString(), "refusal: REFUSAL_WRONG_NODE");
