@@ -297,7 +297,10 @@ TEST(Plan, AFaultThatIsSureToFireDoesFireOnItsOwn) {
       RunSpec alone = spec;
       alone.plan = {fault};
       alone.params.set_duration_ms(fault.trigger().at_ms() + 1);
-      EXPECT_EQ(run(alone).faults_fired[static_cast<size_t>(fault.kind())], 1u)
+      // Damage that finds nothing to damage counts as the crash that it still is.
+      const auto fired = run(alone).faults_fired;
+      const bool may_only_crash = fault.kind() == LOST_WRITE || fault.kind() == MISDIRECTED_WRITE;
+      EXPECT_EQ(fired[static_cast<size_t>(fault.kind())] + (may_only_crash ? fired[CRASH] : 0), 1u)
           << "seed " << seed << ": " << fault_text(fault);
     }
   }
