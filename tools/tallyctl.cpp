@@ -13,6 +13,7 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <charconv>
 #include <chrono>
 #include <cstdio>
 #include <functional>
@@ -28,6 +29,7 @@
 #include "core/counter/operations.h"
 #include "core/records/request.h"
 #include "core/text.h"
+#include "core/user_text.h"
 #include "lib/cli/command_line.h"
 #include "lib/cli/dump_paths.h"
 #include "lib/cli/terminal.h"
@@ -397,6 +399,16 @@ int records_command(const ClusterFlags& flags, const Cluster& cluster, const std
 }
 
 // Executes `tallyctl inc`.
+// Returns the milliseconds in the value of --expire, or 0 if it is not a time with a unit.
+uint64_t lifetime_ms_of(const std::string& text) {
+  if (const auto span = parse_time_span(text)) return static_cast<uint64_t>(span->count()) * 1000;
+  const CleanText plain = plain_number("--expire-ms", text);
+  if (!plain.ok() || text.find_first_of("smhd") == std::string::npos) return 0;
+  int64_t ms = 0;
+  std::from_chars(plain.text.data(), plain.text.data() + plain.text.size(), ms);
+  return static_cast<uint64_t>(std::max<int64_t>(ms, 0));
+}
+
 int increment(const ClusterFlags& flags, const Cluster& cluster, const IncFlags& inc,
               const Client::Execute::Keyed& keyed) {
   Bytes command = increment_command(
@@ -411,8 +423,7 @@ int increment(const ClusterFlags& flags, const Cluster& cluster, const IncFlags&
                   .conditions = inc.keeps_expiry ? Change::kIfNoLifetime : 0};
     if (!inc.expire.empty()) {
       change.lifetime = Change::Lifetime::kSet;
-      change.lifetime_ms = static_cast<uint64_t>(
-          std::chrono::ceil<std::chrono::milliseconds>(*parse_time_span(inc.expire)).count());
+      change.lifetime_ms = lifetime_ms_of(inc.expire);
     }
     std::string bytes;
     append_change(change, bytes);
@@ -495,8 +506,9 @@ void add_flags_of_increx(CLI::App& app, IncFlags& flags) {
       app.add_option("--expire", flags.expire, "Let the counter disappear after this time")
           ->type_name("TIME")
           ->check([](const std::string& text) {
-            return parse_time_span(text) ? ""
-                                         : "give a number with a unit, such as 60s, 10m, 24h or 7d";
+            return lifetime_ms_of(text) != 0
+                       ? ""
+                       : "give a positive time with a unit, such as 500ms, 60s, 1h30m or 7d";
           });
   app.add_flag("--keep-expiry", flags.keeps_expiry,
                "Apply --expire only if the counter has no lifetime yet, as a rate limit needs")

@@ -613,7 +613,8 @@ LogIndex Raft::catch_up_index() const {
   for (const Progress& progress : leadership_->followers) {
     // A follower in the state kSnapshot begins again with the newest snapshot.
     if (!is_catching_up(progress) || progress.state == Progress::State::kSnapshot) continue;
-    index = std::min(index, progress.match_index);
+    // One that needs another snapshot anyway must not cost the others their entries.
+    if (progress.match_index >= log_.base_index()) index = std::min(index, progress.match_index);
   }
   return index;
 }

@@ -116,12 +116,17 @@ int explain_command(const RunOptions& options, bool all) {
   return run_in_this_process(spec, [&](const sim::World& world, const sim::RunResult& result,
                                        uint64_t) {
     if (!result.violation) {
+      sim::RunResult judged = result;
+      sim::apply_expectations(loaded.scenario, judged);
+      if (judged.violation) {
+        fmt::print("no oracle has found a violation, but an expectation does not hold: {}\n",
+                   judged.violation->message);
+        return exit_code(judged.verdict);
+      }
       fmt::print(
           stderr,
-          "{}: no oracle has found a violation (verdict '{}'), so there is nothing to explain{}\n",
-          program_name(), sim::to_string(result.verdict),
-          loaded.scenario.expect_size() > 0 ? ". To check what the scenario expects, use 'run'"
-                                            : "");
+          "{}: no oracle has found a violation (verdict '{}'), so there is nothing to explain\n",
+          program_name(), sim::to_string(result.verdict));
       return exit_code(result.verdict);
     }
     fmt::print("{}", explain_text(spec, result, world.story(), all ? 0 : kLineCountMax));

@@ -362,7 +362,16 @@ std::string warnings_text(const net::Status& status) {
     text += fmt::format("node {}: the last unencrypted connection was opened {} ago\n", status.id(),
                         counted(status.last_plain_seconds(), "second"));
   }
-  if (status.role() == "leader" && status.group_wire_version() < status.wire_version()) {
+  const bool has_unreached_peer = std::ranges::any_of(
+      status.peers(), [](const net::Status::Peer& peer) { return !peer.connected(); });
+  const bool waits =
+      status.role() == "leader" && status.group_wire_version() < status.wire_version();
+  if (waits && has_unreached_peer) {
+    text += fmt::format(
+        "node {}: this leader cannot reach all members, and does not know that all of them run its "
+        "release\n",
+        status.id());
+  } else if (waits) {
     text += fmt::format(
         "node {}: this leader uses the older version {} of the message and log formats until all "
         "nodes have been upgraded to its release. The 'version' column shows which nodes are "

@@ -301,8 +301,9 @@ std::string_view explanation(Reason reason) {
              "allows. Existing ones can still change. To make room for counters, list and remove "
              "old ones with 'tallyctl counters'";
     case Reason::kOtherCommand:
-      return "this key was already used for an increment with a different amount or different "
-             "limits. To repeat that increment, use the same amount and limits. For a different "
+      return "this key was already used for an increment with a different amount, different "
+             "limits or a different --expire. To repeat that increment, use the same. For a "
+             "different "
              "increment, use a new key";
     case Reason::kNeverApplied:
       return "this key is blocked, because somebody asked for its outcome before the increment was "

@@ -164,8 +164,17 @@ bool Administrator::take_address(const Fault& fault, const Host& host,
 
 // A cluster of one node, with the same name and node id, gets the address of the host.
 bool Administrator::start_foreign_node(const Fault& fault, ServerHost& host) {
+  // Until a cluster is founded, nobody can know which one is meant. A lone node that refuses new
+  // founders is exactly what SECOND_BOOTSTRAP makes, and there clients must count at that node.
+  if (machine_.oracles().committed_index() == LogIndex(0)) {
+    machine_.oracles().excuse("cluster_not_founded",
+                              "no other cluster takes the address, because this one has no "
+                              "identity yet");
+    return false;
+  }
   if (mistake_ || !take_address(fault, host, machine_.number())) return false;
   mistake_ = {&fault, &host, machine_.now(), {}};
+  for (const auto& each : hosts_) static_cast<ServerHost&>(*each).expect_foreign_peer();
   const PeerAddress self{host.id(), peer_address(machine_.env().params, host.number())};
   mistake_->outsiders.push_back(std::make_unique<Outsider>(machine_, ++process_count_, host.id(),
                                                            kMainPort, std::vector{self}));

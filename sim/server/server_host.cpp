@@ -122,8 +122,9 @@ void ServerHost::judge_exit() {
   // A full disk may keep a server from starting, but must not end one that runs.
   const bool is_disk_at_fault = platform_->has_met(DiskStatus::kIoError) ||
                                 (platform_->has_met(DiskStatus::kNoSpace) && !has_watched_node());
-  // A founder that has never seen a leader ends if the others have gone on without it.
-  const bool is_left_out = env_.params.spares() > 0 && !has_promised_ &&
+  // A founder that has never seen a leader ends if the others have gone on without it. It
+  // cannot tell that from a foreign cluster at a peer's address, which does not know it either.
+  const bool is_left_out = (env_.params.spares() > 0 || may_meet_foreign_peer_) && !has_promised_ &&
                            failure.find("refuses the connection") != std::string::npos;
   const bool has_cause = failure.empty() ? is_asked_to_stop_
                                          : is_disk_at_fault || is_failure_expected_ ||

@@ -53,6 +53,8 @@ class ServerHost final : public TallyHost, private GroupObserver {
   void on_heard(const Envelope& envelope);
   // Says that a fault may make the current process end with an error.
   void expect_failure() { is_failure_expected_ = true; }
+  // Says that another cluster has taken the address of a peer.
+  void expect_foreign_peer() { may_meet_foreign_peer_ = true; }
   // The time since which the current process has run without a pause.
   VirtualTime running_since() const { return std::max(started_at_, resumed_at()); }
 
@@ -106,6 +108,7 @@ class ServerHost final : public TallyHost, private GroupObserver {
   bool has_stepped_ = false;  // the node has started or stepped in the last turn
   bool is_asked_to_stop_ = false;
   bool is_failure_expected_ = false;
+  bool may_meet_foreign_peer_ = false;
   std::set<TcpSocket> stopped_sockets_;
   std::vector<TcpSocket> sockets_at_stop_;  // those of `stopped_sockets_` that this process had
   std::string logged_;                      // for the trace: the text log of the last turn

@@ -221,7 +221,7 @@ def test_tallyctl_sets_shows_and_removes_lifetimes():
     with RedisCluster() as cluster:
         wait_for_lifetimes(cluster)
         cluster.ctl("inc", "w:a", "0", "--expire", "10m")
-        cluster.ctl("inc", "w:b", "2", "--expire", "1h")
+        cluster.ctl("inc", "w:b", "2", "--expire", "3600000ms")
         cluster.ctl("inc", "w:b", "9", "--max", "5", "--expire", "1s", code=5)
         said = cluster.ctl("inc", "w:b", "9", "--max", "5", "--saturate", "--expire", "1s",
                            "--keep-expiry").stdout
