@@ -165,6 +165,9 @@ void ClientNetwork::admit_nodes() {
   const bool has_chosen = std::exchange(is_choosing_, false);
   for (Link& link : links_) {
     if (link.is_admitted || !link.connection->is_open()) continue;
+    // Nodes without an identity may have answered first, and so have ended the choice.
+    const bool brings_identity = link.reply && link.reply->identity() != 0;
+    if (brings_identity && !link.waiting.empty()) choose_identity(/*is_patient=*/false);
     if (link.waiting.empty()) {
       if (!has_chosen) continue;
       link.connection->close();  // it was only a witness, and would occupy a slot of its node
