@@ -1,0 +1,24 @@
+#!/usr/bin/env python3
+"""Runs the shrunken failures of the server level in tests/scenarios, which must all pass."""
+
+import os
+import pathlib
+import subprocess
+import unittest
+
+TALLYSIM = pathlib.Path(os.environ["TALLY_BIN_DIR"]) / "tallysim"
+FILES = sorted((pathlib.Path(__file__).resolve().parent / "scenarios").glob("*.txtpb"))
+
+
+class ServerScenariosTest(unittest.TestCase):
+    def test_each_passes(self):
+        self.assertTrue(FILES)
+        for file in FILES:
+            with self.subTest(file.name):
+                ran = subprocess.run([TALLYSIM, "run", "--scenario", file], capture_output=True,
+                                     text=True, check=False)
+                self.assertEqual(ran.returncode, 0, ran.stdout + ran.stderr)
+
+
+if __name__ == "__main__":
+    unittest.main()
