@@ -1,4 +1,4 @@
-// SnapshotStore: stores snapshots in files on an abstract Disk. storage/README.md describes their
+// SnapshotStore: stores snapshots in files on an abstract Disk. docs/storage.md describes their
 // format.
 //
 // A new snapshot is written under a temporary name, synced and renamed. Then the directory is

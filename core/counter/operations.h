@@ -1,4 +1,4 @@
-// Encodes and decodes the commands, queries and replies of the counters. core/README.md describes
+// Encodes and decodes the commands, queries and replies of the counters. docs/formats.md describes
 // their bytes.
 #pragma once
 

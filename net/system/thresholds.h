@@ -14,9 +14,10 @@ struct Thresholds {
   // ---- Batching (net/server/batching.h)
 
   // The longest time that the leader waits for more requests, to write them to disk together. Half
-  // a millisecond is too short under high CPU load.
+  // a millisecond is too short under high CPU load, and 4 ms gains nothing more.
   Duration batch_wait_max = std::chrono::milliseconds(2);
   // After a commit, the leader does not wait for the next requests of more clients than this.
+  // Waiting speeds up 16 clients, but slows down 64, because the processors idle meanwhile.
   size_t answered_clients_max = 24;
 
   // ---- Reading from clients

@@ -46,7 +46,7 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
 std::string location_prefix(const ScenarioPart& part, const FieldLocations& locations);
 
 // Returns the scenario that is used when the user names none. For three seeds in four, it generates
-// random parameters and faults. For the fourth, it runs a hand-written test from scenarios/ with
+// random parameters and faults. For the fourth, it runs a prepared test from scenarios/ with
 // small random changes.
 Scenario swarm_scenario();
 // Returns a special scenario in which each run picks a random file from scenarios/ and changes it

@@ -47,7 +47,7 @@ enum class Stream : uint64_t {
   // Random numbers that decide how a client learns that a node has crashed: at once from a broken
   // connection, or later from a timeout.
   kCrash = 12,
-  // Random numbers for creating variations of the hand-written test scenarios, for example by
+  // Random numbers for creating variations of the prepared test scenarios, for example by
   // making a crash happen a little later (see sim/plan/variations.h).
   kVariation = 13,
   // Random numbers for changing the nodes' priorities during a run. This tests that a leader hands

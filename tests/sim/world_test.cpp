@@ -44,7 +44,7 @@ RunSpec short_spec(const std::string& text, uint64_t seed = 1) {
 }
 
 // Returns the first `count` seeds whose runs have at least four random faults. Skips seeds whose
-// runs are based on a hand-written scenario.
+// runs are based on a prepared scenario.
 std::vector<uint64_t> seeds_with_faults(size_t count) {
   std::vector<uint64_t> seeds;
   for (uint64_t seed = 1; seeds.size() < count; ++seed) {
