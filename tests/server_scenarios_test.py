@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the shrunken failures of the server level in tests/scenarios, which must all pass."""
+"""Runs the shrunken failures in tests/scenarios, which must all pass."""
 
 import os
 import pathlib

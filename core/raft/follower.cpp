@@ -398,6 +398,8 @@ void Raft::on_snapshot_installed(const SnapshotInstalled& installed) {
     log_.compact(last.index);
   } else {
     log_.reset(last);
+    // Entries after the snapshot may have been compared with the leader's, but they are gone.
+    verified_index_ = std::min(verified_index_, last.index);
     durable_index_ = last.index;
     for (PendingWrite& write : pending_writes_) write.last_index = last.index;
     next_persist_.merge({.reset = true});
