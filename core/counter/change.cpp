@@ -29,6 +29,8 @@ constexpr uint64_t kAnswerFlagsEnd = 64;
 
 // Follows the three texts of a list_query().
 constexpr char kWithLifetimes = 1;
+// Begins a reads_query(). As a value_query(), it would ask for a name that is not UTF-8.
+constexpr std::string_view kReadsTag = "\x01\xff";
 
 }  // namespace
 
@@ -126,6 +128,20 @@ bool read_lifetimes_query(std::string_view query, std::string_view& prefix,
                           std::string_view& after) {
   return query.ends_with(kWithLifetimes) &&
          read_list_query(query.substr(0, query.size() - 1), prefix, after);
+}
+
+std::string reads_query(LogTime now, std::string_view command) {
+  std::string query(kReadsTag);
+  put_number(now.value(), query);
+  return query.append(command);
+}
+
+bool read_reads_query(std::string_view query, LogTime& now, std::string_view& command) {
+  if (!query.starts_with(kReadsTag)) return false;
+  PackedReader reader(query.substr(kReadsTag.size()));
+  now = LogTime(reader.number());
+  command = reader.rest();
+  return reader.ok();
 }
 
 void append_left_ms(std::optional<uint64_t> left_ms, std::string& reply) {

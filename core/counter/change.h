@@ -92,6 +92,12 @@ bool read_lifetimes_query(std::string_view query, std::string_view& prefix,
 void append_left_ms(std::optional<uint64_t> left_ms, std::string& reply);
 std::optional<uint64_t> take_left_ms(std::string_view& reply);
 
+// Returns a query that answers the operations of `command` as reads: increments as if they added 0,
+// and changes as if they changed nothing. Lifetimes are counted from `now`. Nodes of feature level
+// 1 refuse this query.
+std::string reads_query(LogTime now, std::string_view command);
+bool read_reads_query(std::string_view query, LogTime& now, std::string_view& command);
+
 // Returns a change in words, for example "set hits to 0 for 500 ms if absent".
 std::string change_text(const Change& change);
 

@@ -211,6 +211,13 @@ bool Counters::read(std::string_view query, std::string& reply) const {
     list(prefix, after, /*with_lifetimes=*/!lists_values, reply);
     return true;
   }
+  LogTime now;
+  if (std::string_view command; read_reads_query(query, now, command)) {
+    reply = command_error(command);
+    if (!reply.empty()) return false;
+    answer_as_reads(now, command, reply);
+    return true;
+  }
   PackedReader reader(query);
   do {
     const std::string_view name = reader.text();

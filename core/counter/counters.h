@@ -101,6 +101,7 @@ class Counters final : public StateMachine {
 
   // ---- Defined in lifetimes.cpp
   ChangeAnswer change(const Change& change);
+  void answer_as_reads(LogTime now, std::string_view command, std::string& reply) const;
   bool has_ended(const Counter& counter) const;
   static std::optional<uint64_t> left_ms(const Counter& counter, LogTime now);
   void remove_ended(uint64_t count_max);

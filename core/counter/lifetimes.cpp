@@ -96,6 +96,27 @@ std::optional<Counters::Found> Counters::look_up(std::string_view name, LogTime 
   return Found{found->second.value, left_ms(found->second, std::max(now, now_))};
 }
 
+// REQUIRES: `command` is valid.
+void Counters::answer_as_reads(LogTime now, std::string_view command, std::string& reply) const {
+  while (!command.empty()) {
+    const bool is_change = begins_with_change(command);
+    const std::string_view name = take_operation_name(command).value();
+    const std::optional<Found> found = look_up(name, now);
+    const Found counter = found.value_or(Found{});
+    if (is_change) {
+      append_change_answer({.counter = {.value = counter.value},
+                            .existed = found.has_value(),
+                            .left_ms = counter.left_ms},
+                           reply);
+    } else {
+      const bool exists_at_zero = found && counter.value == 0;
+      append_answer(
+          {.value = counter.value, .name_hash = exists_at_zero ? counter_name_hash(name) : 0},
+          reply);
+    }
+  }
+}
+
 void Counters::pass_time(LogTime from, LogTime to) {
   now_ = to;
   if (endings_.empty()) return;

@@ -188,6 +188,10 @@ std::string query_text(std::string_view query) {
     return fmt::format("list the counters that begin with '{}', after '{}'", printable(prefix),
                        printable(after));
   }
+  LogTime now;
+  if (std::string_view command; read_reads_query(query, now, command)) {
+    return "as reads: " + command_text(command);
+  }
   std::string text = "get";
   PackedReader reader(query);
   while (!reader.rest().empty()) text += fmt::format(" {}", printable(reader.text()));

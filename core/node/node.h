@@ -144,6 +144,7 @@ class Node final : public StorageClient {
   const ReplicatedState& state() const { return parts_.state; }
   const NodeConfig& config() const { return parts_.config; }
   bool is_disk_full() const { return parts_.storage.is_full(); }
+  bool is_out_of_reach(LogIndex index) const { return parts_.is_out_of_reach(index); }
   // The feature level that the group has reached, as far as this node has applied the log.
   FeatureLevel feature_level() const { return parts_.state.feature_level(); }
   // Returns the log time of the state, plus the time since this node applied its last entry.

@@ -266,13 +266,14 @@ void Requests::propose_commands() {
   command_count_ = 0;
 }
 
-// Forwards a command to the leader.
+// Forwards a request to the leader.
 // REQUIRES: the leader is known.
 void Requests::forward(Endpoint client, ClientRequest&& request) {
   const NodeId leader = node_.raft->leader();
   node_.note(NoteKind::request_forwarded, leader);
-  forwards_.push_back(
-      {next_context_, client, request.request_id, node_.now + node_.config.request_timeout});
+  forwards_.push_back({next_context_, client, request.request_id,
+                       node_.now + node_.config.request_timeout,
+                       is_read(request) ? Outcome::kNotApplied : Outcome::kUnknown});
   request.request_id = next_context_++;
   request.forwarded = true;
   node_.send(endpoint_of(leader), std::move(request));
@@ -299,7 +300,7 @@ void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
       relayed.outcome == Outcome::kNotApplied ||
       (relayed.outcome == Outcome::kRejected && may_have_been_executed(relayed.reason));
   if (other_copy_may_apply && node_.config.network_may_duplicate) {
-    relayed.outcome = Outcome::kUnknown;
+    relayed.outcome = forward->outcome_without_answer;
   }
   node_.send(forward->client, std::move(relayed));
   forwards_.erase(forward);
@@ -353,7 +354,8 @@ void Requests::fail_old_leader_requests() {
   if (forwards_.empty()) return;
   node_.note(NoteKind::forwards_given_up, old_leader, forwards_.size(), leader.value());
   for (const Forward& forward : forwards_) {
-    answer_failure(forward.client, forward.request_id, Outcome::kUnknown, Reason::kLeadershipLost);
+    answer_failure(forward.client, forward.request_id, forward.outcome_without_answer,
+                   Reason::kLeadershipLost);
   }
   forwards_.clear();
 }
@@ -439,9 +441,16 @@ void Requests::note_answer(const Answer& answer) {
 // log up to `read.index`, because it could otherwise return an old value.
 void Requests::serve_reads() {
   while (!reads_.empty()) {
-    const WaitingRead& read = reads_.front();
-    if (read.index == LogIndex(0) || read.index > node_.state.applied_index()) return;
-    answer_read(read);
+    WaitingRead& read = reads_.front();
+    if (read.index == LogIndex(0)) return;
+    if (read.index <= node_.state.applied_index()) {
+      answer_read(read);
+    } else if (!node_.is_out_of_reach(read.index) || node_.raft->leader() == kNoNode ||
+               node_.raft->is_leader()) {
+      return;
+    } else if (read.query) {
+      forward(read.client, {.request_id = read.request_id, .operation = *std::move(read.query)});
+    }
     reads_.pop_front();
   }
 }
@@ -538,7 +547,8 @@ void Requests::fail_stuck_requests() {
   while (!forwards_.empty() && forwards_.front().deadline <= now) {
     const Forward& forward = forwards_.front();
     node_.note(NoteKind::request_timed_out);
-    answer_failure(forward.client, forward.request_id, Outcome::kUnknown, Reason::kTimedOut);
+    answer_failure(forward.client, forward.request_id, forward.outcome_without_answer,
+                   Reason::kTimedOut);
     forwards_.pop_front();
   }
 }

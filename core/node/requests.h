@@ -7,7 +7,8 @@
 // §6.4). It answers the read when its state machine has applied the log up to this index. A leader
 // gets the read index from Raft, and a follower asks the leader for it. All reads that arrive in
 // the same step share one read index. A node may answer a read without a read index only if the
-// client allows older answers (see QueryRequest).
+// client allows older answers (see QueryRequest). A follower whose full disk keeps it from reaching
+// the read index forwards the read to the leader.
 //
 // The number of waiting requests is limited, and so is their waiting time. Every request gets
 // exactly one answer. If the node does not know whether a write was executed, the answer says so
@@ -114,13 +115,14 @@ class Requests {
     // What the client wants to read. Empty if the client asks only for the read index.
     std::optional<QueryRequest> query;
   };
-  // A command that this node has forwarded to the leader. It has two request ids: `request_id` is
+  // A request that this node has forwarded to the leader. It has two request ids: `request_id` is
   // used between the client and this node, and `context` is used between this node and the leader.
   struct Forward {
     uint64_t context;
     Endpoint client;
     uint64_t request_id;
     Time deadline;
+    Outcome outcome_without_answer;  // a read changes nothing, so only a write's is unknown
   };
 
   std::string command_error(std::string_view command) const;

@@ -65,6 +65,7 @@ class RedisBundle {
   // Returns how many writes, such as INCR or EXPIRE, were added. A transaction with three
   // increments counts as three.
   size_t increment_count() const { return increment_count_; }
+  bool only_reads() const { return increment_count_ == 0 && read_count_ > 0; }
   // The number of counters that the commands in the bundle read. For example, MGET with three
   // names counts as three.
   size_t read_count() const { return read_count_; }

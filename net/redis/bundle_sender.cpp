@@ -34,12 +34,16 @@ void return_commands(RedisConnection& connection) {
 
 }  // namespace
 
-bool BundleSender::may_take_read(const RedisCall& call, size_t input_bytes) const {
+bool BundleSender::may_take_read(const RedisCall& call, size_t input_bytes,
+                                 bool asks_leader) const {
   const RedisBundle& bundle = call.connection.bundle;
   const size_t name_count = call.arguments.size() - 1;
-  return !bundle.empty() && fits_into_log_entry(call.command) &&
-         input_bytes <= parts_.config.thresholds.bundle_bytes_max &&
-         bundle.read_count() + name_count <= kReadsPerIncrement * bundle.increment_count();
+  const bool has_room =
+      bundle.empty() || bundle.only_reads()
+          ? asks_leader
+          : bundle.read_count() + name_count <= kReadsPerIncrement * bundle.increment_count();
+  return has_room && fits_into_log_entry(call.command) &&
+         input_bytes <= parts_.config.thresholds.bundle_bytes_max;
 }
 
 RedisStep BundleSender::add(const RedisCall& call) {
@@ -49,7 +53,8 @@ RedisStep BundleSender::add(const RedisCall& call) {
   if (bundle.empty()) {
     const std::string error = call.admission_error();
     if (!error.empty()) return call.refuse(error);
-  } else if (bundle.has_transaction() || bundle.size() >= connection.bundle_size_max ||
+  } else if ((bundle.only_reads() && call.command.kind != RedisCommandKind::kRead) ||
+             bundle.has_transaction() || bundle.size() >= connection.bundle_size_max ||
              bundle.command().size() >= parts_.config.thresholds.bundle_bytes_max ||
              !parts_.has_room_for_pipeline(bundle.weight())) {
     return RedisStep::kWait;
@@ -62,7 +67,9 @@ RedisStep BundleSender::add(const RedisCall& call) {
 
 void BundleSender::send(RedisConnection& connection, std::string_view input) {
   const RedisBundle& bundle = connection.bundle;
-  if (bundle.size() > 1 && !bundle.has_transaction()) connection.bundle_input = input;
+  if (bundle.size() > 1 && !bundle.has_transaction() && !bundle.only_reads()) {
+    connection.bundle_input = input;
+  }
   parts_.in_flight_count += bundle.weight();
   outgoing_.push_back(connection.index);
 }
@@ -116,8 +123,13 @@ bool BundleSender::start_request(std::span<const uint32_t> senders, std::string_
   for (size_t i = 1; i < senders.size(); ++i) {
     connections_.at(senders[i - 1]).next_in_request = &connections_.at(senders[i]);
   }
-  parts_.pool.start(parts_.now, *session_index, uint64_t{senders.front()} << 32,
-                    Client::Execute{Bytes::short_lived(command)});
+  const uint64_t id = uint64_t{senders.front()} << 32;
+  if (senders.size() == 1 && connections_.at(senders.front()).bundle.only_reads()) {
+    parts_.pool.start(parts_.now, *session_index, id,
+                      Client::Query{.query = reads_query(parts_.owner.redis_log_time(), command)});
+  } else {
+    parts_.pool.start(parts_.now, *session_index, id, Client::Execute{Bytes::short_lived(command)});
+  }
   return true;
 }
 
@@ -154,7 +166,8 @@ void BundleSender::on_done(RedisConnection& first, const Client::Done& done) {
 // REQUIRES: `error` is a constant.
 void BundleSender::fail(RedisConnection& connection, std::string_view error) {
   if (connection.bundle_input.empty()) {
-    put_failure(parts_, connection, error);
+    const size_t count = connection.bundle.has_transaction() ? 1 : connection.bundle.size();
+    for (size_t i = 0; i < count; ++i) put_failure(parts_, connection, error);
   } else {
     return_commands(connection);
     connection.failed_count = static_cast<uint32_t>(connection.bundle.size());

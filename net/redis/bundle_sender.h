@@ -8,6 +8,9 @@
 // So the commands of a failed bundle go back to the front of their connection's input:
 // - If the refusal may concern only some of them, they are sent again in smaller bundles.
 // - Otherwise the writes get the error, and the reads are answered like any other read.
+//
+// A node whose full disk keeps it from catching up bundles its reads too, and sends them as a
+// query.
 #pragma once
 
 #include <cstdint>
@@ -26,8 +29,9 @@ class BundleSender {
       : parts_(parts), connections_(connections) {}
 
   // Returns true if the call is a read that can join the connection's bundle, which saves asking
-  // the leader for a read index. `input_bytes` is the size of the command.
-  bool may_take_read(const RedisCall& call, size_t input_bytes) const;
+  // the leader for a read index. With `asks_leader`, it can also begin a bundle of reads.
+  // `input_bytes` is the size of the command.
+  bool may_take_read(const RedisCall& call, size_t input_bytes, bool asks_leader) const;
   // Adds a write, or a read that may_take_read() allows, to the connection's bundle.
   RedisStep add(const RedisCall& call);
   // Queues the connection's bundle for submit(). `input` has its commands as they were received.

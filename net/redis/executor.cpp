@@ -99,7 +99,9 @@ RedisStep RedisExecutor::execute(RedisConnection& connection, const ReadPass* pa
         return connection.failed_count > 0 ? call.refuse(connection.failure) : bundles_.add(call);
       case RedisCommandKind::kTally: return chains_.add(call);
       case RedisCommandKind::kRead:
-        if (bundles_.may_take_read(call, parsed_.consumed)) return bundles_.add(call);
+        if (bundles_.may_take_read(call, parsed_.consumed, pass != nullptr && pass->asks_leader)) {
+          return bundles_.add(call);
+        }
         if (needs_pass) return RedisStep::kWait;
         break;
       default: break;
@@ -117,7 +119,7 @@ RedisStep RedisExecutor::execute_alone(const RedisCall& call, const ReadPass* pa
     call.fail(fmt::format("ERR wrong number of arguments for '{}' command", call.command.name));
   } else if (call.connection.transaction != nullptr && verb != RedisVerb::kReset &&
              verb != RedisVerb::kQuit) {
-    continue_transaction(call, read_error);
+    continue_transaction(call, read_error, pass != nullptr && pass->asks_leader);
   } else if (call.command.kind == RedisCommandKind::kRead) {
     read_error.empty() ? answer_read(call) : call.fail(read_error);
   } else if (verb == RedisVerb::kInfo) {

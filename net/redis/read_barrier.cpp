@@ -77,13 +77,18 @@ bool ReadBarrier::is_up_to_date() const {
   return read_index_ && parts_.owner.redis_state().applied_index() >= *read_index_;
 }
 
+bool ReadBarrier::is_out_of_reach() const {
+  return read_index_ && parts_.owner.redis_is_out_of_reach(*read_index_);
+}
+
 std::optional<ReadBarrier::Released> ReadBarrier::release() {
   Failed next{};
+  const bool asks_leader = failed_.empty() && is_out_of_reach();
   if (!failed_.empty()) {
     next = failed_.front();
     failed_.pop_front();
-  } else if (is_up_to_date()) {
-    next.index = covered_.front();
+  } else if (asks_leader || is_up_to_date()) {
+    next = {covered_.front(), asks_leader ? kBehindLeader : std::string_view()};
     covered_.pop_front();
     if (covered_.empty()) read_index_.reset();
   } else {
@@ -91,11 +96,11 @@ std::optional<ReadBarrier::Released> ReadBarrier::release() {
   }
   RedisConnection& connection = connections_.at(next.index);
   connection.awaits_read_index = false;
-  return Released{connection, {connection.covered_bytes, next.error}};
+  return Released{connection, {connection.covered_bytes, next.error, asks_leader}};
 }
 
 Time ReadBarrier::deadline() const {
-  if (!failed_.empty() || is_up_to_date()) return Time::min();
+  if (!failed_.empty() || is_up_to_date() || is_out_of_reach()) return Time::min();
   const bool asks = answer_due_at_ == kNever && !read_index_ && !next_.empty();
   return std::min({check_at_, answer_due_at_, asks ? ask_at_ : kNever});
 }

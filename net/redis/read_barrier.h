@@ -20,6 +20,9 @@ namespace tally {
 struct ReadPass {
   size_t covered_bytes = 0;
   std::string_view error = {};  // not empty: they get this error, and not their values
+  // True: this node's disk is full, so it cannot catch up. The reads go to the leader, and `error`
+  // is only for those that cannot.
+  bool asks_leader = false;
 };
 
 class ReadBarrier {
@@ -48,6 +51,7 @@ class ReadBarrier {
     std::string_view error;
   };
   bool is_up_to_date() const;
+  bool is_out_of_reach() const;
   void ask_again(Time at);
   void fail_overdue();
 

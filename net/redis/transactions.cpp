@@ -48,7 +48,7 @@ void answer_reads(const RedisCall& exec, const RedisTransaction& transaction) {
 }
 
 // Handles EXEC: starts to execute the queued commands.
-void execute_transaction(const RedisCall& call, std::string_view read_error) {
+void execute_transaction(const RedisCall& call, std::string_view read_error, bool asks_leader) {
   const auto transaction = std::exchange(call.connection.transaction, nullptr);
   if (std::exchange(call.connection.relies_on_watch, false)) {
     return call.fail(
@@ -71,7 +71,7 @@ void execute_transaction(const RedisCall& call, std::string_view read_error) {
         transaction->bundle.put_replies(no_answers, call.connection.resp3, call.out());
     return;
   }
-  if (!transaction->writes) {
+  if (!transaction->writes && !asks_leader) {
     return read_error.empty() ? answer_reads(call, *transaction) : call.fail(read_error);
   }
   const std::string error = call.admission_error();
@@ -124,9 +124,9 @@ bool executes_reads(const RedisCall& call) {
          !transaction->failed && !transaction->bundle.command().empty();
 }
 
-void continue_transaction(const RedisCall& call, std::string_view read_error) {
+void continue_transaction(const RedisCall& call, std::string_view read_error, bool asks_leader) {
   switch (call.command.verb) {
-    case RedisVerb::kExec: return execute_transaction(call, read_error);
+    case RedisVerb::kExec: return execute_transaction(call, read_error, asks_leader);
     case RedisVerb::kDiscard:
       call.connection.transaction = nullptr;
       call.connection.relies_on_watch = false;

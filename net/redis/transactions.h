@@ -13,8 +13,8 @@ bool executes_reads(const RedisCall& call);
 
 // Handles a command that arrives after MULTI. After EXEC, the connection has a bundle to send,
 // unless EXEC was answered at once.
-// If executes_reads(), `read_error` is the reply, or empty if this node is up to date for the
-// reads. REQUIRES: the number of arguments is right, and the connection is not busy.
-void continue_transaction(const RedisCall& call, std::string_view read_error);
+// If executes_reads(), `read_error` and `asks_leader` are those of the ReadPass.
+// REQUIRES: the number of arguments is right, and the connection is not busy.
+void continue_transaction(const RedisCall& call, std::string_view read_error, bool asks_leader);
 
 }  // namespace tally

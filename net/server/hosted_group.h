@@ -138,6 +138,9 @@ class HostedGroup final : private Clock,
   const ReplicatedState& redis_state() const override { return node_->state(); }
   LogTime redis_log_time() const override { return node_->estimated_log_time(); }
   bool redis_is_leader() const override { return node_->raft().is_leader(); }
+  bool redis_is_out_of_reach(LogIndex index) const override {
+    return node_->is_out_of_reach(index);
+  }
   std::string redis_leader_address() const override;
   void on_redis_event(const std::string& text) override { log_event(text); }
 

@@ -160,9 +160,7 @@ def test_full_disks_refuse_increments_at_once_and_reads_go_on():
                          pipeline(client, ["INCR " + "x" * 250] * 300)[-1], "full disks", 120)
             with Client(cluster.redis_ports[cluster.wait_leader()]) as client:
                 wait_for(lambda: client.ask("GET a") == b"$1\r\n1\r\n", "a read at the leader")
-            nodes = cluster.status()
-            committed = max(node["commit_index"] for node in nodes)
-            for node in nodes:
+            for node in cluster.status():
                 with Client(cluster.redis_ports[node["id"]]) as client:
                     begun = time.monotonic()
                     replies = pipeline(client, ["INCR a", "TALLY.INCRBY a 1 ONCE k"])
@@ -170,9 +168,33 @@ def test_full_disks_refuse_increments_at_once_and_reads_go_on():
                     replies += pipeline(client, ["INCR a", "GET a"])
                 expect(all(reply.startswith(b"-TRYAGAIN NOT_APPLIED the disks are full")
                            for reply in replies[:3]), replies)
-                # The disk that was full first may lack committed entries (docs/storage.md).
-                is_behind = node["last_index"] < committed and b"not caught up" in replies[3]
-                expect(replies[3] == b"$1\r\n1\r\n" or is_behind, replies)
+                expect(replies[3] == b"$1\r\n1\r\n", replies)
+
+
+def test_a_follower_that_a_full_disk_keeps_behind_answers_reads():
+    if why_not := SmallDisk.possible():
+        print(f"NOT RUN test_a_follower_that_a_full_disk_keeps_behind_answers_reads: {why_not}")
+        return
+    with tempfile.NamedTemporaryFile("w", suffix=".txtpb") as config:
+        config.write("segment_bytes: 1048576")
+        config.flush()
+        with Cluster(BIN, flags=(*FAST, "--config", config.name), small_disks=True,
+                     redis=True) as cluster:
+            leader = cluster.wait_leader()
+            full = leader % 3 + 1
+            cluster.disks[full].fill()
+
+            def is_full():
+                return any(node["id"] == full and node["disk_full"] for node in cluster.status())
+            with Client(cluster.redis_ports[leader]) as client:
+                wait_for(lambda: pipeline(client, ["INCR " + "x" * 250] * 1000) and is_full(),
+                         "a full disk", 120)
+                expect(client.ask("SET a 7 EX 1000") == b"+OK\r\n", "a write that it cannot store")
+            with Client(cluster.redis_ports[full]) as client:
+                replies = pipeline(client, ["GET a", "INCR a", "GET a", "EXISTS a b", "TTL a"])
+            expect(replies[:4] == [b"$1\r\n7\r\n", b":8\r\n", b"$1\r\n8\r\n", b":1\r\n"], replies)
+            expect(900 < int(replies[4][1:]) <= 1000, replies)
+            expect(cluster.ctl("get", "a", "--node", str(full)).stdout == "8\n", "tallyctl get")
 
 
 def request(connection, method, body=None, path=RECORD, **headers):

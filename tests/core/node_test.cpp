@@ -1811,6 +1811,26 @@ TEST_F(NodeTest, AFollowerWithAFullDiskAppliesAtOnce) {
   EXPECT_EQ(node_->state().applied_index(), LogIndex(1));
 }
 
+TEST_F(NodeTest, AFollowerThatCannotStoreItsReadIndexForwardsTheRead) {
+  start();
+  follow(2);
+  storage_.full_ = true;
+  const auto read_from_behind = [&](uint64_t id) {
+    get(id);
+    receive(2, read_index_response(last_sent_to<ClientRequest>(2)->request_id, 7));
+    const ClientRequest& forwarded = *last_sent_to<ClientRequest>(2);
+    EXPECT_TRUE(std::holds_alternative<QueryRequest>(forwarded.operation));
+    return forwarded.request_id;
+  };
+  receive(2, ok_response(read_from_behind(1), 5));
+  expect_answer(1, Outcome::kOk, Reason::kNone);
+  EXPECT_EQ(first_answer(answer(1)->reply).value, 5);
+
+  read_from_behind(2);
+  advance_time(config_.request_timeout);
+  expect_answer(2, Outcome::kNotApplied, Reason::kTimedOut);
+}
+
 TEST_F(NodeTest, AFollowerThatCatchesUpAppliesAtOnce) {
   start();
   follow(2);

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "net/posix/posix_platform.h"
+#include "net/redis/errors.h"
 #include "net/redis/redis_server.h"
 #include "tests/core/counter_state.h"
 
@@ -43,6 +44,9 @@ class RedisTest : public testing::Test, protected RedisOwner {
   void on_redis_shared_answer(Outcome /*outcome*/) override { ++shared_answer_count_; }
   const ReplicatedState& redis_state() const override { return state_; }
   bool redis_is_leader() const override { return leads_; }
+  bool redis_is_out_of_reach(LogIndex index) const override {
+    return is_full_ && index > state_.applied_index();
+  }
   std::string redis_leader_address() const override { return leader_address_; }
   void on_status_request(net::Status& status) override { status.set_role("leader"); }
   void on_redis_event(const std::string& /*text*/) override {}
@@ -92,7 +96,11 @@ class RedisTest : public testing::Test, protected RedisOwner {
     const Envelope request = std::move(requests_.front());
     requests_.pop_front();
     const auto& message = std::get<ClientRequest>(request.message);
-    if (is_read(message)) {
+    if (const auto* query = std::get_if<QueryRequest>(&message.operation)) {
+      Answer found{.index = state_.applied_index()};
+      EXPECT_TRUE(state_.machine().read(query->query, found.reply)) << found.reply;
+      answer(request, found);
+    } else if (is_read(message)) {
       const LogIndex index = state_.applied_index() + apply_lag_;
       answer(request, {.index = index});
     } else if (exceeds_counter_limit(message)) {
@@ -180,6 +188,7 @@ class RedisTest : public testing::Test, protected RedisOwner {
   ReplicatedState state_ = counter_state();
   Duration clock_offset_{0};  // how far the server's clock is ahead of the real time
   bool leads_ = true;
+  bool is_full_ = false;
   uint64_t counter_count_max_ = 1'000'000;
   std::string leader_address_;
   // How many log entries the node pretends to be behind the leader. A read is answered only after
@@ -643,6 +652,34 @@ TEST_F(RedisTest, ANodeThatIsBehindDoesNotBlameTheLeader) {
   step();
   EXPECT_TRUE(
       receive(fds_.front()).starts_with("-TRYAGAIN NOT_APPLIED this node has not caught up"));
+}
+
+TEST_F(RedisTest, AFullNodeThatIsBehindGetsTheSameRepliesFromTheLeader) {
+  raise_feature_level();
+  ask("INCRBY a 5\r\nSET zero 0 EX 100");
+  const std::string reads =
+      "GET a\r\nMGET zero none\r\nEXISTS a zero none\r\nPTTL zero\r\nTTL a\r\nTTL none\r\nPING\r\n"
+      "MULTI\r\nGET zero\r\nPING\r\nEXEC\r\nGET \xff";
+  const std::string replies = ask(reads);
+  is_full_ = true;
+  apply_lag_ = 1;
+  const LogIndex applied = state_.applied_index();
+  EXPECT_EQ(ask(reads), replies);
+  EXPECT_EQ(state_.applied_index(), applied) << "reads are not logged";
+  EXPECT_EQ(ask("GET a\r\nINCR a"), "$1\r\n5\r\n:6\r\n");
+  EXPECT_TRUE(ask("DBSIZE").starts_with("-TRYAGAIN NOT_APPLIED this node has not caught up"));
+}
+
+TEST_F(RedisTest, EachReadThatTheLeaderRefusesGetsAnError) {
+  is_full_ = true;
+  apply_lag_ = 1;
+  const int fd = connect();
+  send_bytes(fd, "GET a\r\nGET b\r\nPING\r\n");
+  step();
+  serve_one();
+  refuse_one(Outcome::kRejected, Reason::kBadRequest);
+  const std::string error = fmt::format("-{}\r\n", not_executed_text(Reason::kBadRequest));
+  EXPECT_EQ(receive(fd), error + error + "+PONG\r\n");
 }
 
 TEST_F(RedisTest, AReadWithoutALeaderFailsAfterTheTimeout) {
