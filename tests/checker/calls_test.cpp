@@ -91,7 +91,8 @@ Call draw_kv(TestRandom& random) {
   const auto value = [&] { return texts[random.next() % texts.size()]; };
   if (random.chance(35)) return request("get");
   if (random.chance(10)) return request("cas", {value(), value()});
-  return request(random.chance(30) ? "put" : "append", {value()});
+  const bool puts = random.chance(30);
+  return request(puts ? "put" : "append", {value()});
 }
 
 // Returns a correct history. Each call takes effect at a time of its own, at most `spread` calls
@@ -250,7 +251,7 @@ TEST(Calls, LongHistoriesWithUnknownOutcomesTakeFewSteps) {
             correct_calls(random, Counter(), counter_calls(-2, 3, 0), count, spread, 5))};
     for (size_t i = 0; i < results.size(); ++i) {
       EXPECT_EQ(results[i].verdict, Verdict::kOk) << spread << " " << i;
-      EXPECT_LT(results[i].states_visited, 10'000'000U) << spread << " " << i;
+      EXPECT_LT(results[i].states_visited, 3'000'000U) << spread << " " << i;
     }
   }
 }

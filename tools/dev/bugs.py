@@ -13,7 +13,8 @@ optional and contains arguments for the sweep. Unless it names a level or a scen
 is looked for at the server level, and any other at the node level.
 
 The first failing seed of each range of seeds is shrunk to a small scenario, which is written to
-build/bugs/out/NAME/NAME-SEED.txtpb.
+build/bugs/out/NAME/NAME-SEED.txtpb. Its story is written beside it, and must show every node,
+client, entry and term that the violation names.
 
 With --stories, no seeds are swept. Instead, each scenario in scenarios/ runs once with every bug
 that it claims to catch, and must fail each time.
@@ -260,6 +261,22 @@ def catch(program, bug, first, last, jobs, out):
     return result
 
 
+def missing_sides(story):
+    """Returns what the violation at the end of `story` names, but its trace lines do not show."""
+    trace, _, verdict = story.partition("\noracle: ")
+    details = verdict.partition("\ndetails: ")[2]
+    names = set(re.findall(r"\bn\d+\b|\b(?:client|entry|term) [1-9]\d*\b", details))
+    ranges = [(int(a), int(b)) for a, b in re.findall(r"(\d+)\.\.(\d+)", trace)]
+
+    def is_shown(name):
+        kind, _, number = name.partition(" ")
+        if kind != "entry":
+            return re.search(rf"\b{name}\b", trace)
+        return (re.search(rf"\b(entry|entries|to|at|index) {number}\b", trace)
+                or any(a <= int(number) <= b for a, b in ranges))
+    return sorted(name for name in names if not is_shown(name))
+
+
 def shrink(program, bug, seed, out):
     """Shrinks the run of a failing seed to a small scenario.
 
@@ -272,6 +289,12 @@ def shrink(program, bug, seed, out):
     if not lines:
         return None
     line = lines[-1]
+    story = run([program, "explain", scenario], cwd=TOP).stdout
+    scenario.with_suffix(".txt").write_text(story, encoding="utf-8")
+    if "\ndetails: " not in story:
+        raise Failed(f"the shrunken run has no story:\n{story.rstrip()}")
+    if missing := missing_sides(story):
+        raise Failed(f"the story of {scenario.relative_to(TOP)} leaves out {', '.join(missing)}")
     return {**{name: line["after"][name] for name in ("faults", "nodes", "ops", "events")},
             "cpu_ns": line["cpu_ns"], "before": line["before"], "minimal": line["minimal"],
             "fingerprint": line["fingerprint"], "story": str(scenario.relative_to(TOP))}
@@ -451,7 +474,7 @@ def main():
         count, caught, cpu_times = 0, 0, []
         for report in reports:
             count += 1
-            caught += report["caught"]
+            caught += report["caught"] and "error" not in report
             if report["caught"] and "cpu_ns" in report:
                 cpu_times.append(report["cpu_ns"] / 1e9)
             if arguments.json:
