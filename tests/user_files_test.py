@@ -185,7 +185,7 @@ class UserFilesTest(unittest.TestCase):
             ("run", *run, "--json"), ("sweep", *run, "--seeds", "1..1", "--out", "."),
             ("replay", "seed-1.capsule"))]
         self.assertIn(r"increment X\x0a\x1b[31m\x1b]0;T\x07\xc2\x9bY by 10", said[0])
-        said += [self.ran("tallysim", "list"), self.ran("tallysim", "explain", file),
+        said += [self.ran("tallysim", "list"), self.ran("tallysim", "explain", file, code=1),
                  self.ran("tallysim", "run", "--set", "\x1b[1m=1", code=2),
                  self.ran("tallysim", "run", "--\x1b[1m", code=2),
                  self.ran("tallyctl", "get", "a", "--at-least", "\x1b[1m", code=2)]
