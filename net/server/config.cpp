@@ -669,8 +669,7 @@ std::string options_error(const ServerOptions& options, const OptionPositions& p
   }
   if (!options.restore.empty() && options.join) {
     return "--restore founds a new cluster, and needs --bootstrap. A node that uses --join gets "
-           "its "
-           "data from the other nodes";
+           "its data from the other nodes";
   }
   if (options.bootstrap && options.join) {
     return "--bootstrap and --join cannot be used together. Use --join if the cluster is already "
