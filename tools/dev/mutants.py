@@ -12,6 +12,8 @@ The following cases count as failures:
 
 The exit code is 0 if there were no failures, 1 if there were any, 2 for a usage error, and 3 if the
 tests fail even without a defect.
+
+With --raft, mutants_raft.py does the work instead.
 """
 
 import argparse
@@ -22,6 +24,7 @@ import subprocess
 import sys
 
 import bugs
+import mutants_raft
 
 LIST = bugs.TOP / "tests" / "checker" / "mutants.txt"
 TESTS = "*Checker*:ValidateHistory*:VerifyLinearization*"
@@ -106,15 +109,20 @@ def judge(mutant, jobs):
 
 
 def main():
-    parser = argparse.ArgumentParser(prog="dev mutants", description=__doc__.split("\n\n")[0])
-    parser.add_argument("--only", action="append", metavar="TEXT",
-                        help="test only the defects whose file name or new line contains TEXT; "
-                             "may be repeated")
-    parser.add_argument("--jobs", type=int, default=os.cpu_count(), metavar="J")
-    arguments = parser.parse_args()
     bugs.WORK = bugs.TOP / "build" / "mutants"
     bugs.TREE = bugs.WORK / "tree"
     bugs.BUILD = bugs.TREE / "build" / "release"
+    if "--raft" in sys.argv:
+        return mutants_raft.main([word for word in sys.argv[1:] if word != "--raft"])
+    parser = argparse.ArgumentParser(prog="dev mutants", description=__doc__.split("\n\n")[0],
+                                     allow_abbrev=False)
+    parser.add_argument("--only", action="append", metavar="TEXT",
+                        help="test only the defects whose file name or new line contains TEXT; "
+                             "may be repeated")
+    parser.add_argument("--raft", action="store_true",
+                        help="instead, sweep random mutants of Tally itself; see --raft --help")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count(), metavar="J")
+    arguments = parser.parse_args()
     bugs.WORK.mkdir(parents=True, exist_ok=True)
     with open(bugs.WORK / "lock", "w", encoding="ascii") as lock:
         # Only one instance of this script may run at a time, because all instances use the same
