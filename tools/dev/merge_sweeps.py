@@ -17,6 +17,7 @@ The exit codes are:
 import argparse
 import json
 import sys
+from typing import Any
 
 SUMMED = ("seeds", "ok", "violations", "vacuous", "undecided", "events", "cpu_ns")
 
@@ -25,7 +26,7 @@ class BadInput(Exception):
     """Raised if an input file is invalid. The message names the file, the line and the reason."""
 
 
-def read(path):
+def read(path: str) -> tuple[dict[str, Any], list[dict[str, Any]]]:
     """Reads the results of one sweep from a file. Returns the tuple (summary, failures)."""
     summary, failures = None, []
     try:
@@ -104,14 +105,11 @@ def merge(sweeps):
     return total, kinds
 
 
-def main():
-    parser = argparse.ArgumentParser(prog="dev merge", description=__doc__.split("\n\n")[0])
-    parser.add_argument("files", nargs="+", metavar="FILE", help="output of a sweep with --json")
-    arguments = parser.parse_args()
+def report(paths: list[str]) -> int:
+    """Prints the merged results of these files, and returns the exit code."""
     try:
-        sweeps = [read(path) for path in arguments.files]
-        refuse_what_is_there_twice([(path, summary) for path, (summary, _)
-                                    in zip(arguments.files, sweeps)])
+        sweeps = [read(path) for path in paths]
+        refuse_what_is_there_twice([(path, summary) for path, (summary, _) in zip(paths, sweeps)])
         total, kinds = merge(sweeps)
     except BadInput as bad:
         print(f"merge: {bad}", file=sys.stderr)
@@ -126,6 +124,12 @@ def main():
     if total["violations"]:
         return 1
     return 4 if total["vacuous"] + total["undecided"] or total["missing"] else 0
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="dev merge", description=__doc__.split("\n\n")[0])
+    parser.add_argument("files", nargs="+", metavar="FILE", help="output of a sweep with --json")
+    return report(parser.parse_args().files)
 
 
 if __name__ == "__main__":

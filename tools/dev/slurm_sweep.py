@@ -1,0 +1,317 @@
+#!/usr/bin/env python3
+"""Runs a sweep as a Slurm job array, repeats lost shards, and prints the merged results.
+
+    ./dev slurm --seeds commit+1000000 --shards 100 --out sweep --sbatch=--time=30
+
+Other arguments, such as --level or --set, go to `tallysim sweep`. Ctrl-C cancels the jobs. The same
+command continues a sweep that was interrupted. The output and the exit codes are those of
+`./dev merge`, with 3 if Slurm fails or refuses, and 128 plus the number of an interrupting signal.
+"""
+
+# All state is in the folder and in Slurm's queue: a shard is finished if the folder has its
+# summary, and lost if it is neither finished nor queued. The jobs are named after the folder, so
+# that they can be found even if this program was killed before it had learnt their ids.
+
+import argparse
+import collections
+import dataclasses
+import hashlib
+import os
+import pathlib
+import shlex
+import shutil
+import signal
+import subprocess
+import sys
+import time
+import types
+from typing import Any
+
+import merge_sweeps
+
+TOP = pathlib.Path(__file__).resolve().parents[2]
+USAGE, ENVIRONMENT, UNDECIDED = 2, 3, 4
+SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+# Jobs outlive a restart of Slurm's controller, so this program waits for it too.
+OUTAGE_SECONDS_MAX = 600
+
+Summary = dict[str, Any]
+
+
+class Failed(Exception):
+    def __init__(self, code: int, message: str) -> None:
+        super().__init__(message)
+        self.code = code
+
+
+class Interrupted(Exception):
+    def __init__(self, number: int) -> None:
+        super().__init__()
+        self.number = number
+
+
+def show_progress(text: str) -> None:
+    if sys.stderr.isatty():
+        # A line that wraps could not be overwritten.
+        width = os.get_terminal_size(sys.stderr.fileno()).columns or 80
+        print(f"\r\x1b[K{text[:width - 1]}", end="", file=sys.stderr, flush=True)
+
+
+def say(text: str) -> None:
+    show_progress("")
+    print(f"slurm: {text}", file=sys.stderr, flush=True)
+
+
+def ranges_text(numbers: list[int]) -> str:
+    """Writes ascending numbers as sbatch reads them, such as "1-3,7"."""
+    present = set(numbers)
+    firsts = [number for number in numbers if number - 1 not in present]
+    lasts = [number for number in numbers if number + 1 not in present]
+    return ",".join(str(a) if a == b else f"{a}-{b}" for a, b in zip(firsts, lasts))
+
+
+def call_slurm(*command: str) -> str:
+    """Returns the output of a command. Signals wait for its end, so that no job can reach the queue
+    after the jobs were cancelled."""
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
+    try:
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True,
+                              check=False, start_new_session=True)
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+    if done.returncode != 0:
+        raise Failed(ENVIRONMENT, f"{command[0]} has failed: {done.stderr.strip()}")
+    return done.stdout
+
+
+@dataclasses.dataclass
+class Sweep:
+    options: argparse.Namespace
+    sweep_arguments: list[str]
+    folder: pathlib.Path
+    finished: dict[int, Summary] = dataclasses.field(default_factory=dict)
+    attempts: collections.Counter[int] = dataclasses.field(default_factory=collections.Counter)
+
+    @property
+    def job_name(self) -> str:
+        return "tally-" + hashlib.sha256(bytes(self.folder)).hexdigest()[:12]
+
+    @property
+    def own_jobs(self) -> list[str]:
+        return [f"--user={os.getuid()}", f"--name={self.job_name}"]
+
+    def result_path(self, shard: int) -> str:
+        return f"{self.folder}/sweep-{shard}-{self.options.shards}.json"
+
+    def check_arguments(self) -> None:
+        """Lets the simulator judge its arguments here, instead of in every job."""
+        shards = self.options.shards
+        trials = [["--seeds", self.options.seeds, "--shard", f"{shards}/{shards}", "--for", "1s",
+                   *self.sweep_arguments]]
+        if self.options.duration is not None:
+            trials.append(["--seeds", "1..1", "--for", self.options.duration])
+        for trial in trials:
+            done = subprocess.run([self.options.program, "sweep", "--jobs", "1", *trial],
+                                  stdin=subprocess.DEVNULL, capture_output=True, text=True,
+                                  check=False)
+            if done.returncode not in (0, 1, UNDECIDED):
+                raise Failed(USAGE, done.stderr.strip() or f"{self.options.program} has failed")
+
+    def prepare_folder(self) -> None:
+        """Writes the job's script, and a copy of the program that no later build can change."""
+        options = self.options
+        program = pathlib.Path(options.program)
+        copy = self.folder / "bin" / program.name
+        limit = [] if options.duration is None else ["--for", options.duration]
+        command = shlex.join([str(copy), "sweep", "--seeds", options.seeds, "--out",
+                              str(self.folder), *limit, *self.sweep_arguments])
+        text = (f"#!/bin/sh\n# The program's SHA-256: "
+                f"{hashlib.sha256(program.read_bytes()).hexdigest()}\n"
+                f'exec {command} --jobs "$1" --shard "$SLURM_ARRAY_TASK_ID/{options.shards}"\n')
+        script = self.folder / "job.sh"
+        if script.exists() and script.read_text("utf-8") == text:
+            return
+        if script.exists() and (self.queue() or any(self.folder.glob("sweep-*.json"))):
+            raise Failed(USAGE, f"{options.out} holds a sweep with other arguments or another "
+                                "program (see its job.sh); give another --out")
+        if any(self.folder.glob("sweep-*.json")):
+            raise Failed(USAGE, f"{options.out} holds results of another sweep; give another --out")
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(program, copy)
+        script.write_text(text, "utf-8")
+
+    def queue(self) -> dict[int, str]:
+        """Returns what each queued shard does: "running", or "waiting (REASON)"."""
+        lines = call_slurm("squeue", *self.own_jobs, "--all", "--array", "--noheader",
+                           "--format=%K %T %r").splitlines()
+        return {int(shard): f"waiting ({reason})" if state == "PENDING" else "running"
+                for shard, state, reason in (line.split(" ", 2) for line in lines)}
+
+    def queue_after_outage(self) -> dict[int, str]:
+        deadline = None
+        while True:
+            try:
+                return self.queue()
+            except Failed as failed:
+                if deadline is None:
+                    deadline = time.monotonic() + OUTAGE_SECONDS_MAX
+                    say(f"{failed}; trying again for {OUTAGE_SECONDS_MAX // 60} minutes")
+                if time.monotonic() > deadline:
+                    raise
+                time.sleep(5)
+
+    def read_result(self, shard: int) -> None:
+        try:
+            summary, _ = merge_sweeps.read(self.result_path(shard))
+        except merge_sweeps.BadInput:
+            return
+        # A sweep that gets SIGINT writes a summary of fewer seeds.
+        first, last = summary["swept"]["range"]
+        if (summary["seeds"] == last - first + 1
+                or (self.options.duration is not None and summary["seeds"] > 0)
+                or (self.stops_at_first and summary["violations"] > 0)):
+            self.finished[shard] = summary
+
+    @property
+    def stops_at_first(self) -> bool:
+        return "--stop-at-first" in self.sweep_arguments
+
+    def total(self, *names: str) -> int:
+        return sum(summary[name] for summary in self.finished.values() for name in names)
+
+    def submit(self, shards: list[int]) -> None:
+        jobs = str(self.options.jobs)
+        answer = call_slurm(
+            "sbatch", f"--cpus-per-task={jobs}", *self.options.sbatch, "--parsable", "--no-requeue",
+            f"--job-name={self.job_name}", f"--array={ranges_text(shards)}", "--open-mode=append",
+            f"--output={self.folder}/shard-%a.log", str(self.folder / "job.sh"), jobs)
+        lost = [shard for shard in shards if self.attempts[shard] > 0]
+        if lost:
+            say(f"lost shards, which run again: {ranges_text(lost)}")
+        say(f"job {answer.strip().split(';')[0]} runs shards {ranges_text(shards)} "
+            f"of {self.options.shards}")
+        self.attempts.update(shards)
+
+    def follow(self) -> None:
+        """Returns when each shard has finished, or has used up its attempts."""
+        began = time.monotonic()
+        shards = range(1, self.options.shards + 1)
+        while True:
+            # The queue comes first: a job that has left it has already written its result.
+            queued = self.queue_after_outage()
+            for shard in shards:
+                if shard in queued:
+                    self.attempts[shard] = max(1, self.attempts[shard])
+                elif shard not in self.finished:
+                    self.read_result(shard)
+            if self.stops_at_first and self.total("violations") > 0:
+                self.cancel()
+                return
+            due = [shard for shard in shards if shard not in queued and shard not in self.finished
+                   and self.attempts[shard] < self.options.attempts]
+            if due:
+                self.submit(due)
+            elif not queued:
+                return
+            states = collections.Counter([*queued.values(), *["submitted"] * len(due)])
+            show_progress(", ".join([
+                f"{len(self.finished)} of {len(shards)} shards", f"{self.total('seeds')} seeds",
+                f"{self.total('violations', 'vacuous', 'undecided')} failed",
+                *(f"{count} {state}" for state, count in sorted(states.items()))]))
+            # The controller serves many users, so a long sweep asks it rarely.
+            time.sleep(min(30, 1 + (time.monotonic() - began) / 20))
+
+    def cancel(self) -> None:
+        call_slurm("scancel", *self.own_jobs)
+
+    def run(self) -> int:
+        self.check_arguments()
+        self.queue()  # without a controller, fail now instead of waiting for one
+        self.prepare_folder()
+        try:
+            try:
+                self.follow()
+            except Interrupted:
+                self.cancel()
+                say("cancelled all jobs; the same command continues the sweep")
+                raise
+        except Failed as failed:
+            if not self.attempts:
+                raise
+            raise Failed(failed.code, f"{failed}\nJobs may still be running. The same command "
+                         f"continues, and `scancel --name={self.job_name}` ends them.") from None
+        show_progress("")
+        for shard, count in sorted(self.attempts.items()):
+            if shard not in self.finished and count == self.options.attempts:
+                say(f"gave up on shard {shard}; see {self.folder}/shard-{shard}.log")
+        if not self.finished:
+            raise Failed(UNDECIDED, f"no shard has finished; can all nodes reach {self.folder}?")
+        return merge_sweeps.report([self.result_path(shard) for shard in sorted(self.finished)])
+
+
+def on_signal(number: int, _: types.FrameType | None) -> None:
+    for each in SIGNALS:  # a second Ctrl-C must not stop the cancellation
+        signal.signal(each, signal.SIG_IGN)
+    raise Interrupted(number)
+
+
+def count_up_to(limit: int, text: str) -> int:
+    if not (text.isascii() and text.isdigit() and 1 <= int(text) <= limit):
+        raise argparse.ArgumentTypeError(f"'{text}' is not a number from 1 to {limit}")
+    return int(text)
+
+
+def parse_arguments() -> Sweep:
+    parser = argparse.ArgumentParser(prog="dev slurm", description=__doc__, allow_abbrev=False,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--seeds", required=True, metavar="A..B", help="as for tallysim sweep")
+    parser.add_argument("--shards", required=True, type=lambda text: count_up_to(100_000, text),
+                        metavar="N", help="the number of jobs among which the seeds are divided")
+    parser.add_argument("--out", required=True, metavar="DIR",
+                        help="a folder that all nodes share, for results, capsules and logs")
+    parser.add_argument("--jobs", type=lambda text: count_up_to(256, text), default=1, metavar="N",
+                        help="the cores of each shard (default: 1)")
+    parser.add_argument("--for", dest="duration", metavar="TIME",
+                        help="end each shard after this time, such as 10m")
+    parser.add_argument("--attempts", type=lambda text: count_up_to(100, text), default=3,
+                        metavar="N", help="how often a shard is submitted at most (default: 3)")
+    parser.add_argument("--sbatch", action="append", default=[], metavar="OPTION",
+                        help="an option for sbatch, as in --sbatch=--partition=short; repeatable")
+    parser.add_argument("--program", default=str(TOP / "build/release/bin/tallysim"),
+                        metavar="FILE", help="your own simulator, instead of tallysim")
+    options, others = parser.parse_known_args()
+    if any(other.split("=")[0] == "--shard" for other in others):
+        parser.error("each job gets its own --shard; give only --shards N")
+    folder = pathlib.Path(options.out).resolve()
+    if not options.out or set(str(folder)) & set("%\\"):
+        parser.error(f"--out '{options.out}': Slurm needs a path without % and \\")
+    program = shutil.which(options.program)
+    if program is None:
+        parser.error(f"--program {options.program}: there is no such program")
+    options.program = program
+    return Sweep(options, others, folder)
+
+
+def main() -> int:
+    sweep = parse_arguments()
+    for number in SIGNALS:
+        if signal.getsignal(number) != signal.SIG_IGN:  # respect nohup
+            signal.signal(number, on_signal)
+    try:
+        for command in ("sbatch", "squeue", "scancel"):
+            if shutil.which(command) is None:
+                raise Failed(ENVIRONMENT, f"{command} is not installed; run this on a computer "
+                                          "that can submit jobs to Slurm")
+        return sweep.run()
+    except Interrupted as interrupted:
+        return 128 + interrupted.number
+    except Failed as failed:
+        say(str(failed))
+        return failed.code
+    except OSError as error:
+        say(f"{error.filename}: {error.strerror}")
+        return ENVIRONMENT
+
+
+if __name__ == "__main__":
+    sys.exit(main())
