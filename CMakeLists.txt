@@ -230,7 +230,7 @@ tally_program_part(tally_server SOURCES lib/serve.cpp lib/client.cpp
   LIBRARIES tally_net tally_tools)
 # libevent is the HTTP server of `tallysim play`.
 file(GLOB sources CONFIGURE_DEPENDS lib/simulator/*.cpp)
-tally_program_part(tally_simulator SOURCES lib/simulate.cpp ${sources}
+tally_program_part(tally_simulator SOURCES lib/simulate.cpp lib/testing.cpp ${sources}
   LIBRARIES tally_sim tally_tools Threads::Threads event_core event_extra)
 target_link_libraries(tally_simulator PRIVATE simdjson::simdjson)
 tally_precompile(tally_simulator)

@@ -27,7 +27,7 @@ CONFIG = (f"snapshot_log_bytes: {SNAPSHOT_LOG_BYTES}\nkept_log_bytes: {KEPT_LOG_
 # up to 16 MiB (docs/interfaces.md).
 PEER_QUEUES_BYTES = 2 * 2 * 16 * MIB
 # How many bytes of memory each log entry needs in addition to its data: the struct in
-# core/raft/entry.h, plus malloc's overhead.
+# core/wire/entry.h, plus malloc's overhead.
 ENTRY_BYTES = 56
 # A log entry's data has at least this many bytes. This includes 20 bytes for the counter's name
 # (core/counter/operations.h).

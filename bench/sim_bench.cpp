@@ -12,7 +12,7 @@
 #include <cstring>
 #include <vector>
 
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 
 namespace tally::tools {
 namespace {

@@ -42,3 +42,12 @@ foreach(from IN ITEMS "${SOURCE_DIR}" "${GENERATED_DIR}")
     endif()
   endforeach()
 endforeach()
+
+# Programs that were written for an earlier release find these headers at their old paths.
+set(old_paths core/raft/entry.h sim/plan/scenario.h)
+set(new_paths core/wire/entry.h sim/replay/scenario.h)
+foreach(old new IN ZIP_LISTS old_paths new_paths)
+  file(CONFIGURE OUTPUT "${HEADER_DIR}/tally/${old}" CONTENT
+    "// This header is internal to Tally, and may change in any release.\n\
+#include \"tally/${new}\"\n")
+endforeach()

@@ -13,7 +13,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/raft/entry.h"
+#include "core/wire/entry.h"
 #include "core/wire/record.h"
 #include "storage/log_format.h"
 

@@ -37,19 +37,12 @@ OPERATING_SYSTEM = "net/posix/"
 # The library that formats metrics takes floating-point numbers. They steer nothing.
 ONLY_REPORTS = ("net/server/metrics.cpp",)
 # In these folders, subfolders must not include each other, not even through others.
-WITHOUT_CIRCLES = ("net",)
+WITHOUT_CIRCLES = ("core", "storage", "net", "sim", "lib")
+# The subfolders of sim/, from the lowest layer to the highest.
+SIM_LAYERS = ("page", "checker", "plan", "world", "workload", "foreign", "tally", "replay",
+              "server")
 # The simulated world must work for any system, so it may not include these files.
-SYSTEMS_UNDER_TEST = ("sim/tally/", "sim/foreign/", "core/node/", "core/raft/raft.h")
-# The subfolders of sim/ that the simulator's lower layers must not include.
-ABOVE_IN_SIM = {
-    "sim/checker": ("plan", "world", "workload", "foreign", "tally", "server", "replay"),
-    "sim/plan": ("tally", "server", "replay"),
-    "sim/world": ("checker", "server", "replay"),
-    "sim/workload": ("foreign", "tally", "server", "replay"),
-    "sim/foreign": ("tally", "server", "replay"),
-    "sim/tally": ("server", "replay"),
-    "sim/replay": ("server",),
-}
+NOT_IN_THE_WORLD = ("core/node/", "core/raft/raft.h", "sim/checker/")
 GENERATED_HEADERS = {"tally_commit.h"}
 LINE_COLUMNS_MAX = 100
 MUTANTS = "tests/checker/mutants.txt"
@@ -106,6 +99,11 @@ def blank_out(text):
         r'R"(?P<delimiter>[^()\\\s]{0,16})\(.*?\)(?P=delimiter)"|//[^\n]*|/\*.*?\*/|'
         r'"(?:\\.|[^"\\\n])*"|(?<![0-9a-fA-F])\'(?:\\.|[^\'\\\n])+\'', re.S)
     return pattern.sub(lambda match: re.sub(r"[^\n]", " ", match.group()), text)
+
+
+def layer_in_sim(path):
+    """Returns the position of the file's folder in SIM_LAYERS, or -1."""
+    return next((i for i, name in enumerate(SIM_LAYERS) if path.startswith(f"sim/{name}/")), -1)
 
 
 class Source:
@@ -181,9 +179,9 @@ class Checker:
             if source.folder == "net" and source.is_deterministic and name.startswith(
                     OPERATING_SYSTEM):
                 report("os-header", f"{name} reaches past the seam: go through Platform")
-            if source.directory == "sim/world" and name.startswith(SYSTEMS_UNDER_TEST):
-                report("include-direction", "sim/world/ reaches nodes only through its cluster.h")
-            if folder == "sim" and name.split("/")[1] in ABOVE_IN_SIM.get(source.directory, ()):
+            if source.directory == "sim/world" and name.startswith(NOT_IN_THE_WORLD):
+                report("include-direction", "sim/world/ has only its cluster.h and workload.h")
+            if 0 <= layer_in_sim(source.path) < layer_in_sim(name):
                 report("include-direction", f"{name} is in a layer above {source.directory}/")
             if quoted or not source.is_deterministic:
                 continue
@@ -201,7 +199,7 @@ class Checker:
         """Reports each include that leads from a subfolder back to itself through others."""
         edges = [(source, line, name.rpartition("/")[0])
                  for source in self.sources.values() if source.folder in WITHOUT_CIRCLES
-                 for line, name, quoted in source.includes if quoted and name.count("/") > 1]
+                 for line, name, quoted in source.includes if quoted]
         edges = [edge for edge in edges if edge[2] != edge[0].directory]
         reaches = {}
         for source, _, target in edges:
@@ -371,6 +369,9 @@ BAD = [
     ("storage/a.cpp", '#include "sim/world/world.h"', ["include-direction"]),
     ("sim/a.cpp", '#include "net/posix/loop.h"', ["include-direction"]),
     ("sim/workload/a.cpp", '#include "sim/replay/explain.h"', ["include-direction"]),
+    ("sim/plan/a.cpp", '#include "sim/world/run.h"', ["include-direction"]),
+    ("sim/world/a.cpp", '#include "sim/workload/counters.h"', ["include-direction"]),
+    ("sim/world/a.cpp", '#include "core/node/node.h"', ["include-direction"]),
     ("net/a.cpp", '#include "sim/world/world.h"', ["include-direction"]),
     ("core/a.cpp", '#include "tally_commit.h"', ["include-direction"]),
     ("tools/a.cpp", '#include "tests/fixture.h"', ["include-direction"]),
@@ -483,12 +484,12 @@ def self_test():
         if fired != wanted:
             failures.append(f"two files: wanted {wanted}, got {fired}")
     with tempfile.TemporaryDirectory() as directory:
-        for here, there in ("ab", "bc", "ca", "da"):
-            folder = pathlib.Path(directory) / "net" / here
+        for here, there in (("", "b/"), ("b/", "c/"), ("c/", ""), ("d/", "b/")):
+            folder = pathlib.Path(directory) / "core" / here
             folder.mkdir(parents=True)
-            (folder / "x.cpp").write_text(f'#include "net/{there}/x.h"')
+            (folder / "x.cpp").write_text(f'#include "core/{there}x.h"')
         fired = [finding[0] for finding in Checker(pathlib.Path(directory)).run()]
-        if fired != ["net/a/x.cpp", "net/b/x.cpp", "net/c/x.cpp"]:
+        if fired != ["core/b/x.cpp", "core/c/x.cpp", "core/x.cpp"]:
             failures.append(f"a circle of three folders: got {fired}")
     return failures
 

@@ -9,8 +9,8 @@
 #include <string_view>
 #include <vector>
 
-#include "core/raft/entry.h"
 #include "core/types.h"
+#include "core/wire/entry.h"
 
 namespace tally {
 

@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "core/check.h"
-#include "core/raft/entry.h"
+#include "core/wire/entry.h"
 
 namespace tally {
 

@@ -4,9 +4,9 @@
 
 #include <vector>
 
-#include "core/raft/entry.h"
 #include "core/raft/members.h"
 #include "core/types.h"
+#include "core/wire/entry.h"
 
 namespace tally {
 

@@ -13,13 +13,13 @@
 #include <string>
 #include <vector>
 
-#include "core/raft/entry.h"
 #include "core/raft/members.h"
 #include "core/session/answer.h"
 #include "core/session/keys.h"
 #include "core/session/sessions.h"
 #include "core/state_machine.h"
 #include "core/types.h"
+#include "core/wire/entry.h"
 
 namespace tally {
 

@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "core/feature_level.h"
-#include "core/raft/entry.h"
 #include "core/types.h"
+#include "core/wire/entry.h"
 
 namespace tally {
 

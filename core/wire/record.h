@@ -20,7 +20,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/raft/entry.h"
+#include "core/wire/entry.h"
 
 namespace tally {
 

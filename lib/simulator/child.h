@@ -10,7 +10,7 @@
 #include <string>
 #include <string_view>
 
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 
 namespace tally::tools {
 

@@ -10,8 +10,8 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/plan/scenario.h"
 #include "sim/replay/capsule.h"
+#include "sim/replay/scenario.h"
 
 namespace tally::tools {
 

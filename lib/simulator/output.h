@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "lib/cli/terminal.h"
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 #include "sim/world/world.h"
 
 namespace tally::tools {

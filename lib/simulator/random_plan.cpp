@@ -10,7 +10,7 @@
 #include "sim/foreign/general_scenario.h"
 #include "sim/plan/levels.h"
 #include "sim/plan/params.h"
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 #include "sim/workload/workload.h"
 
 namespace tally::tools {

@@ -15,6 +15,7 @@
 #include "lib/simulator/load.h"
 #include "lib/simulator/output.h"
 #include "sim/replay/capsule.h"
+#include "sim/workload/workload.h"
 #include "tally_commit.h"
 
 namespace tally::tools {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "lib/simulator/trace.h"
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 #include "sim/world/world.h"
 
 namespace tally::tools {

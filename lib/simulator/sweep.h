@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 
 namespace tally::tools {
 

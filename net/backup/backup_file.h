@@ -22,7 +22,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/raft/entry.h"
+#include "core/wire/entry.h"
 
 namespace tally {
 

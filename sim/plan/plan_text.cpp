@@ -8,8 +8,8 @@
 
 #include "core/counter/operations.h"
 #include "core/text.h"
+#include "sim/plan/lifetime_operations.h"
 #include "sim/plan/plan.h"
-#include "sim/workload/lifetimes.h"
 
 namespace tally::sim {
 namespace {

@@ -59,8 +59,6 @@ enum class Stream : uint64_t {
   kLimits = 15,
   // Where simulated TCP splits the bytes of one send.
   kTcp = 16,
-  // The level of a run that names none.
-  kLevel = 17,
   // All random numbers of one process at the server level.
   kProcess = 18,
   // The choices of the Redis clients, and those of the careless client.

@@ -9,8 +9,8 @@
 #include "sim/plan/fault_kinds.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
-#include "sim/plan/scenario.h"
 #include "sim/plan/streams.h"
+#include "sim/plan/text_format.h"
 
 namespace tally::sim {
 namespace {
@@ -241,7 +241,8 @@ Scenario draw_variation(uint64_t seed) {
   const std::span<const std::string_view> texts = scenario_texts();
   const int64_t which = drawer.between(Aspect::kWhich, 0, std::ssize(texts) - 1);
   Scenario read;
-  const std::string error = parse_scenario(texts[static_cast<size_t>(which)], "a scenario", read);
+  const std::string error =
+      parse_text(texts[static_cast<size_t>(which)], "a scenario", UnknownFields::kRefused, read);
   CHECK(error.empty(), "{}", error);
   return vary(read, seed);
 }

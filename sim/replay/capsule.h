@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 
 namespace tally::sim {
 

@@ -26,7 +26,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 #include "sim/world/world.h"
 
 namespace tally::sim {

@@ -8,6 +8,7 @@
 #include "core/draw.h"
 #include "sim/plan/streams.h"
 #include "sim/tally/tally_host.h"
+#include "sim/workload/workload.h"
 #include "sim/world/oracles.h"
 #include "sim/world/sim_clients.h"
 

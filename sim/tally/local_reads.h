@@ -18,8 +18,8 @@
 
 #include "core/wire/message.h"
 #include "sim/plan/scenario.pb.h"
-#include "sim/workload/workload.h"
 #include "sim/world/event_queue.h"
+#include "sim/world/workload.h"
 
 namespace tally::sim {
 

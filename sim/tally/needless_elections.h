@@ -33,8 +33,8 @@
 #include <utility>
 #include <vector>
 
-#include "core/raft/entry.h"
 #include "core/types.h"
+#include "core/wire/entry.h"
 #include "core/wire/message.h"
 
 namespace tally::sim {

@@ -19,9 +19,9 @@
 #include <cstdint>
 #include <map>
 
-#include "core/raft/entry.h"
 #include "core/session/log_command.h"
 #include "core/types.h"
+#include "core/wire/entry.h"
 
 namespace tally::sim {
 

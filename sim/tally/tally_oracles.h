@@ -56,9 +56,9 @@
 #include <vector>
 
 #include "core/node/storage.h"
-#include "core/raft/entry.h"
 #include "core/raft/members.h"
 #include "core/types.h"
+#include "core/wire/entry.h"
 #include "core/wire/message.h"
 #include "sim/plan/scenario.pb.h"
 #include "sim/tally/catch_up_oracle.h"

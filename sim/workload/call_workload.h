@@ -7,7 +7,7 @@
 #include <optional>
 #include <string>
 
-#include "sim/workload/workload.h"
+#include "sim/world/workload.h"
 
 namespace tally::sim {
 

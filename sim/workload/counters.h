@@ -19,7 +19,7 @@
 #include <vector>
 
 #include "core/counter/history.h"
-#include "sim/workload/workload.h"
+#include "sim/world/workload.h"
 
 namespace tally::sim {
 

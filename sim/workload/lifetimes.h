@@ -13,16 +13,11 @@
 #include <string_view>
 #include <vector>
 
+#include "sim/plan/lifetime_operations.h"
 #include "sim/workload/counters.h"
-#include "sim/workload/workload.h"
+#include "sim/world/workload.h"
 
 namespace tally::sim {
-
-inline constexpr std::string_view kWindowPrefix = "window:";
-
-// Returns what is wrong with an operation that has a `request` in a run with counters, or an empty
-// string.
-std::string lifetime_operation_error(const ClientOperation& operation);
 
 class LifetimeWorkload final : public Workload {
  public:

@@ -28,8 +28,8 @@
 #include <vector>
 
 #include "sim/workload/simple_workload.h"
-#include "sim/workload/workload.h"
 #include "sim/world/oracles.h"
+#include "sim/world/workload.h"
 
 namespace tally::sim {
 

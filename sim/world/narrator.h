@@ -12,10 +12,10 @@
 
 #include "core/note.h"
 #include "core/wire/message.h"
-#include "sim/workload/workload.h"
 #include "sim/world/event_queue.h"
 #include "sim/world/host.h"
 #include "sim/world/story.h"
+#include "sim/world/workload.h"
 
 namespace tally::sim {
 

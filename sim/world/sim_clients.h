@@ -1,5 +1,5 @@
 // SimClients simulates all clients of a run. The clients send requests with the class Client from
-// core/client, which tallyctl uses as well. A Workload (sim/workload/workload.h) decides what the
+// core/client, which tallyctl uses as well. A Workload (sim/world/workload.h) decides what the
 // clients ask for, and judges the answers after the run.
 //
 // Each client has its own session and one or more lanes. A lane executes one operation at a time,
@@ -19,10 +19,10 @@
 #include "core/client/client.h"
 #include "core/counter/history.h"
 #include "sim/plan/scenario.pb.h"
-#include "sim/workload/workload.h"
 #include "sim/world/event_queue.h"
 #include "sim/world/service_oracle.h"
 #include "sim/world/sim_network.h"
+#include "sim/world/workload.h"
 
 namespace tally::sim {
 

@@ -17,7 +17,6 @@
 
 #include "core/note.h"
 #include "sim/plan/scenario.pb.h"
-#include "sim/workload/workload.h"
 #include "sim/world/cluster.h"
 #include "sim/world/digest.h"
 #include "sim/world/event_queue.h"
@@ -30,6 +29,7 @@
 #include "sim/world/sim_clients.h"
 #include "sim/world/sim_network.h"
 #include "sim/world/story.h"
+#include "sim/world/workload.h"
 
 namespace tally::sim {
 

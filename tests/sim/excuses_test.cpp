@@ -9,7 +9,7 @@
 
 #include "lib/simulator/watchdog.h"
 #include "sim/plan/params.h"
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 #include "sim/world/service_oracle.h"
 #include "sim/world/world.h"
 

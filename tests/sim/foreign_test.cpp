@@ -9,10 +9,10 @@
 #include "sim/foreign/foreign_host.h"
 #include "sim/foreign/general_scenario.h"
 #include "sim/plan/plan.h"
-#include "sim/plan/scenario.h"
 #include "sim/plan/variations.h"
 #include "sim/replay/explain.h"
 #include "sim/replay/report.h"
+#include "sim/replay/scenario.h"
 
 namespace tally::sim {
 namespace {

@@ -1,7 +1,7 @@
 // Tests simulated runs in which each node hosts several groups.
 #include <gtest/gtest.h>
 
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 #include "sim/world/world.h"
 
 namespace tally::sim {

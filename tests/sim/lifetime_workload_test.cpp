@@ -4,7 +4,7 @@
 #include <string>
 
 #include "sim/plan/params.h"
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 #include "sim/tally/tally_oracles.h"
 #include "sim/workload/lifetimes.h"
 #include "sim/world/world.h"

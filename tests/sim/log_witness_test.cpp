@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "sim/plan/params.h"
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 #include "sim/tally/tally_oracles.h"
 #include "sim/workload/string_map.h"
 #include "sim/world/oracles.h"

@@ -15,7 +15,7 @@
 #include "lib/testing_gtest.h"
 #include "lib/testing_rapidcheck.h"
 #include "sim/foreign/journal.h"
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 #include "sim/workload/string_map.h"
 
 namespace tally::sim {

@@ -10,7 +10,7 @@
 #include <set>
 
 #include "lib/testing_rapidcheck.h"
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 
 namespace tally::sim {
 namespace {

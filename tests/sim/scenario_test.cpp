@@ -1,7 +1,7 @@
 // Tests for scenarios, which are text files that describe a simulated run. Each file in scenarios/
 // must give its expected result, and must give the same run every time. If a scenario contains an
 // error, the message must name the position in the text or the name of the field.
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "sim/plan/levels.h"
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 #include "sim/world/cluster.h"
 #include "sim/world/world.h"
 

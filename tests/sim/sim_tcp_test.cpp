@@ -9,7 +9,7 @@
 
 #include "sim/foreign/system.h"
 #include "sim/plan/params.h"
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 #include "sim/world/sim_network.h"
 
 namespace tally::sim {

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "sim/plan/plan.h"
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 
 namespace tally::sim {
 namespace {

@@ -15,8 +15,8 @@
 
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
-#include "sim/plan/scenario.h"
 #include "sim/plan/variations.h"
+#include "sim/replay/scenario.h"
 #include "tests/effort.h"
 
 namespace tally::sim {

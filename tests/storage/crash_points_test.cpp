@@ -7,7 +7,7 @@
 
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 #include "sim/world/world.h"
 #include "tests/effort.h"
 

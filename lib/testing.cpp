@@ -20,6 +20,7 @@
 #include "sim/plan/params.h"
 #include "sim/replay/explain.h"
 #include "sim/workload/call_workload.h"
+#include "sim/workload/workload.h"
 #include "tally_commit.h"
 
 namespace tally {

@@ -1,4 +1,4 @@
-#include "sim/plan/scenario.h"
+#include "sim/replay/scenario.h"
 
 #include <fmt/format.h>
 
@@ -12,12 +12,12 @@
 #include "sim/foreign/fit_plan.h"
 #include "sim/plan/failure_id.h"
 #include "sim/plan/levels.h"
+#include "sim/plan/lifetime_operations.h"
 #include "sim/plan/oracle_list.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "sim/plan/variations.h"
 #include "sim/workload/call_workload.h"
-#include "sim/workload/lifetimes.h"
 #include "sim/workload/workload.h"
 
 namespace tally::sim {
