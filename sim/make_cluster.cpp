@@ -6,7 +6,6 @@
 #include "core/check.h"
 #include "sim/foreign/foreign_cluster.h"
 #include "sim/plan/levels.h"
-#include "sim/tally/groups_system.h"
 #include "sim/tally/tally_cluster.h"
 #include "sim/world/cluster.h"
 
@@ -28,9 +27,8 @@ void set_server_cluster(MakeCluster make) { server_cluster_factory = make; }
 
 bool has_server_level() { return server_cluster_factory != nullptr && !has_own_system(); }
 
-std::unique_ptr<System> make_system(const Params& params) {
-  if (custom_system_factory) return custom_system_factory();
-  return params.groups() > 1 && !is_server_level(params) ? make_groups_system(params) : nullptr;
+std::unique_ptr<System> make_system(const Params& /*params*/) {
+  return has_own_system() ? custom_system_factory() : nullptr;
 }
 
 std::unique_ptr<Cluster> make_cluster(const HostEnv& env, Workload& workload, bool is_traced) {

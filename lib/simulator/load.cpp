@@ -16,6 +16,7 @@
 #include "core/user_text.h"
 #include "lib/simulator/output.h"
 #include "sim/foreign/general_scenario.h"
+#include "sim/plan/levels.h"
 #include "sim/plan/variations.h"
 
 namespace tally::tools {
@@ -150,7 +151,12 @@ std::string spec_of(const LoadedRun& loaded, uint64_t seed,
                     const std::vector<std::string>& assignments, sim::RunSpec& spec) {
   sim::ScenarioPart culprit;
   const std::string error = sim::make_run_spec(loaded.scenario, seed, assignments, spec, &culprit);
-  return error.empty() ? error : sim::location_prefix(culprit, loaded.locations) + error;
+  if (!error.empty()) return sim::location_prefix(culprit, loaded.locations) + error;
+  if (spec.params.groups() > 1 && !sim::is_server_level(spec.params)) {
+    fmt::print(stderr, "{}: warning: the node level simulates only the first of the {} groups\n",
+               program_name(), spec.params.groups());
+  }
+  return {};
 }
 
 bool may_write_file(const std::string& path) {

@@ -16,7 +16,7 @@ void fit_params(const System& system, Params& params);
 // Returns the default parameters for a calm (fault-free) run. They depend on which system we are
 // testing, so pass the current run's parameters as `run`.
 Params calm_params_for(const Params& run);
-// Adapts `plan` to `system`, such as another Raft library or Tally with several groups:
+// Adapts `plan` to `system`, such as another Raft library:
 // - Removes the faults that `system` does not allow.
 // - If a fault waits for an event that only our own nodes report, makes it wait for one that every
 //   Raft has, such as an election.

@@ -214,8 +214,7 @@ using MakeSystem = std::function<std::unique_ptr<System>()>;
 void set_system(MakeSystem make);
 // Returns true if the simulator is testing a user's own system instead of Tally.
 bool has_own_system();
-// Creates the System object for a run. Only custom systems (see set_system()) and runs with several
-// Raft groups need one. For an ordinary Tally run, returns null.
+// Creates the System object for a run, or returns null if the simulator is testing Tally.
 std::unique_ptr<System> make_system(const Params& params);
 
 }  // namespace tally::sim

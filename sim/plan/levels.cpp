@@ -30,7 +30,9 @@ void draw_server(const ParamDrawer& drawer, Params& params) {
   const int64_t election_ms = params.raft().election_timeout_ms();
   params.set_level(Params::SERVER);
   // A change of the members is made only in the first group.
-  if (params.spares() == 0) params.set_groups(drawer.one_of("groups", {1, 1, 1, 1, 2, 2, 3}));
+  if (params.spares() == 0 && params.groups() == 1) {
+    params.set_groups(drawer.one_of("groups", {1, 1, 1, 1, 2, 2, 3}));
+  }
 
   Params::Tcp& tcp = *params.mutable_tcp();
   tcp.set_buffer_bytes(drawer.one_of("tcp.buffer_bytes", {4096, 65536, 1048576}));

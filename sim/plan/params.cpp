@@ -304,16 +304,16 @@ Params calm_params() {
   return params;
 }
 
-Params draw_params(uint64_t seed, Params::Level level) {
+Params draw_params(uint64_t seed, Params::Level level, int64_t groups) {
   const ParamDrawer drawer(seed);
   Params params;
   // Spares are nodes that do not belong to the group when the run begins. In one of four runs,
   // there are one or two spares, and a simulated administrator can add them to the group.
-  params.set_spares(drawer.one_of("spares", {0, 0, 0, 0, 0, 0, 1, 2}));
+  params.set_spares(groups > 1 ? 0 : drawer.one_of("spares", {0, 0, 0, 0, 0, 0, 1, 2}));
   params.set_nodes(drawer.one_of("nodes", {3, 3, 3, 5, 5, 4, 2, 7, 1}) + params.spares());
   params.set_event_count_max(2'000'000);
   params.set_steady_ms(0);
-  params.set_groups(1);
+  params.set_groups(groups);
   draw_raft(drawer, level, *params.mutable_raft());
   const int64_t election_ms = params.raft().election_timeout_ms();
   // Give larger clusters less simulated time. They have more events per simulated second, so their

@@ -15,8 +15,9 @@ namespace tally::sim {
 Params calm_params();
 
 // Turns `seed` into a random configuration: cluster size, timing, message loss and which faults
-// occur (at least one kind). The same seed always gives the same result.
-Params draw_params(uint64_t seed, Params::Level level = Params::NODE);
+// occur (at least one kind). The same seed always gives the same result. If `groups` is 1,
+// the seed may choose more groups at the server level.
+Params draw_params(uint64_t seed, Params::Level level = Params::NODE, int64_t groups = 1);
 
 // Makes the nodes take snapshots less often, if sending large snapshots would slow down the
 // simulation too much. Call this for every state machine except the default one, which stores

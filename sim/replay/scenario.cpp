@@ -233,13 +233,16 @@ std::string combine_params(const Params& base, const Scenario& scenario,
   return {};
 }
 
-// Returns the level that the command line or the scenario asks for. A wrong assignment is reported
-// later.
-Params::Level requested_level(const Scenario& scenario,
-                              const std::vector<std::string>& assignments) {
-  Params params;
-  combine_params({}, scenario, assignments, params);
-  return params.level();
+// `requested` has the parameters that the command line or the scenario sets.
+Params::Level level_of(const Scenario& scenario, const Params& requested, uint64_t seed) {
+  const bool is_open = !requested.has_level() || requested.level() == Params::ANY;
+  if (is_open && requested.groups() > 1 && has_server_level()) {
+    Params server;
+    server.set_level(Params::SERVER);
+    const auto fits = [&](const Fault& fault) { return level_error(fault, server).empty(); };
+    return std::ranges::all_of(scenario.fault(), fits) ? Params::SERVER : Params::NODE;
+  }
+  return requested.level() == Params::ANY ? draw_level(seed) : requested.level();
 }
 
 uint64_t note_count(const RunResult& result, const std::string& name) {
@@ -316,10 +319,10 @@ std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
   std::string error = make_run_spec(plain, seed, {}, spec, culprit);
   if (error.empty()) error = make_run_spec(plain, seed, assignments, spec, culprit);
   if (!error.empty()) return error;
-  if (scenario.swarm() || !scenario.expect().empty() || make_system(spec.params) != nullptr) {
+  if (scenario.swarm() || !scenario.expect().empty() || has_own_system()) {
     if (culprit != nullptr) *culprit = {"varied", -1, {}};
-    return "a scenario can be varied only if it has neither `swarm` nor `expect`, and runs a "
-           "single group of Tally nodes";
+    return "a scenario can be varied only if it has neither `swarm` nor `expect`, and runs "
+           "Tally's nodes";
   }
   // Make random changes to the scenario. If the result is invalid, for example because it conflicts
   // with a --set option, keep the original.
@@ -345,16 +348,15 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   // sim/plan/variations.h). A run is a variation in two cases:
   // - The user asked for variations only, with `--scenario like:all`.
   // - The user named no scenario. Then one seed in four gives a variation.
-  const Params::Level requested = requested_level(scenario, assignments);
-  const Params::Level level = requested == Params::ANY ? draw_level(seed) : requested;
+  Params requested;
+  combine_params({}, scenario, assignments, requested);  // a wrong assignment is reported later
+  const Params::Level level = level_of(scenario, requested, seed);
   const bool is_swarm = bytes == swarm_scenario().SerializeAsString();
   if (varies_all || (is_swarm && level == Params::NODE && is_variation(seed))) {
     const Scenario variation = draw_variation(seed);
-    // A varied scenario can run only on a single Raft group of Tally's own nodes. If the user is
-    // testing something else, or the user's options do not fit the scenario, use a fully random run
-    // instead.
-    if (make_run_spec(variation, seed, assignments, spec).empty() &&
-        make_system(spec.params) == nullptr) {
+    // A varied scenario can run only on Tally's own nodes. If the user is testing something else,
+    // or the user's options do not fit the scenario, use a fully random run instead.
+    if (!has_own_system() && make_run_spec(variation, seed, assignments, spec).empty()) {
       spec.variation_of = variation.name();
       return {};
     }
@@ -373,7 +375,7 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   }
   spec.seed = seed;
   spec.variation_of.clear();
-  Params base = scenario.swarm() ? draw_params(seed, level) : calm_params();
+  Params base = scenario.swarm() ? draw_params(seed, level, requested.groups()) : calm_params();
   std::string error = combine_params(base, scenario, assignments, spec.params);
   if (!error.empty()) return error;
   spec.params.set_level(level);
@@ -390,7 +392,7 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   // must still override these defaults. So apply the user's settings again.
   combine_params(base, scenario, assignments, spec.params);
   spec.params.set_level(level);
-  if (level == Params::NODE) spec.params.clear_level();
+  if (level == Params::NODE && spec.params.groups() == 1) spec.params.clear_level();
   error = params_error(spec.params);
   if (error.empty() && spec.params.groups() > 1 && !has_counters(spec.params)) {
     error = "groups must be 1, because only counters can be divided among several groups";

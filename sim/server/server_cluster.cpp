@@ -7,6 +7,7 @@
 #include "sim/server/careless_client.h"
 #include "sim/server/message_trace.h"
 #include "sim/server/monitor.h"
+#include "sim/server/other_groups.h"
 #include "sim/server/server_clients.h"
 #include "sim/server/server_host.h"
 #include "sim/server/server_level.h"
@@ -74,6 +75,10 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
  private:
   void on_node_step(ServerHost& host) override { TallyCluster::after_step(host); }
 
+  void on_other_node_step(ServerHost& host, size_t group, const Node& node) override {
+    other_groups_.after_step(host, group, node);
+  }
+
   void on_node_receive(ServerHost& host, const Envelope& envelope) override {
     oracles_.on_receive(host, envelope);
     if (trace_) trace_->on_node_receive(host, envelope);
@@ -91,6 +96,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
   void ask_for_transfer(NodeId to) override { administrator_->transfer(to); }
   void ask_for_snapshot(NodeId node) override { administrator_->take_snapshot(node); }
 
+  OtherGroups other_groups_{hosts_, oracles_};
   std::optional<MessageTrace> trace_;
   std::optional<ServerClients> clients_;
   std::unique_ptr<Administrator> administrator_;

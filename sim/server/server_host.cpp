@@ -76,6 +76,7 @@ void ServerHost::destroy_node() {
     if (!is_clean) stopped_sockets_.erase(socket);
   }
   watch_node(nullptr);
+  other_nodes_.clear();
   server_.reset();
   platform_.reset();
   signals_.clear();
@@ -185,6 +186,7 @@ void ServerHost::configure(size_t group, NodeConfig& node, WalConfig& wal) {
 }
 
 void ServerHost::on_start(size_t group, const Node& node) {
+  if (group != 0) other_nodes_[group] = &node;
   if (!is_watched(group)) return;
   if (files_before_loss_ && node.running() && !node.raft().votes_lost()) {
     is_withdrawn_ = true;
@@ -228,6 +230,9 @@ void ServerHost::on_heard(const Envelope& envelope) {
 }
 
 void ServerHost::on_step(size_t group) {
+  if (group != 0 && is_watched(0) && other_nodes_.at(group)->running()) {
+    owner_.on_other_node_step(*this, group, *other_nodes_.at(group));
+  }
   if (!is_watched(group) || !node().running()) return;
   has_stepped_ = true;
   owner_.on_node_step(*this);

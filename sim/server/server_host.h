@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -27,6 +28,8 @@ class ServerHostOwner {
   virtual ~ServerHostOwner() = default;
   // The node of the first group has started, or has executed a step.
   virtual void on_node_step(ServerHost& host) = 0;
+  // The node of another group has executed a step.
+  virtual void on_other_node_step(ServerHost& host, size_t group, const Node& node) = 0;
   // The node is about to get this message, or has sent it.
   virtual void on_node_receive(ServerHost& host, const Envelope& envelope) = 0;
   virtual void on_node_send(ServerHost& host, const Envelope& envelope) = 0;
@@ -102,6 +105,7 @@ class ServerHost final : public TallyHost, private GroupObserver {
   ServerOptions options_;  // what a reload would read now
   std::unique_ptr<SimPlatform> platform_;
   std::unique_ptr<Server> server_;
+  std::map<size_t, const Node*> other_nodes_;  // by group, without the first
   std::vector<Signal> signals_;
   VirtualTime started_at_{};
   VirtualTime able_at_ = VirtualTime::min();

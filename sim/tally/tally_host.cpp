@@ -57,6 +57,7 @@ NodeConfig node_config_of(const Params& params) {
   config.raft.inflight_append_count_max = static_cast<uint64_t>(raft.inflight_appends());
   config.raft.deferral = us(raft.deferral_us());
   config.raft.lease = ms(raft.lease_ms());
+  config.raft.aligns_heartbeats = params.groups() > 1;
   config.raft.feature_level = static_cast<FeatureLevel>(raft.feature_level());
   config.session_timeout = ms(workload.session_timeout_ms());
   config.session_count_max = static_cast<uint64_t>(workload.sessions_max());

@@ -64,7 +64,7 @@ TEST(RandomPlan, TheGeneratorCoversTheFaultAndParameterFields) {
       // - `id` is assigned automatically.
       // - `event_count_max` could stop a healthy run early, which would look like a hang.
       // - `faults` would add random faults to the listed ones.
-      // - `groups` does not work with all kinds of faults, and is tested in groups_test.cpp.
+      // - `groups` does not work with all kinds of faults, and is tested in server_level_test.cpp.
       // - `level` and `server` are for whole servers, and these plans are for nodes.
       // - `permanent` could leave a disk too full for any progress.
       if (name == "tally.sim.Fault.permanent" || name == "tally.sim.Params.level" ||

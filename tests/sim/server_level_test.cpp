@@ -58,6 +58,36 @@ TEST_F(ServerLevelTest, AProgramThatHasNotEnabledItStaysAtTheNodeLevel) {
   EXPECT_THAT(error_of("params { level: SERVER }", spec), HasSubstr("enable_server_level()"));
 }
 
+TEST_F(ServerLevelTest, SeveralGroupsChooseItIfTheyCan) {
+  const auto level_of = [](std::string_view text) {
+    RunSpec spec;
+    EXPECT_EQ(error_of(text, spec), "");
+    // A capsule must keep its level, even if shrinking removes the fault that has decided it.
+    spec.plan.clear();
+    const Params::Level level = spec.params.level();
+    EXPECT_EQ(error_of(scenario_text(explicit_scenario(spec)), spec), "");
+    EXPECT_EQ(spec.params.level(), level);
+    return level;
+  };
+  EXPECT_EQ(level_of("params { groups: 2 }"), Params::SERVER);
+  EXPECT_EQ(level_of("params { groups: 2 level: NODE }"), Params::NODE);
+  EXPECT_EQ(level_of("params { groups: 2 } fault { kind: MESSAGES effect: LOSE duration_ms: 1 "
+                     "trigger { at_ms: 1 } target { node: 1 } }"),
+            Params::NODE);
+  set_server_cluster(nullptr);
+  EXPECT_EQ(level_of("params { groups: 2 }"), Params::NODE);
+}
+
+TEST_F(ServerLevelTest, SeveralGroupsSurviveRandomFaultsButNeedCounters) {
+  for (uint64_t seed = 1; seed <= 4; ++seed) {
+    const RunResult result = run(short_run(seed, {"groups=4"}));
+    EXPECT_FALSE(result.violation) << "seed " << seed << ": " << result.violation->message;
+  }
+  RunSpec spec;
+  EXPECT_THAT(make_run_spec(swarm_scenario(), 1, {"groups=2", "workload.records=true"}, spec),
+              HasSubstr("groups must be 1"));
+}
+
 TEST_F(ServerLevelTest, AFaultOfTheOtherLevelIsAnError) {
   RunSpec spec;
   EXPECT_THAT(error_of("fault { kind: STOP trigger { at_ms: 1 } target { node: 1 } }", spec),
