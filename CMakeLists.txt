@@ -248,7 +248,8 @@ endfunction()
 # built with a sanitizer cannot load a library that was.
 if(NOT TALLY_SANITIZE)
   add_library(tally_shared SHARED lib/c_interface.cpp)
-  target_link_libraries(tally_shared PRIVATE tally_flags tally_server tally_simulator)
+  target_link_libraries(tally_shared PRIVATE tally_flags tally_server tally_simulator
+    tally_sim_server)
   # Other programs should see only the functions of the C interface.
   target_link_options(tally_shared PRIVATE LINKER:--exclude-libs,ALL)
   set_target_properties(tally_shared PROPERTIES

@@ -8,6 +8,7 @@
 #include "lib/serve.h"
 #include "lib/simulate.h"
 #include "lib/tally.h"
+#include "sim/server/server_level.h"
 
 struct tally_bytes {
   std::string text;
@@ -86,3 +87,5 @@ int tally_simulate(int argc, char** argv, const tally_machine* machine,
   }
   return tally::simulate(argc, argv, tally::ForeignMachine(*machine), requests);
 }
+
+void tally_enable_server_level() { tally::sim::enable_server_level(); }

@@ -70,6 +70,9 @@ int tally_serve(int argc, char** argv, const tally_machine* machine);
 // return its result as the exit code.
 int tally_simulate(int argc, char** argv, const tally_machine* machine,
                    const tally_workload* workload);
+// Lets tally_simulate() simulate whole servers too, and not only nodes. Call it first. The seed or
+// the option --level then chooses between the two.
+void tally_enable_server_level(void);
 
 #ifdef __cplusplus
 }

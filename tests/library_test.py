@@ -350,6 +350,14 @@ class LibraryTest(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         self.assertEqual(json.loads(done.stdout.splitlines()[-1])["ok"], 10)
 
+    def test_a_python_state_machine_can_opt_in_to_the_server_level(self):
+        command = ("env", f"TALLY_LIBRARY={self.prefix / 'lib' / 'libtally.so'}", sys.executable,
+                   self.example / "locks.py", "simulate", "run", "--seed", "1", "--level", "server")
+        run(*command, code=2)
+        self.edit_example("locks.py", "    # Merge the script name",
+                          "    library.tally_enable_server_level()\n    # Merge the script name")
+        self.assertIn("verdict ok", run(*command))
+
     def test_a_python_state_machine_is_compared_with_its_model(self):
         # The model is a copy of the state machine whose answer to every query is "wrong".
         self.edit_example("locks.py", "    # Merge the script name", """\
