@@ -9,34 +9,21 @@
 #include "core/check.h"
 #include "core/counter/counters.h"
 #include "core/counter/operations.h"
-#include "core/next_multiple.h"
 #include "core/records/records.h"
 #include "net/server/group_observer.h"
 #include "net/server/node_commands.h"
 #include "net/server/node_status.h"
+#include "net/server/refusal_policy.h"
 
 namespace tally {
 namespace {
 
-// How often a node tells its peers how far its log has grown. If the node later loses the end of
-// its log, it finds this out from its peers at its next start.
-constexpr Duration kProgressReportInterval = std::chrono::seconds(1);
-// When a peer connects or disconnects, this node saves the latest count of log writes that each
-// peer has reported. It first waits this long, so that a peer that has just connected can report
-// its count.
-constexpr Duration kStoreBatchCountsDelay = 2 * kProgressReportInterval;
 // Further messages that would have to wait for the file NODE are dropped, as if they were lost.
 constexpr size_t kWithheldMax = 4096;
 // How long the leader may hold back new entries from a follower that is not needed for a quorum.
 // That follower then gets larger batches and needs fewer disk syncs. 2 ms saves fewer of them, and
 // 20 ms no more.
 constexpr Duration kDeferral = std::chrono::milliseconds(5);
-// After a node has failed to use an entry or a snapshot from the leader, it reports the problem for
-// this many election timeouts.
-constexpr int64_t kObstacleTimeouts = 5;
-// The maximum number of connections to the HTTP port. It limits the memory for HTTP requests and
-// answers to about 200 MB.
-constexpr uint64_t kHttpConnectionsMax = 1000;
 // With several Raft groups, the configured log file size (--segment-bytes) is divided by the number
 // of groups. This division never shrinks a file below this size.
 constexpr uint64_t kDividedSegmentBytesMin = uint64_t{1} << 20;
@@ -83,15 +70,17 @@ HostedGroup::HostedGroup(const Process& process, size_t position, std::string di
       options_(process.options),
       position_(position),
       name_(process.groups[position].name),
-      log_prefix_(is_only_group() ? "" : fmt::format("group={} ", name_)),
+      log_(process.log, options_, is_only_group() ? "" : fmt::format("group={} ", name_)),
       machine_(std::move(machine)),
       has_counters_(dynamic_cast<const Counters*>(machine_.get()) != nullptr),
       started_at_(process.platform.now()),
-      directory_(process.platform, options_, name_, *machine_, std::move(directory),
-                 [this](std::string_view level, const std::string& text) { log(level, text); }),
+      directory_(
+          process.platform, options_, name_, *machine_, std::move(directory),
+          [this](std::string_view level, const std::string& text) { log_.line(level, text); }),
       sessions_(options_.address_session_count_max,
                 [this](LogIndex index) { return node_->state().has_session(index); }),
-      batching_(options_.thresholds) {}
+      batching_(options_.thresholds),
+      front_ends_(process.platform, options_, process.port) {}
 
 bool HostedGroup::has_records() const {
   return dynamic_cast<const Records*>(machine_.get()) != nullptr;
@@ -112,7 +101,7 @@ void HostedGroup::undo_first_start() {
   // Peers remember the random id of this node's data directory. If a peer may have seen the id
   // already, we must keep it. If we came back with a new id, that peer would think our disk was
   // wiped, and refuse us.
-  const bool known = transport_ != nullptr && transport_->may_be_known_to_peers();
+  const bool known = transport_ != nullptr && transport_->links().may_be_known_to_peers();
   if (!known) directory_.undo_first_start();
   disconnect();
 }
@@ -124,9 +113,7 @@ void HostedGroup::close() {
 
 void HostedGroup::disconnect() {
   if (directory_.is_open()) disk().set_client(nullptr);
-  front_ends_.clear();
-  redis_ = nullptr;
-  records_ = nullptr;
+  front_ends_.close();
   transport_ = nullptr;
 }
 
@@ -150,10 +137,7 @@ void HostedGroup::start_transport(bool serves_redis) {
   if (!has_counters_) config.client_frame_bytes_max = kSmallFrameBytesMax + kCommandBytesMax;
   TransportOwner& owner = *this;
   transport_ = std::make_unique<Transport>(process_.port, config, node_file_, owner);
-  // This node has not read its log yet. Until it has, it uses the list of members that is saved in
-  // the data directory's file "NODE".
-  members_.members = node_file_.members().members;
-  if (!members_.members.empty() || node_file_.was_added()) transport_->set_members(members_);
+  progress_.start(*transport_);
 }
 
 WalConfig HostedGroup::wal_config() const {
@@ -163,7 +147,7 @@ WalConfig HostedGroup::wal_config() const {
   config.segment_bytes = std::max(options_.segment_bytes / process_.groups.size(),
                                   std::min(options_.segment_bytes, kDividedSegmentBytesMin));
   config.confirms_syncs = options_.confirms_syncs;
-  config.known_batch = std::max(node_file_.batch(), transport_->known_batch());
+  config.known_batch = std::max(node_file_.batch(), transport_->links().known_batch());
   return config;
 }
 
@@ -191,71 +175,42 @@ std::string HostedGroup::start_node() {
                                            "kind (counters or records) for this group"
                                          : "");
   }
-  if (!node_->message().empty()) log("warning", node_->message());
+  if (!node_->message().empty()) log_.line("warning", node_->message());
   started_ = true;
   directory_.on_node_started();
   backup_source_.emplace(*node_,
                          [this](Endpoint client) { return process_.port.is_connected(client); });
-  if (members_.members.empty()) members_.members = initial_members(config.raft).list();
+  progress_.on_node_started(config.raft);
   if (node_->raft().members().list().empty()) {
     // Other computers cannot connect to an address such as 0.0.0.0.
     const ListenAddress& listen = process_.port.config().listen;
     const SocketAddress& first = listen.candidates.front();
     const std::string address =
         first.is_wildcard() ? fmt::format("HOST:{}", first.port) : listen.text;
-    log("info", fmt::format("this node is waiting to be added to its group: use '{0} add {1}={2}', "
-                            "or '{0} replace' if it takes the place of another node",
-                            members_command_text(name_), options_.id.value(), address));
+    log_.line("info",
+              fmt::format("this node is waiting to be added to its group: use '{0} add {1}={2}', "
+                          "or '{0} replace' if it takes the place of another node",
+                          members_command_text(name_), options_.id.value(), address));
   }
   disk().hold_short_operations();
   return after_step();
 }
 
 std::string HostedGroup::start_redis(const ListenAddress& address) {
-  RedisConfig config;
-  config.node = options_.id;
-  config.listen = address;
-  config.thresholds = options_.thresholds;
-  config.seed = process_.platform.random_word();
-  config.forward = options_.redis_forward;
-  config.users_file = options_.redis_users;
-  config.credentials = process_.port.config().credentials;
-  config.allows_plain = options_.insecure;
-  config.limits = options_;
-  config.connection_count_max = options_.connection_count_max;
-  config.address_connection_count_max = options_.address_connection_count_max;
-  config.sessions = &sessions_;
   RedisOwner& owner = *this;
-  redis_ = std::make_unique<RedisServer>(process_.platform, config, owner);
-  const std::string error = redis_->start();
+  const std::string error = front_ends_.start_redis(address, sessions_, owner);
   if (!error.empty()) return error;
-  front_ends_.push_back(redis_.get());
-  log("info", fmt::format("listening for redis address={}", address.text));
+  log_.line("info", fmt::format("listening for redis address={}", address.text));
   return {};
 }
 
 std::string HostedGroup::start_records(const ListenAddress& address) {
-  const HttpConfig http = {
-      .connection_count_max = std::min(options_.connection_count_max, kHttpConnectionsMax),
-      .credentials = process_.port.config().credentials,
-      .allows_plain = options_.insecure,
-      .kind = kOfClient,
-      .thresholds = options_.thresholds};
-  const uint64_t seed = process_.platform.random_word();
-  const uint64_t secret = process_.platform.random_word();
-  records_ = std::make_unique<RecordsServer>(
-      process_.platform, http,
-      SessionPoolConfig{
-          .node = options_.id, .seed = seed, .secret = {secret, process_.platform.random_word()}},
-      [this](Envelope&& envelope) {
-        metrics_.on_request(/*from_client=*/true, [this] { return now(); });
-        submit_or_hold_request(std::move(envelope));
-      });
-  records_->set_limits(options_);
-  const std::string error = records_->start(address);
+  const std::string error = front_ends_.start_records(address, [this](Envelope&& envelope) {
+    metrics_.on_request(/*from_client=*/true, [this] { return now(); });
+    submit_or_hold_request(std::move(envelope));
+  });
   if (!error.empty()) return "--http-listen: " + error;
-  front_ends_.push_back(records_.get());
-  log("info", fmt::format("listening for http address={}", options_.http_listen));
+  log_.line("info", fmt::format("listening for http address={}", options_.http_listen));
   return {};
 }
 
@@ -264,10 +219,10 @@ std::string HostedGroup::start_records(const ListenAddress& address) {
 Time HostedGroup::deadline(bool polls_clients) const {
   const bool has_disk_work = disk().delivered_count() != last_delivered_count_ ||
                              disk().held() != DataDirectory::Held::kNothing;
-  if (has_new_input_ || has_disk_work || may_send_withheld() || identity_keeper_.can_continue())
+  if (has_new_input_ || has_disk_work || may_send_withheld() || progress_.can_continue())
     return Time::min();
   return std::min({node_deadline_, directory_.deadline(), transport_->deadline(),
-                   batching_.hold_until(), polls_clients ? front_end_deadline() : kNever});
+                   batching_.hold_until(), polls_clients ? front_ends_.deadline() : kNever});
 }
 
 void HostedGroup::begin_turn(Time at, bool had_events) {
@@ -278,14 +233,14 @@ void HostedGroup::begin_turn(Time at, bool had_events) {
   }
   if (at >= transport_->deadline()) transport_->on_time(at);
   // The Raft node has work to do if a message has arrived or a disk operation has finished.
-  const bool has_work = has_new_input_ || identity_keeper_.can_continue() ||
+  const bool has_work = has_new_input_ || progress_.can_continue() ||
                         disk().delivered_count() != last_delivered_count_;
   // The Redis and HTTP servers do not tell us when a request arrives. So assume that any socket
   // event may have been such a request.
-  const bool may_have_request = had_events && !front_ends_.empty();
+  const bool may_have_request = had_events && !front_ends_.is_empty();
   // Run the Raft node only if it may have work to do, or if a deadline has passed.
   has_stepped_ = has_work || may_have_request ||
-                 at >= std::min({node_deadline_, front_end_deadline(), batching_.hold_until()});
+                 at >= std::min({node_deadline_, front_ends_.deadline(), batching_.hold_until()});
   if (!has_stepped_) return;
   const std::string error = step(at);
   if (failure_.empty()) failure_ = error;
@@ -294,7 +249,7 @@ void HostedGroup::begin_turn(Time at, bool had_events) {
 }
 
 void HostedGroup::end_turn(Time at, bool polled_clients, size_t answered) {
-  for (FrontEnd* front_end : front_ends_) answered += front_end->reply(at);
+  answered += front_ends_.reply(at);
   if (!has_stepped_) return;
   if (metrics_.expects_flush()) metrics_.on_flushed(now());
   const Raft& raft = node_->raft();
@@ -310,21 +265,10 @@ void HostedGroup::end_turn(Time at, bool polled_clients, size_t answered) {
                      .applied_count = node_->applied_count()});
 }
 
-// Returns the time by which step() must run again, so that the Redis and HTTP servers can handle
-// their timeouts and other pending work.
-Time HostedGroup::front_end_deadline() const {
-  Time deadline = kNever;
-  for (const FrontEnd* front_end : front_ends_) {
-    deadline = std::min(deadline, front_end->deadline());
-  }
-  return deadline;
-}
-
 // Passes all received messages to the node, and lets it execute one step. Returns an empty string,
 // or an error message if the node must stop.
 std::string HostedGroup::step(Time at) {
-  size_t saved_count = 0;
-  for (FrontEnd* front_end : front_ends_) saved_count += front_end->submit(at);
+  const size_t saved_count = front_ends_.submit(at);
   metrics_.on_combined(saved_count);
   // A front end may have combined the requests of ten clients into one. Count all ten, because the
   // leader waits for a certain number of requests before it writes to disk.
@@ -351,37 +295,16 @@ std::string HostedGroup::step(Time at) {
 std::string HostedGroup::after_step() {
   const Time at = now();
   metrics_.on_step(at, *node_, !held_requests_.empty());
+  log_.on_step(at, *node_, *wal_, directory_);
   for (const Note& note : node_->last_notes()) {
-    if (is_worth_logging(note.kind)) log("info", note_text(note));
-    if (note.kind == NoteKind::session_table_full || is_impossible(note.kind)) {
-      log_event(
-          note_text(note) +
-          (node_->raft().distrusted() == kNoNode
-               ? ""
-               : ". If this keeps happening, run 'tallyctl status' to see how to repair the node"));
-    }
-    if (note.kind == NoteKind::impossible_entry && transport_->is_outdated()) {
+    if (note.kind == NoteKind::impossible_entry && transport_->links().is_outdated()) {
       return fmt::format(
           "node {} has sent log entry {}, which this release cannot apply, because the other nodes "
           "run a newer release. Install that release here, and start this node again",
           note.peer.value(), note.a);
     }
-    if (note.kind == NoteKind::disk_full) {
-      log("warning",
-          fmt::format("writes are refused until {} bytes are free in {}; only {} are free now",
-                      wal_->room_needed_bytes(), directory_.path(), disk().free_bytes()));
-    }
   }
-  if (!node_->last_obstacle().empty()) {
-    obstacle_ = node_->last_obstacle().substr(0, kFrameTextBytesMax);
-    if (at >= obstacle_until_) log("warning", obstacle_);
-    // The leader keeps sending the data that this node cannot use. So if no new error follows soon,
-    // the problem is solved, and the status should stop showing it.
-    obstacle_until_ = at + kObstacleTimeouts * options_.election_timeout_min;
-  }
-  update_members();
-  const uint64_t batch = wal_->durable_batch();
-  if (transport_->known_batch() > batch) {
+  if (!progress_.after_step(at, *node_, wal_->durable_batch(), *transport_)) {
     // This node has lost log entries: it once told a peer that it had written more than its log now
     // contains. The log can be repaired only at startup, so stop and ask the operator to restart
     // the node.
@@ -391,62 +314,19 @@ std::string HostedGroup::after_step() {
         "will repair it",
         directory_.path());
   }
-  report_progress(at);
   backup_source_->on_time(at);
-  // A stopped peer may be restarted from an old backup. Its log then has fewer writes than the peer
-  // last reported to us, which reveals the loss. The reported counts must survive our own restart
-  // too. So save them to disk soon after any peer stops or starts.
-  if (transport_->take_peer_change()) {
-    store_batch_counts_at_ = std::min(store_batch_counts_at_, at + kStoreBatchCountsDelay);
-  }
-  // Record the name of the state machine only when there is a leader, which shows that the group
-  // agrees with it. Until then, the operator can still correct a wrong --groups.
-  if (node_file_.kind().empty() && node_->raft().leader() != kNoNode) {
-    node_file_.set_kind(machine_->name());
-    store_batch_counts_at_ = at;
-  }
-  node_file_.record_batch_count(batch);
-  if (at < store_batch_counts_at_) return {};
-  store_batch_counts_at_ = at + options_.thresholds.store_batch_counts_interval;
-  node_file_.store_batch_counts();
   return {};
 }
 
-// Tells the peers and the clients what they must know about this node.
-void HostedGroup::report_progress(Time at) {
-  const bool has_news = identity_keeper_.step(node_->raft());
-  transport_->announce_identity(node_->feature_level() >= FeatureLevel::k2);
-  if (!has_news && at < progress_due_at_) return;
-  progress_due_at_ = next_multiple(at, kProgressReportInterval);
-  net::LogProgress progress;
-  progress.set_commit_index(node_->raft().commit_index().value());
-  identity_keeper_.fill_in(progress);
-  transport_->broadcast_log_progress(wal_->durable_batch(), std::move(progress));
-}
-
 void HostedGroup::on_peer_reached() {
-  progress_due_at_ = Time::min();
+  progress_.on_peer_reached();
   has_new_input_ = true;
 }
 
 void HostedGroup::on_progress(NodeId peer, const net::LogProgress& progress) {
-  identity_keeper_.on_progress(peer, progress);
+  progress_.on_progress(peer, progress);
   readiness_.on_commit_index(peer, LogIndex(progress.commit_index()), now());
   if (node_file_.group_identity() == 0) has_new_input_ = true;
-}
-
-// If the group's members have changed, passes the new list to the transport, and saves it in the
-// data directory's file "NODE". A restarting node needs this copy to find its peers, because it
-// connects to them before it reads its log.
-void HostedGroup::update_members() {
-  const Raft& raft = node_->raft();
-  std::vector<Member> members = raft.reachable_members();
-  if (members != members_.members || raft.members_index() != members_.index) {
-    members_ = {.index = raft.members_index(), .members = std::move(members)};
-    transport_->set_members(members_);
-  }
-  // An uncommitted change of the members can still be undone, so store only committed ones.
-  if (members_.index <= raft.commit_index()) node_file_.store_members(members_);
 }
 
 void HostedGroup::receive(Envelope&& envelope) {
@@ -467,15 +347,14 @@ void HostedGroup::send(Envelope&& envelope) {
 void HostedGroup::route(Envelope&& envelope) {
   auto* answer = std::get_if<ClientResponse>(&envelope.message);
   if (answer != nullptr && answer->reason == Reason::kRecordsFull) {
-    log_event(fmt::format(
+    log_.event(fmt::format(
         "a command was refused, because it would add more {}: there are {}, and --counters-max "
         "allows {}",
         machine_->name(), node_->state().machine().record_count(), options_.record_count_max));
   }
   if (answer != nullptr) {
     const Outcome outcome = answer->outcome;
-    for (FrontEnd* front_end : front_ends_) {
-      if (!front_end->owns(envelope.to)) continue;
+    if (FrontEnd* front_end = front_ends_.owner_of(envelope.to)) {
       if (front_end->on_response(envelope.to, std::move(*answer))) metrics_.on_answer(outcome);
       return;
     }
@@ -545,7 +424,7 @@ void HostedGroup::on_redis_request(Envelope&& envelope) {
 }
 
 std::string HostedGroup::redis_leader_address() const {
-  return transport_->redis_address(node_->raft().leader());
+  return transport_->links().redis_address(node_->raft().leader());
 }
 
 std::string HostedGroup::on_snapshot_command() {
@@ -573,51 +452,14 @@ std::string HostedGroup::on_members_command(const net::MembersCommand& command) 
                   : "the node is not the leader";
 }
 
-// Called when a peer has refused the handshake of this node. Decides whether this node must stop.
-//
-// A founder that has never seen a leader stops if any peer knows it with another data directory:
-// the node's disk was wiped, so it has forgotten its votes and must not vote again. It stops if any
-// peer belongs to a group of the same name that it is no part of, because the other founders could
-// elect a leader without that peer. And at its first start, it stops if most peers refuse it for
-// any reason, because its options are probably wrong.
-//
-// Later, a single peer cannot stop the node, because the peer itself may be
-// wrong. The node stops only if most peers refuse it and one of them knows it with another data
-// directory.
-//
-// There is one exception: REFUSAL_LEFT_BEHIND. It means that the group continues without this node
-// ('tallyctl unsafe-recover'). This node then stops even if only a single peer has sent the
-// refusal. Otherwise it could form a second group together with other nodes that were left behind.
 void HostedGroup::on_refused(net::Refusal refusal, const std::string& error) {
-  if (!failure_.empty() || refusal == net::REFUSAL_TOO_MANY) return;
-  if (refusal == net::REFUSAL_LEFT_BEHIND) {
-    failure_ = error;
-    return;
-  }
-  // To add a Raft group, the operator restarts the processes one by one with the new configuration.
-  // A peer that has not been restarted yet does not know the group, and refuses our connection.
-  // That is expected, so keep running.
-  if (refusal == net::REFUSAL_GROUP && !is_only_group()) return;
-  // A refused connection is not fatal for a node that was started with --join. The peer may not
-  // know yet that the node has been added.
-  if (node_file_.voters().empty()) return;
-  const bool other_directory = refusal == net::REFUSAL_OTHER_DIRECTORY;
-  const bool refused_by_most = 2 * transport_->refusing_count() > options_.members.size() - 1;
-  const bool other_group = refusal == net::REFUSAL_UNKNOWN_NODE ||
-                           refusal == net::REFUSAL_OTHER_VOTERS ||
-                           refusal == net::REFUSAL_WRONG_NODE;
-  if (!node_file_.is_founding()) {
-    if (other_directory && refused_by_most) failure_ = error;
-  } else if (other_group) {
-    failure_ = fmt::format(
-        "{}. This node stops, because --bootstrap would found a second cluster beside that node. "
-        "To enlarge a running cluster, start this node with --join and an empty data directory, "
-        "and run '{} add {}=HOST:PORT'",
-        error, members_command_text(name_), options_.id.value());
-  } else if (other_directory || refusal == net::REFUSAL_OTHER_BACKUP ||
-             (refused_by_most && node_file_.batch() == 0)) {
-    failure_ = error;
-  }
+  if (!failure_.empty()) return;
+  failure_ = failure_after_refusal({.options = options_,
+                                    .file = node_file_,
+                                    .group = name_,
+                                    .is_only_group = is_only_group(),
+                                    .refusing_count = transport_->links().refusing_count()},
+                                   refusal, error);
 }
 
 void HostedGroup::on_peer_gone(NodeId peer) {
@@ -628,14 +470,12 @@ void HostedGroup::on_peer_gone(NodeId peer) {
 }
 
 bool HostedGroup::has_stopped() const {
-  const auto is_done = [](const FrontEnd* front_end) { return front_end->has_stopped(); };
-  return !is_stopping_ || (!handing_over_ && unanswered_count_ == 0 &&
-                           std::all_of(front_ends_.begin(), front_ends_.end(), is_done));
+  return !is_stopping_ || (!handing_over_ && unanswered_count_ == 0 && front_ends_.has_stopped());
 }
 
 void HostedGroup::stop() {
   if (!started_ || std::exchange(is_stopping_, true)) return;
-  for (FrontEnd* front_end : front_ends_) front_end->stop(now());
+  front_ends_.stop();
   has_new_input_ = true;
   handing_over_ = node_->raft().is_leader() && node_->raft().members().voter_count() > 1;
   // Drop to the lowest priority, so that no leader hands leadership to this node while it is
@@ -645,10 +485,11 @@ void HostedGroup::stop() {
 }
 
 void HostedGroup::reload_redis_users() {
-  if (redis_ == nullptr || options_.redis_users.empty()) return;
-  const std::string error = redis_->reload_users();
-  if (error.empty()) return log("info", "reloaded the users in " + options_.redis_users);
-  log("warning",
+  if (front_ends_.redis() == nullptr || options_.redis_users.empty()) return;
+  const std::string error = front_ends_.redis()->reload_users();
+  if (error.empty()) return log_.line("info", "reloaded the users in " + options_.redis_users);
+  log_.line(
+      "warning",
       "could not reload the users of the Redis port, so the old ones remain in use: " + error);
 }
 
@@ -659,7 +500,7 @@ void HostedGroup::apply_options() {
     node_->set_priority(options_.priority);
   }
   sessions_.set_limit(options_.address_session_count_max);
-  for (FrontEnd* front_end : front_ends_) front_end->set_limits(options_);
+  front_ends_.set_limits(options_);
 }
 
 // ---- Information about this node ----
@@ -689,7 +530,7 @@ void HostedGroup::on_status_request(net::Status& status) {
   if (is_joining) status.set_new_directory_id(directory_.identity().directory_id);
   status.set_sessions_refused(sessions_.refused_count());
   metrics_.add_to(status);
-  if (now() < obstacle_until_) status.set_obstacle(obstacle_);
+  log_.add_to(status, now());
   readiness_.judge(raft, status);
 }
 
@@ -701,13 +542,14 @@ void HostedGroup::write_status_file() {
   CHECK(google::protobuf::TextFormat::PrintToString(status, &text));
   disk().replace_file(kDescriptionFile, std::move(text), [this](DiskStatus result) {
     const std::string line = fmt::format("description {}/{}", directory_.path(), kDescriptionFile);
-    if (result == DiskStatus::kOk) return log("info", line);
-    log("warning", fmt::format("{}: {}", line, to_string(result)));
+    if (result == DiskStatus::kOk) return log_.line("info", line);
+    log_.line("warning", fmt::format("{}: {}", line, to_string(result)));
   });
 }
 
 Metrics::Source HostedGroup::metrics() {
-  Metrics::Source source{&metrics_, {}, redis_ == nullptr ? nullptr : &redis_->counts()};
+  const RedisServer* redis = front_ends_.redis();
+  Metrics::Source source{&metrics_, {}, redis == nullptr ? nullptr : &redis->counts()};
   on_status_request(source.status);
   return source;
 }

@@ -13,17 +13,16 @@
 
 #include "core/node/node.h"
 #include "net/backup/backup_source.h"
-#include "net/records/records_server.h"
-#include "net/redis/redis_server.h"
 #include "net/server/batching.h"
 #include "net/server/config.h"
+#include "net/server/front_ends.h"
 #include "net/server/group_directory.h"
-#include "net/server/identity_keeper.h"
+#include "net/server/group_log.h"
 #include "net/server/metrics.h"
+#include "net/server/progress_keeper.h"
 #include "net/server/readiness.h"
 #include "net/system/logger.h"
 #include "net/system/platform.h"
-#include "net/tcp/front_end.h"
 #include "net/tcp/held_sessions.h"
 #include "net/tcp/node_file.h"
 #include "net/tcp/transport.h"
@@ -117,9 +116,8 @@ class HostedGroup final : private Clock,
   // Implements the interface Clock.
   Time now() override { return process_.platform.now(); }
   void set_deadline(Time deadline) override { node_deadline_ = deadline; }
-  // Implements the interface Network. Answers for Redis and HTTP clients are passed directly to the
-  // Redis server (`redis_`) or the HTTP server (`records_`). All other messages are sent over the
-  // network.
+  // Implements the interface Network. Answers for Redis and HTTP clients are passed directly to
+  // `front_ends_`. All other messages are sent over the network.
   void send(Envelope&& envelope) override;
 
   void on_envelope(Envelope&& envelope) override;
@@ -132,7 +130,7 @@ class HostedGroup final : private Clock,
   void on_progress(NodeId peer, const net::LogProgress& progress) override;
   void on_refused(net::Refusal refusal, const std::string& error) override;
   void on_peer_gone(NodeId peer) override;
-  void on_transport_event(const std::string& text) override { log_event(text); }
+  void on_transport_event(const std::string& text) override { log_.event(text); }
   void on_redis_request(Envelope&& envelope) override;
   void on_redis_shared_answer(Outcome outcome) override { metrics_.on_answer(outcome); }
   const ReplicatedState& redis_state() const override { return node_->state(); }
@@ -142,31 +140,24 @@ class HostedGroup final : private Clock,
     return node_->is_out_of_reach(index);
   }
   std::string redis_leader_address() const override;
-  void on_redis_event(const std::string& text) override { log_event(text); }
+  void on_redis_event(const std::string& text) override { log_.event(text); }
 
   bool is_only_group() const { return process_.groups.size() == 1; }
-  Time front_end_deadline() const;
   std::string step(Time at);
   std::string after_step();
   WalConfig wal_config() const;
-  void report_progress(Time at);
-  void update_members();
   void disconnect();
   void receive(Envelope&& envelope);
   void route(Envelope&& envelope);
   bool may_send_withheld() const { return !withheld_.empty() && node_file_.has_stored_batch(); }
   void refuse(const Envelope& request, Outcome outcome, Reason reason, const std::string& error);
   void submit_or_hold_request(Envelope&& envelope);
-  void log(std::string_view level, const std::string& text) {
-    process_.log.line(level, log_prefix_ + text);
-  }
-  void log_event(const std::string& text) { process_.log.event(log_prefix_ + text); }
 
   const Process process_;
   const ServerOptions& options_;
   const size_t position_;
   const std::string name_;
-  const std::string log_prefix_;  // names the group in the text log, if there are several groups
+  GroupLog log_;
   const std::unique_ptr<StateMachine> machine_;
   const bool has_counters_;  // machine_ consists of counters
   const Time started_at_;
@@ -174,10 +165,6 @@ class HostedGroup final : private Clock,
   bool handing_over_ = false;
   size_t unanswered_count_ = 0;  // the requests of clients at Tally's own port
   std::string failure_;
-  // Why this node last failed to use an entry or a snapshot from the leader. `tallyctl status`
-  // shows this error until obstacle_until_.
-  std::string obstacle_;
-  Time obstacle_until_ = Time::min();
   // True if the node has received a message or command that it has not processed yet. This lets the
   // event loop skip idle Raft groups.
   bool has_new_input_ = false;
@@ -186,10 +173,8 @@ class HostedGroup final : private Clock,
 
   GroupDirectory directory_;
   NodeFile& node_file_ = directory_.node_file();
-  IdentityKeeper identity_keeper_{node_file_};
-  Time progress_due_at_;        // when to report the size of the log to the peers again
-  Time store_batch_counts_at_;  // when to write the file NODE again
-  bool started_ = false;        // node_ exists, and takes part in its Raft group
+  ProgressKeeper progress_{node_file_, options_.thresholds};
+  bool started_ = false;  // node_ exists, and takes part in its Raft group
   // What the node has sent while the file NODE does not say durably that there is a log. Nobody may
   // rely on the log until then, because a lost log would look like one that was never written.
   std::vector<Envelope> withheld_;
@@ -199,9 +184,6 @@ class HostedGroup final : private Clock,
   std::unique_ptr<Node> node_;
   std::optional<BackupSource> backup_source_;  // set when the node has started
   Readiness readiness_;
-  // The members that the transport has been told to connect to. update_members() updates this list
-  // when the group's membership changes.
-  MemberList members_;
   Time node_deadline_ = kNever;
   Batching batching_;
   std::vector<Envelope>
@@ -209,11 +191,7 @@ class HostedGroup final : private Clock,
   // How many forwarded requests this node has answered in this iteration of the event loop. It
   // helps `batching_` to estimate how many clients may soon send another request.
   size_t forwarded_answer_count_ = 0;
-  std::unique_ptr<RedisServer> redis_;  // null: not started yet, or Redis clients are not served
-  std::unique_ptr<RecordsServer> records_;  // null: not started yet, or no records are served
-  // This group's Redis server and HTTP server, if present. They are listed here so that the same
-  // code can handle both.
-  std::vector<FrontEnd*> front_ends_;
+  FrontEnds front_ends_;
   Metrics metrics_;
 };
 

@@ -74,39 +74,4 @@ void describe_node(const Node& node, const Wal& wal, const ServerOptions& option
   if (raft.is_repairing()) status.set_damage(node.message());
 }
 
-bool is_worth_logging(NoteKind kind) {
-  switch (kind) {
-    case NoteKind::election_timeout:
-    case NoteKind::became_leader:
-    case NoteKind::leader_found:
-    case NoteKind::stepped_down_higher_term:
-    case NoteKind::stepped_down_no_quorum:
-    case NoteKind::stepped_down_slow_disk:
-    case NoteKind::stepped_down_full_disk:
-    case NoteKind::disk_full:
-    case NoteKind::disk_has_room:
-    case NoteKind::repair_begun:
-    case NoteKind::repair_waits:
-    case NoteKind::repair_complete:
-    case NoteKind::follower_damaged:
-    case NoteKind::follower_whole:
-    case NoteKind::follower_lost_entries:
-    case NoteKind::transfer_begun:
-    case NoteKind::transfer_refused:
-    case NoteKind::transfer_given_up:
-    case NoteKind::transfer_received:
-    case NoteKind::log_truncated:
-    case NoteKind::snapshot_needed:
-    case NoteKind::snapshot_installed:
-    case NoteKind::snapshot_failed:
-    case NoteKind::snapshot_saved:
-    case NoteKind::recovered:
-    case NoteKind::recovered_torn_tail:
-    case NoteKind::leader_gone:
-    case NoteKind::feature_level_raised:
-    case NoteKind::request_lost_leadership: return true;
-    default: return false;
-  }
-}
-
 }  // namespace tally

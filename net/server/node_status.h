@@ -12,8 +12,4 @@ namespace tally {
 void describe_node(const Node& node, const Wal& wal, const ServerOptions& options, Time now,
                    net::Status& status);
 
-// Returns true if events of this kind are interesting for an operator. The node's text log contains
-// only these events. All others are only counted in the metrics.
-bool is_worth_logging(NoteKind kind);
-
 }  // namespace tally

@@ -307,7 +307,7 @@ std::string Server::ask_peers() {
   for (const auto& group : groups_) group->transport().on_time(now);
   port_->flush();
   const bool has_tried_all = std::all_of(groups_.begin(), groups_.end(), [](const auto& group) {
-    return group->transport().has_tried_all();
+    return group->transport().links().has_tried_all();
   });
   std::string error = failure_of_groups();
   if (!error.empty() || (!has_tried_all && now < step_timeout_)) return error;

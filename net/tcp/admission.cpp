@@ -105,4 +105,40 @@ Admission::Verdict Admission::check(const net::Hello& hello) {
   return {};
 }
 
+net::Hello Admission::make_hello(NodeId peer, const PortConfig& port) const {
+  net::Hello hello;
+  hello.set_wire_version(std::min(kWireVersionMin, port.wire_version));
+  hello.set_newest_wire_version(port.wire_version);
+  hello.set_cluster_id(config_.identity.cluster_id);
+  hello.set_group_id(config_.identity.group_id);
+  hello.set_cluster(port.cluster);
+  hello.set_group(config_.group);
+  hello.set_kind(config_.kind);
+  hello.set_node_id(config_.identity.node_id.value());
+  // Prove who we are by sending our data directory's random id, which outsiders cannot guess.
+  // Warning: without TLS, we might be sending it to an attacker, who could then impersonate us.
+  hello.set_directory_id(config_.identity.directory_id);
+  hello.set_wanted_node_id(peer.value());
+  for (const uint64_t voter : voters_) hello.add_voters(voter);
+  hello.set_redis_address(config_.redis_address);
+  hello.set_was_added(node_file_.was_added());
+  hello.set_identity(node_file_.group_identity());
+  hello.set_restored_from(node_file_.restored_from());
+  return hello;
+}
+
+std::string Admission::check_reply(NodeId peer, const net::HelloReply& reply) {
+  if (reply.node_id() != peer.value()) {
+    return fmt::format("the node at this address is node {}", reply.node_id());
+  }
+  if (!accepts(peer, reply.directory_id(), reply.was_added())) {
+    return fmt::format(
+        "it has a data directory that the group does not know: it was wiped, or it is a new node "
+        "that has not been added yet. Use '{0} replace' or '{0} add'",
+        members_command_text(config_.group));
+  }
+  node_file_.remember_peer(peer, reply.directory_id(), reply.was_added());
+  return {};
+}
+
 }  // namespace tally

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <set>
+#include <string>
 #include <vector>
 
 #include "core/raft/member_lists.h"
@@ -23,19 +24,21 @@ class Admission {
 
   // See PortUser::check_handshake(). Remembers the data directory of an accepted peer.
   Verdict check(const net::Hello& hello);
-  // Returns false if `peer` must be refused because of its data directory.
-  bool accepts(NodeId peer, uint64_t directory_id, bool was_added) const;
+  // For a connection that this node opens: the handshake, and the check of an answer that accepts
+  // it. check_reply() returns why `peer` is refused, or remembers its data directory.
+  net::Hello make_hello(NodeId peer, const PortConfig& port) const;
+  std::string check_reply(NodeId peer, const net::HelloReply& reply);
 
   // Between these calls, peers must have the same nodes in --peers. That ends when the members
   // change, because the nodes learn of this at different times.
   void expect_voters();
   void forget_voters() { voters_.clear(); }
-  const std::vector<uint64_t>& voters() const { return voters_; }
   // The ids of some nodes without an identity that have asked to talk to this group, but are no
   // members: they wait to be added, or have made a wrong bootstrap.
   const std::set<NodeId>& applicants() const { return applicants_; }
 
  private:
+  bool accepts(NodeId peer, uint64_t directory_id, bool was_added) const;
   Verdict check_identity(const net::Hello& hello) const;
 
   const TransportConfig& config_;

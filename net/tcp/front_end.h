@@ -6,7 +6,7 @@
 // If the node has nothing to do, Server calls only reply().
 //
 // To support another protocol, write a class that implements this interface, and start it
-// the way HostedGroup::start_records() does. Its port also needs an option in
+// the way FrontEnds::start_records() does. Its port also needs an option in
 // net/server/config.cpp, and a share of the file descriptors in lib/serve.cpp.
 //
 // Tally's own protocol has no front end, because the class Transport (net/tcp/transport.h) serves

@@ -1,14 +1,13 @@
 // Transport: the network of a node in one group. It implements the interface Network (core/env.h).
-// It keeps the links to the members of the group. Admission decides which peers to accept, and
-// ClientGate handles the requests of clients. The TCP connections belong to the class Port
-// (net/tcp/port.h), because all groups of a process share them.
+// It takes what arrives for the group, and joins these classes:
 //
-// Each node opens two connections to each peer. It only sends messages on them, and receives the
-// peer's messages on the connections that the peer has opened. The first connection is for small
-// messages: votes, heartbeats and acknowledgements. The second one is for log entries, snapshots,
-// and forwarded requests with their answers. So small messages never have to wait for large ones.
-// The send buffers have a maximum size. If a buffer is full, messages are dropped, because Raft
-// repeats them if necessary.
+//     Roster       who the peers are, and where
+//     Admission    which peers and clients are accepted
+//     PeerLinks    the connections that this node opens, and sends on
+//     ClientGate   the requests of clients
+//
+// The TCP connections belong to the class Port (net/tcp/port.h), because all groups of a process
+// share them.
 //
 // Every connection begins with a handshake (net/tcp/net.proto). It contains the names of the
 // cluster and the group, the protocol version, the id of the sender, and the id of the node that
@@ -27,7 +26,6 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -40,8 +38,10 @@
 #include "net/tcp/admission.h"
 #include "net/tcp/client_gate.h"
 #include "net/tcp/node_file.h"
+#include "net/tcp/peer_links.h"
 #include "net/tcp/port.h"
 #include "net/tcp/refusal_text.h"
+#include "net/tcp/roster.h"
 
 namespace tally {
 
@@ -78,75 +78,14 @@ class Transport final : public Network, private PortUser {
   // Tells the clients if the group's identity, or `all_know_identities` (see HelloReply in
   // net/tcp/net.proto), has changed since the last call.
   void announce_identity(bool all_know_identities);
-  // Each node tells its peers how many times it has written to its log. This function returns the
-  // highest count that any peer remembers for this node, or 0 if unknown. If this node's own count
-  // is lower, the node has lost data.
-  uint64_t known_batch() const { return known_batch_; }
   // Returns true if a peer has connected to this node or has lost its connection since the last
   // call.
   bool take_peer_change() { return std::exchange(has_peer_change_, false); }
-  // Returns true if this node has tried to connect to every peer, and each attempt has succeeded or
-  // failed.
-  bool has_tried_all() const;
-  // Returns how many peers refuse to talk to this node, for example because of a wrong cluster
-  // name. Peers that are merely busy do not count.
-  size_t refusing_count() const;
-  // Returns true if a peer may already have stored the random id of this node's data directory. If
-  // so, do not delete and recreate the directory: the peer would see a new id, and refuse us.
-  bool may_be_known_to_peers() const;
-  // Returns the newest protocol version that all members of the group understand. The leader must
-  // not write log entries that need a newer version. A member that this node has not reached yet is
-  // assumed to understand only the oldest version.
-  uint32_t group_version() const;
-  // Returns true if all other members understand a newer protocol version than this node does.
-  bool is_outdated() const;
   // Adds information about the connections and the peers to `status`.
   void add_status(net::Status& status) const;
-  // Returns the address of the Redis port of `node`, or an empty string if it is not known.
-  std::string redis_address(NodeId node) const;
+  const PeerLinks& links() const { return links_; }
 
  private:
-  // The state of one connection to a peer, as one Raft group sees it. All groups in the process
-  // share the connection, but each group does its own handshake, and therefore has its own Link.
-  struct Link {
-    Outbound* outbound = nullptr;  // null: the group is neither connected nor connecting
-    bool was_refused = false;      // at the last attempt, no process listened at the address
-    std::string address;           // the address of the last attempt to connect
-    // True if this node has sent its handshake and is still waiting for the peer's answer.
-    bool hello_sent = false;
-    bool ready = false;  // the peer has accepted the handshake
-    // If true, the next connection attempt falls back to plain TCP. Set after a TLS failure, but
-    // only if this node allows connections without TLS.
-    bool retry_without_tls = false;
-    // True if the last attempt to connect with TLS has failed because one side does not accept the
-    // certificate of the other.
-    bool certificate_failed = false;
-    Time retry_at;               // while not connected: when to try again
-    uint64_t failure_count = 0;  // consecutive failed attempts to connect
-  };
-  struct Peer {
-    NodeId id;
-    // Whether this slot holds a peer. Slots are marked as free and reused, but never erased,
-    // because callers may still have references to them.
-    bool is_in_use = false;
-    // True if our own member list contains the peer. False if we talk to it only because another
-    // node says that it is a member.
-    bool is_member = false;
-    Link lanes[kLaneCount];
-    bool tried = false;    // an attempt to connect has succeeded or failed
-    bool refuses = false;  // the peer has refused the last handshake, and would refuse it again
-    // The newest protocol version that the peer understands, according to the last handshake.
-    uint32_t version = kWireVersionMin;
-    std::string redis_address;  // the address of the peer's Redis port; empty: not known
-    // An error message that says why there is no connection to the peer. Empty if there is a
-    // connection, or if this node has not tried to connect yet.
-    std::string error;
-    // The reason why this node refused the peer's most recent handshake. Empty if that handshake
-    // was accepted.
-    std::string refused_because;
-    uint64_t dropped_count = 0;  // dropped messages to this peer
-  };
-
   // Implements the interface PortUser.
   Verdict check_handshake(const net::Hello& hello) override;
   void on_handshake_checked(NodeId id, const Verdict& verdict) override;
@@ -156,56 +95,35 @@ class Transport final : public Network, private PortUser {
                       net::NetMessage& reply) override;
   void on_inbound_broken(NodeId peer) override {
     has_peer_change_ = true;
-    report_if_gone(peer);
+    links_.report_if_gone(peer);
   }
   size_t client_frame_bytes_max() const override { return config_.client_frame_bytes_max; }
-  void on_outbound_connected(Outbound& outbound) override;
-  void on_outbound_message(Outbound& outbound, const net::NetMessage& message) override;
-  void on_outbound_broken(Outbound& outbound, const std::string& why) override;
+  void on_outbound_connected(Outbound& outbound) override { links_.on_connected(outbound); }
+  void on_outbound_message(Outbound& outbound, const net::NetMessage& message) override {
+    links_.on_message(outbound, message);
+  }
+  void on_outbound_broken(Outbound& outbound, const std::string& why) override {
+    links_.on_broken(outbound, why);
+  }
 
-  void add_peer(NodeId id);
-  void drop_peer(Peer& peer);
-  MemberList members_outside_log(const MemberList& in_log) const;
-  void update_peers();
-  template <class NetMessage>
-  void on_members_reported(NodeId from, const NetMessage& message);
-  template <class NetMessage>
-  void fill_in_members(NetMessage& message) const;
-  Peer* find_peer(NodeId id);
-  std::vector<std::string> addresses_of(const Peer& peer) const;
-  Time connect_deadline(const Peer& peer, const Link& link) const;
-  net::Hello make_hello(const Peer& peer) const;
   void fill_in_neighbours(net::HelloReply& reply) const;
-  void on_hello_reply(Peer& peer, Link& link, const net::HelloReply& reply);
-  void connect(Peer& peer, Lane lane);
-  void connect_soon(Peer& peer);
-  void leave(Link& link);
-  void fail_link(Peer& peer, Link& link, const std::string& why);
-  void report_if_gone(NodeId peer);
   bool is_deliverable(const Envelope& envelope) const;
   void deliver_deferred();
 
   Port& port_;
   const TransportConfig config_;
-  const GroupId group_;
   NodeFile& node_file_;
   TransportOwner& owner_;
-  Time now_;  // the time when the clock was last read
 
-  // This node's own list of the group's members, plus the lists that other nodes have sent it.
-  MemberLists member_lists_;
+  Roster roster_;
   Admission admission_;
   ClientGate clients_;
-  // The peers with which this node talks. This is a deque and not a vector, so that the existing
-  // elements do not move in memory when a peer is added.
-  std::deque<Peer> peers_;
+  PeerLinks links_;
   // Messages from peers whose data directories the file NODE does not name durably yet. If this
   // node relied on such a peer and crashed, it would not notice when the peer's disk is wiped.
   std::vector<Envelope> deferred_;
   uint64_t announced_identity_;
   bool all_know_identities_ = false;
-  bool may_be_known_to_peers_ = false;
-  uint64_t known_batch_ = 0;
   bool has_peer_change_ = false;
 };
 

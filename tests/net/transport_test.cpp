@@ -321,10 +321,10 @@ TEST_F(TransportTest, NodesOfTwoReleasesAgreeOnTheOlderWireVersion) {
   TestNode one(platform_, 1, {}, kWireVersion);
   TestNode two(platform_, 2, {}, kWireVersion + 1);
   run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
-  EXPECT_EQ(one.transport().group_version(), kWireVersion);
-  EXPECT_EQ(two.transport().group_version(), kWireVersion);
-  EXPECT_TRUE(one.transport().is_outdated());
-  EXPECT_FALSE(two.transport().is_outdated());
+  EXPECT_EQ(one.transport().links().group_version(), kWireVersion);
+  EXPECT_EQ(two.transport().links().group_version(), kWireVersion);
+  EXPECT_TRUE(one.transport().links().is_outdated());
+  EXPECT_FALSE(two.transport().links().is_outdated());
 }
 
 // In the following tests, an attacker has taken over the computer of node 3.
@@ -411,7 +411,7 @@ TEST_F(TransportTest, APeerCannotInventABatchNumber) {
     lie.set_known_batch_proof(std::string(proof_bytes, 'x'));
     MaliciousNode liar(platform_, lie);
     run({&one}, [&] { return one.peer(1).connected(); });
-    EXPECT_EQ(one.transport().known_batch(), 0u);
+    EXPECT_EQ(one.transport().links().known_batch(), 0u);
   }
 }
 
@@ -429,7 +429,7 @@ TEST_F(TransportTest, AnOlderCopyOfADataDirectoryIsNoticed) {
   run({&one, &two}, [&] { return one.peer().connected(); });
   // Node 2 remembers that node 1 had written 70 batches to its log. It must tell the restarted node
   // 1 this number, so that node 1 notices that it has lost data.
-  EXPECT_EQ(one.transport().known_batch(), 70u);
+  EXPECT_EQ(one.transport().links().known_batch(), 70u);
 }
 
 // Fills `message` with a random, bogus list of group members. Works for both HelloReply and
@@ -471,7 +471,7 @@ TEST_F(TransportTest, RandomLiesDoNotSeparateHonestNodes) {
     run_until_received(one, calling);
     TestNode two(platform_, 2, {}, kWireVersion, 3);
     run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
-    EXPECT_EQ(one.transport().known_batch(), 0u);
+    EXPECT_EQ(one.transport().links().known_batch(), 0u);
   }
 }
 
@@ -564,7 +564,7 @@ TEST_F(TransportTest, ARefusedGroupDoesNotKeepTheOthersOut) {
     TestNode two(platform_, 2, {}, kWireVersion, 2, names);
     run({&one, &two}, [&] {
       return one.peer().connected() && two.group(common).is_connected() &&
-             two.group(1 - common).transport->refusing_count() == 1;
+             two.group(1 - common).transport->links().refusing_count() == 1;
     });
   }
 }
@@ -578,8 +578,9 @@ TEST_F(TransportTest, APeerThatLeavesOneGroupStaysConnectedInTheOthers) {
       {.index = LogIndex(5), .members = {{.id = NodeId(1), .address = address_of(1)}}});
   two.group(0).transport->send(heartbeat_to_one());
   two.group(1).transport->send(heartbeat_to_one());
-  run({&two, &one},
-      [&] { return two.transport().refusing_count() == 1 && one.group(1).received_count == 1; });
+  run({&two, &one}, [&] {
+    return two.transport().links().refusing_count() == 1 && one.group(1).received_count == 1;
+  });
   EXPECT_EQ(one.group(0).received_count, 0u);
   EXPECT_THAT(two.group(1).events, testing::IsEmpty());
 }

@@ -1,0 +1,80 @@
+#include "net/server/group_log.h"
+
+#include <fmt/format.h>
+
+namespace tally {
+namespace {
+
+// After a node has failed to use an entry or a snapshot from the leader, it reports the problem for
+// this many election timeouts.
+constexpr int64_t kObstacleTimeouts = 5;
+
+// Returns true if events of this kind are interesting for an operator. The node's text log contains
+// only these events. All others are only counted in the metrics.
+bool is_worth_logging(NoteKind kind) {
+  switch (kind) {
+    case NoteKind::election_timeout:
+    case NoteKind::became_leader:
+    case NoteKind::leader_found:
+    case NoteKind::stepped_down_higher_term:
+    case NoteKind::stepped_down_no_quorum:
+    case NoteKind::stepped_down_slow_disk:
+    case NoteKind::stepped_down_full_disk:
+    case NoteKind::disk_full:
+    case NoteKind::disk_has_room:
+    case NoteKind::repair_begun:
+    case NoteKind::repair_waits:
+    case NoteKind::repair_complete:
+    case NoteKind::follower_damaged:
+    case NoteKind::follower_whole:
+    case NoteKind::follower_lost_entries:
+    case NoteKind::transfer_begun:
+    case NoteKind::transfer_refused:
+    case NoteKind::transfer_given_up:
+    case NoteKind::transfer_received:
+    case NoteKind::log_truncated:
+    case NoteKind::snapshot_needed:
+    case NoteKind::snapshot_installed:
+    case NoteKind::snapshot_failed:
+    case NoteKind::snapshot_saved:
+    case NoteKind::recovered:
+    case NoteKind::recovered_torn_tail:
+    case NoteKind::leader_gone:
+    case NoteKind::feature_level_raised:
+    case NoteKind::request_lost_leadership: return true;
+    default: return false;
+  }
+}
+
+}  // namespace
+
+void GroupLog::on_step(Time at, const Node& node, const Wal& wal, const GroupDirectory& directory) {
+  for (const Note& note : node.last_notes()) {
+    if (is_worth_logging(note.kind)) line("info", note_text(note));
+    if (note.kind == NoteKind::session_table_full || is_impossible(note.kind)) {
+      event(
+          note_text(note) +
+          (node.raft().distrusted() == kNoNode
+               ? ""
+               : ". If this keeps happening, run 'tallyctl status' to see how to repair the node"));
+    }
+    if (note.kind == NoteKind::disk_full) {
+      line("warning",
+           fmt::format("writes are refused until {} bytes are free in {}; only {} are free now",
+                       wal.room_needed_bytes(), directory.path(), directory.disk().free_bytes()));
+    }
+  }
+  if (!node.last_obstacle().empty()) {
+    obstacle_ = node.last_obstacle().substr(0, kFrameTextBytesMax);
+    if (at >= obstacle_until_) line("warning", obstacle_);
+    // The leader keeps sending the data that this node cannot use. So if no new error follows soon,
+    // the problem is solved, and the status should stop showing it.
+    obstacle_until_ = at + kObstacleTimeouts * options_.election_timeout_min;
+  }
+}
+
+void GroupLog::add_to(net::Status& status, Time now) const {
+  if (now < obstacle_until_) status.set_obstacle(obstacle_);
+}
+
+}  // namespace tally
