@@ -40,8 +40,10 @@
 #include <limits>
 #include <new>
 #include <string>
+#include <utility>
 #include <vector>
 
+#include "core/draw.h"
 #include "sim/checker/checker.h"
 #include "sim/checker/history_reader.h"
 
@@ -85,13 +87,7 @@ class BenchRandom {
  public:
   explicit BenchRandom(uint64_t seed) : state_(seed) {}
 
-  uint64_t next() {
-    state_ += 0x9E3779B97F4A7C15U;
-    uint64_t z = state_;
-    z = (z ^ (z >> 30)) * 0xBF58476D1CE4E5B9U;
-    z = (z ^ (z >> 27)) * 0x94D049BB133111EBU;
-    return z ^ (z >> 31);
-  }
+  uint64_t next() { return draw(std::exchange(state_, state_ + 0x9E3779B97F4A7C15U), 0); }
   int64_t below(int64_t count) {
     return static_cast<int64_t>(next() % static_cast<uint64_t>(count));
   }

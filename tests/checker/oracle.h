@@ -4,7 +4,9 @@
 
 #include <cstdint>
 #include <string>
+#include <utility>
 
+#include "core/draw.h"
 #include "sim/checker/checker.h"
 
 namespace tally::sim {
@@ -15,13 +17,7 @@ class TestRandom {
  public:
   explicit TestRandom(uint64_t seed) : state_(seed) {}
 
-  uint64_t next() {
-    state_ += 0x9E3779B97F4A7C15U;
-    uint64_t z = state_;
-    z = (z ^ (z >> 30)) * 0xBF58476D1CE4E5B9U;
-    z = (z ^ (z >> 27)) * 0x94D049BB133111EBU;
-    return z ^ (z >> 31);
-  }
+  uint64_t next() { return draw(std::exchange(state_, state_ + 0x9E3779B97F4A7C15U), 0); }
   // Returns a random number from `low` to `high`, both inclusive. The distribution is uniform as
   // long as the range is much smaller than 2^64.
   int64_t between(int64_t low, int64_t high) {
