@@ -85,6 +85,7 @@ bool SegmentFiles::should_fill_spare(const LogPosition& log_end) const {
 }
 
 void SegmentFiles::create_spare() {
+  CHECK(spare_state_ == SpareState::kNone || spare_state_ == SpareState::kNoRoom);
   spare_state_ = SpareState::kPreparing;
   spare_filled_bytes_ = 0;
   spare_name_ = segment_temporary_name(last_segment_ + 1);
@@ -130,6 +131,8 @@ void SegmentFiles::maybe_remove() {
 SegmentFiles::Result SegmentFiles::on_disk_done(DiskToken token, DiskStatus status,
                                                 const LogPosition& log_end) {
   if (token == kFreeSpace) return Result::kNothing;
+  const bool is_removal = token == kRemove || token == kSyncRemoval;
+  CHECK(is_removal ? removing_ != Removing::kNothing : spare_state_ == SpareState::kPreparing);
   if (token == kCreate && status == DiskStatus::kExists) {
     // The file for the next part of the log already exists, because the node was stopped while
     // preparing it. It holds no log entries, so empty it and use it again.

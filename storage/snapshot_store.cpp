@@ -188,6 +188,8 @@ void SnapshotStore::begin(const EntryMark& last) {
 }
 
 void SnapshotStore::write_piece(std::string_view piece) {
+  CHECK(generation_ > 0 && !in_flight_, "a piece before its snapshot, or during the previous one");
+  CHECK(created_ == (writing_id_.piece_count > 0));
   if (created_) {
     offset_ += buffer_->size();
     buffer_->clear();
@@ -211,6 +213,8 @@ void SnapshotStore::write_piece(std::string_view piece) {
 
 void SnapshotStore::finish() {
   CHECK(created_, "a snapshot without a piece");
+  CHECK(!in_flight_, "a snapshot ends while a piece is being written");
+  CHECK(writing_offsets_.size() == writing_id_.piece_count);
   offset_ += buffer_->size();
   buffer_->clear();
   writing_offsets_.push_back(offset_);
@@ -224,6 +228,7 @@ void SnapshotStore::finish() {
 }
 
 void SnapshotStore::write_buffer(Step step) {
+  CHECK(created_ && !buffer_->empty());
   unsynced_bytes_ += buffer_->size();
   disk_.write(kTemporaryName, offset_, std::as_bytes(std::span(*buffer_)), token_for(step));
 }
@@ -236,9 +241,11 @@ void SnapshotStore::on_disk_done(DiskToken token, DiskStatus status) {
   if (static_cast<Step>(token & 0xff) == Step::kFreeSpace) return;
   const uint64_t generation = (token - kFirstToken) >> 8;
   if (generation != generation_) {  // the snapshot of this call was dropped
+    CHECK(generation < generation_);
     retired_buffers_.erase(generation);
     return;
   }
+  CHECK(in_flight_);
   in_flight_ = false;
   on_step(static_cast<Step>(token & 0xff), status);
 }
@@ -320,6 +327,8 @@ void SnapshotStore::on_step(Step step, DiskStatus status) {
 
 // Reads the next record of the new file, to check that the disk contains what was written.
 void SnapshotStore::read_back() {
+  CHECK(writing_offsets_.size() == writing_id_.piece_count + 1);
+  CHECK(read_back_count_ < writing_offsets_.size());
   const uint64_t begin = writing_offsets_[read_back_count_];
   const bool is_end_record = read_back_count_ + 1 == writing_offsets_.size();
   const uint64_t bytes =
@@ -342,6 +351,7 @@ bool SnapshotStore::verify_read_back() {
 
 void SnapshotStore::remove_obsolete_files() {
   if (obsolete_files_.empty()) return report_write_result(true, {});
+  CHECK(newest_ && obsolete_files_.back() != snapshot_name(newest_->last.index));
   disk_.remove(obsolete_files_.back(), token_for(Step::kRemove));
 }
 
@@ -360,6 +370,7 @@ void SnapshotStore::report_write_result(bool ok, std::string error) {
 
 void SnapshotStore::read_piece(const SnapshotId& id, uint64_t piece) {
   const bool known = newest_ == id && piece < id.piece_count;
+  CHECK(!known || (hashes_.size() == id.piece_count && offsets_.size() == id.piece_count + 1));
   const uint64_t begin = known ? offsets_[piece] : 0;
   const uint64_t bytes = known ? offsets_[piece + 1] - begin : 0;
   reads_.push_back({kFirstReadToken + ++read_count_, id, piece, known ? hashes_[piece] : 0, {}});

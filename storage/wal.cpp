@@ -19,6 +19,7 @@ void check_recovered(const Recovered& result, const LogTail& tail) {
   CHECK(result.base.index <= covered && covered <= last);
   CHECK(result.entries.empty() || (result.entries.front().index == result.base.index + 1 &&
                                    result.entries.back().index == last));
+  CHECK(result.pieces.size() == (result.snapshot ? result.snapshot->piece_count : 0));
   CHECK(tail.end_batch <= tail.last_batch);
   CHECK(tail.end.segment <= tail.last_segment);
   if (!tail.needs_new_log) return;
@@ -167,6 +168,7 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
     last_entry_ = {entry.index, entry.term, entry.log_time};
   }
   part.bytes = buffer_.size() - part.begin;
+  CHECK(part.at.offset + part.bytes == end_.offset + kBatchRecordBytes + body_bytes);
   end_.offset += kBatchRecordBytes + body_bytes;
   // A marker gets a sync of its own where the next sync would come too late:
   // - A term or vote must survive any damage to its batch.
@@ -187,6 +189,7 @@ void Wal::encode_marker(Part& part) {
   CHECK(end_.offset <= layout_.capacity() || part.at.offset == 0);
   const size_t begin = buffer_.size();
   part.marker_offset = layout_.marker_offset(end_.offset, part.is_confirmed ? 0 : last_batch_ % 2);
+  CHECK(part.marker_offset >= end_.offset, "a marker would overwrite its batch");
   Marker marker{.position = {end_.segment, part.marker_offset},
                 .directory_id = identity_.directory_id,
                 .end_offset = end_.offset,
@@ -229,6 +232,7 @@ void Wal::encode_segment_header() {
 // ---- Writing the log: each batch is written, synced and marked before the next one begins ----
 
 void Wal::write_part() {
+  CHECK(busy_ && failure_.empty() && !waits_for_room_);
   const Part& part = parts_[part_index_];
   if (part.at.segment != segments_.current_number()) {
     if (!segments_.open_next(end_)) return;  // on_segment_done() will call write_part() again
@@ -244,6 +248,8 @@ void Wal::write_part() {
 // survives everything but a power loss.
 void Wal::write_marker() {
   const Part& part = parts_[part_index_];
+  CHECK(part.at.segment == segments_.current_number());
+  CHECK(part.begin + part.bytes + part.marker_bytes <= buffer_.size());
   const std::span marker(buffer_.data() + part.begin + part.bytes, part.marker_bytes);
   disk_.write(segments_.current_name(), part.marker_offset, std::as_bytes(marker), kMarkerWrite);
 }
@@ -374,6 +380,8 @@ void Wal::stop(std::string failure) {
 void Wal::finish(bool durable) {
   busy_ = false;
   CHECK(!durable || (last_batch_ > durable_batch_ && !waits_for_room_));
+  CHECK(!durable || (part_index_ == parts_.size() && end_.segment == segments_.current_number()));
+  CHECK(durable == failure_.empty());
   if (durable) durable_batch_ = last_batch_;
   if (durable) maybe_remove_segment();
   client_->on_storage_done(durable, failure_);

@@ -102,6 +102,9 @@ std::string Node::change_members(const std::vector<Member>& from, std::vector<Me
   if (!are_current(from)) {
     return "the members have changed in the meantime: check the current members and try again";
   }
+  if (members_requested_ && *members_requested_ != to) {
+    return "another change of the members is just beginning: check the members and try again";
+  }
   std::string error = raft().members_change_error(to);
   if (error.empty()) members_requested_ = std::move(to);
   return error;

@@ -166,6 +166,9 @@ class Node final : public StorageClient {
   // commands its state machine has executed.
   uint64_t proposed_count() const { return requests_.proposed_count(); }
   uint64_t applied_count() const { return applied_count_; }
+  // Fails a CHECK if the node is not as every wake() must leave it, unless messages were forged.
+  // REQUIRES: running()
+  void check_invariants() const;
 
  private:
   void process_inbox();

@@ -103,6 +103,7 @@ void Snapshots::maybe_compact_log() {
   if (!stored || stored->last.index > node_.state.applied_index()) return;
   if (node_.raft->snapshot() && node_.raft->snapshot()->last.index >= stored->last.index) return;
   const LogIndex base = log_base_after(stored->last.index);
+  CHECK(base >= node_.raft->log().base_index());
   node_.inputs.emplace_back(SnapshotSaved{*stored, base});
   node_.storage.compact(base);
 }
@@ -198,6 +199,7 @@ void Snapshots::maybe_begin(Time now) {
 // Copying the whole state into a snapshot at once would block the node. So each call copies only a
 // little into a buffer. When the buffer holds a full piece of the snapshot, the storage writes it.
 void Snapshots::encode_state() {
+  CHECK(encoder_ && phase_ == Phase::kCollecting);
   if (!encoder_->encode_some(kEncodeStepBytes)) return;
   if (encoder_->take_piece(own_piece_)) encoder_.reset();
   phase_ = Phase::kWriting;
@@ -304,6 +306,7 @@ void Snapshots::reply_to_piece(const SnapshotId& id, Term term, uint64_t next_pi
 }
 
 void Snapshots::on_incoming_written() {
+  CHECK(phase_ == Phase::kWriting || phase_ == Phase::kFinishing);
   Incoming& incoming = *incoming_;
   if (phase_ == Phase::kFinishing) {
     phase_ = Phase::kInstalling;

@@ -62,6 +62,9 @@ class Snapshots {
   // Returns when make_room() and advance() must be called again.
   Time deadline(Time now) const;
 
+  // See Node::check_invariants().
+  void check_invariants() const;
+
  private:
   // The progress of the snapshot that is being written. There is only one at a time: either this
   // node's own, or one that is arriving from the leader.

@@ -13,27 +13,32 @@ namespace tally {
 // Reads the keys for a snapshot.
 class Keys::Source final : public SnapshotSource {
  public:
-  explicit Source(Keys& keys) : keys_(keys), capture_(keys.keys_) {
+  explicit Source(Keys& keys) : keys_(keys), capture_(keys.keys_), unread_hash_sum_(keys.hash()) {
     CHECK(keys_.capture_ == nullptr, "a second snapshot of the keys at the same time");
     keys_.capture_ = &capture_;
   }
   ~Source() override { keys_.capture_ = nullptr; }
   bool read(std::string& item) override {
-    return capture_.read([&](const Bits128& id, const Key& key) {
+    const bool has_read = capture_.read([&](const Bits128& id, const Key& key) {
+      unread_hash_sum_ -= hash_of(id, key);
       put_bits(id, item);
       put_number(key.expires_at.value(), item);
       put_number(key.delete_at.value(), item);
       put_number(key.origin.value(), item);
       key.stored.write(item);
     });
+    CHECK(has_read || unread_hash_sum_ == 0, "a snapshot lacks the keys with which it began");
+    return has_read;
   }
 
  private:
   Keys& keys_;
   Capture capture_;
+  uint64_t unread_hash_sum_;
 };
 
 void Keys::set_time(LogTime now) {
+  CHECK(now >= now_);
   now_ = now;
   while (!deadlines_.empty() && deadlines_.front().at < now_) {
     std::pop_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());
@@ -110,7 +115,8 @@ void Keys::add(const Bits128& id, Key&& key) {
   if (key.origin != Origin(0)) ++quota_usage_[quota_of(key)];
   deadlines_.push_back({.at = key.delete_at, .key = id});
   std::push_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());
-  keys_.emplace(id, std::move(key));
+  const bool is_new = keys_.emplace(id, std::move(key)).second;
+  CHECK(is_new);
 }
 
 uint64_t Keys::hash_of(const Bits128& id, const Key& key) {

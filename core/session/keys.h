@@ -66,6 +66,9 @@ class Keys {
   std::unique_ptr<SnapshotSource> begin_snapshot();
   bool load(std::string_view item);
 
+  // See ReplicatedState::check_invariants().
+  void check_invariants(LogIndex applied_index, LogTime now) const;
+
  private:
   struct Key {
     // When this idempotency key expires, measured by the timestamps in the log. A command that

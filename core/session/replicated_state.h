@@ -74,6 +74,9 @@ class ReplicatedState {
   // have the same history hash, unless one of them has a bug.
   uint64_t history_hash() const { return history_hash_; }
 
+  // Fails a CHECK if sessions or keys are inconsistent, unless messages were forged. Visits all.
+  void check_invariants() const;
+
  private:
   friend class SnapshotEncoder;
   friend class SnapshotLoader;

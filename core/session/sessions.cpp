@@ -33,19 +33,26 @@ void reject(Reason reason, Answer& answer) {
 // Reads the sessions for a snapshot.
 class Sessions::Source final : public SnapshotSource {
  public:
-  explicit Source(Sessions& sessions) : sessions_(sessions), capture_(sessions.sessions_) {
+  explicit Source(Sessions& sessions)
+      : sessions_(sessions), capture_(sessions.sessions_), unread_hash_sum_(sessions.hash()) {
     CHECK(sessions_.capture_ == nullptr, "a second snapshot of the sessions at the same time");
     sessions_.capture_ = &capture_;
   }
   ~Source() override { sessions_.capture_ = nullptr; }
   bool read(std::string& item) override {
-    return capture_.read(
-        [&](uint64_t number, const Session& session) { write_session(number, session, item); });
+    const bool has_read = capture_.read([&](uint64_t number, const Session& session) {
+      CHECK(!session.has_changed, "session {} has changed since the snapshot began", number);
+      unread_hash_sum_ -= session.hash;
+      write_session(number, session, item);
+    });
+    CHECK(has_read || unread_hash_sum_ == 0, "a snapshot lacks the sessions with which it began");
+    return has_read;
   }
 
  private:
   Sessions& sessions_;
   Capture capture_;
+  uint64_t unread_hash_sum_;
 };
 
 std::vector<uint64_t> Sessions::numbers() const {
@@ -55,6 +62,7 @@ std::vector<uint64_t> Sessions::numbers() const {
 }
 
 void Sessions::set_time(LogTime now) {
+  CHECK(now >= now_);
   now_ = now;
   while (!deadlines_.empty() && deadlines_.front().at < now_) {
     std::pop_heap(deadlines_.begin(), deadlines_.end(), std::greater<>());
@@ -74,6 +82,7 @@ void Sessions::set_time(LogTime now) {
 }
 
 bool Sessions::open(const SessionId& id, const LogCommand& command) {
+  CHECK(command.kind == LogCommand::Kind::kOpenSession);
   const bool exists = sessions_.contains(id.number);
   if (exists || sessions_.size() >= command.session_count_max) return false;
   if (capture_ != nullptr) capture_->save_old_value(id.number, nullptr);
@@ -117,7 +126,9 @@ void Sessions::add(uint64_t number, Session&& session) {
                          session.secret.low);
   reply_bytes_ += reply_bytes_before(UINT64_MAX, session);
   schedule_expiry(number, session);
-  mark_changed(sessions_.emplace(number, std::move(session)).first->second);
+  const auto [added, is_new] = sessions_.emplace(number, std::move(session));
+  CHECK(is_new);
+  mark_changed(added->second);
 }
 
 void Sessions::schedule_expiry(uint64_t number, const Session& session) {
@@ -177,6 +188,7 @@ void Sessions::forget_answers_before(uint64_t first_outstanding, Session& sessio
 // number `sequence`.
 // REQUIRES: session.first_outstanding <= sequence < session.first_outstanding + kSessionWindow
 void Sessions::ensure_slot_for(uint64_t sequence, Session& session) {
+  CHECK(sequence - session.first_outstanding < kSessionWindow);
   size_t size = std::max<size_t>(session.answers.size(), 1);
   while (size <= sequence - session.first_outstanding) size *= 2;
   if (size == session.answers.size()) return;

@@ -85,6 +85,9 @@ class Sessions {
   std::unique_ptr<SnapshotSource> begin_snapshot();
   bool load(std::string_view item);
 
+  // See ReplicatedState::check_invariants().
+  void check_invariants(LogIndex applied_index, LogTime now) const;
+
  private:
   // A slot in the list of answers that a session stores. It holds the answer to one request, or is
   // empty.

@@ -205,6 +205,12 @@ const FaultTraits& traits_of(FaultKind kind) {
   return kTraits[kind - FaultKind_MIN];
 }
 
+// Kind N has the field number N + 2.
+int64_t weight_of(const Params::Faults& faults, FaultKind kind) {
+  const auto* field = faults.GetDescriptor()->FindFieldByNumber(kind + 2);
+  return faults.GetReflection()->GetInt64(faults, field);
+}
+
 bool has_field(FaultKind kind, std::string_view name) {
   std::string_view left = traits_of(kind).fields;
   while (!left.empty()) {

@@ -72,4 +72,8 @@ const FaultTraits& traits_of(FaultKind kind);
 // a slow disk has "factor". Returns true if `name` is an extra field of `kind`.
 bool has_field(FaultKind kind, std::string_view name);
 
+// Returns the weight of a kind of fault in random plans (see set_weight()).
+// REQUIRES: kind <= kLastRandomFaultKind
+int64_t weight_of(const Params::Faults& faults, FaultKind kind);
+
 }  // namespace tally::sim

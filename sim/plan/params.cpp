@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <iterator>
 
 #include "core/user_text.h"
 #include "sim/plan/fault_kinds.h"
@@ -163,8 +164,8 @@ void draw_faults(const ParamDrawer& drawer, int64_t election_ms, int64_t nodes,
   faults.set_interval_ms(
       std::max(3 * election_ms, length_ms / drawer.one_of("faults.interval_ms", {1, 2, 3})));
   // Choose when the cluster gets a break from faults, so that it can commit entries: 1 = at the
-  // start of the run, 2 = at the end, 3 = both.
-  const int64_t calm = drawer.between("faults.calm", 1, 3);
+  // start of the run, 2 = at the end. A second break would show nothing new.
+  const int64_t calm = drawer.between("faults.calm", 1, 2);
   faults.set_calm_start_ms((calm & 1) != 0 ? 15 * election_ms : 0);
   faults.set_calm_end_ms((calm & 2) != 0 ? 15 * election_ms : 0);
   // Choose at random which types of faults the run has: network faults, process faults, slowness
@@ -200,14 +201,70 @@ void draw_faults(const ParamDrawer& drawer, int64_t election_ms, int64_t nodes,
   if (disk) faults.set_sync_fails(faults.sync_fails() + 1);
 }
 
-// In about one run in five, replaces the random mix of faults with a "theme": a few faults chosen
+// Cuts off each new leader soon after its election. This fills the logs with uncommitted entries
+// from several different leaders.
+void isolate_new_leaders(Params& params) {
+  params.mutable_faults()->set_isolate_leader(1);
+  params.mutable_faults()->set_aimed_percent(100);
+}
+
+void stop_automatic_snapshots(Params::Raft& raft) {
+  raft.set_snapshot_bytes(1'000'000'000);
+  raft.set_snapshot_interval_ms(100'000 * raft.election_timeout_ms());
+}
+
+// A follower crashes and falls behind, the leader starts sending it a snapshot, and the next leader
+// sends log entries instead.
+void let_followers_lag(Params& params) {
+  Params::Faults& faults = *params.mutable_faults();
+  faults.set_crash(1);
+  faults.set_take_snapshot(1);
+  faults.set_transfer(1);
+  // The next leader must still have the entries, and TAKE_SNAPSHOT must really discard them.
+  stop_automatic_snapshots(*params.mutable_raft());
+  params.mutable_raft()->set_kept_log_bytes(0);
+}
+
+// Leaders with leases are cut off, paused and replaced (see sim/plan/companions.h).
+void replace_leaders_with_leases(Params& params) {
+  Params::Faults& faults = *params.mutable_faults();
+  for (const FaultKind kind : {PAUSE, FALSE_ALARM, SLOW_LINK}) set_weight(faults, kind, 1);
+  for (const FaultKind kind : {ISOLATE_LEADER, TRANSFER}) set_weight(faults, kind, 4);
+  faults.set_length_ms_max(3 * params.raft().election_timeout_ms());
+  faults.set_interval_ms(2 * params.raft().election_timeout_ms());
+  params.mutable_raft()->set_lease_ms(params.raft().election_timeout_ms());
+  params.mutable_workload()->set_get_percent(60);
+}
+
+// Sessions, keys and counters expire while slow snapshots are taken, and restarts load them.
+void expire_during_snapshots(Params& params) {
+  Params::Faults& faults = *params.mutable_faults();
+  for (const FaultKind kind : {DISK_STALL, CLOCK_JUMP, CRASH}) set_weight(faults, kind, 1);
+  faults.set_take_snapshot(3);
+  faults.set_aimed_percent(80);
+  faults.set_length_ms_max(4 * params.raft().election_timeout_ms());
+  stop_automatic_snapshots(*params.mutable_raft());
+  params.mutable_raft()->set_snapshot_piece_bytes(1);
+  params.mutable_raft()->set_feature_level(2);
+  Params::Workload& workload = *params.mutable_workload();
+  workload.set_session_timeout_ms(2 * params.raft().election_timeout_ms());
+  workload.set_idle_percent(5);
+  workload.set_lifetime_percent(30);
+  // Only the keys of increments by 0 expire during a run.
+  workload.set_keyed_percent(30);
+  workload.set_zero_percent(50);
+  workload.set_keys_max(100);
+}
+
+// In about one run in three, replaces the random mix of faults with a "theme": a few faults chosen
 // to provoke one rare, dangerous situation.
 void draw_theme(const ParamDrawer& drawer, int64_t election_ms, Params& params) {
-  enum Theme : int64_t { kNoTheme, kIsolateNewLeaders, kLaggingFollowers };
-  const int64_t theme =
-      drawer.one_of("theme", {kNoTheme, kNoTheme, kNoTheme, kNoTheme, kNoTheme, kNoTheme, kNoTheme,
-                              kNoTheme, kIsolateNewLeaders, kLaggingFollowers});
-  if (theme == kNoTheme || params.nodes() - params.spares() < 3) return;
+  // Each row gets one seed in twenty. The first is only for the node level.
+  constexpr void (*kThemes[])(Params&) = {expire_during_snapshots, replace_leaders_with_leases,
+                                          isolate_new_leaders,     isolate_new_leaders,
+                                          let_followers_lag,       let_followers_lag};
+  const int64_t row = drawer.between("theme", std::ssize(kThemes) - 20, std::ssize(kThemes) - 1);
+  if (row < (is_server_level(params) ? 1 : 0) || params.nodes() - params.spares() < 3) return;
   Params::Faults& faults = *params.mutable_faults();
   for (int kind = FaultKind_MIN; kind <= kLastRandomFaultKind; ++kind) {
     set_weight(faults, static_cast<FaultKind>(kind), 0);
@@ -215,29 +272,8 @@ void draw_theme(const ParamDrawer& drawer, int64_t election_ms, Params& params) 
   faults.set_interval_ms(election_ms);
   faults.set_calm_start_ms(0);
   faults.set_calm_end_ms(15 * election_ms);
-  if (theme == kIsolateNewLeaders) {
-    // Cut off each new leader soon after its election. This fills the logs with uncommitted entries
-    // from several different leaders.
-    faults.set_isolate_leader(1);
-    faults.set_aimed_percent(100);
-    return;
-  }
-  // Try to provoke this rare case:
-  // 1. A follower crashes and falls behind.
-  // 2. The leader starts sending it a snapshot.
-  // 3. Leadership is transferred, and the new leader sends log entries instead.
-  faults.set_crash(1);
-  faults.set_take_snapshot(1);
-  faults.set_transfer(1);
   faults.set_aimed_percent(50);
-  Params::Raft& raft = *params.mutable_raft();
-  // Turn off automatic snapshots by making their thresholds unreachable. Snapshots discard old log
-  // entries, which the new leader needs to send to a lagging follower.
-  raft.set_snapshot_bytes(1'000'000'000);
-  raft.set_snapshot_interval_ms(100'000 * election_ms);
-  // Normally, a node keeps some old log entries after a snapshot, for slow followers. Keep none, so
-  // that a TAKE_SNAPSHOT fault really discards them.
-  raft.set_kept_log_bytes(0);
+  kThemes[row](params);
 }
 
 // Returns true if most runs do not use this group of parameters, and so leave it out.

@@ -6,6 +6,7 @@
 
 #include "core/draw.h"
 #include "core/raft/members.h"
+#include "sim/plan/companions.h"
 #include "sim/plan/fault_kinds.h"
 #include "sim/plan/streams.h"
 
@@ -40,6 +41,8 @@ enum class Aspect : uint64_t {
   kDamageAim,
   kBlockBytes,
   kFullManner,
+  kQuickRestart,
+  kAccompanied,
 };
 
 // We hash this key with the seed to decide at random whether to restart all nodes or only a
@@ -62,19 +65,16 @@ class FaultDrawer {
 
   FaultKind kind(uint64_t fault_id) const {
     const Params::Faults& faults = params_.faults();
-    const auto* descriptor = faults.GetDescriptor();
-    const auto* reflection = faults.GetReflection();
     // Add up the weights of all fault kinds, so that we can pick a kind at random. A higher weight
-    // makes a kind more likely. The weights are protobuf fields of Params::Faults: kind N has the
-    // field number N + 2.
+    // makes a kind more likely.
     int64_t total = 0;
     for (int kind = FaultKind_MIN; kind <= kLastRandomFaultKind; ++kind) {
-      total += reflection->GetInt64(faults, descriptor->FindFieldByNumber(kind + 2));
+      total += weight_of(faults, static_cast<FaultKind>(kind));
     }
     if (total == 0) return PARTITION;
     int64_t left = between(fault_id, Aspect::kKind, 0, total - 1);
     for (int kind = FaultKind_MIN; kind <= kLastRandomFaultKind; ++kind) {
-      left -= reflection->GetInt64(faults, descriptor->FindFieldByNumber(kind + 2));
+      left -= weight_of(faults, static_cast<FaultKind>(kind));
       if (left < 0) return static_cast<FaultKind>(kind);
     }
     return PARTITION;
@@ -267,18 +267,32 @@ void draw_fault_fields(const FaultDrawer& drawer, uint64_t fault_id, const Param
   }
 }
 
+// The longest time that a message normally takes, in whole milliseconds.
+int64_t latency_ms_max(const Params& params) { return params.network().latency_us_max() / 1000; }
+
 // Returns the notes (trace events) at which a fault of this kind does the most harm. Returns an
 // empty list if no note is especially suitable.
 //
-// The faults in this function take the leadership away from a node. They do the most harm while the
-// other nodes have received only a part of what the leader has:
+// Faults that take the leadership away from a node do the most harm while the other nodes have
+// received only a part of what the leader has:
 // - became_leader: the new leader has written its first entry, but nobody else has this entry yet.
 // - pipelining: a follower has received the first entry that it lacked, but not yet the newer ones.
 // - snapshot_piece_received: a follower has received a part of the leader's snapshot. The next
 //   leader may have another snapshot, or send log entries instead.
-std::span<const NoteKind> most_harmful_notes(FaultKind kind) {
-  static constexpr NoteKind kIsolateLeader[] = {NoteKind::became_leader, NoteKind::pipelining};
-  static constexpr NoteKind kTransfer[] = {NoteKind::snapshot_piece_received};
+//
+// A node that restarts faster than a message gets the answers to what its last process has sent. A
+// full disk is worst when a node begins to write much.
+std::span<const NoteKind> most_harmful_notes(const Fault& fault, const Params& params) {
+  using enum NoteKind;
+  static constexpr NoteKind kIsolateLeader[] = {became_leader, pipelining};
+  static constexpr NoteKind kTransfer[] = {snapshot_piece_received};
+  static constexpr NoteKind kQuickRestart[] = {request_forwarded, became_candidate, became_leader,
+                                               entries_appended, snapshot_piece_received};
+  static constexpr NoteKind kDiskFull[] = {leader_found, snapshot_begun, snapshot_piece_received};
+  const FaultKind kind = fault.kind();
+  const bool is_quick = fault.duration_ms() <= latency_ms_max(params);
+  if ((kind == CRASH || kind == KILL) && is_quick) return kQuickRestart;
+  if (kind == DISK_FULL && fault.copy_on_write()) return kDiskFull;
   if (kind == ISOLATE_LEADER) return kIsolateLeader;
   if (kind == TRANSFER) return kTransfer;
   return {};
@@ -304,7 +318,7 @@ void trigger_on_note(const FaultDrawer& drawer, uint64_t fault_id, const Params&
   trigger.set_after_ms(after_ms);
   trigger.set_deadline_ms(std::max(from_ms, end_ms - fault.duration_ms() - after_ms));
   NoteSeen& note = *trigger.mutable_when()->mutable_note();
-  const std::span<const NoteKind> worst = most_harmful_notes(fault.kind());
+  const std::span<const NoteKind> worst = most_harmful_notes(fault, params);
   if (!worst.empty() && drawer.between(fault_id, Aspect::kAtHarmfulNote, 1, 5) > 1) {
     const int64_t which = drawer.between(fault_id, Aspect::kNote, 0, std::ssize(worst) - 1);
     note.set_name(std::string(kNoteNames[static_cast<size_t>(worst[static_cast<size_t>(which)])]));
@@ -354,17 +368,23 @@ std::vector<Fault> draw_plan(uint64_t seed, const Params& params) {
     at_ms += drawer.between(fault_id, Aspect::kGap, 0, 2 * interval_ms);
     if (at_ms >= end_ms) return plan;
     Fault fault;
-    fault.set_id(static_cast<int64_t>(fault_id));
+    fault.set_id(std::ssize(plan) + 1);
     fault.mutable_trigger()->set_at_ms(at_ms);
-    const int64_t length_ms =
-        drawer.between(fault_id, Aspect::kLength, 1, params.faults().length_ms_max());
-    fault.set_duration_ms(std::min(length_ms, end_ms - at_ms));
     fault.set_kind(drawer.kind(fault_id));
+    const bool is_quick = traits_of(fault.kind()).takes_down &&
+                          drawer.between(fault_id, Aspect::kQuickRestart, 1, 4) == 1;
+    const int64_t length_ms =
+        is_quick ? drawer.between(fault_id, Aspect::kLength, 0, latency_ms_max(params))
+                 : drawer.between(fault_id, Aspect::kLength, 1, params.faults().length_ms_max());
+    fault.set_duration_ms(std::min(length_ms, end_ms - at_ms));
     draw_fault_fields(drawer, fault_id, params, fault);
     if (drawer.between(fault_id, Aspect::kAimed, 1, 100) <= params.faults().aimed_percent()) {
       trigger_on_note(drawer, fault_id, params, end_ms, fault);
     }
     plan.push_back(std::move(fault));
+    if (drawer.between(fault_id, Aspect::kAccompanied, 1, 100) <= params.faults().aimed_percent()) {
+      add_companions(seed, params, plan);
+    }
   }
 }
 

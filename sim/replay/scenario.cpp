@@ -10,6 +10,7 @@
 #include "core/raft/members.h"
 #include "core/text.h"
 #include "sim/foreign/fit_plan.h"
+#include "sim/plan/companions.h"
 #include "sim/plan/failure_id.h"
 #include "sim/plan/levels.h"
 #include "sim/plan/lifetime_operations.h"
@@ -410,6 +411,9 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   spec.plan = draw_plan(seed, spec.params);
   ensure_effective_fault(seed, spec.params, spec.plan);
   if (system != nullptr) fit_plan(*system, spec.plan);
+  if (system == nullptr && scenario.swarm() && scenario.fault().empty()) {
+    add_small_disk(seed, spec.params, spec.plan);
+  }
   // If a fault turns out to be invalid, we want to show the user where it was defined. So we
   // remember each fault's index in the scenario file. Randomly generated faults just get 0.
   std::vector<int> fault_indexes(spec.plan.size(), 0);

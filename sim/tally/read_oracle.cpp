@@ -9,7 +9,10 @@
 
 namespace tally::sim {
 
-void ReadOracle::on_start(const TallyHost& host) { nodes_[host.number()] = {}; }
+void ReadOracle::on_start(const TallyHost& host) {
+  nodes_[host.number()] = {};
+  nodes_[host.number()].answered.assign(nodes_.size(), Time::min());
+}
 
 // Returns the newest time after which a quorum is known to have followed this node. The node itself
 // and `voucher` count as following it now.
@@ -18,18 +21,22 @@ Time ReadOracle::quorum_time(const TallyHost& host, const ObservedNode& observed
   if (members.list().empty()) return Time::min();
   const Time now = host.clock();
   return members.quorum_value<Time>([&](NodeId id) {
-    if (id == host.id() || id == voucher) return now;
-    const auto found = observed.answered.find(id);
-    return found == observed.answered.end() ? Time::min() : found->second;
+    return id == host.id() || id == voucher ? now : observed.answered[id.value() - 1];
   });
 }
 
 // The members may change before a confirmed read is answered, so remember what is confirmed.
-void ReadOracle::after_step(const TallyHost& host) {
+void ReadOracle::remember_confirmed(const TallyHost& host, ObservedNode& observed) {
   if (!host.node().raft().is_leader()) return;
-  ObservedNode& observed = nodes_[host.number()];
+  observed.members_index = host.node().raft().members_index();
   observed.confirmed_until =
       std::max(observed.confirmed_until, quorum_time(host, observed, kNoNode));
+}
+
+void ReadOracle::after_step(const TallyHost& host) {
+  ObservedNode& observed = nodes_[host.number()];
+  if (host.node().raft().members_index() == observed.members_index) return;
+  remember_confirmed(host, observed);
 }
 
 void ReadOracle::on_receive(const TallyHost& host, const Envelope& envelope) {
@@ -37,8 +44,7 @@ void ReadOracle::on_receive(const TallyHost& host, const Envelope& envelope) {
   ObservedNode& observed = nodes_[host.number()];
   const auto on_reply = [&](const auto& reply) {
     if (reply.term != host.node().raft().term()) return;
-    Time& answered =
-        observed.answered.try_emplace(node_of(envelope.from), Time::min()).first->second;
+    Time& answered = observed.answered[node_of(envelope.from).value() - 1];
     answered = std::max(answered, reply.sent_at);
   };
   if (const auto* append = std::get_if<AppendReply>(&envelope.message)) {
@@ -59,7 +65,7 @@ void ReadOracle::on_receive(const TallyHost& host, const Envelope& envelope) {
     observed.confirmed_until = std::max(observed.confirmed_until, question->second);
   }
   // The step that handles this message may confirm reads first, and then change the members.
-  after_step(host);
+  remember_confirmed(host, observed);
 }
 
 void ReadOracle::on_send(const TallyHost& host, const Envelope& envelope, Oracles& oracles) {

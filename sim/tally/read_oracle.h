@@ -44,12 +44,15 @@ class ReadOracle {
     // When the node last sent each of its questions for a read index, by request id.
     std::map<uint64_t, Time> questions;
     // For each other node: when this node, as a leader, sent the newest message that it answered.
-    std::map<NodeId, Time> answered;
+    std::vector<Time> answered;
+    // The entry with the members for which `confirmed_until` was last computed.
+    LogIndex members_index;
     // All reads that arrived until this time are confirmed.
     Time confirmed_until = Time::min();
   };
 
   static Time quorum_time(const TallyHost& host, const ObservedNode& observed, NodeId voucher);
+  static void remember_confirmed(const TallyHost& host, ObservedNode& observed);
 
   std::vector<ObservedNode> nodes_;
 };

@@ -180,6 +180,7 @@ void TallyHost::destroy_node() {
                     id().value(), node_->message()));
   }
   node_ = nullptr;
+  promised_members_.reset();
   own_node_.reset();
   wal_.reset();
 }
@@ -240,9 +241,28 @@ bool TallyHost::request_snapshot() {
   return request_wake();
 }
 
+// Another administrator, who has missed the last change, asks first. The node must refuse that.
 bool TallyHost::request_members(std::vector<Member> members, std::string& refusal) {
-  refusal = own_node_->change_members(node_->raft().members().list(), std::move(members));
-  return refusal.empty() && request_wake();
+  const std::vector<Member> current = node_->raft().members().list();
+  if (members == current) return false;
+  if (outdated_members_ != current &&
+      own_node_->change_members(outdated_members_, members).empty()) {
+    oracles_.violate("members", "a change is based on outdated members",
+                     fmt::format("n{} accepts a change from an administrator who has missed the "
+                                 "one before",
+                                 id().value()));
+  }
+  refusal = own_node_->change_members(current, members);
+  if (!refusal.empty()) return false;
+  if (promised_members_ && *promised_members_ != members) {
+    oracles_.violate("members", "two changes are accepted at once",
+                     fmt::format("n{} accepts two different changes of the members for one step, "
+                                 "and can begin only one",
+                                 id().value()));
+  }
+  promised_members_ = std::move(members);
+  outdated_members_ = current;
+  return request_wake();
 }
 
 // Returns the node's current priority for becoming the leader. The priorities change at random
@@ -282,6 +302,7 @@ void TallyHost::run_node() {
   if (const std::optional<NodeLimits> limits = take_new_limits()) own_node_->set_limits(*limits);
   own_node_->set_priority(priority());
   own_node_->wake();
+  promised_members_.reset();
   crash_copies_.on_notes(node_->last_notes());
 }
 

@@ -110,6 +110,10 @@ class TallyHost : public Host, private tally::Network {
   CrashCopies crash_copies_;
   // What SimDisk::io_error_count() returned when the node started.
   uint64_t io_error_count_at_start_ = 0;
+  // The members before the last change that a node on this host has accepted.
+  std::vector<Member> outdated_members_;
+  // The change that the node has promised to begin in its next step.
+  std::optional<std::vector<Member>> promised_members_;
   // When the node gets new limits again (see take_new_limits()).
   VirtualTime next_limits_change_at_;
   // How many times the fault NEW_DISK has replaced this host's data directory by an empty one. The

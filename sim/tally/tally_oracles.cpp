@@ -476,7 +476,14 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const ObservedNode&
     // newer snapshot counts too, because it may have replaced the file since the reply was created.
     const bool is_covered = host.disk().has_durable_file(
         [&](const std::string& name) { return snapshot_index(name) >= reply.match_index; });
-    if (is_covered) return;
+    // Until the log on disk names the snapshot, recovery could not notice that the file is lost.
+    if (is_covered && match <= observed.on_disk.terms.size()) return;
+    if (is_covered) {
+      return violate("durability", "an acknowledged snapshot is unknown to the log",
+                     fmt::format("{} acknowledges entries up to {}, but the log on its disk ends "
+                                 "at entry {}, and does not refer to its snapshot yet",
+                                 name_of(host), match, observed.on_disk.terms.size()));
+    }
     violate(
         "durability", "an acknowledged snapshot is not durable",
         fmt::format(
@@ -539,7 +546,7 @@ void TallyOracles::after_step(const TallyHost& host) {
   needless_elections_.after_step(host, *this);
   reads_.after_step(host);
   // The oracles explain a violation better, so they come first.
-  if (!violation()) node.raft().check_invariants();
+  if (!violation()) node.check_invariants();
   idle_time_.after_step(node, *this);
   catch_up_.after_step(node, *this);
 }
@@ -890,8 +897,12 @@ void TallyOracles::check_applied(const TallyHost& host, ObservedNode& observed) 
                         host.node().raft().commit_index().value()));
     return;
   }
-  observed.applied_index = applied;
+  const LogIndex before = std::exchange(observed.applied_index, applied);
   sessions_.after_apply(host, *this);
+  // A broken table stays broken, so it is enough to visit all of it now and then.
+  constexpr uint64_t kEntriesPerVisit = 64;
+  const bool visits = before.value() / kEntriesPerVisit != applied.value() / kEntriesPerVisit;
+  if (visits && !violation()) state.check_invariants();
   if (states_.size() < applied.value()) states_.resize(applied.value());
   StateAfterEntry& known = states_[applied.value() - 1];
   const uint64_t state_hash = state.state_hash();

@@ -12,6 +12,7 @@
 #include <cstdlib>
 #include <functional>
 #include <map>
+#include <set>
 
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
@@ -310,22 +311,17 @@ TEST(Plan, AFaultThatIsSureToFireDoesFireOnItsOwn) {
 }
 
 TEST(Plan, APlanOfOnlyTransfersHasItsLastOneReplacedByACrash) {
-  // This seed draws only two faults, both leadership transfers, which may have no effect. A random
-  // run needs at least one fault that surely has an effect, so the simulator must replace the last
-  // transfer with a crash.
-  constexpr uint64_t kSeed = 364697;
-  const std::vector<Fault> drawn = draw_plan(kSeed, draw_params(kSeed));
-  ASSERT_EQ(drawn.size(), 2u);
-  EXPECT_EQ(drawn[0].kind(), TRANSFER);
-  EXPECT_EQ(drawn[1].kind(), TRANSFER);
-  RunSpec spec = swarm_spec(kSeed);
-  ASSERT_EQ(spec.plan.size(), 2u);
-  EXPECT_EQ(spec.plan[0].kind(), TRANSFER);
-  EXPECT_EQ(spec.plan[1].kind(), CRASH);
+  // Transfers may have no effect, but a random run needs a fault that surely has one.
+  RunSpec spec = short_spec(
+      "params { duration_ms: 3000 faults { calm_start_ms: 1000 interval_ms: 400 transfer: 1 } }");
+  ASSERT_GE(spec.plan.size(), 2u);
+  for (const Fault& fault : spec.plan) {
+    EXPECT_EQ(fault.kind(), &fault == &spec.plan.back() ? CRASH : TRANSFER);
+  }
   expect_ok(run(spec));
-  // The crash was added because the run might otherwise test nothing. To show this, remove it, and
-  // keep only the leadership transfer.
-  spec.plan.pop_back();
+  // To show that the crash is needed, keep only one transfer.
+  spec.plan.resize(1);
+  spec.plan[0].clear_period_ms();
   int vacuous_count = 0;
   // A transfer to the current leader does nothing. We don't know which node leads, so try a
   // transfer to each node in turn.
@@ -335,6 +331,43 @@ TEST(Plan, APlanOfOnlyTransfersHasItsLastOneReplacedByACrash) {
     if (run(spec).verdict == RunVerdict::kVacuous) ++vacuous_count;
   }
   EXPECT_GE(vacuous_count, 1);
+}
+
+TEST(Plan, RandomRunsHaveRareCombinations) {
+  constexpr uint64_t kSeedCount = 2000;
+  std::map<std::string, std::set<uint64_t>> seeds;
+  for (uint64_t seed = 1; seed <= kSeedCount; ++seed) {
+    const RunSpec spec = swarm_spec(seed, {"level=node"});
+    const Params& params = spec.params;
+    for (size_t i = 1; i < spec.plan.size(); ++i) {
+      const Fault& fault = spec.plan[i];
+      const auto note = [&](bool is_met, const char* name) {
+        if (is_met) seeds[name].insert(seed);
+      };
+      const auto joins = [&](FaultKind kind) {
+        return spec.plan[i - 1].kind() == kind && spec.plan[i - 1].trigger().SerializeAsString() ==
+                                                      fault.trigger().SerializeAsString();
+      };
+      note(fault.kind() == CRASH && 1000 * fault.duration_ms() < params.network().latency_us_min(),
+           "a restart is faster than any message");
+      note(fault.kind() == PAUSE && joins(ISOLATE_LEADER) && params.raft().lease_ms() > 0,
+           "a leader with a lease is cut off and paused");
+      note((joins(TRANSFER) || joins(CHANGE_MEMBERS)) && params.raft().grouping_us() > 0,
+           "one step has several orders");
+      note(fault.kind() == DISK_STALL && joins(TAKE_SNAPSHOT), "a snapshot takes long");
+    }
+  }
+  EXPECT_EQ(seeds.size(), 4u);
+  for (const auto& [name, found] : seeds) EXPECT_GE(found.size(), kSeedCount / 100) << name;
+}
+
+TEST(Plan, CompanionsHaveOnlyKindsWithAWeight) {
+  const RunSpec spec = short_spec(
+      "params { duration_ms: 90000 "
+      "faults { interval_ms: 400 aimed_percent: 90 isolate_leader: 1 pause: 1 } }");
+  for (const Fault& fault : spec.plan) {
+    EXPECT_TRUE(fault.kind() == ISOLATE_LEADER || fault.kind() == PAUSE) << fault_text(fault);
+  }
 }
 
 TEST(Plan, APlanIsChangedOnlyIfNoFaultIsSureToFire) {
