@@ -164,11 +164,9 @@ bool Administrator::take_address(const Fault& fault, const Host& host,
 
 // A cluster of one node, with the same name and node id, gets the address of the host.
 bool Administrator::start_foreign_node(const Fault& fault, ServerHost& host) {
-  // A new client needs a witness to know which cluster is meant. There is none before the cluster
-  // is founded, or if the foreign node replaces its only founder.
   const Params& params = machine_.env().params;
   if (machine_.oracles().committed_index() == LogIndex(0) || params.nodes() - params.spares() < 2) {
-    machine_.oracles().excuse("no_witness_of_identity",
+    machine_.oracles().excuse(excuse::kNoWitnessOfIdentity,
                               "no other cluster takes the address, because no second node could "
                               "tell a new client which cluster is meant");
     return false;
