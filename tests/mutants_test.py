@@ -25,12 +25,13 @@ def conditions_of(body):
 
 class Drawing(unittest.TestCase):
     def test_finds_conditions(self):
-        self.assertEqual(conditions_of("""
+        found = conditions_of("""
             if (auto x = f<int>(a, ')'); x > 1) return a == b;  // if (comment) {
             for (int i = 0; i < n; ++i) g(1, h(c) == 0 ? 1 : 2);
             const bool both = d && e;
-            while (more("if (text)")) step();"""),
-            ["x > 1", "a == b", "i < n", "h(c) == 0", "d && e", 'more("if (text)")'])
+            while (more("if (text)")) step();""")
+        self.assertEqual(found, ["x > 1", "a == b", "i < n", "h(c) == 0", "d && e",
+                                 'more("if (text)")'])
 
     def test_leaves_out_checks_text_and_declarations(self):
         self.assertEqual(conditions_of("""

@@ -124,7 +124,7 @@ class Source:
             other = end and re.compile(r"\s*else\b").match(self.code, end)
             return self.end_of_telling(other.end()) if other else end
         call = TELLS.match(self.code, at)
-        end = call and self.partner[call.end() - 1] + 1
+        end = self.partner[call.end() - 1] + 1 if call else None
         return end + 1 if end and self.code[end] == ";" else None
 
     def candidates(self) -> Iterator[Span]:
