@@ -34,7 +34,14 @@ ServiceOracle::ServiceOracle(const Params& params)
       settle_time_(kSettleTimeouts * ms(params.raft().election_timeout_ms())) {}
 
 void ServiceOracle::on_finished(const Finished& operation, VirtualTime undisturbed_since) {
-  if (!is_enabled_ || operation.began_at - settle_time_ < undisturbed_since) return;
+  const bool is_judged = is_enabled_ && operation.began_at - settle_time_ >= undisturbed_since;
+  if (operation.port) {
+    PortCounts& counts = ports_[{*operation.port, operation.is_read}];
+    counts.has_served |= operation.outcome == Outcome::kOk;
+    if (is_judged && operation.outcome != Outcome::kOk) ++counts.failed;
+    return;
+  }
+  if (!is_judged) return;
   // A full table of sessions, or their expiry, is a limit that the run has asked for.
   if (operation.reason == Reason::kSessionsFull || operation.reason == Reason::kExpired) return;
   if (operation.reason == Reason::kRecordsFull) return;  // and so is server.counters_max
@@ -58,6 +65,14 @@ void ServiceOracle::judge(Oracles& oracles) const {
                     fmt::format("{} of the {} {} that ordinary clients made while a quorum was "
                                 "undisturbed have failed or ended as unknown",
                                 counts.failed, counts.judged, i == 1 ? "reads" : "writes"));
+  }
+  for (const auto& [kind, counts] : ports_) {
+    if (counts.has_served || counts.failed < kFailedCountMin) continue;
+    oracles.violate("service", "a port serves none of its clients",
+                    fmt::format("no {} at the {} port has succeeded, although {} were made while a "
+                                "quorum was undisturbed",
+                                kind.second ? "read" : "write",
+                                ClientOperation::Via_Name(kind.first), counts.failed));
   }
 }
 

@@ -4,10 +4,16 @@
 // A cluster is undisturbed if its only faults are crashes that leave a quorum, and nothing has
 // changed for some election timeouts. Single operations may fail even then, because messages are
 // lost at random, and limits are reached. So the oracle judges the share of failures.
+//
+// Clients of the Redis port and the HTTP port do not retry, and cannot tell a limit or a conflict
+// from a fault. So such a port fails only if it serves no read, or no write, in the whole run.
 #pragma once
 
 #include <array>
 #include <cstdint>
+#include <map>
+#include <optional>
+#include <utility>
 
 #include "core/wire/message.h"
 #include "sim/plan/scenario.pb.h"
@@ -18,12 +24,13 @@ namespace tally::sim {
 
 class ServiceOracle {
  public:
-  // An operation of a client that knows all nodes, retries, and plays no tricks.
+  // An operation of a client that knows all nodes, and plays no tricks.
   struct Finished {
     bool is_read = false;
     VirtualTime began_at;
     Outcome outcome = Outcome::kOk;
     Reason reason = Reason::kNone;
+    std::optional<ClientOperation::Via> port = {};  // empty for Tally's own protocol
   };
 
   explicit ServiceOracle(const Params& params);
@@ -38,11 +45,16 @@ class ServiceOracle {
     uint64_t judged = 0;
     uint64_t failed = 0;
   };
+  struct PortCounts {
+    bool has_served = false;
+    uint64_t failed = 0;  // while the cluster was undisturbed
+  };
 
   // False if the parameters alone can keep clients from being served.
   const bool is_enabled_;
   const Duration settle_time_;
-  std::array<Counts, 2> counts_;  // for writes and for reads
+  std::array<Counts, 2> counts_;                                       // for writes and for reads
+  std::map<std::pair<ClientOperation::Via, bool>, PortCounts> ports_;  // by port and is_read
 };
 
 }  // namespace tally::sim

@@ -417,6 +417,16 @@ void SimClients::end_operation(uint32_t client, uint64_t lane, std::optional<Vir
   Lane& ended = clients_[client].lanes[lane];
   ended.is_in_flight = false;
   schedule_next(client, lane);
+  if (listener_) {
+    const bool is_served =
+        result.status == Operation::Status::kOk || result.status == Operation::Status::kRejected;
+    // An operation that was never sent has waited for a connection until its timeout.
+    const Duration timeout = ms(params_.workload().operation_timeout_ms());
+    listener_({.is_read = ended.operation.get(),
+               .began_at = sent_at.value_or(queue_.now() - timeout),
+               .outcome = is_served ? Outcome::kOk : Outcome::kUnknown,
+               .port = ended.operation.via()});
+  }
   if (!sent_at) return count(Operation::Status::kFailed);
   result.invoke_ns = sent_at->time_since_epoch().count();
   result.return_ns = queue_.now().time_since_epoch().count();
