@@ -75,17 +75,17 @@ void draw_disk(const ParamDrawer& drawer, int64_t election_ms, Params::Disk& dis
   constexpr int64_t kLargeWriteBytes = 100 * 1024;
   // A large write can span many log files (segments), and each file needs its own sync.
   const int64_t syncs_per_large_write = kLargeWriteBytes / disk.segment_bytes();
+  disk.set_confirm_syncs(drawer.chance("disk.confirm_syncs", 25));
   // Make the disk fast enough to sync a large write within one election timeout. Otherwise, the
-  // leader would step down.
+  // leader would step down. A confirmed sync is two.
   const int64_t worst_us =
-      election_ms * 1000 /
+      election_ms * 1000 / (disk.confirm_syncs() ? 2 : 1) /
       std::max(syncs_per_large_write, drawer.one_of("disk.latency", {10, 30, 100, 1000}));
   disk.set_sync_us_max(worst_us);
   disk.set_sync_us_min(worst_us / drawer.one_of("disk.sync_us_min", {1, 3, 20}));
   disk.set_write_us_max(worst_us / drawer.one_of("disk.write_us_max", {1, 10, 50}));
   disk.set_write_us_min(0);
   disk.set_batch_bytes(drawer.one_of("disk.batch_bytes", {512, 4096, 1048576}));
-  disk.set_confirm_syncs(drawer.chance("disk.confirm_syncs", 25));
   disk.set_crash_copies(drawer.one_of("disk.crash_copies", {0, 0, 0, 0, 1, 3}));
 }
 
