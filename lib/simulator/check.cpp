@@ -175,7 +175,7 @@ bool write_html(const CheckFlags& flags, const sim::JepsenHistory& history,
                : sim::calls_html(history.calls, *history.model, result, options, title));
   file.close();
   if (file) return true;
-  fmt::print(stderr, "tallysim: --html {}: cannot be written\n", flags.html);
+  fmt::print(stderr, "{}: --html {}: cannot be written\n", program_name(), flags.html);
   return false;
 }
 
@@ -265,7 +265,7 @@ int read_and_judge(const CheckFlags& flags) {
   }
   if (!history.ok()) {
     progress.wipe();
-    fmt::print(stderr, "tallysim: {}\n", history.error);
+    fmt::print(stderr, "{}: {}\n", program_name(), history.error);
     return kExitUsage;
   }
   const size_t op_count = history.counters.size() + history.calls.size();

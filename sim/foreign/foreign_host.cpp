@@ -47,6 +47,8 @@ void ForeignHost::create_node() {
 }
 
 void ForeignHost::receive(Packet&& packet) {
+  // Without this, a message whose effect comes after a sync would be left out of stories.
+  if (is_traced_ && node_->is_status_tentative()) trace("arrives while the node waits for a sync");
   if (packet.foreign != nullptr) return node_->receive(node_of(packet.from), packet.foreign->bytes);
   auto& request = std::get<ClientRequest>(packet.message);
   senders_.push_back({packet.from, request.request_id});
@@ -132,14 +134,8 @@ void ForeignHost::answer(SystemAnswer answer) {
       response.outcome = Outcome::kRejected;
       response.reason = Reason::kRefused;
       break;
-    case SystemAnswer::Result::kNotApplied:
-      response.outcome = Outcome::kNotApplied;
-      response.reason = Reason::kNotLeader;
-      break;
-    case SystemAnswer::Result::kUnknown:
-      response.outcome = Outcome::kUnknown;
-      response.reason = Reason::kLeadershipLost;
-      break;
+    case SystemAnswer::Result::kNotApplied: response.outcome = Outcome::kNotApplied; break;
+    case SystemAnswer::Result::kUnknown: response.outcome = Outcome::kUnknown; break;
   }
   env_.network.send({{endpoint_of(id()), sender.client, std::move(response)}});
 }

@@ -74,7 +74,7 @@ class CallWorkload final : public Workload {
     CheckOptions options;
     options.budget = kBudget;
     const CheckResult checked = check_calls(history_, *calls_.model, options);
-    if (checked.verdict == CheckResult::Verdict::kOk) return;
+    if (checked.verdict == CheckResult::Verdict::kOk) return check_if_vacuous(result);
     std::vector<size_t> culprits = checked.culprits;
     std::stable_sort(culprits.begin(), culprits.end(), [&](size_t a, size_t b) {
       return history_[a].invoke_time < history_[b].invoke_time;
@@ -95,6 +95,20 @@ class CallWorkload final : public Workload {
     }
     result.verdict = RunResult::Verdict::kUndecided;
     result.reason = printable(text);
+  }
+
+  // Commands such as `put` answer the same in every state, so only queries show a lost write.
+  void check_if_vacuous(RunResult& result) const {
+    constexpr size_t kQueryCountMin = 5;  // fewer may all fail by chance
+    size_t query_count = 0;
+    for (size_t i = 0; i < history_.size(); ++i) {
+      if (!seen_[i].is_read) continue;
+      if (history_[i].result) return;
+      ++query_count;
+    }
+    if (query_count < kQueryCountMin) return;
+    result.verdict = RunResult::Verdict::kVacuous;
+    result.reason = fmt::format("none of the clients' {} queries got a value", query_count);
   }
 
   std::string command_text(std::string_view command) const override { return std::string(command); }

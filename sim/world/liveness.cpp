@@ -461,7 +461,13 @@ void LivenessPhase::report_failure() {
   if (leader() == nullptr && env_.cluster.has_status()) {
     env_.oracles.violate("liveness", "the healed nodes do not elect a leader", within);
   } else if (goal_ == Goal::kCommitTestCommand) {
-    env_.oracles.violate("liveness", "the healed nodes do not execute commands", within);
+    const bool is_no_voter = leader() != nullptr && !leader()->members().list().empty() &&
+                             !leader()->members().is_voter(leader()->id());
+    const std::string who = leader() == nullptr
+                                ? ""
+                                : fmt::format(". n{} leads{}", leader()->id().value(),
+                                              is_no_voter ? ", although it is no voter" : "");
+    env_.oracles.violate("liveness", "the healed nodes do not execute commands", within + who);
   } else {
     env_.oracles.violate("convergence", "the healed nodes do not reach the same state",
                          within + lag_text());

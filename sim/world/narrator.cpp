@@ -167,6 +167,9 @@ std::string message_text(const Packet& packet, const Workload& workload) {
   }
   const auto& response = std::get<ClientResponse>(message);
   if (response.outcome == Outcome::kOk) return "answer: " + result_text(response, workload);
+  if (response.reason == Reason::kNone) {
+    return fmt::format("answer: {}", to_string(response.outcome));
+  }
   return fmt::format("answer: {} ({})", to_string(response.outcome),
                      response.reason == Reason::kRefused
                          ? printable(workload.reply_text(response.reply))

@@ -117,6 +117,28 @@ TEST_F(OwnSystem, ACorrectStorePassesAndAHastyOneLosesWrites) {
   }
 }
 
+TEST_F(OwnSystem, AStoreThatAnswersNoQueryDoesNotPass) {
+  struct WriteOnly final : SystemNode {
+    explicit WriteOnly(NodeEnv& given) : env(given) {}
+    void request(SystemRequest request) override {
+      using Result = SystemAnswer::Result;
+      SystemAnswer answer{.number = request.number};
+      answer.result = request.is_read ? Result::kUnknown : Result::kDone;
+      answer.reply = "ok";
+      env.answer(answer);
+    }
+    void wake() override {}
+    void receive(NodeId /*from*/, std::string_view /*bytes*/) override {}
+    NodeEnv& env;
+  };
+  const auto start = [](NodeEnv& env) { return std::make_unique<WriteOnly>(env); };
+  Simulation simulation(
+      [=] { return std::make_unique<Small>(1, start, std::vector<std::string>()); }, kv_workload());
+  const SimulationResult result = simulation.save_capsules_in(directory_).run_seeds(1, 5);
+  EXPECT_EQ(result.verdict, Verdict::kVacuous) << result;
+  EXPECT_THAT(result.text, HasSubstr("queries got a value"));
+}
+
 TEST_F(OwnSystem, AScenarioListsCallsAsText) {
   const std::string get = "operation { client: 0 at_us: 9000 get: true request: 'get a%20b' }";
   const Simulation simulation = store(kv_workload(), never);
