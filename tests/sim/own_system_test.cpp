@@ -135,7 +135,7 @@ TEST_F(OwnSystem, AStoreThatAnswersNoQueryDoesNotPass) {
   Simulation simulation(
       [=] { return std::make_unique<Small>(1, start, std::vector<std::string>()); }, kv_workload());
   const SimulationResult result = simulation.save_capsules_in(directory_).run_seeds(1, 5);
-  EXPECT_EQ(result.verdict, Verdict::kVacuous) << result;
+  EXPECT_EQ(result.verdict, Verdict::kInconclusive) << result;
   EXPECT_THAT(result.text, HasSubstr("queries got a value"));
 }
 
