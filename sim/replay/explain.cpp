@@ -274,9 +274,15 @@ std::vector<Story::Line> collapse_repeats(const std::vector<Story::Line>& lines,
 std::vector<bool> key_events_to_keep(const std::vector<RequestMatcher>& matchers,
                                      const std::vector<Story::Line>& lines, size_t end) {
   constexpr size_t kKeyEventsMax = 20;
+  constexpr size_t kRareBranchesMax = 3;
   std::vector<bool> told(end);
   size_t count = 0;
+  size_t rare_count = 0;
   for (size_t i = end; i-- > 0;) {
+    // A rare branch of a foreign system is a likely cause, but may be taken very often.
+    if (lines[i].text.find("takes the rare branch") != std::string::npos) {
+      told[i] = ++rare_count <= kRareBranchesMax;
+    }
     if (!is_key_event(matchers, lines[i])) continue;
     // Always show the requests involved in the failure. Show other events, such as faults and
     // elections, only if they are among the 20 most recent.

@@ -9,10 +9,7 @@
 
 namespace tally::sim {
 
-void ReadOracle::on_start(const TallyHost& host) {
-  nodes_[host.number()] = {};
-  nodes_[host.number()].answered.assign(nodes_.size(), Time::min());
-}
+void ReadOracle::on_start(const TallyHost& host) { nodes_[host.number()] = {}; }
 
 // Returns the newest time after which a quorum is known to have followed this node. The node itself
 // and `voucher` count as following it now.
@@ -21,7 +18,8 @@ Time ReadOracle::quorum_time(const TallyHost& host, const ObservedNode& observed
   if (members.list().empty()) return Time::min();
   const Time now = host.clock();
   return members.quorum_value<Time>([&](NodeId id) {
-    return id == host.id() || id == voucher ? now : observed.answered[id.value() - 1];
+    if (id == host.id() || id == voucher) return now;
+    return id.value() <= observed.answered.size() ? observed.answered[id.value() - 1] : Time::min();
   });
 }
 
@@ -44,6 +42,7 @@ void ReadOracle::on_receive(const TallyHost& host, const Envelope& envelope) {
   ObservedNode& observed = nodes_[host.number()];
   const auto on_reply = [&](const auto& reply) {
     if (reply.term != host.node().raft().term()) return;
+    observed.answered.resize(nodes_.size(), Time::min());
     Time& answered = observed.answered[node_of(envelope.from).value() - 1];
     answered = std::max(answered, reply.sent_at);
   };

@@ -1271,7 +1271,7 @@ TEST(WalSnapshot, AnOldPieceInANewSnapshotIsNoticed) {
                 old);
   // The disk reports every completed write to the snapshot store, even this test's own. Give our
   // write an id (token) that the store is not using, so that the store ignores the report.
-  constexpr DiskToken kUnusedToken = SnapshotStore::kFirstToken + (99 << 8);
+  constexpr DiskToken kUnusedToken = SnapshotStore::kFirstToken;
   // Simulate a faulty disk: overwrite one piece of the snapshot file with old data. The snapshot
   // store must detect this.
   node.world.disk.write(name, content.offsets[1], std::as_bytes(std::span(old)), kUnusedToken);
