@@ -28,7 +28,7 @@ std::string FrontEnds::start_redis(const ListenAddress& address, HeldSessions& s
   config.address_connection_count_max = options_.address_connection_count_max;
   config.sessions = &sessions;
   redis_ = std::make_unique<RedisServer>(platform_, config, owner);
-  const std::string error = redis_->start();
+  std::string error = redis_->start();
   if (!error.empty()) return error;
   all_.push_back(redis_.get());
   return {};
@@ -50,7 +50,7 @@ std::string FrontEnds::start_records(const ListenAddress& address,
           .node = options_.id, .seed = seed, .secret = {secret, platform_.random_word()}},
       std::move(send_to_node));
   records_->set_limits(options_);
-  const std::string error = records_->start(address);
+  std::string error = records_->start(address);
   if (!error.empty()) return error;
   all_.push_back(records_.get());
   return {};
