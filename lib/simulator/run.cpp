@@ -14,6 +14,7 @@
 #include "lib/simulator/child.h"
 #include "lib/simulator/load.h"
 #include "lib/simulator/output.h"
+#include "lib/simulator/watchdog.h"
 #include "sim/replay/capsule.h"
 #include "sim/workload/workload.h"
 #include "tally_commit.h"
@@ -42,6 +43,14 @@ void report_failed_check(const std::string& message) {
   _exit(code);
 }
 
+// An endless step ends like a failed CHECK, so that its story is told. A plain run goes on instead,
+// for a debugger to look at.
+RunResult run_for_story(sim::World& world) {
+  const Watchdog watchdog(&world.running_event(), INT32_MAX,
+                          [] { report_failed_check("one step of a node does not end"); });
+  return run_or_terminate(world);
+}
+
 }  // namespace
 
 int run_in_this_process(const RunSpec& spec, const ResultHandler& on_result) {
@@ -51,7 +60,7 @@ int run_in_this_process(const RunSpec& spec, const ResultHandler& on_result) {
   current_result_handler = &on_result;
   set_check_handler(report_failed_check);
   // A run that prints throws if it cannot, and the caller handles that.
-  RunResult result = spec.explain ? run_or_terminate(world) : world.run();
+  RunResult result = spec.explain ? run_for_story(world) : world.run();
   current_world = nullptr;
   const int code =
       on_result(world, result, static_cast<uint64_t>((WallClock::now() - began).count()));

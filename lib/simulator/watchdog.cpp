@@ -13,6 +13,7 @@ constexpr int64_t kTicksPerSecond = 2;
 constexpr int64_t kStuckTicksMax = 2 * kTicksPerSecond;
 
 const volatile uint64_t* volatile watched_event = nullptr;
+void (*volatile endless_handler)() = nullptr;
 volatile uint64_t last_event = 0;
 volatile int64_t stuck_ticks = 0;
 volatile int64_t ticks_left = 0;
@@ -21,7 +22,10 @@ void on_tick(int /*signal*/) {
   const uint64_t event = *watched_event;
   stuck_ticks = event != 0 && event == last_event ? stuck_ticks + 1 : 0;
   last_event = event;
-  if (stuck_ticks >= kStuckTicksMax) _exit(kExitEndlessEvent);
+  if (stuck_ticks >= kStuckTicksMax) {
+    if (endless_handler != nullptr) endless_handler();
+    _exit(kExitEndlessEvent);
+  }
   ticks_left = ticks_left - 1;
   if (ticks_left > 0) return;
   static_cast<void>(std::signal(SIGVTALRM, SIG_DFL));
@@ -30,7 +34,9 @@ void on_tick(int /*signal*/) {
 
 }  // namespace
 
-Watchdog::Watchdog(const volatile uint64_t* event, int64_t cpu_seconds_max) {
+Watchdog::Watchdog(const volatile uint64_t* event, int64_t cpu_seconds_max,
+                   void (*on_endless_event)()) {
+  endless_handler = on_endless_event;
   watched_event = event;
   last_event = 0;
   stuck_ticks = 0;
