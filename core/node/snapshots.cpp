@@ -254,6 +254,9 @@ void Snapshots::handle_pieces(Output& output) {
 void Snapshots::receive_piece(SnapshotRequest&& request) {
   // If the disk is full, ignore this piece of the snapshot. The leader will send it again.
   if (node_.storage.is_full()) return;
+  // A new node has no log until its first write is durable. If a crash left a snapshot without a
+  // log, the node would believe that its log was lost.
+  if (node_.raft->durable_index() == LogIndex(0) && !node_.raft->is_term_durable()) return;
   // Ignore the snapshot if this node has already committed everything in it. Raft made the same
   // check when the request arrived, but the commit index may have grown since then.
   if (request.id.last.index <= node_.raft->commit_index()) return;
