@@ -293,6 +293,8 @@ void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
   }
   ClientResponse relayed = response;
   relayed.request_id = forward->request_id;
+  // The leader's data has become older on its way here.
+  if (relayed.age != Duration(0)) relayed.age = kAgeUnknown;
   // The network may have duplicated the request that we forwarded. Even if the leader has refused
   // one copy, it may have executed the other. So if the leader answers "busy" or similar, tell the
   // client "outcome unknown".

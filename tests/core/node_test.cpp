@@ -1822,7 +1822,10 @@ TEST_F(NodeTest, AFollowerThatCannotStoreItsReadIndexForwardsTheRead) {
     EXPECT_TRUE(std::holds_alternative<QueryRequest>(forwarded.operation));
     return forwarded.request_id;
   };
-  receive(2, ok_response(read_from_behind(1), 5));
+  ClientResponse response = ok_response(read_from_behind(1), 5);
+  response.age = milliseconds(1);
+  receive(2, response);
+  EXPECT_EQ(answer(1)->age, kAgeUnknown);
   expect_answer(1, Outcome::kOk, Reason::kNone);
   EXPECT_EQ(first_answer(answer(1)->reply).value, 5);
 
