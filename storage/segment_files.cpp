@@ -22,7 +22,8 @@ constexpr uint64_t fill_chunk_bytes(uint64_t segment_bytes) {
 
 }  // namespace
 
-void SegmentFiles::start(const LogTail& tail) {
+void SegmentFiles::start(const LogTail& tail, uint64_t next_bytes) {
+  spare_bytes_ = next_bytes;
   current_number_ = tail.end.segment;
   current_name_ = segment_name(current_number_);
   resume_offset_ = tail.end.offset;
@@ -49,7 +50,8 @@ bool SegmentFiles::open_next(const LogPosition& log_end) {
     prepare_spare(log_end);
     return false;
   }
-  spare_state_ = SpareState::kNone;
+  spare_state_ = spare_bytes_ < segment_bytes_ ? SpareState::kNoRoom : SpareState::kNone;
+  spare_bytes_ = segment_bytes_;
   current_number_ = ++last_segment_;
   current_name_ = segment_name(current_number_);
   resume_offset_ = 0;
@@ -93,9 +95,9 @@ void SegmentFiles::create_spare() {
 }
 
 void SegmentFiles::fill_spare() {
-  CHECK(spare_state_ == SpareState::kPreparing && spare_filled_bytes_ < segment_bytes_);
+  CHECK(spare_state_ == SpareState::kPreparing && spare_filled_bytes_ < spare_bytes_);
   if (zeros_.empty()) zeros_.assign(fill_chunk_bytes(segment_bytes_), '\0');
-  const uint64_t bytes = std::min<uint64_t>(zeros_.size(), segment_bytes_ - spare_filled_bytes_);
+  const uint64_t bytes = std::min<uint64_t>(zeros_.size(), spare_bytes_ - spare_filled_bytes_);
   disk_.write(spare_name_, spare_filled_bytes_, std::as_bytes(std::span(zeros_.data(), bytes)),
               kFill);
   spare_filled_bytes_ += bytes;
@@ -158,7 +160,7 @@ SegmentFiles::Result SegmentFiles::on_disk_done(DiskToken token, DiskStatus stat
     case kCreate:
     case kTruncate: fill_spare(); break;
     case kFill:
-      if (spare_filled_bytes_ == segment_bytes_) {
+      if (spare_filled_bytes_ == spare_bytes_) {
         disk_.sync(spare_name_, kSync);
       } else {
         spare_state_ = SpareState::kPaused;

@@ -22,8 +22,9 @@ class SegmentFiles {
   SegmentFiles(Disk& disk, uint64_t segment_bytes) : disk_(disk), segment_bytes_(segment_bytes) {}
 
   // Initialises this object with the existing log files, which were found on the disk at start-up.
-  // Call this once, before all other functions.
-  void start(const LogTail& tail);
+  // Call this once, before all other functions. `next_bytes` is the size of the next segment. If it
+  // is smaller than the others, the disk counts as full once that segment is open.
+  void start(const LogTail& tail, uint64_t next_bytes);
 
   // ---- Adding segments
 
@@ -58,6 +59,7 @@ class SegmentFiles {
 
   // Returns true if the disk has no room for the next file of the log (the spare segment).
   bool lacks_room() const { return spare_state_ == SpareState::kNoRoom; }
+  uint64_t spare_bytes() const { return spare_bytes_; }
   // Tries again to prepare the next file of the log, after a full disk has made the last attempt
   // fail.
   // REQUIRES: lacks_room().
@@ -118,6 +120,7 @@ class SegmentFiles {
 
   Disk& disk_;
   const uint64_t segment_bytes_;
+  uint64_t spare_bytes_ = 0;  // the size that the spare will have
 
   uint64_t current_number_ = 0;
   std::string current_name_;

@@ -67,7 +67,13 @@ Recovered Wal::recover(const Identity& expected, StorageClient* client) {
   durable_batch_ = needs_new_log_ ? tail.last_batch : tail.end_batch;
   last_entry_ = needs_new_log_ ? result.base : tail.last;
   if (tail.needs_reset) pending_reset_ = result.base;
-  segments_.start(tail);
+  // A torn write ends its segment, and with it the reserve. Without a new one, a node with a full
+  // disk could neither vote nor learn what is committed, and so could never make room.
+  const bool needs_reserve = tail.capacity == 0 && tail.end.segment != 0 && !tail.has_spare &&
+                             disk_.free_bytes() < file_bytes_;
+  const uint64_t reserve = std::max(kSegmentBytesMin, segment_reserve_bytes(config_.segment_bytes));
+  next_file_bytes_ = needs_reserve ? segment_file_bytes(reserve) : file_bytes_;
+  segments_.start(tail, next_file_bytes_);
   snapshots_.start(identity_, client);
   end_ = tail.end;
   capacity_ = tail.capacity;
@@ -221,11 +227,11 @@ void Wal::encode_segment_header() {
   header.previous_end = end_;
   header.hard_state = hard_state_;
   header.last = last_entry_;
-  header.file_bytes = file_bytes_;
+  header.file_bytes = std::exchange(next_file_bytes_, file_bytes_);
   header.begins_repair = std::exchange(needs_new_log_, false);
   append_segment_record(header, buffer_);
   end_ = {header.number, kSegmentRecordBytes};
-  layout_ = SegmentLayout(file_bytes_);
+  layout_ = SegmentLayout(header.file_bytes);
   capacity_ = layout_.capacity();
 }
 
@@ -362,11 +368,11 @@ void Wal::retry_if_room() {
     // because they were never synced.
     std::exchange(waits_for_room_, {}) == kLogWrite ? write_part() : write_marker();
   }
-  if (segments_.lacks_room() && free_bytes >= file_bytes_) segments_.retry_if_room();
+  if (segments_.lacks_room() && free_bytes >= segments_.spare_bytes()) segments_.retry_if_room();
 }
 
 uint64_t Wal::room_needed_bytes() const {
-  if (segments_.lacks_room()) return file_bytes_;
+  if (segments_.lacks_room()) return segments_.spare_bytes();
   return waits_for_room_ ? parts_[part_index_].bytes + parts_[part_index_].marker_bytes : 0;
 }
 

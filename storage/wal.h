@@ -148,6 +148,7 @@ class Wal final : public Storage, private DiskClient {
   const WalConfig config_;
   // The size of a new log file.
   const uint64_t file_bytes_;
+  uint64_t next_file_bytes_ = 0;  // less than file_bytes_ if a restart finds no room for that
   // The object to notify when a write has completed. Set by recover().
   StorageClient* client_ = nullptr;
   // Whether write() may be called. Set by recover() if the log is intact or can be repaired.

@@ -252,8 +252,9 @@ void Snapshots::handle_pieces(Output& output) {
 // ---- Receiving a snapshot from the leader
 
 void Snapshots::receive_piece(SnapshotRequest&& request) {
-  // If the disk is full, ignore this piece of the snapshot. The leader will send it again.
-  if (node_.storage.is_full()) return;
+  // On a full disk, the node's own snapshot comes first. But after a restart, the node may not know
+  // that any of its entries are committed, and then only the leader's snapshot can make room.
+  if (node_.storage.is_full() && phase_ != Phase::kNone && !incoming_) return;
   // A new node has no log until its first write is durable. If a crash left a snapshot without a
   // log, the node would believe that its log was lost.
   if (node_.raft->durable_index() == LogIndex(0) && !node_.raft->is_term_durable()) return;

@@ -1532,6 +1532,19 @@ struct LeaderSnapshot {
   }
 };
 
+// It has applied nothing of which it could take its own, so nothing else can make room.
+TEST_F(NodeTest, AFollowerWithAFullDiskTakesTheLeadersSnapshot) {
+  start();
+  follow(2);
+  storage_.full_ = true;
+  receive(2, LeaderSnapshot().piece(0));
+  storage_.complete_snapshot();
+  node_->wake();
+  const auto* reply = last_sent_to<SnapshotReply>(2);
+  ASSERT_NE(reply, nullptr);
+  EXPECT_EQ(reply->next_piece, 1u);
+}
+
 TEST_F(NodeTest, ALeadersSnapshotReplacesLogAndState) {
   start();
   follow(2);
