@@ -76,6 +76,10 @@ constexpr Duration kGeneratedKeyLifetime = std::chrono::minutes(10);
 // random number.
 constexpr std::string_view kGeneratedKeyPrefix = "tallyctl-";
 
+// An earlier copy may wait in any node's log, so no node can speak for it.
+constexpr std::string_view kEarlierCopyMayCount =
+    " with the same key. If you have sent this before, that copy may count";
+
 constexpr std::string_view kExpiredKeyMessage =
     "tallyctl: the key has expired, so the cluster can no longer tell whether the increment was "
     "applied. Check the counter's value\n";
@@ -200,7 +204,8 @@ int print_counter_result(const ClusterFlags& flags, const CtlClient& client,
       if (inc == nullptr) {
         fmt::print(stderr, "tallyctl: no answer {}\n", failure);
       } else {
-        fmt::print(stderr, "tallyctl: not applied {}. It is safe to try again\n", failure);
+        fmt::print(stderr, "tallyctl: not applied {}. It is safe to try again{}\n", failure,
+                   inc->key.empty() ? "" : kEarlierCopyMayCount);
       }
       return kExitNotApplied;
     case Outcome::kUnknown:
@@ -493,7 +498,7 @@ std::string parse_key(const IncFlags& flags, Client::Execute::Keyed& keyed) {
   const auto time = parse_time_span(flags.lifetime);
   if (!time || *time > kKeyLifetimeMax) {
     return fmt::format(
-        "--for {}: give a number with a unit, such as 90s, 10m, 24h or 7d; at most 30d",
+        "--for {}: give a number with a unit, such as 90s, 10m, 24h or 7d; from 1s to 30d",
         flags.lifetime);
   }
   keyed.lifetime = *time;

@@ -16,7 +16,8 @@ inline constexpr std::string_view kNotAnInteger = "ERR value is not an integer o
 
 inline constexpr std::string_view kNoLeader =
     "CLUSTERDOWN NOT_APPLIED no leader has accepted this in time: an election is in progress, a "
-    "majority of the nodes is unreachable, or the leader is overloaded; it is safe to try again";
+    "majority of the nodes is unreachable, the leader is overloaded, or this node is no member; it "
+    "is safe to try again";
 inline constexpr std::string_view kBehindLeader =
     "TRYAGAIN NOT_APPLIED this node has not caught up with the leader in time; try again, or ask "
     "another node";

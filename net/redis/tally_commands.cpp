@@ -150,7 +150,7 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
       const auto time = parse_time_span(*lifetime);
       if (!time || *time > kKeyLifetimeMax) {
         return "ERR FOR is not valid. It says how long the key is remembered: give a number with a "
-               "unit, such as 90s, 10m, 24h or 7d; at most 30d";
+               "unit, such as 90s, 10m, 24h or 7d; from 1s to 30d";
       }
       keyed.lifetime = *time;
     }
@@ -269,7 +269,12 @@ void reply_to_tally_command(RedisParts& parts, RedisConnection& connection, cons
               "have been below MIN or above MAX. Nothing was changed. If you repeat it, "
               "you get the same answer. To try again, send it with another key or SEQ");
   }
-  put_failure(parts, connection, not_executed_text(done.reason));
+  std::string error(not_executed_text(done.reason));
+  // An earlier copy may wait in any node's log, so no node can speak for it.
+  if (slot.verb != RedisVerb::kTallyOpen && done.outcome == Outcome::kNotApplied) {
+    error += ". If you have sent this increment before, that copy may count: keep its key or SEQ";
+  }
+  put_failure(parts, connection, error);
 }
 
 }  // namespace tally

@@ -169,6 +169,8 @@ def test_full_disks_refuse_increments_at_once_and_reads_go_on():
                 expect(all(reply.startswith(b"-TRYAGAIN NOT_APPLIED the disks are full")
                            for reply in replies[:3]), replies)
                 expect(replies[3] == b"$1\r\n1\r\n", replies)
+                expect([b"that copy may count" in reply for reply in replies[:2]] == [False, True],
+                       replies)
 
 
 def test_a_follower_that_a_full_disk_keeps_behind_answers_reads():
