@@ -8,12 +8,15 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <condition_variable>
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
 #include <functional>
 #include <map>
+#include <mutex>
 #include <string>
+#include <thread>
 #include <variant>
 
 #include "core/text.h"
@@ -158,8 +161,22 @@ void return_freed_memory(uint64_t record_count, uint64_t& peak) {
   peak = record_count;
 }
 
+// After the server has ended, the process may still wait for a disk that hangs, and all its threads
+// block the signals. While the returned thread exists, one more signal ends the process.
+std::jthread accept_last_signal() {
+  return std::jthread([](const std::stop_token& stop) {
+    sigset_t signals;
+    sigemptyset(&signals);
+    for (const int signal : {SIGTERM, SIGINT}) sigaddset(&signals, signal);
+    pthread_sigmask(SIG_UNBLOCK, &signals, nullptr);
+    std::mutex mutex;
+    std::unique_lock lock(mutex);
+    std::condition_variable_any().wait(lock, stop, [] { return false; });
+  });
+}
+
 // Drives the server, passes it the signals, and tells a service manager how far it has come.
-void run_until_ended(PosixPlatform& platform, Server& server) {
+void run_until_ended(PosixPlatform& platform, Server& server, std::jthread& last_signal) {
   // Make all threads share one malloc arena. Two threads take turns to run the event loop. With
   // separate arenas, neither could reuse the memory that the other had freed, and the process
   // needed up to twice as much memory.
@@ -174,7 +191,7 @@ void run_until_ended(PosixPlatform& platform, Server& server) {
   server.start();
   Server::Phase announced = Server::Phase::kStarting;
   uint64_t peak_record_count = 0;
-  platform.run([&] {
+  const auto turn = [&] {
     if (server.phase() != announced) {
       announced = server.phase();
       if (!notify_service_manager(announced == Server::Phase::kRunning ? "READY=1"
@@ -184,7 +201,8 @@ void run_until_ended(PosixPlatform& platform, Server& server) {
     }
     return_freed_memory(server.record_count(), peak_record_count);
     return server.turn(server.deadline());
-  });
+  };
+  platform.run(turn, [&] { last_signal = accept_last_signal(); });
   platform.flush_log();
 }
 
@@ -208,6 +226,7 @@ int run(int argc, char** argv, const StateMachine& machine, LeaderListener* list
   }
   ServerOptions options;
   const size_t descriptor_limit = raise_descriptor_limit();
+  std::jthread last_signal;  // outlives the disks
   PosixPlatform platform;
   const std::string error = make_options(platform, flags, descriptor_limit, options);
   if (!error.empty()) {
@@ -227,7 +246,7 @@ int run(int argc, char** argv, const StateMachine& machine, LeaderListener* list
   Server server(platform, options, machine, [&](ServerOptions& fresh) {
     return make_options(platform, flags, descriptor_limit, fresh);
   });
-  run_until_ended(platform, server);
+  run_until_ended(platform, server, last_signal);
   const std::string& failure = server.failure();
   if (failure.empty()) return kExitOk;
   print_error(program, failure);

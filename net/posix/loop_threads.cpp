@@ -4,14 +4,14 @@
 
 namespace tally {
 
-void LoopThreads::run(const std::function<bool()>& turn) {
+void LoopThreads::run(const std::function<bool()>& turn, const std::function<void()>& on_end) {
   driver_ = std::this_thread::get_id();
-  std::thread other([&] { drive(turn); });
-  drive(turn);
+  std::thread other([&] { drive(turn, on_end); });
+  drive(turn, on_end);
   other.join();
 }
 
-void LoopThreads::drive(const std::function<bool()>& turn) {
+void LoopThreads::drive(const std::function<bool()>& turn, const std::function<void()>& on_end) {
   const std::thread::id self = std::this_thread::get_id();
   std::unique_lock lock(mutex_);
   while (!ended_) {
@@ -24,6 +24,7 @@ void LoopThreads::drive(const std::function<bool()>& turn) {
     lock.lock();
     if (driver_ != self || should_continue) continue;
     ended_ = true;
+    if (on_end) on_end();
     changed_.notify_all();
   }
 }

@@ -30,7 +30,8 @@ class LoopThreads {
   // Runs the event loop: calls `turn` for each iteration, until it returns false. If the thread
   // gets stuck in a blocking call, a second thread continues the loop. Returns when both have
   // finished.
-  void run(const std::function<bool()>& turn);
+  // `on_end` is called after the last turn, while the other thread may still be blocked.
+  void run(const std::function<bool()>& turn, const std::function<void()>& on_end = {});
 
   // Runs `block`, a function that may block, such as a disk sync. If it takes too long, another
   // thread takes over the event loop and this function returns false. The caller must then not
@@ -44,7 +45,7 @@ class LoopThreads {
   bool may_block();
 
  private:
-  void drive(const std::function<bool()>& turn);
+  void drive(const std::function<bool()>& turn, const std::function<void()>& on_end);
   void stand_by(std::unique_lock<std::mutex>& lock);
 
   const Duration check_interval_;

@@ -52,7 +52,9 @@ class PosixPlatform final : public Platform {
 
   // Calls `turn` until it returns false. If it hangs in DataDirectory::run_held(), a second thread
   // goes on calling it. May be called once.
-  void run(const std::function<bool()>& turn) { threads_.run(turn); }
+  void run(const std::function<bool()>& turn, const std::function<void()>& on_end = {}) {
+    threads_.run(turn, on_end);
+  }
   // Takes over `fd`, a connected stream socket that does not block.
   std::unique_ptr<Socket> adopt(int fd) { return adopt_socket(sockets_, fd); }
   // Every poll() also handles the descriptors of this loop.
