@@ -59,6 +59,16 @@ groups:
             What to do: read the last lines that the node has written to stderr, and start it again. If
             its disk is lost, put another node in its place with 'tallyctl members replace'.
 
+      - alert: TallyDiskHangs
+        expr: tally_disk_stalled_seconds{job=~"tally.*"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "the disk of node {{ $labels.instance }} does not finish its writes"
+          description: >-
+            What it means: the node stores no new increments, and does not count towards a majority.
+            What to do: check the disk, and stop no other node meanwhile.
+
       - alert: TallyDiskFull
         expr: tally_disk_full{job=~"tally.*"} == 1
         for: 1m

@@ -292,6 +292,12 @@ std::string warnings_text(const net::Status& status) {
         "bytes)\n",
         status.id(), status.disk_needed_bytes(), status.disk_free_bytes());
   }
+  if (status.disk_stalled_seconds() > 0) {
+    text += fmt::format(
+        "node {}: its disk has not finished a write for {} seconds, so it does not count towards a "
+        "majority. Check the disk, and stop no other node\n",
+        status.id(), status.disk_stalled_seconds());
+  }
   if (status.quorum_full()) {
     text += fmt::format(
         "node {}: is the leader, but refuses increments because a majority of the nodes have full "
@@ -576,15 +582,18 @@ Handover hand_over(const ClusterFlags& flags, const Cluster& cluster, uint64_t t
             .leader = leader->id(),
             .error = fmt::format("node {}: {}", leader->id(), error)};
   }
+  bool is_known_to_lead = true;
   while (cluster.platform->now() < until) {
-    const auto answers = ask_status(cluster, std::min(left_until(cluster, until), kPollTimeout));
+    const auto answers = ask_status(cluster, kPollTimeout);
     const net::Status* now = find_leader(answers);
-    if (now != nullptr && now->id() != leader->id() && now->term() > leader->term()) {
+    const net::Status* witness = now != nullptr ? now : find_follower(answers);
+    if (witness != nullptr && witness->leader() != leader->id() &&
+        witness->term() > leader->term()) {
       // A new leader was elected. This is a success if it is the node that the user has asked for,
       // or if the user has named no node (`to` is 0).
-      return {.exit = to == 0 || now->id() == to ? kExitDone : kExitNotApplied,
-              .leader = now->id(),
-              .term = now->term()};
+      return {.exit = to == 0 || witness->leader() == to ? kExitDone : kExitNotApplied,
+              .leader = witness->leader(),
+              .term = witness->term()};
     }
     if (now != nullptr && now->id() == leader->id() && now->term() > leader->term()) {
       return {.leader = now->id(),
@@ -596,12 +605,18 @@ Handover hand_over(const ClusterFlags& flags, const Cluster& cluster, uint64_t t
     }
     const bool has_given_up =
         now != nullptr && now->id() == leader->id() && now->transfer_to() == 0;
+    is_known_to_lead = now != nullptr && now->id() == leader->id();
     if (has_given_up) break;
     sleep_for(*cluster.platform, std::min(left_until(cluster, until), kPollInterval));
   }
+  if (!is_known_to_lead) {
+    return {.error = fmt::format("node {} has begun to hand over, but no node names a leader now. "
+                                 "'tallyctl status' shows the state of the nodes",
+                                 leader->id())};
+  }
   return {.leader = leader->id(),
           .error = fmt::format("node {} is still the leader, because no other node took over in "
-                               "time. 'tallyctl status' shows which nodes are down or behind",
+                               "time. 'tallyctl status' shows which nodes are down, behind or full",
                                leader->id())};
 }
 

@@ -474,6 +474,16 @@ const net::Status* find_leader(const std::vector<NodeAnswer>& answers) {
   return leader;
 }
 
+const net::Status* find_follower(const std::vector<NodeAnswer>& answers) {
+  const net::Status* follower = nullptr;
+  for (const NodeAnswer& answer : answers) {
+    const net::Status& status = answer.message.status();
+    if (status.leader() == status.id() || !is_connected(status, status.leader())) continue;
+    if (follower == nullptr || status.term() > follower->term()) follower = &status;
+  }
+  return follower;
+}
+
 const net::Status* find_best_informed_node(const std::vector<NodeAnswer>& answers) {
   if (const net::Status* leader = find_leader(answers)) return leader;
   const net::Status* best = nullptr;
@@ -495,9 +505,19 @@ std::string explain_missing_leader(const std::vector<NodeAnswer>& answers) {
   constexpr std::string_view kElecting =
       "there is no leader at the moment. The nodes usually elect a leader within a few seconds, so "
       "try again. If there is still no leader, check the nodes' log output for the reason";
+  const net::Status* follower = find_follower(answers);
+  for (const NodeAnswer& answer : answers) {
+    if (follower == nullptr || follower->leader() != answer.id.value()) continue;
+    if (answer.error.empty()) continue;
+    return fmt::format(
+        "node {} follows node {}, but this client gets no answer from that node at {}. Check "
+        "--peers. If the node has just failed, the others will soon elect a leader",
+        follower->id(), follower->leader(), answer.address);
+  }
   const net::Status* status = find_best_informed_node(answers);
   if (status == nullptr) return std::string(kElecting);
   size_t voters = 0;
+  size_t unfit_count = 0;
   std::vector<uint64_t> silent;
   for (const net::Member& member : status->members()) {
     if (!member.votes()) continue;
@@ -508,10 +528,22 @@ std::string explain_missing_leader(const std::vector<NodeAnswer>& answers) {
                  (!answer.error.empty() || answer.message.status().role() == "waiting");
         });
     if (is_silent) silent.push_back(member.id());
+    for (const NodeAnswer& answer : answers) {
+      const net::Status& own = answer.message.status();
+      const bool is_unfit = own.repairing() || own.disk_stalled_seconds() > 0;
+      if (own.id() == member.id() && is_unfit && !is_silent) ++unfit_count;
+    }
   }
   const size_t majority = majority_of(voters);
   const size_t running = voters - silent.size();
-  if (running >= majority) return std::string(kElecting);
+  if (running >= majority + unfit_count) return std::string(kElecting);
+  if (running >= majority) {
+    return fmt::format(
+        "there is no leader, because only {} of {} voters can vote, and a majority is {}. "
+        "'tallyctl status' shows whose disk is damaged or hangs{}{}",
+        running - unfit_count, voters, majority,
+        silent.empty() ? "" : ". Start these nodes: ", fmt::join(silent, ", "));
+  }
   return fmt::format(
       "there is no leader, because only {} of {} voters {}, and a majority is {}. Restart {} of "
       "these nodes with {} old data: {}. If the data is lost for good, see 'When a majority is "

@@ -259,6 +259,9 @@ bool is_connected(const net::Status& leader, uint64_t node);
 // Returns the status of the leader with the highest term. Returns null if no node says that it is
 // the leader.
 const net::Status* find_leader(const std::vector<NodeAnswer>& answers);
+// Returns the status of the node with the highest term among those that are connected to a leader
+// other than themselves, or null. It names the leader even if that cannot be reached from here.
+const net::Status* find_follower(const std::vector<NodeAnswer>& answers);
 
 // Returns the status of the node that knows best who the members are. This is the leader or, if
 // there is none, the member with the longest log. Returns null if no answer lists any members.

@@ -296,6 +296,7 @@ std::string HostedGroup::after_step() {
   const Time at = now();
   metrics_.on_step(at, *node_, !held_requests_.empty());
   log_.on_step(at, *node_, *wal_, directory_);
+  readiness_.on_writes(node_->last_output().persist_number, node_->durable_persist_number(), at);
   for (const Note& note : node_->last_notes()) {
     if (note.kind == NoteKind::impossible_entry && transport_->links().is_outdated()) {
       return fmt::format(
@@ -531,7 +532,7 @@ void HostedGroup::on_status_request(net::Status& status) {
   status.set_sessions_refused(sessions_.refused_count());
   metrics_.add_to(status);
   log_.add_to(status, now());
-  readiness_.judge(raft, status);
+  readiness_.judge(raft, now(), status);
 }
 
 void HostedGroup::write_status_file() {

@@ -176,6 +176,9 @@ std::vector<MetricFamily> Metrics::collect(const net::Status& status) const {
   add_gauge(families, "tally_disk_full",
             "1 while this node cannot store increments because its disk is full",
             status.disk_full());
+  add_gauge(families, "tally_disk_stalled_seconds",
+            "For how long the disk has finished none of the log's writes. 0 below three seconds",
+            status.disk_stalled_seconds());
   add_gauge(families, "tally_quorum_full",
             "1 while this leader refuses increments because too many voters have a full disk, or "
             "some have a full disk and others do not answer",

@@ -9,16 +9,12 @@ namespace tally {
 namespace {
 
 const char* role_text(const Raft& raft) {
-  switch (raft.role()) {
-    case Raft::Role::kLeader: return "leader";
-    case Raft::Role::kFollower:
-      if (raft.members().list().empty()) return "waiting";
-      if (raft.members().find(raft.id()) == nullptr) return "removed";
-      return raft.members().is_voter(raft.id()) ? "follower" : "learner";
-    case Raft::Role::kPreCandidate:
-    case Raft::Role::kCandidate: return "candidate";
-  }
-  return "?";
+  if (raft.is_leader()) return "leader";
+  if (raft.members().list().empty()) return "waiting";
+  // It campaigns until it knows that its removal is committed, which it may never learn.
+  if (raft.members().find(raft.id()) == nullptr) return "removed";
+  if (raft.role() != Raft::Role::kFollower) return "candidate";
+  return raft.members().is_voter(raft.id()) ? "follower" : "learner";
 }
 
 }  // namespace

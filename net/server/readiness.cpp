@@ -13,6 +13,7 @@ namespace {
 
 // A little less than the time between two reports of a peer.
 constexpr Duration kLagMax = std::chrono::milliseconds(900);
+constexpr std::chrono::seconds kStallMin{3};
 
 }  // namespace
 
@@ -21,7 +22,19 @@ void Readiness::on_commit_index(NodeId peer, LogIndex index, Time now) {
   if (now - commits.next_reported_at >= kLagMax) commits = {commits.next, index, now};
 }
 
-void Readiness::judge(const Raft& raft, net::Status& status) const {
+void Readiness::on_writes(uint64_t count, uint64_t durable_count, Time now) {
+  if (write_count_ <= durable_write_count_ || durable_count > durable_write_count_) {
+    writing_since_ = now;
+  }
+  write_count_ = std::max(write_count_, count);
+  durable_write_count_ = durable_count;
+}
+
+void Readiness::judge(const Raft& raft, Time now, net::Status& status) const {
+  const auto waited = std::chrono::floor<std::chrono::seconds>(now - writing_since_);
+  if (write_count_ > durable_write_count_ && !status.disk_full() && waited >= kStallMin) {
+    status.set_disk_stalled_seconds(static_cast<uint64_t>(waited.count()));
+  }
   std::vector<NodeId> answering{raft.id()};
   for (const net::Status::Peer& peer : status.peers()) {
     if (peer.connected() && !peer.silent()) answering.emplace_back(peer.id());
@@ -33,7 +46,17 @@ void Readiness::judge(const Raft& raft, net::Status& status) const {
 std::string Readiness::problem(const net::Status& status) const {
   if (status.role() == "waiting") return "the node is waiting to be added to its group";
   if (status.role() == "removed") return "the node is no member of its group";
-  if (status.leader() == 0) return "no leader is known";
+  if (const uint64_t seconds = status.disk_stalled_seconds()) {
+    return fmt::format("the disk has not finished a write for {} seconds", seconds);
+  }
+  if (status.leader() == 0) {
+    // A node may hear nothing after the first step of its removal, in which it still votes.
+    const bool is_leaving =
+        status.changing_members() &&
+        std::ranges::count(status.members(), status.id(), &net::Member::id) == 0;
+    return is_leaving ? "the node is no member of its group, or is about to be removed"
+                      : "no leader is known";
+  }
   if (!status.obstacle().empty()) return printable(status.obstacle());
   if (status.applied_index() == 0) return "no log entry has been applied yet";
   if (status.disk_full()) {

@@ -13,8 +13,10 @@ class Readiness {
  public:
   // A peer has reported its commit index.
   void on_commit_index(NodeId peer, LogIndex index, Time now);
-  // Fills in `lacks_quorum` and `not_ready` from the rest of `status`.
-  void judge(const Raft& raft, net::Status& status) const;
+  // The node has asked for this many writes to its log, and this many of them are durable.
+  void on_writes(uint64_t count, uint64_t durable_count, Time now);
+  // Fills in `lacks_quorum`, `disk_stalled_seconds` and `not_ready` from the rest of `status`.
+  void judge(const Raft& raft, Time now, net::Status& status) const;
 
  private:
   // A node is behind if it has not applied `due`, which was committed about a second ago or more.
@@ -26,6 +28,9 @@ class Readiness {
   std::string problem(const net::Status& status) const;
 
   std::map<NodeId, Commits> commits_;
+  uint64_t write_count_ = 0;
+  uint64_t durable_write_count_ = 0;
+  Time writing_since_;  // without progress
 };
 
 }  // namespace tally

@@ -48,7 +48,7 @@ std::string prepare_parent_directory(Platform& platform, const std::string& path
   return fmt::format(
       "--data: {0} contains the file {1}, but with several groups, it may contain only a directory "
       "for each group. If this node has had a single group so far, move all files into {0}/NAME, "
-      "where NAME is the name of that group",
+      "where NAME is the name of that group. Otherwise move this file elsewhere",
       path, files.front());
 }
 

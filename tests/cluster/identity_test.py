@@ -182,6 +182,27 @@ def test_status_names_the_survivor_if_wiped_nodes_have_founded_a_new_cluster():
         cluster.assert_running()
 
 
+def test_a_leader_that_only_the_client_cannot_reach_is_still_a_leader():
+    with Cluster(BIN, flags=FAST) as cluster, socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        target = cluster.wait_leader() % 3 + 1
+        peers = cluster.peers().replace(cluster.address(target),
+                                        f"127.0.0.1:{unused.getsockname()[1]}")
+        cluster.wait_equal()
+        said = cluster.ctl("transfer", str(target), peers=peers).stdout
+        expect(said.startswith(f"node {target} is the leader"), said)
+        said = cluster.ctl("status", peers=peers, code=3).stderr
+        expect(f"follows node {target}, but this client gets no answer" in said, said)
+
+
+def test_a_removed_follower_keeps_saying_that_it_is_no_member():
+    with Cluster(BIN, flags=FAST) as cluster:
+        removed = cluster.wait_leader() % 3 + 1
+        cluster.ctl("members", "remove", str(removed))
+        time.sleep(1.5)  # its election timeout passes
+        expect("no member" in readiness(cluster, removed), readiness(cluster, removed))
+
+
 def test_a_node_is_ready_only_while_it_can_answer():
     slow = ("--election-timeout-ms", "2000", "--heartbeat-ms", "50", "--segment-bytes", "65536")
     with Cluster(BIN, flags=slow, nodes=4, starts=3) as cluster:

@@ -112,6 +112,26 @@ def test_a_frozen_file_system_does_not_stop_the_answers(switches, environment):
             (switches / "frozen").unlink()
         wait_for(lambda: "reloaded" in cluster.log(1), "the line that had to wait")
         expect(cluster.ctl("inc", "hits").stdout == "2\n", "afterwards")
+        cluster.stop(1)  # the first signal is still a planned stop
+
+
+@on_an_odd_system
+def test_a_disk_that_hangs_is_named_and_does_not_keep_the_process(switches, environment):
+    with Cluster(BIN, nodes=1, flags=FAST, environment=environment) as cluster:
+        cluster.wait_leader()
+        cluster.ctl("inc", "hits")
+        (switches / "frozen").touch()
+        cluster.ctl("--timeout-ms", "500", "inc", "hits", code=4)
+        wait_for(lambda: "its disk has not finished" in cluster.ctl("status", code=None).stdout,
+                 "the warning")
+        process = cluster.processes[1]
+
+        def ends_on_a_signal():
+            process.terminate()
+            time.sleep(0.3)
+            return process.poll() is not None
+        wait_for(ends_on_a_signal, "the end of the process")
+        cluster.kill(1)
 
 
 @on_an_odd_system

@@ -13,6 +13,7 @@ tests:
       - {series: 'tally_term{job="tally", instance="a"}', values: "1x60 2x60"}
       - {series: 'tally_quorum_full{job="tally", instance="a"}', values: "0x120"}
       - {series: 'tally_disk_full{job="tally", instance="a"}', values: "0x120"}
+      - {series: 'tally_disk_stalled_seconds{job="tally", instance="a"}', values: "0x120"}
       - {series: 'tally_disk_free_bytes{job="tally", instance="a"}', values: "10000000-100x120"}
       - {series: 'tally_repairing{job="tally", instance="a"}', values: "0x120"}
       - {series: 'tally_index{job="tally", instance="a", what="commit"}', values: "0+9000x120"}
@@ -49,6 +50,7 @@ tests:
       - {series: 'tally_term{job="tally", instance="a"}', values: "1+1x120"}
       - {series: 'tally_quorum_full{job="tally", instance="a"}', values: "1x120"}
       - {series: 'tally_disk_full{job="tally", instance="a"}', values: "1x120"}
+      - {series: 'tally_disk_stalled_seconds{job="tally", instance="a"}', values: "3+60x120"}
       - {series: 'tally_disk_free_bytes{job="tally", instance="a"}', values: "1000000-5000x120"}
       - {series: 'tally_repairing{job="tally", instance="a"}', values: "1x120"}
       - {series: 'tally_index{job="tally", instance="a", what="commit"}', values: "200000+9000x120"}
@@ -74,6 +76,7 @@ tests:
           - {labels: '{alertname="TallyDamagedData"}', value: 1}
           - {labels: '{alertname="TallyDiskFillsUp"}', value: 1}
           - {labels: '{alertname="TallyDiskFull"}', value: 1}
+          - {labels: '{alertname="TallyDiskHangs"}', value: 1}
           - {labels: '{alertname="TallyLimitNear"}', value: 1}
           - {labels: '{alertname="TallyMajorityDown"}', value: 1}
           - {labels: '{alertname="TallyManyElections"}', value: 1}

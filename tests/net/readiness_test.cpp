@@ -24,11 +24,11 @@ class ReadinessTest : public testing::Test {
     leader.set_connected(true);
   }
 
-  std::string not_ready() {
+  std::string not_ready(Time now = Time()) {
     RaftConfig config;
     config.id = NodeId(1);
     config.voters = {NodeId(1), NodeId(2), NodeId(3)};
-    readiness_.judge(Raft(config, {}, Log({}, {}), {}, Time(), 0), status_);
+    readiness_.judge(Raft(config, {}, Log({}, {}), {}, Time(), 0), now, status_);
     return status_.not_ready();
   }
 
@@ -44,6 +44,16 @@ TEST_F(ReadinessTest, AFollowerIsBehindOnlyIfItLacksWhatWasCommittedASecondAgo) 
   EXPECT_THAT(not_ready(), HasSubstr("it has applied 10 of 900 log entries"));
   status_.set_applied_index(500);
   EXPECT_EQ(not_ready(), "");
+}
+
+TEST_F(ReadinessTest, ADiskHangsOnlyIfItFinishesNoWriteForSeconds) {
+  readiness_.on_writes(1, 1, Time(seconds(1)));
+  EXPECT_EQ(not_ready(Time(seconds(9))), "");
+  readiness_.on_writes(2, 1, Time(seconds(10)));
+  readiness_.on_writes(3, 2, Time(seconds(12)));
+  readiness_.on_writes(4, 2, Time(seconds(13)));
+  EXPECT_EQ(not_ready(Time(seconds(14))), "");
+  EXPECT_THAT(not_ready(Time(seconds(16))), HasSubstr("not finished a write for 4 seconds"));
 }
 
 TEST_F(ReadinessTest, ANodeWithAnExpiredCertificateIsNotReady) {
