@@ -7,14 +7,17 @@
 #include <cstdio>
 #include <cstdlib>
 #include <memory>
+#include <optional>
 
 #include "core/check.h"
 #include "core/counter/history.h"
 #include "core/text.h"
 #include "lib/simulator/child.h"
+#include "lib/simulator/crash_reports.h"
 #include "lib/simulator/load.h"
 #include "lib/simulator/output.h"
 #include "lib/simulator/watchdog.h"
+#include "sim/foreign/system.h"
 #include "sim/replay/capsule.h"
 #include "sim/workload/workload.h"
 #include "tally_commit.h"
@@ -43,9 +46,11 @@ void report_failed_check(const std::string& message) {
   _exit(code);
 }
 
-// An endless step ends like a failed CHECK, so that its story is told. A plain run goes on instead,
-// for a debugger to look at.
+// An endless step or a crash ends like a failed CHECK, so that its story is told. A plain run of
+// Tally leaves both to a debugger.
 RunResult run_for_story(sim::World& world) {
+  std::optional<CrashReports> crash_reports;
+  if (!sim::has_own_system()) crash_reports.emplace();  // simulate() has them for any other
   const Watchdog watchdog(&world.running_event(), INT32_MAX,
                           [] { report_failed_check("one step of a node does not end"); });
   return run_or_terminate(world);

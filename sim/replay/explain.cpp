@@ -68,6 +68,18 @@ const Story::NodeState* commit_of_entry(const RunResult& result, const Story& st
   return commit == states.end() ? nullptr : &*commit;
 }
 
+// Returns the event in which a client sent a request or got an answer, or 0 if there is none.
+uint64_t event_of_client(const Story& story, uint32_t client, int64_t at_ns) {
+  const VirtualTime at{Duration(at_ns)};
+  if (const uint64_t event = story.client_event_at(client, at)) return event;
+  // A client inside a node's process has lines, but the events are those of its host.
+  const std::string who = fmt::format("client {}", client);
+  for (const Story::Line& line : story.lines()) {
+    if (line.at == at && line.who == who) return line.event;
+  }
+  return 0;
+}
+
 // To explain a violation, we start from its symptoms, such as a wrong answer to a client, and trace
 // back their causes. This function returns the events to start from.
 std::vector<uint64_t> root_events(const RunResult& result, const Story& story) {
@@ -75,10 +87,8 @@ std::vector<uint64_t> root_events(const RunResult& result, const Story& story) {
   std::vector<uint64_t> events;
   const std::vector<InvolvedRequest> involved = involved_requests(result);
   for (const InvolvedRequest& one : involved) {
-    events.push_back(story.client_event_at(one.client, VirtualTime(Duration(one.invoke_ns))));
-    if (one.return_ns) {
-      events.push_back(story.client_event_at(one.client, VirtualTime(Duration(*one.return_ns))));
-    }
+    events.push_back(event_of_client(story, one.client, one.invoke_ns));
+    if (one.return_ns) events.push_back(event_of_client(story, one.client, *one.return_ns));
   }
   if (violation.oracle == "exactly-once" && !involved.empty()) {
     const std::vector<uint64_t> told = story.events_containing(involved.front().words);
@@ -182,11 +192,19 @@ std::vector<Story::Line> from_first_fault(const std::vector<RequestMatcher>& mat
   if (fault == lines.end()) return lines;
   const auto elected = std::find_if(std::make_reverse_iterator(fault), lines.rend(), is_election);
   std::vector<Story::Line> kept;
+  std::vector<Story::Line>
+      effects;  // a fault is traced after what it does at once, such as a drill
   for (auto line = lines.begin(); line != fault; ++line) {
     const bool is_last_election = elected != lines.rend() && &*line == &*elected;
-    if (is_last_election || mentions_request(matchers, *line)) kept.push_back(*line);
+    if (line->event == fault->event) {
+      effects.push_back(*line);
+    } else if (is_last_election || mentions_request(matchers, *line)) {
+      kept.push_back(*line);
+    }
   }
-  kept.insert(kept.end(), fault, lines.end());
+  kept.push_back(*fault);
+  kept.insert(kept.end(), effects.begin(), effects.end());
+  kept.insert(kept.end(), fault + 1, lines.end());
   return kept;
 }
 
@@ -216,7 +234,8 @@ bool is_repeat(const Story::Line& line, ActionCounts& action_counts) {
   constexpr std::string_view kArrow = " -> ";
   std::string_view rest = line.text;
   const size_t arrow = rest.find(kArrow);
-  if (arrow != std::string_view::npos) rest.remove_prefix(arrow + kArrow.size());
+  // If a message has no effect, what matters is the message, which may be a refusal.
+  if (arrow != std::string_view::npos && !line.is_idle()) rest.remove_prefix(arrow + kArrow.size());
   bool repeat = line.who != "fault";
   while (!rest.empty()) {
     const size_t end = std::min(rest.find("; "), rest.size());

@@ -6,9 +6,11 @@
 #include <utility>
 
 #include "core/draw.h"
+#include "core/text.h"
 #include "sim/plan/streams.h"
 #include "sim/tally/tally_host.h"
 #include "sim/workload/workload.h"
+#include "sim/world/narrator.h"
 #include "sim/world/oracles.h"
 #include "sim/world/sim_clients.h"
 
@@ -41,16 +43,16 @@ std::optional<NodeId> node_of_local_lane(uint64_t lane, const Params& params) {
   return NodeId(lane - last_ordinary);
 }
 
-LocalReads::LocalReads(uint64_t seed, const Params& params, EventQueue& queue, Workload& workload,
-                       Oracles& oracles)
-    : seed_(seed),
-      params_(params.workload()),
-      has_counters_(has_counters(params)),
-      clock_rate_ppm_max_(params.clock().rate_ppm_max()),
-      queue_(queue),
+LocalReads::LocalReads(const HostEnv& env, Workload& workload, Oracles& oracles)
+    : seed_(env.seed),
+      params_(env.params.workload()),
+      has_counters_(has_counters(env.params)),
+      clock_rate_ppm_max_(env.params.clock().rate_ppm_max()),
+      queue_(env.queue),
+      network_(env.network),
       workload_(workload),
       oracles_(oracles),
-      readers_(static_cast<size_t>(params.nodes())) {
+      readers_(static_cast<size_t>(env.params.nodes())) {
   const uint64_t first_lane = last_ordinary_lane(params_) + 1;
   for (size_t host = 0; host < readers_.size(); ++host) {
     readers_[host].id.lane = first_lane + host;
@@ -86,6 +88,7 @@ std::optional<Envelope> LocalReads::begin_read(uint32_t host) {
   reader.committed = oracles_.committed_index();
   reader.index.reset();
   schedule_next(host);
+  trace(reader, nullptr);
   ClientRequest request;
   request.request_id = reader.id.sequence;
   if (reader.read_kind == ReadKind::kReadIndex) {
@@ -199,7 +202,24 @@ LogIndex LocalReads::committed_before(Duration age) const {
 void LocalReads::record_answer(const Reader& reader, OperationResult result) {
   result.invoke_ns = reader.invoke_ns;
   result.return_ns = queue_.now().time_since_epoch().count();
+  trace(reader, &result);
   completed_reads_.push_back({reader.id, reader.read, std::move(result)});
+}
+
+// Writes a line about the beginning of a read, or about its `answer`.
+void LocalReads::trace(const Reader& reader, const OperationResult* answer) const {
+  Narrator* narrator = network_.narrator();
+  if (narrator == nullptr) return;
+  const uint64_t node = reader.id.lane - readers_.front().id.lane + 1;
+  const std::string query = workload_.query_text(workload_.request(reader.id, reader.read));
+  std::string text = fmt::format("asks n{} within its process: {}", node, query);
+  if (answer != nullptr) {
+    text = fmt::format("from n{}: {} for '{}', after entry {}", node,
+                       answer->reply.empty() ? "no reply" : workload_.reply_text(answer->reply),
+                       query, answer->index.value());
+  }
+  narrator->write_line(queue_.now(), fmt::format("client {}", client_of_lane(reader.id.lane)),
+                       printable(text));
 }
 
 void LocalReads::finish() {

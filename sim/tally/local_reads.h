@@ -19,6 +19,7 @@
 #include "core/wire/message.h"
 #include "sim/plan/scenario.pb.h"
 #include "sim/world/event_queue.h"
+#include "sim/world/host.h"
 #include "sim/world/workload.h"
 
 namespace tally::sim {
@@ -33,8 +34,7 @@ std::optional<NodeId> node_of_local_lane(uint64_t lane, const Params& params);
 
 class LocalReads {
  public:
-  LocalReads(uint64_t seed, const Params& params, EventQueue& queue, Workload& workload,
-             Oracles& oracles);
+  LocalReads(const HostEnv& env, Workload& workload, Oracles& oracles);
 
   // Schedules the first read on each host. Does nothing if the parameter workload.local_read_ms is
   // 0.
@@ -108,6 +108,7 @@ class LocalReads {
   LogIndex committed_before(Duration age) const;
   void check_rejection(uint32_t host, const ClientResponse& answer);
   void record_answer(const Reader& reader, OperationResult result);
+  void trace(const Reader& reader, const OperationResult* answer) const;
   static bool allows_old_data(const Reader& reader) {
     return reader.read_kind == ReadKind::kStale || reader.token.index != LogIndex(0);
   }
@@ -117,6 +118,7 @@ class LocalReads {
   const bool has_counters_;
   const int64_t clock_rate_ppm_max_;
   EventQueue& queue_;
+  SimNetwork& network_;
   Workload& workload_;
   Oracles& oracles_;
   // One simulated client for each host, indexed by host number. Each client reads from the node on

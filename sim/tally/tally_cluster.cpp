@@ -11,7 +11,7 @@ TallyCluster::TallyCluster(const HostEnv& env, Workload& workload, NoHosts)
     : env_(env),
       workload_(workload),
       oracles_(env.params),
-      local_reads_(env.seed, env.params, env.queue, workload, oracles_),
+      local_reads_(env, workload, oracles_),
       directories_(env.params) {}
 
 TallyCluster::TallyCluster(const HostEnv& env, Workload& workload)

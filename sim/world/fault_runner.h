@@ -87,6 +87,8 @@ class FaultRunner {
   // How many faults of the plan had no effect, for example because the node that should crash was
   // already down. The count is complete after stop().
   uint64_t no_effect_count() const { return no_effect_count_; }
+  // The first fault whose condition has not become true in time, or null. Valid after stop().
+  const Fault* first_untriggered() const { return first_untriggered_; }
   // Returns true once any fault has begun.
   bool has_begun() const { return has_begun_; }
   // Returns since when nothing has changed, and no fault has acted but crashes that leave a quorum.
@@ -184,6 +186,7 @@ class FaultRunner {
   bool has_begun_ = false;
   uint64_t down_count_ = 0;
   uint64_t no_effect_count_ = 0;
+  const Fault* first_untriggered_ = nullptr;
   // How many times damage() has really changed a disk.
   uint64_t damage_count_ = 0;
   // When a fault last began or ended, or a node went down by itself.

@@ -100,8 +100,9 @@ void FaultRunner::disarm(size_t position) {
 void FaultRunner::cancel_fault(size_t position, const std::string& reason) {
   disarm(position);
   ++no_effect_count_;
-  if (!env_.narrator.is_enabled()) return;
   const Fault& fault = env_.plan[position];
+  if (first_untriggered_ == nullptr) first_untriggered_ = &fault;
+  if (!env_.narrator.is_enabled()) return;
   env_.narrator.write_line(
       env_.queue.now(), "fault",
       fmt::format("{} (never triggered): it would have begun {}, but that did not happen {}",

@@ -1,4 +1,7 @@
 // This file computes the verdict on a run after its last event.
+#include <fmt/format.h>
+
+#include "sim/plan/plan.h"
 #include "sim/world/world.h"
 
 namespace tally::sim {
@@ -34,6 +37,10 @@ void World::check_if_vacuous() {
     result_.reason = "the clients received too few answers to check";
   } else if (!spec_.plan.empty() && fired == 0) {
     result_.reason = "none of the planned faults had an effect";
+    if (const Fault* fault = faults_.first_untriggered()) {
+      result_.reason += fmt::format("; fault {} was to begin {}, which never happened", fault->id(),
+                                    trigger_text(fault->trigger()));
+    }
   }
   if (!result_.reason.empty()) result_.verdict = RunResult::Verdict::kVacuous;
 }

@@ -422,7 +422,8 @@ TEST(Vacuity, ARunInWhichNoPlannedFaultFiresIsVacuous) {
       run(short_spec("fault { kind: CRASH target { node: 1 } trigger { when { "
                      "committed: 99999 } } }"));
   EXPECT_EQ(result.verdict, RunVerdict::kVacuous);
-  EXPECT_EQ(result.reason, "none of the planned faults had an effect");
+  EXPECT_TRUE(result.reason.starts_with("none of the planned faults had an effect; fault 1 was"));
+  EXPECT_NE(result.reason.find("99999"), std::string::npos) << result.reason;
   EXPECT_EQ(result.faults_without_effect, 1u);
 }
 
