@@ -161,7 +161,11 @@ class Sweep {
 
   void stop_worker(Worker& worker) {
     if (worker.pid < 0) return;
+#ifdef TALLY_COVERAGE
+    shared_->next_seed.store(options_.last_seed + 1);  // it must live to write its counters
+#else
     kill(worker.pid, SIGKILL);
+#endif
     waitpid(worker.pid, nullptr, 0);
     close(worker.pipe_fd);
     worker.pid = -1;

@@ -16,6 +16,8 @@ import sys
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
 FOLDERS = ("core", "storage", "net")
+# The simulator replaces Linux and OpenSSL, so these folders do not count towards the total.
+REPLACED = ("net/posix/", "net/tls/")
 
 # For each line that has code: whether it was executed.
 Lines = dict[int, bool]
@@ -46,11 +48,12 @@ def print_table(files: dict[str, Lines]) -> None:
     for name in sorted(files):
         print_row(name, list(files[name].values()))
     print()
-    for folder in FOLDERS:
-        executed = [is_executed for name, lines in files.items() if name.startswith(folder + "/")
-                    for is_executed in lines.values()]
-        if executed:
-            print_row(folder + "/", executed)
+    counted = {name: lines for name, lines in files.items() if not name.startswith(REPLACED)}
+    totals = {folder + "/": folder + "/" for folder in FOLDERS}
+    totals[""] = f"in all; the totals leave out {' and '.join(REPLACED)}"
+    for prefix, title in totals.items():
+        print_row(title, [is_executed for name, lines in counted.items() if name.startswith(prefix)
+                          for is_executed in lines.values()])
 
 
 def print_missed_lines(name: str, lines: Lines) -> None:
