@@ -37,7 +37,7 @@ class Survivor final : private StorageClient {
   }
   // Reads the data directory, and changes nothing. Returns an empty string on success, and
   // otherwise an error message.
-  std::string open(const std::string& directory);
+  std::string open(const std::string& directory, uint64_t segment_bytes);
   // Removes all other nodes from the group. Returns an empty string on success, and otherwise an
   // error message.
   std::string remove_others();
@@ -82,7 +82,7 @@ class Survivor final : private StorageClient {
   std::string error_;
 };
 
-std::string Survivor::open(const std::string& directory) {
+std::string Survivor::open(const std::string& directory, uint64_t segment_bytes) {
   directory_ = directory;
   std::string error = node_file_.load(platform_, directory);
   if (!error.empty()) return error;
@@ -102,7 +102,8 @@ std::string Survivor::open(const std::string& directory) {
     if (!why.is_locked_elsewhere) return fmt::format("{}: {}", directory, why.error);
     return fmt::format("node {} is still running: stop it first", identity_.node_id.value());
   }
-  wal_ = std::make_unique<Wal>(*disk_, WalConfig{.known_batch = node_file_.batch()});
+  wal_ = std::make_unique<Wal>(
+      *disk_, WalConfig{.segment_bytes = segment_bytes, .known_batch = node_file_.batch()});
   Recovered recovered = wal_->recover(identity_, this);
   switch (recovered.outcome) {
     case Recovered::Outcome::kIntact: break;
@@ -332,7 +333,8 @@ int unsafe_recover(Platform& platform, const ClusterFlags& cluster,
                    const UnsafeRecoverFlags& flags) {
   const Console& console = cluster.console;
   Survivor survivor(platform);
-  std::string error = survivor.open(find_group_directory(platform, flags.directory, cluster.group));
+  std::string error = survivor.open(find_group_directory(platform, flags.directory, cluster.group),
+                                    flags.segment_bytes);
   // Choose the exit code for errors. Every data directory contains a file named NODE. If it is
   // missing, the user has given the wrong directory, which is a usage error.
   const int exit = survivor.node_file().exists() ? kExitNotApplied : kExitUsage;

@@ -8,6 +8,7 @@
 #include <string>
 
 #include "net/admin/cluster.h"
+#include "storage/wal.h"
 
 namespace tally::tools {
 
@@ -16,6 +17,8 @@ struct UnsafeRecoverFlags {
   // The value of --accept-data-loss. If it is false, the command changes nothing, and only says
   // what would happen.
   bool accepts_loss = false;
+  // The size of a new file of the log, if the command needs one.
+  uint64_t segment_bytes = WalConfig().segment_bytes;
   // Says for people when a file was last written. May be empty.
   std::function<std::string(const std::string& path)> written_at = {};
 };

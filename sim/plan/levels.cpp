@@ -61,6 +61,11 @@ void draw_server(const ParamDrawer& drawer, Params& params) {
   server.set_unread_bytes(drawer.one_of("server.unread_bytes", {0, 20000}));
   server.set_store_ms(drawer.one_of("server.store_ms", {3 * election_ms, 600'000}));
   server.set_redirect(drawer.chance("server.redirect", 20));
+  server.set_session_percent(drawer.one_of("server.session_percent", {0, 50}));
+  server.set_passwords(drawer.chance("server.passwords", 25));
+  server.set_quota_ms(election_ms * drawer.one_of("server.quota_ms", {0, 0, 1, 4}));
+  server.set_script_ms(election_ms * drawer.one_of("server.script_ms", {0, 10}));
+  server.set_status_ms(election_ms * drawer.one_of("server.status_ms", {0, 0, 20}));
 
   Params::Raft& raft = *params.mutable_raft();
   raft.set_feature_level(2);

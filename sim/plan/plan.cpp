@@ -207,6 +207,8 @@ void draw_fault_fields(const FaultDrawer& drawer, uint64_t fault_id, const Param
     case RESET_CLIENTS:
     case FOREIGN_NODE:
     case SECOND_BOOTSTRAP:
+    case UNSAFE_RECOVER:
+    case BACKUP:
     case TAKE_SNAPSHOT: drawer.add_one_target(fault_id, fault); break;
     case TRANSFER:
       // In two cases out of three, request a single leadership transfer. Otherwise, keep passing

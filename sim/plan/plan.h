@@ -38,7 +38,7 @@ inline constexpr int64_t kPlanMsMax = 1'000'000'000;
 
 // The last kind of fault that random plans can contain. All kinds after it in the enum FaultKind
 // are used only in scenario files.
-inline constexpr FaultKind kLastRandomFaultKind = SECOND_BOOTSTRAP;
+inline constexpr FaultKind kLastRandomFaultKind = BACKUP;
 
 // Expands a repeating fault into separate faults that each happen once. For example, a fault with
 // `times` 3 and `every_ms` 100 becomes three faults, 100 ms apart.

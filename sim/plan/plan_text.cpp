@@ -248,6 +248,9 @@ std::string action_text(const Fault& fault) {
     case SECOND_BOOTSTRAP:
       return fmt::format("run two new nodes with --bootstrap, and with {} in --peers{}", target,
                          duration);
+    case UNSAFE_RECOVER:
+      return fmt::format("in a branch of the run, lose all nodes but {}, and recover it", target);
+    case BACKUP: return fmt::format("take a backup, with {} first in --peers", target);
     case MESSAGES: return messages_text(fault) + duration;
   }
   return fault_name(fault.kind());

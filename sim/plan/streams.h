@@ -64,6 +64,10 @@ enum class Stream : uint64_t {
   // The choices of the Redis clients, and those of the careless client.
   kServerClients = 19,
   kCareless = 20,
+  // The choices of the client with quotas, of the scripted client, and within a drill.
+  kQuotas = 30,
+  kScripts = 31,
+  kDrill = 32,
 };
 
 // The random decisions that the simulated network makes about each message, such as its delay and

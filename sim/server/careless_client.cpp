@@ -10,6 +10,7 @@
 #include "sim/plan/streams.h"
 #include "sim/server/addresses.h"
 #include "sim/server/resp_reply.h"
+#include "sim/server/server_options.h"
 
 namespace tally::sim {
 
@@ -80,6 +81,7 @@ void CarelessClient::act(uint64_t bits) {
   if (can_flood && pick(kFloods, 4) == 0 && !std::exchange(has_flooded_, true)) {
     machine_.trace(fmt::format("sends many commands to n{} without reading", host + 1));
     flood_.emplace(machine_, host, kRedisPort);
+    if (server.passwords()) flood_->out = resp_command({"AUTH", kPassword});
     const std::string command = resp_command({"ECHO", std::string(kEchoBytes, 'x')});
     // More than the sockets hold, and than the server may keep.
     const auto buffer_bytes = static_cast<size_t>(params.tcp().client_buffer_bytes());

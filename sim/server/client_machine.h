@@ -56,6 +56,7 @@ class ByteConnection {
 
   uint32_t host() const { return host_; }
   TcpSocket socket() const { return socket_; }
+  bool has_sent() const { return has_sent_; }
   bool is_established() const { return (tcp_.readiness(socket_) & kTcpWritable) != 0 || has_sent_; }
 
   // Sends as much of `out` as the socket takes, and removes it.

@@ -2,28 +2,13 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
 #include <utility>
 
 #include "sim/server/addresses.h"
 #include "sim/server/redis_client.h"
+#include "sim/server/text_search.h"
 
 namespace tally::sim {
-
-namespace {
-
-// Returns the number that follows the first `label` in `text`, or nullopt.
-std::optional<int64_t> number_after(std::string_view text, std::string_view label) {
-  const size_t at = text.find(label);
-  if (at == std::string_view::npos) return std::nullopt;
-  int64_t value = 0;
-  const char* end = text.data() + text.size();
-  const bool is_valid =
-      std::from_chars(text.data() + at + label.size(), end, value).ec == std::errc();
-  return is_valid ? std::optional(value) : std::nullopt;
-}
-
-}  // namespace
 
 void HttpConnection::send(std::string_view line, std::string_view rest) {
   bytes_.out += fmt::format("{} HTTP/1.1\r\nHost: tally\r\n{}", line, rest);
@@ -33,18 +18,20 @@ void HttpConnection::send(std::string_view line, std::string_view rest) {
 std::optional<HttpConnection::Response> HttpConnection::poll() {
   bytes_.send();
   const bool is_open = bytes_.receive();
-  const std::string_view in = bytes_.in;
-  if (const size_t end = in.find("\r\n\r\n"); end != std::string_view::npos) {
-    const std::string_view head = in.substr(0, end);
-    const auto size = static_cast<size_t>(number_after(head, "Content-Length: ").value_or(0));
-    if (in.size() >= end + 4 + size) {
-      Response response{static_cast<int>(number_after(head, "HTTP/1.1 ").value_or(-1)),
-                        std::string(in.substr(end + 4, size))};
-      bytes_.in.erase(0, end + 4 + size);
-      return response;
-    }
-  }
-  return is_open ? std::nullopt : std::optional(Response());
+  std::optional<Response> response = take_response(bytes_.in);
+  return response || is_open ? response : Response();
+}
+
+std::optional<HttpConnection::Response> take_response(std::string& in) {
+  const size_t end = in.find("\r\n\r\n");
+  if (end == std::string::npos) return std::nullopt;
+  const std::string_view head = std::string_view(in).substr(0, end);
+  const auto size = static_cast<size_t>(number_after(head, "Content-Length: ").value_or(0));
+  if (in.size() < end + 4 + size) return std::nullopt;
+  HttpConnection::Response response{static_cast<int>(number_after(head, "HTTP/1.1 ").value_or(-1)),
+                                    in.substr(end + 4, size)};
+  in.erase(0, end + 4 + size);
+  return response;
 }
 
 RecordClient::RecordClient(ClientMachine& machine, SimClients& clients, uint64_t lane)

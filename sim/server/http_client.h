@@ -35,6 +35,9 @@ class HttpConnection {
   ByteConnection bytes_;
 };
 
+// Removes the first response from `in`, and returns it. Returns nullopt if it is incomplete.
+std::optional<HttpConnection::Response> take_response(std::string& in);
+
 class RecordClient {
  public:
   RecordClient(ClientMachine& machine, SimClients& clients, uint64_t lane);

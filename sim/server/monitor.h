@@ -1,12 +1,15 @@
 // Monitor asks the servers for /readyz and /metrics, as a monitoring system does, and looks at
-// their sockets. It checks two rules:
+// their sockets. It checks three rules:
 //
 // - Ready means able to answer. A server that says "ready" runs its node, is not stopping, knows a
 //   leader and has applied an entry.
+// - Servers are ready at times. One that has all committed entries may have a passing reason to say
+//   no, so the leaders fail only if none of them ever says yes, and so do the followers.
 // - No socket leaks. Once a client or peer has gone, the server closes its end as soon as the
 //   requests that are under way have timed out.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -23,6 +26,8 @@ class Monitor {
   Monitor(ClientMachine& machine, const Hosts& hosts);
 
   void on_wake();
+  // Call this when the safety phase ends.
+  void judge() const;
 
  private:
   struct Question {
@@ -30,11 +35,17 @@ class Monitor {
     bool is_about_readiness = false;
     VirtualTime asked_at{};
   };
+  struct Answers {
+    bool has_said_ready = false;
+    uint64_t unready_count = 0;  // from servers that seemed fit
+    std::string last_reason;
+  };
 
   ServerHost& host(uint32_t number) const { return static_cast<ServerHost&>(*hosts_[number]); }
   void ask(uint32_t number);
   void check_answer(uint32_t number, const HttpConnection::Response& response);
   void check_sockets();
+  bool seems_fit(const ServerHost& server) const;
 
   ClientMachine& machine_;
   const Hosts& hosts_;
@@ -42,6 +53,7 @@ class Monitor {
   VirtualTime next_at_{};
   uint64_t question_count_ = 0;
   std::vector<Question> questions_;  // for each host
+  std::array<Answers, 2> answers_;   // of followers and of leaders
   // The open sockets of servers whose other end has gone, and when this was first seen.
   std::map<TcpSocket, VirtualTime> abandoned_;
 };

@@ -18,7 +18,7 @@ Outsider::Outsider(ClientMachine& machine, uint64_t process, NodeId id, uint16_t
   options.members = std::move(peers);
   options.listen = fmt::format("0.0.0.0:{}", port);
   options.groups = options.metrics_listen = options.http_listen = {};
-  options.redis_listen = options.redis_advertise = {};
+  options.redis_listen = options.redis_advertise = options.redis_users = {};
   options.observer = this;
   SimPlatform::Config config = machine.platform_config(process);
   config.disk = &disk_;

@@ -9,16 +9,14 @@
 #include "sim/plan/streams.h"
 #include "sim/server/addresses.h"
 #include "sim/server/server_host.h"
+#include "sim/server/server_options.h"
+#include "sim/server/text_search.h"
 
 namespace tally::sim {
 
 namespace {
 
 using Denial = OperationResult::Denial;
-
-bool contains(std::string_view text, std::string_view part) {
-  return text.find(part) != std::string_view::npos;
-}
 
 // All increments of a counter have the same sign, so its distance from 0 only grows.
 uint64_t magnitude(int64_t value) {
@@ -46,6 +44,10 @@ RedisClient::RedisClient(ClientMachine& machine, SimClients& clients, const Host
       clients_(clients),
       hosts_(hosts),
       backoff_(ms(1 + machine.env().params.raft().election_timeout_ms() / 4)),
+      wants_session_(
+          percent_chance(draw(machine.env().seed, static_cast<uint64_t>(Stream::kServerClients),
+                              machine.client(), 0),
+                         machine.env().params.server().session_percent())),
       next_host_(static_cast<uint32_t>(scale(
           draw(machine.env().seed, static_cast<uint64_t>(Stream::kServerClients), machine.client()),
           hosts.size()))) {}
@@ -90,6 +92,7 @@ void RedisClient::connect() {
   connect_at_ = machine_.now();
   next_host_ = (next_host_ + 1) % static_cast<uint32_t>(hosts_.size());
   wants_other_host_ = false;
+  if (machine_.env().params.server().passwords()) put({"AUTH", kPassword}, {}, "OK");
 }
 
 void RedisClient::disconnect(std::string_view why, bool has_server_ended_it) {
@@ -142,15 +145,20 @@ void RedisClient::send(uint64_t lane, Open& open) {
   const ClientOperation& operation = open.operation;
   const std::string& name = operation.counter();
   const std::string delta = std::to_string(operation.add());
-  const std::string key = fmt::format("k{}.{}", open.id.lane, open.id.sequence);
   open.send_at.reset();
-  if (!open.first_sent_at) open.first_sent_at = machine_.now();
+  if (!open.first_sent_at) {
+    open.first_sent_at = machine_.now();
+    choose_session(open);
+  }
   if (operation.get()) {
     put({open.id.sequence % 4 == 0 ? "MGET" : "GET", name}, lane);
   } else if (open.may_be_applied && operation.manner() == ClientOperation::RESUMED) {
-    put({"TALLY.OUTCOME", name, "ONCE", key}, lane);
+    std::vector<std::string> words = identity_words(open, /*is_increment=*/false);
+    words.insert(words.begin(), {"TALLY.OUTCOME", name});
+    put(words, lane);
   } else if (has_key(open)) {
-    std::vector<std::string> words{"TALLY.INCRBY", name, delta, "ONCE", key};
+    std::vector<std::string> words = identity_words(open, /*is_increment=*/true);
+    words.insert(words.begin(), {"TALLY.INCRBY", name, delta});
     if (operation.has_lower())
       words.insert(words.end(), {"MIN", std::to_string(operation.lower())});
     if (operation.has_upper())
@@ -168,6 +176,29 @@ void RedisClient::send(uint64_t lane, Open& open) {
     put({"INCRBY", name, delta}, lane);
   }
   send_other_command(open);
+}
+
+void RedisClient::choose_session(Open& open) {
+  if (!wants_session_ || !has_key(open) || open.operation.manner() == ClientOperation::ASKED)
+    return;
+  if (!session_.empty()) {
+    open.session = session_;
+    open.number = ++numbered_count_;
+  } else if (std::ranges::count(sent_, "TALLY.OPEN", &Sent::text) == 0) {
+    put({"TALLY.OPEN"}, {});
+  }
+}
+
+// Returns the words by which the cluster recognises a repetition.
+std::vector<std::string> RedisClient::identity_words(const Open& open, bool is_increment) const {
+  if (open.session.empty()) return {"ONCE", fmt::format("k{}.{}", open.id.lane, open.id.sequence)};
+  std::vector<std::string> words{"SESSION", open.session, "SEQ", std::to_string(open.number)};
+  uint64_t first = open.number;
+  for (const auto& [lane, other] : open_) {
+    if (other.session == open.session) first = std::min(first, other.number);
+  }
+  if (is_increment) words.insert(words.end(), {"FIRST", std::to_string(first)});
+  return words;
 }
 
 // Sometimes adds a command whose reply is known, which shows whether replies keep their order.
@@ -215,6 +246,10 @@ void RedisClient::on_reply(const RespReply& reply) {
   if (sent.lane && machine_.is_traced()) {
     machine_.trace(fmt::format("from n{}: {} for '{}'", node, reply.describe(), answered_));
   }
+  if (answered_ == "TALLY.OPEN" && reply.type == '$') {
+    session_ = reply.text;
+    numbered_count_ = 0;
+  }
   const bool fits = sent.lane ? on_result(*sent.lane, reply)
                               : reply.type == '-' || reply.describe().starts_with(sent.expected);
   if (fits) return;
@@ -228,7 +263,12 @@ void RedisClient::on_reply(const RespReply& reply) {
 bool RedisClient::on_result(uint64_t lane, const RespReply& reply) {
   const Open& open = open_.at(lane);
   const std::vector<RespReply>& items = reply.items;
-  if (reply.type == '-') return on_error(lane, reply.text), true;
+  if (reply.type == '-') {
+    // The client gives no key or number to two increments, and repeats none that is below FIRST.
+    if (reply.text.starts_with("REUSED") || contains(reply.text, "below the FIRST")) return false;
+    if (open.session == session_ && contains(reply.text, "the session has ended")) session_.clear();
+    return on_error(lane, reply.text), true;
+  }
   if (answered_.starts_with("TALLY.OUTCOME")) {
     if (items.size() != 3) return false;
     if (items[0].text == "applied")

@@ -9,6 +9,9 @@
 // - RESUMED: the same, but sent once. If the outcome is unknown, TALLY.OUTCOME asks for it.
 // - ASKED: sent once, with a key that expires soon.
 //
+// Some clients open a session with TALLY.OPEN. While they have one, it takes the place of the keys
+// of KEYED and RESUMED.
+//
 // It checks that every reply belongs to its command, and that commands on one connection take
 // effect in their order.
 #pragma once
@@ -48,6 +51,8 @@ class RedisClient {
     std::optional<VirtualTime> send_at;  // empty while an attempt waits for its reply
     std::optional<VirtualTime> first_sent_at = {};
     bool may_be_applied = false;  // by an earlier attempt
+    std::string session = {};     // empty: the operation uses none
+    uint64_t number = 0;          // its SEQ in this session
   };
   // A command that waits for its reply.
   struct Sent {
@@ -60,6 +65,8 @@ class RedisClient {
   void connect();
   void send_due();
   void send(uint64_t lane, Open& open);
+  void choose_session(Open& open);
+  std::vector<std::string> identity_words(const Open& open, bool is_increment) const;
   void send_other_command(const Open& open);
   void put(const std::vector<std::string>& words, std::optional<uint64_t> lane,
            std::string expected = {});
@@ -76,6 +83,9 @@ class RedisClient {
   SimClients& clients_;
   const Hosts& hosts_;
   const Duration backoff_;
+  const bool wants_session_;
+  std::string session_;  // the id; empty: there is none at the moment
+  uint64_t numbered_count_ = 0;
   std::map<uint64_t, Open> open_;  // by lane
   std::optional<ByteConnection> connection_;
   VirtualTime connect_at_{};  // the next attempt to connect, or when the current one began

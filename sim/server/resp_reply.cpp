@@ -4,6 +4,7 @@
 
 #include <charconv>
 
+#include "sim/server/text_search.h"
 #include "sim/world/narrator.h"
 
 namespace tally::sim {
@@ -13,6 +14,11 @@ std::optional<int64_t> RespReply::number() const {
   const char* end = text.data() + text.size();
   const auto [stop, code] = std::from_chars(text.data(), end, value);
   return code == std::errc() && stop == end ? std::optional(value) : std::nullopt;
+}
+
+bool RespReply::is_not_applied() const {
+  return type == '-' && (contains(text, "NOT_APPLIED") || text.starts_with("MOVED") ||
+                         text.starts_with("ERR max number of clients"));
 }
 
 std::string RespReply::describe() const {
@@ -28,11 +34,13 @@ std::optional<RespReply> take_reply(std::string_view& bytes) {
   if (end == std::string_view::npos) return std::nullopt;
   std::string_view rest = bytes.substr(end + 2);
   RespReply reply;
-  if (end > 0 && std::string_view("+-:$*").find(bytes[0]) != std::string_view::npos) {
+  if (end > 0 && std::string_view("+-:$*%_").find(bytes[0]) != std::string_view::npos) {
     reply = {bytes[0], std::string(bytes.substr(1, end - 1)), {}};
   }
+  const bool is_map = reply.type == '%';
+  if (is_map) reply.type = '*';
   if (reply.type == '$' || reply.type == '*') {
-    const int64_t count = reply.number().value_or(-2);
+    const int64_t count = reply.number().value_or(-2) * (is_map ? 2 : 1);
     if (count < 0) reply.type = count == -1 ? '_' : '?';
     if (const auto size = static_cast<size_t>(count); reply.type == '$') {
       if (rest.size() < size + 2) return std::nullopt;

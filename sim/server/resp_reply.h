@@ -10,13 +10,16 @@
 namespace tally::sim {
 
 struct RespReply {
-  // The first byte: '+', '-', ':', '$' or '*'. '_' stands for a null, and '?' for bytes that are no
-  // reply.
+  // The first byte: '+', '-', ':', '$' or '*', which also stands for a map. '_' stands for a
+  // null, and '?' for bytes that are no reply.
   char type = '?';
   std::string text;
   std::vector<RespReply> items;
 
   std::optional<int64_t> number() const;
+  // The errors that a fault or a limit can cause for any command (docs/redis.md).
+  bool is_unknown() const { return type == '-' && text.starts_with("UNKNOWN"); }
+  bool is_not_applied() const;
   // Such as "5", "(nil)" or "[5, 5]".
   std::string describe() const;
 };

@@ -5,9 +5,12 @@
 
 #include "sim/server/administrator.h"
 #include "sim/server/careless_client.h"
+#include "sim/server/inspector.h"
 #include "sim/server/message_trace.h"
 #include "sim/server/monitor.h"
 #include "sim/server/other_groups.h"
+#include "sim/server/quota_client.h"
+#include "sim/server/scripted_client.h"
 #include "sim/server/server_clients.h"
 #include "sim/server/server_host.h"
 #include "sim/server/server_level.h"
@@ -32,7 +35,11 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
   // There are no clients inside the servers. Those that run outside begin and end instead.
   void start_local_reads() override { clients_->own_machine().wake_at(VirtualTime()); }
   void stop_local_reads() override {
+    monitor_->judge();
     careless_client_->stop();
+    quota_client_->stop();
+    scripted_client_->stop();
+    inspector_->stop();
     administrator_->interrupt_commands();
   }
 
@@ -51,6 +58,9 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
     administrator_ = std::make_unique<Administrator>(clients_->own_machine(), hosts_);
     monitor_.emplace(clients_->own_machine(), hosts_);
     careless_client_.emplace(clients_->own_machine());
+    quota_client_.emplace(clients_->own_machine(), hosts_, oracles_);
+    scripted_client_.emplace(clients_->own_machine());
+    inspector_.emplace(clients_->own_machine(), hosts_);
     return &*clients_;
   }
 
@@ -60,9 +70,16 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
     administrator_->on_wake();
     monitor_->on_wake();
     careless_client_->on_wake();
+    quota_client_->on_wake();
+    scripted_client_->on_wake();
+    inspector_->on_wake();
   }
 
   bool begin_fault(const Fault& fault, Host& host) override {
+    if (fault.kind() == UNSAFE_RECOVER || fault.kind() == BACKUP) {
+      return inspector_->begin_fault(fault, static_cast<ServerHost&>(host));
+    }
+    if (fault.kind() == FOREIGN_NODE) inspector_->expect_foreign_node();
     return administrator_->begin_fault(fault, static_cast<ServerHost&>(host));
   }
   void step_fault(const Fault& fault, Host& host, uint64_t step) override {
@@ -73,7 +90,10 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
   }
 
  private:
-  void on_node_step(ServerHost& host) override { TallyCluster::after_step(host); }
+  void on_node_step(ServerHost& host) override {
+    TallyCluster::after_step(host);
+    inspector_->on_node_step(host);
+  }
 
   void on_other_node_step(ServerHost& host, size_t group, const Node& node) override {
     other_groups_.after_step(host, group, node);
@@ -102,6 +122,9 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
   std::unique_ptr<Administrator> administrator_;
   std::optional<Monitor> monitor_;
   std::optional<CarelessClient> careless_client_;
+  std::optional<QuotaClient> quota_client_;
+  std::optional<ScriptedClient> scripted_client_;
+  std::optional<Inspector> inspector_;
 };
 
 }  // namespace

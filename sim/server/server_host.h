@@ -45,6 +45,9 @@ class ServerHost final : public TallyHost, private GroupObserver {
   ServerHost(const HostEnv& env, uint32_t number, TallyOracles& oracles, ServerHostOwner& owner);
   ~ServerHost() override;
 
+  // The options of the newest process.
+  // REQUIRES: start_count() > 0
+  const ServerOptions& options() const { return options_; }
   // Returns false if there is no process. A paused process gets the signal when it is resumed.
   bool send_signal(Signal signal);
   // Returns true if the server had this socket when it was asked to stop, and nothing has disturbed
@@ -52,6 +55,8 @@ class ServerHost final : public TallyHost, private GroupObserver {
   bool owes_answers(TcpSocket socket) const { return stopped_sockets_.contains(socket); }
   // The last time at which the server ran, and was able to serve clients.
   VirtualTime able_at() const { return able_at_; }
+  // Returns true while a fault limits the room on the disk.
+  bool is_disk_limited() { return disk_.free_bytes() < UINT64_MAX / 2; }
   // Says that another node has received this message from this host's node.
   void on_heard(const Envelope& envelope);
   // Says that a fault may make the current process end with an error.

@@ -11,6 +11,7 @@ namespace tally::sim {
 namespace {
 
 constexpr std::string_view kDataDirectory = "/data";
+constexpr const char* kUsersFile = "/etc/tally/users";
 
 std::string any_address(uint16_t port) { return fmt::format("0.0.0.0:{}", port); }
 
@@ -34,6 +35,16 @@ Thresholds thresholds_of(const Params::Server& server) {
 }
 
 }  // namespace
+
+const std::map<std::string, std::string>& server_files() {
+  static const std::map<std::string, std::string> files{
+      {kUsersFile,
+       "# The passwords are open-sesame and only-read.\n"
+       "user default on #d7ecdf25eaf3deba0f2628771dbdd22d4138ab6cf38f91ed02a2ca0dec7c8ab7 +@write\n"
+       "user reader on #a419886dbbbc345b81f7405ce298822c757903c82874084d899facedb7cb1f09 +@read\n"
+       "user retired off nopass ~* +@all\n"}};
+  return files;
+}
 
 std::vector<PeerAddress> peers_of(const Params& params, int64_t count) {
   std::vector<PeerAddress> peers;
@@ -64,6 +75,7 @@ ServerOptions server_options_of(const Params& params, uint32_t host, bool is_fou
     options.redis_listen = any_address(kRedisPort);
     options.redis_advertise = to_socket_address({host, kRedisPort}).text();
     options.redis_forward = !server.redirect();
+    if (server.passwords()) options.redis_users = kUsersFile;
   }
   if (params.groups() > 1) {
     options.groups = "counter=counters,metadata=records";

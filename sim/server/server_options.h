@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -9,6 +10,11 @@
 #include "sim/plan/scenario.pb.h"
 
 namespace tally::sim {
+
+// The password of the Redis user "default", in runs with server.passwords.
+inline constexpr const char* kPassword = "open-sesame";
+// The files that the options name, apart from the data directory.
+const std::map<std::string, std::string>& server_files();
 
 // Returns the options of the server on `host`, which founds the group or waits to be added to it.
 // The first group has the state machine of the run. A second one has records, and further ones have

@@ -14,7 +14,6 @@ namespace {
 enum Aspect : uint64_t { kRandomWord, kLookupTime, kLookupFails };
 
 constexpr Duration kLookupTimeMax = ms(20);
-constexpr int64_t kFailedLookupPercent = 5;
 
 SocketStatus to_socket_status(TcpStatus status) {
   switch (status) {
@@ -188,7 +187,8 @@ std::unique_ptr<Pending> SimPlatform::resolve(const HostAndPort& name,
   Resolved resolved;
   if (!is_known) {
     resolved.error = "Name or service not known";
-  } else if (percent_chance(draw(config_.seed, kLookupFails, count), kFailedLookupPercent)) {
+  } else if (percent_chance(draw(config_.seed, kLookupFails, count),
+                            config_.failed_lookup_percent)) {
     resolved.error = "Temporary failure in name resolution";
   } else {
     if (config_.has_dead_addresses) {
@@ -212,6 +212,13 @@ Opened<Socket> SimPlatform::connect(const SocketAddress& address) {
   const SimTcp::Opened opened = config_.tcp.connect(config_.machine, to_tcp_address(address));
   if (opened.status != TcpStatus::kOk) return {nullptr, to_socket_status(opened.status)};
   return {std::make_unique<SimSocket>(*this, opened.socket)};
+}
+
+FileContent SimPlatform::read_file(const std::string& path) {
+  if (config_.files == nullptr || !config_.files->contains(path)) {
+    return directories_.read_file(path);
+  }
+  return {.bytes = config_.files->at(path)};
 }
 
 bool SimPlatform::write_log(std::string_view lines) {

@@ -30,6 +30,9 @@ class SimPlatform final : public Platform {
     SimDisk* disk = nullptr;  // null: the process uses no files
     // The directory whose files have their plain names on the disk (see SimDirectories).
     std::string main_directory = {};
+    // Files outside the disk, by their paths. May be null.
+    const std::map<std::string, std::string>* files = nullptr;
+    int64_t failed_lookup_percent = 5;
     // Every name has a first address that does not answer.
     bool has_dead_addresses = false;
     std::function<void(std::string_view lines)> on_log = nullptr;
@@ -55,7 +58,7 @@ class SimPlatform final : public Platform {
                                    std::function<void(Resolved)> callback) override;
   Opened<ListeningSocket> listen(const SocketAddress& address) override;
   Opened<Socket> connect(const SocketAddress& address) override;
-  FileContent read_file(const std::string& path) override { return directories_.read_file(path); }
+  FileContent read_file(const std::string& path) override;
   std::vector<std::string> list_directories(const std::string& path) override {
     return directories_.list(path);
   }

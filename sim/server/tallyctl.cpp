@@ -5,6 +5,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/check.h"
+#include "sim/world/narrator.h"
+
 namespace tally::sim {
 
 Tallyctl::Tallyctl(ClientMachine& machine, uint64_t process, std::string words,
@@ -29,22 +32,12 @@ SimPlatform::Config Tallyctl::platform_config(uint64_t process) {
   return config;
 }
 
-void Tallyctl::run(std::vector<PeerAddress> peers, const Command& command) {
+void Tallyctl::run(const std::vector<PeerAddress>& peers, const Command& command) {
   if (is_interrupted_) return;
-  std::string said;
-  tools::ClusterFlags flags;
-  flags.has_peers = true;
-  flags.console.write_output =
-      flags.console.write_error = [&](std::string_view text) { said += text; };
-  const tools::Cluster cluster{.platform = &platform_,
-                               .name = flags.cluster,
-                               .group = flags.group,
-                               .nodes = std::move(peers),
-                               .credentials = nullptr};
-  const int exit_code = command(flags, tools::with_current_members(cluster));
+  const int exit_code = run_tallyctl(platform_, peers, command, said_);
   if (is_interrupted_) return;
   machine_.trace(fmt::format("'tallyctl {}' exits with {}: {}", words_, exit_code,
-                             said.substr(0, said.find('\n'))));
+                             said_.substr(0, said_.find('\n'))));
 }
 
 void Tallyctl::wait(Time until) {
@@ -58,6 +51,22 @@ void Tallyctl::on_wake() {
   const auto due_at = [&] { return std::min(wakes_at_, platform_.deadline(Poll::kAll)); };
   if (due_at() <= platform_.now()) fiber_.resume();
   if (!is_done()) machine_.wake_at(due_at());
+}
+
+int run_tallyctl(Platform& platform, const std::vector<PeerAddress>& peers,
+                 const Tallyctl::Command& command, std::string& said) {
+  tools::ClusterFlags flags;
+  flags.has_peers = true;
+  flags.peers.clear();
+  for (const PeerAddress& peer : peers) {
+    add_to_list(flags.peers, ",", fmt::format("{}={}", peer.id.value(), peer.address));
+  }
+  flags.console.write_output =
+      flags.console.write_error = [&](std::string_view text) { said += text; };
+  tools::Cluster cluster;
+  const std::string error = tools::parse_cluster(platform, flags, cluster);
+  CHECK(error.empty(), "{}", error);
+  return command(flags, tools::with_current_members(cluster));
 }
 
 }  // namespace tally::sim

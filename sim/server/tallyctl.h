@@ -26,14 +26,17 @@ class Tallyctl {
   // Lets the command go on if something has happened that it waits for.
   void on_wake();
   bool is_done() const { return fiber_.is_done(); }
+  // What the command has printed on both of its outputs.
+  const std::string& said() const { return said_; }
 
  private:
   SimPlatform::Config platform_config(uint64_t process);
-  void run(std::vector<PeerAddress> peers, const Command& command);
+  void run(const std::vector<PeerAddress>& peers, const Command& command);
   void wait(Time until);
 
   ClientMachine& machine_;
   const std::string words_;
+  std::string said_;
   Time wakes_at_ = Time::min();
   // An interrupted command must return, to free its memory. So its clock races past all timeouts.
   bool is_interrupted_ = false;
@@ -41,5 +44,10 @@ class Tallyctl {
   SimPlatform platform_;
   Fiber fiber_;
 };
+
+// Runs `command` as tallyctl does with `peers` in --peers. Appends both outputs to `said`, and
+// returns the exit code.
+int run_tallyctl(Platform& platform, const std::vector<PeerAddress>& peers,
+                 const Tallyctl::Command& command, std::string& said);
 
 }  // namespace tally::sim

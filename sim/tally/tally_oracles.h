@@ -108,6 +108,9 @@ class TallyOracles final : public Oracles {
   // Call this each time that the host's node has handled an event, such as a message or a timer.
   void after_step(const TallyHost& host);
 
+  // The sum of all jumps of all clocks so far.
+  Duration clock_jump_total() const { return clock_jump_total_; }
+
   // These functions implement the interface Oracles.
   LogIndex committed_index() const override { return LogIndex(committed_entries_.size()); }
   bool is_quorum(const std::vector<NodeId>& ids) const override;

@@ -16,13 +16,12 @@ FOLDERS = ("core", "storage", "net")
 # Headers are left out too: they have few conditions, and each would make most files compile again.
 LEFT_OUT = (
     # A simulated node never runs these, by design.
-    "net/posix/", "net/tls/", "net/redis/users.cpp", "net/backup/", "net/admin/unsafe_recover.cpp",
-    "storage/dump.cpp", "storage/migration/",
+    "net/posix/", "net/tls/", "storage/migration/",
     # These read flags and configuration files.
     "net/server/config.cpp", "core/node/config.cpp", "core/proto_text.cpp", "core/user_text.cpp",
     # These only check, or make text for people.
     "core/check.cpp", "core/counter/history.cpp", "core/note.cpp", "core/text.cpp",
-    "net/system/logger.cpp", "net/tcp/refusal_text.cpp")
+    "net/system/logger.cpp", "net/tcp/refusal_text.cpp", "storage/dump.cpp")
 # Calls that only check or tell. Their arguments, and an `if` around nothing else, get no mutants.
 TELLS = re.compile(r"(?<![\w.>])(?:[\w.]|->|\(\))*?\b(?:CHECK|static_assert|fmt::format|note|log|"
                    r"log_event|print|print_error|logger_?(?:\(\))?(?:\.|->)\w+)\((?!\))")

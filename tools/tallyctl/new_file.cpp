@@ -12,7 +12,7 @@
 
 namespace tally::tools {
 
-NewFile::NewFile(const std::string& path) : path_(path) {
+NewFile::NewFile(const std::string& path) : name_(path), path_(path) {
   namespace fs = std::filesystem;
   std::error_code ignored;
   if (path.empty() || (fs::exists(path, ignored) && !fs::is_regular_file(path, ignored))) {

@@ -6,28 +6,29 @@
 #include <string>
 #include <string_view>
 
+#include "net/admin/backup.h"
+
 namespace tally::tools {
 
-class NewFile {
+class NewFile final : public BackupOutput {
  public:
   // Only the owner can read the file. If `path` is a symbolic link, its target is replaced.
   explicit NewFile(const std::string& path);
-  ~NewFile();
+  ~NewFile() override;
   NewFile(const NewFile&) = delete;
   NewFile& operator=(const NewFile&) = delete;
 
-  // After an error, these functions do nothing.
-  void append(std::string_view bytes);
-  void cut_at(uint64_t size);
-  void commit();
-
-  uint64_t size() const { return size_; }
-  // Names the file and the first error. Empty if there was none.
-  const std::string& error() const { return error_; }
+  void append(std::string_view bytes) override;
+  void cut_at(uint64_t size) override;
+  void commit() override;
+  std::string name() const override { return name_; }
+  uint64_t size() const override { return size_; }
+  std::string error() const override { return error_; }
 
  private:
   bool check(bool has_succeeded);
 
+  const std::string name_;  // as the user has given it
   std::string path_;
   std::string directory_;
   std::string temporary_;  // the name of the file until commit(); empty: it has none

@@ -1,0 +1,67 @@
+// Inspector is the part of the administrator's work that leaves the cluster alone: it runs
+// `tallyctl status` and `tallyctl backup`, and holds the drills (sim/server/drill.h). It checks
+// that the status names only leaders that were elected.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/admin/backup.h"
+#include "sim/server/client_machine.h"
+#include "sim/server/restore_drill.h"
+#include "sim/server/server_host.h"
+#include "sim/server/tallyctl.h"
+
+namespace tally::sim {
+
+class Inspector {
+ public:
+  Inspector(ClientMachine& machine, const Hosts& hosts);
+
+  void on_wake();
+  void on_node_step(const ServerHost& host);
+  // `fault` is an UNSAFE_RECOVER or a BACKUP. Returns false if it has no effect.
+  bool begin_fault(const Fault& fault, const ServerHost& host);
+  // From now on, another cluster may answer in place of this one. Its answers are not judged.
+  void expect_foreign_node() { may_meet_foreign_node_ = true; }
+  // Ends the running commands, and begins no more.
+  void stop();
+
+ private:
+  class BackupFile final : public tools::BackupOutput {
+   public:
+    void append(std::string_view more) override { bytes += more; }
+    void cut_at(uint64_t size) override { bytes.resize(size); }
+    void commit() override { is_committed = true; }
+    std::string name() const override { return "tally.backup"; }
+    uint64_t size() const override { return bytes.size(); }
+    std::string error() const override { return {}; }
+
+    std::string bytes;
+    bool is_committed = false;
+  };
+
+  std::unique_ptr<Tallyctl> run(std::string words, uint32_t first_peer, Tallyctl::Command command);
+  void check_status(const std::string& said);
+
+  ClientMachine& machine_;
+  const Hosts& hosts_;
+  Duration status_period_;
+  VirtualTime next_status_at_;
+  uint64_t process_count_ = 0;
+  uint64_t drill_count_ = 0;
+  bool may_meet_foreign_node_ = false;
+  std::set<std::pair<NodeId, Term>> leaders_;
+  std::map<LogIndex, SavedState> states_;  // those that a node had while a backup was running
+  BackupFile file_;
+  LogIndex committed_at_backup_;
+  std::unique_ptr<Tallyctl> status_;
+  std::unique_ptr<Tallyctl> backup_;
+};
+
+}  // namespace tally::sim

@@ -1,0 +1,52 @@
+// QuotaClient is a Redis client that sets, expires and deletes two counters of its own, with the
+// commands of docs/expiry.md: alone, in pipelines and in transactions. QuotaModel judges each
+// reply. A command with an unknown outcome may take effect at any time, so the client then takes
+// new names.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "sim/server/client_machine.h"
+#include "sim/server/quota_model.h"
+#include "sim/tally/tally_oracles.h"
+
+namespace tally::sim {
+
+class QuotaClient {
+ public:
+  QuotaClient(ClientMachine& machine, const Hosts& hosts, const TallyOracles& oracles);
+
+  void on_wake();
+  void stop();
+
+ private:
+  uint64_t pick(uint64_t count);
+  std::string pick_of(std::initializer_list<const char*> words);
+  int64_t fastest_clock_ms() const;
+  std::string draw_name();
+  std::string draw_time(QuotaCommand& command, bool is_seconds, bool is_date);
+  void add_time_option(QuotaCommand& command);
+  QuotaCommand draw_command();
+  void send_batch();
+  bool judge_batch();
+  void end_batch(bool is_outcome_known);
+
+  ClientMachine& machine_;
+  const Hosts& hosts_;
+  const TallyOracles& oracles_;
+  Duration pause_max_;
+  VirtualTime due_at_{};  // of the next batch, or of the replies to this one
+  uint64_t pick_count_ = 0;
+  uint64_t generation_ = 0;  // part of the names
+  QuotaModel model_;
+  std::optional<ByteConnection> connection_;
+  std::vector<QuotaCommand> batch_;  // empty: no replies are expected
+  bool is_transaction_ = false;
+  size_t sent_count_ = 0;  // also counts AUTH, MULTI and EXEC
+  std::vector<RespReply> replies_;
+};
+
+}  // namespace tally::sim

@@ -1,0 +1,34 @@
+// The conversations of ScriptedClient: requests whose replies the manual gives. They use the rarer
+// commands of the Redis and HTTP ports, and make the mistakes of a programmer.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string_view>
+#include <vector>
+
+namespace tally::sim {
+
+struct Script {
+  enum class Kind : uint8_t {
+    kRedis,  // after a login, if one is needed
+    kLogin,  // at a Redis port that needs passwords, without a login
+    kHttp,
+  };
+  // In both texts, '~' stands for a name that only this conversation uses.
+  struct Step {
+    // For Redis: an inline command. For HTTP: the method and the address, and then after a '\n'
+    // each header, and the body if it begins with '{' or '['. "T/" is the table's address. A text
+    // that ends in '\n' is sent as it is.
+    std::string_view request;
+    // As RespReply::describe() writes it, or the status and the body. '*' stands for any text.
+    std::string_view reply;
+  };
+
+  Kind kind;
+  std::vector<Step> steps;
+};
+
+std::span<const Script> all_scripts();
+
+}  // namespace tally::sim
