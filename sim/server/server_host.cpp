@@ -54,6 +54,7 @@ void ServerHost::create_node() {
       .clock = [this] { return clock(); },
       .disk = &disk_,
       .main_directory = main_directory_of(env_.params),
+      .files = &server_files(),
       .has_dead_addresses = env_.params.server().names() == 2};
   if (env_.network.narrator() != nullptr) {
     config.on_log = [this](std::string_view lines) { on_log(lines); };
@@ -306,6 +307,9 @@ std::string ServerHost::damage(const Fault& fault) {
     if (!fault.has_file()) aimed.set_file(fault.place() % 4 == 3 ? "snapshot-" : "wal-");
     return TallyHost::damage(aimed);
   }
+  // The copy may come back, but will not say where it is damaged. So look for damage that no system
+  // could notice now, in place of the start that the server may never have got to.
+  if (disk_.was_ever_damaged()) before_log_is_read();
   const SimDisk::Files before = disk_.copy();
   std::string what = TallyHost::damage(fault);
   if (what.empty()) return what;
