@@ -4,9 +4,11 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 
 #include "core/note.h"
 #include "sim/plan/fault_kinds.h"
+#include "sim/plan/levels.h"
 #include "sim/plan/param_drawer.h"
 #include "sim/plan/plan.h"
 
@@ -72,6 +74,25 @@ void wait_for_note(NoteKind note, int64_t end_ms, Fault& fault) {
       std::string(kNoteNames[static_cast<size_t>(note)]));
 }
 
+// With the limits of has_bounded_files(), doubled by raft.limits_ms.
+constexpr int64_t kSnapshotBytesMax = 8000;
+
+// Returns true if only a full disk makes the nodes take snapshots, and if their files then have a
+// bound. A repair has none, because it keeps the damaged log.
+bool has_bounded_files(const Params& params) {
+  for (int number = FaultKind_MIN; number <= kLastRandomFaultKind; ++number) {
+    const auto kind = static_cast<FaultKind>(number);
+    if (traits_of(kind).damages_disk && weight_of(params.faults(), kind) > 0) return false;
+  }
+  const Params::Raft& raft = params.raft();
+  return !is_server_level(params) && params.spares() == 0 &&
+         raft.snapshot_bytes() >= 1'000'000'000 && raft.snapshot_piece_bytes() >= 65536 &&
+         raft.snapshot_interval_ms() > params.duration_ms() &&
+         params.disk().segment_bytes() > 2 * kSnapshotBytesMax &&
+         params.workload().keys_max() <= 10 && params.workload().names() <= 8 &&
+         params.workload().pipeline() == 1 && params.workload().sessions_max() <= 16;
+}
+
 }  // namespace
 
 void add_companions(uint64_t seed, const Params& params, std::vector<Fault>& plan) {
@@ -101,19 +122,41 @@ void add_companions(uint64_t seed, const Params& params, std::vector<Fault>& pla
   }
 }
 
-void add_small_disk(uint64_t seed, const Params& params, std::vector<Fault>& plan) {
+void add_small_disks(uint64_t seed, const Params& params, bool has_counters,
+                     std::vector<Fault>& plan) {
   if (plan.empty() || params.faults().disk_full() == 0) return;
   const ParamDrawer drawer(seed);
-  // The others must be a quorum, because this may happen in a calm period.
-  if (params.nodes() - params.spares() < 3 || !drawer.chance("small_disks", 20)) return;
-  Fault& fault = plan.emplace_back();
-  fault.set_id(std::ssize(plan));
+  const int64_t segment_bytes = params.disk().segment_bytes();
+  Fault fault;
+  fault.set_id(std::ssize(plan) + 1);
   fault.set_kind(DISK_FULL);
   fault.mutable_trigger()->set_at_ms(0);
-  fault.set_room_bytes(drawer.between("small_disks.room", 0, params.disk().segment_bytes()));
-  fault.set_duration_ms(params.raft().election_timeout_ms() *
-                        drawer.between("small_disks.length", 2, 15));
-  fault.add_target()->set_node(drawer.between("small_disks.node", 1, params.nodes()));
+  if (has_counters && has_bounded_files(params)) {
+    // The log takes all whole segments. The rest must hold the old snapshot and the new one,
+    // because a node sets no room aside for them (see docs/storage.md).
+    fault.set_permanent(true);
+    fault.set_room_bytes(drawer.between("small_disks.segments", 4, 5) * segment_bytes +
+                         2 * kSnapshotBytesMax);
+    for (int64_t node = 1; node <= params.nodes(); ++node) fault.add_target()->set_node(node);
+    // A restart forgets what is committed, and a full majority that has forgotten it needs an
+    // operator (see docs/storage.md). So all restarts of such a run hit one node.
+    for (Fault& other : plan) {
+      if (!takes_down(other) || other.target_size() == 0) continue;
+      other.clear_target();
+      other.add_target()->set_node(drawer.between("small_disks.node", 1, params.nodes()));
+    }
+  } else if (params.nodes() - params.spares() >= 3 && drawer.chance("small_disks", 20)) {
+    // The others are a quorum, so this may happen in a calm period.
+    fault.set_room_bytes(
+        std::max<int64_t>(0, drawer.between("small_disks.room", -segment_bytes, segment_bytes)));
+    if (fault.room_bytes() == 0) fault.set_copy_on_write(true);
+    fault.set_duration_ms(params.raft().election_timeout_ms() *
+                          drawer.between("small_disks.length", 2, 15));
+    fault.add_target()->set_node(drawer.between("small_disks.node", 1, params.nodes()));
+  } else {
+    return;
+  }
+  plan.push_back(std::move(fault));
 }
 
 }  // namespace tally::sim

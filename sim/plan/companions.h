@@ -13,8 +13,10 @@ namespace tally::sim {
 // a note that it provokes, and are over when the calm end of the run begins.
 void add_companions(uint64_t seed, const Params& params, std::vector<Fault>& plan);
 
-// May append a fault that leaves a new node no room for its first log file, for a while.
+// May append a fault that makes disks small from the start: one of them for a while, or all of them
+// for good if `params` leave a correct node a way to make room by itself.
 // REQUIRES: the nodes are Tally's, and the run has no faults but those of draw_plan().
-void add_small_disk(uint64_t seed, const Params& params, std::vector<Fault>& plan);
+void add_small_disks(uint64_t seed, const Params& params, bool has_counters,
+                     std::vector<Fault>& plan);
 
 }  // namespace tally::sim

@@ -256,15 +256,38 @@ void expire_during_snapshots(Params& params) {
   workload.set_keys_max(100);
 }
 
+// Keeps the state so small that add_small_disks() lets the disks stay small for good.
+void leave_room_only_by_compaction(Params& params) {
+  Params::Faults& faults = *params.mutable_faults();
+  for (const FaultKind kind : {PARTITION, CRASH, KILL, TRANSFER, DISK_FULL}) {
+    set_weight(faults, kind, 1);
+  }
+  faults.set_interval_ms(6 * params.raft().election_timeout_ms());
+  stop_automatic_snapshots(*params.mutable_raft());
+  params.mutable_raft()->set_snapshot_piece_bytes(65536);
+  params.mutable_disk()->set_segment_bytes(16384);
+  Params::Workload& workload = *params.mutable_workload();
+  workload.set_keys_max(10);
+  // No snapshot can replace uncommitted entries, so there must be few of them.
+  workload.set_think_us_max(workload.think_us_max() / workload.pipeline());
+  workload.set_pipeline(1);
+  workload.set_sessions_max(2 * workload.clients());
+  workload.set_session_timeout_ms(3 * params.raft().election_timeout_ms());
+}
+
 // In about one run in three, replaces the random mix of faults with a "theme": a few faults chosen
 // to provoke one rare, dangerous situation.
 void draw_theme(const ParamDrawer& drawer, int64_t election_ms, Params& params) {
-  // Each row gets one seed in twenty. The first is only for the node level.
-  constexpr void (*kThemes[])(Params&) = {expire_during_snapshots, replace_leaders_with_leases,
-                                          isolate_new_leaders,     isolate_new_leaders,
-                                          let_followers_lag,       let_followers_lag};
+  // Each row gets one seed in twenty. The first two are only for the node level.
+  constexpr void (*kThemes[])(Params&) = {leave_room_only_by_compaction,
+                                          expire_during_snapshots,
+                                          replace_leaders_with_leases,
+                                          isolate_new_leaders,
+                                          isolate_new_leaders,
+                                          let_followers_lag,
+                                          let_followers_lag};
   const int64_t row = drawer.between("theme", std::ssize(kThemes) - 20, std::ssize(kThemes) - 1);
-  if (row < (is_server_level(params) ? 1 : 0) || params.nodes() - params.spares() < 3) return;
+  if (row < (is_server_level(params) ? 2 : 0) || params.nodes() - params.spares() < 3) return;
   Params::Faults& faults = *params.mutable_faults();
   for (int kind = FaultKind_MIN; kind <= kLastRandomFaultKind; ++kind) {
     set_weight(faults, static_cast<FaultKind>(kind), 0);
@@ -476,7 +499,8 @@ std::string params_error(const Params& params) {
   const std::string errors[] = {
       is_server_level(params) && !has_server_level()
           ? "level is 'server', but this program has only the node level. A program for Tally's "
-            "nodes gets the other by calling tally::sim::enable_server_level()"
+            "nodes gets the other by calling tally::sim::enable_server_level(), or in C, "
+            "tally_enable_server_level()"
           : "",
       order_error("spares + 1", params.spares() + 1, "nodes", params.nodes()),
       order_error("raft.heartbeat_ms", raft.heartbeat_ms(), "half of raft.election_timeout_ms",

@@ -412,7 +412,7 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   ensure_effective_fault(seed, spec.params, spec.plan);
   if (system != nullptr) fit_plan(*system, spec.plan);
   if (system == nullptr && scenario.swarm() && scenario.fault().empty()) {
-    add_small_disk(seed, spec.params, spec.plan);
+    add_small_disks(seed, spec.params, has_counters(spec.params), spec.plan);
   }
   // If a fault turns out to be invalid, we want to show the user where it was defined. So we
   // remember each fault's index in the scenario file. Randomly generated faults just get 0.

@@ -231,6 +231,10 @@ void LivenessPhase::on_note(const Host& host, const Note& note) {
       env_.queue.now() < begun_at_ + election_timeout_max()) {
     allows_leader_change_ = true;
   }
+  if (note.kind == NoteKind::stepped_down_full_disk && goal_ == Goal::kKeepLeader) {
+    env_.oracles.excuse(excuse::kDiskFullAgain, "the nodes must reach the same state once more");
+    return set_goal(Goal::kConverge);
+  }
   if (note.kind != NoteKind::snapshot_piece_received) return;
   // Receiving a piece of a snapshot counts as progress.
   uint64_t& piece = snapshot_piece_max_[host.number()];
