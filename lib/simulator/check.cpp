@@ -287,6 +287,10 @@ int read_and_judge(const CheckFlags& flags) {
     // So report "unknown" instead of success.
     result.verdict = Verdict::kUnknown;
     result.reason = "the history contains no operations, so there is nothing to judge";
+  } else if (result.op_count == 0 && result.verdict == Verdict::kOk) {
+    result.verdict = Verdict::kUnknown;
+    result.reason =
+        "no operation can have had an effect or an answer, so there is nothing to judge";
   }
   progress.wipe();
   fmt::print("{}", flags.json

@@ -34,7 +34,11 @@ std::string_view event_in(std::string_view line) {
     const bool follows_process =
         previous.starts_with(":nemesis") ||
         (!previous.empty() && previous.find_first_not_of("0123456789") == previous.npos);
-    if (is_type && follows_process) {
+    // A line that is laid out like an event must not be skipped because of a wrong type.
+    const bool starts_line = previous.data() == line.data();
+    const bool has_tabs = word.data() > line.data() && word.data()[-1] == '\t';
+    const bool has_function = end + 1 < start.size() && start[end + 1] == ':';
+    if (follows_process && (is_type || (has_function && (starts_line || has_tabs)))) {
       return line.substr(static_cast<size_t>(previous.data() - line.data()));
     }
     previous = word;

@@ -140,6 +140,13 @@ TEST(Jepsen, ErrorsNameTheLineAndTheCause) {
   }
 }
 
+TEST(Jepsen, ALineOfALogWithAWrongTypeIsNotSkipped) {
+  for (const char* line : {"1 :okk :read 2", "INFO jepsen.util - 1\t:okk\t:read\t2"}) {
+    EXPECT_THAT(judge(std::string("1\t:invoke\t:read\tnil\n") + line),
+                AllOf(testing::StartsWith("h:2: "), HasSubstr("it must be :invoke")));
+  }
+}
+
 TEST(Jepsen, DamagedFilesCrashNothing) {
   const std::vector<std::string> samples = {sample("register"), sample("map"),
                                             sample("counter-log"), sample("tally")};
