@@ -340,10 +340,10 @@ int replay_command(const std::string& what, RunOptions options) {
   }
   if (!loaded.capsule) return run_command(options);
   if (!options.assignments.empty()) {
-    return usage_error(
-        fmt::format("replay repeats a capsule as it was recorded, so it does not accept --set. To "
-                    "change parameters, use `{} run --scenario {}` with --set",
-                    program_name(), shell_word(what)));
+    return usage_error(fmt::format(
+        "replay repeats a capsule as it was recorded, so it does not accept --set or --level. To "
+        "change parameters, use `{} run --scenario {}` with --set",
+        program_name(), shell_word(what)));
   }
   RunSpec spec;
   const int prepared = prepare(options, loaded, spec);

@@ -25,6 +25,8 @@ constexpr Duration kDrillTimeMax = ms(300'000);
 Params drill_params(Params params) {
   params.set_nodes(std::max<int64_t>(3, params.nodes()));
   *params.mutable_network() = calm_params().network();
+  // With less, former members can elect a leader before a refusal has reached them.
+  params.mutable_tcp()->set_buffer_bytes(std::max<int64_t>(4096, params.tcp().buffer_bytes()));
   return params;
 }
 

@@ -231,6 +231,13 @@ void LivenessPhase::on_note(const Host& host, const Note& note) {
       env_.queue.now() < begun_at_ + election_timeout_max()) {
     allows_leader_change_ = true;
   }
+  // Its call for votes may be even later. A frozen node has sent nothing since the faults ended.
+  const bool is_new_term =
+      note.kind == NoteKind::higher_term_seen || note.kind == NoteKind::stepped_down_higher_term;
+  if (is_new_term && note.peer != kNoNode && goal_ == Goal::kKeepLeader &&
+      env_.hosts[note.peer.value() - 1]->state() == Host::State::kFrozen) {
+    allows_leader_change_ = true;
+  }
   if (note.kind == NoteKind::stepped_down_full_disk && goal_ == Goal::kKeepLeader) {
     env_.oracles.excuse(excuse::kDiskFullAgain, "the nodes must reach the same state once more");
     return set_goal(Goal::kConverge);
@@ -425,7 +432,7 @@ void LivenessPhase::on_deadline() {
   }
   if (has_stayed) return next_goal();
   if (std::exchange(allows_leader_change_, false)) {
-    env_.oracles.excuse(excuse::kLateTransfer, "a transfer from before has replaced the leader");
+    env_.oracles.excuse(excuse::kLateTransfer, "a message from before has replaced the leader");
     return set_goal(Goal::kConverge);
   }
   env_.oracles.violate(

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include "core/text.h"
+#include "sim/plan/levels.h"
 #include "sim/world/liveness.h"
 
 namespace tally::sim {
@@ -74,7 +75,8 @@ std::string LivenessPhase::lag_text() const {
       text += fmt::format(" and applied up to {}", node.applied_index.value());
     }
     if (lag == Lag::kState) text += "has applied all of it, but has another state";
-    text += "; " + last_message_text(host);
+    // Servers get bytes, so on_message() is not called for them.
+    if (!is_server_level(env_.params)) text += "; " + last_message_text(host);
   }
   if (leads_without_entry() && leader.last_term != Term(0)) {
     text +=
