@@ -362,8 +362,7 @@ void Wal::on_segment_done(DiskToken token, DiskStatus status) {
 void Wal::retry_if_room() {
   if (!failure_.empty()) return;
   const uint64_t free_bytes = disk_.free_bytes();
-  if (waits_for_room_ &&
-      free_bytes >= parts_[part_index_].bytes + parts_[part_index_].marker_bytes) {
+  if (waits_for_room_ && free_bytes > 0) {
     // The last write failed because the disk was full, and now there is room. Write the same bytes
     // to the same position again. This is safe even if the failed write stored some of them,
     // because they were never synced.
