@@ -23,7 +23,11 @@ bool leaves_time_to_serve(const Params& params) {
   const int64_t patience_ms = std::min(
       {params.raft().election_timeout_ms(), params.raft().request_timeout_ms(),
        params.workload().attempt_timeout_ms(), params.workload().operation_timeout_ms() / 4});
-  return lost_ppm <= 10'000 && network.heavy_tail_ppm() <= 20'000 &&
+  // In a queue, a late message holds up all others. Two voters have no other link to keep a leader.
+  const bool stalls_only_link =
+      network.fifo() && network.heavy_tail_ppm() > 0 && params.nodes() - params.spares() == 2 &&
+      20 * network.latency_us_max() > 1000 * params.raft().election_timeout_ms();
+  return !stalls_only_link && lost_ppm <= 10'000 && network.heavy_tail_ppm() <= 20'000 &&
          network.bandwidth_bytes_per_ms() == 0 && 3 * round_us <= 1000 * patience_ms;
 }
 
