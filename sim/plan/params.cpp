@@ -83,7 +83,9 @@ void draw_disk(const ParamDrawer& drawer, int64_t election_ms, Params::Disk& dis
       std::max(syncs_per_large_write, drawer.one_of("disk.latency", {10, 30, 100, 1000}));
   disk.set_sync_us_max(worst_us);
   disk.set_sync_us_min(worst_us / drawer.one_of("disk.sync_us_min", {1, 3, 20}));
-  disk.set_write_us_max(worst_us / drawer.one_of("disk.write_us_max", {1, 10, 50}));
+  // The same holds for a write that must wait for a new segment: nine writes and four syncs.
+  disk.set_write_us_max(std::min(election_ms * 1000 / 25,
+                                 worst_us / drawer.one_of("disk.write_us_max", {1, 10, 50})));
   disk.set_write_us_min(0);
   disk.set_batch_bytes(drawer.one_of("disk.batch_bytes", {512, 4096, 1048576}));
   disk.set_crash_copies(drawer.one_of("disk.crash_copies", {0, 0, 0, 0, 1, 3}));
