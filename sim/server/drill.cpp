@@ -78,7 +78,8 @@ bool Drill::advance(VirtualTime until, const std::function<bool()>& is_done) {
   queue_.push(std::max(until, queue_.now()), EventKind::kPhase, 0);
   while (!is_done()) {
     const Event event = queue_.pop();
-    hash_ = draw(hash_, event.at.time_since_epoch().count(), static_cast<uint64_t>(event.kind));
+    hash_ = draw(hash_, static_cast<uint64_t>(event.at.time_since_epoch().count()),
+                 static_cast<uint64_t>(event.kind));
     if (event.kind == EventKind::kPhase) {
       if (event.at >= until) return false;
     } else if (event.kind != EventKind::kSegment || tcp_.on_segment(event)) {
