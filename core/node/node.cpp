@@ -159,7 +159,10 @@ void Node::wake() {
   // Do everything that Raft has decided.
   for (const Note& note : output_.notes) parts_.notes.push_back(note);
   for (Envelope& envelope : output_.send_now) parts_.network.send(std::move(envelope));
-  if (output_.must_restore_snapshot) snapshots_.restore();
+  if (output_.must_restore_snapshot) {
+    snapshots_.restore();
+    applied_at_ = now;
+  }
   log_writer_.persist(output_, now);
   ticks_.handle_raft_output(output_);
   const bool has_requests = requests_.has_waiting();
