@@ -61,6 +61,12 @@ bool TallyCluster::admit(const Host& host, const Packet& packet, VirtualTime sen
   return true;
 }
 
+// A reply may still be under way when the disk that has lost a write is replaced.
+bool TallyCluster::may_lack_entries(NodeId id) const {
+  const TallyHost& host = host_at(id.value() - 1);
+  return host.has_lost_write() || (with_lost_writes_.contains(id) && host.is_pending_replacement());
+}
+
 void TallyCluster::after_step(Host& stepped) {
   TallyHost& host = host_at(stepped.number());
   oracles_.after_step(host);
@@ -71,10 +77,10 @@ void TallyCluster::after_step(Host& stepped) {
     workload_.on_commit(raft.log().at(++last_reported_index_));
   }
   if (host.is_damaged()) host.clear_damage_if_recovered();
+  if (host.has_lost_write()) with_lost_writes_.insert(host.id());
   for (const Note& note : host.last_notes()) {
     // A follower may lose log entries only if a fault has made its disk lose a write.
-    const bool lost = note.kind == NoteKind::follower_lost_entries &&
-                      !host_at(note.peer.value() - 1).has_lost_write();
+    const bool lost = note.kind == NoteKind::follower_lost_entries && !may_lack_entries(note.peer);
     // A node reports an "impossible" event when it receives a message that no correct node would
     // send. The simulator never forges messages between nodes, so such a report means that there is
     // a bug.

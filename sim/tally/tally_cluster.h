@@ -4,6 +4,7 @@
 #pragma once
 
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "sim/tally/directories.h"
@@ -44,6 +45,7 @@ class TallyCluster : public Cluster {
   TallyCluster(const HostEnv& env, Workload& workload, NoHosts);
   TallyHost& host_at(size_t number) const { return static_cast<TallyHost&>(*hosts_[number]); }
   bool can_connect(const Host& one, const Host& other) const;
+  bool may_lack_entries(NodeId id) const;
   void connect_to_running_nodes(const TallyHost& host);
   std::vector<Member> members_for_next_step(const Host& leader, const Fault& fault,
                                             const std::vector<uint32_t>& targets) const;
@@ -57,6 +59,7 @@ class TallyCluster : public Cluster {
   // The last committed log entry that was passed to Workload::on_commit(). Each entry must be
   // passed to it exactly once, in order.
   LogIndex last_reported_index_;
+  std::set<NodeId> with_lost_writes_;  // at any time, on any of their disks
 };
 
 }  // namespace tally::sim
