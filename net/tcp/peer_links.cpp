@@ -285,6 +285,14 @@ void PeerLinks::on_broken(Outbound& outbound, const std::string& why) {
   // A certificate error ends the connection before the peer can read our Hello message. So treat
   // the Hello as never sent.
   if (tls_failure == TlsFailure::kCertificate) link.hello_sent = false;
+  // If the peer has lost its power, an idle connection would break only seconds later, and stop all
+  // messages once more. Both are needed, so renewing it now takes no extra time.
+  Link& other = peer.lanes[outbound.route.lane == kControl ? kBulk : kControl];
+  if (link.ready && other.ready) {
+    leave(other);
+    other.ready = other.hello_sent = false;
+    other.retry_at = Time();
+  }
   fail_link(peer, link, why);
 }
 
