@@ -50,12 +50,17 @@ std::string Readiness::problem(const net::Status& status) const {
     return fmt::format("the disk has not finished a write for {} seconds", seconds);
   }
   if (status.leader() == 0) {
-    // A node may hear nothing after the first step of its removal, in which it still votes.
+    // A node may hear nothing after the first step of its removal, in which it still votes, or
+    // miss even that. The others then refuse it (see net/tcp/refusal_text.cpp).
+    const bool is_unknown = std::ranges::any_of(status.peers(), [](const net::Status::Peer& peer) {
+      return peer.error().find("its group has no node") != std::string::npos;
+    });
     const bool is_leaving =
         status.changing_members() &&
         std::ranges::count(status.members(), status.id(), &net::Member::id) == 0;
-    return is_leaving ? "the node is no member of its group, or is about to be removed"
-                      : "no leader is known";
+    return is_leaving || is_unknown
+               ? "the node is no member of its group, or is about to be removed"
+               : "no leader is known";
   }
   if (!status.obstacle().empty()) return printable(status.obstacle());
   if (status.applied_index() == 0) return "no log entry has been applied yet";

@@ -200,7 +200,7 @@ def test_a_removed_follower_keeps_saying_that_it_is_no_member():
         removed = cluster.wait_leader() % 3 + 1
         cluster.ctl("members", "remove", str(removed))
         time.sleep(1.5)  # its election timeout passes
-        expect("no member" in readiness(cluster, removed), readiness(cluster, removed))
+        wait_for(lambda: "no member" in readiness(cluster, removed), "the reason")
 
 
 def test_a_node_is_ready_only_while_it_can_answer():
