@@ -74,16 +74,20 @@ Admission::Verdict Admission::check(const net::Hello& hello) {
                                                    hello.node_id())};
   }
   // A running cluster may call a new node that has got the address of one of its own. If the new
-  // node remembered the caller, it would refuse its real peer for good.
-  if (hello.identity() != 0 && !hello.was_added() && node_file_.is_founding() &&
-      node_file_.peer_directory_id(id) != hello.directory_id()) {
+  // node remembered the caller, it would refuse its real peer for good. If it called the caller
+  // wiped, the caller might stop. Only its own identity lets it tell what the caller is.
+  const bool is_accepted = accepts(id, hello.directory_id(), hello.was_added());
+  const bool is_stranger = !hello.was_added() && node_file_.is_founding() &&
+                           node_file_.peer_directory_id(id) != hello.directory_id();
+  const bool cannot_tell = !is_accepted && node_file_.group_identity() == 0;
+  if (hello.identity() != 0 && (is_stranger || cannot_tell)) {
     return {
         net::REFUSAL_TOO_MANY,
         fmt::format("node {} already has a cluster, and must first accept this node", id.value())};
   }
   // A peer that has lost its disk comes back with a new directory id. It has forgotten its votes,
   // and could vote twice in one term. So refuse it (the exact rules are in core/raft/members.h).
-  if (!accepts(id, hello.directory_id(), hello.was_added())) {
+  if (!is_accepted) {
     return {
         net::REFUSAL_OTHER_DIRECTORY,
         fmt::format("node {0} has a different data directory than before: its disk was wiped or "

@@ -104,8 +104,8 @@ def test_a_foreign_node_at_the_address_of_a_stopped_node_gets_no_increment():
         expect(ours.ctl("--timeout-ms", "700", "inc", "hits", code=None).returncode, "no majority")
         expect("wiped" not in ours.log(3), ours.log(3))
         ours.kill(3)
-        said = ours.ctl("--timeout-ms", "700", "inc", "hits", code=3).stderr
-        expect("may belong to another cluster" in said, said)
+        wait_for(lambda: "may belong to another cluster" in
+                 ours.ctl("--timeout-ms", "700", "inc", "hits", code=3).stderr, "the reason")
         ours.ctl("status", code=1)
         expect(theirs.ctl("counters").stdout == "", "the other cluster has counted nothing")
 

@@ -490,6 +490,21 @@ TEST_F(TransportTest, TheStatusSaysWhyAPeerIsRefused) {
   EXPECT_THAT(one.peer().refused_because(), HasSubstr("tallyctl members replace 2 2=HOST:PORT"));
 }
 
+// The caller may be a healthy node of another cluster, which stops if most peers call it wiped.
+TEST_F(TransportTest, ANodeWithoutAnIdentityDoesNotCallANodeWithOneWiped) {
+  TestNode one(platform_, 1, {}, kWireVersion, 3, {"counter", "other"});
+  NodeFile& file = one.group(1).file;
+  file.remember_peer(NodeId(2), 22, false);
+  file.record_batch_count(1);
+  file.set_kind("counters");
+  ASSERT_EQ(file.wait_until_stored(), "");
+  ASSERT_FALSE(file.is_founding());
+  FakeCaller foreign(platform_, "", 2);
+  foreign.add_hello("other").set_identity(7);
+  run({&one}, [&] { return foreign.answers.size() == 3; });
+  EXPECT_EQ(foreign.answers.at(2).hello_reply().refusal(), net::REFUSAL_TOO_MANY);
+}
+
 TEST_F(TransportTest, ANodeWithoutTlsConnectsOnlyIfPlaintextIsAllowed) {
   {
     TestNode one(platform_, 1, {.certificate = "good/node1", .allows_plain = true});
