@@ -51,9 +51,9 @@ std::string Readiness::problem(const net::Status& status) const {
   }
   if (status.leader() == 0) {
     // A node may hear nothing after the first step of its removal, in which it still votes, or
-    // miss even that. The others then refuse it (see net/tcp/refusal_text.cpp).
+    // miss even that. The others then refuse it.
     const bool is_unknown = std::ranges::any_of(status.peers(), [](const net::Status::Peer& peer) {
-      return peer.error().find("its group has no node") != std::string::npos;
+      return peer.refusal() == net::REFUSAL_UNKNOWN_NODE;
     });
     const bool is_leaving =
         status.changing_members() &&

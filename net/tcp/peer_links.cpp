@@ -94,7 +94,7 @@ void PeerLinks::drop_peer(Peer& peer) {
     link.failure_count = 0;
   }
   peer.error.clear();
-  peer.refuses = false;
+  peer.refusal = net::REFUSAL_NONE;
   port_.revoke_handshake(group_id_, peer.id);
 }
 
@@ -231,7 +231,7 @@ void PeerLinks::fail_link(Peer& peer, Link& link, const std::string& why) {
   if (was_ready) link.retry_at = now_;
   peer.tried = true;
   // Log each failure only once, and not again after every unsuccessful attempt to reconnect.
-  if (was_ready || peer.error.empty() || (peer.refuses && why != peer.error)) {
+  if (was_ready || peer.error.empty() || (peer.refusal != net::REFUSAL_NONE && why != peer.error)) {
     owner_.on_transport_event(fmt::format("peer not reached id={} address={} error=\"{}\"",
                                           peer.id.value(), link.address, why));
   }
@@ -309,7 +309,7 @@ void PeerLinks::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
       refusal = net::REFUSAL_UNKNOWN_NODE;
     }
     link.hello_sent = false;
-    peer.refuses = refusal != net::REFUSAL_TOO_MANY;
+    peer.refusal = refusal == net::REFUSAL_TOO_MANY ? net::REFUSAL_NONE : refusal;
     const std::string error =
         fmt::format("node {} at {} refuses the connection: {}", peer.id.value(), link.address,
                     refusal_text(admission_.make_hello(peer.id, port_.config()), refusal));
@@ -349,7 +349,7 @@ void PeerLinks::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
   link.outbound->handshake_accepted = true;
   link.failure_count = 0;
   port_.remember_peer_origin(connection);
-  peer.refuses = false;
+  peer.refusal = net::REFUSAL_NONE;
   peer.tried = true;
   peer.redis_address = reply.redis_address();
   peer.error.clear();
@@ -379,7 +379,7 @@ void PeerLinks::on_handshake_checked(NodeId id, const PortUser::Verdict& verdict
 
 size_t PeerLinks::refusing_count() const {
   return static_cast<size_t>(std::count_if(peers_.begin(), peers_.end(), [](const Peer& peer) {
-    return peer.refuses && peer.is_member;
+    return peer.refusal != net::REFUSAL_NONE && peer.is_member;
   }));
 }
 
@@ -448,6 +448,7 @@ void PeerLinks::add_status(net::Status& status) const {
     out.set_address(roster_.addresses_of(peer.id).front());
     out.set_connected(peer.lanes[kControl].ready && peer.lanes[kBulk].ready);
     out.set_error(peer.error);
+    out.set_refusal(peer.refusal);
     // Anyone can try to connect under this peer's id, and be refused. If the real peer is
     // connected, reporting that refusal would be misleading. So report it only while the peer is
     // not connected.

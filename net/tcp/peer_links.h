@@ -103,8 +103,9 @@ class PeerLinks {
     // node says that it is a member.
     bool is_member = false;
     Link lanes[PortUser::kLaneCount];
-    bool tried = false;    // an attempt to connect has succeeded or failed
-    bool refuses = false;  // the peer has refused the last handshake, and would refuse it again
+    bool tried = false;  // an attempt to connect has succeeded or failed
+    // Why the peer has refused the last handshake, if it would refuse it again.
+    net::Refusal refusal = net::REFUSAL_NONE;
     // The newest protocol version that the peer understands, according to the last handshake.
     uint32_t version = kWireVersionMin;
     std::string redis_address;  // the address of the peer's Redis port; empty: not known
