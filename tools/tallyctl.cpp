@@ -303,7 +303,7 @@ int print_outcome(const ClusterFlags& flags, const CtlClient& client, const Clie
 // Prints the state machine's reply as plain text, or the reason for the failure, and returns the
 // exit code. Used for all state machines other than counters.
 int print_reply(const ClusterFlags& flags, const CtlClient& client, const Client::Done& done,
-                bool refused) {
+                bool refused, bool has_key = false) {
   const Reason reason = client.reason_of(done);
   const std::string node_errors = client.node_errors();
   const bool ok = done.outcome == Outcome::kOk;
@@ -326,8 +326,8 @@ int print_reply(const ClusterFlags& flags, const CtlClient& client, const Client
       if (done.age > Duration(0)) warn_of_age(done, client.last_node());
       return kExitDone;
     case Outcome::kNotApplied:
-      fmt::print(stderr, "tallyctl: not executed {}. It is safe to try again\n",
-                 describe_failure(client, reason));
+      fmt::print(stderr, "tallyctl: not executed {}. It is safe to try again{}\n",
+                 describe_failure(client, reason), has_key ? kEarlierCopyMayCount : "");
       return kExitNotApplied;
     case Outcome::kUnknown:
       fmt::print(stderr, "tallyctl: outcome unknown {}. The command may have been executed\n",
@@ -776,7 +776,7 @@ int run(int argc, char** argv) {
   const std::string text = fmt::format("{}", fmt::join(words, " "));
   const ResultPrinter print_text = [&](const CtlClient& client, const Client::Done& done,
                                        bool refused) {
-    return print_reply(flags, client, done, refused);
+    return print_reply(flags, client, done, refused, execute->count("--once") > 0);
   };
   if (*execute) {
     // Empty commands are reserved: clients send them to look up the result of an earlier command.
