@@ -149,6 +149,8 @@ class LogRecovery {
   // The segments of the log, oldest first, as positions in files_. Files without a valid header are
   // left out.
   std::vector<size_t> chain_;
+  // The segments that have been replayed.
+  std::deque<LogTail::SegmentInfo> segments_;
   // The content of the file that is being read.
   std::string content_;
   // Everything before this position has been replayed.
@@ -547,6 +549,7 @@ bool LogRecovery::replay_segment(size_t position) {
   }
   read_file_start(file, file.size);
   end_ = {file.number, kSegmentRecordBytes};
+  segments_.push_back({file.number, header.last.index});
 
   const bool last = position + 1 == chain_.size();
   std::string_view next_name;
@@ -671,10 +674,12 @@ void LogRecovery::apply_batch() {
     result_.base = *batch_reset_;
     result_.entries.clear();
     last_entry_ = *batch_reset_;
+    note_replacement(segments_, end_.segment, batch_reset_->index);
   }
   if (batch_entries_.empty()) return;
   CHECK(batch_entries_.front().index <= last_entry_.index + 1);
   const LogIndex first = batch_entries_.front().index;
+  note_replacement(segments_, end_.segment, first);
   // The write that we are replaying starts at index `first`. As always in Raft, it replaces all
   // existing entries from that index onwards, so discard those.
   if (first <= result_.base.index) {
@@ -772,9 +777,7 @@ bool LogRecovery::check_tail(LogTail& tail) {
   tail.last = last_entry_;
   tail.last_segment = files_.empty() ? 0 : files_.back().number;
   tail.first_segment = files_.empty() ? 1 : files_[first_log_file_].number;
-  for (const size_t i : chain_) {
-    tail.segments.push_back({files_[i].number, files_[i].header.last.index});
-  }
+  tail.segments = segments_;
   tail.end_batch = last_batch_;
   // The file that contains the end of the log is still in memory.
   const bool is_torn_or_whole = chain_.empty() || check_last_segment(files_[chain_.back()], tail);
@@ -877,6 +880,17 @@ LogTail tail_for_new_log(LogTail&& tail) {
 }
 
 }  // namespace
+
+// The snapshot must cover `index` itself, because recovery cannot know the term of the entry
+// before.
+void note_replacement(std::deque<LogTail::SegmentInfo>& segments, uint64_t segment,
+                      LogIndex index) {
+  for (auto each = segments.rbegin(); each != segments.rend(); ++each) {
+    if (each->number > segment) continue;
+    if (each->prev_log_index <= index) return;
+    each->prev_log_index = index;
+  }
+}
 
 void reconcile_with_snapshot(const Identity& expected, const std::string& damage, LogTail& tail,
                              Recovered& result) {

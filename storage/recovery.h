@@ -17,6 +17,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <string>
 #include <vector>
 
@@ -43,13 +44,14 @@ struct LogTail {
   uint64_t capacity = 0;
   // The number of the newest log file. A preallocated file that is still unused does not count.
   uint64_t last_segment = 0;
-  // One segment of the log: its number, and the index of the last log entry before this segment.
+  // One segment of the log: its number, and an index after which no earlier segment has an entry
+  // that still counts.
   struct SegmentInfo {
     uint64_t number = 0;
     LogIndex prev_log_index;
   };
   // All segments of the log, oldest first.
-  std::vector<SegmentInfo> segments;
+  std::deque<SegmentInfo> segments;
   // The lowest segment number for which a file exists.
   uint64_t first_segment = 1;
   // The node numbers its writes to the log, and must never use a number twice. This is the highest
@@ -70,6 +72,10 @@ struct LogTail {
   // complete. These are the numbers of the old files.
   std::vector<uint64_t> obsolete;
 };
+
+// Updates `segments` for a batch in `segment` that replaces all entries from `index` on. Without
+// this, a long tail of discarded entries would keep its files until the log is as long again.
+void note_replacement(std::deque<LogTail::SegmentInfo>& segments, uint64_t segment, LogIndex index);
 
 // Loads the log at startup and checks it for damage. This call blocks.
 // - `expected`: the node that must own the log.

@@ -105,6 +105,14 @@ void SegmentFiles::fill_spare() {
 
 // ---- Removing segments
 
+size_t SegmentFiles::count_ending_in(LogIndex from, LogIndex to) const {
+  return static_cast<size_t>(
+      std::ranges::count_if(segments_, [&](const LogTail::SegmentInfo& next) {
+        return first_segment_ < next.number && next.number <= current_number_ &&
+               from < next.prev_log_index && next.prev_log_index <= to;
+      }));
+}
+
 // Removes one segment file that is no longer needed, if there is one.
 void SegmentFiles::maybe_remove() {
   if (removing_ != Removing::kNothing) return;
@@ -158,7 +166,13 @@ SegmentFiles::Result SegmentFiles::on_disk_done(DiskToken token, DiskStatus stat
   if (status != DiskStatus::kOk) return Result::kFailed;
   switch (token) {
     case kCreate:
-    case kTruncate: fill_spare(); break;
+    case kTruncate:
+      if (leaves_room() && disk_.free_bytes() < room_for_spare()) {
+        spare_state_ = SpareState::kNoRoom;
+      } else {
+        fill_spare();
+      }
+      break;
     case kFill:
       if (spare_filled_bytes_ == spare_bytes_) {
         disk_.sync(spare_name_, kSync);

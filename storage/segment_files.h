@@ -48,6 +48,11 @@ class SegmentFiles {
   // Records that the log entries up to `base` are no longer needed. maybe_remove() can then remove
   // the segments that contain only such entries.
   void release(LogIndex base) { released_index_ = std::max(released_index_, base); }
+  // Call this when a batch is durable that replaces all entries from `index` on. The segments
+  // before the current one are then not needed for anything later.
+  void on_replaced(LogIndex index) { note_replacement(segments_, current_number_, index); }
+  // Returns how many segments before the current one end after entry `from`, and not after `to`.
+  size_t count_ending_in(LogIndex from, LogIndex to) const;
   // When a node finds its log damaged, it starts a new one. It keeps the old files until it has
   // fetched the lost entries from the leader. This function returns true while those files exist.
   bool has_obsolete() const { return !obsolete_.empty(); }
@@ -59,7 +64,12 @@ class SegmentFiles {
 
   // Returns true if the disk has no room for the next file of the log (the spare segment).
   bool lacks_room() const { return spare_state_ == SpareState::kNoRoom; }
-  uint64_t spare_bytes() const { return spare_bytes_; }
+  // Returns how many bytes must be free to prepare the spare segment.
+  uint64_t room_for_spare() const {
+    return spare_bytes_ + (leaves_room() ? snapshot_room_bytes() : 0);
+  }
+  // A spare segment leaves this much room for the snapshot that will free older segments.
+  uint64_t snapshot_room_bytes() const { return segment_bytes_ / 2; }
   // Tries again to prepare the next file of the log, after a full disk has made the last attempt
   // fail.
   // REQUIRES: lacks_room().
@@ -112,6 +122,9 @@ class SegmentFiles {
   enum class Removing : uint8_t { kNothing, kOldest, kObsolete };
 
   bool should_fill_spare(const LogPosition& log_end) const;
+  bool leaves_room() const {
+    return spare_bytes_ == segment_bytes_ && first_segment_ < current_number_;
+  }
   void create_spare();
   void fill_spare();
   std::string removing_name() const {

@@ -74,6 +74,7 @@ class SnapshotStore {
   void write_piece(std::string_view piece);
   void finish();
   const std::optional<SnapshotId>& newest() const { return newest_; }
+  uint64_t newest_bytes() const { return newest_ ? offsets_.back() : 0; }
   void read_piece(const SnapshotId& id, uint64_t piece);
 
   // Wal and SnapshotStore share one Disk. Each disk call carries a number, called its token, that

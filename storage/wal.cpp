@@ -70,7 +70,7 @@ Recovered Wal::recover(const Identity& expected, StorageClient* client) {
   // A torn write ends its segment, and with it the reserve. Without a new one, a node with a full
   // disk could neither vote nor learn what is committed, and so could never make room.
   const bool needs_reserve = tail.capacity == 0 && tail.end.segment != 0 && !tail.has_spare &&
-                             disk_.free_bytes() < file_bytes_;
+                             disk_.free_bytes() < file_bytes_ + segments_.snapshot_room_bytes();
   const uint64_t reserve = std::max(kSegmentBytesMin, segment_reserve_bytes(config_.segment_bytes));
   next_file_bytes_ = needs_reserve ? segment_file_bytes(reserve) : file_bytes_;
   segments_.start(tail, next_file_bytes_);
@@ -78,6 +78,7 @@ Recovered Wal::recover(const Identity& expected, StorageClient* client) {
   end_ = tail.end;
   capacity_ = tail.capacity;
   layout_ = SegmentLayout(tail.file_bytes);
+  measure_room();
   return result;
 }
 
@@ -145,6 +146,8 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   const bool fits = end_.offset + kBatchRecordBytes + body_bytes + reserved <= capacity_;
   if (!fits) encode_segment_header();
   part.at = {end_.segment, fits ? end_.offset : 0};
+  if (entry_count > 0) part.first_index = write.entries[first].index;
+  if (reset) part.first_index = reset->index;
 
   BatchHeader header;
   header.position = end_;
@@ -245,6 +248,7 @@ void Wal::write_part() {
     CHECK(part.at.segment == segments_.current_number(),
           "a write to segment {}, but segment {} is open", part.at.segment,
           segments_.current_number());
+    measure_room();
   }
   disk_.write(segments_.current_name(), part.at.offset,
               std::as_bytes(std::span(buffer_.data() + part.begin, part.bytes)), kLogWrite);
@@ -268,6 +272,7 @@ void Wal::on_log_done(Token token) {
   if (token == kMarkerWrite && part.is_confirmed) {
     return disk_.sync(segments_.current_name(), kMarkerSync);
   }
+  if (part.first_index) segments_.on_replaced(*part.first_index);
   segments_.prepare_spare(end_);
   ++part_index_;
   if (part_index_ < parts_.size()) {
@@ -359,6 +364,14 @@ void Wal::on_segment_done(DiskToken token, DiskStatus status) {
 
 // ---- A full disk ----
 
+// A full disk may have no room for the snapshot that would free it, and a restart forgets which
+// entries a snapshot may cover. So the node must compact its log before the disk is full.
+void Wal::measure_room() {
+  constexpr uint64_t kSegmentsAhead = 3;
+  is_short_of_room_ =
+      disk_.free_bytes() < kSegmentsAhead * file_bytes_ + 2 * snapshots_.newest_bytes();
+}
+
 void Wal::retry_if_room() {
   if (!failure_.empty()) return;
   const uint64_t free_bytes = disk_.free_bytes();
@@ -368,11 +381,11 @@ void Wal::retry_if_room() {
     // because they were never synced.
     std::exchange(waits_for_room_, {}) == kLogWrite ? write_part() : write_marker();
   }
-  if (segments_.lacks_room() && free_bytes >= segments_.spare_bytes()) segments_.retry_if_room();
+  if (segments_.lacks_room() && free_bytes >= segments_.room_for_spare()) segments_.retry_if_room();
 }
 
 uint64_t Wal::room_needed_bytes() const {
-  if (segments_.lacks_room()) return segments_.spare_bytes();
+  if (segments_.lacks_room()) return segments_.room_for_spare();
   return waits_for_room_ ? parts_[part_index_].bytes + parts_[part_index_].marker_bytes : 0;
 }
 

@@ -97,6 +97,9 @@ class Wal final : public Storage, private DiskClient {
 
   bool is_full() const override { return segments_.lacks_room() || waits_for_room_.has_value(); }
   void retry_if_room() override;
+  size_t scarce_files_between(LogIndex from, LogIndex to) const override {
+    return is_short_of_room_ || is_full() ? segments_.count_ending_in(from, to) : 0;
+  }
 
   // If the disk is full, returns how many bytes must be free before the log can be written again.
   // Otherwise, returns 0.
@@ -123,6 +126,8 @@ class Wal final : public Storage, private DiskClient {
     size_t marker_bytes = 0;
     // True if the marker gets a sync of its own.
     bool is_confirmed = false;
+    // The index of the batch's reset or first entry, if it has one.
+    std::optional<LogIndex> first_index;
   };
 
   void on_disk_done(DiskToken token, DiskStatus status) override;
@@ -136,6 +141,7 @@ class Wal final : public Storage, private DiskClient {
   void write_part();
   void write_marker();
   void maybe_remove_segment();
+  void measure_room();
   // When a log file (segment) is full, a write must continue in the next one. That file may not be
   // ready yet. This function returns true while the write is waiting for it.
   bool waits_for_segment() const {
@@ -196,6 +202,7 @@ class Wal final : public Storage, private DiskClient {
   // The disk call that has found the disk full, if any: kLogWrite or kMarkerWrite. retry_if_room()
   // repeats it as soon as the disk has room.
   std::optional<Token> waits_for_room_;
+  bool is_short_of_room_ = false;  // when the current segment was opened
 };
 
 }  // namespace tally

@@ -102,9 +102,13 @@ void Requests::admit(Envelope&& envelope, bool quorum_disk_full) {
     }
     return;
   }
-  if (node_.storage.is_full() || quorum_disk_full) {
-    node_.note(node_.storage.is_full() ? NoteKind::request_refused_disk_full
-                                       : NoteKind::request_refused_followers_full);
+  // No snapshot can replace uncommitted entries, so they must not fill the followers' disks.
+  const bool has_long_tail = node_.storage.scarce_files_between(node_.raft->commit_index(),
+                                                                node_.raft->log().last_index()) > 1;
+  const bool lacks_room = node_.storage.is_full() || has_long_tail;
+  if (lacks_room || quorum_disk_full) {
+    node_.note(lacks_room ? NoteKind::request_refused_disk_full
+                          : NoteKind::request_refused_followers_full);
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kDiskFull);
     return;
   }

@@ -139,17 +139,18 @@ LogIndex Snapshots::base_for_catching_up(LogIndex base) const {
   return bytes <= node_.config.catch_up_log_bytes ? needed : base;
 }
 
-// Frees space when the disk is full, by deleting from disk all log entries that are already in the
+// Frees space when the disk is nearly full, by deleting from disk all log entries that are in the
 // snapshot. This includes the entries that are normally kept for slow followers. The node can still
 // send those from memory until it restarts.
 void Snapshots::make_room(Time now) {
   const bool is_full = node_.storage.is_full();
+  const std::optional<SnapshotId>& stored = node_.raft->snapshot();
+  if (stored && node_.storage.scarce_files_between(LogIndex(0), stored->last.index) > 0) {
+    node_.storage.compact(stored->last.index);
+  }
   if (!is_full && !disk_full_) return;
   if (is_full && now >= disk_check_due_at_) {
     disk_check_due_at_ = now + node_.config.raft.heartbeat_interval;
-    if (const std::optional<SnapshotId>& stored = node_.raft->snapshot()) {
-      node_.storage.compact(std::min(stored->last.index, node_.raft->durable_index()));
-    }
     node_.storage.retry_if_room();
   }
   if (node_.storage.is_full() == disk_full_) return;
@@ -162,13 +163,17 @@ void Snapshots::make_room(Time now) {
 // ---- Snapshots of this node's own state
 
 void Snapshots::maybe_begin(Time now) {
-  const bool to_free_space = disk_full_ && now >= full_disk_snapshot_at_;
+  const LogIndex applied = node_.state.applied_index();
+  const bool frees_segment = node_.storage.scarce_files_between(last_attempt_index_, applied) > 0;
+  const bool to_free_space = frees_segment || (disk_full_ && now >= full_disk_snapshot_at_);
   const bool due = to_free_space || requested_ || unreadable_ || now >= due_at_ ||
                    applied_bytes_ >= node_.config.snapshot_log_bytes;
   if (!due || phase_ != Phase::kNone || export_) return;
   // Wait until the log is on disk. If a crash left a snapshot without a log, the node would believe
   // that its log was lost.
-  if (node_.raft->durable_index() == LogIndex(0)) return;
+  const bool has_log = node_.raft->durable_index() > LogIndex(0) ||
+                       node_.storage.scarce_files_between(LogIndex(0), applied) > 0;
+  if (!has_log) return;
   // Do not replace the current snapshot while a follower is downloading it, unless the snapshot is
   // unreadable and so of no use to the follower.
   const bool replace_unreadable = std::exchange(unreadable_, false);
@@ -179,7 +184,6 @@ void Snapshots::maybe_begin(Time now) {
   due_at_ = now + node_.config.snapshot_interval;
   full_disk_snapshot_at_ = now + kFullDiskSnapshotTimeouts * node_.config.raft.election_timeout_min;
   applied_bytes_ = 0;
-  const LogIndex applied = node_.state.applied_index();
   const std::optional<SnapshotId>& old = node_.storage.snapshot();
   const LogIndex old_index = old ? old->last.index : LogIndex(0);
   if (applied < old_index) return;

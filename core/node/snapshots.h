@@ -39,8 +39,8 @@ class Snapshots {
 
   // ---- Before a Raft step
 
-  // If the disk is full, tries to free space by deleting old log entries, at most once per
-  // heartbeat interval. Tells Raft when the disk fills up or has room again.
+  // If the disk is nearly full, tries to free space by deleting old log entries.
+  // Tells Raft when the disk fills up or has room again.
   void make_room(Time now);
   // Does the next step of the snapshot that is being written, or begins a new snapshot if one is
   // due. Also tells Raft when a snapshot has become durable.

@@ -154,6 +154,9 @@ class Storage {
   // Checks whether the disk has room again, and continues a write that has waited for room. The
   // node must call this from time to time while is_full() is true.
   virtual void retry_if_room() = 0;
+  // If the disk is full or soon will be, returns how many more files compact(`to`) would free than
+  // compact(`from`). Returns 0 while there is plenty of room.
+  virtual size_t scarce_files_between(LogIndex /*from*/, LogIndex /*to*/) const { return 0; }
 };
 
 }  // namespace tally

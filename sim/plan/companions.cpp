@@ -90,7 +90,7 @@ bool has_bounded_files(const Params& params) {
          raft.snapshot_interval_ms() > params.duration_ms() &&
          params.disk().segment_bytes() > 2 * kSnapshotBytesMax &&
          params.workload().keys_max() <= 10 && params.workload().names() <= 8 &&
-         params.workload().pipeline() == 1 && params.workload().sessions_max() <= 16;
+         params.workload().sessions_max() <= 16;
 }
 
 }  // namespace
@@ -132,19 +132,11 @@ void add_small_disks(uint64_t seed, const Params& params, bool has_counters,
   fault.set_kind(DISK_FULL);
   fault.mutable_trigger()->set_at_ms(0);
   if (has_counters && has_bounded_files(params)) {
-    // The log takes all whole segments. The rest must hold the old snapshot and the new one,
-    // because a node sets no room aside for them (see docs/storage.md).
+    // The least that docs/storage.md asks for, and up to two segments more.
     fault.set_permanent(true);
-    fault.set_room_bytes(drawer.between("small_disks.segments", 4, 5) * segment_bytes +
-                         2 * kSnapshotBytesMax);
+    fault.set_room_bytes(2 * kSnapshotBytesMax +
+                         drawer.between("small_disks.log", 4 * segment_bytes, 6 * segment_bytes));
     for (int64_t node = 1; node <= params.nodes(); ++node) fault.add_target()->set_node(node);
-    // A restart forgets what is committed, and a full majority that has forgotten it needs an
-    // operator (see docs/storage.md). So all restarts of such a run hit one node.
-    for (Fault& other : plan) {
-      if (!takes_down(other) || other.target_size() == 0) continue;
-      other.clear_target();
-      other.add_target()->set_node(drawer.between("small_disks.node", 1, params.nodes()));
-    }
   } else if (params.nodes() - params.spares() >= 3 && drawer.chance("small_disks", 20)) {
     // The others are a quorum, so this may happen in a calm period.
     fault.set_room_bytes(

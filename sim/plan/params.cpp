@@ -270,9 +270,6 @@ void leave_room_only_by_compaction(Params& params) {
   params.mutable_disk()->set_segment_bytes(16384);
   Params::Workload& workload = *params.mutable_workload();
   workload.set_keys_max(10);
-  // No snapshot can replace uncommitted entries, so there must be few of them.
-  workload.set_think_us_max(workload.think_us_max() / workload.pipeline());
-  workload.set_pipeline(1);
   workload.set_sessions_max(2 * workload.clients());
   workload.set_session_timeout_ms(3 * params.raft().election_timeout_ms());
 }

@@ -51,8 +51,9 @@ inline constexpr std::string_view kStrandedNode = "stranded_node";
 inline constexpr std::string_view kBacklog = "backlog";
 // A transfer that was ordered before the faults ended has replaced the leader after them.
 inline constexpr std::string_view kLateTransfer = "late_transfer";
-// A disk that stays small has filled up again, so its fault is not over. Its leader steps down.
-inline constexpr std::string_view kDiskFullAgain = "disk_full_again";
+// Many operations failed between the faults, but the network or the disks of this run are so slow
+// or lossy that operations run out of time. service_oracle.cpp has the bounds.
+inline constexpr std::string_view kNoTimeToServe = "no_time_to_serve";
 // The clients got almost no answers, so the safety phase is extended once.
 inline constexpr std::string_view kSafetyPhaseExtended = "safety_phase_extended";
 

@@ -238,10 +238,6 @@ void LivenessPhase::on_note(const Host& host, const Note& note) {
       env_.hosts[note.peer.value() - 1]->state() == Host::State::kFrozen) {
     allows_leader_change_ = true;
   }
-  if (note.kind == NoteKind::stepped_down_full_disk && goal_ == Goal::kKeepLeader) {
-    env_.oracles.excuse(excuse::kDiskFullAgain, "the nodes must reach the same state once more");
-    return set_goal(Goal::kConverge);
-  }
   if (note.kind != NoteKind::snapshot_piece_received) return;
   // Receiving a piece of a snapshot counts as progress.
   uint64_t& piece = snapshot_piece_max_[host.number()];

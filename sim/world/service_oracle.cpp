@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "sim/world/excuses.h"
+
 namespace tally::sim {
 namespace {
 
@@ -38,7 +40,7 @@ ServiceOracle::ServiceOracle(const Params& params)
       settle_time_(kSettleTimeouts * ms(params.raft().election_timeout_ms())) {}
 
 void ServiceOracle::on_finished(const Finished& operation, VirtualTime undisturbed_since) {
-  const bool is_judged = is_enabled_ && operation.began_at - settle_time_ >= undisturbed_since;
+  const bool is_judged = operation.began_at - settle_time_ >= undisturbed_since;
   if (operation.port) {
     PortCounts& counts = ports_[{*operation.port, operation.is_read}];
     counts.has_served |= operation.outcome == Outcome::kOk;
@@ -62,21 +64,25 @@ void ServiceOracle::on_finished(const Finished& operation, VirtualTime undisturb
 }
 
 void ServiceOracle::judge(Oracles& oracles) const {
+  const auto blame = [&](std::string_view clause, const std::string& text) {
+    if (!is_enabled_) return oracles.excuse(excuse::kNoTimeToServe, text);
+    oracles.violate("service", clause, text);
+  };
   for (size_t i = 0; i < counts_.size(); ++i) {
     const Counts& counts = counts_[i];
     if (counts.failed < kFailedCountMin || 3 * counts.failed <= counts.judged) continue;
-    oracles.violate("service", "an undisturbed cluster does not serve its clients",
-                    fmt::format("{} of the {} {} that ordinary clients made while a quorum was "
-                                "undisturbed have failed or ended as unknown",
-                                counts.failed, counts.judged, i == 1 ? "reads" : "writes"));
+    blame("an undisturbed cluster does not serve its clients",
+          fmt::format("{} of the {} {} that ordinary clients made while a quorum was "
+                      "undisturbed have failed or ended as unknown",
+                      counts.failed, counts.judged, i == 1 ? "reads" : "writes"));
   }
   for (const auto& [kind, counts] : ports_) {
     if (counts.has_served || counts.failed < kFailedCountMin) continue;
-    oracles.violate("service", "a port serves none of its clients",
-                    fmt::format("no {} at the {} port has succeeded, although {} were made while a "
-                                "quorum was undisturbed",
-                                kind.second ? "read" : "write",
-                                ClientOperation::Via_Name(kind.first), counts.failed));
+    blame("a port serves none of its clients",
+          fmt::format("no {} at the {} port has succeeded, although {} were made while a "
+                      "quorum was undisturbed",
+                      kind.second ? "read" : "write", ClientOperation::Via_Name(kind.first),
+                      counts.failed));
   }
 }
 

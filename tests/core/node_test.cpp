@@ -88,8 +88,13 @@ class MemoryStorage final : public Storage {
   void compact(LogIndex base) override { compacted_ = base; }
   bool is_full() const override { return full_; }
   void retry_if_room() override { ++retry_count_; }
+  // On a disk that is full or nearly so, each file holds one entry.
+  size_t scarce_files_between(LogIndex from, LogIndex to) const override {
+    return (full_ || short_of_room_) && from < to ? to.value() - from.value() : 0;
+  }
 
   bool full_ = false;
+  bool short_of_room_ = false;
   int retry_count_ = 0;
 
   SnapshotId writing_;
@@ -436,6 +441,28 @@ TEST_F(NodeTest, AFullDiskTriggersASnapshotAndFullCompaction) {
   EXPECT_EQ(node_->raft().log().base_index(), LogIndex(0)) << "memory serves the followers";
   advance_time(std::chrono::minutes(1));
   EXPECT_FALSE(storage_.snapshot_call_pending_) << "nothing was applied since";
+}
+
+TEST_F(NodeTest, ANodeThatIsShortOfRoomCompactsBeforeItsDiskIsFull) {
+  lead_with_session();
+  increment_until(5);
+  ASSERT_FALSE(storage_.snapshot_call_pending_);
+  storage_.short_of_room_ = true;
+  advance_time(milliseconds(1));
+  ASSERT_TRUE(storage_.snapshot_call_pending_);
+  finish_snapshot();
+  advance_time(milliseconds(1));
+  EXPECT_EQ(storage_.compacted_, LogIndex(5));
+  EXPECT_FALSE(has_note(NoteKind::disk_full));
+}
+
+TEST_F(NodeTest, ALeaderThatIsShortOfRoomLimitsItsUncommittedEntries) {
+  lead_with_session();
+  for (uint64_t i = 1; i <= 3; ++i) increment(i);
+  EXPECT_FALSE(has_note(NoteKind::request_refused_disk_full));
+  storage_.short_of_room_ = true;
+  increment(4);
+  expect_answer(4, Outcome::kNotApplied, Reason::kDiskFull);
 }
 
 TEST_F(NodeTest, AFullDiskMakesTheNodeRetryAFailedSnapshotLater) {

@@ -1562,7 +1562,7 @@ TEST(WalFullDisk, CompactionFreesSpaceForAWaitingWrite) {
   node.world.disk.set_capacity(used + segment_file_bytes(1024) - 100);
   while (!node.wal->is_full()) ASSERT_TRUE(node.write(next()));
   EXPECT_EQ(node.world.disk.used_bytes(), used) << "what the next segment had taken is given back";
-  EXPECT_EQ(node.wal->room_needed_bytes(), segment_file_bytes(1024));
+  EXPECT_EQ(node.wal->room_needed_bytes(), segment_file_bytes(1024) * 3 / 2) << "and a snapshot";
   const uint64_t held = index;
   // Write until the log blocks because the disk has no room for its next file.
   while (node.write(next())) {
@@ -1584,6 +1584,36 @@ TEST(WalFullDisk, CompactionFreesSpaceForAWaitingWrite) {
   const Recovered recovered = node.restart();
   EXPECT_EQ(recovered.outcome, Outcome::kIntact) << recovered.message;
   EXPECT_EQ(recovered.base.index + recovered.entries.size(), LogIndex(index));
+}
+
+TEST(WalFullDisk, SegmentsAreScarceBeforeTheDiskIsFull) {
+  for (const bool is_small : {false, true}) {
+    Node node(1);
+    if (is_small) node.world.disk.set_capacity(5 * segment_file_bytes(1024));
+    node.start();
+    uint64_t index = 0;
+    while (node.wal->end().segment < 3) ASSERT_TRUE(node.write({entry(++index, 1, "a command")}));
+    EXPECT_FALSE(node.wal->is_full());
+    EXPECT_EQ(node.wal->scarce_files_between(LogIndex(0), LogIndex(index)), is_small ? 2u : 0u);
+  }
+}
+
+TEST(WalFullDisk, SegmentsWithOnlyReplacedEntriesCanGo) {
+  for (const bool restarts : {false, true}) {
+    Node node(1);
+    node.start();
+    uint64_t index = 0;
+    while (node.wal->end().segment < 4) ASSERT_TRUE(node.write({entry(++index, 1, "a command")}));
+    ASSERT_TRUE(node.write({entry(2, 2, "from the next leader"), entry(3, 2, "kept")}));
+    if (restarts) node.restart();
+    ASSERT_TRUE(node.write_snapshot(mark(2, 2), {"state"}));
+    node.wal->compact(LogIndex(2));
+    node.world.run();
+    EXPECT_EQ(node.segment_content(3), "") << restarts;
+    const Recovered recovered = node.restart();
+    EXPECT_EQ(recovered.outcome, Outcome::kIntact) << recovered.message;
+    EXPECT_EQ(recovered.base.index + recovered.entries.size(), LogIndex(3));
+  }
 }
 
 // Compaction must not delete the old log file while the first write to the next file is still in
