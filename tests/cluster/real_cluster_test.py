@@ -916,8 +916,9 @@ def test_a_node_with_a_full_disk_recovers_by_compacting():
                 expect(time.monotonic() < until, "the disk is never full")
                 cluster.ctl("bench", "--clients", "8", "--pipeline", "32", "--operations", "5000",
                             "--no-retry", code=None)
-            expect(status["disk_needed_bytes"] == 1 << 20, f"{status}")
-            words = f"until {1 << 20} bytes are free"
+            needed = 3 << 19  # a log file, and half as much for a snapshot
+            expect(status["disk_needed_bytes"] == needed, f"{status}")
+            words = f"until {needed} bytes are free"
             expect(words in cluster.ctl("status", code=None).stdout, "status says how many")
             expect(words in cluster.log(1), "and so does the log")
             # A leader with a full disk steps down. But this cluster has only one node, so the same

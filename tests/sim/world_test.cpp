@@ -640,7 +640,6 @@ TEST(Faults, ALeaderWithAFullDiskStepsDownAndLaterRecovers) {
   EXPECT_GT(note_count(result, NoteKind::disk_full), 0u);
   EXPECT_GT(note_count(result, NoteKind::disk_has_room), 0u);
   EXPECT_GT(note_count(result, NoteKind::stepped_down_full_disk), 0u);
-  EXPECT_GT(note_count(result, NoteKind::follower_full), 0u);
 }
 
 // The disks of both followers are full, but the leader's is not. Writes must be refused as "not
@@ -651,13 +650,14 @@ TEST(Faults, AQuorumOfFullDisksBlocksWritesButNotReads) {
         "params { duration_ms: 5000 disk { segment_bytes: 2048 } workload { clients: 6 "
         "get_percent: 50 redirect_percent: 100 attempt_timeout_ms: 100 operation_timeout_ms: 200 } "
         "} " +
-        // A follower can free space by deleting old files. So fill its disk again every 100 ms,
-        // four times in all, to keep it full.
+        // A follower can free space by deleting old files. So fill its disk again every 10 ms,
+        // before it can use that space.
         fault("kind: DISK_FULL target { role: FOLLOWER } target { role: RANDOM_FOLLOWER pick: 1 } "
-              "duration_ms: 3000 times: 4 every_ms: 100",
+              "duration_ms: 3000 times: 30 every_ms: 10",
               "at_ms: " + std::to_string(at_ms))));
     expect_ok(result);
     EXPECT_GE(note_count(result, NoteKind::disk_full), 2u);
+    EXPECT_GE(note_count(result, NoteKind::follower_full), 2u);
     EXPECT_EQ(note_count(result, NoteKind::disk_has_room), note_count(result, NoteKind::disk_full));
     EXPECT_EQ(note_count(result, NoteKind::stepped_down_full_disk), 0u);
     uint64_t reads = 0;
