@@ -223,6 +223,10 @@ std::vector<SnapshotResult> initial_snapshot_results(const std::vector<NodeAnswe
     if (!answer.error.empty()) {
       result.outcome = "not_applied";
       result.text = answer.error;
+    } else if (status.role() == "starting") {
+      // It has not read its log yet, so all its indexes are 0.
+      result.outcome = "not_applied";
+      result.text = "the node is still starting";
     } else if (status.applied_index() <= status.snapshot_index()) {
       result.outcome = "ok";
       result.text = fmt::format(
