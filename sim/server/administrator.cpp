@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <set>
 #include <utility>
 
 #include "core/check.h"
@@ -27,8 +28,11 @@ Administrator::Administrator(ClientMachine& machine, const Hosts& hosts)
       descriptor_fault_counts_(hosts.size()) {}
 
 void Administrator::on_wake() {
-  for (const auto& [words, command] : commands_) command->on_wake();
-  std::erase_if(commands_, [](const auto& each) { return each.second->is_done(); });
+  for (const auto& [words, job] : commands_) {
+    job.process->on_wake();
+    check(words, job);
+  }
+  std::erase_if(commands_, [](const auto& each) { return each.second.process->is_done(); });
   if (!mistake_) return;
   for (const auto& outsider : mistake_->outsiders) outsider->on_wake();
   check(*mistake_);
@@ -36,14 +40,34 @@ void Administrator::on_wake() {
 
 // ---- Commands
 
-void Administrator::run_tallyctl(const std::string& words, Tallyctl::Command command) {
+void Administrator::run_tallyctl(const std::string& words, Goal goal, Tallyctl::Command command) {
   if (commands_.contains(words) || commands_.size() == kCommandCountMax) return;
-  commands_[words] =
-      std::make_unique<Tallyctl>(machine_, ++process_count_, words, peers_, std::move(command));
+  commands_[words] = {
+      std::make_unique<Tallyctl>(machine_, ++process_count_, words, peers_, std::move(command)),
+      std::move(goal)};
+  for (const auto& host : hosts_) {
+    if (host->has_node()) on_node_step(static_cast<const ServerHost&>(*host));
+  }
 }
 
-void Administrator::run_members(const std::string& words, const tools::MembersChange& change) {
-  run_tallyctl(fmt::format("members {} {}", change.verb, words),
+void Administrator::on_node_step(const ServerHost& host) {
+  for (auto& [words, job] : commands_) {
+    if (job.goal && job.goal(host)) job.goal = nullptr;
+  }
+}
+
+void Administrator::check(const std::string& words, const Job& job) const {
+  if (!job.goal || !job.process->has_succeeded()) return;
+  machine_.oracles().violate(
+      "commands", "tallyctl reports a success that has not happened",
+      fmt::format("'tallyctl {}' exits with 0 and says '{}', but no node has shown this result "
+                  "while the command ran",
+                  words, job.process->first_line()));
+}
+
+void Administrator::run_members(const std::string& words, Goal goal,
+                                const tools::MembersChange& change) {
+  run_tallyctl(fmt::format("members {} {}", change.verb, words), std::move(goal),
                [change](const auto& flags, const auto& cluster) {
                  return tools::change_members(flags, cluster, change);
                });
@@ -51,13 +75,13 @@ void Administrator::run_members(const std::string& words, const tools::MembersCh
 
 void Administrator::transfer(NodeId to) {
   run_tallyctl(to == kNoNode ? "transfer" : fmt::format("transfer {}", to.value()),
-               [to](const auto& flags, const auto& cluster) {
+               transfer_goal(to), [to](const auto& flags, const auto& cluster) {
                  return tools::transfer_command(flags, cluster, to.value());
                });
 }
 
 void Administrator::take_snapshot(NodeId node) {
-  run_tallyctl(fmt::format("snapshot --node {}", node.value()),
+  run_tallyctl(fmt::format("snapshot --node {}", node.value()), snapshot_goal(node),
                [only = peers_[node.value() - 1]](const auto& flags, tools::Cluster cluster) {
                  cluster.nodes = {only};
                  return tools::snapshot_command(flags, cluster);
@@ -67,6 +91,7 @@ void Administrator::take_snapshot(NodeId node) {
 void Administrator::change_members(const Fault& fault, const Members& now,
                                    const std::vector<uint32_t>& targets) {
   std::vector<std::string> voters;
+  std::set<NodeId> ids;
   for (const uint32_t number : targets) {
     const Host& host = *hosts_[number];
     const std::string id = std::to_string(host.id().value());
@@ -76,15 +101,17 @@ void Administrator::change_members(const Fault& fault, const Members& now,
     if (fault.kind() == NEW_DISK || is_lost) {
       change.verb = "replace";
       change.node = host.id().value();
-      return run_members(fmt::format("{} {}", id, change.added), change);
+      return run_members(fmt::format("{} {}", id, change.added), replacement_goal(host, now),
+                         change);
     }
+    ids.insert(host.id());
     voters.push_back(now.find(host.id()) != nullptr ? id : change.added);
   }
   tools::MembersChange change;
   change.verb = "set";
   change.voters = fmt::to_string(fmt::join(voters, ","));
   change.learners = "";
-  run_members("--voters " + *change.voters, change);
+  run_members("--voters " + *change.voters, voters_goal(std::move(ids)), change);
 }
 
 // Tells the cluster that the host has a new address, unless its leaders know this.
@@ -97,7 +124,8 @@ void Administrator::announce_move(const ServerHost& moved) {
     if (!host->has_node() || !host->status().is_leader()) continue;
     const Member* known = host->members().find(moved.id());
     if (known == nullptr || known->address == change.address) continue;
-    run_members(fmt::format("{} {}", change.node, change.address), change);
+    run_members(fmt::format("{} {}", change.node, change.address),
+                address_goal(moved.id(), change.address), change);
   }
 }
 

@@ -1,6 +1,6 @@
 // Administrator is the person who runs the simulated servers. It sends signals, runs tallyctl,
 // and makes the mistakes of the fault kinds that only the server level has. It checks that these
-// mistakes never mix up two clusters.
+// mistakes never mix up two clusters, and that tallyctl reports only successes that have happened.
 #pragma once
 
 #include <cstdint>
@@ -12,6 +12,7 @@
 
 #include "net/admin/members.h"
 #include "sim/server/client_machine.h"
+#include "sim/server/goals.h"
 #include "sim/server/outsider.h"
 #include "sim/server/server_host.h"
 #include "sim/server/tallyctl.h"
@@ -23,6 +24,7 @@ class Administrator final {
   Administrator(ClientMachine& machine, const Hosts& hosts);
 
   void on_wake();
+  void on_node_step(const ServerHost& host);
 
   // Each of these starts tallyctl, unless it is still busy with the same job.
   void transfer(NodeId to);
@@ -47,8 +49,14 @@ class Administrator final {
     bool could_be_told = true;
   };
 
-  void run_tallyctl(const std::string& words, Tallyctl::Command command);
-  void run_members(const std::string& words, const tools::MembersChange& change);
+  struct Job {
+    std::unique_ptr<Tallyctl> process;
+    Goal goal;  // empty once it is reached
+  };
+
+  void run_tallyctl(const std::string& words, Goal goal, Tallyctl::Command command);
+  void run_members(const std::string& words, Goal goal, const tools::MembersChange& change);
+  void check(const std::string& words, const Job& job) const;
   bool take_address(const Fault& fault, const Host& host, std::optional<uint32_t> machine);
   bool start_foreign_node(const Fault& fault, ServerHost& host);
   bool bootstrap_again(const Fault& fault, ServerHost& host);
@@ -58,8 +66,8 @@ class Administrator final {
   ClientMachine& machine_;
   const Hosts& hosts_;
   SimTcp& tcp_;
-  std::vector<PeerAddress> peers_;                             // where each host is now
-  std::map<std::string, std::unique_ptr<Tallyctl>> commands_;  // by their words
+  std::vector<PeerAddress> peers_;       // where each host is now
+  std::map<std::string, Job> commands_;  // by their words
   // For each host: the fault that has taken its first IP address away, or null.
   std::vector<const Fault*> address_faults_;
   std::vector<uint32_t> descriptor_fault_counts_;  // for each host

@@ -93,6 +93,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
   void on_node_step(ServerHost& host) override {
     TallyCluster::after_step(host);
     inspector_->on_node_step(host);
+    administrator_->on_node_step(host);
   }
 
   void on_other_node_step(ServerHost& host, size_t group, const Node& node) override {

@@ -34,10 +34,9 @@ SimPlatform::Config Tallyctl::platform_config(uint64_t process) {
 
 void Tallyctl::run(const std::vector<PeerAddress>& peers, const Command& command) {
   if (is_interrupted_) return;
-  const int exit_code = run_tallyctl(platform_, peers, command, said_);
+  exit_code_ = run_tallyctl(platform_, peers, command, said_);
   if (is_interrupted_) return;
-  machine_.trace(fmt::format("'tallyctl {}' exits with {}: {}", words_, exit_code,
-                             said_.substr(0, said_.find('\n'))));
+  machine_.trace(fmt::format("'tallyctl {}' exits with {}: {}", words_, *exit_code_, first_line()));
 }
 
 void Tallyctl::wait(Time until) {

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -26,8 +27,10 @@ class Tallyctl {
   // Lets the command go on if something has happened that it waits for.
   void on_wake();
   bool is_done() const { return fiber_.is_done(); }
+  bool has_succeeded() const { return exit_code_ == 0; }
   // What the command has printed on both of its outputs.
   const std::string& said() const { return said_; }
+  std::string first_line() const { return said_.substr(0, said_.find('\n')); }
 
  private:
   SimPlatform::Config platform_config(uint64_t process);
@@ -37,6 +40,7 @@ class Tallyctl {
   ClientMachine& machine_;
   const std::string words_;
   std::string said_;
+  std::optional<int> exit_code_;
   Time wakes_at_ = Time::min();
   // An interrupted command must return, to free its memory. So its clock races past all timeouts.
   bool is_interrupted_ = false;

@@ -1,0 +1,65 @@
+#include "sim/server/goals.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+namespace tally::sim {
+
+namespace {
+
+// Returns a goal that is reached when a leader has committed members that `fits` accepts.
+Goal members_goal(std::function<bool(const Members&)> fits) {
+  return [fits = std::move(fits)](const ServerHost& host) {
+    const NodeStatus status = host.status();
+    return status.is_leader() && !status.is_changing_members && fits(host.members());
+  };
+}
+
+}  // namespace
+
+Goal transfer_goal(NodeId to) {
+  return [to, terms = std::set<Term>()](const ServerHost& host) mutable {
+    const NodeStatus status = host.status();
+    if (status.leader != kNoNode) terms.insert(status.term);
+    return to == kNoNode ? terms.size() > 1 : status.leader == to;
+  };
+}
+
+Goal snapshot_goal(NodeId node) {
+  return [node, oldest = std::optional<LogIndex>()](const ServerHost& host) mutable {
+    if (host.id() != node) return false;
+    const std::optional<SnapshotId>& snapshot = host.node().raft().snapshot();
+    const LogIndex index = snapshot ? snapshot->last.index : LogIndex(0);
+    oldest = std::min(index, oldest.value_or(index));
+    return index > *oldest || index >= host.status().applied_index;
+  };
+}
+
+Goal voters_goal(std::set<NodeId> voters) {
+  return members_goal([voters = std::move(voters)](const Members& members) {
+    return std::ranges::equal(members.list(), voters, [](const Member& member, NodeId id) {
+      return member.id == id && member.votes;
+    });
+  });
+}
+
+Goal replacement_goal(const Host& host, const Members& now) {
+  std::optional<uint64_t> lost_directory;
+  if (const Member* old = now.find(host.id()); old != nullptr && host.find_in(now) == nullptr) {
+    lost_directory = old->directory_id;
+  }
+  return members_goal([id = host.id(), lost_directory](const Members& members) {
+    const Member* member = members.find(id);
+    return member != nullptr && member->votes && member->directory_id != lost_directory;
+  });
+}
+
+Goal address_goal(NodeId node, std::string address) {
+  return members_goal([node, address = std::move(address)](const Members& members) {
+    const Member* member = members.find(node);
+    return member != nullptr && member->address == address;
+  });
+}
+
+}  // namespace tally::sim
