@@ -241,6 +241,12 @@ Problem MembersChanger::check_new_node(const std::string& text, net::Member& mem
   net::Status status;
   Problem problem = ask_node(text, "Start it with --join first", member, status);
   if (!problem.text.empty()) return problem;
+  // Until it has read its disk, a node does not tell whether it is new or a member.
+  if (status.role() == "starting") {
+    return {fmt::format("node {} at {} is still starting. Repeat the command when it has started",
+                        member.id(), member.address()),
+            kExitNotApplied};
+  }
   member.set_votes(true);
   member.set_directory_id(status.new_directory_id());
   const MemberMap now = members_of(leader_);
@@ -290,10 +296,12 @@ Problem MembersChanger::check_id_conflict(const net::Member& member) const {
   const auto old = now.find(member.id());
   if (member.directory_id() == 0 || old == now.end()) return {};
   // Adding the same node twice is allowed, but adding a different node with the same id is not. We
-  // assume that it is the same node if its address is unchanged and the leader is connected to it.
+  // assume that it is the same node if its address is unchanged and the leader hears from it.
   const bool has_moved =
       !old->second.address().empty() && old->second.address() != member.address();
-  if (!has_moved && is_connected(leader_, member.id())) return {};
+  const bool answers =
+      is_connected(leader_, member.id()) && !silent_members().contains(member.id());
+  if (!has_moved && answers) return {};
   return {
       fmt::format("the group already has a node {0}, with a different data directory. If that "
                   "node's data is lost, replace it with the new node: '{2} replace {0} {0}={1}'",

@@ -32,6 +32,11 @@ bool is_bulk(const Message& message) {
          std::holds_alternative<ClientResponse>(message);
 }
 
+bool is_replication(const Message& message) {
+  return std::holds_alternative<AppendRequest>(message) ||
+         std::holds_alternative<SnapshotRequest>(message);
+}
+
 }  // namespace
 
 PeerLinks::PeerLinks(Port& port, const TransportConfig& config, const NodeFile& node_file,
@@ -117,7 +122,12 @@ void PeerLinks::send(const Envelope& envelope) {
   // Each peer has one connection for heartbeats and one for data. Require both, so that a leader
   // does not seem healthy while it cannot send data.
   const bool ready = peer->lanes[kControl].ready && peer->lanes[kBulk].ready;
-  if (!ready ||
+  // While it was joining, this node may have connected to another new node that has the id of a
+  // lost member. With the group's log, that node would pass for the member, and never be added.
+  const bool is_for_lost_member =
+      is_replication(envelope.message) &&
+      !roster_.lists().is_listed(peer->id, link.directory_id, link.was_added);
+  if (!ready || is_for_lost_member ||
       link.outbound->connection->queued_bytes() > port_.config().thresholds.peer_queue_bytes_max) {
     ++peer->dropped_count;
     return;
@@ -346,6 +356,8 @@ void PeerLinks::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
   peer.version = std::max<uint32_t>(kWireVersionMin, reply.wire_version());
   connection.set_version(common_version(port_.config().wire_version, reply.wire_version()));
   link.ready = true;
+  link.directory_id = reply.directory_id();
+  link.was_added = reply.was_added();
   link.outbound->handshake_accepted = true;
   link.failure_count = 0;
   port_.remember_peer_origin(connection);

@@ -85,6 +85,9 @@ class PeerLinks {
     // True if this node has sent its handshake and is still waiting for the peer's answer.
     bool hello_sent = false;
     bool ready = false;  // the peer has accepted the handshake
+    // Which node has accepted it (see is_listed_node()).
+    uint64_t directory_id = 0;
+    bool was_added = false;
     // If true, the next connection attempt falls back to plain TCP. Set after a TLS failure, but
     // only if this node allows connections without TLS.
     bool retry_without_tls = false;

@@ -14,7 +14,7 @@ import time
 import urllib.error
 import urllib.request
 
-from cluster import Cluster, expect, run_tests, wait_for
+from cluster import Cluster, TooSlow, expect, run_tests, wait_for
 from tls_test import certificates
 
 BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
@@ -193,6 +193,25 @@ def test_a_leader_that_only_the_client_cannot_reach_is_still_a_leader():
         expect(said.startswith(f"node {target} is the leader"), said)
         said = cluster.ctl("status", peers=peers, code=3).stderr
         expect(f"follows node {target}, but this client gets no answer" in said, said)
+
+
+def test_a_starting_node_is_not_taken_for_the_member_that_it_replaces():
+    with Cluster(BIN, nodes=4, starts=3, flags=FAST) as cluster:
+        identity_of(cluster)
+        cluster.kill(3)
+        shutil.rmtree(cluster.data(3))
+        cluster.wait_leader()
+        # A peer that never answers keeps node 3 starting for two seconds.
+        with socket.create_server(("127.0.0.1", cluster.ports[4])):
+            cluster.join(3)
+            wait_for(lambda: cluster.status()[2]["role"] != "unreachable", "node 3 listens")
+            replace = ("members", "replace", "3", f"3={cluster.address(3)}")
+            done = cluster.ctl("--timeout-ms", "500", *replace, code=None)
+            if cluster.status()[2]["role"] != "starting":
+                raise TooSlow("node 3 has started before the command ended")
+        expect(done.returncode == 3 and "is still starting" in done.stderr, done)
+        cluster.ctl(*replace)
+        cluster.wait_equal()
 
 
 def test_a_removed_follower_keeps_saying_that_it_is_no_member():
