@@ -111,6 +111,9 @@ def test_each_group_keeps_its_own_data_through_crashes():
 def test_nodes_must_agree_about_what_a_group_stores():
     with Groups("counter,other") as cluster:
         cluster.wait_value("other", 3, 0)
+        # The node writes this file in the background. Until then, only its peers know the kind.
+        wait_for(lambda: 'kind: "counters"' in (cluster.data(3) / "other" / "NODE").read_text(),
+                 "node 3 has stored the kind of the group")
         cluster.kill(3)
         cluster.groups = "counter,other=records"
         said = cluster.refusal(3)
