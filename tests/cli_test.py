@@ -51,7 +51,7 @@ RUN_FIELDS = {
     "wall_ns": NUMBER, "ops": OBJECT, "violation": (OBJECT, OR_NULL), "replay": TEXT,
     # "reason" is null unless the run was inconclusive, in which case it says why. "faults" looks
     # like {"fired": 5, "idle": 2}: five planned faults took effect, and two did not.
-    "reason": (TEXT, OR_NULL), "faults": OBJECT,
+    "reason": (TEXT, OR_NULL), "faults": OBJECT, "excused": OBJECT,
 }
 OPS_FIELDS = {"ok": NUMBER, "unknown": NUMBER, "rejected": NUMBER, "failed": NUMBER}
 VIOLATION_FIELDS = {"oracle": TEXT, "message": TEXT, "event": NUMBER, "fingerprint": TEXT,

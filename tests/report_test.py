@@ -328,6 +328,12 @@ class Sweep(unittest.TestCase):
             self.assertIn(f"<li>{name}</li>", page)
         self.assertIn(f"</b> {min(summary['seen'], key=summary['seen'].get)}</li>", page)
 
+    def test_counts_excuses(self):
+        out = self.directory / "sweep.json"
+        out.write_text(json.dumps({"seeds": 1, "ok": 1, "excused": {"backlog": 1200},
+                                   "swept": {"flags": "", "range": [1, 1]}}))
+        self.assertIn("<li><b>1,200</b> backlog</li>", self.report(out))
+
     def test_texts_cannot_inject_scripts(self):
         attack = "<img src=x onerror=alert(1)>"
         out = self.directory / "sweep.json"

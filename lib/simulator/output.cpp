@@ -163,12 +163,12 @@ std::string result_json(const RunResult& result, const std::string& replay, uint
   return fmt::format(
       R"({{"verdict":"{}","seed":{},"digest":"{:016x}","events":{},"sim_ns":{},"wall_ns":{},)"
       R"("ops":{{"ok":{},"unknown":{},"rejected":{},"failed":{}}},"violation":{},"reason":{},)"
-      R"("faults":{{"fired":{},"idle":{}}},"replay":{}}})"
+      R"("faults":{{"fired":{},"idle":{}}},"excused":{},"replay":{}}})"
       "\n",
       sim::to_string(result.verdict), result.seed, result.digest, result.event_count,
       result.sim_time.count(), wall_ns, result.ops.ok, result.ops.unknown, result.ops.rejected,
       result.ops.failed, violation, result.reason.empty() ? "null" : json_string(result.reason),
-      fired, result.faults_without_effect, json_string(replay));
+      fired, result.faults_without_effect, excuses_json(result.excuses), json_string(replay));
 }
 
 std::string run_flags(const std::string& scenario, const std::vector<std::string>& assignments) {

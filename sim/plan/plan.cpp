@@ -513,7 +513,7 @@ bool has_end(const Fault& fault) {
       (has_field(fault.kind(), "restart") && !fault.restart())) {
     return false;
   }
-  return fault.has_duration_ms();
+  return fault.has_duration_ms() && !fault.permanent();
 }
 
 }  // namespace tally::sim

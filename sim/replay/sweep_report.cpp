@@ -86,6 +86,7 @@ std::string add_summary(const dom::element& line, SweepRecord& record) {
   record.event_count += number_in(line, "events");
   add_counts(line, "seen", record.seen);
   add_counts(line, "coincided", record.coincided);
+  add_counts(line, "excused", record.excused);
   dom::array never;
   if (line["never_seen"].get(never) != simdjson::SUCCESS) return {};
   for (const dom::element& name : never) {
@@ -123,6 +124,7 @@ class SweepPage {
     append("{} in total</p>\n", counted(record_.event_count, "event"));
     add_verdicts();
     add_failures();
+    add_excuses();
     add_coincidences();
     add_coverage();
     return page_ + "</body></html>\n";
@@ -201,6 +203,15 @@ class SweepPage {
     }
     if (runs.size() > kSeedsMax) append(" and {} more", with_commas(runs.size() - kSeedsMax));
     append("</p></section>\n");
+  }
+
+  void add_excuses() {
+    if (record_.excused.empty()) return;
+    append("<h2>What was declined or excused</h2>\n<ul>");
+    for (const auto& [reason, count] : record_.excused) {
+      append("<li><b>{}</b> {}</li>", with_commas(count), escaped(reason));
+    }
+    append("</ul>\n");
   }
 
   // Adds a table with one cell for each pair of fault kinds. The cell shows the number of runs in

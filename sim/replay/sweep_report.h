@@ -49,6 +49,7 @@ struct SweepRecord {
   // For each pair of fault kinds, such as "crash+partition", the number of runs in which both were
   // active at the same time.
   std::map<std::string, uint64_t> coincided;
+  std::map<std::string, uint64_t> excused;  // by reason
 };
 
 // Adds the output of one or more `tallysim sweep --json` commands to `record`. Returns an empty

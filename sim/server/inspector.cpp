@@ -15,8 +15,6 @@ namespace tally::sim {
 
 namespace {
 
-// A drill costs about a tenth of a run.
-constexpr uint64_t kDrillCountMax = 3;
 // The administrator's other processes have lower numbers.
 constexpr uint64_t kFirstProcess = uint64_t{1} << 32;
 
@@ -50,7 +48,7 @@ std::unique_ptr<Tallyctl> Inspector::run(std::string words, uint32_t first_peer,
 
 bool Inspector::begin_fault(const Fault& fault, const ServerHost& host) {
   // The commands know only the built-in state machines.
-  if (drill_count_ == kDrillCountMax || !has_counters(machine_.env().params)) return false;
+  if (!has_counters(machine_.env().params)) return false;
   if (fault.kind() == UNSAFE_RECOVER) {
     if (host.start_count() == 0) return false;
     Drill drill(machine_, ++drill_count_);
@@ -73,7 +71,7 @@ void Inspector::on_wake() {
   if (backup_ != nullptr) backup_->on_wake();
   if (backup_ != nullptr && backup_->is_done()) {
     backup_.reset();
-    if (file_.is_committed && drill_count_ < kDrillCountMax) {
+    if (file_.is_committed) {
       Drill drill(machine_, ++drill_count_);
       run_restore_drill(drill, file_.bytes, committed_at_backup_, states_);
     }

@@ -69,11 +69,12 @@ void FaultRunner::begin(size_t position) {
   const bool lacks_leader = leader_of(env_.hosts) == nullptr;
   const uint64_t damage_count_before = damage_count_;
   bool effective = resolve_targets(position);
+  std::vector<uint32_t> unaffected;
   record_affected_hosts(state);
   if (effective) {
     choose_links(position);
     effective = scope == FaultScope::kHost
-                    ? apply_to_hosts(position)
+                    ? apply_to_hosts(position, unaffected)
                     : fault.clients() || contains(state.affected_links, true);
   }
   if (effective && scope == FaultScope::kMessages) {
@@ -86,6 +87,9 @@ void FaultRunner::begin(size_t position) {
   std::string text;
   if (env_.narrator.is_enabled()) {
     text = fault_text(fault) + roles_text(fault, state.targets, state.peers);
+    for (size_t i = 0; effective && i < unaffected.size(); ++i) {
+      text += fmt::format("{} n{}", i == 0 ? "; this has no effect on" : ",", unaffected[i] + 1);
+    }
     if (is_only_crash) text += "; nothing is damaged, so this is only a crash";
     const bool is_for_leader = std::ranges::any_of(
         fault.target(), [](const Target& one) { return one.has_role() && one.role() == LEADER; });
@@ -367,13 +371,13 @@ void FaultRunner::record_affected_hosts(const FaultState& state) {
 // ---- faults that act on hosts
 
 // Applies the fault to all its targets. Returns false if it had no effect on any of them, for
-// example because the node that should crash was already down.
-bool FaultRunner::apply_to_hosts(size_t position) {
-  bool effective = false;
-  for (const uint32_t number : fault_states_[position].targets) {
-    effective |= apply_to_host(env_.plan[position], *env_.hosts[number]);
+// example because the node that should crash was already down. Lists such targets in `unaffected`.
+bool FaultRunner::apply_to_hosts(size_t position, std::vector<uint32_t>& unaffected) {
+  const std::vector<uint32_t>& targets = fault_states_[position].targets;
+  for (const uint32_t number : targets) {
+    if (!apply_to_host(env_.plan[position], *env_.hosts[number])) unaffected.push_back(number);
   }
-  return effective;
+  return unaffected.size() < targets.size();
 }
 
 // Applies the fault to one host. Returns false if it had no effect on this host.

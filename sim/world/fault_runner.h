@@ -154,7 +154,7 @@ class FaultRunner {
   void begin_message_fault(size_t position);
   void trace_affected_messages();
   void record_affected_hosts(const FaultState& state);
-  bool apply_to_hosts(size_t position);
+  bool apply_to_hosts(size_t position, std::vector<uint32_t>& unaffected);
   bool apply_to_host(const Fault& fault, Host& host);
   bool take_down(const Fault& fault, Host& host);
   bool damage(const Fault& fault, Host& host);

@@ -189,6 +189,8 @@ void LivenessPhase::wait_for_progress() {
     }
   }
   progress_ = measure_progress();
+  gaps_.clear();
+  record_gaps();
 }
 
 void LivenessPhase::next_goal() {
@@ -270,6 +272,8 @@ void LivenessPhase::after_event() {
   const uint64_t done = measure_progress();
   if (done <= progress_) return;
   progress_ = done;
+  gaps_.clear();
+  record_gaps();
   deadline_ = env_.queue.now() + progress_time_max();
 }
 
@@ -389,6 +393,11 @@ void LivenessPhase::on_deadline() {
                              "the leader appends no entry by itself; clients can reach it again");
     env_.network.set_clients_cut_off(false);
     return set_goal(Goal::kCommitTestCommand);
+  }
+  if (goal_ != Goal::kKeepLeader && record_gaps()) {
+    deadline_ = env_.queue.now() + progress_time_max();
+    env_.queue.push(deadline_, EventKind::kPhase, 0);
+    return;
   }
   if (goal_ != Goal::kKeepLeader) {
     // The nodes have not recovered in time. But the leader may just be working through a backlog of

@@ -96,6 +96,7 @@ class LivenessPhase {
   // The first respect in which a node differs from the leader.
   enum class Lag : uint8_t { kNone, kDown, kLeader, kLog, kDurable, kApplied, kState };
   Lag lag_of(const Host& host, const Host& leader_host) const;
+  bool record_gaps();
   bool leads_without_entry() const;
   std::string lag_text() const;
   std::string last_message_text(const Host& host) const;
@@ -145,6 +146,8 @@ class LivenessPhase {
   // How much work, such as committing entries, the recovering nodes have done so far. If this
   // number stops growing, they may be stuck.
   uint64_t progress_ = 0;
+  // For each healed host: the fewest applied entries by which it was seen to be behind.
+  std::map<uint32_t, uint64_t> gaps_;
   // For each host, the highest-numbered snapshot piece that it has received. Receiving further
   // pieces counts as progress, so that a long snapshot transfer does not fail the run.
   std::vector<uint64_t> snapshot_piece_max_;

@@ -31,6 +31,23 @@ LivenessPhase::Lag LivenessPhase::lag_of(const Host& host, const Host& leader_ho
   return host.state_hash() == leader_host.state_hash() ? Lag::kNone : Lag::kState;
 }
 
+// Returns true if a node that is behind has come closer than ever. That is progress even among new
+// entries, because a gap cannot shrink for ever.
+bool LivenessPhase::record_gaps() {
+  if (healed_.empty() || !most_applied_host().has_node()) return false;
+  const uint64_t newest = most_applied_host().status().applied_index.value();
+  bool is_closer = false;
+  for (const uint32_t number : healed_) {
+    if (!env_.hosts[number]->has_node()) continue;
+    const uint64_t gap = newest - env_.hosts[number]->status().applied_index.value();
+    uint64_t& least = gaps_.try_emplace(number, gap).first->second;
+    if (gap >= least) continue;
+    least = gap;
+    is_closer = is_closer || gap > 0;
+  }
+  return is_closer;
+}
+
 bool LivenessPhase::leads_without_entry() const {
   const Host* host = leader();
   return host != nullptr && env_.cluster.may_lead_without_entry() &&

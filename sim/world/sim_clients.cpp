@@ -597,9 +597,9 @@ void SimClients::flush(uint32_t number) {
       record(done, lane);
       if (number + 1 < clients_.size()) {
         schedule_next(number, done.operation_id);
-      } else if (has_sessions_ || done.outcome == Outcome::kOk) {
-        // The test command was committed, so the cluster works. (A client with a session retries
-        // until its command is committed, so any result counts.) Merely opening a session would
+      } else if (done.outcome == Outcome::kOk || done.reason == Reason::kBadRequest) {
+        // The test command was committed, so the cluster works, even if its reply was too long to
+        // send. A refusal for lack of disk space proves nothing. Merely opening a session would
         // prove too little, because a broken leader might still drop all commands.
         probe_done_ = true;
       } else if (!probe_done_) {

@@ -1,0 +1,43 @@
+#!/usr/bin/env python3
+"""Tests that traces and summaries say which faults have really happened."""
+
+import json
+import os
+import pathlib
+import subprocess
+import tempfile
+import unittest
+
+TALLYSIM = pathlib.Path(os.environ["TALLY_BIN_DIR"]) / "tallysim"
+WIPE_ALL = "kind: WIPE target { node: 1 } target { node: 2 } target { node: 3 } duration_ms: 100"
+
+
+def run(fault, *flags):
+    with tempfile.TemporaryDirectory() as folder:
+        file = pathlib.Path(folder) / "one.txtpb"
+        file.write_text('name: "one" seed: 1 params { duration_ms: 4000 } '
+                        f"fault {{ trigger {{ at_ms: 1500 }} {fault} }}")
+        return subprocess.run([TALLYSIM, "run", "--scenario", file, *flags], capture_output=True,
+                              text=True, check=True).stdout
+
+
+class ExcusesTest(unittest.TestCase):
+    def test_the_json_of_a_run_counts_them(self):
+        result = json.loads(run(WIPE_ALL, "--json").splitlines()[-1])
+        self.assertEqual(result["excused"], {"damage_spares_quorum": 2})
+
+    def test_the_trace_names_spared_targets(self):
+        self.assertIn("; this has no effect on n2, n3\n", run(WIPE_ALL, "--trace", "text"))
+
+    def test_a_permanent_fault_does_not_end(self):
+        fault = "kind: DISK_FULL target { node: 1 } room_bytes: 9000000 duration_ms: 100"
+        self.assertIn("ends: fault 1", run(fault, "--trace", "text"))
+        self.assertNotIn("ends: fault 1", run(f"{fault} permanent: true", "--trace", "text"))
+
+    def test_no_drill_is_left_out(self):
+        fault = "kind: UNSAFE_RECOVER target { node: 2 } times: 5 every_ms: 300"
+        self.assertIn("5 x unsafe_recover", run(fault, "--level", "server"))
+
+
+if __name__ == "__main__":
+    unittest.main()
