@@ -158,16 +158,18 @@ def test_a_node_waits_until_its_file_node_can_be_written(switches, environment):
 
 @on_an_odd_system
 def test_the_address_that_is_bound_is_judged(switches, environment):
+    def listening_at_a_name(answers):
+        # Only one port has the name, because the look-ups of two would race for the first answer.
+        (switches / "node.test").write_text(answers)
+        cluster = Cluster(BIN, nodes=1, environment=environment)
+        cluster.flags = [*FAST, "--listen", f"node.test:{cluster.ports[1]}"]
+        return cluster
+
     for answers, words in (("\n0.0.0.0\n", "cannot look up node.test"),
                            ("0.0.0.0\n127.0.0.1\n", "use --insecure")):
-        (switches / "node.test").write_text(answers)
-        with NamedCluster("node.test", nodes=1, environment=environment,
-                          flags=FAST) as cluster:
+        with listening_at_a_name(answers) as cluster:
             expect(exit_code(cluster, 1) == 3 and words in cluster.log(1), words)
-    (switches / "node.test").write_text("127.0.0.1\n0.0.0.0\n")
-    cluster = Cluster(BIN, nodes=1, environment=environment)
-    cluster.flags = [*FAST, "--listen", f"node.test:{cluster.ports[1]}"]
-    with cluster, socket.socket() as other:
+    with listening_at_a_name("127.0.0.1\n0.0.0.0\n") as cluster, socket.socket() as other:
         cluster.wait_leader()
         other.bind(("127.0.0.2", cluster.ports[1]))  # fails if the node has bound 0.0.0.0
 
