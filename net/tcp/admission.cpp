@@ -48,9 +48,8 @@ Admission::Verdict Admission::check(const net::Hello& hello) {
             fmt::format("it asks for {}, but the group stores {} on this node",
                         hello.kind().substr(0, 100), config_.kind)};
   }
-  if (Verdict verdict = check_identity(hello); verdict.refusal != net::REFUSAL_NONE) return verdict;
-  if (id == kNoNode) return {};  // the remaining checks are for peers
-  if (node_file_.was_left_behind(hello.directory_id())) {
+  // This comes first, because a survivor that had not stored the identity has got a new one.
+  if (id != kNoNode && node_file_.was_left_behind(hello.directory_id())) {
     return {net::REFUSAL_LEFT_BEHIND,
             fmt::format("node {0} still has its old data, but this group was formed without it "
                         "('tallyctl unsafe-recover'). Empty its data directory {1}, start it with "
@@ -59,6 +58,8 @@ Admission::Verdict Admission::check(const net::Hello& hello) {
                         members_command_text(config_.group)),
             config_.identity.directory_id};
   }
+  if (Verdict verdict = check_identity(hello); verdict.refusal != net::REFUSAL_NONE) return verdict;
+  if (id == kNoNode) return {};  // the remaining checks are for peers
   if (id == config_.identity.node_id || member_lists_.find(id).empty()) {
     const bool is_new =
         hello.identity() == 0 && hello.newest_wire_version() >= kFirstVersionWithIdentities;
