@@ -227,6 +227,11 @@ std::vector<SnapshotResult> initial_snapshot_results(const std::vector<NodeAnswe
       // It has not read its log yet, so all its indexes are 0.
       result.outcome = "not_applied";
       result.text = "the node is still starting";
+    } else if (status.has_identity() && status.identity() == 0 && status.applied_index() == 0 &&
+               status.role() != "waiting") {
+      // It may be founding another cluster, at the address of the node that is meant.
+      result.outcome = "not_applied";
+      result.text = "the node has no data of this cluster yet";
     } else if (status.applied_index() <= status.snapshot_index()) {
       result.outcome = "ok";
       result.text = fmt::format(
