@@ -560,6 +560,23 @@ TEST_F(TransportTest, AnAdminCommandRequiresAnAdminCertificate) {
 
 Envelope heartbeat_to_one() { return {Endpoint(2), Endpoint(1), AppendRequest()}; }
 
+TEST_F(TransportTest, ANodeWithTheIdOfAnotherMemberGetsNoLogAndHasNoVote) {
+  TestNode one(platform_, 1, {});
+  TestNode two(platform_, 2, {});
+  run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
+  one.transport().set_members(
+      {.index = LogIndex(5),
+       .members = {{.id = NodeId(1)}, {.id = NodeId(2), .directory_id = 99}}});
+  one.transport().send({Endpoint(1), Endpoint(2), AppendRequest()});
+  one.transport().send({Endpoint(1), Endpoint(2), SnapshotRequest()});
+  EXPECT_EQ(one.peer().dropped_messages(), 2u);
+  // Both arrive together, and only the request counts.
+  two.transport().send({Endpoint(2), Endpoint(1), VoteReply()});
+  two.transport().send(heartbeat_to_one());
+  run({&one, &two}, [&] { return one.group(0).received_count > 0; });
+  EXPECT_EQ(one.group(0).received_count, 1u);
+}
+
 TEST_F(TransportTest, GroupsShareConnectionsAndGetOnlyTheirOwnMessages) {
   TestNode one(platform_, 1, {"good/node1"}, kWireVersion, 2, {"a", "b"});
   TestNode two(platform_, 2, {"good/node2"}, kWireVersion, 2, {"a", "b"});
