@@ -110,11 +110,7 @@ Params base_params(const VariationDrawer& drawer, const Params& drawn, const Sce
   raft.set_inflight_appends(drawn.raft().inflight_appends());
   raft.set_entry_increments(drawn.raft().entry_increments());
   raft.set_snapshot_piece_bytes(drawn.raft().snapshot_piece_bytes());
-  // Each batch needs a sync. With slow syncs and tiny batches, a write would take an election
-  // timeout even without a fault, and a leader with such a disk must step down.
-  const bool syncs_slowly = scenario.params().disk().sync_us_max() > params.disk().sync_us_max();
-  params.mutable_disk()->set_batch_bytes(
-      std::max<int64_t>(drawn.disk().batch_bytes(), syncs_slowly ? 4096 : 0));
+  params.mutable_disk()->set_batch_bytes(drawn.disk().batch_bytes());
   return params;
 }
 
