@@ -276,6 +276,7 @@ void Wal::on_log_done(Token token) {
   segments_.prepare_spare(end_);
   ++part_index_;
   if (part_index_ < parts_.size()) {
+    client_->on_storage_progress();
     write_part();
   } else {
     finish(true);

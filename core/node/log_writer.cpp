@@ -20,6 +20,9 @@ void LogWriter::on_storage_done(bool durable, const std::string& error) {
 }
 
 bool LogWriter::report_synced(Time now) {
+  if (std::exchange(reported_part_count_, synced_part_count_) != synced_part_count_) {
+    node_.inputs.emplace_back(PartlySynced{});
+  }
   if (phase_ != Phase::kSynced) return false;
   phase_ = Phase::kIdle;
   idle_since_ = now;

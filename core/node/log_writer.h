@@ -18,6 +18,8 @@ class LogWriter {
   // The storage calls this when a write is durable or the disk has failed (see StorageClient).
   // After a failure, nobody knows what is on the disk, so the node stops for good.
   void on_storage_done(bool durable, const std::string& error);
+  void on_storage_progress() { ++synced_part_count_; }
+  uint64_t synced_part_count() const { return synced_part_count_; }
   // Returns true if the storage has failed. From then on, the node must not write, send or answer
   // anything.
   bool has_failed() const { return phase_ == Phase::kFailed; }
@@ -72,6 +74,9 @@ class LogWriter {
   uint64_t started_persist_number_ = 0;
   // Raft numbers its write requests. All requests up to and including this number are on disk.
   uint64_t durable_persist_number_ = 0;
+  // How often the storage has reported progress, and how much of this Raft knows.
+  uint64_t synced_part_count_ = 0;
+  uint64_t reported_part_count_ = 0;
   std::deque<HeldMessage> held_messages_;
   // True if the log does not yet end with a "seal", the marker that tells a restarted node that the
   // last write was not interrupted.

@@ -77,6 +77,7 @@ class Node final : public StorageClient {
   // Puts a message into a queue. The next wake() processes it.
   void receive(Envelope&& envelope);
   void on_storage_done(bool durable, const std::string& error) override;
+  void on_storage_progress() override { log_writer_.on_storage_progress(); }
   void on_snapshot_written(bool ok, const std::string& error) override;
   void on_snapshot_read(const SnapshotId& id, uint64_t piece, std::string data) override;
 
@@ -159,6 +160,8 @@ class Node final : public StorageClient {
   // Raft numbers its write requests (see Output::persist_number). Returns the number of the newest
   // request that is on disk. All earlier requests are on disk too.
   uint64_t durable_persist_number() const { return log_writer_.durable_persist_number(); }
+  // Returns how often the storage has reported progress in the middle of a write.
+  uint64_t synced_part_count() const { return log_writer_.synced_part_count(); }
   // Returns the number of client requests that wait for an answer.
   size_t waiting_count() const { return requests_.waiting_count(); }
   // These two functions count commands since the start of this node. proposed_count() returns how

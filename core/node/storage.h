@@ -96,6 +96,8 @@ class StorageClient {
   // failure can happen at any time. Nobody knows what is on the disk then, so the storage accepts
   // no more writes, and the node must stop.
   virtual void on_storage_done(bool durable, const std::string& error) = 0;
+  // Reports that a write needs several syncs, and that one more of its parts is on disk.
+  virtual void on_storage_progress() {}
   // Called when write_piece() or finish_snapshot() has completed. If `ok` is false, the storage has
   // abandoned the new snapshot. The log and older snapshots are not affected.
   virtual void on_snapshot_written(bool ok, const std::string& error) = 0;

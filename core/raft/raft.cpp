@@ -21,6 +21,9 @@ constexpr uint64_t kTermJumpMax = uint64_t{1} << 32;
 // leader that steps down because of a slow disk could get leadership straight back. To prevent
 // this, it lowers its priority to 0 for this many election timeouts.
 constexpr int kZeroPriorityTimeouts = 60;
+// How many election timeouts a leader waits for a write that makes progress. Followers can commit
+// without the leader's disk, so without a limit, its backlog could grow forever.
+constexpr int kLongWriteTimeouts = 5;
 
 }  // namespace
 
@@ -151,6 +154,8 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
       on_transfer(*transfer);
     } else if (auto* gone = std::get_if<PeerGone>(&input)) {
       on_peer_gone(gone->node);
+    } else if (std::holds_alternative<PartlySynced>(input)) {
+      partly_synced_at_ = now_;
     }
   }
   // Do whatever is due by now, such as starting an election, or stepping down after losing contact
@@ -237,6 +242,15 @@ void Raft::on_storage_full(bool full) {
   become_follower(term(), kNoNode);
 }
 
+// Returns when a leader gives up on its disk. A write that is slow only because it is large gets
+// more time, since it would take just as long at the next leader.
+Time Raft::disk_deadline() const {
+  if (pending_writes_.empty()) return kNever;
+  const Time requested_at = pending_writes_.front().requested_at;
+  const Time hangs_at = std::max(requested_at, partly_synced_at_) + config_.election_timeout_min;
+  return std::min(hangs_at, requested_at + kLongWriteTimeouts * config_.election_timeout_min);
+}
+
 // Does everything that is due because time has passed.
 void Raft::handle_timeouts() {
   if (!is_leader()) {
@@ -253,8 +267,7 @@ void Raft::handle_timeouts() {
     return;
   }
   check_quorum_contact();
-  if (is_leader() && !pending_writes_.empty() &&
-      now_ - pending_writes_.front().requested_at >= config_.election_timeout_min) {
+  if (is_leader() && now_ >= disk_deadline()) {
     // The leader's disk has been busy with one write for too long. A leader that cannot write is
     // useless to its clients. It must step down by itself, because its heartbeats keep the other
     // nodes from electing a new leader.
@@ -295,11 +308,7 @@ Time Raft::next_deadline() const {
   if (!leadership_->followers.empty()) {
     deadline = std::min(deadline, quorum_contact_at() + config_.election_timeout_min);
   }
-  if (!pending_writes_.empty()) {
-    deadline =
-        std::min(deadline, pending_writes_.front().requested_at + config_.election_timeout_min);
-  }
-  return deadline;
+  return std::min(deadline, disk_deadline());
 }
 
 // Returns true if this node may act on a message from a node that is in `term`.

@@ -151,6 +151,8 @@ struct Committed {
 struct Synced {
   uint64_t persist_number;
 };
+// Reports that a part of a long write has become durable. So the disk is busy, but does not hang.
+struct PartlySynced {};
 // This node has taken a snapshot, and it is now safely on disk. Raft can therefore delete the log
 // up to the index `base`.
 // REQUIRES: all entries in the snapshot are committed.
@@ -201,8 +203,9 @@ struct ChangeMembers {
 };
 // An event for Raft::step() to handle. Timeouts need no event: just call step() at
 // Output::deadline, even if there are no inputs.
-using Input = std::variant<Received, Propose, ReadRequest, Committed, Synced, SnapshotSaved,
-                           SnapshotInstalled, StorageFull, Transfer, PeerGone, ChangeMembers>;
+using Input =
+    std::variant<Received, Propose, ReadRequest, Committed, Synced, SnapshotSaved,
+                 SnapshotInstalled, StorageFull, Transfer, PeerGone, ChangeMembers, PartlySynced>;
 
 // ---- The output of Raft::step()
 
@@ -471,8 +474,7 @@ class Raft {
     // the meantime, this index is lowered to match.
     LogIndex last_index;
     HardState hard_state;
-    // The time at which Raft asked the storage for this write. If the write takes longer than
-    // election_timeout_min, a leader suspects that its disk hangs, and steps down.
+    // The time at which Raft asked the storage for this write (see disk_deadline()).
     Time requested_at;
     // True if this storage request completes the repair of the node's damaged log.
     bool completes_repair;
@@ -496,6 +498,7 @@ class Raft {
   // ---- Functions for all roles, defined in raft.cpp
   void on_received(Received& received);
   void on_synced(uint64_t persist_number);
+  Time disk_deadline() const;
   void on_snapshot_saved(const SnapshotSaved& saved);
   void on_storage_full(bool full);
   void handle_timeouts();
@@ -652,6 +655,7 @@ class Raft {
   uint64_t persist_number_ = 0;
   // The disk writes that are still in progress, oldest first.
   std::deque<PendingWrite> pending_writes_;
+  Time partly_synced_at_ = Time::min();
   // Disk writes take time, so the disk can be behind the state in memory. These fields say what is
   // safely on disk: the last log index, and the term and vote.
   LogIndex durable_index_;

@@ -138,6 +138,7 @@ void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
   if (raft.hard_state() != node.hard_state || !host.node().last_notes().empty()) {
     check_votes(host, node, oracles);
   }
+  track_disk_writes(host, node);
   if (node.leading_term != Term(0) && !raft.is_leader() && raft.term() == node.leading_term) {
     check_step_down(host, node, oracles);
   }
@@ -156,7 +157,6 @@ void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
     track_new_members(host, node);
   }
   node.leading_term = raft.is_leader() ? raft.term() : Term(0);
-  track_disk_writes(host, node);
   if (raft.is_leader()) {
     if (has_any_note(host, {NoteKind::members_change_begun, NoteKind::members_changed})) {
       // The leader has just changed the group's membership, so record the new members.
@@ -263,6 +263,19 @@ void NeedlessElections::track_disk_writes(const TallyHost& host, ObservedNode& n
          node.pending_writes.front().first <= host.node().durable_persist_number()) {
     node.pending_writes.pop_front();
   }
+  if (host.node().synced_part_count() != node.synced_part_count) {
+    node.synced_part_count = host.node().synced_part_count();
+    node.partly_synced_at = host.clock();
+  }
+}
+
+// Returns true if a write has made no progress for an election timeout, or has taken five. A large
+// write can take more than one timeout on a healthy disk, whose leader must stay.
+bool NeedlessElections::is_disk_too_slow(const TallyHost& host, const ObservedNode& node) const {
+  if (node.pending_writes.empty()) return false;
+  const Duration busy = host.clock() - node.pending_writes.front().second;
+  const bool makes_progress = node.partly_synced_at > host.clock() - timeout_;
+  return busy >= (makes_progress ? 5 : 1) * timeout_;
 }
 
 // The leader has stepped down, although it has not seen a newer term. This function checks that it
@@ -275,8 +288,8 @@ void NeedlessElections::check_step_down(const TallyHost& host, const ObservedNod
   const bool has_quorum = has_quorum_contact(host, node, /*ignored=*/node.damaged_mask);
   // Losing contact with a quorum is a valid reason for a leader to step down.
   if (!has_quorum) return;
-  if (has_any_note(host, {NoteKind::stepped_down_slow_disk, NoteKind::stepped_down_full_disk,
-                          NoteKind::stepped_down_removed})) {
+  if (is_disk_too_slow(host, node) ||
+      has_any_note(host, {NoteKind::stepped_down_full_disk, NoteKind::stepped_down_removed})) {
     return;
   }
   oracles.violate("leadership", "a leader steps down although a quorum answers it",
@@ -319,9 +332,8 @@ void NeedlessElections::check_may_stay_leader(const TallyHost& host, const Obser
                                 name_of(host), node.leading_term.value(), in_ms(timeout_)));
   }
   // A leader must also step down if its disk hangs, so that a healthy node can take over.
-  if (node.pending_writes.empty()) return;
+  if (!is_disk_too_slow(host, node)) return;
   const Duration busy = host.clock() - node.pending_writes.front().second;
-  if (busy < timeout_) return;
   oracles.violate("leadership", "a leader does not step down although its disk hangs",
                   fmt::format("{} remains the leader of term {}, although its disk has been busy "
                               "with one write for {} ms",

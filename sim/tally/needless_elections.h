@@ -117,6 +117,9 @@ class NeedlessElections {
     // A leader must step down if a disk write takes too long. So we keep a queue of its unfinished
     // writes. Each pair is a write's sequence number and its start time by the node's clock.
     std::deque<std::pair<uint64_t, Time>> pending_writes;
+    // How often, and when for the last time, the disk has finished a part of a long write.
+    uint64_t synced_part_count = 0;
+    Time partly_synced_at = Time::min();
     // The number of the node's latest disk write. Writes are numbered 1, 2, 3 and so on, so a
     // higher number means a new write.
     uint64_t persist_number = 0;
@@ -130,6 +133,7 @@ class NeedlessElections {
                               Oracles& oracles) const;
   void check_may_stay_leader(const TallyHost& host, const ObservedNode& node,
                              Oracles& oracles) const;
+  bool is_disk_too_slow(const TallyHost& host, const ObservedNode& node) const;
   bool has_quorum_contact(const TallyHost& host, const ObservedNode& node, uint32_t ignored) const;
   static void track_new_members(const TallyHost& host, ObservedNode& node);
   static void track_disk_writes(const TallyHost& host, ObservedNode& node);

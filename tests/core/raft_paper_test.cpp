@@ -910,6 +910,32 @@ TEST_F(RaftPaper, ALeaderWithASlowDiskStepsDown) {
   EXPECT_EQ(three.role(1), Role::kFollower);
 }
 
+TEST_F(RaftPaper, ALeaderStepsDownATimeoutAfterTheLastProgressOfItsDisk) {
+  three.elect(1);
+  three.hold_syncs(1);
+  three.propose(1, "a");
+  three.run(930ms);
+  three.step(1, {PartlySynced{}});
+  three.run(999ms);
+  EXPECT_EQ(three.role(1), Role::kLeader);
+  three.run(1ms);
+  EXPECT_EQ(three.role(1), Role::kFollower);
+}
+
+TEST_F(RaftPaper, ALeaderWhoseDiskIsFiveTimeoutsBehindStepsDown) {
+  three.elect(1);
+  three.hold_syncs(1);
+  three.propose(1, "a");
+  for (int part = 0; part < 5; ++part) {
+    three.run(900ms);
+    three.step(1, {PartlySynced{}});
+  }
+  three.run(499ms);
+  EXPECT_EQ(three.role(1), Role::kLeader);
+  three.run(1ms);
+  EXPECT_EQ(three.role(1), Role::kFollower);
+}
+
 // ---- Fast failover (not in Ongaro's thesis): when followers learn that the leader has crashed,
 // they elect a new one without waiting for an election timeout
 
