@@ -231,6 +231,12 @@ Problem MembersChanger::ask_node(const std::string& text, std::string_view advic
             kExitNotApplied};
   }
   status = answer.message.status();
+  // Until it has read its disk, a node does not tell whether it is new or a member.
+  if (status.role() == "starting") {
+    return {fmt::format("node {} at {} is still starting. Repeat the command when it has started",
+                        member.id(), member.address()),
+            kExitNotApplied};
+  }
   return {};
 }
 
@@ -241,12 +247,6 @@ Problem MembersChanger::check_new_node(const std::string& text, net::Member& mem
   net::Status status;
   Problem problem = ask_node(text, "Start it with --join first", member, status);
   if (!problem.text.empty()) return problem;
-  // Until it has read its disk, a node does not tell whether it is new or a member.
-  if (status.role() == "starting") {
-    return {fmt::format("node {} at {} is still starting. Repeat the command when it has started",
-                        member.id(), member.address()),
-            kExitNotApplied};
-  }
   member.set_votes(true);
   member.set_directory_id(status.new_directory_id());
   const MemberMap now = members_of(leader_);

@@ -206,10 +206,12 @@ def test_a_starting_node_is_not_taken_for_the_member_that_it_replaces():
             cluster.join(3)
             wait_for(lambda: cluster.status()[2]["role"] != "unreachable", "node 3 listens")
             replace = ("members", "replace", "3", f"3={cluster.address(3)}")
-            done = cluster.ctl("--timeout-ms", "500", *replace, code=None)
+            results = [cluster.ctl("--timeout-ms", "400", *command, code=None)
+                       for command in (replace, ("members", "move", "3", cluster.address(3)))]
             if cluster.status()[2]["role"] != "starting":
                 raise TooSlow("node 3 has started before the command ended")
-        expect(done.returncode == 3 and "is still starting" in done.stderr, done)
+        for done in results:
+            expect(done.returncode == 3 and "is still starting" in done.stderr, done)
         cluster.ctl(*replace)
         cluster.wait_equal()
 
