@@ -407,5 +407,8 @@ def run_tests(binaries, names, processes=1):
                     print(f"FAILED {name}: {failure}")
                     return 1
                 print(f"too slow, so it is repeated: {name}: {failure}", flush=True)
+            except Exception as error:
+                print(f"FAILED {name}: {error!r}", flush=True)
+                raise
         print(f"ok {name} ({time.monotonic() - began:.1f} s)", flush=True)
     return 0
