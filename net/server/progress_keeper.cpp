@@ -71,7 +71,8 @@ void ProgressKeeper::store_batch_counts(Time at, const Node& node, uint64_t batc
   // last reported to us, which reveals the loss. The reported counts must survive our own restart
   // too. So save them to disk soon after any peer stops or starts.
   if (transport.take_peer_change()) {
-    store_batch_counts_at_ = std::min(store_batch_counts_at_, at + kStoreBatchCountsDelay);
+    peers_settled_at_ = at + kStoreBatchCountsDelay;
+    store_batch_counts_at_ = std::min(store_batch_counts_at_, peers_settled_at_);
   }
   // Record the name of the state machine only when there is a leader, which shows that the group
   // agrees with it. Until then, the operator can still correct a wrong --groups.
@@ -82,6 +83,10 @@ void ProgressKeeper::store_batch_counts(Time at, const Node& node, uint64_t batc
   node_file_.record_batch_count(batch);
   if (at < store_batch_counts_at_) return;
   store_batch_counts_at_ = at + thresholds_.store_batch_counts_interval;
+  // This write may come too early for the report of a peer that has only just connected.
+  if (at < peers_settled_at_) {
+    store_batch_counts_at_ = std::min(store_batch_counts_at_, at + kStoreBatchCountsDelay);
+  }
   node_file_.store_batch_counts();
 }
 

@@ -42,6 +42,7 @@ class ProgressKeeper {
   MemberList members_;          // what the transport has been told
   Time progress_due_at_;        // when to report the size of the log to the peers again
   Time store_batch_counts_at_;  // when to write the file NODE again
+  Time peers_settled_at_;       // when the peer that connected last will have reported
 };
 
 }  // namespace tally

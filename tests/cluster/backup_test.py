@@ -21,7 +21,7 @@ def test_a_restored_cluster_has_the_data_of_all_groups_and_a_new_identity():
     with Cluster(BIN, flags=GROUPS, nodes=4, starts=3) as old, unstarted(flags=GROUPS) as new:
         old.ctl("inc", "hits", "5", "--once", "order-1")
         old.ctl("bench", "--names", "5000", "--operations", "5000", "--pipeline", "32",
-                "--prefix", "a-long-name-so-that-the-backup-has-several-parts-")
+                "--seconds", "50", "--prefix", "a-long-name-so-that-the-backup-has-several-parts-")
         old.ctl("--group", "metadata", "put", "hosts", "web-1", "env=prod")
         old.join(4)
         old.ctl("members", "replace", "3", f"4={old.address(4)}")

@@ -34,6 +34,8 @@ FAST = ("--election-timeout-ms", "300", "--heartbeat-ms", "50")
 # Options for tests that need the same leader throughout. With the short election timeout of FAST, a
 # busy computer or a slow disk could cause an election at any time.
 STEADY = ("--election-timeout-ms", "2000", "--heartbeat-ms", "50")
+# For a bench whose --operations must all be done. By default, it ends after ten seconds.
+UNHURRIED = ("--seconds", "50")
 
 
 def http(port, path, method="GET"):
@@ -904,7 +906,8 @@ def test_a_node_with_a_full_disk_recovers_by_compacting():
             # Fill several log files, so that the node can later free disk space by deleting them.
             # Deleting just one would not help, because the file system reserves the first freed
             # blocks for the root user.
-            cluster.ctl("bench", "--clients", "8", "--pipeline", "32", "--operations", "140000")
+            cluster.ctl("bench", "--clients", "8", "--pipeline", "32", "--operations", "140000",
+                        *UNHURRIED)
             # Do not fill the disk while the node is still preparing its next log file (wal-*.new).
             # On a full disk, the node would delete the unfinished file, and the disk would have
             # free space again.
@@ -951,7 +954,7 @@ def test_a_snapshot_does_not_wait_for_heartbeats():
     with Cluster(BIN) as cluster:
         cluster.wait_leader()
         cluster.ctl("bench", "--clients", "8", "--pipeline", "32", "--names", "400000",
-                    "--operations", "400000")
+                    "--operations", "400000", *UNHURRIED)
         began = time.monotonic()
         cluster.ctl("snapshot")
         took = time.monotonic() - began
@@ -1215,7 +1218,7 @@ def test_an_outdated_directory_is_noticed_and_repaired():
                 shutil.rmtree(copy, ignore_errors=True)
                 shutil.copytree(data, copy)
                 cluster.start(node)
-                cluster.ctl("bench", "--clients", "8", "--operations", "3000")
+                cluster.ctl("bench", "--clients", "8", "--operations", "3000", *UNHURRIED)
                 cluster.wait_equal()
                 # Wait until the node has told its peers how much it has written, which it does once
                 # per second. The peers can then notice if it comes back with less data.
@@ -1246,9 +1249,14 @@ def test_an_outdated_directory_is_noticed_after_a_peer_crash():
         cluster.start(3)
         cluster.ctl("inc", "hits")
         cluster.wait_equal()
-        # Node 3 reported the length of its log when it connected. Node 2 saves this length on disk
-        # within a few seconds. Wait for that before killing node 2.
-        time.sleep(3.5)
+        # Node 2 saves the lengths two seconds after a peer stops or starts. The write for the stop
+        # must not replace the one for the start, because the peer may not have reported yet.
+        time.sleep(2.5)
+        cluster.kill(3)
+        time.sleep(1)
+        due = time.time() + 1.9
+        cluster.start(3)
+        wait_for(lambda: (cluster.data(2) / "NODE").stat().st_mtime > due, "node 2 writes NODE")
         cluster.kill(2)
         cluster.ctl("inc", "hits")
         cluster.kill(1)
@@ -1262,7 +1270,7 @@ def test_an_outdated_directory_is_noticed_after_a_peer_crash():
         cluster.start(2)
         wait_for(lambda: cluster.status()[1]["role"] in ("follower", "candidate"), "node 2 runs")
         cluster.start(3)
-        wait_for(lambda: cluster.status()[2].get("repairing"), "node 3 notices the old copy", 5)
+        wait_for(lambda: cluster.status()[2].get("repairing"), "node 3 notices the old copy")
 
 
 # A node that was restored from an old backup starts while its peers are down. It must find out that
@@ -1430,7 +1438,7 @@ def test_a_burst_of_clients_is_served_without_an_election():
         term = cluster.status()[leader - 1]["term"]
         began = time.monotonic()
         said = json.loads(cluster.ctl("--json", "--timeout-ms", "60000", "bench", "--clients",
-                                      "2000", "--operations", "4000").stdout)
+                                      "2000", "--operations", "4000", *UNHURRIED).stdout)
         print(f"   2000 clients in {time.monotonic() - began:.1f} s: {said}")
         expect(said["ok"] == 4000, f"{said}")
         expect_within(20, time.monotonic() - began, "2000 clients, which must not wait for others")
