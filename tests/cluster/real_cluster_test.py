@@ -1294,7 +1294,7 @@ def test_an_outdated_directory_is_noticed_when_a_peer_starts():
         shutil.rmtree(cluster.data(3))
         shutil.copytree(cluster.home / "copy", cluster.data(3))
         cluster.start(3)
-        time.sleep(0.5)
+        wait_for(lambda: cluster.status()[2]["role"] in ("follower", "candidate"), "node 3 runs")
         # Node 3 is running on an outdated copy of its data directory. It must notice this and exit
         # as soon as node 1 connects, before it sends node 1 any Raft message.
         cluster.start(1)
@@ -1341,6 +1341,7 @@ def test_a_wiped_node_is_refused_by_its_peers():
     with Cluster(BIN, flags=FAST) as cluster:
         leader = cluster.wait_leader()
         cluster.ctl("inc", "hits")
+        cluster.wait_equal()
         wiped = next(node for node in cluster.ids if node != leader)
         cluster.kill(wiped)
         cluster.data(wiped).rename(cluster.home / "away")
