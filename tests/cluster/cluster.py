@@ -24,6 +24,12 @@ import urllib.request
 from isolation import SmallDisk, Wires
 from power_loss import forget, has_unsynced
 
+SHORT_TIMEOUTS = ("--election-timeout-ms", "300", "--heartbeat-ms", "50")
+# All nodes share one disk. While one fills a log file of the default size, the syncs of the others
+# can take longer than a short election timeout, and their leader steps down.
+SMALL_FILES = ("--segment-bytes", "4194304")
+FAST = (*SHORT_TIMEOUTS, *SMALL_FILES)
+
 
 class Failure(Exception):
     """An exception whose text explains why a test has failed."""

@@ -12,11 +12,10 @@ import re
 import sys
 import urllib.request
 
-from cluster import Cluster, expect, run_tests
+from cluster import FAST, Cluster, expect, run_tests
 
 BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
 MONITORING = pathlib.Path(__file__).resolve().parents[2] / "docs" / "monitoring"
-FAST = ("--election-timeout-ms", "300", "--heartbeat-ms", "50")
 LABEL = re.compile(r'(\w+)="([^"]*)"')
 
 

@@ -25,15 +25,14 @@ import time
 import urllib.error
 import urllib.request
 
-from cluster import (Cluster, Failure, TooSlow, expect, expect_within, free_ports, run_tests,
-                     wait_for)
+from cluster import (FAST, SHORT_TIMEOUTS, SMALL_FILES, Cluster, Failure, TooSlow, expect,
+                     expect_within, free_ports, run_tests, wait_for)
 from isolation import SmallDisk
 
 BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
-FAST = ("--election-timeout-ms", "300", "--heartbeat-ms", "50")
 # Options for tests that need the same leader throughout. With the short election timeout of FAST, a
 # busy computer or a slow disk could cause an election at any time.
-STEADY = ("--election-timeout-ms", "2000", "--heartbeat-ms", "50")
+STEADY = ("--election-timeout-ms", "2000", "--heartbeat-ms", "50", *SMALL_FILES)
 # For a bench whose --operations must all be done. By default, it ends after ten seconds.
 UNHURRIED = ("--seconds", "50")
 
@@ -446,7 +445,7 @@ def test_a_new_node_catches_up_although_all_earlier_members_have_left():
 
 
 def test_a_removed_node_cannot_rejoin_with_its_old_data():
-    with Cluster(BIN, nodes=2, flags=FAST, starts=1) as cluster:
+    with Cluster(BIN, nodes=2, flags=STEADY, starts=1) as cluster:
         cluster.wait_leader()
         cluster.join(2)
         cluster.ctl("members", "add", f"2={cluster.address(2)}")
@@ -754,7 +753,7 @@ def test_a_single_node_cluster_works_and_survives_a_restart():
 
 
 def test_a_node_reports_its_health_metrics_and_status():
-    with Cluster(BIN, flags=FAST) as cluster:
+    with Cluster(BIN, flags=STEADY) as cluster:
         leader = cluster.wait_leader()
         cluster.ctl("inc", "hits")
         cluster.wait_equal()
@@ -815,7 +814,7 @@ def test_options_are_reloaded():
                 expect(time.monotonic() < until, f"no '{expected}': {cluster.log(1)[since:]}")
                 time.sleep(0.02)
 
-        with Cluster(BIN, nodes=1, flags=(*FAST, "--config", config.name)) as cluster:
+        with Cluster(BIN, nodes=1, flags=(*SHORT_TIMEOUTS, "--config", config.name)) as cluster:
             cluster.wait_leader()
             cluster.ctl("inc", "hits")
             say("snapshot_interval_ms: 100", "info node=1 reloaded: snapshot_interval_ms\n")
@@ -846,7 +845,7 @@ def test_a_full_session_table_is_reported():
     with tempfile.NamedTemporaryFile("w", suffix=".txtpb") as config:
         config.write("sessions_max: 5")
         config.flush()
-        with Cluster(BIN, flags=(*FAST, "--config", config.name), redis=True) as cluster:
+        with Cluster(BIN, flags=(*STEADY, "--config", config.name), redis=True) as cluster:
             leader = cluster.wait_leader()
 
             def sessions():
@@ -900,7 +899,7 @@ def test_a_node_with_a_full_disk_recovers_by_compacting():
         # small.
         config.write("segment_bytes: 1048576")
         config.flush()
-        flags = (*FAST, "--config", config.name)
+        flags = (*SHORT_TIMEOUTS, "--config", config.name)
         with Cluster(BIN, nodes=1, flags=flags, small_disks=True) as cluster:
             cluster.wait_leader()
             # Fill several log files, so that the node can later free disk space by deleting them.
@@ -1206,7 +1205,7 @@ def test_an_outdated_directory_is_noticed_and_repaired():
     with tempfile.NamedTemporaryFile("w", suffix=".config") as config:
         config.write("".join(f"{name}: {value}\n" for name, value in small.items()))
         config.flush()
-        with Cluster(BIN, flags=(*FAST, "--config", config.name)) as cluster:
+        with Cluster(BIN, flags=(*SHORT_TIMEOUTS, "--config", config.name)) as cluster:
             leader = cluster.wait_leader()
             node = next(each for each in cluster.ids if each != leader)
             data, copy = cluster.data(node), cluster.home / "copy"
@@ -1312,7 +1311,7 @@ def test_the_leader_reports_a_follower_that_lost_entries():
     """A follower loses its newest entry, and no node can tell it so when it starts. The leader
     notices the loss later, and must mention it in its text log.
     """
-    with Cluster(BIN, flags=FAST) as cluster:
+    with Cluster(BIN, flags=STEADY) as cluster:
         leader = cluster.wait_leader()
         node = next(each for each in cluster.ids if each != leader)
         data, copy = cluster.data(node), cluster.home / "copy"

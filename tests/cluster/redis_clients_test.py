@@ -29,13 +29,12 @@ import urllib.request
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "bench"))
 from bench_overload import connections
 from bench_systems import Tally
-from cluster import Cluster, Failure, TooSlow, expect, expect_within, run_tests, wait_for
+from cluster import FAST, Cluster, Failure, TooSlow, expect, expect_within, run_tests, wait_for
 
 BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
 HERE = pathlib.Path(__file__).resolve().parent
 # `./dev` installs the JavaScript libraries in this directory.
 NODE_MODULES = HERE.parents[1] / "build/clients/node_modules"
-FAST = ("--election-timeout-ms", "300", "--heartbeat-ms", "50")
 # The time limit in seconds for everything that should be fast. It is so long because other programs
 # may be using the computer.
 PATIENCE = 60

@@ -18,7 +18,7 @@ import sys
 import threading
 import time
 
-from cluster import Cluster, expect, expect_within, run_tests, wait_for
+from cluster import FAST, Cluster, expect, expect_within, run_tests, wait_for
 from crowd import native_words, resident_bytes
 from native_client import (APPEND_REQUEST, ERROR_MSG, INDEX, OPEN_SESSION, NativeClient, checksum,
                            fields, frame, integer, log_entry, operation, text, varint)
@@ -26,7 +26,6 @@ from native_client import (APPEND_REQUEST, ERROR_MSG, INDEX, OPEN_SESSION, Nativ
 BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
 # A short election timeout, so that a cluster elects its leader sooner. A slow disk can then cause
 # an election at any time, so do not use it in tests that need a stable leader.
-FAST = ("--election-timeout-ms", "300", "--heartbeat-ms", "50")
 STRANGER = "127.0.0.9"
 
 

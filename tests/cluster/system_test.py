@@ -13,12 +13,11 @@ import sys
 import tempfile
 import time
 
-from cluster import Cluster, expect, expect_within, run_tests, wait_for
+from cluster import FAST, SHORT_TIMEOUTS, Cluster, expect, expect_within, run_tests, wait_for
 
 BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
 # The library built from preload/odd_system.cpp. Sanitizer builds have none.
 LIBRARY = os.environ.get("TALLY_ODD_SYSTEM_LIBRARY")
-FAST = ("--election-timeout-ms", "300", "--heartbeat-ms", "50")
 
 
 def on_an_odd_system(test):
@@ -70,7 +69,7 @@ def test_a_node_stops_when_its_files_are_gone():
         (lambda data: (data / "NODE").unlink(), "data1/NODE was deleted"),
     ]
     with contextlib.ExitStack() as stack:
-        flags = (*FAST, "--segment-bytes", "1048576")
+        flags = (*SHORT_TIMEOUTS, "--segment-bytes", "1048576")
         spared, *clusters = [stack.enter_context(Cluster(BIN, nodes=1, flags=flags))
                              for _ in range(len(accidents) + 1)]
         for cluster in (spared, *clusters):

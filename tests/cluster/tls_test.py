@@ -21,11 +21,10 @@ import time
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "bench"))
 from bench_systems import cpu_seconds
-from cluster import Cluster, expect, expect_within, free_ports, run_tests, wait_for
+from cluster import FAST, Cluster, expect, expect_within, free_ports, run_tests, wait_for
 
 BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
 TOP = pathlib.Path(__file__).resolve().parents[2]
-FAST = ("--election-timeout-ms", "300", "--heartbeat-ms", "50")
 
 
 @contextlib.contextmanager

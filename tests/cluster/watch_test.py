@@ -14,10 +14,9 @@ import sys
 import termios
 import time
 
-from cluster import Cluster, expect, run_tests
+from cluster import FAST, Cluster, expect, run_tests
 
 BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
-FAST = ("--election-timeout-ms", "300", "--heartbeat-ms", "50")
 
 
 class Screen:
