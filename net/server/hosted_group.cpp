@@ -192,6 +192,9 @@ std::string HostedGroup::start_node() {
                           "or '{0} replace' if it takes the place of another node",
                           members_command_text(name_), options_.id.value(), address));
   }
+  for (const auto& [refusal, error] : std::exchange(early_refusals_, {}))
+    on_refused(refusal, error);
+  if (!failure_.empty()) return failure_;
   disk().hold_short_operations();
   return after_step();
 }
@@ -455,11 +458,14 @@ std::string HostedGroup::on_members_command(const net::MembersCommand& command) 
 
 void HostedGroup::on_refused(net::Refusal refusal, const std::string& error) {
   if (!failure_.empty()) return;
+  if (!started_) early_refusals_[refusal] = error;
+  const auto term = started_ ? std::optional(node_->raft().term()) : std::nullopt;
   failure_ = failure_after_refusal({.options = options_,
                                     .file = node_file_,
                                     .group = name_,
                                     .is_only_group = is_only_group(),
-                                    .refusing_count = transport_->links().refusing_count()},
+                                    .refusing_count = transport_->links().refusing_count(),
+                                    .term = term},
                                    refusal, error);
 }
 

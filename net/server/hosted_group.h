@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -165,6 +166,7 @@ class HostedGroup final : private Clock,
   bool handing_over_ = false;
   size_t unanswered_count_ = 0;  // the requests of clients at Tally's own port
   std::string failure_;
+  std::map<net::Refusal, std::string> early_refusals_;  // from before the log was read
   // True if the node has received a message or command that it has not processed yet. This lets the
   // event loop skip idle Raft groups.
   bool has_new_input_ = false;

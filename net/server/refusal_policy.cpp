@@ -25,9 +25,10 @@ std::string failure_after_refusal(const RefusedNode& node, net::Refusal refusal,
   if (!node.file.is_founding()) {
     if (other_directory && refused_by_most) return error;
   } else if (other_group) {
-    // A founder writes its log only when a majority has agreed to an election, unless it restores
-    // a backup. So its group may be running, and may need it.
-    if (node.file.batch() > 0 && node.file.restored_from() == 0) return {};
+    // A term shows that a majority has agreed to an election, unless it comes from a backup. So
+    // the node's group may be running, and may need it.
+    const bool may_have_term = node.file.batch() > 0 && node.term != Term(0);
+    if (may_have_term && node.file.restored_from() == 0) return {};
     return fmt::format(
         "{}. This node stops, because --bootstrap would found a second cluster beside that node. "
         "To enlarge a running cluster, start this node with --join and an empty data directory, "

@@ -3,8 +3,8 @@
 // A founder that has never seen a leader stops if any peer knows it with another data directory:
 // the node's disk was wiped, so it has forgotten its votes and must not vote again. It stops if any
 // peer belongs to a group of the same name that it is no part of, because the other founders could
-// elect a leader without that peer. And at its first start, it stops if most peers refuse it for
-// any reason, because its options are probably wrong.
+// elect a leader without that peer, unless that election has begun. And at its first start, it
+// stops if most peers refuse it for any reason, because its options are probably wrong.
 //
 // Later, a single peer cannot stop the node, because the peer itself may be
 // wrong. The node stops only if most peers refuse it and one of them knows it with another data
@@ -16,6 +16,7 @@
 #pragma once
 
 #include <cstddef>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -30,6 +31,8 @@ struct RefusedNode {
   std::string_view group;
   bool is_only_group;
   size_t refusing_count;  // see PeerLinks::refusing_count()
+  // Empty until the node has read its log. The caller must then ask again.
+  std::optional<Term> term;
 };
 
 // `error` explains `refusal`. Returns the message with which the node stops, or an empty string.

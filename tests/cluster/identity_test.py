@@ -145,6 +145,23 @@ def test_a_second_bootstrap_stops_and_points_to_join():
         expect(cluster.ctl("get", "hits", "--node", "3").stdout == "5\n", "the advice works")
 
 
+def test_a_second_bootstrap_stops_after_a_restart_with_a_log():
+    with Cluster(BIN, flags=FAST, starts=1) as cluster:
+        cluster.ctl("inc", "hits")
+        cluster.stop(1)
+        cluster.starts = 3
+        cluster.start(2)
+        file = cluster.data(2) / "NODE"
+        wait_for(lambda: file.exists() and "\nbatch: " in file.read_text(), "node 2 has a log")
+        cluster.stop(2)
+        cluster.starts = 1
+        cluster.start(1)
+        cluster.wait_leader()
+        cluster.starts = 3
+        cluster.start(2)
+        expect("second cluster" in last_words(cluster, 2), cluster.log(2))
+
+
 def test_a_second_bootstrap_stops_if_the_first_cluster_answers_late():
     with Cluster(BIN, flags=FAST, nodes=5, starts=1) as cluster:
         cluster.ctl("inc", "hits", "5")
