@@ -3,6 +3,7 @@
 node says what is true of it.
 """
 
+import concurrent.futures
 import contextlib
 import os
 import pathlib
@@ -218,13 +219,15 @@ def test_a_starting_node_is_not_taken_for_the_member_that_it_replaces():
         cluster.kill(3)
         shutil.rmtree(cluster.data(3))
         cluster.wait_leader()
-        # A peer that never answers keeps node 3 starting for two seconds.
+        # A peer that never answers keeps node 3 starting for a second.
         with socket.create_server(("127.0.0.1", cluster.ports[4])):
             cluster.join(3)
             wait_for(lambda: cluster.status()[2]["role"] != "unreachable", "node 3 listens")
             replace = ("members", "replace", "3", f"3={cluster.address(3)}")
-            results = [cluster.ctl("--timeout-ms", "400", *command, code=None)
-                       for command in (replace, ("members", "move", "3", cluster.address(3)))]
+            with concurrent.futures.ThreadPoolExecutor() as pool:
+                results = list(pool.map(
+                    lambda command: cluster.ctl("--timeout-ms", "400", *command, code=None),
+                    (replace, ("members", "move", "3", cluster.address(3)))))
             if cluster.status()[2]["role"] != "starting":
                 raise TooSlow("node 3 has started before the command ended")
         for done in results:
