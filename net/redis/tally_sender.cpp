@@ -8,6 +8,17 @@
 #include "net/redis/tally_commands.h"
 
 namespace tally {
+namespace {
+
+// Increments and lookups have different limits for new keys, and other commands need no key.
+std::optional<RedisVerb> key_limit_of(const TallySlot& slot) {
+  const auto* execute = std::get_if<Client::Execute>(&slot.operation);
+  const bool has_key =
+      execute != nullptr && std::holds_alternative<Client::Execute::Keyed>(execute->identity);
+  return has_key ? std::optional(slot.verb) : std::nullopt;
+}
+
+}  // namespace
 
 size_t TallySender::chain_length_max() const {
   // A leader of an older release cannot keep the order of a chain that it gets from a follower.
@@ -26,6 +37,11 @@ RedisStep TallySender::add(const RedisCall& call) {
   std::string error = read_tally_command(call, slot);
   if (error.empty() && count == 0) error = call.admission_error();
   if (!error.empty()) return call.refuse(error);
+  // A command that finds no room for its key leaves no trace. If a later one in its chain took
+  // effect, a retry of the chain would execute the two in the wrong order.
+  if (count > 0 && key_limit_of(slot) != key_limit_of(connection.tally_slots.back())) {
+    return RedisStep::kWait;
+  }
   const Origin origin = slot.verb == RedisVerb::kTallyOpen ? origin_for_quota(call) : Origin(0);
   if (parts_.config.sessions != nullptr && origin != Origin(0)) {
     error = parts_.config.sessions->try_reserve(origin, parts_.now);

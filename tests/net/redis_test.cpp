@@ -959,6 +959,26 @@ TEST_F(RedisTest, CommandsWithKeysKeepTheirOrderThroughRetries) {
   }
 }
 
+TEST_F(RedisTest, ARetryOfARefusedKeyDoesNotSeeLaterCommands) {
+  raise_feature_level();
+  limits_.key_count_max = 20;
+  for (int i = 0; i < 19; ++i) ask("TALLY.INCRBY a 1 ONCE key-" + std::to_string(i));
+  // The last key is reserved for lookups. The first attempt is executed, but its answers are lost.
+  const int fd = connect();
+  send_bytes(fd, "TALLY.INCRBY a 1 ONCE k\r\nTALLY.OUTCOME a ONCE k\r\n");
+  step();
+  for (const Envelope& request : requests_) apply(std::get<ClientRequest>(request.message));
+  for (size_t left = requests_.size(); left > 0; --left) {
+    refuse_one(Outcome::kUnknown, Reason::kLeadershipLost);
+  }
+  limits_.key_count_max = 100;
+  for (int i = 0; i < 100; ++i) {
+    clock_offset_ += std::chrono::milliseconds(1);
+    serve();
+  }
+  EXPECT_EQ(receive(fd).substr(0, 22), ":20\r\n*3\r\n$7\r\napplied\r\n");
+}
+
 TEST_F(RedisTest, AnIncrementWithAnIdempotencyKeyIsAppliedOnce) {
   EXPECT_EQ(ask("TALLY.INCRBY stock 5 ONCE order-1"), ":5\r\n");
   EXPECT_EQ(ask("tally.incrby stock 5 once order-1 for 7d"), ":5\r\n");
