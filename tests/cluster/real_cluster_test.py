@@ -1269,7 +1269,7 @@ def test_an_outdated_directory_is_noticed_after_a_peer_crash():
         cluster.start(2)
         wait_for(lambda: cluster.status()[1]["role"] in ("follower", "candidate"), "node 2 runs")
         cluster.start(3)
-        wait_for(lambda: cluster.status()[2].get("repairing"), "node 3 notices the old copy")
+        wait_for(lambda: cluster.status()[2].get("repairing"), "node 3 notices the old copy", 5)
 
 
 # A node that was restored from an old backup starts while its peers are down. It must find out that
