@@ -34,6 +34,17 @@ auto find_by_context(std::deque<Waiting>& waiting, uint64_t context) {
   return std::equal_range(waiting.begin(), waiting.end(), context, ByContext());
 }
 
+// Returns true if an entry has waited for its commit for a whole request timeout. A write that
+// times out stays in the log, and its retry joins the queue. So a leader that took more writes now
+// would soon commit only those that nobody waits for. REQUIRES: the node leads.
+bool has_backlog(const NodeParts& node) {
+  const Raft& raft = *node.raft;
+  if (raft.commit_index() == raft.log().last_index()) return false;
+  const Entry& oldest = raft.log().at(raft.commit_index() + 1);
+  return oldest.term == raft.term() &&
+         node.now - raft.time_at(oldest.log_time) >= node.config.request_timeout;
+}
+
 }  // namespace
 
 Requests::Requests(NodeParts& node)
@@ -110,6 +121,12 @@ void Requests::admit(Envelope&& envelope, bool quorum_disk_full) {
     node_.note(lacks_room ? NoteKind::request_refused_disk_full
                           : NoteKind::request_refused_followers_full);
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kDiskFull);
+    return;
+  }
+  if (has_backlog(node_)) {
+    node_.note(NoteKind::request_refused_busy, kNoNode, waiting_count());
+    answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kBusy,
+                   "earlier writes have timed out (request_timeout_ms), and are not committed yet");
     return;
   }
   if (refuse_unknown_to_members(client, request)) return;

@@ -403,7 +403,7 @@ class Raft {
   // REQUIRES: is_leader()
   bool has_member_without(FeatureLevel level) const;
   // Returns the time of this leader's clock at which its entries get the log time `time`.
-  // REQUIRES: is_leader(), and `time` is not before that of the last entry.
+  // REQUIRES: is_leader(), and `time` is not before that of its first entry.
   Time time_at(LogTime time) const;
   // Returns true if this node has lost log entries through disk damage, and has not finished
   // getting them back from the leader.

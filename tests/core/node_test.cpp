@@ -1004,6 +1004,21 @@ TEST_F(NodeTest, ATimeoutEndsWritesAsUnknownAndReadsAsNotApplied) {
   expect_answer(1, Outcome::kUnknown, Reason::kTimedOut);
 }
 
+TEST_F(NodeTest, WritesAreRefusedWhileOneThatHasTimedOutIsUncommitted) {
+  lead_with_session();
+  increment(1, 1, 1);
+  advance_time(config_.request_timeout - milliseconds(1));
+  increment(2, 1, 2);
+  advance_time(milliseconds(1));
+  increment(3, 1, 1);
+  expect_answer(3, Outcome::kNotApplied, Reason::kBusy);
+  EXPECT_EQ(node_->raft().log().last_index(), LogIndex(4));
+  sync_all();
+  acknowledge(3);
+  increment(4, 1, 1);
+  EXPECT_EQ(node_->raft().log().last_index(), LogIndex(5));
+}
+
 TEST_F(NodeTest, SteppingDownEndsWritesAsUnknownAndReadsAsNotApplied) {
   lead_with_session();
   increment(1);
