@@ -56,6 +56,10 @@ bool matches_crash_point(const Fault& fault, const Host& host) {
          static_cast<uint64_t>(fault.ordinal()) == host.point_count(host.last_crash_point());
 }
 
+bool keeps_disks_small(const Fault& fault) {
+  return fault.kind() == DISK_FULL && fault.permanent();
+}
+
 }  // namespace
 
 FaultRunner::FaultRunner(Env env)
@@ -232,8 +236,7 @@ VirtualTime FaultRunner::undisturbed_since() const {
     const Fault& fault = env_.plan[position];
     const FaultState& state = fault_states_[position];
     const FaultTraits& traits = traits_of(fault.kind());
-    // A change of the members can leave nodes behind that clients keep asking.
-    if (state.begun && traits.group == FaultGroup::kMembers) return VirtualTime::max();
+    if (keeps_disks_small(fault)) continue;
     const bool is_over = state.ended || (traits.is_instant && !fault.has_period_ms()) ||
                          (has_field(fault.kind(), "restart") && !fault.restart());
     if (state.begun && !is_over && !takes_down(fault)) return VirtualTime::max();
@@ -244,6 +247,16 @@ VirtualTime FaultRunner::undisturbed_since() const {
     if (host->has_node()) running.push_back(host->id());
   }
   return !stopped_ && env_.oracles.is_quorum(running) ? changed_at_ : VirtualTime::max();
+}
+
+std::string_view FaultRunner::service_excuse() const {
+  for (size_t position = 0; position < fault_states_.size(); ++position) {
+    if (!fault_states_[position].begun) continue;
+    const Fault& fault = env_.plan[position];
+    if (traits_of(fault.kind()).group == FaultGroup::kMembers) return excuse::kServiceAfterChange;
+    if (keeps_disks_small(fault)) return excuse::kServiceOnSmallDisks;
+  }
+  return {};
 }
 
 std::vector<int64_t> FaultRunner::begun_ns() const {

@@ -10,6 +10,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -92,8 +93,10 @@ class FaultRunner {
   // Returns true once any fault has begun.
   bool has_begun() const { return has_begun_; }
   // Returns since when nothing has changed, and no fault has acted but crashes that leave a quorum.
-  // Returns VirtualTime::max() if that is not so now.
+  // Returns VirtualTime::max() if that is not so now. Disks that stay small do not count.
   VirtualTime undisturbed_since() const;
+  // Returns the excuse that a fault has given the cluster for poor service from then on, if any.
+  std::string_view service_excuse() const;
   // Returns the time at which each fault began, in the order of the plan. The time is -1 for a
   // fault that never began.
   std::vector<int64_t> begun_ns() const;

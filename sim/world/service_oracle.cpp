@@ -39,12 +39,13 @@ ServiceOracle::ServiceOracle(const Params& params)
     : is_enabled_(leaves_time_to_serve(params)),
       settle_time_(kSettleTimeouts * ms(params.raft().election_timeout_ms())) {}
 
-void ServiceOracle::on_finished(const Finished& operation, VirtualTime undisturbed_since) {
+void ServiceOracle::on_finished(const Finished& operation, VirtualTime undisturbed_since,
+                                std::string_view excuse) {
   const bool is_judged = operation.began_at - settle_time_ >= undisturbed_since;
   if (operation.port) {
     PortCounts& counts = ports_[{*operation.port, operation.is_read}];
     counts.has_served |= operation.outcome == Outcome::kOk;
-    if (is_judged && operation.outcome != Outcome::kOk) ++counts.failed;
+    if (is_judged && operation.outcome != Outcome::kOk) ++counts.failed[excuse];
     return;
   }
   if (!is_judged) return;
@@ -53,7 +54,7 @@ void ServiceOracle::on_finished(const Finished& operation, VirtualTime undisturb
   if (operation.reason == Reason::kRecordsFull) return;  // and so is server.counters_max
   // No group may accept a new command while a member that has never been seen could be older.
   if (operation.reason == Reason::kNotUpdated) return;
-  Counts& counts = counts_[operation.is_read ? 1 : 0];
+  Counts& counts = counts_[{excuse, operation.is_read}];
   ++counts.judged;
   // A query that the state machine refuses, or whose reply is too long, has got its answer.
   const bool is_refused_query = operation.is_read && operation.reason == Reason::kBadRequest;
@@ -64,25 +65,28 @@ void ServiceOracle::on_finished(const Finished& operation, VirtualTime undisturb
 }
 
 void ServiceOracle::judge(Oracles& oracles) const {
-  const auto blame = [&](std::string_view clause, const std::string& text) {
+  const auto blame = [&](std::string_view excuse, std::string_view clause,
+                         const std::string& text) {
     if (!is_enabled_) return oracles.excuse(excuse::kNoTimeToServe, text);
+    if (!excuse.empty()) return oracles.excuse(excuse, text);
     oracles.violate("service", clause, text);
   };
-  for (size_t i = 0; i < counts_.size(); ++i) {
-    const Counts& counts = counts_[i];
+  for (const auto& [kind, counts] : counts_) {
     if (counts.failed < kFailedCountMin || 3 * counts.failed <= counts.judged) continue;
-    blame("an undisturbed cluster does not serve its clients",
+    blame(kind.first, "an undisturbed cluster does not serve its clients",
           fmt::format("{} of the {} {} that ordinary clients made while a quorum was "
                       "undisturbed have failed or ended as unknown",
-                      counts.failed, counts.judged, i == 1 ? "reads" : "writes"));
+                      counts.failed, counts.judged, kind.second ? "reads" : "writes"));
   }
   for (const auto& [kind, counts] : ports_) {
-    if (counts.has_served || counts.failed < kFailedCountMin) continue;
-    blame("a port serves none of its clients",
-          fmt::format("no {} at the {} port has succeeded, although {} were made while a "
-                      "quorum was undisturbed",
-                      kind.second ? "read" : "write", ClientOperation::Via_Name(kind.first),
-                      counts.failed));
+    for (const auto& [excuse, failed] : counts.failed) {
+      if (counts.has_served || failed < kFailedCountMin) continue;
+      blame(excuse, "a port serves none of its clients",
+            fmt::format("no {} at the {} port has succeeded, although {} were made while a "
+                        "quorum was undisturbed",
+                        kind.second ? "read" : "write", ClientOperation::Via_Name(kind.first),
+                        failed));
+    }
   }
 }
 

@@ -9,10 +9,10 @@
 // from a fault. So such a port fails only if it serves no read, or no write, in the whole run.
 #pragma once
 
-#include <array>
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <string_view>
 #include <utility>
 
 #include "core/wire/message.h"
@@ -35,8 +35,10 @@ class ServiceOracle {
 
   explicit ServiceOracle(const Params& params);
 
-  // `undisturbed_since` is VirtualTime::max() if the cluster is disturbed now.
-  void on_finished(const Finished& operation, VirtualTime undisturbed_since);
+  // `undisturbed_since` is VirtualTime::max() if the cluster is disturbed now. Operations with an
+  // `excuse` from excuses.h are judged apart, and use it instead of failing the run.
+  void on_finished(const Finished& operation, VirtualTime undisturbed_since,
+                   std::string_view excuse = {});
   // Call this when the safety phase ends.
   void judge(Oracles& oracles) const;
 
@@ -47,13 +49,13 @@ class ServiceOracle {
   };
   struct PortCounts {
     bool has_served = false;
-    uint64_t failed = 0;  // while the cluster was undisturbed
+    std::map<std::string_view, uint64_t> failed;  // while the cluster was undisturbed, by excuse
   };
 
   // False if the parameters alone can keep clients from being served.
   const bool is_enabled_;
   const Duration settle_time_;
-  std::array<Counts, 2> counts_;                                       // for writes and for reads
+  std::map<std::pair<std::string_view, bool>, Counts> counts_;         // by excuse and is_read
   std::map<std::pair<ClientOperation::Via, bool>, PortCounts> ports_;  // by port and is_read
 };
 

@@ -76,7 +76,7 @@ World::World(const RunSpec& spec)
       service_(spec.params) {
   if (cluster_->promises_service()) {
     clients_.set_listener([this](const ServiceOracle::Finished& operation) {
-      service_.on_finished(operation, faults_.undisturbed_since());
+      service_.on_finished(operation, faults_.undisturbed_since(), faults_.service_excuse());
     });
   }
   network_.force_noise(spec.noise);

@@ -16,12 +16,16 @@
 namespace tally::sim {
 namespace {
 
-RunResult run_text(const std::string& text, uint64_t seed = 1) {
+RunSpec spec_of(const std::string& text, uint64_t seed = 1) {
   Scenario scenario;
   EXPECT_EQ(parse_scenario(text, "the test", scenario), "");
   RunSpec spec;
   EXPECT_EQ(make_run_spec(scenario, seed, {}, spec), "");
-  RunResult result = run(spec);
+  return spec;
+}
+
+RunResult run_text(const std::string& text, uint64_t seed = 1) {
+  RunResult result = run(spec_of(text, seed));
   EXPECT_FALSE(result.violation) << result.violation->message;
   return result;
 }
@@ -132,6 +136,25 @@ TEST(ServiceOracle, JudgesTheShareOfFailuresOnceTheClusterHasSettled) {
   EXPECT_FALSE(fails_service(0, 19, VirtualTime()));
   EXPECT_FALSE(fails_service(0, 100, VirtualTime(ms(4000))));
   EXPECT_FALSE(fails_service(0, 100, VirtualTime::max()));
+}
+
+TEST(ServiceOracle, CountsTheExcuseOfDisksThatStaySmall) {
+  const RunResult result = run(spec_of(
+      "params { duration_ms: 8000 } fault { kind: DISK_FULL permanent: true room_bytes: 3000 "
+      "target { node: 1 } target { node: 2 } target { node: 3 } trigger { at_ms: 1000 } }"));
+  EXPECT_GT(count_of(result, excuse::kServiceOnSmallDisks), 0u);
+}
+
+TEST(ServiceOracle, AnExcuseCoversOnlyItsOwnOperations) {
+  ServiceOracle oracle(calm_params());
+  const ServiceOracle::Finished failed{false, VirtualTime(ms(5000)), Outcome::kUnknown};
+  NoNodes oracles;
+  for (int i = 0; i < 20; ++i) oracle.on_finished(failed, {}, excuse::kServiceAfterChange);
+  oracle.judge(oracles);
+  EXPECT_FALSE(oracles.violation());
+  for (int i = 0; i < 20; ++i) oracle.on_finished(failed, {});
+  oracle.judge(oracles);
+  EXPECT_TRUE(oracles.violation());
 }
 
 void spin_in_one_event() {
