@@ -130,16 +130,18 @@ bool read_lifetimes_query(std::string_view query, std::string_view& prefix,
          read_list_query(query.substr(0, query.size() - 1), prefix, after);
 }
 
-std::string reads_query(LogTime now, std::string_view command) {
+std::string reads_query(TimeEstimate time, std::string_view command) {
   std::string query(kReadsTag);
-  put_number(now.value(), query);
+  put_number(time.state.value(), query);
+  put_number(time.now.value(), query);
   return query.append(command);
 }
 
-bool read_reads_query(std::string_view query, LogTime& now, std::string_view& command) {
+bool read_reads_query(std::string_view query, TimeEstimate& time, std::string_view& command) {
   if (!query.starts_with(kReadsTag)) return false;
   PackedReader reader(query.substr(kReadsTag.size()));
-  now = LogTime(reader.number());
+  time.state = LogTime(reader.number());
+  time.now = LogTime(reader.number());
   command = reader.rest();
   return reader.ok();
 }

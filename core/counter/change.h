@@ -92,11 +92,18 @@ bool read_lifetimes_query(std::string_view query, std::string_view& prefix,
 void append_left_ms(std::optional<uint64_t> left_ms, std::string& reply);
 std::optional<uint64_t> take_left_ms(std::string_view& reply);
 
+// What a node takes the log time to be `now`, counted on from the log time of its `state`. This
+// holds only for that state: later entries may come from a slower clock, or from after an outage.
+struct TimeEstimate {
+  LogTime state;
+  LogTime now;
+};
+
 // Returns a query that answers the operations of `command` as reads: increments as if they added 0,
-// and changes as if they changed nothing. Lifetimes are counted from `now`. Nodes of feature level
-// 1 refuse this query.
-std::string reads_query(LogTime now, std::string_view command);
-bool read_reads_query(std::string_view query, LogTime& now, std::string_view& command);
+// and changes as if they changed nothing. Lifetimes are counted from `time` if it holds, and
+// otherwise from the last entry. Nodes of feature level 1 refuse this query.
+std::string reads_query(TimeEstimate time, std::string_view command);
+bool read_reads_query(std::string_view query, TimeEstimate& time, std::string_view& command);
 
 // Returns a change in words, for example "set hits to 0 for 500 ms if absent".
 std::string change_text(const Change& change);

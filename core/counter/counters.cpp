@@ -211,11 +211,11 @@ bool Counters::read(std::string_view query, std::string& reply) const {
     list(prefix, after, /*with_lifetimes=*/!lists_values, reply);
     return true;
   }
-  LogTime now;
-  if (std::string_view command; read_reads_query(query, now, command)) {
+  TimeEstimate time;
+  if (std::string_view command; read_reads_query(query, time, command)) {
     reply = command_error(command);
     if (!reply.empty()) return false;
-    answer_as_reads(now, command, reply);
+    answer_as_reads(time.state == now_ ? time.now : now_, command, reply);
     return true;
   }
   PackedReader reader(query);

@@ -188,8 +188,8 @@ std::string query_text(std::string_view query) {
     return fmt::format("list the counters that begin with '{}', after '{}'", printable(prefix),
                        printable(after));
   }
-  LogTime now;
-  if (std::string_view command; read_reads_query(query, now, command)) {
+  TimeEstimate time;
+  if (std::string_view command; read_reads_query(query, time, command)) {
     return "as reads: " + command_text(command);
   }
   std::string text = "get";

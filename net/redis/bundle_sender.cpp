@@ -125,8 +125,9 @@ bool BundleSender::start_request(std::span<const uint32_t> senders, std::string_
   }
   const uint64_t id = uint64_t{senders.front()} << 32;
   if (senders.size() == 1 && connections_.at(senders.front()).bundle.only_reads()) {
+    const TimeEstimate time{parts_.owner.redis_state().log_time(), parts_.owner.redis_log_time()};
     parts_.pool.start(parts_.now, *session_index, id,
-                      Client::Query{.query = reads_query(parts_.owner.redis_log_time(), command)});
+                      Client::Query{.query = reads_query(time, command)});
   } else {
     parts_.pool.start(parts_.now, *session_index, id, Client::Execute{Bytes::short_lived(command)});
   }

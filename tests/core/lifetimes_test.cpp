@@ -62,6 +62,24 @@ TEST_F(Lifetimes, NeverEndEarly) {
   EXPECT_EQ(counters_.hash(), 0u);
 }
 
+TEST_F(Lifetimes, AreCountedFromAnEstimateOnlyInTheStateThatItWasMadeFor) {
+  std::string command;
+  append_change({.name = "a"}, command);
+  const std::string query = reads_query({LogTime(10 * kMs), LogTime(70 * kMs)}, command);
+  const auto left_ms = [&] {
+    std::string reply;
+    EXPECT_TRUE(counters_.read(query, reply));
+    std::string_view rest = reply;
+    return take_change_answer(rest).left_ms;
+  };
+  move_to(10 * kMs);
+  set("a", 1, 100);
+  EXPECT_EQ(left_ms(), 40u);
+  move_to(20 * kMs);
+  set("a", 1, 100);
+  EXPECT_EQ(left_ms(), 100u);
+}
+
 TEST_F(Lifetimes, KeepACounterAtZero) {
   set("a", 0, 10);
   EXPECT_EQ(counters_.look_up("a")->left_ms, 10u);
