@@ -124,7 +124,6 @@ void Requests::admit(Envelope&& envelope, bool quorum_disk_full) {
     return;
   }
   if (has_backlog(node_)) {
-    node_.note(NoteKind::request_refused_busy, kNoNode, waiting_count());
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kBusy,
                    "earlier writes have timed out (request_timeout_ms), and are not committed yet");
     return;
