@@ -185,6 +185,16 @@ std::optional<uint32_t> SimTcp::remote_machine(TcpSocket socket) const {
 
 // ---- Faults
 
+void SimTcp::heal() {
+  const VirtualTime latest = queue_.now() + network_.normal_latency_max();
+  for (size_t i = 2; i < 2 * connections_.size() + 2; ++i) {
+    const auto socket = static_cast<TcpSocket>(i);
+    auto& incoming = end(socket).incoming;
+    if (!incoming.empty() && incoming.front().due > latest) schedule(socket, latest);
+    for (Segment& segment : incoming) segment.due = std::min(segment.due, latest);
+  }
+}
+
 void SimTcp::end_process(uint32_t machine) {
   while (!machines_[machine].sockets.empty()) close(machines_[machine].sockets.front());
 }
@@ -278,7 +288,7 @@ bool SimTcp::on_segment(const Event& event) {
 void SimTcp::deliver_due(TcpSocket to) {
   End& own = end(to);
   const End& sender = end(other(to));
-  // reset_connections() leaves events behind whose segments are gone.
+  // reset_connections() and heal() leave events behind whose segments are gone.
   if (own.incoming.empty() || own.incoming.front().due > queue_.now()) return;
   while (!own.incoming.empty() && own.incoming.front().due <= queue_.now()) {
     const Segment segment = own.incoming.front();

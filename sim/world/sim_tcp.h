@@ -121,6 +121,9 @@ class SimTcp {
   // Resets all connections that `from` has opened to `to`, as a firewall might. Returns their
   // number.
   size_t reset_connections(uint32_t from, uint32_t to);
+  // Lets the segments that faults have delayed arrive within a normal latency. They would hold up
+  // their connections long after SimNetwork::heal().
+  void heal();
   // While this is true, the machine can neither open nor accept a connection.
   void set_out_of_descriptors(uint32_t machine, bool is_out) {
     machines_[machine].is_out_of_descriptors = is_out;

@@ -340,6 +340,7 @@ void World::begin_liveness() {
   phase_ = Phase::kLiveness;
   faults_.stop();
   network_.heal();
+  tcp_.heal();
   clients_.stop();
   cluster_->stop_local_reads();
   // The faults are over. Bring at least a majority of the nodes back up, and check that the cluster

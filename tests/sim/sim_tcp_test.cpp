@@ -69,6 +69,18 @@ TEST_F(SimTcpTest, BytesArriveOnceAndInOrderDespiteLossesAndSmallBuffers) {
   EXPECT_FALSE(tcp_.was_disturbed(opener_));
 }
 
+TEST_F(SimTcpTest, ADelayedSegmentDoesNotHoldUpAHealedLink) {
+  network_.add_latency(0, 1, ms(1000));
+  tcp_.send(opener_, "old");
+  network_.heal();
+  tcp_.heal();
+  tcp_.send(opener_, "new");
+  wait(10);
+  EXPECT_EQ(read(accepted_), "oldnew");
+  wait(2000);
+  EXPECT_EQ(read(accepted_), "");
+}
+
 TEST_F(SimTcpTest, AShortCutOnlyDelays) {
   network_.cut(0, 1, +1);
   tcp_.send(opener_, "late");
