@@ -151,23 +151,36 @@ bool ClientNetwork::admits(const Link& link) {
          (identity_->value() != 0 || fits_without_identity(link.id, witnesses()));
 }
 
+// Unless `is_patient`, the time is up, and nodes that have not answered count as down.
 bool ClientNetwork::choose_identity(bool is_patient) {
   if (identity_->value() != 0) return true;
+  std::vector<Witness> all = witnesses();
+  for (Witness& witness : all) {
+    if (!is_patient && witness.state == Witness::State::kPending) {
+      witness.state = Witness::State::kSilent;
+    }
+  }
   const std::optional<uint64_t> choice =
-      tally::choose_identity(witnesses(), is_patient && platform_.now() < patient_until_);
+      tally::choose_identity(all, platform_.now() < patient_until_);
   if (choice) identity_->choose(*choice);
   return choice.has_value();
 }
 
 // Sends the waiting requests to the nodes of this client's cluster, and fails the others.
 void ClientNetwork::admit_nodes() {
+  // Nodes without an identity may have answered first, and so have ended the choice before the
+  // others could speak.
+  const auto brings_identity = [](const Link& link) {
+    return link.connection->is_open() && !link.waiting.empty() && link.reply &&
+           link.reply->identity() != 0;
+  };
+  if (identity_->value() == 0 && !is_choosing_ && std::ranges::any_of(links_, brings_identity)) {
+    greet_all();
+  }
   if (is_choosing_ && !choose_identity(/*is_patient=*/true)) return;
   const bool has_chosen = std::exchange(is_choosing_, false);
   for (Link& link : links_) {
     if (link.is_admitted || !link.connection->is_open()) continue;
-    // Nodes without an identity may have answered first, and so have ended the choice.
-    const bool brings_identity = link.reply && link.reply->identity() != 0;
-    if (brings_identity && !link.waiting.empty()) choose_identity(/*is_patient=*/false);
     if (link.waiting.empty()) {
       if (!has_chosen) continue;
       link.connection->close();  // it was only a witness, and would occupy a slot of its node

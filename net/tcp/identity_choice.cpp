@@ -32,8 +32,10 @@ Acquaintance acquaintance_of(const Witness& witness, const std::vector<Witness>&
     const bool client_reaches = other.state == Witness::State::kAnswered;
     const bool has_own_cluster = other.reply.identity() != 0 || is_of_older_release(other.reply);
     is_contradicted = is_contradicted || (client_reaches && has_own_cluster);
+    bool knows_id = false;
     for (const net::HelloReply::Neighbour& neighbour : witness.reply.neighbours()) {
       if (neighbour.id() != other.id.value()) continue;
+      knows_id = true;
       const auto& addresses = neighbour.addresses();
       const auto is_same = [&](const auto& each) { return is_same_address(each, other.address); };
       if (std::any_of(addresses.begin(), addresses.end(), is_same)) {
@@ -42,6 +44,8 @@ Acquaintance acquaintance_of(const Witness& witness, const std::vector<Witness>&
       misses_one = misses_one || !neighbour.connected();
       is_contradicted = is_contradicted || (neighbour.connected() && !client_reaches);
     }
+    // A silent node that the witness has never heard of may be the client's real cluster.
+    is_contradicted = is_contradicted || (!knows_id && !client_reaches);
   }
   return misses_one && !is_contradicted ? Acquaintance::kMissesThem : Acquaintance::kNone;
 }
@@ -78,6 +82,8 @@ std::optional<uint64_t> choose_identity(const std::vector<Witness>& witnesses, b
     if (support >= best) winner = support > best ? identity : 0;
     best = std::max(best, support);
   }
+  // A foreign node also misses a new node of the client's cluster that has tried to join it.
+  if (has_pending && best == Support{1, Acquaintance::kMissesThem}) return std::nullopt;
   if (winner == 0 && has_pending && without_count == 0) return std::nullopt;
   return winner;
 }

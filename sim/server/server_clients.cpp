@@ -20,7 +20,8 @@ class ServerClients::Programs final : private ClientNetworkOwner {
         trace_(trace),
         platform_(machine.platform_config(0)),
         network_(platform_, ServerOptions().cluster, ServerOptions().group,
-                 peers_of(env.params, env.params.nodes()), nullptr, *this) {}
+                 peers_of(env.params, env.params.nodes() - (is_prober() ? env.params.spares() : 0)),
+                 nullptr, *this) {}
 
   void send(NodeId to, ClientRequest&& request) { unsent_.push_back({to, std::move(request)}); }
 
@@ -33,6 +34,7 @@ class ServerClients::Programs final : private ClientNetworkOwner {
     do {
       for (Client::Send& send : std::exchange(unsent_, {})) {
         if (trace_ != nullptr) trace_->on_client_send(machine.client(), send.to, send.request);
+        if (is_prober()) add_to_list(send.to);
         network_.send(send.to, std::move(send.request));
       }
       network_.flush();
@@ -64,6 +66,13 @@ class ServerClients::Programs final : private ClientNetworkOwner {
   std::map<uint64_t, RecordClient> records;  // by lane
 
  private:
+  // The client of the test command lists a spare only once it asks it. No client can tell a sole
+  // founder beside a frozen spare that it does not know from a foreign node beside a frozen member.
+  bool is_prober() const { return machine.client() + 1 == clients_.client_count(); }
+  void add_to_list(NodeId node) {
+    network_.set_node(peers_of(machine.env().params, static_cast<int64_t>(node.value())).back());
+  }
+
   void on_response(NodeId from, const ClientResponse& response) override {
     const Packet packet{{endpoint_of(from), kFirstClient + machine.client(), response}};
     if (trace_ != nullptr) trace_->on_client_receive(packet);

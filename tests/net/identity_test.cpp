@@ -124,6 +124,17 @@ TEST(IdentityChoice, OneForeignNodeNeverWins) {
   EXPECT_EQ(choose_identity({theirs(1), up(2, kOurs, "c"), down(3)}, true), 0U);
 }
 
+TEST(IdentityChoice, ANodeThatKnowsOnlyAnApplicantWaitsForSlowNodes) {
+  Witness alone = node(3, Witness::State::kAnswered);
+  alone.reply.set_identity(kTheirs);
+  alone.reply.add_neighbours()->set_id(4);
+  EXPECT_EQ(choose_identity({slow(1), slow(2), alone, down(4)}, false), std::nullopt);
+  EXPECT_EQ(choose_identity({ours(1), slow(2), alone, down(4)}, false), kOurs);
+  EXPECT_EQ(choose_identity({down(1), alone, down(4)}, false), 0U);
+  EXPECT_EQ(choose_identity({alone, slow(4)}, false), std::nullopt);
+  EXPECT_EQ(choose_identity({alone, down(4)}, false), kTheirs);
+}
+
 TEST(IdentityChoice, OneNodeIsEnoughIfItKnowsTheOthers) {
   EXPECT_EQ(choose_identity({down(1), down(2), ours(3)}, true), kOurs);
   EXPECT_EQ(choose_identity({slow(1), slow(2), ours(3)}, false), kOurs);
