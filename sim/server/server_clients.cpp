@@ -20,8 +20,7 @@ class ServerClients::Programs final : private ClientNetworkOwner {
         trace_(trace),
         platform_(machine.platform_config(0)),
         network_(platform_, ServerOptions().cluster, ServerOptions().group,
-                 peers_of(env.params, env.params.nodes() - (is_prober() ? env.params.spares() : 0)),
-                 nullptr, *this) {}
+                 peers_of(env.params, omits_spares() ? 1 : env.params.nodes()), nullptr, *this) {}
 
   void send(NodeId to, ClientRequest&& request) { unsent_.push_back({to, std::move(request)}); }
 
@@ -34,7 +33,7 @@ class ServerClients::Programs final : private ClientNetworkOwner {
     do {
       for (Client::Send& send : std::exchange(unsent_, {})) {
         if (trace_ != nullptr) trace_->on_client_send(machine.client(), send.to, send.request);
-        if (is_prober()) add_to_list(send.to);
+        if (omits_spares()) add_to_list(send.to);
         network_.send(send.to, std::move(send.request));
       }
       network_.flush();
@@ -66,10 +65,19 @@ class ServerClients::Programs final : private ClientNetworkOwner {
   std::map<uint64_t, RecordClient> records;  // by lane
 
  private:
-  // The client of the test command lists a spare only once it asks it. No client can tell a sole
-  // founder beside a frozen spare that it does not know from a foreign node beside a frozen member.
-  bool is_prober() const { return machine.client() + 1 == clients_.client_count(); }
+  // No client can tell a sole founder beside a frozen spare that it does not know from a foreign
+  // node beside a frozen member. So the test command's client then lists only spares that it asks.
+  bool omits_spares() const {
+    const Params& params = machine.env().params;
+    return machine.client() + 1 == clients_.client_count() && params.spares() > 0 &&
+           params.nodes() - params.spares() == 1;
+  }
   void add_to_list(NodeId node) {
+    if (!std::exchange(has_excused_list_, true)) {
+      machine.oracles().excuse(
+          excuse::kNoWitnessOfIdentity,
+          "the test command's client lists only the sole founder and the spares that it asks");
+    }
     network_.set_node(peers_of(machine.env().params, static_cast<int64_t>(node.value())).back());
   }
 
@@ -92,6 +100,7 @@ class ServerClients::Programs final : private ClientNetworkOwner {
   ClientNetwork network_;
   std::vector<Client::Send> unsent_;
   bool is_in_network_ = false;
+  bool has_excused_list_ = false;
 };
 
 ServerClients::ServerClients(const HostEnv& env, SimClients& clients, const Hosts& hosts,
