@@ -272,7 +272,7 @@ void HostedGroup::end_turn(Time at, bool polled_clients, size_t answered) {
 // or an error message if the node must stop.
 std::string HostedGroup::step(Time at) {
   const size_t saved_count = front_ends_.submit(at);
-  metrics_.on_combined(saved_count);
+  metrics_.on_combined(saved_count, at);
   // A front end may have combined the requests of ten clients into one. Count all ten, because the
   // leader waits for a certain number of requests before it writes to disk.
   const size_t held_count = held_requests_.size() + saved_count;

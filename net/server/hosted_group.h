@@ -133,7 +133,7 @@ class HostedGroup final : private Clock,
   void on_peer_gone(NodeId peer) override;
   void on_transport_event(const std::string& text) override { log_.event(text); }
   void on_redis_request(Envelope&& envelope) override;
-  void on_redis_shared_answer(Outcome outcome) override { metrics_.on_answer(outcome); }
+  void on_redis_shared_answer(Outcome outcome) override { metrics_.on_shared_answer(outcome); }
   const ReplicatedState& redis_state() const override { return node_->state(); }
   LogTime redis_log_time() const override { return node_->estimated_log_time(); }
   bool redis_is_leader() const override { return node_->raft().is_leader(); }

@@ -103,7 +103,8 @@ void Metrics::on_step(Time now, const Node& node, bool has_held_requests) {
   if (!has_held_requests) {
     if (received_count_ > 0) proposed_.add(now - received_at_, received_count_);
     received_count_ = 0;
-    count += std::exchange(combined_count_, 0);
+    // A combined request may wait for its session, so this step need not have proposed it.
+    if (count > 0 || !raft.is_leader()) count += std::exchange(combined_count_, 0);
   }
   const LogIndex last = raft.log().last_index();
   if (raft.is_leader() && last > last_index_) {

@@ -55,7 +55,8 @@ class Metrics {
   }
   // Call this when the requests of several clients were combined into one, so that the metrics
   // still count every client. `saved_count` is the number of clients minus the number of requests.
-  void on_combined(uint64_t saved_count) {
+  void on_combined(uint64_t saved_count, Time now) {
+    if (received_count_ == 0) received_at_ = now;
     request_count_ += saved_count;
     received_count_ += saved_count;
     combined_count_ += saved_count;
@@ -73,6 +74,11 @@ class Metrics {
   }
   // Must be called for each answer to a client.
   void on_answer(Outcome outcome) { ++answers_[static_cast<size_t>(outcome)]; }
+  // Like on_answer(), for each client of a combined request but the first.
+  void on_shared_answer(Outcome outcome) {
+    on_answer(outcome);
+    if (outcome != Outcome::kOk && combined_count_ > 0) --combined_count_;
+  }
 
   // Copies the histogram of command latencies into `status`.
   void add_to(net::Status& status) const {
@@ -115,7 +121,7 @@ class Metrics {
   std::array<uint64_t, kNoteCount> notes_{};  // how often the node has reported each kind of event
   Time received_at_;             // when the first of the received_count_ requests arrived
   uint64_t received_count_ = 0;  // requests that arrived since the last step of the node
-  uint64_t combined_count_ = 0;  // how many of these were combined with an earlier request
+  uint64_t combined_count_ = 0;  // requests saved by combining that no batch has counted yet
   LatencyHistogram proposed_;  // the time from the arrival of requests to the next step of the node
   LogIndex last_index_;        // the index of the last log entry after the previous step
   uint64_t proposed_count_ = 0;  // Node::proposed_count() after the previous step

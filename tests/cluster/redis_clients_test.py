@@ -29,7 +29,8 @@ import urllib.request
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "bench"))
 from bench_overload import connections
 from bench_systems import Tally
-from cluster import FAST, Cluster, Failure, TooSlow, expect, expect_within, run_tests, wait_for
+from cluster import (SHORT_TIMEOUTS, SMALL_FILES, Cluster, Failure, TooSlow, expect, expect_within,
+                     run_tests, wait_for)
 
 BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
 HERE = pathlib.Path(__file__).resolve().parent
@@ -38,11 +39,13 @@ NODE_MODULES = HERE.parents[1] / "build/clients/node_modules"
 # The time limit in seconds for everything that should be fast. It is so long because other programs
 # may be using the computer.
 PATIENCE = 60
+# Only a leader measures the stages of a command, so tests that count them must keep theirs.
+STEADY_LEADER = ("--election-timeout-ms", "3000")
 
 
 class RedisCluster(Cluster):
-    def __init__(self, *more):
-        super().__init__(BIN, flags=(*FAST, *more), redis=True)
+    def __init__(self, *more, timeouts=SHORT_TIMEOUTS):
+        super().__init__(BIN, flags=(*timeouts, *SMALL_FILES, *more), redis=True)
 
     def wait_served(self):
         leader = self.wait_leader()
@@ -136,7 +139,7 @@ def test_redis_cli_and_redis_benchmark():
 def test_the_metrics_count_every_client_of_a_combined_request():
     names = ("tally_requests_total", 'tally_answers_total{outcome="ok"',
              'tally_stage_seconds_count{stage="committed"')
-    with RedisCluster() as cluster:
+    with RedisCluster(timeouts=STEADY_LEADER) as cluster:
         port = str(cluster.redis_ports[cluster.wait_served()])
         run("redis-benchmark", "-p", port, "-t", "incr", "-n", "20000", "-c", "200", "--csv")
         expect(cluster.value("counter:__rand_int__") == 20000, "every increment is applied")
@@ -145,6 +148,35 @@ def test_the_metrics_count_every_client_of_a_combined_request():
             # requests, such as those that open sessions.
             count = cluster.metric(name)
             expect(20000 <= count < 22000, f"{name} is {count} after 20000 increments")
+
+
+def test_the_metrics_count_a_combined_request_that_waits_for_its_session():
+    name = 'tally_stage_seconds_count{stage="committed"'
+    with RedisCluster(timeouts=STEADY_LEADER) as cluster, contextlib.ExitStack() as stack:
+        leader = cluster.wait_leader()
+        followers = [node for node in cluster.ids if node != leader]
+        with Client(cluster.redis_ports[followers[0]]) as client:
+            expect(client.ask("INCR hits") == b":1\r\n", "the counter exists")
+        probe, *clients = (stack.enter_context(Client(cluster.redis_ports[leader]))
+                           for _ in range(61))
+        for client in clients:
+            client.ask("PING")
+        before = cluster.metric(name)
+        for node in followers:
+            cluster.pause(node)
+        # The first client makes the leader ask for a session. The others arrive in one later turn.
+        for group in (clients[:1], clients[1:]):
+            cluster.pause(leader)
+            for client in group:
+                client.socket.sendall(b"INCR hits\r\n")
+            cluster.resume(leader)
+            probe.ask("PING")
+            probe.ask("PING")
+        for node in followers:
+            cluster.resume(node)
+        expect(all(client.read().startswith(b":") for client in clients), "all are applied")
+        count = cluster.metric(name) - before
+        expect(60 <= count < 80, f"{name} rose by {count} with 60 increments")
 
 
 def test_long_pipelines_are_answered_in_order():
