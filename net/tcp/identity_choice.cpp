@@ -44,8 +44,9 @@ Acquaintance acquaintance_of(const Witness& witness, const std::vector<Witness>&
       misses_one = misses_one || !neighbour.connected();
       is_contradicted = is_contradicted || (neighbour.connected() && !client_reaches);
     }
-    // A silent node that the witness has never heard of may be the client's real cluster.
-    is_contradicted = is_contradicted || (!knows_id && !client_reaches);
+    // A node that the witness has never heard of may be the client's real cluster, unless it says
+    // that it has come to join one.
+    is_contradicted = is_contradicted || (!knows_id && !other.reply.was_added());
   }
   return misses_one && !is_contradicted ? Acquaintance::kMissesThem : Acquaintance::kNone;
 }

@@ -115,13 +115,13 @@ net::HelloReply Transport::make_hello_reply(const Sender& sender) const {
   reply.set_node_id(config_.identity.node_id.value());
   reply.set_redis_address(config_.redis_address);
   reply.set_wire_version(port_.config().wire_version);
+  reply.set_was_added(node_file_.was_added());
   if (sender.peer != kNoNode) {
     const NodeFile::PeerBatchCount batch = node_file_.peer_batch_count(sender.directory_id);
     reply.set_directory_id(config_.identity.directory_id);
     reply.set_known_batch(batch.number);
     reply.set_known_batch_proof(batch.proof);
     reply.set_has_tls(port_.config().credentials != nullptr);
-    reply.set_was_added(node_file_.was_added());
     roster_.fill_in(reply);
   } else {
     reply.set_identity(node_file_.group_identity());

@@ -135,6 +135,17 @@ TEST(IdentityChoice, ANodeThatKnowsOnlyAnApplicantWaitsForSlowNodes) {
   EXPECT_EQ(choose_identity({alone, down(4)}, false), kTheirs);
 }
 
+TEST(IdentityChoice, AFounderThatALoneNodeDoesNotKnowContradictsIt) {
+  Witness alone = node(1, Witness::State::kAnswered);
+  alone.reply.set_identity(kTheirs);
+  alone.reply.add_neighbours()->set_id(3);
+  Witness other = node(2, Witness::State::kAnswered);
+  other.reply.set_wire_version(kFirstVersionWithIdentities);
+  EXPECT_EQ(choose_identity({alone, other, down(3)}, false), 0U);
+  other.reply.set_was_added(true);
+  EXPECT_EQ(choose_identity({alone, other, down(3)}, false), kTheirs);
+}
+
 TEST(IdentityChoice, OneNodeIsEnoughIfItKnowsTheOthers) {
   EXPECT_EQ(choose_identity({down(1), down(2), ours(3)}, true), kOurs);
   EXPECT_EQ(choose_identity({slow(1), slow(2), ours(3)}, false), kOurs);
