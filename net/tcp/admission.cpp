@@ -63,8 +63,7 @@ Admission::Verdict Admission::check(const net::Hello& hello) {
   if (id == config_.identity.node_id || member_lists_.find(id).empty()) {
     const bool is_new =
         hello.identity() == 0 && hello.newest_wire_version() >= kFirstVersionWithIdentities;
-    // A founder does not ask to join. It has called the wrong node.
-    if (is_new && hello.was_added() && applicants_.size() < kMembersMax) applicants_.insert(id);
+    if (is_new && applicants_.size() < kMembersMax) applicants_.insert(id);
     return {net::REFUSAL_UNKNOWN_NODE,
             fmt::format("it is node {}, which does not belong to the group", hello.node_id())};
   }

@@ -32,11 +32,14 @@ Acquaintance acquaintance_of(const Witness& witness, const std::vector<Witness>&
     const bool client_reaches = other.state == Witness::State::kAnswered;
     const bool has_own_cluster = other.reply.identity() != 0 || is_of_older_release(other.reply);
     is_contradicted = is_contradicted || (client_reaches && has_own_cluster);
+    const bool is_running_founder = client_reaches && !other.reply.was_added();
     bool knows_id = false;
     for (const net::HelloReply::Neighbour& neighbour : witness.reply.neighbours()) {
       if (neighbour.id() != other.id.value()) continue;
-      knows_id = true;
       const auto& addresses = neighbour.addresses();
+      // A founder that has called the witness, and goes on without it, has called the wrong node.
+      if (is_running_founder && addresses.empty()) continue;
+      knows_id = true;
       const auto is_same = [&](const auto& each) { return is_same_address(each, other.address); };
       if (std::any_of(addresses.begin(), addresses.end(), is_same)) {
         return Acquaintance::kKnowsAnAddress;

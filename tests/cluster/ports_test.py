@@ -12,10 +12,10 @@ import tempfile
 import time
 import urllib.request
 
-from cluster import Cluster, expect, expect_within, run_tests, wait_for
+from cluster import FAST, Cluster, expect, expect_within, run_tests, wait_for
 from isolation import SmallDisk
 from records_test import BIN, Records
-from redis_clients_test import FAST, Client, RedisCluster
+from redis_clients_test import Client, RedisCluster
 
 RECORD = "/v1/tables/t/records/x"
 

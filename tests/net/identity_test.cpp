@@ -146,6 +146,17 @@ TEST(IdentityChoice, AFounderThatALoneNodeDoesNotKnowContradictsIt) {
   EXPECT_EQ(choose_identity({alone, other, down(3)}, false), kTheirs);
 }
 
+TEST(IdentityChoice, AFounderThatHasOnlyCalledALoneNodeContradictsItWhileItRuns) {
+  Witness alone = node(1, Witness::State::kAnswered);
+  alone.reply.set_identity(kTheirs);
+  alone.reply.add_neighbours()->set_id(2);
+  alone.reply.add_neighbours()->set_id(3);
+  Witness founder = node(2, Witness::State::kAnswered);
+  founder.reply.set_wire_version(kFirstVersionWithIdentities);
+  EXPECT_EQ(choose_identity({alone, founder, down(3)}, false), 0U);
+  EXPECT_EQ(choose_identity({alone, down(2), down(3)}, false), kTheirs);
+}
+
 TEST(IdentityChoice, OneNodeIsEnoughIfItKnowsTheOthers) {
   EXPECT_EQ(choose_identity({down(1), down(2), ours(3)}, true), kOurs);
   EXPECT_EQ(choose_identity({slow(1), slow(2), ours(3)}, false), kOurs);
