@@ -114,7 +114,9 @@ void NeedlessElections::on_send(const TallyHost& host, const Envelope& envelope,
     for (uint64_t id = 1; id <= nodes_.size(); ++id) {
       if ((votes >> id & 1) != 0) voters.emplace_back(id);
     }
-    const Members& members = host.node().raft().members();
+    const auto asked = electorates_.find(candidacy);
+    const Members& members =
+        asked != electorates_.end() ? asked->second : host.node().raft().members();
     if (!members.list().empty() && members.has_quorum(voters)) return;
     oracles.violate(
         "leadership", "an election without the pre-votes of a quorum",
@@ -137,6 +139,9 @@ void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
   const Raft& raft = host.node().raft();
   if (raft.hard_state() != node.hard_state || !host.node().last_notes().empty()) {
     check_votes(host, node, oracles);
+  }
+  if (raft.role() == Raft::Role::kPreCandidate) {
+    electorates_.insert_or_assign({host.id(), raft.term() + 1}, raft.members());
   }
   track_disk_writes(host, node);
   if (node.leading_term != Term(0) && !raft.is_leader() && raft.term() == node.leading_term) {

@@ -33,6 +33,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/raft/members.h"
 #include "core/types.h"
 #include "core/wire/entry.h"
 #include "core/wire/message.h"
@@ -147,6 +148,9 @@ class NeedlessElections {
   // for the node with id N. The candidate may begin an election only if these nodes and the
   // candidate form a quorum.
   std::map<Candidacy, uint32_t> pre_votes_;
+  // The members among which each candidate has asked for pre-votes. Its vote requests wait for the
+  // disk, and another leader can give it other members before they leave.
+  std::map<Candidacy, Members> electorates_;
   // The candidates that a leader has asked to take over. Such a candidate may skip the pre-vote,
   // and the others may vote for it even if they still hear from the leader.
   std::set<Candidacy> handover_candidacies_;
