@@ -910,6 +910,36 @@ TEST_F(OraclesTest, AnElectionWithoutAQuorumOfPreVotesIsReported) {
   expect_violation("leadership", "an election without the pre-votes of a quorum");
 }
 
+class DelayedVoteRequestTest : public OraclesTest {
+ protected:
+  // Node 1 begins an election among three nodes. Before its request leaves, it learns from the
+  // winner, node 2, that `only_voter` is now the only voter.
+  void request_vote_after_change_to(uint64_t only_voter) {
+    Actor candidate(1);
+    check_step(candidate.wait_for_election_timeout());
+    check_step(candidate.start_election(3));
+    const Members members({Member{.id = NodeId(only_voter)}});
+    candidate.receive_entries(
+        2, 1, {{LogIndex(1), Term(1), LogTime(7), EntryType::kMembers, Bytes(members.encode())}});
+    ASSERT_EQ(candidate.raft().members().voter_count(), 1U);
+    mark_durable(1, {Term(1), NodeId(1)});
+    VoteRequest request;
+    request.term = Term(1);
+    report_sent(candidate, 3, request);
+  }
+};
+
+TEST_F(DelayedVoteRequestTest, AQuorumOfTheEarlierVotersIsEnough) {
+  report_pre_vote(3, 1, 1);
+  request_vote_after_change_to(2);
+  expect_no_violation();
+}
+
+TEST_F(DelayedVoteRequestTest, AQuorumOfTheLaterVotersIsNotEnough) {
+  request_vote_after_change_to(1);
+  expect_violation("leadership", "an election without the pre-votes of a quorum");
+}
+
 TEST_F(OraclesTest, ATransferElectionWithoutTimeoutNowIsReported) {
   const Actor candidate(1);
   mark_durable(1, {Term(2), NodeId(1)});
