@@ -918,9 +918,12 @@ class DelayedVoteRequestTest : public OraclesTest {
     Actor candidate(1);
     check_step(candidate.wait_for_election_timeout());
     check_step(candidate.start_election(3));
-    const Members members({Member{.id = NodeId(only_voter)}});
-    candidate.receive_entries(
-        2, 1, {{LogIndex(1), Term(1), LogTime(7), EntryType::kMembers, Bytes(members.encode())}});
+    const auto change = [](uint64_t index, const Members& to) {
+      return Entry{LogIndex(index), Term(1), LogTime(7), EntryType::kMembers, Bytes(to.encode())};
+    };
+    const Members& before = candidate.raft().members();
+    const Members joint = before.change_to({*before.find(NodeId(only_voter))});
+    candidate.receive_entries(2, 1, {change(1, joint), change(2, joint.without_previous())});
     ASSERT_EQ(candidate.raft().members().voter_count(), 1U);
     mark_durable(1, {Term(1), NodeId(1)});
     VoteRequest request;
