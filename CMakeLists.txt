@@ -6,7 +6,7 @@
 # Other projects get the libraries with find_package(), FetchContent or add_subdirectory()
 # (docs/install.md).
 cmake_minimum_required(VERSION 3.25)
-project(tally VERSION 0.1.0 LANGUAGES CXX)
+project(tally VERSION 0.4.0 LANGUAGES CXX)
 include(GNUInstallDirs)
 
 set(CMAKE_CXX_STANDARD 20)
@@ -254,7 +254,7 @@ if(NOT TALLY_SANITIZE)
   target_link_options(tally_shared PRIVATE LINKER:--exclude-libs,ALL)
   set_target_properties(tally_shared PROPERTIES
     OUTPUT_NAME tally VERSION ${PROJECT_VERSION}
-    SOVERSION ${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR}
+    SOVERSION 0.1  # changes only when old programs can no longer use the library
     LIBRARY_OUTPUT_DIRECTORY ${CMAKE_ARCHIVE_OUTPUT_DIRECTORY})
 endif()
 

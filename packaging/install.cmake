@@ -38,6 +38,6 @@ install(SCRIPT packaging/install_headers.cmake COMPONENT development)
 
 include(CMakePackageConfigHelpers)
 write_basic_package_version_file(${GENERATED_DIR}/cmake/TallyConfigVersion.cmake
-  COMPATIBILITY SameMinorVersion)
+  COMPATIBILITY SameMajorVersion)
 install(FILES packaging/TallyConfig.cmake ${GENERATED_DIR}/cmake/TallyConfigVersion.cmake
   DESTINATION ${cmake_files} COMPONENT development)

@@ -137,7 +137,7 @@ def main() -> None:
     for old in [*out.glob("tally_*.deb"), *out.glob("libtally*.deb")]:
         old.unlink()
     version = package_version(build)
-    shared = "libtally" + ".".join(version.split(".")[:2])
+    shared = (build / "lib/libtally.so").readlink().name.replace(".so.", "")
     packages: list[tuple[str, str, str, list[str], str]] = [
         ("tally", "programs", "database", ["passwd"],
          "replicated counter service and its simulator\n"

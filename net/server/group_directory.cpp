@@ -52,7 +52,7 @@ std::string GroupDirectory::load_identity() {
   });
   if (!migration.error.empty()) return fmt::format("{}: {}", path_, migration.error);
   if (migration.outcome == MigrationResult::Outcome::kMigrated) {
-    log_("info", "migrated the data directory of release a6ac1cb; its sessions have expired");
+    log_("info", "migrated the data directory of release 0.1.0; its sessions have expired");
   }
   node_file_.store_in(*disk_);
   std::string error = node_file_.load(platform_, path_);

@@ -153,7 +153,7 @@ class Migration final : private DiskClient {
     disk_.set_client(nullptr);
     if (done) return {.outcome = MigrationResult::Outcome::kMigrated, .error = {}};
     return {.outcome = MigrationResult::Outcome::kFailed,
-            .error = "cannot migrate the data of release a6ac1cb: " + error_};
+            .error = "cannot migrate the data of release 0.1.0: " + error_};
   }
 
  private:
