@@ -59,6 +59,7 @@ class Cleaner {
       return copy(1);
     }
     if (c == ':' || c == ',' || c == ';') {
+      if (c != ':') check_value_was_given();
       expects_value_ = c == ':';
       return copy(1);
     }
@@ -74,7 +75,9 @@ class Cleaner {
 
   void check_value_was_given() {
     const FieldDescriptor* field = blocks_.back().field;
-    if (expects_value_ && field != nullptr) fail(fmt::format("{} has no value", field->name()));
+    if (!expects_value_ || field == nullptr) return;
+    rest_ = from_field_name_;  // the error points at the field, not at what follows it
+    fail(fmt::format("{} has no value", field->name()));
   }
 
   void open(bool is_list) {
@@ -120,6 +123,7 @@ class Cleaner {
                       block.field->name()));
     }
     block.field = nullptr;
+    from_field_name_ = rest_;
     if (block.type == nullptr) return copy(size);
     const std::string name(rest_.substr(0, size));
     block.field = block.type->FindFieldByName(name);
@@ -136,11 +140,9 @@ class Cleaner {
     const size_t size = value_bytes();
     const std::string_view word = rest_.substr(0, size);
     if (word == "-") return copy(1);  // the parser allows a space after the sign
+    if (expects_value_ && field != nullptr && is_next_field(word)) return check_value_was_given();
     expects_value_ = false;
     if (field == nullptr) return copy(size);
-    if (word.ends_with(':') && !is_digit(word[0])) {
-      return fail(fmt::format("{} has no value before {}", field->name(), excerpt(word)));
-    }
     if (field->cpp_type() == FieldDescriptor::CPPTYPE_STRING) {
       return fail(fmt::format("{}: put {} in double quotes", field->name(), excerpt(word)));
     }
@@ -151,6 +153,18 @@ class Cleaner {
     const CleanText number = plain_number(field->name(), word);
     if (!number.ok()) return fail(fmt::format("{}: {}", field->name(), number.error));
     replace(size, number.text);
+  }
+
+  // Returns true if `word`, with which the rest begins, is no value but names another field.
+  bool is_next_field(std::string_view word) const {
+    if (is_digit(word[0])) return false;
+    const std::string name(rest_.substr(0, word_bytes(0)));
+    const size_t next = rest_.find_first_not_of(" \t\n", name.size());
+    if (next == std::string_view::npos) return false;
+    if (word.ends_with(':') || rest_[next] == '{') return true;
+    // An address without quotes has a colon too.
+    const Descriptor* type = blocks_.back().type;
+    return rest_[next] == ':' && type != nullptr && type->FindFieldByName(name) != nullptr;
   }
 
   // Returns the size of the value without quotes with which the rest begins. It is at least 1.
@@ -199,6 +213,7 @@ class Cleaner {
 
   std::string_view text_;
   std::string_view rest_;
+  std::string_view from_field_name_;  // the rest, as it was at the latest name of a field
   std::span<const FieldAlias> aliases_;
   std::vector<Block> blocks_;  // the message itself, and all blocks and lists that are open
   size_t block_count_ = 0;

@@ -3,10 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <cstdint>
 #include <iterator>
-#include <system_error>
 #include <vector>
 
 namespace tally {
@@ -124,21 +122,6 @@ std::string with_commas(int64_t number) { return insert_commas(fmt::format("{}",
 
 std::string counted(uint64_t count, std::string_view noun) {
   return fmt::format("{} {}{}", with_commas(count), noun, count == 1 ? "" : "s");
-}
-
-std::optional<std::chrono::seconds> parse_time_span(std::string_view text) {
-  constexpr int64_t kDay = 24 * 3600;
-  int64_t value = 0;
-  const auto [end, code] = std::from_chars(text.data(), text.data() + text.size(), value);
-  const std::string_view unit = text.substr(static_cast<size_t>(end - text.data()));
-  int64_t seconds = 0;
-  if (unit == "s") seconds = 1;
-  if (unit == "m") seconds = 60;
-  if (unit == "h") seconds = 3600;
-  if (unit == "d") seconds = kDay;
-  const bool valid = code == std::errc() && seconds > 0 && value > 0;
-  if (!valid || value > 100 * 365 * kDay / seconds) return {};
-  return std::chrono::seconds(value * seconds);
 }
 
 std::string closest_word(std::string_view word, std::span<const std::string> candidates) {

@@ -36,11 +36,6 @@ std::string with_commas(int64_t number);
 // Returns a number and its noun, in the singular or the plural: "1 operation", "2,000 operations".
 std::string counted(uint64_t count, std::string_view noun);
 
-// Parses a duration such as "90s", "10m", "24h" or "7d". Returns nullopt if `text` has another
-// form, or if the duration is 0 or longer than 100 years. The unit is required, because "24" alone
-// could mean seconds or hours.
-std::optional<std::chrono::seconds> parse_time_span(std::string_view text);
-
 // Returns the candidate that somebody who wrote `word` probably meant, such as "inc" for "incr".
 // Returns an empty string if no candidate is similar enough.
 std::string closest_word(std::string_view word, std::span<const std::string> candidates);

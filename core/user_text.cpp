@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <charconv>
 #include <cstdint>
 #include <istream>
 #include <optional>
@@ -321,6 +322,16 @@ CleanText plain_number(std::string_view name, std::string_view text) {
   if (!number.ok()) return failure(fmt::format("{} {}", excerpt(text), number.error));
   if (is_negative && number.text != "0") number.text = "-" + number.text;
   return number;
+}
+
+std::optional<std::chrono::milliseconds> parse_time_span(std::string_view text,
+                                                         std::chrono::milliseconds longest) {
+  const bool lacks_unit = plain_number("", text).ok();
+  const std::string digits = plain_number("ms", text).text;
+  int64_t ms = 0;
+  std::from_chars(digits.data(), digits.data() + digits.size(), ms);
+  if (lacks_unit || ms <= 0 || ms > longest.count()) return {};
+  return std::chrono::milliseconds(ms);
 }
 
 bool is_unit(std::string_view word) {

@@ -2,8 +2,10 @@
 // input uses these functions, so that all accept the same forms and give the same advice.
 #pragma once
 
+#include <chrono>
 #include <cstddef>
 #include <iosfwd>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -50,6 +52,11 @@ std::string unexpected_character(std::string_view text);
 // "heartbeat_ms", "--timeout-ms" and "segment_bytes" do, `text` may have a unit of its own, and is
 // converted: "1.5s", "1h30m", "64 MiB". The caller checks the range.
 CleanText plain_number(std::string_view name, std::string_view text);
+// Reads a positive time with a unit, in all forms of plain_number(): "500ms", "1m30s", "24H".
+// Returns nullopt for anything else, such as "24", which could mean seconds or hours, and for more
+// than `longest`. The default fits into nanoseconds.
+std::optional<std::chrono::milliseconds> parse_time_span(
+    std::string_view text, std::chrono::milliseconds longest = std::chrono::years(100));
 // Returns true if plain_number() knows `word` as a unit, or has advice about it.
 bool is_unit(std::string_view word);
 

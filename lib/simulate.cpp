@@ -41,7 +41,8 @@ namespace fs = std::filesystem;
 // Parses the value of the flag --for. Returns an empty string on success, and otherwise an error
 // message.
 std::string parse_duration(const std::string& text, uint64_t& ns) {
-  const auto time = parse_time_span(plain_number("seconds", text).text + "s");
+  const bool lacks_unit = plain_number("", text).ok();
+  const auto time = parse_time_span(lacks_unit ? text + "s" : text);
   if (!time) return fmt::format("--for {}: give a time such as 60s, 10m or 2h", text);
   ns = static_cast<uint64_t>(std::chrono::nanoseconds(*time).count());
   return {};

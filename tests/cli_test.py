@@ -410,6 +410,10 @@ class CliTest(unittest.TestCase):
 
         self.assertEqual(elsewhere("list"), Ran("list").out)
         self.assertIn("verdict ok", elsewhere("run", "--scenario", "bridge-node"))
+        pathlib.Path(self.directory, "scenarios").mkdir()
+        self.write("scenarios/my-own.txtpb", 'name: "my-own"\n')
+        for name in "my-own", "bridge-node":
+            self.assertIn(name, elsewhere("list"))
 
     def test_scenarios_are_listed_by_group(self):
         listed = [json.loads(line) for line in Ran("list", "--json").out.splitlines()]

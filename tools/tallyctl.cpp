@@ -403,17 +403,13 @@ int records_command(const ClusterFlags& flags, const Cluster& cluster, const std
   }
 }
 
-// Executes `tallyctl inc`.
 // Returns the milliseconds in the value of --expire, or 0 if it is not a time with a unit.
 uint64_t lifetime_ms_of(const std::string& text) {
-  if (const auto span = parse_time_span(text)) return static_cast<uint64_t>(span->count()) * 1000;
-  const CleanText plain = plain_number("--expire-ms", text);
-  if (!plain.ok() || text.find_first_of("smhd") == std::string::npos) return 0;
-  int64_t ms = 0;
-  std::from_chars(plain.text.data(), plain.text.data() + plain.text.size(), ms);
-  return static_cast<uint64_t>(std::max<int64_t>(ms, 0));
+  const auto time = parse_time_span(text, std::chrono::milliseconds::max());
+  return time ? static_cast<uint64_t>(time->count()) : 0;
 }
 
+// Executes `tallyctl inc`.
 int increment(const ClusterFlags& flags, const Cluster& cluster, const IncFlags& inc,
               const Client::Execute::Keyed& keyed) {
   Bytes command = increment_command(
@@ -496,7 +492,7 @@ std::string parse_key(const IncFlags& flags, Client::Execute::Keyed& keyed) {
   keyed = {idempotency_key_for(flags.name, flags.key), kDefaultKeyLifetime};
   if (flags.lifetime.empty()) return {};
   const auto time = parse_time_span(flags.lifetime);
-  if (!time || *time > kKeyLifetimeMax) {
+  if (!time || *time < std::chrono::seconds(1) || *time > kKeyLifetimeMax) {
     return fmt::format(
         "--for {}: give a number with a unit, such as 90s, 10m, 24h or 7d; from 1s to 30d",
         flags.lifetime);

@@ -67,7 +67,6 @@ std::set<std::string> scenario_names() {
   for (const auto& entry : fs::directory_iterator("scenarios", error)) {
     if (entry.path().extension() == ".txtpb") names.insert(entry.path().stem().string());
   }
-  if (!names.empty() && !sim::has_own_system()) return names;
   for (const auto& [name, text] : built_in_scenarios()) names.insert(name);
   return names;
 }

@@ -45,8 +45,8 @@ std::string load(const std::string& name_or_file, LoadedRun& loaded);
 std::string spec_of(const LoadedRun& loaded, uint64_t seed,
                     const std::vector<std::string>& assignments, sim::RunSpec& spec);
 
-// Returns the names of all scenarios in the directory scenarios/. If the working directory has no
-// such directory, returns the names of the scenarios that were compiled into this program.
+// Returns the names of the scenarios in the directory scenarios/, and of those that were compiled
+// into this program.
 std::set<std::string> scenario_names();
 
 // Tests whether a file can be written, without leaving a new file behind. If not, prints the reason

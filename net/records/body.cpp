@@ -7,6 +7,7 @@
 #include <initializer_list>
 #include <set>
 
+#include "core/json_syntax.h"
 #include "core/records/selector.h"
 #include "core/user_text.h"
 
@@ -75,18 +76,15 @@ RecordBody read_record_body(std::string_view bytes, const RecordBodyOptions& opt
   const CleanText clean = clean_text(bytes);
   if (!clean.ok()) return {.error = "the body cannot be read: " + clean.error};
   const std::string& json = clean.text;
+  if (trimmed(json).empty()) return refuse("the body is empty");
+  if (const std::string error = json_syntax_error(json, kRecordBodyDepthMax); !error.empty()) {
+    return refuse("the body is not valid JSON at " + error);
+  }
   dom::parser parser;
   dom::element top;
-  simdjson::error_code code = parser.allocate(json.size(), kRecordBodyDepthMax);
-  if (code == simdjson::SUCCESS) code = parser.parse(json).get(top);
-  switch (code) {
-    case simdjson::SUCCESS: break;
-    case simdjson::EMPTY: return refuse("the body is empty");
-    case simdjson::UTF8_ERROR: return {.error = "the body is not valid UTF-8"};
-    case simdjson::DEPTH_ERROR:
-      return refuse(fmt::format("the body is nested more than {} deep", kRecordBodyDepthMax));
-    default:
-      return refuse(fmt::format("the body is not valid JSON ({})", simdjson::error_message(code)));
+  if (parser.allocate(json.size(), kRecordBodyDepthMax + 1) != simdjson::SUCCESS ||
+      parser.parse(json).get(top) != simdjson::SUCCESS) {
+    return refuse("the body has a number that is too large");
   }
   dom::object object;
   if (top.get(object) != simdjson::SUCCESS) return refuse("the body is not an object");

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "core/text.h"
+#include "core/user_text.h"
 #include "net/redis/errors.h"
 
 namespace tally {
@@ -148,7 +149,7 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     Client::Execute::Keyed keyed{idempotency_key_for(increment.name, *key), kDefaultKeyLifetime};
     if (lifetime) {
       const auto time = parse_time_span(*lifetime);
-      if (!time || *time > kKeyLifetimeMax) {
+      if (!time || *time < std::chrono::seconds(1) || *time > kKeyLifetimeMax) {
         return "ERR FOR is not valid. It says how long the key is remembered: give a number with a "
                "unit, such as 90s, 10m, 24h or 7d; from 1s to 30d";
       }

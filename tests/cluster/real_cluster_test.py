@@ -112,7 +112,8 @@ def test_an_increment_with_an_idempotency_key_applies_once():
         cluster.ctl("inc", "stock", "10")
         order = ("inc", "stock", "-1", "--once", "order-4711", "--min", "0")
         expect(cluster.ctl(*order).stdout == "9\n", "the order")
-        expect(cluster.ctl(*order, "--for", "7d").stdout == "9\n", "the same order")
+        for span in "7d", "24H", "1h30m":
+            expect(cluster.ctl(*order, "--for", span).stdout == "9\n", "the same order")
         other = cluster.ctl("inc", "stock", "-2", "--once", "order-4711", code=5).stderr
         expect("other_command" in other, other)
         # A duration without a unit must be refused, because "24" could mean seconds or hours.

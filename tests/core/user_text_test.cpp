@@ -8,6 +8,8 @@
 #include <string>
 #include <string_view>
 
+#include "core/json_syntax.h"
+
 namespace tally {
 namespace {
 
@@ -72,6 +74,37 @@ TEST(UserText, DoubtfulNumbersAreRefusedWithTheCause) {
 TEST(UserText, ExcerptsAreShortAndPrintable) {
   EXPECT_EQ(excerpt("a\x1B[0m\n"), "'a\\x1b[0m\\x0a'");
   EXPECT_EQ(excerpt(std::string(1000, 'x')), "'" + std::string(60, 'x') + "...'");
+}
+
+TEST(UserText, ReadsTimeSpansOnlyWithAUnit) {
+  EXPECT_EQ(parse_time_span("1m30s"), std::chrono::seconds(90));
+  EXPECT_EQ(parse_time_span("24H"), std::chrono::hours(24));
+  EXPECT_EQ(parse_time_span(" 1.5 s"), std::chrono::milliseconds(1500));
+  EXPECT_TRUE(parse_time_span("1s", std::chrono::seconds(1)));
+  EXPECT_FALSE(parse_time_span("1001ms", std::chrono::seconds(1)));
+  for (const char* text :
+       {"", "24", "s", "0s", "-1s", "1M", "1m30", "1us", "40000d", "9999999999999999999ms"}) {
+    EXPECT_FALSE(parse_time_span(text)) << text;
+  }
+}
+
+TEST(UserText, FindsWhereJsonGoesWrong) {
+  EXPECT_EQ(json_syntax_error(R"( {"a":[-0.5E+3,true,null,"\ud83d\ude00\n"], "b" : {}} )", 2), "");
+  for (const auto& [text, error] : {
+           std::pair{"{\n\"é\":1,\n}", "line 2, column 6: remove the comma before '}'"},
+           {"[1 2]", "column 4: expected ',' or ']', but found '2]'"},
+           {"{a:1}", "column 2: expected a name in double quotes"},
+           {"{\"a\"", "column 5: expected ':', but found the end"},
+           {"[\"a]", "column 2: this text has no closing quote"},
+           {R"("\ud83d")", "column 2: this escape"},
+           {"\"\xFF\"", "column 2: this byte is not valid UTF-8"},
+           {"1.", "column 3: expected a digit"},
+           {"01", "column 2: expected the end"},
+           {"True", "column 1: expected a value"},
+           {"[[[]]]", "column 3: nested more than 2 deep"},
+       }) {
+    EXPECT_THAT(json_syntax_error(text, 2), HasSubstr(error));
+  }
 }
 
 }  // namespace

@@ -95,6 +95,10 @@ TEST(Config, CommonMistakesAreNamed) {
   EXPECT_THAT(error_of("counters_max: 5 000"), HasSubstr("without spaces"));
   EXPECT_THAT(error_of("counters_max:\nid: 1"), HasSubstr("counters_max has no value"));
   EXPECT_THAT(error_of("counters_max:\n"), HasSubstr("counters_max has no value"));
+  for (const std::string next : {"peers { id: 1 }", "peers{}", "id:1", "id : 1", ", id: 1", ""}) {
+    EXPECT_THAT(error_of("cluster:\n" + next), HasSubstr(":1:1: cluster has no value")) << next;
+  }
+  EXPECT_THAT(error_of("peers { address: host:1 }"), HasSubstr("in double quotes"));
   EXPECT_THAT(error_of("peers { id: }"), HasSubstr("id has no value"));
   EXPECT_THAT(error_of("id: '1'"), HasSubstr("without quotes"));
   EXPECT_THAT(error_of("---\nid: 1"), HasSubstr("YAML"));

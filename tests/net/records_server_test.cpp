@@ -108,6 +108,8 @@ TEST(RecordsServer, SaysWhatIsWrongWithABody) {
       {R"({"labels":{},"labels":{}})", "given twice"},
       {R"({"labels":{"a":"b","a":"c"}})", "given twice"},
       {R"({"records":[]})", "exactly one record"},
+      {R"({"labels":{},})", "line 1, column 13: remove the comma"},
+      {R"({"labels":{},"version":1e999})", "number that is too large"},
       {R"({"labels":{}} x)", "not valid JSON"},
       {"{\"labels\":{\"a\":\"\xE9\"}}", "UTF-8"},
       {" ", "empty"},

@@ -19,7 +19,7 @@ CLI::Option* add(CLI::App& app, const std::string& name, const std::string& help
           [name, lowest, highest, take = std::move(take)](const CLI::results_t& texts) {
             int64_t number = 0;
             const bool is_time =
-                name.ends_with("-ms") || (name == "--seconds" && texts.front().ends_with("s"));
+                name.ends_with("-ms") || (name == "--seconds" && parse_time_span(texts.front()));
             const CleanText plain =
                 is_time ? plain_number(name, texts.front()) : CleanText{texts.front(), {}};
             const std::string error =
