@@ -34,6 +34,8 @@ LAYERS = {
 DETERMINISTIC = {"core", "storage", "sim", "net"}
 # The one exception. Only programs may include its files.
 OPERATING_SYSTEM = "net/posix/"
+# This folder makes real processes deterministic, so it needs Linux and names its calls.
+TRACER = "sim/process/"
 # The library that formats metrics takes floating-point numbers. They steer nothing.
 ONLY_REPORTS = ("net/server/metrics.cpp",)
 # In these folders, subfolders must not include each other, not even through others.
@@ -115,7 +117,7 @@ class Source:
         self.name = path.split("/")[-1]
         self.directory = path.rpartition("/")[0]
         self.is_deterministic = (self.folder in DETERMINISTIC
-                                 and not path.startswith(OPERATING_SYSTEM))
+                                 and not path.startswith((OPERATING_SYSTEM, TRACER)))
         self.lines = text.split("\n")
         self.code = blank_out(text)
         self.code_lines = self.code.split("\n")

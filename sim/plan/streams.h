@@ -68,6 +68,10 @@ enum class Stream : uint64_t {
   kQuotas = 30,
   kScripts = 31,
   kDrill = 32,
+  // For unchanged programs: the order of threads, random bytes, and what a power loss takes.
+  kThreadOrder = 50,
+  kRandomBytes = 51,
+  kPowerLoss = 52,
 };
 
 // The random decisions that the simulated network makes about each message, such as its delay and

@@ -200,12 +200,14 @@ bool SimDisk::lock() {
 }
 
 uint64_t SimDisk::unsynced_bytes() const {
+  if (content_ != nullptr) return content_->unsynced_bytes();
   uint64_t bytes = 0;
   for (const File& file : files_) bytes += file.dirty_data.size();
   return bytes;
 }
 
 std::string SimDisk::unsynced_files_text() const {
+  if (content_ != nullptr) return content_->unsynced_files_text();
   std::string text;
   for (const File& file : files_) {
     if (!file.dirty.empty()) text += (text.empty() ? "" : ", ") + file.name;
@@ -214,7 +216,7 @@ std::string SimDisk::unsynced_files_text() const {
 }
 
 uint64_t SimDisk::free_bytes() {
-  return used_bytes_ >= capacity_bytes_ ? 0 : capacity_bytes_ - used_bytes_;
+  return used_bytes() >= capacity_bytes_ ? 0 : capacity_bytes_ - used_bytes();
 }
 
 // ---- Asynchronous calls, whose completion is reported later ----
@@ -476,6 +478,7 @@ void SimDisk::complete(uint64_t op_id) {
     }
   }
 
+  if (content_ != nullptr) content_->on_synced(op.status);
   const std::string_view name = op.file == kNone ? std::string_view{} : files_[op.file].name;
   host_.disk_point(is_sync(op.call) ? DiskPoint::kAfterSync : DiskPoint::kAfterWrite, name);
   if (frozen_ || client_ == nullptr) return;

@@ -163,6 +163,20 @@ struct SimDiskLatency {
   Duration sync_max{0};
 };
 
+// A file system that keeps its data by itself, and takes only delays and faults from a SimDisk. It
+// calls SimDisk::sync_directory() for each of its syncs.
+class DiskContent {
+ public:
+  virtual ~DiskContent() = default;
+  virtual uint64_t used_bytes() const = 0;
+  virtual uint64_t unsynced_bytes() const = 0;
+  virtual std::string unsynced_files_text() const = 0;
+  // The oldest sync has completed. Comes before the crash point kAfterSync.
+  virtual void on_synced(DiskStatus status) = 0;
+  virtual void lose_power(DiskLosses& losses) = 0;
+  virtual void wipe() = 0;
+};
+
 class SimDisk final : public Disk {
  public:
   // `host` must outlive the disk.
@@ -191,6 +205,13 @@ class SimDisk final : public Disk {
 
   // ---- The interface for the simulator.
 
+  // From now on, the disk holds `content` instead of files of its own. Null undoes this.
+  void set_content(DiskContent* content) { content_ = content; }
+  // Lets the host crash at a write of the content. Returns false if it has.
+  bool pass_point(DiskPoint point, std::string_view file) {
+    if (!frozen_) host_.disk_point(point, file);
+    return !frozen_;
+  }
   void set_latency(const SimDiskLatency& latency) { latency_ = latency; }
   // Makes every call take `factor` times as long from now on.
   // REQUIRES: factor >= 1
@@ -215,7 +236,7 @@ class SimDisk final : public Disk {
   // How many calls have failed with kIoError since the beginning of the run.
   uint64_t io_error_count() const { return io_error_count_; }
   // The total size of all files in bytes, including data that is not synced yet.
-  uint64_t used_bytes() const { return used_bytes_; }
+  uint64_t used_bytes() const { return content_ != nullptr ? content_->used_bytes() : used_bytes_; }
   // How many bytes were written and not synced yet. A power loss can destroy them.
   uint64_t unsynced_bytes() const;
   // Lists the names of the files that have unsynced writes. Returns an empty string if there are
@@ -439,6 +460,7 @@ class SimDisk final : public Disk {
 
   SimDiskHost& host_;
   DiskClient* client_ = nullptr;
+  DiskContent* content_ = nullptr;
   SimDiskLatency latency_;
   uint32_t slowdown_ = 1;
   uint64_t capacity_bytes_ = UINT64_MAX;

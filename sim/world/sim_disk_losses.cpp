@@ -323,6 +323,7 @@ void SimDisk::detach_client() {
 
 void SimDisk::crash() {
   detach_client();
+  if (content_ != nullptr) content_->lose_power(losses_);
   interrupted_sectors_.clear();
   std::vector<std::pair<const File*, uint64_t>> interrupted;
   for (File& file : files_) {
@@ -359,6 +360,7 @@ void SimDisk::crash() {
 
 void SimDisk::wipe() {
   detach_client();
+  if (content_ != nullptr) content_->wipe();
   interrupted_sectors_.clear();
   names_.clear();
   durable_names_.clear();

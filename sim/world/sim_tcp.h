@@ -91,6 +91,11 @@ class SimTcp {
   Moved send(TcpSocket socket, std::string_view bytes);
   // Appends at most `bytes_max` bytes to `out`. Bytes that arrived before a reset are still read.
   Moved receive(TcpSocket socket, size_t bytes_max, std::string& out);
+  // The bytes that receive() would return. Valid until the next call.
+  std::string_view peek(TcpSocket socket) const {
+    const End& own = end(socket);
+    return std::string_view(own.stream).substr(own.read_count, own.arrived_count - own.read_count);
+  }
   // Stops sending. The other end reads kEnded after the last byte.
   void shutdown(TcpSocket socket);
   // Stops waiting for bytes: receive() returns kEnded whenever none have arrived.

@@ -1,0 +1,139 @@
+// Machine runs unchanged x86-64 Linux programs on a simulated clock, network and disk. To them, it
+// is the kernel: it answers all their system calls, except those for private memory. README.md in
+// this folder explains how.
+//
+// Programs can write to /data, which is on the disk, and to /tmp, /var/tmp, /run and /dev/shm,
+// which a power loss empties. They can read the other files of the real computer.
+//
+// Use a Machine from one thread only. While it has programs, that thread is bound to one processor,
+// and must not wait for children that it has not made itself.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/types.h"
+
+namespace tally::sim {
+
+class SimDisk;
+class SimTcp;
+namespace os {
+struct Kernel;
+}
+
+// The IPv4 address of a machine of SimTcp: 127.1.0.1 for machine 0, and so on.
+std::string machine_ip(uint32_t number);
+// Says why this computer cannot run programs in the simulator, or returns "" if it can.
+std::string tracing_problem();
+// The processor time of all programs of this process's machines that are still running. Those that
+// have ended count as children in getrusage(). A signal handler may call this.
+Duration running_programs_cpu_time();
+
+struct MachineOptions {
+  uint64_t seed = 0;
+  uint32_t number = 0;  // in `tcp`
+  // The names of all machines, by their numbers.
+  std::vector<std::string> host_names{};
+  SimTcp* tcp = nullptr;
+  // Gives /data its delays, faults and crash points. SimDisk::crash() is the power loss, and wipe()
+  // empties /data. Null: syncs take no time, and nothing is ever lost.
+  SimDisk* disk = nullptr;
+  // False: a power loss does only what ext4 does with data=ordered. True: a file can also keep its
+  // new length without the data, and only the sync of a directory makes names durable.
+  bool has_harsh_disk = false;
+  uint32_t processor_count = 1;     // what programs are told
+  int64_t epoch_s = 1'893'456'000;  // the wall clock at Time(): 2030-01-01
+  // Real files and folders (the values) that programs can read under other absolute paths (the
+  // keys), also below /tmp. Their real place, owner and times stay hidden.
+  std::map<std::string, std::string> mounts{};
+  // Absolute paths and their contents. Those below /data are on every new disk, and writable.
+  std::map<std::string, std::string> files{};
+
+  // The callbacks must not call the machine.
+  // A line, without its end, that a program has written to the descriptor 1 or 2.
+  std::function<void(int descriptor, std::string_view line)> on_line{};
+  // A sentence for the story: what a power loss has taken, or which thread stalls.
+  std::function<void(const std::string& text)> on_remark{};
+  // If set, gets each system call as text.
+  std::function<void(const std::string& text)> on_call{};
+};
+
+struct ProgramStart {
+  // The first is the program. Without a slash, it is looked up in the PATH of `environment`.
+  std::vector<std::string> arguments{};
+  std::vector<std::string> environment{};  // NAME=VALUE; nothing is inherited
+  std::string directory = "/data";
+};
+
+struct ProgramExit {
+  int code = 0;
+  int signal = 0;  // 0 if the program has ended by itself
+};
+
+class Machine {
+ public:
+  // `tcp` and `disk` of the options must outlive the machine.
+  explicit Machine(MachineOptions options);
+  ~Machine();
+
+  // Loads a program, which begins in the next run(). Returns "", or why that is impossible.
+  // REQUIRES: !is_running()
+  std::string start(const ProgramStart& start);
+  // Runs threads until all wait, 200 microseconds have passed, or the disk has reached a crash
+  // point. Returns when it must be called again, or kNever. Also call it when sockets are ready,
+  // when a disk call has completed, and after any function that changes the machine.
+  // REQUIRES: `now` never goes back.
+  Time run(Time now);
+  // Ends all processes at once. The files stay as they are.
+  void kill();
+  // Sends a signal to the started program.
+  void send_signal(int signal);
+  // True while a process exists. If the started program exits with 0, its children run on, as a
+  // daemon does. Any other end of it ends them too.
+  bool is_running() const;
+  // How the program, or else the last process of the daemon, has ended. Not set by kill().
+  std::optional<ProgramExit> exit() const;
+
+  // The started program reads these bytes from the descriptor 0.
+  void write_input(std::string_view bytes);
+  void close_input();
+
+  // One of the threads that make the next calls stops there, until release_threads() or kill().
+  // `choice` is any random number.
+  void stall_thread(uint64_t choice);
+  void release_threads();
+  // Moves CLOCK_REALTIME in either direction. The monotonic clocks follow `now` alone.
+  void jump_wall_clock(Duration by);
+  void set_seed(uint64_t seed);
+
+  // A hash of all calls so far, with their times, their results and the bytes that they have sent.
+  uint64_t digest() const;
+  uint64_t call_count() const;
+  // What programs have asked for and we lack, such as "the system call mq_open", and how often.
+  // They got an error, and have gone on.
+  const std::map<std::string, uint64_t>& lacks() const;
+  // Not empty if the machine cannot go on, for example after a loop that never yields. It then has
+  // no processes.
+  const std::string& breakdown() const;
+  // Hashes of what came from the real computer: files and listings ("/usr/lib/") by the paths that
+  // programs see, and "the processor". Reads those files.
+  std::map<std::string, uint64_t> inputs() const;
+
+  // Returns the content of a file as a program would read it now.
+  std::optional<std::string> read_file(const std::string& path) const;
+  // Copies /data and /tmp into the real folder `folder`, which must not exist. Returns "" or an
+  // error.
+  std::string save_files(const std::string& folder) const;
+
+ private:
+  const std::unique_ptr<os::Kernel> kernel_;
+};
+
+}  // namespace tally::sim
