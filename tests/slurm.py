@@ -37,6 +37,8 @@ StateSaveLocation={folder}/state
 SlurmdSpoolDir={folder}/spool
 SlurmctldPidFile={folder}/slurmctld.pid
 SlurmdPidFile={folder}/slurmd.pid
+MaxArraySize=5
+MaxJobCount=200
 MailProg=/bin/true
 ProctrackType=proctrack/linuxproc
 SelectType=select/cons_tres
@@ -49,9 +51,10 @@ PartitionName=all Nodes=node Default=YES
 # A simulator whose jobs wait while the file hold-SHARD exists, so that a test can catch them.
 HELD_SIMULATOR = """#!/bin/sh
 if [ -n "$SLURM_ARRAY_TASK_ID" ]; then
-  echo >> started-$SLURM_ARRAY_TASK_ID
-  while [ -e hold-$SLURM_ARRAY_TASK_ID ]; do sleep 0.2; done
-  [ -e fail-$SLURM_ARRAY_TASK_ID ] && echo "this shard fails" && exit 9
+  for last; do shard=$(dirname -- "$last"); done
+  echo >> started-$shard
+  while [ -e hold-$shard ]; do sleep 0.2; done
+  [ -e fail-$shard ] && echo "this shard fails" && exit 9
 fi
 exec {tallysim} "$@"
 """
@@ -150,8 +153,8 @@ class SlurmSweep(unittest.TestCase):
         wait_until(lambda: self.starts() == [1, 1, 1] and self.queue() == ["2"], "only 2 runs")
         return process
 
-    def starts(self):
-        files = [self.folder / f"started-{shard}" for shard in (1, 2, 3)]
+    def starts(self, shards=3):
+        files = [self.folder / f"started-{shard + 1}" for shard in range(shards)]
         return [file.stat().st_size if file.exists() else 0 for file in files]
 
     def queue(self):
@@ -226,11 +229,59 @@ class SlurmSweep(unittest.TestCase):
         self.assertEqual(self.finish(process, 0)[0][0]["missing"], [])
         self.assertEqual(self.starts(), [1, 1, 1])
 
+    def test_more_shards_than_an_array_holds_are_found_again_and_run_once(self):
+        (self.folder / "hold-11").touch()
+        process = self.start(*SEEDS, "--shards", "12")
+        wait_until(lambda: self.starts(12) == [1] * 12 and len(self.queue()) == 1, "only 11 runs")
+        process.kill()
+        terminal, other_end = pty.openpty()
+        self.addCleanup(os.close, terminal)
+        self.addCleanup(os.close, other_end)
+        process = self.start(*SEEDS, "--shards", "12", stderr=other_end)
+        self.assertIn("1 running", os.read(terminal, 65536).decode())
+        (self.folder / "hold-11").unlink()
+        self.assert_is_the_whole_sweep(self.finish(process, 0)[0][0])
+        self.assertEqual(self.starts(12), [1] * 12)
+
+    def test_a_throttle_holds_across_arrays(self):
+        for name, arguments in (("a", ["6%1"]), ("b", ["6", "--sbatch=--array=1-6%1"])):
+            process = self.start(*SEEDS, "--out", name, "--shards", *arguments)
+            while process.poll() is None:
+                running = output_of("squeue", "--noheader", "--states=RUNNING")
+                self.assertLessEqual(running.count("\n"), 1)
+                time.sleep(0.1)
+            self.assert_is_the_whole_sweep(self.finish(process, 0)[0][0])
+
+    def test_the_profile_of_the_user_does_not_matter(self):
+        profile = {**os.environ, "SQUEUE_PARTITION": "other", "SCANCEL_STATE": "PENDING",
+                   "SBATCH_WAIT": "1"}
+        process = self.start_with_shard_2_held(env=profile)
+        process.send_signal(signal.SIGINT)
+        self.finish(process, 130)
+        self.wait_for_an_empty_queue()
+        (self.folder / "hold-2").unlink()
+        self.finish(self.start(*SEEDS, env={**os.environ, "SQUEUE_STATES": "all"}), 0)
+        self.assertEqual(self.starts(), [1, 2, 1])
+
+    # Ended jobs fill the queue for minutes, so the name of this test makes it the last.
+    def test_while_the_queue_is_full_ctrl_c_is_quick(self):
+        with self.assertRaises(subprocess.TimeoutExpired):
+            for _ in range(201):
+                subprocess.run(["sbatch", "--hold", "--wrap=true"], capture_output=True, timeout=5,
+                               check=True)
+        process = self.start(*SEEDS)
+        self.assertIn("retrying", process.stderr.readline())
+        process.send_signal(signal.SIGINT)
+        self.assertEqual(process.wait(timeout=10), 130)
+
     def test_bad_input_submits_nothing(self):
         for arguments, code, words in (
                 (["--seeds", "9..1"], 2, "give A..B"),
                 (["--seeds", "1..2"], 2, "more parts than seeds"),
                 ([*SEEDS, "--shards", "0"], 2, "not a number from 1"),
+                ([*SEEDS, "--shards", "3%"], 2, "not a number from 1"),
+                ([*SEEDS, "--sbatch=-Mother"], 2, "SLURM_CLUSTERS"),
+                ([*SEEDS, "--sbatch=--test-only"], 2, "no shard would run"),
                 ([*SEEDS, "--shard", "1/3"], 2, "give only --shards"),
                 ([*SEEDS, "--for", "soon"], 2, "--for"),
                 ([*SEEDS, "--set", "nodez=3"], 2, "nodez"),

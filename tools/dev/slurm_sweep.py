@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs a sweep as a Slurm job array, repeats lost shards, and prints the merged results.
+"""Runs a sweep as Slurm job arrays, repeats lost shards, and prints the merged results.
 
     ./dev slurm --seeds commit+1000000 --shards 100 --out sweep --sbatch=--time=30
 
@@ -16,7 +16,6 @@ import argparse
 import collections
 import dataclasses
 import hashlib
-import os
 import pathlib
 import shlex
 import shutil
@@ -28,10 +27,11 @@ import types
 from typing import Any
 
 import merge_sweeps
+from slurm_jobs import (SIGNALS, Jobs, SlurmFailed, Task, ranges_text, say, show_progress,
+                        split_sbatch_options)
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
 USAGE, ENVIRONMENT, UNDECIDED = 2, 3, 4
-SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 # Jobs outlive a restart of Slurm's controller, so this program waits for it too.
 OUTAGE_SECONDS_MAX = 600
 
@@ -50,55 +50,15 @@ class Interrupted(Exception):
         self.number = number
 
 
-def show_progress(text: str) -> None:
-    if sys.stderr.isatty():
-        # A line that wraps could not be overwritten.
-        width = os.get_terminal_size(sys.stderr.fileno()).columns or 80
-        print(f"\r\x1b[K{text[:width - 1]}", end="", file=sys.stderr, flush=True)
-
-
-def say(text: str) -> None:
-    show_progress("")
-    print(f"slurm: {text}", file=sys.stderr, flush=True)
-
-
-def ranges_text(numbers: list[int]) -> str:
-    """Writes ascending numbers as sbatch reads them, such as "1-3,7"."""
-    present = set(numbers)
-    firsts = [number for number in numbers if number - 1 not in present]
-    lasts = [number for number in numbers if number + 1 not in present]
-    return ",".join(str(a) if a == b else f"{a}-{b}" for a, b in zip(firsts, lasts))
-
-
-def call_slurm(*command: str) -> str:
-    """Returns the output of a command. Signals wait for its end, so that no job can reach the queue
-    after the jobs were cancelled."""
-    before = signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
-    try:
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                              check=False, start_new_session=True)
-    finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, before)
-    if done.returncode != 0:
-        raise Failed(ENVIRONMENT, f"{command[0]} has failed: {done.stderr.strip()}")
-    return done.stdout
-
-
 @dataclasses.dataclass
 class Sweep:
     options: argparse.Namespace
     sweep_arguments: list[str]
     folder: pathlib.Path
+    jobs: Jobs
+    index_max: int = 1000  # what Slurm allows by default; falls when an array is refused
     finished: dict[int, Summary] = dataclasses.field(default_factory=dict)
     attempts: collections.Counter[int] = dataclasses.field(default_factory=collections.Counter)
-
-    @property
-    def job_name(self) -> str:
-        return "tally-" + hashlib.sha256(bytes(self.folder)).hexdigest()[:12]
-
-    @property
-    def own_jobs(self) -> list[str]:
-        return [f"--user={os.getuid()}", f"--name={self.job_name}"]
 
     def result_path(self, shard: int) -> str:
         return f"{self.folder}/sweep-{shard}-{self.options.shards}.json"
@@ -127,11 +87,12 @@ class Sweep:
                               str(self.folder), *limit, *self.sweep_arguments])
         text = (f"#!/bin/sh\n# The program's SHA-256: "
                 f"{hashlib.sha256(program.read_bytes()).hexdigest()}\n"
-                f'exec {command} --jobs "$1" --shard "$SLURM_ARRAY_TASK_ID/{options.shards}"\n')
+                f'exec {command} --jobs "$1" '
+                f'--shard "$(($2 + SLURM_ARRAY_TASK_ID))/{options.shards}"\n')
         script = self.folder / "job.sh"
         if script.exists() and script.read_text("utf-8") == text:
             return
-        if script.exists() and (self.queue() or any(self.folder.glob("sweep-*.json"))):
+        if script.exists() and (self.jobs.queue() or any(self.folder.glob("sweep-*.json"))):
             raise Failed(USAGE, f"{options.out} holds a sweep with other arguments or another "
                                 "program (see its job.sh); give another --out")
         if any(self.folder.glob("sweep-*.json")):
@@ -140,19 +101,12 @@ class Sweep:
         shutil.copy(program, copy)
         script.write_text(text, "utf-8")
 
-    def queue(self) -> dict[int, str]:
-        """Returns what each queued shard does: "running", or "waiting (REASON)"."""
-        lines = call_slurm("squeue", *self.own_jobs, "--all", "--array", "--noheader",
-                           "--format=%K %T %r").splitlines()
-        return {int(shard): f"waiting ({reason})" if state == "PENDING" else "running"
-                for shard, state, reason in (line.split(" ", 2) for line in lines)}
-
-    def queue_after_outage(self) -> dict[int, str]:
+    def queue_after_outage(self) -> dict[int, Task]:
         deadline = None
         while True:
             try:
-                return self.queue()
-            except Failed as failed:
+                return self.jobs.queue()
+            except SlurmFailed as failed:
                 if deadline is None:
                     deadline = time.monotonic() + OUTAGE_SECONDS_MAX
                     say(f"{failed}; trying again for {OUTAGE_SECONDS_MAX // 60} minutes")
@@ -179,18 +133,31 @@ class Sweep:
     def total(self, *names: str) -> int:
         return sum(summary[name] for summary in self.finished.values() for name in names)
 
-    def submit(self, shards: list[int]) -> None:
-        jobs = str(self.options.jobs)
-        answer = call_slurm(
-            "sbatch", f"--cpus-per-task={jobs}", *self.options.sbatch, "--parsable", "--no-requeue",
-            f"--job-name={self.job_name}", f"--array={ranges_text(shards)}", "--open-mode=append",
-            f"--output={self.folder}/shard-%a.log", str(self.folder / "job.sh"), jobs)
+    def submit(self, due: list[int], queued: dict[int, Task]) -> bool:
+        """Submits the first of the due shards as one array, if it is time. Returns whether the next
+        turn should follow at once."""
+        # A throttle holds only within one array. And jobs that would only wait fill the queue.
+        if any(self.jobs.throttle or task.is_waiting for task in queued.values()):
+            return False
+        offset = 0 if due[-1] <= self.index_max else due[0] - 1
+        shards = [shard for shard in due if shard - offset <= self.index_max]
+        try:
+            array_id = self.jobs.submit(shards, offset)
+        except SlurmFailed:
+            # Many limits can be the cause: MaxArraySize, max_array_tasks, MaxJobCount, and
+            # MaxSubmitJobs of an account or a QOS. Fewer jobs satisfy them all.
+            if queued:
+                return False
+            self.index_max = (shards[-1] - offset) // 2
+            if self.index_max == 0:
+                raise
+            return True
         lost = [shard for shard in shards if self.attempts[shard] > 0]
         if lost:
             say(f"lost shards, which run again: {ranges_text(lost)}")
-        say(f"job {answer.strip().split(';')[0]} runs shards {ranges_text(shards)} "
-            f"of {self.options.shards}")
+        say(f"job {array_id} runs shards {ranges_text(shards)} of {self.options.shards}")
         self.attempts.update(shards)
+        return True
 
     def follow(self) -> None:
         """Returns when each shard has finished, or has used up its attempts."""
@@ -199,21 +166,23 @@ class Sweep:
         while True:
             # The queue comes first: a job that has left it has already written its result.
             queued = self.queue_after_outage()
+            results = {str(path) for path in self.folder.glob("sweep-*.json")}
             for shard in shards:
                 if shard in queued:
                     self.attempts[shard] = max(1, self.attempts[shard])
-                elif shard not in self.finished:
+                elif shard not in self.finished and self.result_path(shard) in results:
                     self.read_result(shard)
             if self.stops_at_first and self.total("violations") > 0:
-                self.cancel()
+                self.jobs.cancel()
                 return
             due = [shard for shard in shards if shard not in queued and shard not in self.finished
                    and self.attempts[shard] < self.options.attempts]
-            if due:
-                self.submit(due)
-            elif not queued:
+            if not due and not queued:
                 return
-            states = collections.Counter([*queued.values(), *["submitted"] * len(due)])
+            if due and self.submit(due, queued):
+                continue
+            states = collections.Counter([*(task.state for task in queued.values()),
+                                          *["to submit"] * len(due)])
             show_progress(", ".join([
                 f"{len(self.finished)} of {len(shards)} shards", f"{self.total('seeds')} seeds",
                 f"{self.total('violations', 'vacuous', 'undecided')} failed",
@@ -221,29 +190,26 @@ class Sweep:
             # The controller serves many users, so a long sweep asks it rarely.
             time.sleep(min(30, 1 + (time.monotonic() - began) / 20))
 
-    def cancel(self) -> None:
-        call_slurm("scancel", *self.own_jobs)
-
     def run(self) -> int:
         self.check_arguments()
-        self.queue()  # without a controller, fail now instead of waiting for one
+        self.jobs.queue()  # without a controller, fail now instead of waiting for one
         self.prepare_folder()
         try:
             try:
                 self.follow()
             except Interrupted:
-                self.cancel()
+                self.jobs.cancel()
                 say("cancelled all jobs; the same command continues the sweep")
                 raise
-        except Failed as failed:
+        except SlurmFailed as failed:
             if not self.attempts:
                 raise
-            raise Failed(failed.code, f"{failed}\nJobs may still be running. The same command "
-                         f"continues, and `scancel --name={self.job_name}` ends them.") from None
+            raise SlurmFailed(f"{failed}\nJobs whose names begin with {self.jobs.name} may still "
+                              "be running. The same command continues the sweep.") from None
         show_progress("")
         for shard, count in sorted(self.attempts.items()):
             if shard not in self.finished and count == self.options.attempts:
-                say(f"gave up on shard {shard}; see {self.folder}/shard-{shard}.log")
+                say(f"gave up on shard {shard}; see {self.jobs.last_log(shard)}")
         if not self.finished:
             raise Failed(UNDECIDED, f"no shard has finished; can all nodes reach {self.folder}?")
         return merge_sweeps.report([self.result_path(shard) for shard in sorted(self.finished)])
@@ -265,8 +231,9 @@ def parse_arguments() -> Sweep:
     parser = argparse.ArgumentParser(prog="dev slurm", description=__doc__, allow_abbrev=False,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seeds", required=True, metavar="A..B", help="as for tallysim sweep")
-    parser.add_argument("--shards", required=True, type=lambda text: count_up_to(100_000, text),
-                        metavar="N", help="the number of jobs among which the seeds are divided")
+    parser.add_argument("--shards", required=True, metavar="N",
+                        help="the number of jobs among which the seeds are divided; with 100%%10, "
+                             "at most 10 of the 100 run at once")
     parser.add_argument("--out", required=True, metavar="DIR",
                         help="a folder that all nodes share, for results, capsules and logs")
     parser.add_argument("--jobs", type=lambda text: count_up_to(256, text), default=1, metavar="N",
@@ -289,7 +256,15 @@ def parse_arguments() -> Sweep:
     if program is None:
         parser.error(f"--program {options.program}: there is no such program")
     options.program = program
-    return Sweep(options, others, folder)
+    sbatch_options, throttle = split_sbatch_options(options.sbatch)
+    if "%" in options.shards:
+        options.shards, throttle = options.shards.split("%", 1)
+    try:
+        options.shards = count_up_to(100_000, options.shards)
+        at_once = None if throttle is None else count_up_to(100_000, throttle)
+    except argparse.ArgumentTypeError as error:
+        parser.error(f"--shards or its throttle: {error}")
+    return Sweep(options, others, folder, Jobs(folder, sbatch_options, options.jobs, at_once))
 
 
 def main() -> int:
@@ -308,6 +283,9 @@ def main() -> int:
     except Failed as failed:
         say(str(failed))
         return failed.code
+    except SlurmFailed as failed:
+        say(str(failed))
+        return ENVIRONMENT
     except OSError as error:
         say(f"{error.filename}: {error.strerror}")
         return ENVIRONMENT
