@@ -78,6 +78,13 @@ def dead_links(page):
             yield f"no such file: {path}"
 
 
+def dead_references_of_alerts():
+    text = " ".join((TOP / "docs/monitoring/alerts.yml").read_text("utf-8").split())
+    for heading, page in re.findall(r'(?:see|section) "([^"]+)"(?: in (docs/\w+\.md))?', text):
+        if not page or f"# {heading}\n" not in (TOP / page).read_text("utf-8"):
+            yield heading
+
+
 @functools.cache
 def help_text(*command):
     return subprocess.run(command, text=True, capture_output=True, check=False, cwd=TOP).stdout
@@ -173,6 +180,7 @@ def main():
     for name in "TALLY_PEERS", "TALLY_TLS":
         os.environ.pop(name, None)
     test_the_checks_can_fail()
+    assert not (dead := list(dead_references_of_alerts())), f"alerts.yml refers in vain to {dead}"
     pages = [TOP / name for name in sys.argv[1:]] or all_pages()
     failures = 0
     for page in pages:

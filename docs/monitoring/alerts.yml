@@ -34,7 +34,7 @@ groups:
             long as the disks of a majority survive. If a disk is lost, replace its node when the
             cluster counts again: see "Replace, add and remove nodes" in docs/operations.md. If so
             many disks are destroyed that no majority can come back, see "When a majority is lost
-            for good" there.
+            for good" in docs/troubleshooting.md.
 
       - alert: TallyAllDisksFull
         expr: max by (job) (tally_quorum_full{job=~"tally.*"}) == 1
