@@ -9,8 +9,8 @@
 #include "core/draw.h"
 #include "sim/plan/streams.h"
 #include "sim/server/addresses.h"
-#include "sim/server/resp_reply.h"
 #include "sim/server/server_options.h"
+#include "sim/workload/resp_reply.h"
 
 namespace tally::sim {
 

@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/server/resp_reply.h"
+#include "sim/workload/resp_reply.h"
 
 namespace tally::sim {
 

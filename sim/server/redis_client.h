@@ -25,7 +25,7 @@
 
 #include "core/counter/operations.h"
 #include "sim/server/client_machine.h"
-#include "sim/server/resp_reply.h"
+#include "sim/workload/resp_reply.h"
 #include "sim/world/sim_clients.h"
 
 namespace tally::sim {

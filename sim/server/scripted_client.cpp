@@ -7,9 +7,9 @@
 #include "sim/plan/streams.h"
 #include "sim/server/addresses.h"
 #include "sim/server/http_client.h"
-#include "sim/server/resp_reply.h"
 #include "sim/server/server_options.h"
 #include "sim/server/text_search.h"
+#include "sim/workload/resp_reply.h"
 #include "sim/workload/workload.h"
 
 namespace tally::sim {

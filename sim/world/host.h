@@ -84,7 +84,7 @@ class Host : public tally::Clock, private SimDiskHost {
   void freeze();
   // Sets the host's clock forward by `by`. The node's timer then expires earlier, because it uses
   // this clock.
-  void jump_clock(Duration by) {
+  virtual void jump_clock(Duration by) {
     clock_offset_ += by;
     rearm_timer();
   }

@@ -104,6 +104,7 @@ class Oracles {
   virtual void on_session_expired(const SessionId& /*session*/, LogIndex /*index*/) {}
 
  protected:
+  uint64_t event_number() const { return event_; }
   VirtualTime event_time() const { return now_; }
 
  private:

@@ -106,6 +106,7 @@ uint64_t SimClients::bits(uint64_t client, uint64_t operation, uint64_t aspect) 
 }
 
 void SimClients::start() {
+  if (kind() == ClientConnections::Kind::kFree) return;
   for (uint32_t client = 0; client + 1 < clients_.size(); ++client) {
     for (uint64_t lane = 0; lane < clients_[client].lanes.size(); ++lane) {
       schedule_next(client, lane);
@@ -249,7 +250,7 @@ void SimClients::on_operation(uint32_t number, uint64_t lane_number) {
   lane.numbered = {};
   lane.began_at = queue_.now();
   started_operations_.push_back({queue_.now(), lane.id});
-  if (lane.operation.via() != ClientOperation::TALLY) {
+  if (lane.operation.via() != ClientOperation::TALLY || kind() != ClientConnections::Kind::kTally) {
     connections_->begin(number, lane_number, lane.id, lane.operation);
   } else if (lane.operation.get()) {
     client.client->start(now(), lane_number,
@@ -442,6 +443,7 @@ void SimClients::leave_open(uint32_t client, uint64_t lane, std::optional<Virtua
 }
 
 void SimClients::probe(Duration limit, std::vector<NodeId> nodes) {
+  if (kind() != ClientConnections::Kind::kTally) return connections_->probe();
   const auto number = static_cast<uint32_t>(clients_.size() - 1);
   SimClient& client = clients_[number];
   ClientConfig config;

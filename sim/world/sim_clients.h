@@ -53,6 +53,15 @@ class ClientConnections {
                      const ClientOperation& operation) = 0;
   // Calls SimClients::leave_open() for all such operations that have not ended.
   virtual void finish() = 0;
+
+  enum class Kind : uint8_t {
+    kTally,
+    kDriven,  // begin() executes every operation
+    kFree,    // the clients choose their own operations
+  };
+  virtual Kind kind() const { return Kind::kTally; }
+  // Unless the kind is kTally: tests the healed nodes, and then calls SimClients::end_probe().
+  virtual void probe() {}
 };
 
 class SimClients {
@@ -90,7 +99,14 @@ class SimClients {
 
   // `connections` must outlive all calls of this object. Null: the clients use SimNetwork.
   void set_connections(ClientConnections* connections) { connections_ = connections; }
-  // These three functions are for ClientConnections. `sent_at` is empty if nothing was sent.
+  ClientConnections::Kind kind() const {
+    return connections_ == nullptr ? ClientConnections::Kind::kTally : connections_->kind();
+  }
+  // These functions are for ClientConnections. `sent_at` is empty if nothing was sent.
+  void end_probe(uint64_t answer_count) {
+    probe_done_ = true;
+    counts_.ok += answer_count;
+  }
   void on_connection_ended(uint32_t client, NodeId node, bool maybe_arrived);
   void end_operation(uint32_t client, uint64_t lane, std::optional<VirtualTime> sent_at,
                      OperationResult result);

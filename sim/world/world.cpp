@@ -314,6 +314,7 @@ void World::after_step(Host& host) {
 // time, and returns true if it has done so. Call it just before fault injection ends.
 bool World::extend_safety_phase() {
   constexpr int64_t kExtraTimeouts = 100;
+  if (clients_.kind() != ClientConnections::Kind::kTally) return false;  // too costly
   const Params& params = spec_.params;
   // Extend only runs that have a calm period (a time without planned faults). Their clients should
   // have got some answers, unless too many messages were lost at random.

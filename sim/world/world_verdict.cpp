@@ -33,7 +33,7 @@ void World::check_if_vacuous() {
   const bool has_enough_answers = answer_count >= 2;
   if (result_.committed_count == 0 && cluster_->has_status() && cluster_->reported().commit_index) {
     result_.reason = "nothing was committed in the safety phase";
-  } else if (!has_enough_answers) {
+  } else if (!has_enough_answers && clients_.kind() != ClientConnections::Kind::kFree) {
     result_.reason = "the clients received too few answers to check";
   } else if (!spec_.plan.empty() && fired == 0) {
     result_.reason = "none of the planned faults had an effect";

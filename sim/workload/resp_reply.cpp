@@ -1,10 +1,9 @@
-#include "sim/server/resp_reply.h"
+#include "sim/workload/resp_reply.h"
 
 #include <fmt/format.h>
 
 #include <charconv>
 
-#include "sim/server/text_search.h"
 #include "sim/world/narrator.h"
 
 namespace tally::sim {
@@ -17,8 +16,9 @@ std::optional<int64_t> RespReply::number() const {
 }
 
 bool RespReply::is_not_applied() const {
-  return type == '-' && (contains(text, "NOT_APPLIED") || text.starts_with("MOVED") ||
-                         text.starts_with("ERR max number of clients"));
+  return type == '-' &&
+         (text.find("NOT_APPLIED") != std::string::npos || text.starts_with("MOVED") ||
+          text.starts_with("ERR max number of clients"));
 }
 
 std::string RespReply::describe() const {
