@@ -11,7 +11,7 @@ cmake_minimum_required(VERSION 3.25)
 # The headers that users may rely on. docs/install.md lists them too.
 set(public
   testing.h testing_gtest.h testing_rapidcheck.h sim/workload/model_workload.h
-  sim/checker/calls.h sim/checker/checker.h sim/checker/jepsen.h
+  sim/checker/calls.h sim/checker/checker.h sim/checker/jepsen.h sim/checker/check_text.h
   sim/world/node_status.h sim/world/sim_tcp.h
   client.h serve.h simulate.h tally.h
   core/client/client.h core/counter/counters.h core/env.h core/map_capture.h core/node/node.h

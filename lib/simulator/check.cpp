@@ -1,6 +1,7 @@
 #include "lib/simulator/check.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <charconv>
@@ -15,7 +16,9 @@
 #include "lib/simulator/check_input.h"
 #include "lib/simulator/output.h"
 #include "lib/simulator/threads.h"
+#include "sim/checker/check_text.h"
 #include "sim/checker/explain.h"
+#include "sim/checker/first_value.h"
 #include "sim/checker/html.h"
 
 namespace tally::tools {
@@ -42,12 +45,29 @@ int check_exit_code(Verdict verdict) {
   return kExitEnvironment;
 }
 
-std::string result_json(const CheckResult& result) {
+std::string json_list_of(std::vector<std::string> texts) {
+  for (std::string& text : texts) text = json_string(text);
+  return fmt::format("[{}]", fmt::join(texts, ","));
+}
+
+std::string result_json(const sim::JepsenHistory& history, const sim::TextCheck& check) {
+  const CheckResult& result = check.result;
+  std::vector<std::string> passed_over;
+  passed_over.reserve(history.passed_over.size());
+  for (const sim::PassedOver& passed : history.passed_over) {
+    passed_over.push_back(fmt::format(R"({{"what":{},"count":{},"first_line":{}}})",
+                                      json_string(passed.what), passed.count, passed.first_line));
+  }
   return fmt::format(
-      R"({{"verdict":"{}","ops":{},"unknown_used":{},"unknown_unspent":{},"reason":{}}})"
+      R"({{"verdict":"{}","ops":{},"unknown_used":{},"unknown_unspent":{},"reason":{},)"
+      R"("bad_keys":{},"assumed":{{"format":"{}","model":"{}","keys":{},"initial":{},)"
+      R"("meanings":{},"passed_over":[{}]}}}})"
       "\n",
       to_string(result.verdict), result.op_count, result.unknown_used_count,
-      result.unknown_unused_count, result.reason.empty() ? "null" : json_string(result.reason));
+      result.unknown_unused_count, result.reason.empty() ? "null" : json_string(result.reason),
+      json_list_of(result.bad_keys), history.format,
+      sim::kModelNames[static_cast<size_t>(history.kind)], check.key_count,
+      json_string(check.first_value), json_list_of(history.meanings), fmt::join(passed_over, ","));
 }
 
 std::string result_text(const CheckResult& result, std::string_view noun) {
@@ -97,8 +117,9 @@ std::string describe_operations(const sim::JepsenHistory& history, const Indexes
   for (size_t i = 0; i < shown_count; ++i) {
     text += history.model == nullptr
                 ? describe_operation(history.counters[indexes[i]], history.time_unit)
-                : fmt::format("  {}\n", describe_call(history.calls[indexes[i]], *history.model,
-                                                      history.time_unit));
+                : fmt::format("  {}\n", describe_call(history.calls, indexes[i], *history.model,
+                                                      {.time_unit = history.time_unit,
+                                                       .source = &history.source}));
   }
   if (indexes.size() > shown_count) {
     text += fmt::format("  ... and {} more\n", indexes.size() - shown_count);
@@ -167,7 +188,9 @@ std::string explanation(const sim::JepsenHistory& history, const CheckResult& re
 }
 
 bool write_html(const CheckFlags& flags, const sim::JepsenHistory& history,
-                const CheckResult& result, const sim::CheckOptions& options) {
+                const sim::TextCheck& check, const sim::CheckOptions& options) {
+  CheckResult result = check.result;
+  result.reason += (result.reason.empty() ? "" : "\n") + check.assumptions;
   const std::string title = flags.file == "-" ? "standard input" : flags.file;
   std::ofstream file(flags.html, std::ios::binary);
   file << (history.model == nullptr
@@ -210,14 +233,29 @@ CLI::App& add_check_command(CLI::App& app, CheckFlags& flags) {
                   "standard input")
       ->required();
   command.add_option("--model", flags.model, "What the operations act on; by default, they decide")
-      ->check(CLI::IsMember({"counter", "register", "kv"}));
+      ->check(CLI::IsMember(
+          std::vector<std::string>(sim::kModelNames.begin(), sim::kModelNames.end())));
+  command
+      .add_option("--keys", flags.keys,
+                  "Whether each :value is [key value]; by default, they decide")
+      ->check(CLI::IsMember({"pairs", "none"}));
+  command
+      .add_option(
+          "--failed-cas", flags.failed_cas,
+          "What a :fail of :cas says about the value: nothing, a mismatch if its :error has "
+          "stated one, or a mismatch even without an :error")
+      ->check(CLI::IsMember({"nothing", "stated", "mismatch"}))
+      ->capture_default_str();
+  command.add_flag("--ignore-nil-reads", flags.ignores_nil_reads,
+                   "A read of nil from a register or a map says nothing, as in Knossos");
   command.add_flag("--json", flags.json, "Print JSON");
   command.add_flag("--explain", flags.explain,
                    "Also print the operations that explain the verdict");
-  command.add_option("--initial", flags.options.initial, "The initial value of every counter")
-      ->check(
-          whole_number(std::numeric_limits<int64_t>::min(), std::numeric_limits<int64_t>::max()))
-      ->capture_default_str();
+  command
+      .add_option_function<std::string>(
+          "--initial", [&flags](const std::string& value) { flags.initial = value; },
+          "The first value of every counter (default 0), register (nil) or key of a map (\"\")")
+      ->type_name("VALUE");
   command
       .add_option("--max-clock-error", flags.options.max_clock_error_ns,
                   "How far the times in the history may be off, in nanoseconds")
@@ -249,27 +287,43 @@ CLI::App& add_check_command(CLI::App& app, CheckFlags& flags) {
 
 namespace {
 
+sim::ReadOptions read_options_of(const CheckFlags& flags) {
+  sim::ReadOptions options{.kind = sim::model_named(flags.model),
+                           .ignores_nil_reads = flags.ignores_nil_reads,
+                           .has_first_value = flags.initial.has_value()};
+  if (!flags.keys.empty()) options.has_pair_keys = flags.keys == "pairs";
+  if (flags.failed_cas == "nothing") options.failed_cas = sim::FailedCas::kNothing;
+  if (flags.failed_cas == "mismatch") options.failed_cas = sim::FailedCas::kMismatch;
+  return options;
+}
+
 int read_and_judge(const CheckFlags& flags) {
-  std::optional<sim::ModelKind> kind;
-  if (flags.model == "counter") kind = sim::ModelKind::kCounter;
-  if (flags.model == "register") kind = sim::ModelKind::kRegister;
-  if (flags.model == "kv") kind = sim::ModelKind::kKv;
   CheckProgress progress;
-  sim::JepsenHistory history = read_history(flags.file, kind, progress);
-  if (history.ok() && history.model != nullptr && flags.options.initial != 0) {
-    history.error = "--initial is for counters; a register starts as nil, and a key as \"\"";
-  }
-  if (history.ok() && history.time_unit != sim::TimeUnit::kNanosecond &&
-      flags.options.max_clock_error_ns > 0) {
-    history.error = "--max-clock-error needs a history in which every event has a :time";
-  }
-  if (!history.ok()) {
+  const auto refuse = [&](const std::string& error) {
     progress.wipe();
-    fmt::print(stderr, "{}: {}\n", program_name(), history.error);
+    fmt::print(stderr, "{}: {}\n", program_name(), error);
     return kExitUsage;
-  }
+  };
+  std::string text;
+  const sim::JepsenHistory history =
+      read_history(flags.file, read_options_of(flags), text, progress);
+  if (!history.ok()) return refuse(history.error);
+  if (history.other_readings.empty()) std::string().swap(text);  // frees its memory
   const size_t op_count = history.counters.size() + history.calls.size();
+  const bool is_cell =
+      history.kind == sim::ModelKind::kRegister || history.kind == sim::ModelKind::kKv;
+  if (op_count > 0 && !is_cell && (flags.ignores_nil_reads || flags.failed_cas != "stated")) {
+    return refuse("--failed-cas and --ignore-nil-reads are for registers and maps");
+  }
+  if (op_count > 0 && history.format == sim::kOwnFormat && !flags.keys.empty()) {
+    return refuse("--keys is for Jepsen's histories");
+  }
   sim::CheckOptions options = flags.options;
+  if (flags.initial) {
+    const auto error = sim::set_first_value(history.kind, *flags.initial, options);
+    if (error) return refuse("--initial: " + *error);
+  }
+  options.source = &history.source;
   options.memory_bytes = flags.memory_mb << 20;
   options.time_unit = history.time_unit;
   progress.start_judging(op_count);
@@ -279,28 +333,19 @@ int read_and_judge(const CheckFlags& flags) {
   const sim::ForEach for_each = [&](size_t count, const sim::Task& task) {
     for_each_on_threads(flags.job_count, count, task);
   };
-  CheckResult result = history.model == nullptr
-                           ? sim::check_history(history.counters, options, for_each)
-                           : sim::check_calls(history.calls, *history.model, options, for_each);
-  if (op_count == 0) {
-    // An empty history would pass every check, but it probably means that the recording has failed.
-    // So report "unknown" instead of success.
-    result.verdict = Verdict::kUnknown;
-    result.reason = "the history contains no operations, so there is nothing to judge";
-  } else if (result.op_count == 0 && result.verdict == Verdict::kOk) {
-    result.verdict = Verdict::kUnknown;
-    result.reason =
-        "no operation can have had an effect or an answer, so there is nothing to judge";
-  }
+  const sim::TextCheck check = sim::judge_history(history, text, options, for_each);
+  if (!check.error.empty()) return refuse(check.error);
+  const CheckResult& result = check.result;
   progress.wipe();
   fmt::print("{}", flags.json
-                       ? result_json(result)
-                       : result_text(result, history.model == nullptr ? "increment" : "change"));
+                       ? result_json(history, check)
+                       : result_text(result, history.model == nullptr ? "increment" : "change") +
+                             check.assumptions);
   if (flags.explain) {
     // With --json, other programs read stdout, so the explanation for people goes to stderr.
     fmt::print(flags.json ? stderr : stdout, "{}", explanation(history, result, options));
   }
-  if (!flags.html.empty() && !write_html(flags, history, result, options)) return kExitEnvironment;
+  if (!flags.html.empty() && !write_html(flags, history, check, options)) return kExitEnvironment;
   return check_exit_code(result.verdict);
 }
 

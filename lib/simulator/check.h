@@ -11,6 +11,7 @@
 #pragma once
 
 #include <CLI/CLI.hpp>
+#include <optional>
 #include <string>
 
 #include "sim/checker/checker.h"
@@ -19,7 +20,11 @@ namespace tally::tools {
 
 struct CheckFlags {
   std::string file;   // "-" means standard input
-  std::string model;  // "counter", "register" or "kv"; if empty, the operations decide
+  std::string model;  // one of sim::kModelNames; if empty, the operations decide
+  std::string keys;   // "pairs" or "none"; if empty, the operations decide
+  std::string failed_cas = "stated";
+  bool ignores_nil_reads = false;
+  std::optional<std::string> initial;
   sim::CheckOptions options;
   uint64_t memory_mb = sim::CheckOptions{}.memory_bytes >> 20;
   unsigned job_count = 1;  // number of threads; has no influence on the verdict
@@ -37,7 +42,7 @@ CLI::App& add_check_command(CLI::App& app, CheckFlags& flags);
 // - 1: The history is not linearizable.
 // - 2: The file cannot be read, or contains an invalid line.
 // - 3: The HTML file cannot be written, or there is not enough memory.
-// - 4: The checker could not decide.
+// - 4: The checker could not decide, or no operation got an answer.
 int check_command(const CheckFlags& flags);
 
 }  // namespace tally::tools

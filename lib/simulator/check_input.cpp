@@ -24,13 +24,15 @@ constexpr const char* kTooLarge =
 
 class HistoryInput {
  public:
-  HistoryInput(int descriptor, std::string name, uint64_t input_bytes, CheckProgress& progress)
+  HistoryInput(int descriptor, std::string name, uint64_t input_bytes, CheckProgress& progress,
+               std::string& text)
       : descriptor_(descriptor),
         name_(std::move(name)),
         input_bytes_(input_bytes),
-        progress_(progress) {}
+        progress_(progress),
+        text_(text) {}
 
-  sim::JepsenHistory read(std::optional<sim::ModelKind> kind) {
+  sim::JepsenHistory read(const sim::ReadOptions& options) {
     if (input_bytes_ > kFileBytesMax) fail(kTooLarge);
     while (text_.size() < sim::kJepsenStartBytes && read_some()) {
     }
@@ -39,11 +41,13 @@ class HistoryInput {
     if (sim::is_jepsen_history(text_)) {
       if (!read_rest()) return std::move(result_);
       progress_.set_input_bytes(text_.size());
-      return sim::parse_jepsen(text_, name_, kind, [&](uint64_t line_count, uint64_t read_bytes) {
+      return sim::read_jepsen(text_, name_, options, [&](uint64_t line_count, uint64_t read_bytes) {
         progress_.update(line_count, read_bytes);
       });
     }
     read_counters(result_.counters);
+    if (result_.ok()) result_.source = sim::source_of_history(text_);
+    const std::optional<sim::ModelKind> kind = options.kind;
     if (result_.ok() && !result_.counters.empty() && kind && kind != sim::ModelKind::kCounter) {
       fail("is in Tally's own format, which has only counters; leave out --model");
     }
@@ -100,8 +104,8 @@ class HistoryInput {
   // input has been reached.
   bool parse_block(bool at_end, History& history) {
     const std::string_view rest = std::string_view(text_).substr(parsed_bytes_);
-    const size_t last = at_end ? std::string_view::npos : rest.rfind('\n');
-    // If rfind() has found no line break, `last` is npos. Then last + 1 wraps round to 0, so
+    const size_t last = at_end ? std::string_view::npos : rest.find_last_of("\r\n");
+    // If there is no line break, `last` is npos. Then last + 1 wraps round to 0, so
     // `block` is empty.
     const std::string_view block = at_end ? rest : rest.substr(0, last + 1);
     if (rest.size() - block.size() > sim::kHistoryLineBytesMax) return false;
@@ -135,15 +139,15 @@ class HistoryInput {
   std::string block_bytes_;
   // The whole input so far. We keep it so that an error message can give the number of the bad
   // line.
-  std::string text_;
+  std::string& text_;
   size_t parsed_bytes_ = 0;  // the parsed part of text_, which ends with a complete line
   History block_;            // the operations of one block; kept here only to reuse its memory
 };
 
 }  // namespace
 
-sim::JepsenHistory read_history(const std::string& file, std::optional<sim::ModelKind> kind,
-                                CheckProgress& progress) {
+sim::JepsenHistory read_history(const std::string& file, const sim::ReadOptions& options,
+                                std::string& text, CheckProgress& progress) {
   const bool standard_input = file == "-";
   const std::string name = standard_input ? "standard input" : printable(file);
   const int descriptor = standard_input ? STDIN_FILENO : ::open(file.c_str(), O_RDONLY | O_CLOEXEC);
@@ -156,7 +160,7 @@ sim::JepsenHistory read_history(const std::string& file, std::optional<sim::Mode
   const bool sized = ::fstat(descriptor, &status) == 0 && S_ISREG(status.st_mode);
   const uint64_t input_bytes = sized ? static_cast<uint64_t>(status.st_size) : 0;
   progress.set_input_bytes(input_bytes);
-  history = HistoryInput(descriptor, name, input_bytes, progress).read(kind);
+  history = HistoryInput(descriptor, name, input_bytes, progress, text).read(options);
   if (!standard_input) ::close(descriptor);
   return history;
 }

@@ -1,7 +1,6 @@
 // Reads the file of `tallysim check`, in Tally's own format or in one of Jepsen's.
 #pragma once
 
-#include <optional>
 #include <string>
 
 #include "lib/simulator/check_progress.h"
@@ -10,8 +9,8 @@
 namespace tally::tools {
 
 // Reads a history from `file`, or from standard input if `file` is "-". Tally's own format gives a
-// history of counters.
-sim::JepsenHistory read_history(const std::string& file, std::optional<sim::ModelKind> kind,
-                                CheckProgress& progress);
+// history of counters. Sets `text` to the content of the file.
+sim::JepsenHistory read_history(const std::string& file, const sim::ReadOptions& options,
+                                std::string& text, CheckProgress& progress);
 
 }  // namespace tally::tools

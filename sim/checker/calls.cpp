@@ -11,9 +11,11 @@
 #include "core/check.h"
 #include "core/text.h"
 #include "sim/checker/cell.h"
+#include "sim/checker/client_order.h"
 #include "sim/checker/decide.h"
 #include "sim/checker/explain.h"
 #include "sim/checker/html.h"
+#include "sim/checker/objects.h"
 
 namespace tally::sim {
 namespace {
@@ -26,9 +28,10 @@ using Verdict = CheckResult::Verdict;
 // Runs a user's model for the search, and gives each state a number.
 class ModelMachine final : public Machine {
  public:
-  ModelMachine(const SequentialModel& model, std::span<const Call* const> calls, Budget& budget)
+  ModelMachine(const SequentialModel& model, std::span<const Call* const> calls,
+               const std::string& first_state, Budget& budget)
       : model_(model), calls_(calls), budget_(budget) {
-    initial = number_of(model.initial_state());
+    initial = number_of(first_state);
     std::map<std::pair<std::string_view, std::vector<std::string>>, uint32_t> kinds;
     for (const Call* call : calls) {
       const auto next_kind = static_cast<uint32_t>(kinds.size());
@@ -92,8 +95,8 @@ std::vector<Object> split_by_key(std::span<const Call> calls) {
 }
 
 // Executes the order that the search has found. Shares no code with the search.
-void verify(const Object& object, const SequentialModel& model, int64_t clock_error) {
-  std::string state = model.initial_state();
+void verify(const Object& object, const SequentialModel& model, std::string state,
+            int64_t clock_error) {
   std::vector<bool> is_taken(object.calls.size());
   __int128 invoke_max = checker::kTimeMin;
   for (const uint32_t op : object.decision.ops) {
@@ -114,31 +117,66 @@ void verify(const Object& object, const SequentialModel& model, int64_t clock_er
   }
 }
 
+checker::Decision decide_object(std::span<const Call* const> calls, const SequentialModel& model,
+                                const std::string& first_state, const CheckOptions& options,
+                                Budget& budget) {
+  std::vector<checker::ClientOp> ops;
+  ops.reserve(calls.size());
+  for (const Call* call : calls) {
+    ops.push_back({.client = call->client,
+                   .invoke = call->invoke_time,
+                   .ret = call->return_time.value_or(checker::kTimeMax),
+                   .is_answered = call->status == Call::Status::kOk,
+                   .is_continuation = call->is_continuation});
+  }
+  checker::Problem problem = to_problem(ops, options);
+  const auto is_valid = [&](const checker::Decision& decision) {
+    return decision.answer == Answer::kOk && keeps_chains(problem, decision.ops);
+  };
+  if (first_state.empty() && (&model == &set_model() || &model == &queue_model())) {
+    const auto decide_quickly = [&](const checker::Problem& times) {
+      return &model == &set_model() ? decide_set(calls, times) : decide_queue(calls, times, budget);
+    };
+    checker::Decision quick = decide_quickly(problem);
+    if (quick.answer == Answer::kViolation || is_valid(quick)) return quick;
+    if (quick.answer == Answer::kUndecided) return quick;
+    quick = decide_quickly(to_problem(with_ties_broken(ops), {}));
+    if (is_valid(quick)) return quick;
+  }
+  std::unique_ptr<Machine> machine;
+  if (&model == &register_model() || &model == &kv_model()) {
+    machine = make_cell_machine(calls, first_state, problem);
+  } else if (&model == &mutex_model() && first_state == model.initial_state()) {
+    machine = checker::make_mutex_machine(calls);
+  } else {
+    machine = std::make_unique<ModelMachine>(model, calls, first_state, budget);
+  }
+  problem.initial = machine->initial;
+  checker::Decision decision = decide(*machine, problem, budget);
+  CHECK(decision.answer != Answer::kOk || is_valid(decision),
+        "the checker's own order swaps two calls of a client");
+  return decision;
+}
+
 void judge(Object& object, const SequentialModel& model, const CheckOptions& options) {
   Budget budget(options);
-  std::unique_ptr<Machine> machine = checker::make_cell_machine(model, object.calls);
-  if (machine == nullptr) machine = std::make_unique<ModelMachine>(model, object.calls, budget);
-  checker::Problem problem;
-  problem.initial = machine->initial;
-  for (uint32_t op = 0; op < object.calls.size(); ++op) {
-    const Call& call = *object.calls[op];
-    (call.status == Call::Status::kOk ? problem.answered : problem.unanswered)
-        .push_back(checker::widened(op, call.invoke_time, call.return_time, options));
-  }
-  object.decision = decide(*machine, problem, budget);
+  const std::string first_state = options.initial_state.value_or(model.initial_state());
+  object.decision = decide_object(object.calls, model, first_state, options, budget);
   object.step_count = budget.spent_count();
   if (object.decision.answer == Answer::kUndecided) object.limit = budget.describe_limit_reached();
-  if (object.decision.answer == Answer::kOk) verify(object, model, options.max_clock_error_ns);
+  if (object.decision.answer == Answer::kOk) {
+    verify(object, model, first_state, options.max_clock_error_ns);
+  }
   if (options.on_progress) options.on_progress(object.calls.size() - budget.reported_op_count(), 0);
 }
 
 void blame(const Object& object, std::span<const Call> calls, const SequentialModel& model,
-           TimeUnit unit, CheckResult& result) {
+           const CheckOptions& options, CheckResult& result) {
   std::vector<std::string> named;
   result.culprits.clear();
   for (const uint32_t op : object.decision.ops) {
-    named.push_back(describe_call(*object.calls[op], model, unit));
     result.culprits.push_back(static_cast<size_t>(object.calls[op] - calls.data()));
+    named.push_back(describe_call(calls, result.culprits.back(), model, options));
   }
   std::sort(result.culprits.begin(), result.culprits.end());
   const std::string& key = object.calls.front()->key;
@@ -187,15 +225,18 @@ CheckResult check_calls(std::span<const Call> calls, const SequentialModel& mode
   std::vector<Object> objects = split_by_key(calls);
   for_each(objects.size(), [&](size_t number) {
     judge(objects[number], model, options);
-    return objects[number].decision.answer != Answer::kViolation;
+    return options.judges_all_keys || objects[number].decision.answer != Answer::kViolation;
   });
   for (const Object& object : objects) {
     result.states_visited += object.step_count;
     const Answer answer = object.decision.answer;
-    if (answer == Answer::kViolation || (answer != Answer::kOk && result.verdict == Verdict::kOk)) {
-      blame(object, calls, model, options.time_unit, result);
+    if (answer == Answer::kOk) continue;
+    const bool is_bad = answer == Answer::kViolation;
+    if (is_bad ? result.bad_keys.empty() : result.verdict == Verdict::kOk) {
+      blame(object, calls, model, options, result);
     }
-    if (answer == Answer::kViolation) break;  // the later keys may have been skipped
+    (is_bad ? result.bad_keys : result.undecided_keys).push_back(object.calls.front()->key);
+    if (is_bad && !options.judges_all_keys) break;  // the later keys may have been skipped
   }
   if (result.verdict != Verdict::kOk) return result;
   for (const Object& object : objects) {
@@ -209,13 +250,22 @@ CheckResult check_calls(std::span<const Call> calls, const SequentialModel& mode
 }
 
 std::string describe_call(const Call& call, const SequentialModel& model, TimeUnit unit) {
+  return describe_call({&call, 1}, 0, model, {.time_unit = unit});
+}
+
+std::string describe_call(std::span<const Call> calls, size_t index, const SequentialModel& model,
+                          const CheckOptions& options) {
+  const Call& call = calls[index];
+  const TimeUnit unit = options.time_unit;
   const bool is_unknown = call.status == Call::Status::kUnknown;
-  return fmt::format("client {}: {}{}, {}", call.client, printable(model.describe(call)),
-                     is_unknown                             ? " (outcome unknown)"
-                     : call.status == Call::Status::kFailed ? " (failed)"
-                                                            : "",
-                     checker::describe_times(call.invoke_time,
-                                             is_unknown ? std::nullopt : call.return_time, unit));
+  return fmt::format(
+      "client {}: {}{}, {}{}", checker::client_name(call.client, options),
+      printable(model.describe(call)),
+      is_unknown                             ? " (outcome unknown)"
+      : call.status == Call::Status::kFailed ? " (failed)"
+                                             : "",
+      checker::describe_times(call.invoke_time, is_unknown ? std::nullopt : call.return_time, unit),
+      checker::lines_after_times(index, options));
 }
 
 std::string calls_html(std::span<const Call> calls, const SequentialModel& model,
@@ -236,7 +286,7 @@ std::string calls_html(std::span<const Call> calls, const SequentialModel& model
   }
   const Captions captions{
       .label = [&](size_t i) { return printable(model.describe(calls[i])); },
-      .details = [&](size_t i) { return describe_call(calls[i], model, options.time_unit); }};
+      .details = [&](size_t i) { return describe_call(calls, i, model, options); }};
   return check_html(outline, result, options, title, &captions);
 }
 

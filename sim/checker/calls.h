@@ -1,5 +1,5 @@
 // Checks whether a history of calls to any kind of object is linearizable. A SequentialModel says
-// how the object behaves when it gets one call at a time. A register and a map are ready-made:
+// how the object behaves when it gets one call at a time. Five models are ready-made:
 //
 //     const CheckResult result = check_calls(calls, register_model());
 //
@@ -35,9 +35,13 @@ struct Call {
   Status status = Status::kOk;
   // The answer, if the status is kOk. Without one, the checker accepts whatever the model answers.
   std::optional<std::string> result = {};
-  // Call a precedes call b if a.return_time < b.invoke_time. Only kOk needs a return time.
+  // Call a precedes call b if a.return_time < b.invoke_time. So it does if the times are equal and
+  // the client is the same, unless calls of this client overlap. Only kOk needs a return time.
   int64_t invoke_time = 0;
   std::optional<int64_t> return_time = {};
+  // True if it has the times of the client's previous call, but took effect after it, like the
+  // dequeues that drain a queue.
+  bool is_continuation = false;
 };
 
 // How one object behaves when it gets one call at a time. Its state is a string in any format, and
@@ -68,6 +72,15 @@ const SequentialModel& register_model();
 // One key of a map, which starts as the empty string. It has `get`, `put VALUE` and `cas OLD NEW`
 // like a register, and `append TEXT`, which answers "ok".
 const SequentialModel& kv_model();
+// A mutex, which starts free. `acquire` and `release` answer "true", or "false" if it is already
+// held or free. Any client may release it.
+const SequentialModel& mutex_model();
+// A set of words, which starts empty. `add WORD` answers "ok". `read` answers all words, sorted by
+// their bytes, with single spaces between them.
+const SequentialModel& set_model();
+// A queue of words, which starts empty. `enqueue WORD` answers "ok". `dequeue` removes and answers
+// the oldest word, or answers "nil".
+const SequentialModel& queue_model();
 
 // Returns what is wrong with `call`, or nullopt if check_calls() can take it.
 std::optional<std::string> call_error(const Call& call, const SequentialModel& model);
@@ -81,6 +94,9 @@ CheckResult check_calls(std::span<const Call> calls, const SequentialModel& mode
 
 // Describes a call on one line, such as "client 3: read → 4, between 1200 and 1890 ns".
 std::string describe_call(const Call& call, const SequentialModel& model, TimeUnit unit);
+// The same for calls[index], with the name and the lines that `options.source` gives.
+std::string describe_call(std::span<const Call> calls, size_t index, const SequentialModel& model,
+                          const CheckOptions& options);
 
 // Returns a web page that shows the verdict and the calls around it, like check_html() (html.h).
 // REQUIRES: check_calls() returned `result` for the same arguments.

@@ -79,12 +79,59 @@ class CellModel final : public SequentialModel {
   const bool is_map_;
 };
 
+// Finds the latest time at which each of some texts is part of a value. Compares only the
+// beginnings of long texts, so the time can be too late.
+class Sightings {
+ public:
+  // Returns a number for `text`.
+  size_t watch(std::string_view text) {
+    uint32_t node = 0;
+    for (const char byte : text.substr(0, kComparedBytes)) {
+      if (child(node, byte) == 0) {
+        nodes_[node].bytes += byte;
+        nodes_[node].children.push_back(static_cast<uint32_t>(nodes_.size()));
+        nodes_.emplace_back();
+      }
+      node = child(node, byte);
+    }
+    return node;
+  }
+  void see(std::string_view value, int64_t time, bool only_at_start) {
+    nodes_[0].time = std::max(nodes_[0].time, time);
+    for (size_t begin = 0; begin < (only_at_start ? 1 : value.size()); ++begin) {
+      uint32_t node = 0;
+      for (const char byte : value.substr(begin)) {
+        node = child(node, byte);
+        if (node == 0) break;
+        nodes_[node].time = std::max(nodes_[node].time, time);
+      }
+    }
+  }
+  int64_t last_time(size_t number) const { return nodes_[number].time; }
+
+ private:
+  static constexpr size_t kComparedBytes = 32;
+  struct Node {
+    std::string bytes;  // one for each child
+    std::vector<uint32_t> children;
+    int64_t time = INT64_MIN;
+  };
+
+  uint32_t child(uint32_t node, char byte) const {
+    const size_t at = nodes_[node].bytes.find(byte);
+    return at == std::string::npos ? 0 : nodes_[node].children[at];
+  }
+
+  std::vector<Node> nodes_{1};  // a trie
+};
+
 // A value matters only if a call looks for it, or if appending can turn it into such a value. All
 // other values are one state, kUnseen. So the orders of appends that no read shows are not told
 // apart. Any other state names the first wanted value that begins with it, and its length.
 class CellMachine final : public Machine {
  public:
-  CellMachine(const SequentialModel& model, std::span<const Call* const> calls) {
+  CellMachine(std::span<const Call* const> calls, std::string_view first_state,
+              const Problem& problem) {
     for (const Call* call : calls) {
       const Verb verb = verb_of(*call);
       if (verb == Verb::kRead && has_result(*call)) wanted_.emplace_back(*call->result);
@@ -93,7 +140,7 @@ class CellMachine final : public Machine {
     }
     std::sort(wanted_.begin(), wanted_.end());
     wanted_.erase(std::unique(wanted_.begin(), wanted_.end()), wanted_.end());
-    initial = state_of(model.initial_state());
+    initial = state_of(first_state);
     std::map<std::tuple<Verb, State, State, std::string_view>, uint32_t> kinds;
     ops_.reserve(calls.size());
     traits.reserve(calls.size());
@@ -106,6 +153,7 @@ class CellMachine final : public Machine {
           kinds.try_emplace({op.verb, op.needs, op.leaves, op.text}, next_kind).first->second;
       if (op.verb == Verb::kCas) cas_sources_.insert(op.needs);
     }
+    if (!has_false_cas_ && !has_open_cas_) limit_usefulness(calls, problem);
   }
 
   std::optional<State> step(State state, uint32_t number, bool is_answered) override {
@@ -142,6 +190,28 @@ class CellMachine final : public Machine {
     State leaves = 0;
     std::string_view text = {};  // what it appends
   };
+
+  // An unanswered change is of no use after the last read that has its text. Without this limit,
+  // the search would try all of them again and again until the end of the history.
+  void limit_usefulness(std::span<const Call* const> calls, const Problem& problem) {
+    Sightings sightings;
+    std::vector<std::pair<uint32_t, size_t>> watched;
+    for (const Timed& timed : problem.unanswered) {
+      if (traits[timed.op].is_read) continue;
+      watched.emplace_back(timed.op, sightings.watch(calls[timed.op]->arguments.back()));
+    }
+    if (watched.empty()) return;
+    for (const Timed& timed : problem.answered) {
+      const Call& call = *calls[timed.op];
+      if (traits[timed.op].is_read && call.result) {
+        sightings.see(*call.result, timed.ret, !has_appends_);
+      }
+    }
+    for (const Call* call : calls) {
+      if (verb_of(*call) == Verb::kCas) sightings.see(call->arguments[0], INT64_MAX, !has_appends_);
+    }
+    for (const auto& [op, text] : watched) traits[op].useful_until = sightings.last_time(text);
+  }
 
   Op to_op(const Call& call) {
     Op op{.verb = verb_of(call)};
@@ -208,10 +278,9 @@ class CellMachine final : public Machine {
 
 }  // namespace
 
-std::unique_ptr<Machine> make_cell_machine(const SequentialModel& model,
-                                           std::span<const Call* const> calls) {
-  if (&model != &register_model() && &model != &kv_model()) return nullptr;
-  return std::make_unique<CellMachine>(model, calls);
+std::unique_ptr<Machine> make_cell_machine(std::span<const Call* const> calls,
+                                           std::string_view first_state, const Problem& problem) {
+  return std::make_unique<CellMachine>(calls, first_state, problem);
 }
 
 std::string abridged(std::string_view value) {

@@ -9,10 +9,9 @@
 
 namespace tally::sim::checker {
 
-// Returns a Machine whose operations are `calls`, or null if `model` is not one of the ready-made
-// models. `calls` must outlive it.
-std::unique_ptr<Machine> make_cell_machine(const SequentialModel& model,
-                                           std::span<const Call* const> calls);
+// Returns a Machine whose operations are `calls`, which must outlive it. `problem` has their times.
+std::unique_ptr<Machine> make_cell_machine(std::span<const Call* const> calls,
+                                           std::string_view first_state, const Problem& problem);
 
 // Shortens a value for a message. Keeps more of its end, where appended texts differ.
 std::string abridged(std::string_view value);

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <numeric>
 #include <span>
+#include <tuple>
+#include <unordered_map>
 
 #include "core/check.h"
 #include "sim/checker/budget.h"
@@ -87,10 +89,11 @@ class Judge {
           ops.has_positive && ops.has_negative
               ? Answer::kNotApplicable
               : solve_monotone(ops, budget, counter_result.linearization, counter_result.why);
+      restore_client_order(counter, budget);
       counter_result.states_visited = budget.spent_count();
       if (counter_result.answer != Answer::kNotApplicable) report_final_progress(counter, budget);
     }
-    return counter_result.answer != Answer::kViolation;
+    return options_.judges_all_keys || counter_result.answer != Answer::kViolation;
   }
 
   // Judges one counter by searching for an order of its operations that explains all answers.
@@ -107,10 +110,54 @@ class Judge {
       load_counter(history_, options_, grouping_, counter, ops, counter_result.why);
       counter_result.answer = solve_search(ops, options_.beam_width, budget,
                                            counter_result.linearization, counter_result.why);
+      restore_client_order(counter, budget);
     }
     counter_result.states_visited = budget.spent_count();
     report_final_progress(counter, budget);
-    return counter_result.answer != Answer::kViolation;
+    return options_.judges_all_keys || counter_result.answer != Answer::kViolation;
+  }
+
+  // Returns true if `order` has an answered operation after a later one of the same client.
+  bool swaps_own_ops(const checker::Linearization& order) const {
+    using Place = std::tuple<int64_t, int64_t, uint64_t>;
+    std::unordered_map<uint64_t, Place> latest;  // by client
+    for (const uint32_t index : order) {
+      const Operation& op = history_[index];
+      const Place place(op.invoke_ns, op.return_ns.value_or(checker::kTimeMax), op.sequence);
+      Place& last = latest.try_emplace(op.client, place).first->second;
+      if (place < last && op.status != Operation::Status::kUnknown) return true;
+      last = std::max(last, place);
+    }
+    return false;
+  }
+
+  // The algorithms for counters know only times. If their order swaps two operations of a client,
+  // they get stricter times (client_order.h). If that fails, the general search decides.
+  void restore_client_order(size_t counter, checker::Budget& budget) {
+    CounterResult& result = counter_results_[counter];
+    if (result.answer != Answer::kOk || !swaps_own_ops(result.linearization)) return;
+    std::vector<uint32_t> indexes;
+    std::ranges::copy_if(indexes_of(counter), std::back_inserter(indexes), [&](uint32_t index) {
+      return history_[index].status != Operation::Status::kFailed;
+    });
+    History apart;
+    for (const checker::ClientOp& times :
+         with_ties_broken(checker::client_ops_of(history_, indexes))) {
+      Operation& op = apart.emplace_back(history_[indexes[apart.size()]]);
+      op.client = apart.size();
+      op.invoke_ns = times.invoke;
+      op.return_ns = times.ret;
+    }
+    const CheckResult strict = check_history(apart, {.initial = options_.initial,
+                                                     .budget = budget.states_left() / 2,
+                                                     .memory_bytes = options_.memory_bytes});
+    budget.spend(strict.states_visited);
+    result.linearization.clear();
+    for (const uint32_t op : strict.linearization) result.linearization.push_back(indexes[op]);
+    if (strict.verdict == CheckResult::Verdict::kOk) return;
+    result.why = {};
+    result.answer =
+        solve_silent_adds(history_, indexes, options_, budget, result.linearization, result.why);
   }
 
   // Progress is reported only now and then, so some operations are still unreported when the check
@@ -122,17 +169,22 @@ class Judge {
   }
 
   // Each counter's history is checked separately. This function merges the results for `counters`
-  // into the overall result. Returns false if any of them is not linearizable.
+  // into the overall result. Returns false if a violation ends the check.
   bool merge_results(const std::vector<size_t>& counters) {
     for (size_t counter : counters) {
       CounterResult& counter_result = counter_results_[counter];
       result_.states_visited += counter_result.states_visited;
+      const std::string& name = history_[indexes_of(counter).front()].counter;
       if (counter_result.answer == Answer::kViolation) {
+        if (result_.bad_keys.empty()) {
+          set_verdict(CheckResult::Verdict::kViolation, counter_result.why);
+        }
+        result_.bad_keys.push_back(name);
         // One violation is enough to fail the whole check. The checker may have skipped the later
         // counters, so they may have no results.
-        set_verdict(CheckResult::Verdict::kViolation, counter_result.why);
-        return false;
+        if (!options_.judges_all_keys) return false;
       }
+      if (counter_result.answer == Answer::kUndecided) result_.undecided_keys.push_back(name);
       // If several counters are undecided, report the first one.
       if (counter_result.answer == Answer::kUndecided &&
           result_.verdict == CheckResult::Verdict::kOk) {

@@ -21,10 +21,12 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "core/counter/history.h"
+#include "sim/checker/source.h"
 
 namespace tally::sim {
 
@@ -56,6 +58,11 @@ struct CheckOptions {
   // since the previous call. It must be thread-safe if counters are checked in parallel.
   std::function<void(uint64_t op_count, uint64_t state_count)> on_progress = {};
   TimeUnit time_unit = TimeUnit::kNanosecond;  // affects only the words of explanations
+  // For check_calls(): the state with which every key starts, in place of that of the model.
+  std::optional<std::string> initial_state = {};
+  // If true, the checker goes on after a violation, so that CheckResult::bad_keys is complete.
+  bool judges_all_keys = false;
+  const HistorySource* source = nullptr;  // if not null, explanations give lines and names
 };
 
 struct CheckResult {
@@ -87,6 +94,10 @@ struct CheckResult {
   // - Each element is an index into the history.
   // - The operations are grouped by counter, in the order in which the counters first appear.
   std::vector<uint32_t> linearization;
+  // The counters or keys that have a violation, of which `reason` explains the first, and those on
+  // which the checker gave up.
+  std::vector<std::string> bad_keys = {};
+  std::vector<std::string> undecided_keys = {};
 };
 
 // A task checks one counter. Tasks are numbered from 0. A task returns false if all later tasks can

@@ -53,11 +53,19 @@ std::optional<Window> refute_window(Machine& machine, const Problem& whole, cons
   std::sort(anchors.begin(), anchors.end(), [](const Timed& a, const Timed& b) {
     return std::tie(a.invoke, a.op) > std::tie(b.invoke, b.op);
   });
+  // The search may be stuck because it has foreseen a later answer, so windows grow at both ends.
+  std::vector<int64_t> ends;
+  for (const Timed& timed : whole.answered) {
+    if (timed.ret >= overlap_end) ends.push_back(timed.ret);
+  }
+  std::sort(ends.begin(), ends.end());
   size_t undecided_count = 0;
   for (size_t back = 0; undecided_count < 4; back += 1 + back / 2) {
     std::optional<Timed> anchor;
     if (back < anchors.size()) anchor = anchors[back];
-    Window window = cut_window(machine, whole, anchor, back < 4 ? stuck.ret : overlap_end);
+    Window window =
+        cut_window(machine, whole, anchor,
+                   back < 4 ? stuck.ret : ends[std::min(2 * (back - 4), ends.size() - 1)]);
     const SearchResult result =
         search_order(machine, window.problem, {.thrift = kThrift, .patience = patience}, budget);
     if (result.answer == Answer::kViolation) return window;
@@ -118,16 +126,21 @@ Decision decide(Machine& machine, const Problem& problem, Budget& budget) {
     styles.push_back({.thrift = 0});
   }
   Timed stuck{.op = 0, .invoke = kTimeMin, .ret = kTimeMin};
-  for (uint64_t patience = kFirstPatience;; patience = std::min(patience, ~uint64_t{0} / 8) * 8) {
+  // Each turn starts from the beginning, so a long history deserves more patience.
+  const uint64_t first_patience = kFirstPatience + 4 * problem.answered.size();
+  for (uint64_t patience = first_patience;; patience = std::min(patience, ~uint64_t{0} / 8) * 8) {
     for (size_t i = 0; i < styles.size();) {
       styles[i].patience = patience;
       styles[i].reports_progress = true;
       SearchResult result = search_order(machine, problem, styles[i], budget);
       if (result.answer == Answer::kOk) return {.ops = std::move(result.order)};
+      if (result.answer == Answer::kViolation && machine.looks_ahead) {
+        return {.answer = Answer::kViolation, .ops = {result.stuck.op}};
+      }
       std::optional<Window> window;
       if (result.stuck.ret >= stuck.ret || result.answer == Answer::kViolation) {
         stuck = result.stuck;
-        window = refute_window(machine, problem, stuck, patience, budget);
+        if (!machine.looks_ahead) window = refute_window(machine, problem, stuck, patience, budget);
       }
       if (!window && result.answer == Answer::kViolation) window = {std::nullopt, problem};
       if (window) return to_violation(machine, std::move(*window), stuck, budget.bytes_max());
@@ -141,28 +154,20 @@ Decision decide(Machine& machine, const Problem& problem, Budget& budget) {
   }
 }
 
-Timed widened(uint32_t op, int64_t invoke, std::optional<int64_t> ret,
-              const CheckOptions& options) {
-  const int64_t error = options.max_clock_error_ns;
-  return {.op = op,
-          .invoke = std::max(invoke, kTimeMin + error) - error,
-          .ret = std::min(ret.value_or(kTimeMax), kTimeMax - error) + error};
-}
-
 std::string describe_decision(const Decision& decision, const std::vector<std::string>& named,
                               const std::string& limit) {
   std::string text;
   if (decision.answer == Answer::kUndecided) {
     text = "Undecided, because " + limit + ". It found no order that gets past this operation:";
   } else if (!decision.is_contradiction) {
-    text = "No order of the operations up to this one explains all their answers:";
+    text = "No order of the operations explains all answers. Every order fails here at the latest:";
   } else if (named.size() == 1) {
     text = "No order of the operations leads to this answer:";
   } else {
     text = "These operations contradict each other, whichever of the others took effect:";
   }
   for (const std::string& op : named) text += "\n  " + op;
-  return text;
+  return decision.remark.empty() ? text : text + "\n" + decision.remark;
 }
 
 }  // namespace tally::sim::checker

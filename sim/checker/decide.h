@@ -25,14 +25,12 @@ struct Decision {
   // - kUndecided: the operation at which the search was stuck.
   std::vector<uint32_t> ops;
   // True if the answers of the witness alone prove the violation. Otherwise no small witness was
-  // found, and `ops` has only the first operation that no order can explain.
+  // found, and `ops` shows where the search was stuck.
   bool is_contradiction = false;
+  std::string remark = {};  // a sentence that helps to read the witness
 };
 
 Decision decide(Machine& machine, const Problem& problem, Budget& budget);
-
-// Returns the times of an operation, widened by the clock error of `options`.
-Timed widened(uint32_t op, int64_t invoke, std::optional<int64_t> ret, const CheckOptions& options);
 
 // Explains a decision other than kOk. `named` describes its operations, and `limit` says which
 // limit was reached.

@@ -1,6 +1,7 @@
 #include "sim/checker/edn.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <simdjson.h>
 
 #include <algorithm>

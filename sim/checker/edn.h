@@ -25,10 +25,14 @@ struct Datum {
   // Returns the value of the keyword or string `key` in a map, or null if it is missing or nil.
   const Datum* find(std::string_view key) const;
   bool is_name() const { return kind == Kind::kKeyword || kind == Kind::kString; }
+  bool is_nil() const { return kind == Kind::kNil; }
+  bool is_atom(std::string_view atom) const { return kind == Kind::kAtom && text == atom; }
+  bool is_collection() const { return kind == Kind::kList || kind == Kind::kSet; }
   bool is_pair() const { return kind == Kind::kList && items.size() == 2; }
   std::optional<int64_t> integer() const;
   // Returns the datum as EDN. Equal data give equal texts.
   std::string canonical() const;
+  bool operator==(const Datum& other) const { return canonical() == other.canonical(); }
 };
 
 // Reads one datum after the other from a text. Tags such as #inst are ignored.

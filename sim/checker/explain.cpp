@@ -110,4 +110,13 @@ std::string describe_times(int64_t invoke, std::optional<int64_t> ret, TimeUnit 
              : fmt::format("from {} {} on", noun, invoke);
 }
 
+std::string lines_after_times(size_t index, const CheckOptions& options) {
+  if (options.source == nullptr || options.time_unit == TimeUnit::kLine) return {};
+  return ", " + options.source->describe_lines(index);
+}
+
+std::string client_name(uint64_t client, const CheckOptions& options) {
+  return options.source == nullptr ? std::to_string(client) : options.source->client_name(client);
+}
+
 }  // namespace tally::sim::checker

@@ -33,5 +33,8 @@ std::string describe_unknown_outcomes(const CheckResult& result,
 
 // Says when an operation ran, such as "between 12 and 18 ns" or "from line 7 on".
 std::string describe_times(int64_t invoke, std::optional<int64_t> ret, TimeUnit unit);
+// Returns a text such as ", lines 3 to 7", unless the lines are unknown or serve as the times.
+std::string lines_after_times(size_t index, const CheckOptions& options);
+std::string client_name(uint64_t client, const CheckOptions& options);
 
 }  // namespace tally::sim::checker

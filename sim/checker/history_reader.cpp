@@ -1,6 +1,7 @@
 #include "sim/checker/history_reader.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <simdjson.h>
 
 #include <algorithm>
@@ -93,6 +94,7 @@ class LineReader {
           excerpt(line));
     }
     seen_ = 0;
+    unsigned named = 0;  // like seen_, but with the fields that are null
     unsigned guess = 0;
     for (auto item : object) {
       ondemand::field field;
@@ -100,11 +102,13 @@ class LineReader {
       if (std::move(item).get(field) || field.unescaped_key().get(key)) return broken_json();
       const Field name = field_named(key, guess);
       if (name == kFieldCount) return fmt::format("unknown field {}; remove it", excerpt(key));
-      if ((seen_ & bit(name)) != 0) {
+      if ((named & bit(name)) != 0) {
         return fmt::format("field \"{}\" appears twice; remove one of them", key);
       }
-      seen_ |= bit(name);
+      named |= bit(name);
       guess = name + 1;
+      if ((kRequiredFields & bit(name)) == 0 && is_null(field.value())) continue;
+      seen_ |= bit(name);
       std::string wrong = read_field(name, field.value());
       if (!wrong.empty()) return wrong;
     }
@@ -126,6 +130,11 @@ class LineReader {
     if (nul == line.npos) return {};
     return fmt::format(
         "byte {} of the line is a NUL byte; the file is damaged, or is not UTF-8 text", nul + 1);
+  }
+
+  static bool is_null(ondemand::value value) {
+    const std::string_view token = value.raw_json_token();
+    return token.starts_with("null") && token.find_first_not_of(" \t", 4) == token.npos;
   }
 
   static std::string broken_json() {
@@ -286,9 +295,12 @@ class LineSplitter {
 
   bool next(std::string_view& line) {
     while (!rest_.empty()) {
-      const size_t end = std::min(rest_.find('\n'), rest_.size());
-      line = rest_.substr(0, end);
-      rest_.remove_prefix(std::min(end + 1, rest_.size()));
+      // Lines end with LF, CR or both. A file with only CR is searched for LF just once.
+      if (to_feed_.empty()) to_feed_ = rest_.substr(0, rest_.find('\n'));
+      line = to_feed_.substr(0, to_feed_.find('\r'));
+      const size_t taken = line.size() + (rest_.substr(line.size(), 2) == "\r\n" ? 2 : 1);
+      rest_.remove_prefix(std::min(taken, rest_.size()));
+      to_feed_.remove_prefix(std::min(taken, to_feed_.size()));
       ++line_number_;
       // Files that were joined can have a byte order mark on any line.
       if (line.starts_with("\xef\xbb\xbf")) line.remove_prefix(3);
@@ -300,6 +312,7 @@ class LineSplitter {
 
  private:
   std::string_view rest_;
+  std::string_view to_feed_;  // the part of rest_ before the next LF, if known
   // The number of the line that next() returned last, counted from 1.
   uint64_t line_number_ = 0;
 };
@@ -461,6 +474,16 @@ Conflict find_conflict(const History& history) {
 }
 
 }  // namespace
+
+HistorySource source_of_history(std::string_view text) {
+  HistorySource source;
+  LineSplitter splitter(text);
+  for (std::string_view line; splitter.next(line);) {
+    const auto number = static_cast<int64_t>(splitter.line_number());
+    source.lines.push_back({number, number});
+  }
+  return source;
+}
 
 bool parse_history(std::string_view text, std::string_view file_name, History& out,
                    std::string& error) {

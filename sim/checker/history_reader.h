@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "core/counter/history.h"
+#include "sim/checker/source.h"
 
 namespace tally::sim {
 
@@ -19,7 +20,7 @@ inline constexpr size_t kHistoryLineBytesMax = size_t{1} << 20;
 // only for the error.
 //
 // Every line must have the fields client, seq, op, counter, invoke, return and status, each once
-// and in any order. In addition:
+// and in any order. Any other field that is null counts as absent. In addition:
 // - delta is required for an "add", and not allowed for a "get";
 // - lower and upper are optional for an "add", and not allowed for a "get";
 // - value is allowed only if the status is "ok". A "get" then needs it, and an "add" may lack it;
@@ -33,5 +34,8 @@ inline constexpr size_t kHistoryLineBytesMax = size_t{1} << 20;
 // order.
 bool parse_history(std::string_view text, std::string_view file_name, History& out,
                    std::string& error);
+
+// Returns the lines of the operations that parse_history() reads from `text`.
+HistorySource source_of_history(std::string_view text);
 
 }  // namespace tally::sim

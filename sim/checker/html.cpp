@@ -277,13 +277,15 @@ class VerdictPage {
           kValueHeight, with_commas(high), with_commas(low));
     }
     for (const uint64_t client : rows_) {
-      append("<div style=\"height:{}px\">client {}</div>", kRowHeight, client);
+      append("<div style=\"height:{}px\">client {}</div>", kRowHeight,
+             escaped(checker::client_name(client, options_)));
     }
     out_ += "</div>\n";
   }
 
   std::string details_of(size_t index) const {
     std::string text = captions_ ? captions_->details(index) : checker::describe(history_[index]);
+    if (captions_ == nullptr) text += checker::lines_after_times(index, options_);
     const size_t step = step_of(index);
     if (step != kNoStep) {
       text += fmt::format("; step {} of the order", step + 1);
@@ -385,7 +387,9 @@ class VerdictPage {
         : !result_.culprits_contradict         ? "Where the violation shows up"
         : result_.culprits.size() == 1         ? "This answer cannot be correct in any order"
                                                : "These answers cannot all be correct",
-        captions_ ? "number" : "seq");
+        options_.source ? "in the file"
+        : captions_     ? "number"
+                        : "seq");
     size_t left_out_count = result_.culprits.size();
     for (const size_t index : segment_.shown) {
       if (!is_marked(index)) continue;
@@ -395,8 +399,11 @@ class VerdictPage {
       append(
           "<tr><td>{}</td><td>{}</td><td><a href=\"#op-{}\">{}{}</a></td><td>{}</td><td>{}</td>"
           "</tr>\n",
-          op.client, captions_ ? index + 1 : op.sequence, index, escaped(label(index)), bounds,
-          with_commas(op.invoke_ns), op.return_ns ? with_commas(*op.return_ns) : "never");
+          escaped(checker::client_name(op.client, options_)),
+          options_.source ? options_.source->describe_lines(index)
+                          : std::to_string(captions_ ? index + 1 : op.sequence),
+          index, escaped(label(index)), bounds, with_commas(op.invoke_ns),
+          op.return_ns ? with_commas(*op.return_ns) : "never");
       --left_out_count;
     }
     out_ += "</table>\n";

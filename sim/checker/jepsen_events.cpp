@@ -7,78 +7,21 @@
 #include <utility>
 
 #include "core/user_text.h"
+#include "sim/checker/cell.h"
+#include "sim/checker/jepsen_lines.h"
 
-namespace tally::sim {
-namespace checker {
+namespace tally::sim::checker {
 namespace {
 
-using Kind = Datum::Kind;
-using Syntax = DatumReader::Syntax;
-
-bool is_blank(char c) { return c == ' ' || c == '\t'; }
-
-// In a log, an event is the end of a line: "3  :ok  :read  4". Returns that part of `line`, or an
-// empty text if it has no event.
-std::string_view event_in(std::string_view line) {
-  constexpr size_t kPrefixBytesMax = 400;
-  const std::string_view start = line.substr(0, kPrefixBytesMax);
-  std::string_view previous;
-  for (size_t at = 0; at < start.size();) {
-    size_t end = at;
-    while (end < start.size() && !is_blank(start[end])) ++end;
-    const std::string_view word = start.substr(at, end - at);
-    at = end + 1;
-    if (word.empty()) continue;
-    if (word[0] == '{') break;  // a map, such as the results at the end of a log
-    const bool is_type = word == ":invoke" || word == ":ok" || word == ":fail" || word == ":info";
-    const bool follows_process =
-        previous.starts_with(":nemesis") ||
-        (!previous.empty() && previous.find_first_not_of("0123456789") == previous.npos);
-    // A line that is laid out like an event must not be skipped because of a wrong type.
-    const bool starts_line = previous.data() == line.data();
-    const bool has_tabs = word.data() > line.data() && word.data()[-1] == '\t';
-    const bool has_function = end + 1 < start.size() && start[end + 1] == ':';
-    if (follows_process && (is_type || (has_function && (starts_line || has_tabs)))) {
-      return line.substr(static_cast<size_t>(previous.data() - line.data()));
-    }
-    previous = word;
-  }
-  return {};
-}
-
-std::string_view take_line(std::string_view& rest) {
-  const std::string_view line = rest.substr(0, rest.find('\n'));
-  rest.remove_prefix(std::min(line.size() + 1, rest.size()));
-  return line;
-}
-
-enum class Format : uint8_t { kOther, kEdn, kJson, kLog };
-
-Format format_of(std::string_view text) {
-  const std::string_view start = without_byte_order_mark(text).substr(0, kJepsenStartBytes);
-  DatumReader reader(start, Syntax::kEdn);
-  const bool is_list = reader.peek() == '[' || reader.peek() == '(';
-  if (is_list) reader.skip_byte();
-  if (is_list && (reader.peek() == ']' || reader.peek() == ')')) return Format::kEdn;
-  if (reader.peek() == '{') {
-    reader.skip_byte();
-    if (reader.peek() != '"') return reader.peek() == ':' ? Format::kEdn : Format::kOther;
-    // Tally's own format is JSON too.
-    const size_t process = start.find("\"process\"");
-    const size_t own = std::max(start.find("\"seq\""), start.find("\"status\""));
-    const bool is_own = process == start.npos || own < start.find('\n', reader.offset());
-    return is_list || !is_own ? Format::kJson : Format::kOther;
-  }
-  if (reader.peek() == '#') {  // a record, such as #jepsen.history.Op{...}
-    const size_t end = start.find_first_of(" \n{", reader.offset());
-    if (end != start.npos && end > reader.offset() + 1 && start.find('{', end) <= end + 1) {
-      return Format::kEdn;
-    }
-  }
-  for (std::string_view rest = start; !rest.empty();) {
-    if (!event_in(take_line(rest)).empty()) return Format::kLog;
-  }
-  return is_list ? Format::kEdn : Format::kOther;
+// A transaction is a list of steps, such as [[:r 1 nil] [:append 2 3]].
+bool is_transaction(std::string_view function, const Datum* value) {
+  if (function == "txn" || function == "transfer") return true;
+  if (value == nullptr || value->kind != Datum::Kind::kList || value->items.empty()) return false;
+  return std::ranges::all_of(value->items, [](const Datum& step) {
+    if (step.items.size() != 3 || !step.items[0].is_name()) return false;
+    const std::string& verb = step.items[0].text;
+    return verb == "r" || verb == "w" || verb == "append" || verb == "read" || verb == "write";
+  });
 }
 
 class EventReader {
@@ -88,6 +31,7 @@ class EventReader {
 
   JepsenOps run() {
     const Format format = format_of(text_);
+    result_.format = format == Format::kLog ? "text" : format == Format::kJson ? "JSON" : "EDN";
     if (format == Format::kOther) {
       fail(
           "this is not a history of Jepsen, whose events look like {:process 0, :type :invoke, "
@@ -96,20 +40,43 @@ class EventReader {
                    ? read_log()
                    : read_maps(format == Format::kJson ? Syntax::kJson : Syntax::kEdn)) {
       choose_times();
+      number_processes();
     }
     return std::move(result_);
   }
 
  private:
+  using Kind = Datum::Kind;
+  using Syntax = DatumReader::Syntax;
+  using Format = JepsenFormat;
+
+  // Until all numbers are known, the processes with names are counted from here.
+  static constexpr uint64_t kFirstNamed = uint64_t{1} << 63;
+
   bool fail(std::string error) {
-    result_.error = std::move(error);
-    result_.error_line = line_;
+    result_.fail(line_, std::move(error));
     return false;
+  }
+
+  bool pass_over(std::string_view what) {
+    std::vector<PassedOver>& all = result_.passed_over;
+    auto found = std::ranges::find(all, what, &PassedOver::what);
+    if (found == all.end()) found = all.insert(found, {.what = what, .first_line = line_});
+    ++found->count;
+    return true;
+  }
+
+  bool pass_nemesis() {
+    ++event_count_;
+    return pass_over("events of the nemesis");
   }
 
   void move_to(size_t offset) {
     const std::string_view passed = text_.substr(offset_, offset - offset_);
     for (size_t at = passed.find('\n'); at != passed.npos; at = passed.find('\n', at + 1)) ++line_;
+    for (size_t at = passed.find('\r'); at != passed.npos; at = passed.find('\r', at + 1)) {
+      if (passed.substr(at + 1, 1) != "\n") ++line_;
+    }
     offset_ = offset;
   }
 
@@ -137,46 +104,120 @@ class EventReader {
     return fail("unexpected text after the list of events");
   }
 
+  // Jepsen's analysis repeats events. They lack the logger's prefix, or follow one of its headings.
   bool read_log() {
+    bool has_logger = false;
+    bool is_after_heading = false;
+    int64_t analysis_line = 0;  // the first event that was taken for a repetition
     for (std::string_view rest = text_; !rest.empty();) {
       move_to(text_.size() - rest.size());
-      const std::string_view text = event_in(take_line(rest));
-      if (text.empty()) continue;
-      if (text.starts_with(":nemesis")) {  // its value is often not EDN
-        ++event_count_;
-        continue;
+      const std::string_view text = take_line(rest);
+      const LogLine line = classify_line(text);
+      if (line.kind == LogLine::Kind::kHeading && !result_.ops.empty()) is_after_heading = true;
+      if (line.kind == LogLine::Kind::kSimilar) {
+        pass_over("lines that mention an operation, but are not laid out as an event");
+      } else if (line.event.empty()) {
+        if (!trimmed(text).empty()) pass_over("lines without an event");
+      } else if (line.kind == LogLine::Kind::kColumns &&
+                 is_nemesis(line.event.substr(0, line.event.find_first_of(" \t")))) {
+        pass_nemesis();  // its value is often not EDN
+      } else if (!line.has_prefix && (has_logger || is_after_heading)) {
+        if (analysis_line == 0) analysis_line = line_;
+        pass_over("events without a logger's prefix, taken for Jepsen's analysis");
+      } else if (is_after_heading) {
+        return fail("an event follows Jepsen's analysis; put each test into a file of its own");
+      } else if (analysis_line != 0) {
+        return fail(
+            fmt::format("this event has a logger's prefix, but that of line {} has none; "
+                        "remove the lines that are not part of the history",
+                        analysis_line));
+      } else if (line.kind != LogLine::Kind::kColumns && line.has_prefix && has_columns_) {
+        pass_over("lines that mention an operation, but are not laid out as an event");
+      } else {
+        has_logger = line.has_prefix;
+        if (!(line.kind == LogLine::Kind::kColumns ? add_columns(line.event) : add_map(line))) {
+          return false;
+        }
       }
-      DatumReader reader(text, Syntax::kEdn);
-      Datum event{.kind = Kind::kMap};
-      for (const char* name : {"process", "type", "f", "value"}) {
-        event.items.push_back({.kind = Kind::kKeyword, .text = name});
-        if (!reader.read(event.items.emplace_back())) return fail(reader.error());
-      }
-      if (reader.peek()) {
-        event.items.push_back({.kind = Kind::kKeyword, .text = "error"});
-        event.items.push_back(
-            {.kind = Kind::kAtom, .text = std::string(text.substr(reader.offset()))});
-      }
+    }
+    return true;
+  }
+
+  bool add_map(const LogLine& line) {
+    DatumReader reader(line.event,
+                       line.kind == LogLine::Kind::kJson ? Syntax::kJson : Syntax::kEdn);
+    for (Datum event; reader.peek();) {
+      if (!reader.read(event)) return fail(reader.error());
+      if (event.kind != Kind::kMap) return fail("unexpected text after the event");
       if (!add(event)) return false;
     }
     return true;
   }
 
+  bool add_columns(std::string_view text) {
+    has_columns_ = true;
+    DatumReader reader(text, Syntax::kEdn);
+    Datum event{.kind = Kind::kMap};
+    for (const char* name : {"process", "type", "f", "value"}) {
+      event.items.push_back({.kind = Kind::kKeyword, .text = name});
+      if (!reader.read(event.items.emplace_back())) return fail(reader.error());
+    }
+    if (reader.peek()) {
+      const std::string_view error = text.substr(reader.offset());
+      if (classify_line(text.substr(text.find_first_of(" \t"))).kind == LogLine::Kind::kColumns &&
+          error.find('"') == error.npos) {
+        return fail("the line has more than one event; is a line break missing?");
+      }
+      event.items.push_back({.kind = Kind::kKeyword, .text = "error"});
+      event.items.push_back({.kind = Kind::kAtom, .text = std::string(error)});
+    }
+    return add(event);
+  }
+
+  static bool is_nemesis(std::string_view name) { return name.find("nemesis") != name.npos; }
+
+  uint64_t number_of(const Datum& process) {
+    const int64_t number = process.integer().value_or(-1);
+    if (number >= 0) return static_cast<uint64_t>(number);
+    const auto [found, is_new] =
+        named_.try_emplace(process.canonical(), kFirstNamed + names_.size());
+    if (is_new) names_.push_back(abridged(found->first));
+    return found->second;
+  }
+
+  std::string shown(uint64_t process) const {
+    return process < kFirstNamed ? std::to_string(process) : names_[process - kFirstNamed];
+  }
+
+  void number_processes() {
+    uint64_t first_free = 0;
+    for (const JepsenOp& op : result_.ops) {
+      if (op.process < kFirstNamed) first_free = std::max(first_free, op.process + 1);
+    }
+    for (JepsenOp& op : result_.ops) {
+      if (op.process >= kFirstNamed) op.process = op.process - kFirstNamed + first_free;
+    }
+    for (const std::string& name : names_) result_.process_names[first_free++] = name;
+  }
+
   bool add(const Datum& event) {
+    const Datum* process = event.find("process");
+    if (process != nullptr && is_nemesis(process->text)) return pass_nemesis();
     JepsenOp::Moment moment{.line = line_, .event = event_count_++};
     if (on_progress_ && event_count_ % 1024 == 0)
       on_progress_(static_cast<uint64_t>(line_), offset_);
-    for (const char* name : {"process", "type", "f"}) {
-      const Datum* field = event.find(name);
-      if (field == nullptr) return fail(fmt::format("the event has no :{}", name));
-      if (name[0] == 'p' && field->is_name() && field->text.find("nemesis") != std::string::npos) {
-        return true;
-      }
+    const Datum* function = event.find("f");
+    if (result_.transaction_line == 0 &&
+        is_transaction(function != nullptr ? name_of(*function) : "", event.find("value"))) {
+      result_.transaction_line = line_;
     }
-    const std::optional<int64_t> process = event.find("process")->integer();
-    if (!process || *process < 0) {
-      return fail(fmt::format(":process is {}; it must be a number from 0, or :nemesis",
-                              excerpt(event.find("process")->canonical())));
+    for (const char* name : {"process", "type", "f"}) {
+      if (event.find(name) == nullptr) return fail(fmt::format("the event has no :{}", name));
+    }
+    const uint64_t number = number_of(*process);
+    const std::string_view type = name_of(*event.find("type"));
+    if (type == "info" && !open_ops_.contains(number)) {
+      return pass_over(":info events that complete no operation");
     }
     if (const Datum* time = event.find("time")) {
       if (!time->integer()) {
@@ -184,14 +225,13 @@ class EventReader {
                                 excerpt(time->canonical())));
       }
       moment.time = *time->integer();
+      has_real_time_ |= moment.time != -1;
     } else {
       has_times_ = false;
     }
     if (line_ == last_line_) has_own_lines_ = false;
     last_line_ = line_;
-    const auto number = static_cast<uint64_t>(*process);
-    return name_of(*event.find("type")) == "invoke" ? invoke(event, number, moment)
-                                                    : complete(event, number, moment);
+    return type == "invoke" ? invoke(event, number, moment) : complete(event, number, moment);
   }
 
   // Some converters to JSON keep the colon of a keyword.
@@ -203,12 +243,12 @@ class EventReader {
     const auto [open, is_new] = open_ops_.try_emplace(process, result_.ops.size());
     if (!is_new) {
       return fail(fmt::format("process {} invokes an operation while that of line {} is still open",
-                              process, result_.ops[open->second].invoked.line));
+                              shown(process), result_.ops[open->second].invoked.line));
     }
     JepsenOp& op = result_.ops.emplace_back();
     op.process = process;
     op.function = name_of(*event.find("f"));
-    if (const Datum* key = event.find("key")) op.key = key_text(*key);
+    if (const Datum* key = event.find("key")) op.key = *key;
     if (const Datum* value = event.find("value")) op.input = *value;
     op.invoked = moment;
     return true;
@@ -223,27 +263,35 @@ class EventReader {
     const auto open = open_ops_.find(process);
     if (open == open_ops_.end()) {
       return fail(
-          fmt::format("process {} completes an operation that it has not invoked", process));
+          fmt::format("process {} completes an operation that it has not invoked", shown(process)));
     }
     JepsenOp& op = result_.ops[open->second];
     open_ops_.erase(open);
     if (name_of(*event.find("f")) != op.function) {
-      return fail(fmt::format("process {} completes {}, but invoked {} in line {}", process,
+      return fail(fmt::format("process {} completes {}, but invoked {} in line {}", shown(process),
                               excerpt(name_of(*event.find("f"))), excerpt(op.function),
                               op.invoked.line));
     }
     using Outcome = JepsenOp::Outcome;
     op.outcome = type == "ok" ? Outcome::kOk : type == "fail" ? Outcome::kFail : Outcome::kInfo;
     if (const Datum* value = event.find("value")) op.output = *value;
-    const Datum* error = event.find("error");
-    op.has_error =
-        event.find("exception") != nullptr ||
-        (error != nullptr && error->canonical().find("precondition-failed") == std::string::npos);
+    if (const Datum* key = event.find("key")) {
+      if (op.key && *op.key != *key) return fail(other_key_error(op, *key));
+      op.key = *key;
+    }
+    using Reason = JepsenOp::Reason;
+    if (const Datum* error = event.find("error")) {
+      const bool is_mismatch = error->canonical().find("precondition-failed") != std::string::npos;
+      op.reason = is_mismatch ? Reason::kPrecondition : Reason::kOther;
+    }
+    if (event.find("exception") != nullptr) op.reason = Reason::kOther;
     op.completed = moment;
     return true;
   }
 
   void choose_times() {
+    has_times_ &= has_real_time_ || result_.ops.empty();
+    std::unordered_map<uint64_t, int64_t> last_returns;  // by process
     if (!has_times_) result_.unit = has_own_lines_ ? TimeUnit::kLine : TimeUnit::kEvent;
     for (JepsenOp& op : result_.ops) {
       if (!has_times_) {
@@ -256,6 +304,14 @@ class EventReader {
                          op.completed->time, op.invoked.time, op.invoked.line));
         return;
       }
+      int64_t& last_return = last_returns.try_emplace(op.process, INT64_MIN).first->second;
+      if (op.invoked.time < last_return) {
+        return result_.fail(
+            op.invoked.line,
+            fmt::format("process {} invokes this operation at {}, before its last returned at {}",
+                        shown(op.process), op.invoked.time, last_return));
+      }
+      if (op.completed) last_return = op.completed->time;
     }
   }
 
@@ -266,6 +322,10 @@ class EventReader {
   int64_t last_line_ = 0;
   int64_t event_count_ = 0;
   bool has_times_ = true;
+  bool has_real_time_ = false;  // Jepsen writes -1 where it has none
+  bool has_columns_ = false;
+  std::unordered_map<std::string, uint64_t> named_;
+  std::vector<std::string> names_;
   bool has_own_lines_ = true;                      // no two events begin on one line
   std::unordered_map<uint64_t, size_t> open_ops_;  // by process
   JepsenOps result_;
@@ -277,14 +337,10 @@ JepsenOps read_jepsen_ops(std::string_view text, const JepsenProgress& on_progre
   return EventReader(text, on_progress).run();
 }
 
-std::string key_text(const Datum& key) {
-  return key.kind == Kind::kString ? key.text : key.canonical();
+std::string other_key_error(const JepsenOp& op, const Datum& answered_key) {
+  return fmt::format("the answer is for the key {}, but line {} asked for the key {}",
+                     excerpt(answered_key.canonical()), op.invoked.line,
+                     excerpt(op.key->canonical()));
 }
 
-}  // namespace checker
-
-bool is_jepsen_history(std::string_view start) {
-  return checker::format_of(start) != checker::Format::kOther;
-}
-
-}  // namespace tally::sim
+}  // namespace tally::sim::checker

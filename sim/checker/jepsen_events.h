@@ -3,9 +3,11 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "sim/checker/edn.h"
@@ -15,6 +17,7 @@ namespace tally::sim::checker {
 
 struct JepsenOp {
   enum class Outcome : uint8_t { kOk, kFail, kInfo };
+  enum class Reason : uint8_t { kNone, kPrecondition, kOther };  // what its :error says
   // The place of an event in the file, and its time.
   struct Moment {
     int64_t line = 0;
@@ -24,14 +27,19 @@ struct JepsenOp {
 
   uint64_t process = 0;
   std::string function;
-  std::optional<std::string> key;
+  std::optional<Datum> key;
   Datum input;   // the :value of the invocation
   Datum output;  // the :value of the completion
   Outcome outcome = Outcome::kInfo;
-  // True if the completion has an :error other than a failed precondition.
-  bool has_error = false;
+  Reason reason = Reason::kNone;
   Moment invoked;
   std::optional<Moment> completed;
+
+  bool is_ok() const { return outcome == Outcome::kOk; }
+  bool is_read() const { return function == "read" || function == "get"; }
+  bool returns_other_number() const {
+    return is_ok() && input.integer() && output.integer() && input.integer() != output.integer();
+  }
 };
 
 struct JepsenOps {
@@ -39,11 +47,22 @@ struct JepsenOps {
   TimeUnit unit = TimeUnit::kNanosecond;  // of Moment::time
   std::string error;                      // if not empty, the text is not valid
   int64_t error_line = 0;
+  int64_t transaction_line = 0;  // of the first event that is one, or 0
+  std::string_view format;
+  std::vector<PassedOver> passed_over;
+  std::map<uint64_t, std::string> process_names;  // by the numbers that they have been given
+
+  // Keeps only the first error.
+  void fail(int64_t line, std::string what) {
+    if (!error.empty()) return;
+    error = std::move(what);
+    error_line = line;
+  }
 };
 
 JepsenOps read_jepsen_ops(std::string_view text, const JepsenProgress& on_progress);
 
-// Returns a key as text, without the quotes of a string.
-std::string key_text(const Datum& key);
+// Says that `op` was answered for the wrong key.
+std::string other_key_error(const JepsenOp& op, const Datum& answered_key);
 
 }  // namespace tally::sim::checker

@@ -129,13 +129,13 @@ class Loader {
     if (pre < kValueMin || pre > kValueMax) {
       return fail(index, fmt::format("Counter {}: {} is impossible, because the value before it "
                                      "would not fit into 64 bits.",
-                                     quoted(op.counter), describe(op)));
+                                     checker::quoted(op.counter), describe(op)));
     }
     if (op.kind == Operation::Kind::kAdd && (op.value < lower_of(op) || op.value > upper_of(op))) {
       return fail(index,
                   fmt::format("Counter {}: {} succeeded with a result outside its own bounds "
                               "{}.",
-                              quoted(op.counter), describe(op), describe_bounds(op)));
+                              checker::quoted(op.counter), describe(op), describe_bounds(op)));
     }
     note_sign(delta);
     ops_.completed.push_back({.pre = static_cast<int64_t>(pre),
@@ -158,7 +158,7 @@ class Loader {
     if (low == kValueMin && high == kValueMax) {
       return fail(index, fmt::format("Counter {}: {} was refused, but it should have succeeded at "
                                      "every possible value of the counter.",
-                                     quoted(op.counter), describe(op)));
+                                     checker::quoted(op.counter), describe(op)));
     }
     Rejected rejected{.accepted_low = 1,
                       .accepted_high = 0,

@@ -53,6 +53,75 @@ uint32_t Timeline::seek(uint32_t position) {
   return distance;
 }
 
+Chains::Chains(const Timeline& timeline, std::span<const Timed> unanswered) : timeline_(timeline) {
+  for (uint32_t position = 0; position < timeline.size(); ++position) {
+    if (timeline.at(position).chain != kNothing) by_rank_.push_back(position);
+  }
+  if (empty()) return;
+  std::ranges::sort(by_rank_, {}, [&](uint32_t position) { return timeline.at(position).rank; });
+  awaited_from_.assign(timeline.size(), INT64_MAX);
+  const auto link = [&](const Timed& timed) {
+    const uint32_t first = before(timed);
+    if (first != kNothing) awaited_from_[first] = std::min(awaited_from_[first], timed.invoke);
+    return first;
+  };
+  for (uint32_t position = 0; position < timeline.size(); ++position) {
+    before_.push_back(link(timeline.at(position)));
+  }
+  for (const Timed& timed : unanswered) followers_.emplace(link(timed), timed);
+  followers_.erase(kNothing);
+}
+
+uint32_t Chains::before(const Timed& timed) const {
+  const auto next = std::ranges::partition_point(
+      by_rank_, [&](uint32_t position) { return timeline_.at(position).rank < timed.rank; });
+  return next != by_rank_.begin() && timeline_.at(next[-1]).chain == timed.chain ? next[-1]
+                                                                                 : kNothing;
+}
+
+Ceiling::Ceiling(const Machine& machine, const Timeline& timeline)
+    : machine_(machine), timeline_(timeline) {
+  if (machine.direction == 0) return;
+  const uint32_t size = timeline.size();
+  returns_.resize(size + 1);
+  for (uint32_t at = 0; at < size; ++at) {
+    const Height added = machine.traits[timeline.at(at).op].amount;
+    returns_[at + 1].sum = returns_[at].sum + added * machine.direction;
+  }
+  Height lowest = Height{1} << 100;
+  returns_[size].room_min = lowest;
+  for (uint32_t at = size; at-- > 0;) {
+    for (const uint32_t op : timeline.opened_at(at)) lowest = std::min(lowest, start(op));
+    Return& here = returns_[at];
+    here.room = lowest - here.sum;
+    here.room_min = std::min(here.room, returns_[at + 1].room_min);
+    uint32_t next = at + 1;
+    while (next < size && returns_[next].room >= here.room) next = returns_[next].next_tighter;
+    here.next_tighter = next;
+  }
+}
+
+Ceiling::Height Ceiling::start(uint32_t position) const {
+  const auto& after = machine_.traits[timeline_.at(position).op].state_after;
+  return after ? height(*after) - amount(position) : Height{1} << 100;
+}
+
+bool Ceiling::has_passed(Machine::State state, uint32_t position) const {
+  return height(state) > start(position);
+}
+
+bool Ceiling::will_pass(Machine::State state, uint32_t position,
+                        std::span<const uint32_t> done) const {
+  Height excess = height(state) - returns_[position].sum;
+  auto next = done.begin();
+  for (uint32_t at = position + 1; at < timeline_.size(); at = returns_[at].next_tighter) {
+    for (; next != done.end() && *next < at; ++next) excess -= amount(*next);
+    if (excess <= returns_[at].room_min) return false;
+    if (excess > returns_[at].room || next == done.end()) return true;
+  }
+  return false;
+}
+
 SpentSets::SpentSets(const Machine& machine, std::vector<Timed> unanswered, Budget& budget)
     : budget_(budget) {
   std::sort(unanswered.begin(), unanswered.end(), [](const Timed& a, const Timed& b) {
@@ -66,11 +135,33 @@ SpentSets::SpentSets(const Machine& machine, std::vector<Timed> unanswered, Budg
     if (pool_of_kind[traits.kind] == kNothing) {
       pool_of_kind[traits.kind] = static_cast<uint32_t>(pools_.size());
       pools_.emplace_back();
+      useful_until_.push_back(INT64_MIN);
     }
     pools_[pool_of_kind[traits.kind]].push_back(timed);
+    int64_t& until = useful_until_[pool_of_kind[traits.kind]];
+    until = std::max(until, traits.useful_until);
+  }
+  for (uint32_t pool = 0; pool < pools_.size(); ++pool) {
+    uint32_t other = pool - 1;
+    while (other != kNothing && useful_until_[other] <= useful_until_[pool]) {
+      other = longer_useful_[other];
+    }
+    longer_useful_.push_back(other);
   }
   counts_.resize(pools_.size());
   differences_.resize(pools_.size());
+}
+
+void SpentSets::find_useful(int64_t time, std::vector<uint32_t>& found) const {
+  found.clear();
+  const auto end = std::ranges::partition_point(
+      pools_, [&](const Pool& pool) { return pool.front().invoke <= time; });
+  for (uint32_t pool = static_cast<uint32_t>(end - pools_.begin()) - 1; pool != kNothing;) {
+    const bool is_useful = useful_until_[pool] >= time;
+    if (is_useful) found.push_back(pool);
+    pool = is_useful ? pool - 1 : longer_useful_[pool];
+  }
+  std::ranges::reverse(found);
 }
 
 uint32_t SpentSets::add(uint32_t set, uint32_t pool) {

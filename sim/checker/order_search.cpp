@@ -6,148 +6,20 @@
 
 #include "core/check.h"
 #include "core/draw.h"
-#include "sim/checker/order_parts.h"
+#include "sim/checker/order_point.h"
 
 namespace tally::sim::checker {
 namespace {
-
-using State = Machine::State;
 
 // How many returns a narrow search goes back, and how many ways to one point it keeps.
 constexpr uint64_t kNarrowReach = 48;
 constexpr size_t kNarrowWays = 3;
 
-// One way to go on from a point of the search.
-struct Move {
-  enum class Type : uint8_t { kAnswered, kUnanswered, kSkip };
-  Type type = Type::kSkip;
-  uint32_t op = 0;  // kUnanswered: the machine's operation. Otherwise: a position on the timeline
-};
-
-// A point of the search, and the rules for moving it. All of it is in `words`, so that it can be
-// stored and compared as a whole.
-class Point {
- public:
-  Point(Machine& machine, Timeline& timeline)
-      : words(2 + 2 * ((timeline.slots().size() + 63) / 64)),
-        machine_(machine),
-        timeline_(timeline) {}
-
-  uint32_t position() const { return static_cast<uint32_t>(words[0] >> 1); }
-  // True if the last move was a blind operation that could have waited, and no read has seen it.
-  bool is_early() const { return (words[0] & 1) != 0; }
-  State state() const { return words[1]; }
-  bool is_done(uint32_t op) const { return has(op, kDone); }
-  bool is_hidden(uint32_t op) const { return has(op, kHidden); }
-  const Machine::Traits& traits(uint32_t op) const { return machine_.traits[timeline_.at(op).op]; }
-
-  void start(State initial) {
-    std::fill(words.begin(), words.end(), 0);
-    words[1] = initial;
-    timeline_.seek(0);
-    take_reads(timeline_.slots());
-    advance();
-  }
-
-  // REQUIRES: the timeline is at position(), and `next` is the state after the move.
-  void make(Move move, State next) {
-    words[0] &= ~uint64_t{1};
-    words[1] = next;
-    if (move.type != Move::Type::kUnanswered) {
-      set(move.op, kDone, true);
-      set(move.op, kHidden, false);
-    }
-    if (move.type == Move::Type::kSkip) {
-      if (recording_) skipped_.emplace_back(hidden_at_[move.op], timeline_.at(move.op).op);
-      advance();
-      return;
-    }
-    const bool is_answered = move.type == Move::Type::kAnswered;
-    const uint32_t op = is_answered ? timeline_.at(move.op).op : move.op;
-    if (machine_.traits[op].overwrites) hide_blind();
-    if (recording_) order_.push_back(op);
-    const bool is_seen = take_reads(timeline_.slots());
-    const bool has_advanced = advance();
-    if (!is_seen && !has_advanced && (!is_answered || machine_.traits[op].is_blind)) words[0] |= 1;
-  }
-
-  // From now on, remembers the operations that take effect.
-  void record() {
-    recording_ = true;
-    hidden_at_.resize(timeline_.size());
-  }
-  std::vector<uint32_t> recorded_order() {
-    std::sort(skipped_.begin(), skipped_.end());
-    std::vector<uint32_t> all;
-    auto skipped = skipped_.begin();
-    for (uint32_t i = 0; i < order_.size(); ++i) {
-      for (; skipped != skipped_.end() && skipped->first == i; ++skipped) {
-        all.push_back(skipped->second);
-      }
-      all.push_back(order_[i]);
-    }
-    return all;
-  }
-
-  std::vector<uint64_t> words;
-
- private:
-  enum Mark : uint8_t { kDone, kHidden };
-
-  bool has(uint32_t op, Mark mark) const {
-    const uint32_t slot = timeline_.slot_of(op);
-    return (words[2 + slot / 64 * 2 + mark] >> (slot % 64) & 1) != 0;
-  }
-  void set(uint32_t op, Mark mark, bool value) {
-    const uint32_t slot = timeline_.slot_of(op);
-    uint64_t& word = words[2 + slot / 64 * 2 + mark];
-    word = (word & ~(uint64_t{1} << (slot % 64))) | (uint64_t{value} << (slot % 64));
-  }
-
-  void hide_blind() {
-    for (const uint32_t op : timeline_.slots()) {
-      if (op == kNothing || !traits(op).is_blind || is_done(op)) continue;
-      set(op, kHidden, true);
-      if (recording_) hidden_at_[op] = static_cast<uint32_t>(order_.size());
-    }
-  }
-
-  bool take_reads(std::span<const uint32_t> ops) {
-    bool has_taken = false;
-    for (const uint32_t op : ops) {
-      if (op == kNothing || !traits(op).is_read || is_done(op)) continue;
-      if (!machine_.step(state(), timeline_.at(op).op, true)) continue;
-      set(op, kDone, true);
-      if (recording_) order_.push_back(timeline_.at(op).op);
-      has_taken = true;
-    }
-    return has_taken;
-  }
-
-  // Passes the returns of operations that have taken effect.
-  bool advance() {
-    const uint32_t before = position();
-    while (position() < timeline_.size() && is_done(position())) {
-      set(position(), kDone, false);
-      words[0] += 2;
-      timeline_.seek(position());
-      take_reads(timeline_.opened_at(position()));
-    }
-    return position() != before;
-  }
-
-  Machine& machine_;
-  Timeline& timeline_;
-  bool recording_ = false;
-  std::vector<uint32_t> order_;
-  // For each hidden operation: the place in order_ of the overwrite that hides it.
-  std::vector<uint32_t> hidden_at_;
-  std::vector<std::pair<uint32_t, uint32_t>> skipped_;  // such a place, and the operation
-};
-
 // A best-first search over Points.
 class OrderSearch {
  public:
+  using State = Machine::State;
+
   OrderSearch(Machine& machine, const Problem& problem, const SearchStyle& style, Budget& budget)
       : machine_(machine),
         initial_(problem.initial),
@@ -155,7 +27,9 @@ class OrderSearch {
         budget_(budget),
         timeline_(problem.answered),
         spent_(machine, problem.unanswered, budget),
-        point_(machine, timeline_),
+        chains_(timeline_, problem.unanswered),
+        ceiling_(machine, timeline_),
+        point_(machine, timeline_, chains_),
         width_(point_.words.size()) {}
   OrderSearch(const OrderSearch&) = delete;
   OrderSearch& operator=(const OrderSearch&) = delete;
@@ -248,6 +122,7 @@ class OrderSearch {
     go_to(entry.node);
     switch (entry.stage) {
       case Stage::kReturning:
+        if (machine_.has_safe_moves && try_safe(entry.node)) return;
         enqueue(entry.node, Stage::kInProgress);
         return try_returning(entry.node);
       case Stage::kInProgress:
@@ -257,8 +132,22 @@ class OrderSearch {
     }
   }
 
+  bool try_safe(uint32_t node) {
+    list_waiting();
+    for (const uint32_t op : timeline_.slots()) {
+      if (!point_.is_ready(op) || point_.traits(op).is_read) continue;
+      const Move move{Move::Type::kAnswered, op};
+      const std::optional<State> next = state_after(move, op_of(move));
+      if (!next || !machine_.is_safe(*next, op_of(move), waiting_)) continue;
+      try_move(node, move);
+      return true;
+    }
+    return false;
+  }
+
   void try_returning(uint32_t node) {
     const uint32_t op = point_.position();
+    if (!point_.is_ready(op)) return;
     if (point_.is_early() && machine_.commutes && point_.traits(op).is_blind) return;
     if (!point_.traits(op).is_read) try_move(node, {Move::Type::kAnswered, op});
     if (point_.is_hidden(op) && !point_.is_early()) try_move(node, {Move::Type::kSkip, op});
@@ -267,7 +156,7 @@ class OrderSearch {
   void try_in_progress(uint32_t node) {
     candidates_.clear();
     for (const uint32_t op : timeline_.slots()) {
-      if (op != kNothing && !point_.is_done(op) && !point_.traits(op).is_read) {
+      if (point_.is_ready(op) && !point_.traits(op).is_read) {
         candidates_.push_back(op);
       }
     }
@@ -275,49 +164,70 @@ class OrderSearch {
     // The node that is added last is visited first, so end with the operation that returns first.
     for (size_t i = candidates_.size(); i-- > 0 && candidates_[i] != point_.position();) {
       const uint32_t op = candidates_[i];
+      const Machine::Traits& traits = point_.traits(op);
       const auto is_twin = [&](uint32_t other) {
-        return point_.traits(other).is_blind &&
-               point_.traits(other).kind == point_.traits(op).kind &&
-               point_.is_hidden(other) == point_.is_hidden(op);
+        const Machine::Traits& others = point_.traits(other);
+        return others.kind == traits.kind && others.is_blind == traits.is_blind &&
+               others.state_after == traits.state_after &&
+               point_.is_hidden(other) == point_.is_hidden(op) &&
+               !chains_.is_awaited(op, timeline_.at(other).ret);
       };
       work_ += i;
-      if (point_.traits(op).is_blind &&
+      if ((traits.is_blind || traits.state_after) &&
           std::any_of(candidates_.data(), candidates_.data() + i, is_twin)) {
         continue;
       }
       try_move(node, {Move::Type::kAnswered, op});
+      if (point_.is_hidden(op) && !point_.is_early() && chains_.is_awaited(op, point_.now())) {
+        try_move(node, {Move::Type::kSkip, op});
+      }
     }
+  }
+
+  // Counts the unanswered operations of a kind that have been invoked, but wait for their client.
+  size_t count_held_back(uint32_t kind) const {
+    size_t count = 0;
+    if (chains_.followers().empty()) return count;
+    for (const uint32_t op : timeline_.slots()) {
+      if (point_.is_past(op) || !chains_.is_awaited(op, point_.now())) continue;
+      for (auto [next, end] = chains_.followers().equal_range(op); next != end; ++next) {
+        const Machine::Traits& traits = machine_.traits[next->second.op];
+        if (!traits.is_read && traits.kind == kind && next->second.invoke <= point_.now()) ++count;
+      }
+    }
+    return count;
   }
 
   void try_unanswered(uint32_t node) {
-    const int64_t deadline = timeline_.at(point_.position()).ret;
     const std::vector<uint32_t>& counts = spent_.counts(nodes_[node].spent, work_);
-    for (uint32_t pool = 0; pool < counts.size(); ++pool) {
+    spent_.find_useful(point_.now(), candidates_);
+    for (const uint32_t pool : candidates_) {
       const SpentSets::Pool& ops = spent_.pools()[pool];
-      if (ops.front().invoke > deadline) break;
       ++work_;
-      if (counts[pool] == ops.size() || ops[counts[pool]].invoke > deadline) continue;
-      try_move(node, {Move::Type::kUnanswered, ops[counts[pool]].op}, pool);
+      const size_t last = counts[pool] + count_held_back(machine_.traits[ops.front().op].kind);
+      if (last >= ops.size() || ops[last].invoke > point_.now()) continue;
+      try_move(node, {Move::Type::kUnanswered, pool}, ops[counts[pool]].op);
     }
   }
 
-  uint32_t op_of(Move move) const {
-    return move.type == Move::Type::kUnanswered ? move.op : timeline_.at(move.op).op;
-  }
-  std::optional<State> state_after(Move move) {
+  uint32_t op_of(Move answered) const { return timeline_.at(answered.op).op; }
+  std::optional<State> state_after(Move move, uint32_t op) {
     if (move.type == Move::Type::kSkip) return point_.state();
-    return machine_.step(point_.state(), op_of(move), move.type == Move::Type::kAnswered);
+    machine_.now = point_.now();
+    return machine_.step(point_.state(), op, move.type == Move::Type::kAnswered);
   }
 
   // REQUIRES: point_ is at the node `from`. It is there again afterwards.
-  void try_move(uint32_t from, Move move, uint32_t pool = kNothing) {
-    const bool overwrites = machine_.traits[op_of(move)].overwrites;
+  void try_move(uint32_t from, Move answered) { try_move(from, answered, op_of(answered)); }
+  void try_move(uint32_t from, Move move, uint32_t op) {
+    const uint32_t pool = move.type == Move::Type::kUnanswered ? move.op : kNothing;
+    const bool overwrites = machine_.traits[op].overwrites;
     if (is_over() || (point_.is_early() && overwrites)) return;
-    const std::optional<State> next = state_after(move);
+    const std::optional<State> next = state_after(move, op);
     if (!next || (pool != kNothing && !overwrites && *next == point_.state())) return;
     const uint32_t position = point_.position();
-    point_.make(move, *next);
-    if (!point_.is_early() || is_worth_keeping()) {
+    point_.make(move, op, *next);
+    if (is_worth_keeping()) {
       Node node = nodes_[from];
       node.parent = from;
       node.move = move;
@@ -335,12 +245,29 @@ class OrderSearch {
     go_to(from);
   }
 
-  bool is_worth_keeping() {
+  void list_waiting() {
     waiting_.clear();
     for (const uint32_t op : timeline_.slots()) {
       if (op == kNothing || point_.is_done(op) || point_.traits(op).is_blind) continue;
       waiting_.push_back(timeline_.at(op).op);
     }
+  }
+
+  bool is_below_ceiling() {
+    done_.clear();
+    for (const uint32_t op : timeline_.slots()) {
+      if (op == kNothing) continue;
+      if (!point_.is_done(op) && ceiling_.has_passed(point_.state(), op)) return false;
+      if (point_.is_done(op) && !point_.traits(op).is_read) done_.push_back(op);
+    }
+    std::sort(done_.begin(), done_.end());
+    return !ceiling_.will_pass(point_.state(), point_.position(), done_);
+  }
+
+  bool is_worth_keeping() {
+    if (machine_.direction != 0 && !is_below_ceiling()) return false;
+    if (!point_.is_early()) return true;
+    list_waiting();
     return machine_.is_worth_reaching(point_.state(), waiting_);
   }
 
@@ -399,10 +326,22 @@ class OrderSearch {
     }
     point_.record();
     point_.start(initial_);
+    std::vector<SpentSets::Pool> unspent = spent_.pools();
+    for (SpentSets::Pool& pool : unspent) std::reverse(pool.begin(), pool.end());
+    const auto spend = [&](SpentSets::Pool& pool) {
+      const auto first = std::find_if(pool.rbegin(), pool.rend(), [&](const Timed& timed) {
+        return point_.is_past(chains_.before(timed));
+      });
+      const uint32_t op = first->op;
+      pool.erase(first.base() - 1);
+      return op;
+    };
     for (auto move = moves.rbegin(); move != moves.rend(); ++move) {
-      const std::optional<State> next = state_after(*move);
+      const uint32_t op =
+          move->type == Move::Type::kUnanswered ? spend(unspent[move->op]) : op_of(*move);
+      const std::optional<State> next = state_after(*move, op);
       CHECK(next.has_value(), "the model gives different results for the same state and call");
-      point_.make(*move, *next);
+      point_.make(*move, op, *next);
     }
     return point_.recorded_order();
   }
@@ -413,6 +352,8 @@ class OrderSearch {
   Budget& budget_;
   Timeline timeline_;
   SpentSets spent_;
+  const Chains chains_;
+  const Ceiling ceiling_;
   Point point_;
   const size_t width_;  // the number of words of a point
   std::vector<Node> nodes_;
@@ -421,6 +362,7 @@ class OrderSearch {
   std::vector<Entry> queue_;       // a heap
   std::vector<uint32_t> candidates_;
   std::vector<uint32_t> waiting_;
+  std::vector<uint32_t> done_;
   uint32_t furthest_ = 0;  // the latest return that the search has reached
   uint64_t work_ = 0;      // small steps that the budget has not been charged for yet
   bool is_at_limit_ = false;

@@ -11,9 +11,13 @@
 // 2. A blind operation that is in progress during an overwrite may have taken effect just before
 //    it, where nobody saw it. It is marked as hidden, and may be skipped when it returns. So no
 //    order needs an overwrite directly after a blind operation that could have waited.
-// 3. Of equal blind operations, only the one that returns first is tried.
+// 3. Of operations with equal requests and answers, only the one that returns first is tried.
 // 4. Unanswered operations of one kind are used in the order of their invocations.
 // 5. A point is dropped if it was reached before with a subset of its unanswered operations.
+// 6. A counter that goes one way never passes a value that is yet to be read (Ceiling).
+// 7. A move that the machine calls safe is the only one that is tried.
+//
+// An operation that the next one of its client is waiting for (Chains) counts as one that returns.
 #pragma once
 
 #include <cstdint>

@@ -7,6 +7,7 @@
 #include <tuple>
 #include <utility>
 
+#include "core/check.h"
 #include "sim/checker/decide.h"
 #include "sim/checker/explain.h"
 
@@ -35,6 +36,7 @@ class CounterMachine final : public Machine {
     commutes = !has_bounds && low >= kValueMin && high <= kValueMax;
     can_fall_ = low < first_value;
     can_rise_ = high > first_value;
+    if (commutes && can_fall_ != can_rise_) direction = can_rise_ ? 1 : -1;
     std::map<std::tuple<int64_t, int64_t, int64_t>, uint32_t> kinds;
     for (const Operation* op : ops_) {
       const auto next_kind = static_cast<uint32_t>(kinds.size());
@@ -42,6 +44,7 @@ class CounterMachine final : public Machine {
                                op->upper.value_or(kValueMax));
       Traits& added = traits.emplace_back();
       added.kind = kinds.try_emplace(request, next_kind).first->second;
+      added.amount = delta_of(*op);
       added.is_read = delta_of(*op) == 0 || op->status == Status::kRejected;
       added.is_blind = commutes && !added.is_read && !shows_value(*op);
       if (shows_value(*op)) added.state_after = static_cast<State>(op->value);
@@ -118,18 +121,29 @@ bool has_silent_adds(const History& history, std::span<const uint32_t> indexes) 
   });
 }
 
+std::vector<ClientOp> client_ops_of(const History& history, std::span<const uint32_t> indexes) {
+  std::vector<ClientOp> ops;
+  ops.reserve(indexes.size());
+  for (const uint32_t index : indexes) {
+    const Operation& op = history[index];
+    if (op.status == Status::kFailed) continue;
+    ops.push_back({.client = op.client,
+                   .sequence = op.sequence,
+                   .invoke = op.invoke_ns,
+                   .ret = op.return_ns.value_or(kTimeMax),
+                   .is_answered = op.status != Status::kUnknown});
+  }
+  return ops;
+}
+
 Answer solve_silent_adds(const History& history, std::span<const uint32_t> indexes,
                          const CheckOptions& options, Budget& budget, Linearization& order,
                          Explanation& why) {
   std::vector<const Operation*> ops;
-  Problem problem;
   for (const uint32_t index : indexes) {
-    const Operation& op = history[index];
-    if (op.status == Status::kFailed) continue;
-    (op.status == Status::kUnknown ? problem.unanswered : problem.answered)
-        .push_back(widened(static_cast<uint32_t>(ops.size()), op.invoke_ns, op.return_ns, options));
-    ops.push_back(&op);
+    if (history[index].status != Status::kFailed) ops.push_back(&history[index]);
   }
+  Problem problem = to_problem(client_ops_of(history, indexes), options);
   CounterMachine machine(std::move(ops), options.initial);
   problem.initial = machine.initial;
   const auto index_of = [&](uint32_t number) {
@@ -148,6 +162,8 @@ Answer solve_silent_adds(const History& history, std::span<const uint32_t> index
     return Answer::kViolation;
   }
   const Decision decision = decide(machine, problem, budget);
+  CHECK(decision.answer != Answer::kOk || keeps_chains(problem, decision.ops),
+        "the checker's own order swaps two operations of a client");
   std::vector<std::string> named;
   for (const uint32_t number : decision.ops) {
     if (decision.answer == Answer::kOk) {

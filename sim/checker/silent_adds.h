@@ -6,6 +6,7 @@
 #include <span>
 
 #include "sim/checker/budget.h"
+#include "sim/checker/client_order.h"
 #include "sim/checker/model.h"
 
 namespace tally::sim::checker {
@@ -13,7 +14,10 @@ namespace tally::sim::checker {
 // `indexes` are the positions in `history` of all operations on one counter.
 bool has_silent_adds(const History& history, std::span<const uint32_t> indexes);
 
-// Works like solve_search() (search.h).
+// Returns the operations that have not failed, as client_order.h takes them.
+std::vector<ClientOp> client_ops_of(const History& history, std::span<const uint32_t> indexes);
+
+// Works like solve_search() (search.h), for any counter, and keeps the order of each client.
 Answer solve_silent_adds(const History& history, std::span<const uint32_t> indexes,
                          const CheckOptions& options, Budget& budget, Linearization& order,
                          Explanation& why);

@@ -35,6 +35,28 @@ ModelWorkload kv_workload() {
           }};
 }
 
+ModelWorkload mutex_workload() {
+  return {.model = &mutex_model(), .command = [](uint64_t random) {
+            return Call{.function = random % 2 == 0 ? "acquire" : "release"};
+          }};
+}
+
+ModelWorkload set_workload() {
+  const auto command = [](uint64_t random) {
+    return Call{.function = "add", .arguments = {fmt::format("{:05x}", random >> 44)}};
+  };
+  return {.model = &set_model(), .command = command, .query = [](uint64_t /*random*/) {
+            return Call{.function = "read"};
+          }};
+}
+
+ModelWorkload queue_workload() {
+  return {.model = &queue_model(), .command = [](uint64_t random) {
+            if (random % 2 == 0) return Call{.function = "dequeue"};
+            return Call{.function = "enqueue", .arguments = {fmt::format("{:08x}", random >> 32)}};
+          }};
+}
+
 std::string encode_call(const Call& call) {
   std::string request;
   const auto add = [&](std::string_view word) {

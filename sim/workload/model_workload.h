@@ -34,6 +34,12 @@ struct ModelWorkload {
 ModelWorkload register_workload();
 // get, put and append, with values that hardly ever repeat (see kv_model()).
 ModelWorkload kv_workload();
+// acquire and release, which never wait (see mutex_model()).
+ModelWorkload mutex_workload();
+// add and read, with elements that hardly ever repeat (see set_model()).
+ModelWorkload set_workload();
+// enqueue and dequeue, with elements that hardly ever repeat (see queue_model()).
+ModelWorkload queue_workload();
 
 // A request is the function, the key and the arguments, with single spaces between them, such as
 // "put k0 v7". Spaces, % and unprintable bytes inside them are written as %20 and so on.

@@ -50,7 +50,16 @@ class Counter final : public SequentialModel {
   }
 };
 
-bool some_order_fits(const Calls& calls, const SequentialModel& model) {
+// Returns true if an earlier call of the same client has an answer, but is not in `done`.
+bool waits_for_client(const Calls& calls, size_t index, uint32_t done) {
+  for (size_t i = 0; i < index; ++i) {
+    const bool is_open = (done >> i & 1) == 0 && calls[i].status == Status::kOk;
+    if (is_open && calls[i].client == calls[index].client) return true;
+  }
+  return false;
+}
+
+bool some_order_fits(const Calls& calls, const SequentialModel& model, int64_t clock_error) {
   std::set<std::pair<uint32_t, std::string>> seen;
   const std::function<bool(uint32_t, const std::string&)> fits = [&](uint32_t done,
                                                                      const std::string& state) {
@@ -58,12 +67,13 @@ bool some_order_fits(const Calls& calls, const SequentialModel& model) {
     int64_t deadline = INT64_MAX;
     for (size_t i = 0; i < calls.size(); ++i) {
       if ((done >> i & 1) != 0 || calls[i].status != Status::kOk) continue;
-      deadline = std::min(deadline, *calls[i].return_time);
+      deadline = std::min(deadline, *calls[i].return_time + 2 * clock_error);
     }
     if (deadline == INT64_MAX) return true;
     for (size_t i = 0; i < calls.size(); ++i) {
       const Call& call = calls[i];
       if ((done >> i & 1) != 0 || call.status == Status::kFailed) continue;
+      if (waits_for_client(calls, i, done)) continue;
       std::string next = state;
       const std::string result = model.execute(next, call);
       if (call.invoke_time > deadline || call.result.value_or(result) != result) continue;
@@ -137,6 +147,21 @@ Calls small_calls(uint64_t seed, const SequentialModel& model, const DrawCall& d
   return calls;
 }
 
+// Makes the clock coarser, and lets each client make one call after the other.
+void share_clients(Calls& calls, int64_t tick) {
+  std::ranges::stable_sort(calls, {}, &Call::invoke_time);
+  std::vector<int64_t> free_from;
+  for (Call& call : calls) {
+    call.invoke_time /= tick;
+    *call.return_time /= tick;
+    call.client = 0;
+    while (call.client < free_from.size() && free_from[call.client] > call.invoke_time)
+      ++call.client;
+    free_from.resize(std::max(free_from.size(), call.client + 1));
+    free_from[call.client] = *call.return_time;
+  }
+}
+
 std::string text_of(const Calls& calls, const SequentialModel& model) {
   std::string text;
   for (const Call& call : calls) text += describe_call(call, model, TimeUnit::kLine) + "\n";
@@ -144,13 +169,16 @@ std::string text_of(const Calls& calls, const SequentialModel& model) {
 }
 
 void compare(const SequentialModel& model, const DrawCall& draw_call,
-             const std::function<CheckResult(const Calls&)>& check) {
-  const uint64_t seed_count = effort(10'000);
+             const std::function<CheckResult(const Calls&, const CheckOptions&)>& check) {
+  const uint64_t seed_count = effort(20'000);
   uint64_t violation_count = 0;
   for (uint64_t seed = 1; seed <= seed_count; ++seed) {
     Calls calls = small_calls(seed, model, draw_call);
-    const CheckResult result = check(calls);
-    ASSERT_EQ(result.verdict, some_order_fits(calls, model) ? Verdict::kOk : Verdict::kViolation)
+    if (seed % 2 == 0) share_clients(calls, static_cast<int64_t>(1 + seed % 5));
+    const int64_t error = seed % 6 == 0 ? 1 : 0;
+    const CheckResult result = check(calls, {.max_clock_error_ns = error});
+    ASSERT_EQ(result.verdict,
+              some_order_fits(calls, model, error) ? Verdict::kOk : Verdict::kViolation)
         << "seed " << seed << "\n"
         << text_of(calls, model) << result.reason;
     if (result.verdict == Verdict::kOk) continue;
@@ -159,7 +187,8 @@ void compare(const SequentialModel& model, const DrawCall& draw_call,
     // The witness must prove the violation without the answers of the other calls.
     for (size_t i = 0; i < calls.size(); ++i) {
       if (std::count(result.culprits.begin(), result.culprits.end(), i) > 0) continue;
-      const bool is_spent = calls[i].result == "false" || calls[i].result == "refused";
+      const bool is_spent =
+          calls[i].result == "false" || calls[i].result == "refused" || model.is_read(calls[i]);
       if (calls[i].status != Status::kOk || is_spent) {
         if (is_spent) calls[i].status = Status::kFailed;
         continue;
@@ -173,21 +202,24 @@ void compare(const SequentialModel& model, const DrawCall& draw_call,
       }
       calls[i].result.reset();
     }
-    ASSERT_FALSE(some_order_fits(calls, model)) << "seed " << seed << "\n" << result.reason;
+    ASSERT_FALSE(some_order_fits(calls, model, error)) << "seed " << seed << "\n" << result.reason;
   }
   EXPECT_GT(violation_count, seed_count / 10);
   EXPECT_LT(violation_count, seed_count * 9 / 10);
 }
 
 void compare(const SequentialModel& model, const DrawCall& draw_call) {
-  compare(model, draw_call, [&](const Calls& calls) { return check_calls(calls, model); });
+  compare(model, draw_call, [&](const Calls& calls, const CheckOptions& options) {
+    return check_calls(calls, model, options);
+  });
 }
 
-CheckResult check_as_counter(const Calls& calls) {
+CheckResult check_as_counter(const Calls& calls, const CheckOptions& options = {}) {
   History history;
   for (const Call& call : calls) {
     Operation& op = history.emplace_back();
     op.client = call.client;
+    op.sequence = history.size();
     op.kind = call.function == "get" ? Operation::Kind::kGet : Operation::Kind::kAdd;
     if (!call.arguments.empty()) op.delta = std::stoll(call.arguments[0]);
     if (call.arguments.size() == 2) op.upper = std::stoll(call.arguments[1]);
@@ -205,13 +237,14 @@ CheckResult check_as_counter(const Calls& calls) {
     }
   }
   EXPECT_EQ(validate_history(history), "");
-  return check_history(history, {});
+  return check_history(history, options);
 }
 
-DrawCall counter_calls(int64_t delta_min, int64_t delta_max, int64_t bounded_percent) {
+DrawCall counter_calls(int64_t delta_min, int64_t delta_max, int64_t bounded_percent,
+                       int64_t silent_percent = 85) {
   return [=](TestRandom& random) {
     if (random.chance(40)) return request("get");
-    Call call = request(random.chance(85) ? "add" : "add_and_get");
+    Call call = request(random.chance(silent_percent) ? "add" : "add_and_get");
     call.arguments = {std::to_string(random.between(delta_min, delta_max))};
     if (random.chance(bounded_percent)) call.arguments.emplace_back("4");
     return call;
@@ -222,6 +255,32 @@ TEST(Calls, ARegisterAgreesWithTheExhaustiveSearch) { compare(register_model(), 
 
 TEST(Calls, AMapAgreesWithTheExhaustiveSearch) { compare(kv_model(), draw_kv); }
 
+TEST(Calls, AMutexAgreesWithTheExhaustiveSearch) {
+  compare(mutex_model(),
+          [](TestRandom& random) { return request(random.chance(50) ? "acquire" : "release"); });
+}
+
+DrawCall element_calls(const char* change, const char* other, int64_t element_max) {
+  return [=](TestRandom& random) {
+    if (random.chance(50)) return request(other);
+    return request(change, {std::to_string(random.between(0, element_max))});
+  };
+}
+
+TEST(Calls, ASetAgreesWithTheExhaustiveSearch) {
+  for (const int64_t max : {3, 200}) compare(set_model(), element_calls("add", "read", max));
+}
+
+TEST(Calls, AQueueAgreesWithTheExhaustiveSearch) {
+  for (const int64_t max : {2, 200})
+    compare(queue_model(), element_calls("enqueue", "dequeue", max));
+}
+
+TEST(Calls, CountersKeepTheOrderOfEachClient) {
+  compare(Counter(), counter_calls(0, 2, 10, 0), check_as_counter);
+  compare(Counter(), counter_calls(-1, 1, 10, 0), check_as_counter);
+}
+
 TEST(Calls, AModelOfOnesOwnAgreesWithTheExhaustiveSearch) {
   compare(Queue(), [](TestRandom& random) {
     if (random.chance(50)) return request("push", {std::to_string(random.between(0, 2))});
@@ -231,6 +290,7 @@ TEST(Calls, AModelOfOnesOwnAgreesWithTheExhaustiveSearch) {
 
 TEST(Calls, AddsWithoutValuesAgreeWithTheExhaustiveSearch) {
   compare(Counter(), counter_calls(0, 3, 0), check_as_counter);
+  compare(Counter(), counter_calls(-3, 0, 0), check_as_counter);
   compare(Counter(), counter_calls(-2, 3, 0), check_as_counter);
   compare(Counter(), counter_calls(-2, 3, 30), check_as_counter);
 }

@@ -245,10 +245,13 @@ class Output(unittest.TestCase):
     def test_json_output_has_the_expected_fields(self):
         result = run(UNANSWERED, "--json")
         self.assertEqual(result.stdout, '{"verdict":"ok","ops":4,"unknown_used":1,'
-                                        '"unknown_unspent":1,"reason":null}\n')
+                                        '"unknown_unspent":1,"reason":null,"bad_keys":[],'
+                                        '"assumed":{"format":"Tally","model":"counter","keys":1,'
+                                        '"initial":"0","meanings":[],"passed_over":[]}}\n')
         said = json.loads(run(STALE, "--json").stdout)
         self.assertEqual(list(said),
-                         ["verdict", "ops", "unknown_used", "unknown_unspent", "reason"])
+                         ["verdict", "ops", "unknown_used", "unknown_unspent", "reason",
+                          "bad_keys", "assumed"])
         self.assertEqual(said["verdict"], "violation")
         self.assertIn("client 2 seq 1", said["reason"])
 

@@ -21,21 +21,27 @@ def events(*operations):
 
 
 def edn(value):
-    return "nil" if value is None else json.dumps(value)
+    return json.dumps(value).replace("null", "nil")
 
 
 def as_edn(history):
-    return "".join(f"{{:process 0, :type :{e['type']}, :f :{e['f']}, :value {edn(e['value'])}}}\n"
+    return "".join(f"{{:process {edn(e['process'])}, :type :{e['type']}, :f :{e['f']}, "
+                   f":value {edn(e['value'])}}}\n" for e in history)
+
+
+def as_text(history, prefix=""):
+    return "".join(f"{prefix}{edn(e['process'])}\t:{e['type']}\t:{e['f']}\t{edn(e['value'])}\n"
                    for e in history)
 
 
 def as_log(history):
-    return "INFO [12:00:01] jepsen.core - Worker 0 starting\n" + "".join(
-        f"INFO [12:00:02] jepsen worker 0 - jepsen.util 0\t:{e['type']}\t:{e['f']}\t"
-        f"{edn(e['value'])}\n" for e in history) + "{:valid? true, :op {:index 3 :ok :read}}\n"
+    return ("INFO [12:00:01] jepsen.core - Worker 0 starting\n"
+            + as_text(history, "INFO [12:00:02] jepsen worker 0 - jepsen.util ")
+            + "{:valid? true, :op {:index 3 :ok :read}}\n" + as_text(history[:1] * 2))
 
 
-SYNTAXES = (as_edn, lambda history: f"[{as_edn(history)}]", as_log, json.dumps,
+SYNTAXES = (as_edn, lambda history: f"[{as_edn(history)}]", as_log, as_text, json.dumps,
+            lambda history: f"starting\n{as_edn(history)}done\n",
             lambda history: json.dumps(history, indent=2),
             lambda history: "".join(json.dumps(event) + "\n" for event in history))
 
@@ -73,9 +79,12 @@ class Files(unittest.TestCase):
     def test_each_model_in_each_syntax(self):
         for change, read, right, wrong in ((("write", 1, 1), "read", 1, None),
                                            (("add", 2, 2), "read", 2, 0),
+                                           (("add", "a b", "a b"), "read", ["a b"], ["a,b"]),
+                                           (("enqueue", 2, 2), "dequeue", 2, None),
+                                           (("enqueue", 2, 2), "drain", [2], []),
                                            (("append", "a", "a"), "get", "a", "")):
             for syntax in SYNTAXES:
-                self.expect(check(syntax(events(change, (read, None, right)))), 0, "2 operations")
+                self.expect(check(syntax(events(change, (read, None, right)))), 0, " operations")
                 self.expect(check(syntax(events(change, (read, None, wrong)))), 1)
 
     def test_an_add_without_a_value_counts(self):
@@ -88,7 +97,8 @@ class Files(unittest.TestCase):
             clean = check(text)
             self.expect(clean, 1)
             windows = text.replace("\n", "\r\n")
-            for saved in ("\ufeff" + text, windows, windows.encode("utf-16"), text.rstrip()):
+            for saved in ("\ufeff" + text, windows, windows.encode("utf-16"), text.rstrip(),
+                          text.replace("\n", "\r")):
                 self.assertEqual(check(saved).stdout, clean.stdout)
 
     def test_what_is_no_history_is_refused_at_once(self):
@@ -107,8 +117,11 @@ class Files(unittest.TestCase):
     def test_flags_that_do_not_fit_the_history_are_refused(self):
         register = as_edn(events(("write", 1, 1)))
         self.expect(check(register, "--model", "counter"), 2, "a counter has add and read")
-        self.expect(check(register, "--model", "set"), 2, "register")
-        self.expect(check(register, "--initial", "3"), 2, "--initial is for counters")
+        self.expect(check(register, "--model", "tree"), 2, "register")
+        self.expect(check(register, "--initial", "[3"), 2, "give one value")
+        mutex = as_edn(events(("acquire", None, None)))
+        self.expect(check(mutex, "--initial", "0"), 2, "a mutex starts free")
+        self.expect(check(mutex, "--ignore-nil-reads"), 2, "for registers")
         self.expect(check(register, "--max-clock-error", "3"), 2, ":time")
         self.expect(check(own_format(5), "--model", "kv"), 2, "only counters")
         self.expect(check("[]"), 4, "nothing to judge")
@@ -121,10 +134,127 @@ class Files(unittest.TestCase):
             result = check(json.dumps(history), "--explain", "--html", page.name)
             drawn = page.read()
         self.expect(result, 1, "events 2 to 3")
-        self.assertEqual(len(result.stdout.splitlines()), 4)
+        self.assertEqual(len(result.stdout.splitlines()), 5)
         self.assertNotIn("\x1b", result.stdout + drawn)
         self.assertNotIn("<script>alert", drawn)
         self.assertEqual(drawn.count('<g class="op add bad"') + drawn.count('"op get bad"'), 2)
+
+
+class Meanings(unittest.TestCase):
+    def expect(self, history, code, text="", *flags):
+        for content in [history] if isinstance(history, str) else [s(history) for s in SYNTAXES]:
+            result = check(content, *flags)
+            self.assertEqual(result.returncode, code, content + result.stdout + result.stderr)
+            self.assertIn(text, result.stdout + result.stderr)
+
+    def test_a_bare_failed_cas_says_nothing(self):
+        history = events(("write", 1, 1), ("cas", [1, 2], [1, 2]))
+        history[-1]["type"] = "fail"
+        self.expect(history, 0, "said nothing")
+        self.expect(history, 1, "cas 1 2 → false", "--failed-cas", "mismatch")
+        stated = as_text(history).rstrip() + "\t:precondition-failed"
+        self.expect(stated, 1, "--failed-cas nothing")
+        self.expect(stated, 0, "", "--failed-cas", "nothing")
+
+    def test_another_first_value_is_suggested_and_accepted(self):
+        for history, value in ((events(("read", None, 0), ("write", 1, 1)), "0"),
+                               (events(("cas", [4, 5], [4, 5]), ("read", None, 5)), "4"),
+                               (events(("add", 2, 2), ("read", None, 9)), "7"),
+                               (events(("append", "b", "b"), ("get", None, "ab")), """'"a"'"""),
+                               (own_format(8), "3")):
+            self.expect(history, 1, f"explains all answers: --initial {value}")
+            value = value.strip("'")
+            self.expect(history, 0, f"first value {value}", "--initial", value)
+        wrong = events(("read", None, 0), ("write", 1, 1), ("read", None, 0))
+        self.assertNotIn("--initial", check(as_edn(wrong)).stdout)
+
+    def test_reads_of_nil_count_unless_they_are_ignored(self):
+        history = events(("write", 1, 1), ("read", None, None))
+        self.expect(history, 1, "--ignore-nil-reads")
+        self.expect(history, 0, "", "--ignore-nil-reads")
+
+    def test_a_history_without_answers_proves_nothing(self):
+        for f in ("write", "add", "put", "acquire", "enqueue"):
+            history = events((f, 1, 1), (f, 2, 2))
+            history[1]["type"], history[3]["type"] = "fail", "info"
+            self.expect(history, 4, "no operation got an answer")
+        self.expect(own_format(None).replace('"ok"', '"unknown"'), 4, "no operation got an answer")
+
+    def test_equal_times_keep_the_order_of_a_process_only(self):
+        for change, read in ((("write", 1, 1), ("read", None, None)),
+                             (("add", 1, 1), ("read", None, 0)), (("add", 1, 1), ("read", None, [])),
+                             (("enqueue", 1, 1), ("dequeue", None, None)),
+                             (("release", None, None), ("acquire", None, None))):
+            history = [dict(event, time=5) for event in events(change, read)]
+            self.expect(json.dumps(history), 1)
+            history[2]["process"] = history[3]["process"] = 1
+            self.expect(json.dumps(history), 0)
+        self.expect(own_format(0).replace('"invoke": 3', '"invoke": 2'), 1)
+        self.expect(own_format(0), 1, "", "--max-clock-error", "100")
+
+    def test_the_ok_says_what_was_written(self):
+        for change, read, seen in (("write", "read", 3), ("put", "get", 3), ("add", "read", 3),
+                                   ("add", "read", [3]), ("enqueue", "dequeue", 3)):
+            self.expect(events((change, None, 3), (read, None, seen)), 0, "the value of the :ok")
+        self.expect(events(("write", 1, 2), ("read", None, 1)), 1)
+        self.expect(events(("cas", [None, 1], [None, 2]), ("read", None, 2)), 0)
+        self.expect(events(("cas", [None, 1], False)), 2, "is a :fail")
+        self.expect(events(("acquire", None, False)), 2, "is a :fail")
+
+    def test_an_answer_for_another_key_is_refused(self):
+        self.expect(events(("write", [1, 5], [1, 5]), ("read", [1, None], [2, 5])), 2, "key '2'")
+        history = [dict(event, key=i) for i, event in enumerate(events(("put", "a", "a")))]
+        self.expect(json.dumps(history), 2, "asked for the key '0'")
+
+    def test_unsafe_guesses_ask_for_the_option(self):
+        pairs = events(("write", [1, 5], [1, 5]), ("write", [2, 6], [2, 6]), ("read", None, [1, 5]))
+        self.expect(pairs, 2, "--keys")
+        self.expect(pairs, 0, "2 keys from [key value]", "--keys", "pairs")
+        self.expect(pairs, 1, "1 key", "--keys", "none")
+        self.expect(events(("add", 1, 1), ("add", 2, 2)), 2, "--model")
+        self.expect(events(("read", None, 3)), 2, "--model")
+
+    def test_transactions_are_left_to_elle(self):
+        self.expect(events(("txn", [["r", 1, None]], [["r", 1, 2]])), 2, "Elle")
+        self.expect(events(("read", None, [5, 5]), ("transfer", 1, 1)), 2, "Elle")
+        self.expect(json.dumps(events(("read", None, {"0": 5, "1": 5}))), 2, "Elle")
+
+    def test_processes_can_have_names(self):
+        history = events(("write", 1, 1), ("read", None, 2))
+        history[2]["process"] = history[3]["process"] = "last one"
+        self.expect(history, 1, 'client "last one": read')
+
+    def test_no_event_is_dropped_in_silence(self):
+        history = events(("write", 1, 1))
+        self.expect(as_log(history), 0, "Jepsen's analysis (2, the first in line 5)")
+        self.expect(as_log(history) * 2, 2, "that of line 5 has none")
+        self.expect(as_text(history) + "x:invoke:read", 0, "not laid out as an event (line 3)")
+        self.expect(as_text(history).replace("\n", " "), 2, "more than one event")
+        self.expect(as_text(history) + ":clock :info :jump 3", 0, "complete no operation (line 3)")
+
+    def test_a_queue_may_be_unordered(self):
+        history = events(("enqueue", 1, 1), ("enqueue", 2, 2), ("drain", None, [2, 1]))
+        self.expect(history, 1, "--model unordered-queue")
+        self.expect(history, 0, "", "--model", "unordered-queue")
+        self.expect(history + events(("dequeue", None, 1)), 1, "", "--model", "unordered-queue")
+
+    def test_null_is_an_absent_field(self):
+        absent = dict.fromkeys(("delta", "lower", "upper", "value", "reason"))
+        lines = [json.dumps(absent | json.loads(line)) for line in own_format(5).splitlines()]
+        self.expect("\n".join(lines), 0)
+        self.expect(own_format(None), 2, '"value" is missing')
+
+    def test_a_witness_has_its_lines_and_every_bad_key(self):
+        for f in ("write", "add"):
+            history = [event for key, seen in enumerate((0, 1, 0)) for event in events(
+                (f, [key, 1], [key, 1]), ("read", [key, None], [key, seen]))]
+            text = "".join(json.dumps(dict(e, time=100 + i)) + "\n" for i, e in enumerate(history))
+            with tempfile.NamedTemporaryFile("r", encoding="utf-8") as page:
+                said = json.loads(check(text, "--json", "--html", page.name).stdout)
+                self.assertIn("<td>lines 3 to 4</td>", page.read())
+            self.assertEqual(said["bad_keys"], ["0", "2"])
+            self.assertIn('with a violation: "0", "2"', said["reason"])
+            self.assertEqual("g-counter" in said["reason"], f == "add")
 
 
 if __name__ == "__main__":

@@ -50,7 +50,7 @@ std::string sample(const std::string& name) {
 }
 
 TEST(Jepsen, AllSyntaxesAreRead) {
-  for (const char* name : {"register", "map", "counter-log"}) {
+  for (const char* name : {"register", "map", "counter-log", "set", "queue"}) {
     EXPECT_TRUE(is_jepsen_history(sample(name))) << name;
     EXPECT_EQ(judge(sample(name)), "ok") << name;
   }
@@ -70,7 +70,7 @@ TEST(Jepsen, OutcomesMeanWhatJepsenMeans) {
   EXPECT_NE(judge(op("write", "1", "fail", "1") + saw("1")), "ok");
   EXPECT_EQ(judge(op("read", "nil", "fail", ":timed-out") + op("read", "nil", "info", "7")), "ok");
   const std::string one = did("write", "1");
-  EXPECT_NE(judge(one + op("cas", "[1 2]", "fail", "[1 2]")), "ok");
+  EXPECT_EQ(judge(one + op("cas", "[1 2]", "fail", "[1 2]")), "ok");
   EXPECT_NE(judge(one + op("cas", "[1 2]", "fail", "[1 2], :error [:precondition-failed]")), "ok");
   EXPECT_EQ(judge(one + op("cas", "[1 2]", "fail", "[1 2], :error :no-leader")), "ok");
   EXPECT_EQ(judge(one + op("cas", "[1 2]", "fail", ":timed-out")), "ok");
@@ -125,12 +125,12 @@ TEST(Jepsen, ErrorsNameTheLineAndTheCause) {
   const std::vector<std::pair<std::string, std::string>> cases = {
       {"{:process 0, :type :ok, :f :read}", "completes an operation that it has not invoked"},
       {"{:process 0, :type :done, :f :read}", "it must be :invoke, :ok, :fail or :info"},
-      {"{:process \"c\", :type :invoke, :f :read}", "it must be a number"},
+      {"{:process 0, :type :invoke, :f :fly}", "no model has the operation"},
       {"{:process 0, :f :read}", "has no :type"},
       {"{:process 0, :type :invoke, :f :read, :time 1.5}", "not an integer"},
       {"{:process 0, :type :invoke, :f :read", "is the file cut off?"},
       {"{:process 0, :type :invoke, :f :cas, :value 1}", "[old new]"},
-      {"{:process 0, :type :invoke, :f :txn}", "but no `txn`"},
+      {"{:process 0, :type :invoke, :f :txn}", "use Elle"},
       {"{:process 0 :type]", "found ']' in place of '}'"},
       {"7", "in place of an event"},
       {"{:a " + std::string(100'000, '['), "nested more than 200 levels"},
@@ -147,9 +147,21 @@ TEST(Jepsen, ALineOfALogWithAWrongTypeIsNotSkipped) {
   }
 }
 
+TEST(Jepsen, OneCallJudgesAText) {
+  using Verdict = CheckResult::Verdict;
+  const std::string stale = "hello\n" + did("write", "1") + saw("2");
+  EXPECT_THAT(check_history_text(stale, "register").result.reason, HasSubstr("2, lines 4 to 5"));
+  EXPECT_THAT(check_history_text(stale, "set").error, HasSubstr("history:2: a set has"));
+  EXPECT_THAT(check_history_text(stale, "tree").error, HasSubstr("there is no model"));
+  EXPECT_EQ(check_history_text(stale, "", {.budget = 0}).result.verdict, Verdict::kUnknown);
+  EXPECT_EQ(check_history_text("", "kv").result.verdict, Verdict::kUnknown);
+  EXPECT_TRUE(check_history_text(sample("tally"), "").has_answers);
+}
+
 TEST(Jepsen, DamagedFilesCrashNothing) {
-  const std::vector<std::string> samples = {sample("register"), sample("map"),
-                                            sample("counter-log"), sample("tally")};
+  const std::vector<std::string> samples = {sample("register"),    sample("map"),
+                                            sample("counter-log"), sample("tally"),
+                                            sample("set"),         sample("queue")};
   for (uint64_t seed = 1; seed <= effort(20'000); ++seed) {
     TestRandom random(seed);
     std::string text = samples[seed % samples.size()];

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "core/check.h"
+#include "sim/checker/check_text.h"
 #include "sim/checker/history_reader.h"
 #include "sim/checker/jepsen.h"
 
@@ -20,6 +21,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (!history.ok()) return 0;
   CheckOptions options;
   options.budget = 10'000;
+  check_history_text(text, "", options);
   if (history.model != nullptr) {
     const CheckResult result = check_calls(history.calls, *history.model, options);
     calls_html(history.calls, *history.model, result, options, "fuzz");

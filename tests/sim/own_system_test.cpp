@@ -105,7 +105,8 @@ class OwnSystem : public testing::Test {
 };
 
 TEST_F(OwnSystem, ACorrectStorePassesAndAHastyOneLosesWrites) {
-  for (const ModelWorkload& workload : {register_workload(), kv_workload()}) {
+  for (const ModelWorkload& workload :
+       {register_workload(), kv_workload(), mutex_workload(), set_workload(), queue_workload()}) {
     EXPECT_TRUE(passes(store(workload, never).run_seeds(1, 20)));
     const SimulationResult result = store(workload, always).run_seeds(1, 300);
     ASSERT_EQ(result.verdict, Verdict::kViolation) << result;
