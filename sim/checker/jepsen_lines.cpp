@@ -45,7 +45,6 @@ bool are_columns(std::string_view process, std::string_view type, std::string_vi
 }
 
 LogLine map_line(std::string_view prefix, std::string_view map) {
-  using Kind = LogLine::Kind;
   // The analysis has such maps too, but indents them or puts them into other maps.
   const bool is_logged = prefix.ends_with("- ") || prefix.ends_with(": ") ||
                          prefix.ends_with("jepsen.util ") || prefix.ends_with("jepsen.print ");
@@ -58,7 +57,9 @@ LogLine map_line(std::string_view prefix, std::string_view map) {
   const bool is_event = has_part(map, process) && has_part(map, function) &&
                         (has_part(fields, process) || has_part(fields, function));
   if (!is_event || !has_part(map, type)) return {};
-  return {.kind = is_json ? Kind::kJson : Kind::kEdn, .event = map, .has_prefix = is_logged};
+  return {.kind = is_json ? LogLine::Kind::kJson : LogLine::Kind::kEdn,
+          .event = map,
+          .has_prefix = is_logged};
 }
 
 }  // namespace

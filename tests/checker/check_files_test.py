@@ -182,7 +182,8 @@ class Meanings(unittest.TestCase):
 
     def test_equal_times_keep_the_order_of_a_process_only(self):
         for change, read in ((("write", 1, 1), ("read", None, None)),
-                             (("add", 1, 1), ("read", None, 0)), (("add", 1, 1), ("read", None, [])),
+                             (("add", 1, 1), ("read", None, 0)),
+                             (("add", 1, 1), ("read", None, [])),
                              (("enqueue", 1, 1), ("dequeue", None, None)),
                              (("release", None, None), ("acquire", None, None))):
             history = [dict(event, time=5) for event in events(change, read)]
