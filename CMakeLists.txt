@@ -12,6 +12,7 @@ include(GNUInstallDirs)
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 if(PROJECT_IS_TOP_LEVEL)
   set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 else()
@@ -32,14 +33,16 @@ set(TALLY_COMMIT "" CACHE STRING "Commit id to build in; empty asks git at every
 # Each function starts at a cache line, which makes the simulator about 3 % faster.
 set(CMAKE_CXX_FLAGS_RELEASE "-O2 -g1 -fno-plt -falign-functions=64 -DNDEBUG")
 set(CMAKE_CXX_FLAGS_DEBUG "-O0 -g -D_GLIBCXX_ASSERTIONS")
-# Sanitizer builds compile most files without optimisation. With -O1, instrumented code takes twice
-# as long to compile, and running faster does not make up for that. Only the libraries use -O1 (see
-# tally_layer): the simulator spends its time there, and -O1 makes it ten times as fast.
-set(CMAKE_CXX_FLAGS_SANITIZE "-O0 -g1 -fno-omit-frame-pointer -D_GLIBCXX_ASSERTIONS")
+# With sanitizers, -O1 takes twice as long to compile, but makes the simulator ten times as fast.
+# Tests and cold code use -O0.
+set(CMAKE_CXX_FLAGS_SANITIZE "-O1 -g1 -fno-omit-frame-pointer -D_GLIBCXX_ASSERTIONS")
 # All code can also become a part of the shared library libtally.so. Without the second option, the
 # compiler could then no longer inline many functions.
-set(CMAKE_POSITION_INDEPENDENT_CODE ON)
-add_compile_options(-fno-semantic-interposition)
+add_compile_options(-fPIC -fno-semantic-interposition)
+# The linker can then drop the parts of a unit that a program does not use.
+add_compile_options(-ffunction-sections -fdata-sections)
+# gcc saves a tenth of its time if it collects no garbage below 700 MB.
+add_compile_options($<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=700000>)
 if(NOT CMAKE_BUILD_TYPE AND PROJECT_IS_TOP_LEVEL)
   set(CMAKE_BUILD_TYPE Release)
 elseif(NOT CMAKE_BUILD_TYPE AND NOT CMAKE_CONFIGURATION_TYPES)
@@ -67,33 +70,35 @@ endif()
 # optimised, because fuzzing runs for minutes.
 option(TALLY_FUZZ "Build the fuzz targets (clang)" OFF)
 if(TALLY_FUZZ)
-  add_compile_options(-fsanitize=fuzzer-no-link -O1)
+  add_compile_options(-fsanitize=fuzzer-no-link)
 endif()
-add_link_options(-Wl,--as-needed)
+add_link_options(LINKER:--as-needed,--gc-sections)
 
 # The compiler flags for the project's own sources. Generated sources are compiled without these
 # warnings.
 add_library(tally_flags INTERFACE)
 if(PROJECT_IS_TOP_LEVEL)
-  target_compile_options(tally_flags INTERFACE -Wall -Wextra -Wshadow -Wconversion -Werror)
+  target_compile_options(tally_flags INTERFACE -Wall -Wextra -Wshadow -Wconversion)
 endif()
+option(TALLY_WERROR "Treat warnings as errors, as Tally's own CI does" OFF)
+target_compile_options(tally_flags INTERFACE $<$<BOOL:${TALLY_WERROR}>:-Werror>
+  # gcc takes the files of a unit for headers, in which private types would be a mistake.
+  $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>
+  # Without this option, ccache could not reuse what was compiled with a precompiled header.
+  "$<$<CXX_COMPILER_ID:Clang>:SHELL:-Xclang -fno-pch-timestamp>")
 target_include_directories(tally_flags INTERFACE ${PROJECT_SOURCE_DIR})
 
-# Most of the compile time goes into headers of other libraries. With TALLY_PRECOMPILE, the headers
-# that nearly every file needs are compiled only once. The preset clang does without it, so that
-# `./dev check --full` notices a missing #include.
-option(TALLY_PRECOMPILE "Precompile the headers of libraries" OFF)
-function(tally_precompile target)
-  if(TALLY_PRECOMPILE)
-    target_precompile_headers(${target} PRIVATE <algorithm> <chrono> <functional> <map> <memory>
-      <optional> <span> <string> <string_view> <variant> <vector> <fmt/format.h>
-      <google/protobuf/generated_message_util.h> <google/protobuf/message.h> ${ARGN})
-    # Without this option, ccache could not reuse files that were compiled with a precompiled
-    # header.
-    target_compile_options(${target} PRIVATE
-      $<$<CXX_COMPILER_ID:Clang>:SHELL:-Xclang -fno-pch-timestamp>)
-  endif()
-endfunction()
+include(tools/dev/units.cmake)
+# Neither a server nor a sweep spends much time in files whose paths begin like this.
+set(cold_paths
+  lib/cli/ lib/serve lib/simulat lib/testing net/admin/ net/server/config sim/checker/html sim/page/
+  sim/plan/ sim/replay/ sim/server/ storage/dump storage/migration/ tools/tallyctl.cpp
+  tools/tallyctl/backup tools/tallyctl/members tools/tallyctl/numbers tools/tallyproxy)
+# These files join no unit. Add a file if one of its private names collides with a name in a header.
+set(lone_files
+  core/raft/election.cpp sim/world/world.cpp  # tests link patched copies
+  sim/checker/order_search.cpp
+)
 
 find_program(CCACHE ccache)
 if(CCACHE AND PROJECT_IS_TOP_LEVEL AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
@@ -102,63 +107,62 @@ endif()
 
 # ---- Dependencies: Debian packages, listed in ./dev ---------------------------------------------
 
-find_package(Threads REQUIRED)
-find_package(Protobuf REQUIRED)
-find_package(fmt REQUIRED)
-find_package(simdjson REQUIRED)
-find_package(CLI11 REQUIRED)
-find_package(OpenSSL 3 REQUIRED)
-find_package(prometheus-cpp REQUIRED COMPONENTS core)
+include(tools/dev/dependencies.cmake)
+target_link_libraries(tally_flags INTERFACE Threads::Threads)
+target_include_directories(tally_flags SYSTEM INTERFACE ${TALLY_XXHASH_INCLUDE})
 
 # ---- Layers -----------------------------------------------------------------------------------
 
-# tally_layer(FOLDER DEPENDENCY...) makes the static library tally_FOLDER from every .cpp file below
-# FOLDER. The .proto files below FOLDER become a second library, tally_FOLDER_proto. Include the
-# generated headers by their full path, such as "core/wire/wire.pb.h".
-function(tally_layer folder)
-  file(GLOB_RECURSE sources CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} ${folder}/*.cpp)
-  list(FILTER sources EXCLUDE REGEX "^sim/server/")  # see tally_sim_server
-  file(GLOB_RECURSE protos CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} ${folder}/*.proto)
-  set(proto_libraries "")
-  foreach(dependency IN LISTS ARGN)
-    if(TARGET ${dependency}_proto)
-      list(APPEND proto_libraries ${dependency}_proto)
-    endif()
-  endforeach()
-
-  if(protos)
-    set(generated "")
-    foreach(proto IN LISTS protos)
-      string(REGEX REPLACE "\\.proto$" ".pb" stem ${GENERATED_DIR}/${proto})
-      add_custom_command(
-        OUTPUT ${stem}.cc ${stem}.h
-        COMMAND ${CMAKE_COMMAND} -E make_directory ${GENERATED_DIR}
-        COMMAND protobuf::protoc --proto_path=. --cpp_out=${GENERATED_DIR} ${proto}
-        DEPENDS ${PROJECT_SOURCE_DIR}/${proto}
-        WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
-        COMMENT "protoc ${proto}"
-        VERBATIM)
-      list(APPEND generated ${stem}.cc)
-    endforeach()
-    add_library(tally_${folder}_proto STATIC ${generated})
-    target_include_directories(tally_${folder}_proto SYSTEM PUBLIC
-      $<BUILD_INTERFACE:${GENERATED_DIR}>)
-    target_link_libraries(tally_${folder}_proto PUBLIC ${proto_libraries} protobuf::libprotobuf)
-    list(APPEND proto_libraries tally_${folder}_proto)
-  endif()
-
-  add_library(tally_${folder} STATIC ${sources})
-  target_link_libraries(tally_${folder} PRIVATE $<BUILD_INTERFACE:tally_flags>)
-  target_compile_options(tally_${folder} PRIVATE $<$<CONFIG:Sanitize>:-O1>)
-  target_link_libraries(tally_${folder} PUBLIC ${ARGN} ${proto_libraries} fmt::fmt)
-  tally_precompile(tally_${folder})
+# tally_library(NAME HEADERS core|sim SOURCES PATH... [EXCEPT PATH...] LIBRARIES LIBRARY...) makes a
+# static library. tally_sources() explains the arguments.
+function(tally_library name)
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" HEADERS "SOURCES;EXCEPT;LIBRARIES")
+  add_library(${name} STATIC)
+  tally_sources(${name} HEADERS ${arg_HEADERS} SOURCES ${arg_SOURCES} EXCEPT ${arg_EXCEPT})
+  target_link_libraries(${name} PUBLIC ${arg_LIBRARIES} fmt::fmt)
 endfunction()
 
-tally_layer(core)
+# tally_protos(FOLDER LIBRARY...) makes the library tally_FOLDER_proto from the .proto files below
+# FOLDER. Include the generated headers by their full path, such as "core/wire/wire.pb.h".
+function(tally_protos folder)
+  file(GLOB_RECURSE protos CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} ${folder}/*.proto)
+  set(generated "")
+  foreach(proto IN LISTS protos)
+    string(REGEX REPLACE "\\.proto$" ".pb" stem ${GENERATED_DIR}/${proto})
+    add_custom_command(
+      OUTPUT ${stem}.cc ${stem}.h
+      COMMAND ${CMAKE_COMMAND} -E make_directory ${GENERATED_DIR}
+      COMMAND protobuf::protoc --proto_path=. --cpp_out=${GENERATED_DIR} ${proto}
+      DEPENDS ${PROJECT_SOURCE_DIR}/${proto}
+      WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
+      COMMENT "protoc ${proto}"
+      VERBATIM)
+    list(APPEND generated ${stem}.cc)
+  endforeach()
+  if(NOT folder STREQUAL core)
+    tally_compile_cold(${generated})
+  endif()
+  add_library(tally_${folder}_proto STATIC ${generated})
+  target_include_directories(tally_${folder}_proto SYSTEM PUBLIC
+    $<BUILD_INTERFACE:${GENERATED_DIR}>)
+  target_link_libraries(tally_${folder}_proto PUBLIC ${ARGN} protobuf::libprotobuf)
+endfunction()
+tally_protos(core)
+tally_protos(net tally_core_proto)
+tally_protos(sim tally_core_proto)
+
+set(common_headers algorithm charconv chrono deque filesystem fstream functional map memory optional
+  set span string variant vector fmt/format.h fmt/ranges.h google/protobuf/text_format.h
+  core/check.h core/env.h core/state_machine.h core/wire/message.h core/wire/wire.pb.h)
+tally_precompile(core HEADERS ${common_headers} LIBRARIES tally_core_proto)
+tally_precompile(sim HEADERS ${common_headers} sim/world/world.h LIBRARIES tally_sim_proto)
+
+tally_library(tally_core HEADERS core SOURCES core LIBRARIES tally_core_proto)
 # Programs that include the installed headers need C++20, too.
 target_compile_features(tally_core PUBLIC cxx_std_20)
-tally_layer(storage tally_core)
-tally_layer(sim tally_storage tally_core)
+tally_library(tally_storage HEADERS core SOURCES storage LIBRARIES tally_core)
+tally_library(tally_sim HEADERS sim SOURCES sim EXCEPT sim/server sim/process sim/programs
+  LIBRARIES tally_storage tally_sim_proto)
 target_link_libraries(tally_sim PRIVATE simdjson::simdjson)
 # Some random runs begin like one of the scenarios, so all scenarios are a part of the simulator.
 file(GLOB scenario_files CONFIGURE_DEPENDS scenarios/*.txtpb)
@@ -191,7 +195,7 @@ std::span<const PageFile> page_files() {\n\
 static constexpr PageFile kFiles[] = {\n${page_contents}};\n\
 return kFiles;\n}\n\n}  // namespace tally::sim\n")
 target_sources(tally_sim PRIVATE ${GENERATED_DIR}/sim/page/page_files.cpp)
-tally_layer(net tally_storage tally_core)
+tally_library(tally_net HEADERS core SOURCES net LIBRARIES tally_storage tally_net_proto)
 target_link_libraries(tally_net PUBLIC Threads::Threads OpenSSL::SSL
   PRIVATE prometheus-cpp::core simdjson::simdjson http_parser)
 
@@ -213,32 +217,19 @@ target_include_directories(tally_commit PUBLIC $<BUILD_INTERFACE:${GENERATED_DIR
 
 # ---- Programs -----------------------------------------------------------------------------------
 
-# tally_program_part(NAME SOURCES FILE... LIBRARIES LIBRARY...) builds a static library with code of
-# the programs.
-function(tally_program_part name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;LIBRARIES")
-  add_library(${name} STATIC ${arg_SOURCES})
-  target_link_libraries(${name}
-    PUBLIC ${arg_LIBRARIES} PRIVATE $<BUILD_INTERFACE:tally_flags> $<BUILD_INTERFACE:CLI11::CLI11>)
-endfunction()
-
-tally_program_part(tally_tools
-  SOURCES lib/cli/command_line.cpp lib/cli/dump_paths.cpp lib/cli/terminal.cpp
-  LIBRARIES tally_storage tally_commit)
+tally_library(tally_tools HEADERS core SOURCES lib/cli LIBRARIES tally_storage tally_commit)
 # These two libraries are the programs tallyd and tallysim for any state machine.
-tally_program_part(tally_server SOURCES lib/serve.cpp lib/client.cpp
+tally_library(tally_server HEADERS core SOURCES lib/serve.cpp lib/client.cpp
   LIBRARIES tally_net tally_tools)
 # libevent is the HTTP server of `tallysim play`.
-file(GLOB sources CONFIGURE_DEPENDS lib/simulator/*.cpp)
-tally_program_part(tally_simulator SOURCES lib/simulate.cpp lib/testing.cpp ${sources}
+tally_library(tally_simulator HEADERS sim SOURCES lib/simulate.cpp lib/testing.cpp lib/simulator
   LIBRARIES tally_sim tally_tools Threads::Threads event_core event_extra)
 target_link_libraries(tally_simulator PRIVATE simdjson::simdjson)
-tally_precompile(tally_simulator)
+foreach(library tally_tools tally_server tally_simulator)
+  target_link_libraries(${library} PRIVATE $<BUILD_INTERFACE:CLI11::CLI11>)
+endforeach()
 # The server level of the simulator is a library of its own, because only it needs net/.
-file(GLOB sources CONFIGURE_DEPENDS sim/server/*.cpp)
-tally_program_part(tally_sim_server SOURCES ${sources} LIBRARIES tally_sim tally_net)
-target_compile_options(tally_sim_server PRIVATE $<$<CONFIG:Sanitize>:-O1>)
-tally_precompile(tally_sim_server)
+tally_library(tally_sim_server HEADERS sim SOURCES sim/server LIBRARIES tally_sim tally_net)
 
 function(tally_finish_program name)
   target_link_libraries(${name} PRIVATE tally_flags ${ARGN} tally_commit CLI11::CLI11)
@@ -250,6 +241,7 @@ if(NOT TALLY_SANITIZE)
   add_library(tally_shared SHARED lib/c_interface.cpp)
   target_link_libraries(tally_shared PRIVATE tally_flags tally_server tally_simulator
     tally_sim_server)
+  tally_use_headers(tally_shared sim)
   # Other programs should see only the functions of the C interface.
   target_link_options(tally_shared PRIVATE LINKER:--exclude-libs,ALL)
   set_target_properties(tally_shared PROPERTIES
@@ -258,25 +250,19 @@ if(NOT TALLY_SANITIZE)
     LIBRARY_OUTPUT_DIRECTORY ${CMAKE_ARCHIVE_OUTPUT_DIRECTORY})
 endif()
 
-# tally_program(NAME LIBRARY...) builds a program from tools/NAME.cpp.
+# tally_program(NAME LIBRARY...) builds a program from tools/NAME.cpp and tools/NAME/.
 function(tally_program name)
-  add_executable(${name} tools/${name}.cpp)
+  add_executable(${name})
+  tally_sources(${name} HEADERS core SOURCES tools/${name}.cpp tools/${name})
+  tally_link_hot_first(${name} tally_core_proto tally_core tally_storage tally_net)
   tally_finish_program(${name} ${ARGN})
 endfunction()
 
 tally_program(tallysim tally_simulator tally_sim_server)
+tally_link_hot_first(tallysim tally_sim)
 tally_program(tallyd tally_server)
 tally_program(tallyproxy tally_net tally_tools)
 tally_program(tallyctl tally_server)
-file(GLOB sources CONFIGURE_DEPENDS tools/tallyctl/*.cpp)
-target_sources(tallyctl PRIVATE ${sources})
-tally_precompile(tallyctl)
-# Compile this file without optimisation. It contains CLI11, which takes long to optimise, and
-# reading a command line need not be fast. The other programs are optimised all the same, because
-# their speed is measured: the linker may use the unoptimised inline functions of such a file in the
-# whole program.
-set_source_files_properties(tools/tallyproxy.cpp PROPERTIES
-  COMPILE_OPTIONS -O0 SKIP_PRECOMPILE_HEADERS ON)
 
 include(packaging/libraries.cmake)
 
@@ -309,7 +295,6 @@ endif()
 
 # ---- Tests --------------------------------------------------------------------------------------
 
-option(TALLY_TESTS "Build the test suite" ON)
 if(TALLY_TESTS)
   enable_testing()
   add_subdirectory(tests)

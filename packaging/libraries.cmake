@@ -26,6 +26,7 @@ function(tally_public_library name)
   target_compile_features(${target} INTERFACE cxx_std_20)
   target_include_directories(${target} SYSTEM INTERFACE
     $<BUILD_INTERFACE:${include_dir}> $<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>)
+  target_link_options(${target} INTERFACE LINKER:--gc-sections)
   list(TRANSFORM arg_CODE REPLACE ".+" "$<LINK_ONLY:\\0>")
   target_link_libraries(${target} INTERFACE
     ${arg_CODE} ${arg_PACKAGES} protobuf::libprotobuf fmt::fmt)

@@ -5,26 +5,30 @@
 # ctest runs each C++ test in its own process. In sanitizer builds, it runs them in groups instead.
 # Each Python script with a name like *_test.py is a single test for ctest. All tests run at the top
 # of the source tree, and find the programs in the directory TALLY_BIN_DIR.
-find_package(GTest REQUIRED)
-find_package(rapidcheck REQUIRED)
 include(GoogleTest)
 
 set(test_environment TALLY_BIN_DIR=${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 
-# tally_test_program(NAME FILE...) builds a program with the C++ tests in these files.
+# The tests are numerous and large, so they are compiled with -O0, which saves compile time. The
+# tests themselves need not be fast.
+add_library(tally_test_flags INTERFACE)
+target_compile_options(tally_test_flags INTERFACE -O0 $<$<CONFIG:Release>:-g0>)
+if(TALLY_SANITIZE MATCHES undefined)
+  target_compile_options(tally_test_flags INTERFACE -fno-sanitize=alignment,object-size,vptr)
+endif()
+target_link_libraries(tally_test_flags INTERFACE
+  rapidcheck rapidcheck_gtest GTest::gmock GTest::gtest GTest::gtest_main)
+tally_precompile(test HEADERS ${common_headers} gmock/gmock.h gtest/gtest.h rapidcheck.h
+  LIBRARIES tally_test_flags tally_core_proto)
+
+# tally_test_program(NAME PATH...) builds a program with the C++ tests in these files and folders.
 function(tally_test_program name)
-  add_executable(${name} ${ARGN} property_seed.cpp)
+  add_executable(${name})
+  tally_sources(${name} HEADERS test SOURCES ${ARGN} tests/property_seed.cpp)
   target_compile_definitions(${name} PRIVATE TALLY_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
   target_link_libraries(${name} PRIVATE
-    tally_flags tally_sim tally_net tally_commit CLI11::CLI11
-    rapidcheck rapidcheck_gtest GTest::gmock GTest::gtest GTest::gtest_main)
-  tally_precompile(${name} <gmock/gmock.h> <gtest/gtest.h> <rapidcheck.h>)
-  # The tests are numerous and large, so they are compiled with -O0, which saves compile time. The
-  # tests themselves need not be fast.
-  target_compile_options(${name} PRIVATE $<$<CONFIG:Release>:-O0>)
-  if(TALLY_SANITIZE MATCHES undefined)
-    target_compile_options(${name} PRIVATE -fno-sanitize=alignment,object-size,vptr)
-  endif()
+    tally_sim tally_net tally_commit CLI11::CLI11 tally_test_flags)
+  tally_link_hot_first(${name} tally_core tally_storage tally_sim)
   if(TALLY_SANITIZE)
     # In sanitizer builds, programs start slowly. If each test had its own process, starting the
     # processes would take longer than the tests.
@@ -48,10 +52,8 @@ function(tally_test_program name)
   endif()
 endfunction()
 
-file(GLOB sources CONFIGURE_DEPENDS core/*.cpp storage/*.cpp net/*.cpp)
-tally_test_program(tally_tests ${sources} fuzz_corpus_test.cpp)
-file(GLOB sources CONFIGURE_DEPENDS sim/*.cpp checker/*.cpp)
-tally_test_program(sim_tests ${sources})
+tally_test_program(tally_tests tests/core tests/storage tests/net tests/fuzz_corpus_test.cpp)
+tally_test_program(sim_tests tests/sim tests/checker)
 target_link_libraries(sim_tests PRIVATE tally_simulator tally_sim_server)
 
 # Builds two more versions of tallysim, each with a patched sim/world/world.cpp. In the first, event
@@ -69,6 +71,8 @@ function(tally_patched_sim name patch)
     VERBATIM)
   add_executable(${name} $<TARGET_OBJECTS:tallysim> ${patched})
   target_link_libraries(${name} PRIVATE tally_flags tally_simulator tally_sim_server)
+  tally_use_headers(${name} sim)
+  tally_compile_cold(${patched})
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
 endfunction()
 tally_patched_sim(tallysim_disturbed sim/one-byte.patch)

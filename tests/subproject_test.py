@@ -48,7 +48,7 @@ class Subproject(unittest.TestCase):
                 self.assertRegex(entry["command"], r"-isystem \S+/include ")
         self.assertIn("Total Tests: 0", run("ctest", "--test-dir", self.build, "-N"))
         self.assertNotRegex(run("ninja", "-C", self.build, "-t", "commands", "all"),
-                            r"tallyctl\.cpp|tallyd\.cpp|c_interface\.cpp")
+                            r"tallyctl\.dir|tallyd\.dir|c_interface\.cpp")
         run("cmake", "--install", self.build, "--prefix", self.home / "prefix")
         self.assertFalse((self.home / "prefix").exists())
 

@@ -1,5 +1,7 @@
 // What a leader does: it takes proposals, sends entries to its followers, decides what is
 // committed, and confirms reads (thesis §3.5, §3.6.2, §6.2, §6.4, §10.2.1).
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <tuple>
 #include <utility>

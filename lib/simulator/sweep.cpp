@@ -1,6 +1,7 @@
 #include "lib/simulator/sweep.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <poll.h>
 #include <sys/mman.h>
 #include <sys/stat.h>

@@ -10,6 +10,9 @@
 
 #include "core/check.h"
 
+// glibc has this function from 2.35 on. With an older one, its address is null.
+extern "C" [[gnu::weak]] int epoll_pwait2(int, epoll_event*, int, const timespec*, const sigset_t*);
+
 namespace tally {
 namespace {
 
@@ -67,7 +70,7 @@ int Loop::wait(Duration time) {
                          .tv_nsec = (time % std::chrono::seconds(1)).count()};
   const timespec* limit = time == Duration::max() ? nullptr : &timeout;
   const int size = static_cast<int>(events_.size());
-  if (has_pwait2_) {
+  if (has_pwait2_ && epoll_pwait2 != nullptr) {
     const int count = epoll_pwait2(epoll_, events_.data(), size, limit, nullptr);
     // Linux has this call from 5.11 on. Containers may deny calls that they do not know.
     has_pwait2_ = count >= 0 || (errno != ENOSYS && errno != EPERM);

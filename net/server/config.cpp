@@ -4,7 +4,6 @@
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/descriptor.pb.h>
 #include <google/protobuf/dynamic_message.h>
-#include <google/protobuf/io/tokenizer.h>
 #include <google/protobuf/text_format.h>
 
 #include <algorithm>
@@ -14,6 +13,7 @@
 #include <type_traits>
 
 #include "core/check.h"
+#include "core/proto_errors.h"
 #include "core/proto_text.h"
 #include "core/raft/raft.h"
 #include "core/text.h"
@@ -387,12 +387,12 @@ std::string name_before(std::string_view text, int line, int column) {
 
 // Receives the errors of the protobuf parser. Stores only the first error, because later ones are
 // often consequences of it, and adds the name of the option that has caused the error.
-class FirstErrorCollector final : public google::protobuf::io::ErrorCollector {
+class FirstErrorCollector final : public ProtoErrors {
  public:
   FirstErrorCollector(const std::string& path, const std::string& content)
       : path_(path), content_(content) {}
 
-  void AddError(int line, int column, const std::string& message) override {
+  void on_error(int line, int column, const std::string& message) override {
     if (!text.empty()) return;
     text = fmt::format("{}:{}:{}: {}", path_, line + 1, column + 1, explain(line, column, message));
   }

@@ -1,5 +1,7 @@
 #include "net/server/server.h"
 
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <chrono>
 #include <utility>

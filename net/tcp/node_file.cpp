@@ -1,7 +1,6 @@
 #include "net/tcp/node_file.h"
 
 #include <fmt/ranges.h>
-#include <google/protobuf/io/tokenizer.h>
 #include <google/protobuf/text_format.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
@@ -17,6 +16,7 @@
 
 #include "core/check.h"
 #include "core/little_endian.h"
+#include "core/proto_errors.h"
 #include "net/tcp/frame.h"
 
 namespace tally {
@@ -50,12 +50,6 @@ std::string random_key(Platform& platform) {
   return key;
 }
 
-// Ignores the error messages of the protobuf parser, because load() has its own error message.
-class SilentErrorCollector final : public google::protobuf::io::ErrorCollector {
- public:
-  void AddError(int /*line*/, int /*column*/, const std::string& /*message*/) override {}
-};
-
 std::string checksum_line(std::string_view text) {
   return fmt::format("{}{:016x}\n", kChecksumPrefix, XXH3_64bits(text.data(), text.size()));
 }
@@ -82,7 +76,7 @@ std::string NodeFile::load(Platform& platform, const std::string& directory) {
   if (file.status == FileContent::Status::kNotFound) return {};
   if (file.status != FileContent::Status::kOk) return fmt::format("{}: {}", path, file.error);
   const std::string& text = file.bytes;
-  SilentErrorCollector errors;
+  ProtoErrors errors;  // ignored, because this function has its own message
   google::protobuf::TextFormat::Parser parser;
   parser.RecordErrorsTo(&errors);
   // Accept unknown fields, which a file in a newer format may contain. The check below can then

@@ -187,7 +187,7 @@ void draw_faults(const ParamDrawer& drawer, int64_t election_ms, int64_t nodes,
                     (traits.group == FaultGroup::kSlow && slow) ||
                     (traits.group == FaultGroup::kDisk && disk);
     const FieldDescriptor* field = descriptor->FindFieldByNumber(kind + 2);
-    const std::string path = "faults." + field->name();
+    const std::string path = "faults." + std::string(field->name());
     const bool drawn = on && nodes >= traits.nodes_min;
     reflection->SetInt64(&faults, field, drawn ? drawer.one_of(path, {0, 1, 1, 4}) : 0);
   }
@@ -322,7 +322,7 @@ std::string ranges_error(const ProtoMessage& message, const std::string& prefix)
   const auto* descriptor = message.GetDescriptor();
   for (int i = 0; i < descriptor->field_count(); ++i) {
     const FieldDescriptor& field = *descriptor->field(i);
-    const std::string path = prefix + field.name();
+    const std::string path = prefix + std::string(field.name());
     const std::string error =
         field.cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE
             ? ranges_error(message.GetReflection()->GetMessage(message, &field), path + ".")

@@ -110,7 +110,7 @@ std::string unused_field(const Fault& fault) {
   std::vector<const google::protobuf::FieldDescriptor*> fields;
   reflection.ListFields(fault, &fields);
   for (const auto* field : fields) {
-    const std::string& name = field->name();
+    const std::string name(field->name());
     const bool for_all = std::find(std::begin(kCommonFields), std::end(kCommonFields), name) !=
                          std::end(kCommonFields);
     if (for_all || has_field(fault.kind(), name)) continue;

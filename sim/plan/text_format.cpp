@@ -3,11 +3,11 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include <google/protobuf/descriptor.h>
-#include <google/protobuf/io/tokenizer.h>
 
 #include <charconv>
 #include <vector>
 
+#include "core/proto_errors.h"
 #include "core/text.h"
 
 namespace tally::sim {
@@ -37,7 +37,7 @@ std::string plain_error(const std::string& message) {
   const size_t begin = type_end + kBeforeField.size();
   const std::string field = message.substr(begin, message.find('"', begin) - begin);
   std::vector<std::string> names;
-  for (int i = 0; i < type->field_count(); ++i) names.push_back(type->field(i)->name());
+  for (int i = 0; i < type->field_count(); ++i) names.emplace_back(type->field(i)->name());
   const std::string closest = closest_word(field, names);
   return fmt::format("there is no field '{}' here. {}", field,
                      closest.empty() ? fmt::format("Use one of these: {}", fmt::join(names, ", "))
@@ -47,17 +47,17 @@ std::string plain_error(const std::string& message) {
 // Stores the first error that protobuf's parser reports, as a message with the file name, line and
 // column. Protobuf counts lines and columns from 0, but the message counts them from 1. If
 // `warnings_are_errors` is true, warnings are treated as errors.
-class FirstError final : public google::protobuf::io::ErrorCollector {
+class FirstError final : public ProtoErrors {
  public:
   FirstError(std::string_view name, bool warnings_are_errors)
       : name_(name), warnings_are_errors_(warnings_are_errors) {}
-  void AddError(int line, int column, const std::string& message) override {
+  void on_error(int line, int column, const std::string& message) override {
     if (!text_.empty()) return;
     text_ = line < 0 ? fmt::format("{}: {}", name_, plain_error(message))
                      : location_text(name_, line, column) + plain_error(message);
   }
-  void AddWarning(int line, int column, const std::string& message) override {
-    if (warnings_are_errors_) AddError(line, column, message);
+  void on_warning(int line, int column, const std::string& message) override {
+    if (warnings_are_errors_) on_error(line, column, message);
   }
   const std::string& text() const { return text_; }
 

@@ -1,6 +1,7 @@
 #include "sim/replay/scenario.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <map>

@@ -1,6 +1,7 @@
 #include "sim/server/administrator.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <set>
 #include <utility>

@@ -1,6 +1,7 @@
 #include "sim/server/growth_drill.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <string>

@@ -1,6 +1,7 @@
 #include "sim/server/redis_client.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <utility>

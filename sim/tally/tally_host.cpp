@@ -1,5 +1,7 @@
 #include "sim/tally/tally_host.h"
 
+#include <fmt/ranges.h>
+
 #include <utility>
 
 #include "core/draw.h"

@@ -1,6 +1,7 @@
 #include "tests/core/raft_harness.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <stdexcept>

@@ -16,6 +16,7 @@
 // environment variable TALLY_REWRITE to 1, or use --rewrite: the tests then write the new events
 // into the files. Review the changes in these files as carefully as changes in the code.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>

@@ -108,10 +108,11 @@ def run(command, **options):
                           stderr=subprocess.STDOUT, text=True, **options)
 
 
-def build_tallysim(commit, jobs):
+def build_tallysim(commit, jobs, apart=()):
+    """The files in `apart` are compiled by themselves, so that changing them costs little."""
     environment = dict(os.environ, CCACHE_BASEDIR=str(TREE), CCACHE_ABSSTDERR="1")
     for command in (["cmake", "--preset", "release", "-DTALLY_TESTS=OFF",
-                     f"-DTALLY_COMMIT={commit}"],
+                     f"-DTALLY_COMMIT={commit}", f"-DTALLY_APART={';'.join(sorted(apart))}"],
                     ["ninja", "-C", str(BUILD), "-j", str(jobs), "--quiet", "tallysim"]):
         done = run(command, cwd=TREE, env=environment)
         if done.returncode != 0:
@@ -119,13 +120,15 @@ def build_tallysim(commit, jobs):
     return BUILD / "bin" / "tallysim"
 
 
+def files_of(patch):
+    return set(re.findall(r"(?m)^(?:---|\+\+\+) [ab]/(\S+)", patch.read_text(encoding="utf-8")))
+
+
 @contextlib.contextmanager
 def planted(patch):
     """Keeps the patch applied to the copied tree for the duration of a `with` block."""
-    text = patch.read_text(encoding="utf-8")
-    names = {match.group(1) for match in re.finditer(r"^(?:---|\+\+\+) [ab]/(\S+)", text, re.M)}
     before = {TREE / name: (TREE / name).read_bytes() if (TREE / name).exists() else None
-              for name in sorted(names)}
+              for name in sorted(files_of(patch))}
     command = ["patch", "-p1", "--batch", "--forward", "--fuzz=1", "--no-backup-if-mismatch",
                "--reject-file=-", "--directory", str(TREE), "--input", str(patch)]
     trial = run(command + ["--dry-run"])
@@ -165,7 +168,7 @@ def program_with(bug, arguments):
     if program.exists() and built_from.exists() and built_from.read_text() == wanted:
         return program
     with planted(bug.patch):
-        built = build_tallysim(f"planted-{bug.name}", arguments.jobs)
+        built = build_tallysim(f"planted-{bug.name}", arguments.jobs, arguments.apart)
     program.parent.mkdir(parents=True, exist_ok=True)
     built_from.unlink(missing_ok=True)
     program.unlink(missing_ok=True)
@@ -458,8 +461,11 @@ def main():
         fcntl.flock(lock, fcntl.LOCK_EX)
         copy_tree()
         arguments.source = source_hash()
+        # Taking a file out of its unit pays only if several bugs change it.
+        files = [file for name in arguments.names for file in files_of(BUGS / f"{name}.patch")]
+        arguments.apart = {file for file in files if files.count(file) > 1}
         try:
-            build_tallysim("planted-none", arguments.jobs)
+            build_tallysim("planted-none", arguments.jobs, arguments.apart)
         except Failed as failed:
             say(f"bugs: the copy without any bug {failed}")
             return 3

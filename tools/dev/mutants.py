@@ -59,9 +59,10 @@ def read_list():
 
 
 def build(jobs):
+    apart = ";".join(sorted({str(mutant.file) for mutant in read_list()}))
     environment = dict(os.environ, CCACHE_BASEDIR=str(bugs.TREE), CCACHE_ABSSTDERR="1")
     for command in (["cmake", "--preset", "release", "-DTALLY_TESTS=ON",
-                     "-DTALLY_COMMIT=planted-defect"],
+                     "-DTALLY_COMMIT=planted-defect", f"-DTALLY_APART={apart}"],
                     ["ninja", "-C", str(bugs.BUILD), "-j", str(jobs), "--quiet", "sim_tests"]):
         done = bugs.run(command, cwd=bugs.TREE, env=environment)
         if done.returncode != 0:

@@ -76,7 +76,7 @@ def program_with(mutants: list[Mutant], source: str, jobs: int) -> pathlib.Path:
     with open(bugs.TREE / "CMakeLists.txt", "a", encoding="utf-8") as cmake:
         # The compiler rightly warns about what some mutants do.
         cmake.write(f"set_property(SOURCE {' '.join(files)} APPEND PROPERTY COMPILE_OPTIONS -w)\n")
-    built = bugs.build_tallysim("mutants", jobs)
+    built = bugs.build_tallysim("mutants", jobs, files)
     program.parent.mkdir(exist_ok=True)
     contents.unlink(missing_ok=True)
     program.unlink(missing_ok=True)
