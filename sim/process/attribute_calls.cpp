@@ -1,0 +1,160 @@
+// The calls that read and change the attributes of files. A file has one time, and a power loss
+// undoes no change of it or of the mode.
+#include <linux/magic.h>
+#include <sys/statfs.h>
+#include <unistd.h>
+
+#include "sim/process/calls.h"
+
+namespace tally::sim::os {
+namespace {
+
+struct stat attributes_of(const Call& call, int directory, Text path, int flags) {
+  struct stat facts {};
+  facts.st_blksize = kPageBytes;
+  facts.st_uid = facts.st_gid = kUserId;
+  facts.st_nlink = 1;
+  if (path.empty() && (flags & AT_EMPTY_PATH) && directory != AT_FDCWD &&
+      !call.file(directory)->inode) {
+    facts.st_mode = call.file(directory)->type() | 0600;
+    facts.st_ino = static_cast<ino_t>(directory) + 1;
+    return facts;
+  }
+  const InodePtr inode = call.existing(directory, path, flags);
+  facts.st_dev = static_cast<dev_t>(inode->place);
+  facts.st_ino = inode->number;
+  facts.st_mode = inode->mode;
+  // A link in /proc/self/fd can lead to what has no inode.
+  if (inode->is_link() && !path.empty() && (flags & AT_SYMLINK_NOFOLLOW) == 0) {
+    facts.st_mode = inode->open(O_PATH)->type() | 0600;
+  }
+  facts.st_nlink = inode->link_count;
+  if (!inode->real_path.empty() && inode->real_mount.empty()) facts.st_uid = facts.st_gid = 0;
+  facts.st_size = static_cast<off_t>(inode->is_directory() ? kPageBytes
+                                     : inode->is_link()    ? inode->target.size()
+                                                           : inode->size);
+  facts.st_blocks = (facts.st_size + 4095) / 4096 * 8;
+  facts.st_atim = facts.st_mtim = facts.st_ctim = to_timespec(inode->modified_ns);
+  return facts;
+}
+
+int sys_fstatat(const Call& call, int directory, Text path, Address out, int flags) {
+  call.task.put(out, attributes_of(call, directory, path, flags));
+  return 0;
+}
+
+int sys_statx(const Call& call, int directory, Text path, int flags, uint32_t, Address out) {
+  require(out != 0, EFAULT);
+  const struct stat from = attributes_of(call, directory, path, flags);
+  struct statx facts {};
+  facts.stx_mask = STATX_BASIC_STATS;
+  facts.stx_blksize = kPageBytes;
+  facts.stx_nlink = static_cast<uint32_t>(from.st_nlink);
+  facts.stx_uid = facts.stx_gid = from.st_uid;
+  facts.stx_mode = static_cast<uint16_t>(from.st_mode);
+  facts.stx_ino = from.st_ino;
+  facts.stx_size = static_cast<uint64_t>(from.st_size);
+  facts.stx_blocks = static_cast<uint64_t>(from.st_blocks);
+  facts.stx_mtime.tv_sec = from.st_mtim.tv_sec;
+  facts.stx_mtime.tv_nsec = static_cast<uint32_t>(from.st_mtim.tv_nsec);
+  facts.stx_atime = facts.stx_ctime = facts.stx_mtime;
+  facts.stx_dev_minor = static_cast<uint32_t>(from.st_dev);
+  call.task.put(out, facts);
+  return 0;
+}
+
+int64_t give_file_system(const Call& call, const InodePtr& inode, Address out) {
+  struct statfs facts {};
+  facts.f_type = !inode                                  ? PIPEFS_MAGIC
+                 : inode->place == Inode::Place::kMemory ? TMPFS_MAGIC
+                                                         : EXT4_SUPER_MAGIC;
+  facts.f_bsize = facts.f_frsize = kPageBytes;
+  facts.f_blocks = Volume::kBytes / kPageBytes;
+  facts.f_bfree = facts.f_bavail = inode ? call.kernel.volume.free_bytes(*inode) / kPageBytes : 0;
+  facts.f_files = facts.f_ffree = 1 << 20;
+  facts.f_namelen = 255;
+  facts.f_flags = 0x20;  // "the flags are valid"
+  return call.give(out, facts);
+}
+
+int sys_faccessat2(const Call& call, int directory, Text path, mode_t wanted, int flags) {
+  const InodePtr inode = call.existing(directory, path, flags);
+  require((wanted & W_OK) == 0 || inode->place != Inode::Place::kReadOnly || inode->open, EROFS);
+  return (inode->mode >> 6 & wanted) == wanted ? 0 : -EACCES;
+}
+
+InodePtr changeable(const Call& call, int directory, Text path, int flags) {
+  InodePtr inode = call.existing(directory, path, flags);
+  require(inode->place != Inode::Place::kReadOnly, EROFS);
+  return inode;
+}
+
+int change_mode(const Call& call, int directory, Text path, mode_t mode, int flags) {
+  const InodePtr inode = changeable(call, directory, path, flags);
+  inode->mode = (inode->mode & S_IFMT) | (mode & 07777);
+  return 0;
+}
+
+int sys_fchownat(const Call& call, int directory, Text path, uint32_t user, uint32_t group,
+                 int flags) {
+  changeable(call, directory, path, flags);
+  for (const uint32_t id : {user, group}) require(id == kUserId || id == ~0U, EPERM);
+  return 0;
+}
+
+int sys_utimensat(const Call& call, int directory, Text path, Address times, int flags) {
+  const InodePtr inode = changeable(call, directory, path, flags | AT_EMPTY_PATH);
+  const auto time =
+      times == 0 ? timespec{0, UTIME_NOW} : call.task.get<timespec>(times + sizeof(timespec));
+  if (time.tv_nsec == UTIME_OMIT) return 0;
+  inode->modified_ns = time.tv_nsec == UTIME_NOW ? call.kernel.wall_ns() : to_ns(time);
+  return 0;
+}
+
+}  // namespace
+
+void add_attribute_calls(CallTable& table) {
+  table.add("newfstatat", sys_fstatat);
+  table.add("statx", sys_statx);
+  table.add("stat", [](const Call& call, Text path, Address out) {
+    return sys_fstatat(call, AT_FDCWD, path, out, 0);
+  });
+  table.add("lstat", [](const Call& call, Text path, Address out) {
+    return sys_fstatat(call, AT_FDCWD, path, out, AT_SYMLINK_NOFOLLOW);
+  });
+  table.add("fstat", [](const Call& call, int number, Address out) {
+    return sys_fstatat(call, number, "", out, AT_EMPTY_PATH);
+  });
+  table.add("statfs", [](const Call& call, Text path, Address out) {
+    return give_file_system(call, call.existing(AT_FDCWD, path, 0), out);
+  });
+  table.add("fstatfs", [](const Call& call, int number, Address out) {
+    return give_file_system(call, call.file(number)->inode, out);
+  });
+  table.add("faccessat2", sys_faccessat2);
+  table.add("faccessat", [](const Call& call, int directory, Text path, mode_t wanted) {
+    return sys_faccessat2(call, directory, path, wanted, 0);
+  });
+  table.add("access", [](const Call& call, Text path, mode_t wanted) {
+    return sys_faccessat2(call, AT_FDCWD, path, wanted, 0);
+  });
+  table.add("fchmodat", [](const Call& call, int directory, Text path, mode_t mode) {
+    return change_mode(call, directory, path, mode, 0);
+  });
+  table.add("chmod", [](const Call& call, Text path, mode_t mode) {
+    return change_mode(call, AT_FDCWD, path, mode, 0);
+  });
+  table.add("fchmod", [](const Call& call, int number, mode_t mode) {
+    return call.file(number)->inode ? change_mode(call, number, "", mode, AT_EMPTY_PATH) : 0;
+  });
+  table.add("fchownat", sys_fchownat);
+  table.add("chown lchown", [](const Call& call, Text path, uint32_t user, uint32_t group) {
+    return sys_fchownat(call, AT_FDCWD, path, user, group, AT_SYMLINK_NOFOLLOW);
+  });
+  table.add("fchown", [](const Call& call, int number, uint32_t user, uint32_t group) {
+    return sys_fchownat(call, number, "", user, group, AT_EMPTY_PATH);
+  });
+  table.add("utimensat", sys_utimensat);
+}
+
+}  // namespace tally::sim::os

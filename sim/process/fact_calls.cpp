@@ -1,0 +1,113 @@
+// The calls that ask about the machine and its only user, and those that it refuses.
+#include <linux/capability.h>
+#include <linux/membarrier.h>
+#include <sched.h>
+#include <sys/sysinfo.h>
+#include <sys/utsname.h>
+
+#include <cstring>
+
+#include "sim/process/calls.h"
+
+namespace tally::sim::os {
+namespace {
+
+int64_t sys_uname(const Call& call, Address out) {
+  utsname names{"Linux", "", "", "#1 SMP", "x86_64", "(none)"};
+  call.kernel.host_name().copy(names.nodename, sizeof names.nodename - 1);
+  kKernelRelease.copy(names.release, sizeof names.release - 1);
+  return call.give(out, names);
+}
+
+int64_t sys_sysinfo(const Call& call, Address out) {
+  struct sysinfo facts;
+  std::memset(&facts, 0, sizeof facts);
+  facts.uptime = call.kernel.now_ns() / kSecondNs;
+  facts.totalram = kMemoryBytes;
+  facts.freeram = kMemoryBytes / 4 * 3;
+  facts.procs = static_cast<uint16_t>(call.kernel.threads.size());
+  facts.mem_unit = 1;
+  return call.give(out, facts);
+}
+
+int sys_sched_getaffinity(const Call& call, int, size_t size, Address out) {
+  require(size >= 8, EINVAL);
+  call.give(out, ~uint64_t{0} >> (64 - call.kernel.options.processor_count));
+  return 8;
+}
+
+int sys_capget(const Call& call, Address header, Address out) {
+  if (call.task.get<uint32_t>(header) != _LINUX_CAPABILITY_VERSION_3) {
+    call.give<uint32_t>(header, _LINUX_CAPABILITY_VERSION_3);
+    return out == 0 ? 0 : -EINVAL;
+  }
+  call.give(out, std::array<uint32_t, 6>{});
+  return 0;
+}
+
+template <class... Ids>
+int keep_user(const Call&, Ids... ids) {
+  return ((ids == kUserId || ids == ~0U) && ...) ? 0 : -EPERM;
+}
+
+}  // namespace
+
+void add_fact_calls(CallTable& table) {
+  table.add("uname", sys_uname);
+  table.add("sysinfo", sys_sysinfo);
+  table.add("getrandom", [](const Call& call, Address out, size_t count) {
+    return Buffers(out, count)
+        .scatter(call, call.kernel.random_bytes(std::min<size_t>(count, 1 << 25)));
+  });
+
+  table.add("getuid geteuid getgid getegid setfsuid setfsgid", [](const Call&) { return kUserId; });
+  table.add("getresuid getresgid",
+            [](const Call& call, Address real, Address effective, Address saved) {
+              for (const Address out : {real, effective, saved}) call.give(out, kUserId);
+              return 0;
+            });
+  table.add("setuid setgid", keep_user<uint32_t>);
+  table.add("setreuid setregid", keep_user<uint32_t, uint32_t>);
+  table.add("setresuid setresgid", keep_user<uint32_t, uint32_t, uint32_t>);
+  table.add("capget", sys_capget);
+
+  table.add("sched_getaffinity", sys_sched_getaffinity);
+  table.add("getcpu", [](const Call& call, Address processor, Address node) {
+    call.give(node, 0);
+    return call.give(processor, 0);
+  });
+  table.add("sched_getparam", [](const Call& call, int, Address out) { return call.give(out, 0); });
+  table.add("sched_get_priority_min", [](const Call&, int policy) {
+    return policy == SCHED_FIFO || policy == SCHED_RR ? 1 : 0;
+  });
+  table.add("sched_get_priority_max", [](const Call&, int policy) {
+    return policy == SCHED_FIFO || policy == SCHED_RR ? 99 : 0;
+  });
+  table.add("getpriority", [](const Call&) { return 20; });
+  // Only one thread runs at a time, so every call is a barrier.
+  table.add("membarrier",
+            [](const Call&, int command) { return command == MEMBARRIER_CMD_QUERY ? 0x7f : 0; });
+  // The seed alone decides who runs, and nothing is swapped.
+  table.add(
+      "getgroups sched_getscheduler sched_setscheduler sched_setparam sched_setaffinity "
+      "setpriority ioprio_get ioprio_set mlock mlock2 munlock mlockall munlockall",
+      [](const Call&) { return 0; });
+
+  // Real machines give these answers too, so they are no lacks. First, what needs root.
+  table.add(
+      "setgroups capset chroot mount umount2 unshare setns sethostname settimeofday "
+      "clock_settime reboot bpf perf_event_open userfaultfd ptrace",
+      [](const Call&) { return -EPERM; });
+  // Older or smaller kernels do not have these, so programs can do without.
+  table.add(
+      "rseq clone3 io_uring_setup io_setup openat2 fchmodat2 pidfd_open seccomp "
+      "landlock_create_ruleset pkey_alloc get_mempolicy set_mempolicy mbind "
+      "copy_file_range name_to_handle_at",
+      [](const Call&) { return -ENOSYS; });
+  table.add(
+      "getxattr lgetxattr fgetxattr setxattr lsetxattr fsetxattr listxattr llistxattr "
+      "flistxattr removexattr lremovexattr fremovexattr",
+      [](const Call&) { return -ENOTSUP; });
+}
+
+}  // namespace tally::sim::os

@@ -1,0 +1,373 @@
+#include "sim/process/file_tree.h"
+
+#include <dirent.h>
+#include <unistd.h>
+
+#include <climits>
+#include <cstdlib>
+
+#include "sim/process/kernel.h"
+
+namespace tally::sim::os {
+namespace {
+
+// The time of all read-only files whose real time stays hidden: 2020-01-01.
+constexpr int64_t kFixedTimeNs = 1'577'836'800 * kSecondNs;
+constexpr const char* kMemoryDirectories[] = {"/tmp", "/var/tmp", "/run", "/dev/shm"};
+
+std::string resolved_real_path(const std::string& path) {
+  char resolved[PATH_MAX];
+  return realpath(path.c_str(), resolved) != nullptr ? resolved : "";
+}
+
+// Returns false if a link in a mounted folder would lead elsewhere in the simulated tree.
+bool link_keeps_meaning(const std::string& target, const std::string& resolved,
+                        const std::string& mount) {
+  if (mount.empty() || resolved.empty()) return true;
+  if (!target.starts_with('/')) return resolved.starts_with(mount + "/");
+  for (const char* hidden : kMemoryDirectories) {
+    if (target.starts_with(hidden)) return false;
+  }
+  return !target.starts_with("/data/");
+}
+
+uint64_t hash_real_file(const std::string& path) {
+  const RealFd file(open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  struct stat facts {};
+  if (fstat(file.get(), &facts) != 0) return 0;
+  static std::map<std::string, uint64_t> known;
+  const auto [place, is_new] = known.try_emplace(
+      fmt::format("{} {} {} {}", path, facts.st_size, facts.st_ctim.tv_sec, facts.st_ctim.tv_nsec));
+  constexpr uint64_t kPieceBytes = 65536;
+  for (uint64_t at = 0; is_new && at < static_cast<uint64_t>(facts.st_size); at += kPieceBytes) {
+    place->second = hash_bytes(file.read(at, kPieceBytes), place->second);
+  }
+  return place->second;
+}
+
+}  // namespace
+
+std::string Inode::path() const {
+  std::string whole = "/" + name;
+  for (InodePtr up = parent.lock(); up && !up->name.empty(); up = up->parent.lock()) {
+    whole.insert(0, "/" + up->name);
+  }
+  return whole;
+}
+
+void for_each_page(const RealFd& file, const std::function<void(uint64_t, std::string_view)>& use) {
+  for (off_t at = 0; (at = lseek(file.get(), at, SEEK_DATA)) >= 0; at += off_t{kPageBytes}) {
+    use(static_cast<uint64_t>(at), file.read(static_cast<uint64_t>(at), kPageBytes));
+  }
+}
+
+// ---- Setting up
+
+void FileTree::format_disk() {
+  data_ = make(Inode::Place::kDisk, S_IFDIR | 0700);
+  boot();
+  kernel_.volume.prepare([&] { add_given_files(true); });
+}
+
+void FileTree::boot() {
+  root_ = make(Inode::Place::kReadOnly, S_IFDIR | 0755);
+  root_->real_path = "/.";
+  root_->link_count = 1;
+  set_entry({root_, "data", nullptr}, data_);
+  add_system_files(kernel_);
+  for (const char* path : kMemoryDirectories) {
+    add(path, S_IFDIR | 01777)->place = Inode::Place::kMemory;
+  }
+  for (const auto& [path, real_path] : kernel_.options.mounts) {
+    const Found at = make_way(path);
+    const std::string resolved = resolved_real_path(real_path);
+    add_real(at.directory, at.name, resolved, resolved);
+  }
+  add_given_files(false);
+}
+
+void FileTree::add_given_files(bool is_for_disk) {
+  for (const auto& [path, text] : kernel_.options.files) {
+    if (path.starts_with("/data/") != is_for_disk) continue;
+    const Found at = make_way(path);
+    const mode_t mode = S_IFREG | (text.starts_with("#!") ? 0700 : 0600);
+    if (at.directory->place != Inode::Place::kReadOnly) {
+      write(create(at, mode), 0, text);
+      continue;
+    }
+    const InodePtr file = add(at.directory, at.name, mode | (mode & 0500) >> 6);
+    file->size = text.size();
+    file->text = [copy = text] { return copy; };
+  }
+}
+
+// Makes the directories on the way to `path`.
+Found FileTree::make_way(const std::string& path) {
+  for (size_t end = 0; (end = path.find('/', end + 1)) != std::string::npos;) {
+    const Found at = find(root_, path.substr(0, end));
+    if (at.inode) continue;
+    at.directory->place == Inode::Place::kReadOnly ? add(at.directory, at.name, S_IFDIR | 0755)
+                                                   : create(at, S_IFDIR | 0755);
+  }
+  return find(root_, path, false);
+}
+
+InodePtr FileTree::add(const std::string& path, mode_t mode) {
+  const Found at = make_way(path);
+  return add(at.directory, at.name, mode);
+}
+
+InodePtr FileTree::add(const InodePtr& directory, const std::string& name, mode_t mode) {
+  auto inode = std::make_shared<Inode>();
+  // This number does not depend on which other files exist, or were looked at before.
+  inode->number = hash_bytes(name, directory->number) >> 16;
+  inode->mode = mode;
+  inode->link_count = 1;
+  inode->modified_ns = kFixedTimeNs;
+  inode->parent = directory;
+  inode->name = name;
+  return directory->entries[name] = inode;
+}
+
+// Returns null for real devices, pipes and sockets, as for what does not exist.
+InodePtr FileTree::add_real(const InodePtr& directory, const std::string& name,
+                            const std::string& path, const std::string& mount) {
+  struct stat facts {};
+  if (lstat(path.c_str(), &facts) != 0) return nullptr;
+  std::string target;
+  if (S_ISLNK(facts.st_mode)) {
+    char text[PATH_MAX] = {};
+    if (readlink(path.c_str(), text, sizeof text - 1) < 0) return nullptr;
+    target = text;
+    const std::string resolved = mount.empty() ? "" : resolved_real_path(path);
+    if (!link_keeps_meaning(target, resolved, mount)) {
+      return add_real(directory, name, resolved, resolved);
+    }
+  } else if (!S_ISREG(facts.st_mode) && !S_ISDIR(facts.st_mode)) {
+    return nullptr;
+  }
+  InodePtr inode = add(directory, name, facts.st_mode & (S_IFMT | 0755));
+  inode->real_path = path;
+  inode->real_mount = mount;
+  inode->target = target;
+  inode->size = static_cast<uint64_t>(facts.st_size);
+  // Python and Java compare the times of installed files with those in their caches.
+  if (mount.empty() && inode->is_regular()) inode->modified_ns = facts.st_mtime * kSecondNs;
+  return inode;
+}
+
+// ---- Reading
+
+InodePtr FileTree::entry(const InodePtr& directory, const std::string& name) {
+  if (name == ".") return directory;
+  if (name == "..") return directory->parent.expired() ? directory : directory->parent.lock();
+  if (directory->refresh) directory->refresh(directory);
+  const auto known = directory->entries.find(name);
+  if (known != directory->entries.end()) return known->second;
+  if (directory->real_path.empty()) return nullptr;
+  return add_real(directory, name, directory->real_path + "/" + name, directory->real_mount);
+}
+
+Found FileTree::walk(InodePtr from, std::string_view path, bool follows, int& links_left) {
+  require(!path.empty(), ENOENT);
+  if (path.starts_with('/')) from = root_;
+  Found found{from, ".", from};
+  for (size_t begin = 0; (begin = path.find_first_not_of('/', begin)) != path.npos;) {
+    require(found.inode != nullptr, ENOENT);
+    require(found.inode->is_directory(), ENOTDIR);
+    const size_t end = std::min(path.find('/', begin), path.size());
+    require(end - begin <= NAME_MAX, ENAMETOOLONG);
+    found.directory = found.inode;
+    found.name = path.substr(begin, end - begin);
+    found.inode = entry(found.directory, found.name);
+    begin = end;
+    if (!found.inode || !found.inode->is_link() || (!follows && end == path.size())) continue;
+    require(--links_left >= 0, ELOOP);
+    if (!found.inode->open) {
+      found = walk(found.directory, std::string(found.inode->target), true, links_left);
+    } else if (const InodePtr opened = found.inode->open(O_PATH)->inode) {
+      found.inode = opened;  // a link in /proc/self/fd needs no name
+    }
+  }
+  found.ends_with_slash = path.ends_with('/');
+  require(!found.ends_with_slash || !found.inode || found.inode->is_directory(), ENOTDIR);
+  return found;
+}
+
+Found FileTree::find(InodePtr from, std::string_view path, bool follows) {
+  int links_left = 40;
+  return walk(std::move(from), path, follows, links_left);
+}
+
+InodePtr FileTree::existing(InodePtr from, std::string_view path, bool follows) {
+  InodePtr inode = find(std::move(from), path, follows).inode;
+  require(inode != nullptr, ENOENT);
+  return inode;
+}
+
+const std::map<std::string, InodePtr>& FileTree::list(const InodePtr& directory) {
+  if (directory->refresh) directory->refresh(directory);
+  if (directory->real_path.empty()) return directory->entries;
+  DIR* real = opendir(directory->real_path.c_str());
+  require(real != nullptr, errno);
+  while (const dirent* next = readdir(real)) entry(directory, next->d_name);
+  closedir(real);
+  uint64_t hash = 0;
+  for (const auto& each : directory->entries) hash = hash_bytes(each.first, hash);
+  real_listings_read_[directory == root_ ? "/" : directory->path() + "/"] = hash;
+  return directory->entries;
+}
+
+std::shared_ptr<RealFd> FileTree::content(const Inode& file) {
+  if (file.data) return file.data;
+  if (file.text) {
+    auto generated = std::make_shared<RealFd>(RealFd::in_memory());
+    generated->write(0, file.text());
+    return generated;
+  }
+  const int number = open(file.real_path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+  require(number >= 0 || errno == EMFILE, errno);
+  must(number, "open a file");
+  real_files_read_[file.path()] = file.real_path;
+  return std::make_shared<RealFd>(number);
+}
+
+std::map<std::string, uint64_t> FileTree::inputs() const {
+  std::map<std::string, uint64_t> all = real_listings_read_;
+  for (const auto& [path, real_path] : real_files_read_) all[path] = hash_real_file(real_path);
+  return all;
+}
+
+// ---- Changing
+
+InodePtr FileTree::make(Inode::Place place, mode_t mode) {
+  auto inode = std::make_shared<Inode>();
+  inode->number = ++inode_count_;
+  inode->mode = mode;
+  inode->place = place;
+  inode->modified_ns = kernel_.wall_ns();
+  if (inode->is_regular()) inode->data = std::make_shared<RealFd>(RealFd::in_memory());
+  return inode;
+}
+
+void FileTree::set_entry(const Found& at, const InodePtr& inode) {
+  at.directory->modified_ns = kernel_.wall_ns();
+  if (at.inode) --at.inode->link_count;
+  at.directory->entries.erase(at.name);
+  if (!inode) return;
+  at.directory->entries[at.name] = inode;
+  ++inode->link_count;
+  inode->parent = at.directory;
+  inode->name = at.name;
+}
+
+InodePtr FileTree::create(const Found& at, mode_t mode) {
+  InodePtr inode = make(at.directory->place, mode);
+  link(at, inode);
+  return inode;
+}
+
+void FileTree::link(const Found& at, const InodePtr& inode) {
+  require(!at.inode, EEXIST);
+  require(at.directory->link_count > 0, ENOENT);
+  kernel_.volume.begin_change(*at.directory);
+  require(inode->place == at.directory->place, EXDEV);
+  set_entry(at, inode);
+  kernel_.volume.record_names({{at.directory, at.name, inode}}, "the creation of " + inode->path(),
+                              nullptr);
+}
+
+void FileTree::remove(const Found& at) {
+  kernel_.volume.begin_change(*at.directory);
+  require(at.inode->place == at.directory->place, EBUSY);
+  require(at.inode->entries.empty(), ENOTEMPTY);
+  set_entry(at, nullptr);
+  kernel_.volume.record_names({{at.directory, at.name, nullptr}},
+                              fmt::format("the removal of {}/{}", at.directory->path(), at.name),
+                              nullptr);
+}
+
+void FileTree::rename(const Found& from, const Found& to, bool exchanges) {
+  require(from.directory->place == to.directory->place, EXDEV);
+  require(from.inode && (to.inode || !exchanges) && to.directory->link_count > 0, ENOENT);
+  for (const Found* at : {&from, &to}) {
+    const bool is_mounted = at->inode && at->inode->place != at->directory->place;
+    require(at->name != "." && at->name != ".." && !is_mounted, EBUSY);
+  }
+  if (from.inode == to.inode) return;
+  for (InodePtr up = to.directory; up; up = up->parent.lock()) require(up != from.inode, EINVAL);
+  for (InodePtr up = from.directory; up; up = up->parent.lock()) {
+    require(up != to.inode, exchanges ? EINVAL : ENOTEMPTY);
+  }
+  const bool replaces = to.inode && !exchanges;
+  if (replaces) {
+    require(from.inode->is_directory() == to.inode->is_directory(),
+            to.inode->is_directory() ? EISDIR : ENOTDIR);
+    require(to.inode->entries.empty(), ENOTEMPTY);
+  }
+  kernel_.volume.begin_change(*from.directory);
+  const InodePtr left = exchanges ? to.inode : nullptr;
+  set_entry(from, left);
+  set_entry(to, from.inode);
+  kernel_.volume.record_names(
+      {{from.directory, from.name, left}, {to.directory, to.name, from.inode}},
+      fmt::format("the renaming of {}/{} to {}", from.directory->path(), from.name,
+                  from.inode->path()),
+      replaces ? from.inode : nullptr);
+}
+
+size_t FileTree::write(const InodePtr& file, uint64_t offset, std::string_view bytes) {
+  if (bytes.empty()) return 0;
+  kernel_.volume.begin_change(*file);
+  if (offset + bytes.size() > file->size) {
+    const uint64_t end_max = file->size + kernel_.volume.free_bytes(*file);
+    require(offset < end_max, ENOSPC);
+    bytes = bytes.substr(0, end_max - offset);
+  }
+  file->data->write(offset, bytes);
+  file->size = std::max(file->size, offset + bytes.size());
+  file->modified_ns = kernel_.wall_ns();
+  kernel_.volume.record_write(file, offset, bytes);
+  return bytes.size();
+}
+
+void FileTree::resize(const InodePtr& file, uint64_t size) {
+  kernel_.volume.begin_change(*file);
+  file->modified_ns = kernel_.wall_ns();
+  if (size == file->size) return;
+  require(ftruncate(file->data->get(), static_cast<off_t>(size)) == 0, EFBIG);
+  file->size = size;
+  kernel_.volume.record_resize(file);
+}
+
+// ---- PlainFile
+
+PlainFile::PlainFile(FileTree& tree, int open_flags, const InodePtr& file)
+    : OpenFile(open_flags, file), tree_(tree) {
+  if (file->is_regular() && (flags & O_PATH) == 0) content = tree.content(*file);
+}
+
+std::string PlainFile::read_at(uint64_t at, size_t count_max) const {
+  require(content != nullptr, EISDIR);
+  if (!inode->text) count_max = std::min(count_max, inode->size - std::min(at, inode->size));
+  return content->read(at, count_max);
+}
+
+size_t PlainFile::write_at(uint64_t at, std::string_view bytes) {
+  return tree_.write(inode, (flags & O_APPEND) != 0 ? inode->size : at, bytes);
+}
+
+int64_t PlainFile::read(size_t count_max, std::string& out) {
+  const std::string bytes = read_at(offset, count_max);
+  out += bytes;
+  offset += bytes.size();
+  return std::ssize(bytes);
+}
+
+int64_t PlainFile::write(std::string_view bytes) {
+  const size_t count = write_at(offset, bytes);
+  offset = (flags & O_APPEND) != 0 ? inode->size : offset + count;
+  return static_cast<int64_t>(count);
+}
+
+}  // namespace tally::sim::os

@@ -1,0 +1,92 @@
+// FileTree is what the programs of a machine see below "/". It resolves all paths by itself. Real
+// files are only ever opened for reading, and writable ones exist only in memory.
+#pragma once
+
+#include "sim/process/inode.h"
+
+namespace tally::sim::os {
+
+struct Kernel;
+
+// Where a path leads.
+struct Found {
+  InodePtr directory;
+  std::string name;
+  InodePtr inode;  // null if `directory` has no such name
+  bool ends_with_slash = false;
+};
+
+class FileTree {
+ public:
+  explicit FileTree(Kernel& kernel) : kernel_(kernel) {}
+  // Makes /data as new, and boots.
+  void format_disk();
+  // Makes everything but /data as new.
+  void boot();
+
+  const InodePtr& root() const { return root_; }
+  const InodePtr& data_directory() const { return data_; }
+  // `follows` says what happens if the last part is a link. existing() throws ENOENT.
+  Found find(InodePtr from, std::string_view path, bool follows = true);
+  InodePtr existing(InodePtr from, std::string_view path, bool follows = true);
+  const std::map<std::string, InodePtr>& list(const InodePtr& directory);
+  // REQUIRES: the file is regular.
+  std::shared_ptr<RealFd> content(const Inode& file);
+  std::map<std::string, uint64_t> inputs() const;
+
+  // These make changes for programs, and tell the volume.
+  InodePtr make(Inode::Place place, mode_t mode);  // without a name
+  InodePtr create(const Found& at, mode_t mode);
+  void link(const Found& at, const InodePtr& inode);
+  void remove(const Found& at);
+  void rename(const Found& from, const Found& to, bool exchanges);
+  // Writes as much as there is room for, or throws ENOSPC.
+  size_t write(const InodePtr& file, uint64_t offset, std::string_view bytes);
+  void resize(const InodePtr& file, uint64_t size);
+
+  // These add a read-only entry, in place of any other. The second makes missing directories.
+  InodePtr add(const InodePtr& directory, const std::string& name, mode_t mode);
+  InodePtr add(const std::string& path, mode_t mode);
+
+ private:
+  Found walk(InodePtr from, std::string_view path, bool follows, int& links_left);
+  InodePtr entry(const InodePtr& directory, const std::string& name);
+  InodePtr add_real(const InodePtr& directory, const std::string& name, const std::string& path,
+                    const std::string& mount);
+  Found make_way(const std::string& path);
+  void add_given_files(bool is_for_disk);
+  void set_entry(const Found& at, const InodePtr& inode);
+
+  Kernel& kernel_;
+  InodePtr root_;
+  InodePtr data_;
+  uint64_t inode_count_ = 1;
+  std::map<std::string, std::string> real_files_read_;  // the real path for each simulated one
+  std::map<std::string, uint64_t> real_listings_read_;
+};
+
+// Adds /dev, /proc, /sys, and the files of /etc that describe the machine (system_files.cpp).
+void add_system_files(Kernel& kernel);
+
+// Calls `use(offset, bytes)` for each page that is no hole.
+void for_each_page(const RealFd& file, const std::function<void(uint64_t, std::string_view)>& use);
+
+// An open regular file or directory.
+class PlainFile final : public OpenFile {
+ public:
+  PlainFile(FileTree& tree, int open_flags, const InodePtr& file);
+  int64_t read(size_t count_max, std::string& out) override;
+  int64_t write(std::string_view bytes) override;
+  size_t readable_bytes() const override { return inode->size - std::min(offset, inode->size); }
+  std::string read_at(uint64_t at, size_t count_max) const;
+  size_t write_at(uint64_t at, std::string_view bytes);
+
+  std::shared_ptr<RealFd> content;
+  uint64_t offset = 0;
+  std::vector<std::pair<std::string, InodePtr>> listing;  // as it was when `offset` was last 0
+
+ private:
+  FileTree& tree_;
+};
+
+}  // namespace tally::sim::os

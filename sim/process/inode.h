@@ -1,0 +1,126 @@
+// The files of a machine, and open files of all kinds.
+#pragma once
+
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/stat.h>
+
+#include <cerrno>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "sim/process/tracee.h"
+
+namespace tally::sim::os {
+
+struct Inode;
+class OpenFile;
+using InodePtr = std::shared_ptr<Inode>;
+using FilePtr = std::shared_ptr<OpenFile>;
+
+inline constexpr uint32_t kUserId = 1000;  // also the id of the user's group
+
+// The content of a file with holes.
+struct SparseBytes {
+  void write(uint64_t offset, std::string_view bytes);
+  void resize(uint64_t new_size);
+
+  uint64_t size = 0;
+  std::map<uint64_t, std::string> pages;  // by offset
+};
+
+// What Volume knows of a file or directory.
+struct Stored {
+  struct Change {
+    uint64_t ordinal;  // among all changes of the volume
+    int64_t at_ns;
+    uint64_t offset;
+    std::string bytes;
+    uint64_t size_after;
+    bool is_resize;
+  };
+  SparseBytes durable;
+  std::map<std::string, InodePtr> durable_entries;
+  std::vector<Change> unsynced;
+  uint64_t last_journal_ordinal = 0;  // of the last change of a name or length
+  bool has_failed_sync = false;       // so the cache has data that the disk will never get
+  // Once a program has mapped the file for writing: its content after all recorded changes.
+  std::optional<SparseBytes> recorded;
+};
+
+struct FileLock {
+  const void* owner;  // a Process or an OpenFile
+  int pid;
+  bool is_flock;  // locks of flock() and of fcntl() do not see each other
+  bool is_exclusive;
+  int64_t begin, end;
+};
+
+struct Inode {
+  // Also the number of the device.
+  enum class Place : uint8_t { kReadOnly = 1, kMemory, kDisk };
+
+  bool is_directory() const { return S_ISDIR(mode); }
+  bool is_regular() const { return S_ISREG(mode); }
+  bool is_link() const { return S_ISLNK(mode); }
+  std::string path() const;
+
+  uint64_t number = 0;
+  mode_t mode = 0;
+  Place place = Place::kReadOnly;
+  uint32_t link_count = 0;
+  uint64_t size = 0;
+  int64_t modified_ns = 0;
+  std::weak_ptr<Inode> parent;  // with `name`: where it was last put
+  std::string name;
+
+  std::map<std::string, InodePtr> entries;       // those of a real directory are added when needed
+  std::string target;                            // of a link
+  std::shared_ptr<RealFd> data;                  // of a writable file; this plays the page cache
+  std::string real_path;                         // if the real computer has the content
+  std::string real_mount;                        // the mounted folder that it lies in, if any
+  std::weak_ptr<OpenFile> socket;                // that is bound to this name
+  std::function<void(const InodePtr&)> refresh;  // sets `entries` or `target` before each use
+  std::function<std::string()> text;             // generates the content
+  std::function<FilePtr(int flags)> open;        // for devices, pipes and /proc/self/fd
+  std::vector<FileLock> locks;
+  Stored stored;
+};
+
+// What a descriptor refers to. Nothing here waits: the functions return -EAGAIN instead.
+class OpenFile {
+ public:
+  explicit OpenFile(int open_flags, InodePtr file = nullptr)
+      : flags(open_flags), inode(std::move(file)) {}
+  virtual ~OpenFile() {
+    if (inode)
+      std::erase_if(inode->locks, [&](const FileLock& lock) { return lock.owner == this; });
+  }
+  OpenFile(const OpenFile&) = delete;
+
+  // These return a count of bytes, or a negative errno. `out` must be empty.
+  virtual int64_t read(size_t /*count_max*/, std::string& /*out*/) { return -EINVAL; }
+  virtual int64_t write(std::string_view /*bytes*/) { return -EINVAL; }
+  virtual size_t readable_bytes() const { return 0; }
+  // The bits of poll().
+  virtual uint32_t events() { return POLLIN | POLLOUT; }
+  // Grows whenever Linux would wake those who wait for `wanted`. For edge-triggered epoll.
+  virtual uint64_t edge_count(uint32_t /*wanted*/) { return 0; }
+  virtual mode_t type() const { return inode ? inode->mode & S_IFMT : 0; }
+
+  bool can_read() const { return (flags & O_ACCMODE) != O_WRONLY && (flags & O_PATH) == 0; }
+  bool can_write() const { return (flags & O_ACCMODE) != O_RDONLY && (flags & O_PATH) == 0; }
+  bool blocks() const { return (flags & O_NONBLOCK) == 0; }
+
+  int flags;
+  const InodePtr inode;  // may be null
+  // SO_RCVTIMEO and SO_SNDTIMEO, or 0.
+  int64_t read_timeout_ns = 0;
+  int64_t write_timeout_ns = 0;
+};
+
+}  // namespace tally::sim::os

@@ -1,0 +1,74 @@
+#include "sim/process/kernel.h"
+
+#include <sys/mman.h>
+
+#include "sim/process/socket.h"
+
+namespace tally::sim::os {
+
+Kernel::Kernel(MachineOptions given)
+    : options(std::move(given)), clock_file(RealFd::in_memory()), volume(*this), files(*this) {
+  // Each simulated file takes a descriptor of the simulator.
+  rlimit descriptors{};
+  getrlimit(RLIMIT_NOFILE, &descriptors);
+  descriptors.rlim_cur = std::min<rlim_t>(descriptors.rlim_max, 1 << 20);
+  setrlimit(RLIMIT_NOFILE, &descriptors);
+
+  clock_file.write(0, std::string(kPageBytes, '\0'));
+  void* page = mmap(nullptr, kPageBytes, PROT_READ | PROT_WRITE, MAP_SHARED, clock_file.get(), 0);
+  must(reinterpret_cast<long>(page), "map its clock");
+  clock = static_cast<ClockPage*>(page);
+  sockets = std::make_shared<Sockets>(*this);
+}
+
+Kernel::~Kernel() {
+  options.on_line = nullptr;  // its owner may be half destroyed
+  end_all();
+  munmap(clock, kPageBytes);
+}
+
+std::string Kernel::host_name() const {
+  return options.number < options.host_names.size() ? options.host_names[options.number]
+                                                    : "localhost";
+}
+
+std::string Kernel::random_bytes(size_t count) {
+  std::string bytes;
+  while (bytes.size() < count) bytes += bytes_of(draw(Stream::kRandomBytes, ++random_count));
+  bytes.resize(count);
+  return bytes;
+}
+
+std::shared_ptr<Timer> Kernel::make_timer() {
+  std::erase_if(timers, [](const auto& timer) { return timer.expired(); });
+  auto timer = std::make_shared<Timer>();
+  timers.push_back(timer);
+  return timer;
+}
+
+void Kernel::remark(const std::string& text) const {
+  if (options.on_remark) options.on_remark(text);
+}
+
+void Kernel::lack(const std::string& what, int error) {
+  if (++lacks[what] == 1) remark("the simulator lacks " + what);
+  throw Errno{error};
+}
+
+std::string excerpt(std::string_view bytes) {
+  std::string text = "\"";
+  for (const char byte : bytes) {
+    if (text.size() > 120) return text + "\"...";
+    const size_t special = std::string_view("\n\r\t\"\\\0", 6).find(byte);
+    if (special != std::string_view::npos) {
+      text += {'\\', "nrt\"\\0"[special]};
+    } else if (byte >= ' ' && byte <= '~') {
+      text += byte;
+    } else {
+      text += fmt::format("\\x{:02x}", static_cast<uint8_t>(byte));
+    }
+  }
+  return text + '"';
+}
+
+}  // namespace tally::sim::os

@@ -1,0 +1,222 @@
+// The state of a simulated machine: its threads, processes, timers and files.
+#pragma once
+
+#include <fmt/format.h>
+#include <sys/resource.h>
+
+#include <algorithm>
+
+#include "core/draw.h"
+#include "sim/plan/streams.h"
+#include "sim/process/file_tree.h"
+#include "sim/process/machine.h"
+#include "sim/process/processor.h"
+#include "sim/process/runtime.h"
+#include "sim/process/volume.h"
+
+namespace tally::sim::os {
+
+class Sockets;
+struct Queue;
+
+inline constexpr int64_t kSecondNs = 1'000'000'000;
+inline constexpr int64_t kForeverNs = INT64_MAX;
+// What programs are told.
+inline constexpr uint64_t kMemoryBytes = uint64_t{4} << 30;
+inline constexpr std::string_view kKernelRelease = "5.15.0";
+
+// Besides values and negative errnos, calls have these results.
+inline constexpr int64_t kWaits = INT64_MIN;
+inline constexpr int64_t kRestarts = INT64_MIN + 1;  // EINTR, unless the handler has SA_RESTART
+
+// A call that could not finish at once.
+struct Wait {
+  // Is repeated until its result is not kWaits. May be empty.
+  std::function<int64_t()> attempt{};
+  int64_t deadline_ns = kForeverNs;
+  int64_t timeout_result = 0;
+  // The result if a signal handler must run. With kWaits, the handler waits instead.
+  int64_t signal_result = -EINTR;
+  // If set, gets either of these two results, and returns the final one.
+  std::function<int64_t(int64_t)> on_give_up{};
+};
+
+struct Timer {
+  int64_t next_ns = kForeverNs;
+  int64_t interval_ns = 0;
+  bool is_wall = false;
+  uint64_t expired_count = 0;
+  std::function<void()> on_expired;
+};
+
+using SignalSet = uint64_t;
+constexpr SignalSet signal_bit(int signal) { return SignalSet{1} << (signal - 1); }
+// As rt_sigaction() passes it.
+struct SignalAction {
+  bool is_default() const { return handler == 0; }
+  bool is_ignored() const { return handler == 1; }
+
+  uint64_t handler, flags, restorer;
+  SignalSet mask;
+};
+
+struct Descriptor {
+  FilePtr file;
+  bool closes_on_exec = false;
+};
+
+// What fork() copies.
+struct Heritage {
+  int group = 0;
+  int session = 0;
+  std::map<int, Descriptor> descriptors;
+  InodePtr directory;
+  mode_t umask = 022;
+  std::array<SignalAction, 65> actions{};
+  std::map<int, rlimit> limits;  // those that were set
+  std::string program;
+  std::vector<std::string> arguments;
+  std::string auxiliary_vector;
+  uint64_t stack_address = 0;
+  bool has_shared_memory = false;
+};
+
+struct Process : Heritage {
+  // These throw EBADF or EMFILE.
+  Descriptor& descriptor(int number);
+  int add(FilePtr file, bool closes_on_exec, int least = 0);
+  void close(int number);
+  rlimit limit(int resource) const;
+
+  int pid = 0;
+  int parent = 1;
+  int parent_death_signal = 0;
+  uint64_t memory_id = 0;  // equal in processes that share their memory
+  int64_t cpu_ns = 0;
+  bool is_stopped = false;
+  std::optional<int> exit_status;  // as wait() gives it
+  std::vector<siginfo_t> signals;
+  std::map<int, std::shared_ptr<Timer>> timers;  // those of setitimer() have negative ids
+};
+
+struct FutexWait {
+  std::pair<uint64_t, uint64_t> key;
+  uint32_t bits;
+  uint64_t ordinal;
+};
+
+struct Thread {
+  int tid = 0;
+  std::string name;
+  std::shared_ptr<Process> process;
+  std::unique_ptr<Tracee> task;  // null once the thread has ended
+
+  uint64_t call_number = 0;  // of its current or last call
+  std::string call_text;     // only if calls are traced
+  std::optional<Wait> wait;
+  std::optional<FutexWait> futex;
+  bool is_stalled = false;
+  int64_t parked_until_ns = 0;
+  int fruitless_count = 0;  // how often in a row it has yielded, or was found spinning
+
+  SignalSet mask = 0;
+  std::optional<SignalSet> mask_after_call;
+  std::vector<siginfo_t> signals;
+  stack_t signal_stack{nullptr, SS_DISABLE, 0};
+  std::map<uint64_t, std::string> interrupted_vectors;  // by the address of the signal's frame
+  uint64_t clear_tid_address = 0;
+  uint64_t robust_list_address = 0;
+};
+
+struct SharedSegment {
+  int key;
+  InodePtr file;
+};
+
+struct Kernel {
+  explicit Kernel(MachineOptions given);
+  ~Kernel();
+
+  int64_t now_ns() const { return clock->monotonic_ns; }
+  int64_t wall_ns() const { return clock->monotonic_ns + clock->wall_offset_ns; }
+  std::string host_name() const;
+  uint64_t draw(Stream stream, uint64_t key) const {
+    return tally::draw(options.seed, static_cast<uint64_t>(stream), options.number, key);
+  }
+  std::string random_bytes(size_t count);
+  std::shared_ptr<Timer> make_timer();
+  void remark(const std::string& text) const;
+  // Notes that we lack `what`, and fails the call.
+  [[noreturn]] void lack(const std::string& what, int error);
+
+  // ---- scheduler.cpp
+  // Runs threads until `until_ns`. Returns when there is more to do.
+  int64_t run(int64_t until_ns);
+  void finish_call(Thread& thread, int64_t result);
+
+  // ---- processes.cpp
+  std::shared_ptr<Process> add_process(const Heritage& heritage);
+  Thread& add_thread(std::shared_ptr<Process> process, std::unique_ptr<Tracee> task, int tid);
+  Process* find_process(int pid) const;
+  Thread* find_thread(int tid) const;
+  void end_thread(Thread& thread);
+  void end_process(Process& process, int status);
+  void end_all();
+
+  MachineOptions options;
+  RealFd clock_file;
+  ClockPage* clock = nullptr;
+  Volume volume;
+  FileTree files;
+  std::shared_ptr<Sockets> sockets;
+  std::vector<std::weak_ptr<Timer>> timers;
+  std::map<uint64_t, std::weak_ptr<Inode>> mapped_files;  // by the real number of their inode
+  std::map<int, SharedSegment> shared_segments;
+
+  std::map<int, std::shared_ptr<Process>> processes;  // also those that nobody has waited for
+  std::vector<std::shared_ptr<Thread>> threads;       // oldest first; some may have ended
+  Thread* current = nullptr;                          // whose call is being answered
+  int last_id = 99;
+  int first_pid = 0;
+  std::optional<ProgramExit> exit;
+  std::shared_ptr<Queue> input;
+
+  int last_tid = 0;             // the thread that ran last
+  int64_t busy_call_count = 0;  // since all threads last waited
+  uint64_t calls_until_stall = 0;
+  uint64_t call_count = 0;
+  uint64_t random_count = 0;
+  uint64_t signal_count = 0;
+  uint64_t moved_count = 0;  // grows if a waiting call has moved bytes, which may end other waits
+  uint64_t memory_count = 0;
+  uint64_t digest = 0;
+  std::map<std::string, uint64_t> lacks;
+  std::string breakdown;
+};
+
+// The beginning of `bytes`, as a string of C.
+std::string excerpt(std::string_view bytes);
+
+// ---- exec.cpp
+// Replaces the program of the thread's process by `file`, which was named `path`.
+void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& path,
+             std::vector<std::string> arguments, const std::vector<std::string>& environment);
+
+// ---- signals.cpp
+siginfo_t signal_info(int signal, int code, int sender);
+// To the whole process if `thread` is null.
+void queue_signal(Kernel& kernel, Process& process, Thread* thread, const siginfo_t& info);
+SignalSet pending_signals(const Thread& thread);
+std::optional<siginfo_t> take_signal(Thread& thread, SignalSet among);
+// Acts on one signal that the thread can take now. Returns false if there is none.
+bool deliver_signal(Kernel& kernel, Thread& thread);
+void deliver_fault(Kernel& kernel, Thread& thread);
+// Undoes the frame of a handler, and returns the former rax.
+int64_t return_from_handler(Thread& thread);
+bool is_on_signal_stack(const Thread& thread);
+
+// ---- futex_calls.cpp
+// Wakes those who wait for the end of the thread, or for its robust mutexes.
+void release_futexes(Kernel& kernel, Thread& thread);
+
+}  // namespace tally::sim::os

@@ -1,0 +1,230 @@
+#include "sim/process/machine.h"
+
+#include <unistd.h>
+
+#include <cstring>
+#include <filesystem>
+
+#include "core/check.h"
+#include "sim/process/kernel.h"
+#include "sim/process/socket.h"
+
+namespace tally::sim {
+namespace os {
+namespace {
+
+// The monotonic clock at Time(). Some programs take a small value for "never".
+constexpr int64_t kUptimeNs = 1000 * kSecondNs;
+constexpr int64_t kSliceNs = 200'000;
+
+// A pipe that is never full, whose reader is MachineOptions::on_line.
+class LineOutput final : public OpenFile {
+ public:
+  LineOutput(const MachineOptions& options, int number)
+      : OpenFile(O_WRONLY), options_(options), number_(number) {}
+  ~LineOutput() override {
+    if (!line_.empty()) end_line();
+  }
+  int64_t write(std::string_view bytes) override {
+    for (const char byte : bytes) {
+      if (byte != '\n') line_ += byte;
+      if (byte == '\n' || line_.size() == 16 << 20) end_line();
+    }
+    return std::ssize(bytes);
+  }
+  uint32_t events() override { return POLLOUT; }
+  mode_t type() const override { return S_IFIFO; }
+
+ private:
+  void end_line() {
+    if (options_.on_line) options_.on_line(number_, line_);
+    line_.clear();
+  }
+
+  const MachineOptions& options_;
+  const int number_;
+  std::string line_;
+};
+
+std::string find_in_path(Kernel& kernel, const InodePtr& directory, const ProgramStart& start) {
+  const std::string& name = start.arguments.front();
+  if (name.find('/') != std::string::npos) return name;
+  std::string folders = "/usr/bin:/bin:";
+  for (const std::string& variable : start.environment) {
+    if (variable.starts_with("PATH=")) folders = variable.substr(5) + ":";
+  }
+  for (size_t begin = 0, end = 0; (end = folders.find(':', begin)) != folders.npos;
+       begin = end + 1) {
+    std::string path = folders.substr(begin, end - begin) + "/" + name;
+    try {
+      const InodePtr file = kernel.files.existing(directory, path);
+      if (file->is_regular() && (file->mode & 0111) != 0) return path;
+    } catch (const Errno&) {
+      // It may be in the next folder.
+    }
+  }
+  throw Errno{ENOENT};
+}
+
+void start_program(Kernel& kernel, const ProgramStart& start) {
+  const std::shared_ptr<Process> process = kernel.add_process({});
+  kernel.first_pid = process->pid;
+  // It leads no group, so that it may call setsid().
+  process->group = process->session = 99;
+  process->directory = kernel.files.existing(kernel.files.root(), start.directory);
+  kernel.input = std::make_shared<Queue>(Queue{.writer_count = 1, .had_writer = true});
+  process->add(std::make_shared<PipeEnd>(kernel.input, O_RDONLY), false);
+  for (const int number : {1, 2})
+    process->add(std::make_shared<LineOutput>(kernel.options, number), false);
+  const std::string path = find_in_path(kernel, process->directory, start);
+  const InodePtr file = kernel.files.existing(process->directory, path);
+  execute(kernel, kernel.add_thread(process, Tracee::create(), process->pid), file, path,
+          start.arguments, start.environment);
+}
+
+void save_inode(const Inode& inode, const std::string& path) {
+  const std::string what = "write " + path;
+  if (inode.place == Inode::Place::kReadOnly) return;
+  if (inode.is_directory()) {
+    must(mkdir(path.c_str(), 0755), what);
+    for (const auto& [name, child] : inode.entries) save_inode(*child, path + "/" + name);
+  } else if (inode.is_link()) {
+    must(symlink(inode.target.c_str(), path.c_str()), what);
+  } else if (inode.is_regular()) {
+    const RealFd file(
+        must(open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644), what));
+    for_each_page(*inode.data, [&](uint64_t at, std::string_view page) { file.write(at, page); });
+    must(ftruncate(file.get(), static_cast<off_t>(inode.size)), what);
+  }
+}
+
+}  // namespace
+}  // namespace os
+
+std::string machine_ip(uint32_t number) { return os::ip_text(os::kFirstMachineIp + number); }
+
+std::string tracing_problem() {
+  try {
+    os::Tracee::create()->vector_state();
+    return {};
+  } catch (const os::Breakdown& failure) {
+    return failure.text;
+  } catch (const os::Errno&) {
+    return "process_vm_writev is forbidden here";
+  }
+}
+
+Machine::Machine(MachineOptions options)
+    : kernel_(std::make_unique<os::Kernel>(std::move(options))) {
+  CHECK(kernel_->options.processor_count >= 1 && kernel_->options.processor_count <= 64);
+  kernel_->clock->monotonic_ns = os::kUptimeNs;
+  kernel_->clock->wall_offset_ns = kernel_->options.epoch_s * os::kSecondNs - os::kUptimeNs;
+  try {
+    kernel_->files.format_disk();
+  } catch (const os::Errno& error) {
+    kernel_->breakdown =
+        fmt::format("the given files cannot be made: {}", std::strerror(error.value));
+  }
+}
+
+Machine::~Machine() = default;
+
+std::string Machine::start(const ProgramStart& start) {
+  CHECK(!is_running() && !start.arguments.empty());
+  kernel_->exit.reset();
+  kernel_->volume.forget_syncs();
+  try {
+    if (kernel_->breakdown.empty()) os::start_program(*kernel_, start);
+  } catch (const os::Errno& error) {
+    kill();
+    return fmt::format("cannot run {}: {}", start.arguments.front(), std::strerror(error.value));
+  } catch (const os::Breakdown& failure) {
+    kernel_->breakdown = failure.text;
+    kill();
+  }
+  return kernel_->breakdown;
+}
+
+Time Machine::run(Time now) {
+  // Within a slice, the machine's clock runs ahead of the world's.
+  const int64_t now_ns = now.time_since_epoch().count() + os::kUptimeNs;
+  kernel_->clock->monotonic_ns = std::max(kernel_->now_ns(), now_ns);
+  try {
+    const int64_t next_ns = kernel_->run(now_ns + os::kSliceNs);
+    // No run lasts a year, and the world's arithmetic has limits.
+    if (next_ns - now_ns > int64_t{365} * 86'400 * os::kSecondNs) return kNever;
+    return Time(Duration(next_ns - os::kUptimeNs));
+  } catch (const os::Breakdown& failure) {
+    kernel_->breakdown = failure.text;
+    kill();
+    return kNever;
+  }
+}
+
+void Machine::kill() { kernel_->end_all(); }
+
+void Machine::send_signal(int signal) {
+  for (const auto& [pid, process] : kernel_->processes) {
+    if (process->parent != 1) continue;
+    return os::queue_signal(*kernel_, *process, nullptr, os::signal_info(signal, SI_USER, 1));
+  }
+}
+
+bool Machine::is_running() const { return !kernel_->processes.empty(); }
+std::optional<ProgramExit> Machine::exit() const { return kernel_->exit; }
+
+void Machine::write_input(std::string_view bytes) {
+  if (kernel_->input && !bytes.empty()) kernel_->input->push({std::string(bytes)});
+}
+
+void Machine::close_input() {
+  if (!kernel_->input) return;
+  kernel_->input->writer_count = 0;
+  ++kernel_->input->reader_edges;
+}
+
+void Machine::stall_thread(uint64_t choice) { kernel_->calls_until_stall = 1 + choice % 32; }
+
+void Machine::release_threads() {
+  kernel_->calls_until_stall = 0;
+  for (const auto& thread : kernel_->threads) thread->is_stalled = false;
+}
+
+void Machine::jump_wall_clock(Duration by) { kernel_->clock->wall_offset_ns += by.count(); }
+void Machine::set_seed(uint64_t seed) { kernel_->options.seed = seed; }
+uint64_t Machine::digest() const { return kernel_->digest; }
+uint64_t Machine::call_count() const { return kernel_->call_count; }
+const std::map<std::string, uint64_t>& Machine::lacks() const { return kernel_->lacks; }
+const std::string& Machine::breakdown() const { return kernel_->breakdown; }
+
+std::map<std::string, uint64_t> Machine::inputs() const {
+  std::map<std::string, uint64_t> all = kernel_->files.inputs();
+  all["the processor"] = os::processor_hash();
+  return all;
+}
+
+std::optional<std::string> Machine::read_file(const std::string& path) const {
+  try {
+    const os::InodePtr file = kernel_->files.existing(kernel_->files.data_directory(), path);
+    if (!file->is_regular()) return std::nullopt;
+    return kernel_->files.content(*file)->read(0, file->size);
+  } catch (const os::Errno&) {
+    return std::nullopt;
+  }
+}
+
+std::string Machine::save_files(const std::string& folder) const {
+  std::error_code error;
+  std::filesystem::create_directories(folder, error);
+  if (error) return fmt::format("cannot make {}: {}", folder, error.message());
+  try {
+    for (const char* name : {"data", "tmp"}) {
+      os::save_inode(*kernel_->files.root()->entries.at(name), folder + "/" + name);
+    }
+    return {};
+  } catch (const os::Breakdown& failure) {
+    return failure.text;
+  }
+}
+
+}  // namespace tally::sim

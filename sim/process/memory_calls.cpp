@@ -1,0 +1,157 @@
+// Mappings of files, and memory that processes share. Private memory needs no answer from us.
+#include <sys/mman.h>
+#include <sys/shm.h>
+#include <sys/syscall.h>
+
+#include <cstring>
+
+#include "sim/process/calls.h"
+
+namespace tally::sim::os {
+namespace {
+
+uint64_t real_inode_number(const Inode& file) {
+  struct stat facts {};
+  must(fstat(file.data->get(), &facts), "look at a file");
+  return facts.st_ino;
+}
+
+int64_t sys_mmap(const Call& call, Address address, size_t size, uint32_t protection,
+                 uint32_t flags, int number, uint64_t offset) {
+  require((flags & MAP_HUGETLB) == 0, ENOMEM);
+  const bool is_shared = (flags & MAP_SHARED) != 0;
+  Arguments arguments{address,      size,  protection, flags & ~uint32_t{MAP_LOCKED},
+                      ~uint64_t{0}, offset};
+  if ((flags & MAP_ANONYMOUS) != 0 || call.file(number)->type() == S_IFCHR) {  // as /dev/zero
+    call.process.has_shared_memory |= is_shared;
+    arguments[3] |= MAP_ANONYMOUS;
+    return call.task.inject(SYS_mmap, arguments);
+  }
+  const auto file = call.file<PlainFile>(number, ENODEV);
+  require(file->content != nullptr, ENODEV);
+  require(file->can_read(), EACCES);
+  // mprotect() can make the mapping writable later, without our knowledge.
+  const bool may_write = is_shared && file->can_write();
+  if (may_write) {
+    call.process.has_shared_memory = true;
+    call.kernel.mapped_files[real_inode_number(*file->inode)] = file->inode;
+    call.kernel.volume.watch_mapping(file->inode);
+  }
+  return call.task.map(*file->content, may_write, arguments);
+}
+
+std::optional<Mapping> mapping_at(const Call& call, Address address) {
+  require(address % kPageBytes == 0, EINVAL);
+  for (const Mapping& mapping : call.task.mappings()) {
+    if (address >= mapping.begin && address < mapping.end) return mapping;
+  }
+  return std::nullopt;
+}
+
+// Syncs the whole file, which Linux is free to do.
+int64_t sys_msync(const Call& call, Address address, size_t, int flags) {
+  const std::optional<Mapping> mapping = mapping_at(call, address);
+  require(mapping.has_value(), ENOMEM);
+  if ((flags & MS_SYNC) == 0 || mapping->permissions[3] != 's') return 0;
+  const InodePtr file = call.kernel.mapped_files[mapping->inode].lock();
+  return file ? call.wait_for_sync(file, true) : 0;
+}
+
+int64_t sys_madvise(const Call& call, Address address, size_t size, uint32_t advice) {
+  switch (advice) {
+    case MADV_FREE:  // would take effect when the real computer needs memory
+      advice = MADV_DONTNEED;
+      [[fallthrough]];
+    case MADV_DONTNEED:
+    case MADV_DONTFORK:
+    case MADV_DOFORK:
+    case MADV_WIPEONFORK:
+    case MADV_KEEPONFORK: return call.task.inject(SYS_madvise, {address, size, advice});
+    case MADV_REMOVE: return -EOPNOTSUPP;
+    default: return advice <= 23 ? 0 : -EINVAL;  // mere hints
+  }
+}
+
+int sys_mincore(const Call& call, Address address, size_t size, Address out) {
+  require(mapping_at(call, address).has_value() && size >> 40 == 0, ENOMEM);
+  call.task.write(out, std::string((size + kPageBytes - 1) / kPageBytes, '\1'));
+  return 0;
+}
+
+int sys_memfd_create(const Call& call, Text name, int flags) {
+  const InodePtr file = call.kernel.files.make(Inode::Place::kMemory, S_IFREG | 0777);
+  file->name = "memfd:" + name;
+  return call.process.add(std::make_shared<PlainFile>(call.kernel.files, O_RDWR, file),
+                          flags & int{MFD_CLOEXEC});
+}
+
+// ---- The shared memory of System V
+
+SharedSegment& shared_segment(const Call& call, int id) {
+  require(call.kernel.shared_segments.contains(id), EINVAL);
+  return call.kernel.shared_segments[id];
+}
+
+int sys_shmget(const Call& call, int key, size_t size, int flags) {
+  for (const auto& [id, segment] : call.kernel.shared_segments) {
+    if (key == IPC_PRIVATE || segment.key != key) continue;
+    require((flags & IPC_CREAT) == 0 || (flags & IPC_EXCL) == 0, EEXIST);
+    return size <= segment.file->size ? id : -EINVAL;
+  }
+  require(key == IPC_PRIVATE || (flags & IPC_CREAT) != 0, ENOENT);
+  require((flags & SHM_HUGETLB) == 0, ENOMEM);
+  const InodePtr file = call.kernel.files.make(Inode::Place::kMemory, S_IFREG | 0600);
+  call.kernel.files.resize(file, size);
+  const int id = static_cast<int>(file->number);
+  call.kernel.shared_segments[id] = {key, file};
+  return id;
+}
+
+int64_t sys_shmat(const Call& call, int id, Address address, int flags) {
+  const Inode& file = *shared_segment(call, id).file;
+  call.process.has_shared_memory = true;
+  const uint64_t protection = PROT_READ | ((flags & SHM_RDONLY) != 0 ? 0 : PROT_WRITE);
+  const uint64_t how = MAP_SHARED | (address != 0 ? MAP_FIXED_NOREPLACE : 0);
+  return call.task.map(*file.data, true, {address, file.size, protection, how});
+}
+
+int64_t sys_shmctl(const Call& call, int id, int command, Address out) {
+  const SharedSegment segment = shared_segment(call, id);
+  if (command == IPC_RMID) {
+    call.kernel.shared_segments.erase(id);
+    return 0;
+  }
+  if (command != IPC_STAT) call.kernel.lack(fmt::format("shmctl {}", command), EINVAL);
+  shmid_ds facts;
+  std::memset(&facts, 0, sizeof facts);
+  facts.shm_perm.uid = facts.shm_perm.gid = facts.shm_perm.cuid = facts.shm_perm.cgid = kUserId;
+  facts.shm_segsz = segment.file->size;
+  const uint64_t number = real_inode_number(*segment.file);
+  for (const auto& thread : call.kernel.threads) {
+    if (!thread->task || thread->tid != thread->process->pid) continue;
+    for (const Mapping& mapping : thread->task->mappings()) {
+      facts.shm_nattch += mapping.inode == number && mapping.permissions[3] == 's';
+    }
+  }
+  return call.give(out, facts);
+}
+
+}  // namespace
+
+void add_memory_calls(CallTable& table) {
+  table.add("mmap", sys_mmap);
+  table.add("msync", sys_msync);
+  table.add("madvise", sys_madvise);
+  table.add("mincore", sys_mincore);
+  table.add("memfd_create", sys_memfd_create);
+  table.add("shmget", sys_shmget);
+  table.add("shmat", sys_shmat);
+  table.add("shmctl", sys_shmctl);
+  table.add("shmdt", [](const Call& call, Address address) {
+    const std::optional<Mapping> mapping = mapping_at(call, address);
+    require(mapping && mapping->begin == address, EINVAL);
+    return call.task.inject(SYS_munmap, {address, mapping->end - address});
+  });
+}
+
+}  // namespace tally::sim::os

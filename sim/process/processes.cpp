@@ -1,0 +1,121 @@
+// The beginning and the end of processes and threads, and their descriptors.
+#include <sys/wait.h>
+
+#include "sim/process/kernel.h"
+
+namespace tally::sim::os {
+
+Descriptor& Process::descriptor(int number) {
+  const auto found = descriptors.find(number);
+  require(found != descriptors.end(), EBADF);
+  return found->second;
+}
+
+int Process::add(FilePtr file, bool closes_on_exec, int least) {
+  int number = least;
+  for (auto at = descriptors.find(least); at != descriptors.end() && at->first == number; ++at) {
+    ++number;
+  }
+  require(static_cast<rlim_t>(number) < limit(RLIMIT_NOFILE).rlim_cur, EMFILE);
+  descriptors[number] = {std::move(file), closes_on_exec};
+  return number;
+}
+
+void Process::close(int number) {
+  // POSIX: closing any descriptor of a file ends all locks that the process has on it.
+  if (const InodePtr& inode = descriptor(number).file->inode) {
+    std::erase_if(inode->locks, [&](const FileLock& lock) { return lock.owner == this; });
+  }
+  descriptors.erase(number);
+}
+
+rlimit Process::limit(int resource) const {
+  if (const auto set = limits.find(resource); set != limits.end()) return set->second;
+  switch (resource) {
+    case RLIMIT_NOFILE: return {16384, 65536};
+    case RLIMIT_STACK: return {8 << 20, 8 << 20};
+    case RLIMIT_CORE: return {0, RLIM_INFINITY};
+    default: return {RLIM_INFINITY, RLIM_INFINITY};
+  }
+}
+
+std::shared_ptr<Process> Kernel::add_process(const Heritage& heritage) {
+  auto process = std::make_shared<Process>();
+  static_cast<Heritage&>(*process) = heritage;
+  process->pid = ++last_id;
+  process->memory_id = ++memory_count;
+  return processes[process->pid] = process;
+}
+
+Thread& Kernel::add_thread(std::shared_ptr<Process> process, std::unique_ptr<Tracee> task,
+                           int tid) {
+  Thread& thread = *threads.emplace_back(std::make_shared<Thread>());
+  thread.tid = tid;
+  thread.process = std::move(process);
+  thread.task = std::move(task);
+  return thread;
+}
+
+Process* Kernel::find_process(int pid) const {
+  const auto found = processes.find(pid);
+  return found == processes.end() ? nullptr : found->second.get();
+}
+
+Thread* Kernel::find_thread(int tid) const {
+  for (const auto& thread : threads) {
+    if (thread->task && thread->tid == tid) return thread.get();
+  }
+  return nullptr;
+}
+
+void Kernel::end_thread(Thread& thread) {
+  if (!thread.task) return;
+  thread.wait.reset();
+  thread.futex.reset();
+  if (breakdown.empty()) release_futexes(*this, thread);
+  thread.task.reset();
+}
+
+void Kernel::end_process(Process& process, int status) {
+  for (const auto& thread : threads) {
+    if (thread->process.get() == &process) end_thread(*thread);
+  }
+  while (!process.descriptors.empty()) process.close(process.descriptors.begin()->first);
+  process.timers.clear();
+  process.exit_status = status;
+  for (const auto& [pid, child] : processes) {
+    if (child->parent != process.pid) continue;
+    child->parent = 1;
+    queue_signal(*this, *child, nullptr, signal_info(child->parent_death_signal, SI_USER, 0));
+  }
+  const ProgramExit how{WEXITSTATUS(status), WTERMSIG(status)};
+  if (Process* parent = find_process(process.parent)) {
+    siginfo_t info = signal_info(SIGCHLD, how.signal == 0 ? CLD_EXITED : CLD_KILLED, process.pid);
+    info.si_status = how.code | how.signal;
+    queue_signal(*this, *parent, nullptr, info);
+    const SignalAction& action = parent->actions[SIGCHLD];
+    if (action.is_ignored() || (action.flags & SA_NOCLDWAIT) != 0) process.parent = 1;
+  }
+  // Process 1, which is only a number, reaps at once.
+  std::erase_if(processes, [](const auto& entry) {
+    return entry.second->parent == 1 && entry.second->exit_status;
+  });
+  if (process.pid == first_pid && status != 0) end_all();
+  if (processes.empty()) exit = how;
+}
+
+void Kernel::end_all() {
+  for (const auto& thread : threads) {
+    thread->futex.reset();
+    thread->wait.reset();
+  }
+  for (const auto& thread : threads) end_thread(*thread);
+  for (const auto& [pid, process] : std::exchange(processes, {})) {
+    while (!process->descriptors.empty()) process->close(process->descriptors.begin()->first);
+    process->timers.clear();
+    process->directory.reset();
+  }
+  calls_until_stall = 0;
+}
+
+}  // namespace tally::sim::os

@@ -1,0 +1,136 @@
+#include "sim/process/processor.h"
+
+#include <cpuid.h>
+
+#include <algorithm>
+#include <map>
+
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+namespace tally::sim::os {
+namespace {
+
+using CpuidAnswer = std::array<uint32_t, 4>;
+
+// The real answer, without sources of chance, and without the number of the core.
+CpuidAnswer cpuid_answer(uint32_t leaf, uint32_t subleaf) {
+  static std::map<std::pair<uint32_t, uint32_t>, CpuidAnswer> known;  // a virtual machine is slow
+  const auto [place, is_new] = known.try_emplace({leaf, subleaf});
+  if (!is_new) return place->second;
+  uint32_t a = 0, b = 0, c = 0, d = 0;
+  __cpuid_count(leaf, subleaf, a, b, c, d);
+  if (leaf == 1) {
+    b &= 0x00ff'ffff;
+    c &= ~uint32_t{bit_RDRND};
+  } else if (leaf == 7 && subleaf == 0) {
+    b &= ~uint32_t{bit_RDSEED | bit_HLE | bit_RTM};
+    c &= ~uint32_t{bit_RDPID | bit_WAITPKG};
+  } else if (leaf == 0xb || leaf == 0x1f || leaf == 0x8000'0026) {
+    d = 0;
+  } else if (leaf == 0x1a || leaf == 0x8000'001e) {
+    a = b = c = 0;
+  }
+  return place->second = {a, b, c, d};
+}
+
+// Returns nullopt if there is too much memory to compare.
+std::optional<uint64_t> memory_hash(const Tracee& task) {
+  constexpr uint64_t kPieceBytes = 1 << 20;
+  std::string vectors = task.vector_state();
+  vectors.replace(512, 8, 8, '\0');  // says which parts the processor has happened to save
+  uint64_t hash = hash_bytes(vectors);
+  for (const Mapping& mapping : task.mappings()) {
+    if (!mapping.permissions.starts_with("rw")) continue;
+    if (mapping.end - mapping.begin > uint64_t{4} << 30) return std::nullopt;
+    for (uint64_t at = mapping.begin; at < mapping.end; at += kPieceBytes) {
+      std::string piece(std::min(kPieceBytes, mapping.end - at), '\0');
+      try {
+        task.read(at, piece.data(), piece.size());
+      } catch (const Errno&) {
+        // The mapping reaches beyond its file. What lies before that has been read.
+      }
+      hash = hash_bytes(piece, hash);
+    }
+  }
+  return hash;
+}
+
+}  // namespace
+
+uint64_t hash_bytes(std::string_view bytes, uint64_t seed) {
+  return XXH64(bytes.data(), bytes.size(), seed);
+}
+
+uint64_t processor_hash() {
+  uint64_t hash = 0;
+  for (const uint32_t leaf : {0U, 1U, 7U, 0xdU, 0x8000'0001U}) {
+    hash = hash_bytes(bytes_of(cpuid_answer(leaf, 0)), hash);
+  }
+  return hash;
+}
+
+Instruction emulate_instruction(Tracee& task, int64_t now_ns) {
+  if (task.fault().si_signo != SIGSEGV || task.fault().si_code != SI_KERNEL) {
+    return Instruction::kOther;
+  }
+  Registers& state = task.registers;
+  std::string code;
+  try {
+    code = task.read(state.rip, 3);
+  } catch (const Errno&) {
+    return Instruction::kOther;
+  }
+  if (code.starts_with("\x0f\xa2")) {
+    const CpuidAnswer answer =
+        cpuid_answer(static_cast<uint32_t>(state.rax), static_cast<uint32_t>(state.rcx));
+    state.rax = answer[0];
+    state.rbx = answer[1];
+    state.rcx = answer[2];
+    state.rdx = answer[3];
+    state.rip += 2;
+    return Instruction::kCpuid;
+  }
+  const bool has_core = code == "\x0f\x01\xf9";
+  if (!has_core && !code.starts_with("\x0f\x31")) return Instruction::kOther;
+  state.rax = static_cast<uint32_t>(now_ns);  // the processor runs at 1 GHz
+  state.rdx = static_cast<uint64_t>(now_ns) >> 32;
+  if (has_core) state.rcx = 0;
+  state.rip += has_core ? 3 : 2;
+  return Instruction::kTimeStamp;
+}
+
+std::optional<Tracee::Stop> park_if_spinning(Tracee& task, size_t steps_max) {
+  Tracee::Stop stop = Tracee::Stop::kStepped;
+  std::vector<uint64_t> states;
+  const auto advance = [&](size_t count) {
+    for (; count > 0; --count) {
+      stop = task.step();
+      if (stop != Tracee::Stop::kStepped) return false;
+      states.push_back(hash_bytes(bytes_of(task.registers)));
+    }
+    return true;
+  };
+  if (!advance(steps_max)) return stop;
+  // The registers can repeat within a turn of the loop, so look for the period of all of them.
+  size_t period = 1;
+  while (2 * period <= steps_max && !std::equal(&states[period], &states.back(), &states[0]))
+    ++period;
+  if (2 * period > steps_max) return stop;
+
+  const std::optional<uint64_t> memory = memory_hash(task);
+  states = {states.back()};
+  if (!memory || !advance(period)) return stop;
+  if (states.front() != states.back() || memory_hash(task) != memory) return stop;
+  // Go to where the least rotation of the cycle begins.
+  size_t least = 0;
+  for (size_t begin = 1; begin < period; ++begin) {
+    size_t i = 0;
+    while (i < period && states[(begin + i) % period] == states[(least + i) % period]) ++i;
+    if (states[(begin + i) % period] < states[(least + i) % period]) least = begin;
+  }
+  if (!advance(least)) return stop;
+  return std::nullopt;
+}
+
+}  // namespace tally::sim::os

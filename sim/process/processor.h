@@ -1,0 +1,24 @@
+// What programs learn from the processor without a system call, and loops that make none.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "sim/process/tracee.h"
+
+namespace tally::sim::os {
+
+// If the task has faulted at CPUID, RDTSC or RDTSCP, executes this for it and says which it was.
+enum class Instruction : uint8_t { kOther, kCpuid, kTimeStamp };
+Instruction emulate_instruction(Tracee& task, int64_t now_ns);
+// A hash of the model and the features that programs see.
+uint64_t processor_hash();
+
+// Steps the task, to see if registers and memory repeat within `steps_max` instructions. If so,
+// only another thread can end the loop: returns nullopt, and leaves the task at a place that does
+// not depend on where the stepping began. Otherwise returns the task's last stop.
+std::optional<Tracee::Stop> park_if_spinning(Tracee& task, size_t steps_max);
+
+uint64_t hash_bytes(std::string_view bytes, uint64_t seed = 0);
+
+}  // namespace tally::sim::os

@@ -1,0 +1,186 @@
+// Chooses a thread, runs it to its next call, and answers that. Only one thread runs at a time.
+#include <sys/syscall.h>
+
+#include <bit>
+#include <cstring>
+
+#include "sim/process/calls.h"
+#include "sim/process/socket.h"
+
+namespace tally::sim::os {
+namespace {
+
+constexpr int kClockReadingsPerTurn = 200;
+constexpr unsigned kSilentSecondsMax = 10;
+// The pause of a spinning thread doubles each time, so these add up to two seconds.
+constexpr int kParkingsMax = 14;
+constexpr int64_t kFirstParkingNs = 125'000;
+
+std::string thread_text(const Thread& thread) {
+  return fmt::format("thread {} ({})", thread.tid, thread.name);
+}
+
+// A call takes a microsecond. It takes longer on a machine that never rests, or a program that
+// polls would need a million calls for each second.
+void charge_call(Kernel& kernel, Thread& thread) {
+  const int64_t cost_ns =
+      1000 + std::clamp<int64_t>(++kernel.busy_call_count - 2000, 0, 20'000) * 10;
+  kernel.clock->monotonic_ns += cost_ns;
+  thread.process->cpu_ns += cost_ns;
+  ++kernel.call_count;
+}
+
+// Returns when the next timer expires.
+int64_t expire_timers(Kernel& kernel) {
+  int64_t next_ns = kForeverNs;
+  for (const auto& each : kernel.timers) {
+    const std::shared_ptr<Timer> timer = each.lock();
+    if (!timer) continue;
+    if (timer->next_ns <= kernel.now_ns()) {
+      const int64_t interval_ns = timer->interval_ns;
+      const int64_t count =
+          interval_ns == 0 ? 1 : 1 + (kernel.now_ns() - timer->next_ns) / interval_ns;
+      timer->next_ns = interval_ns == 0 ? kForeverNs : timer->next_ns + count * interval_ns;
+      timer->expired_count += static_cast<uint64_t>(count);
+      if (timer->on_expired) timer->on_expired();
+    }
+    next_ns = std::min(next_ns, timer->next_ns);
+  }
+  return next_ns;
+}
+
+void try_to_finish(Kernel& kernel, Thread& thread) {
+  const Wait& wait = *thread.wait;
+  int64_t result = kWaits;
+  try {
+    if (wait.attempt) result = wait.attempt();
+    if (result == kWaits && wait.deadline_ns <= kernel.now_ns()) {
+      result = wait.on_give_up ? wait.on_give_up(wait.timeout_result) : wait.timeout_result;
+    }
+  } catch (const Errno& error) {
+    result = -error.value;
+  }
+  if (result != kWaits) kernel.finish_call(thread, result);
+}
+
+// Ends the waits that can end, and delivers signals. Returns when time alone changes something.
+int64_t find_ready_threads(Kernel& kernel, std::vector<Thread*>& ready) {
+  for (;;) {
+    kernel.current = nullptr;
+    std::erase_if(kernel.threads, [](const auto& thread) { return !thread->task; });
+    ready.clear();
+    kernel.sockets->poll();
+    int64_t next_ns = expire_timers(kernel);
+    const uint64_t moved_before = kernel.moved_count;
+    bool has_signalled = false;
+    for (const auto& thread : kernel.threads) {
+      if (!thread->task) continue;
+      kernel.current = thread.get();
+      const bool is_held = thread->is_stalled || thread->process->is_stopped;
+      if (thread->wait && !is_held) try_to_finish(kernel, *thread);
+      has_signalled |= deliver_signal(kernel, *thread);
+      if (is_held) continue;
+      const int64_t from_ns = thread->wait ? thread->wait->deadline_ns : thread->parked_until_ns;
+      if (from_ns <= kernel.now_ns()) ready.push_back(thread.get());
+      next_ns = std::min(next_ns, from_ns);
+    }
+    if (!has_signalled && kernel.moved_count == moved_before) return next_ns;
+  }
+}
+
+// Each seed has its own rate of switches, from every call to every 16th.
+Thread& choose_thread(Kernel& kernel, const std::vector<Thread*>& ready) {
+  const uint64_t bits = kernel.draw(Stream::kThreadOrder, kernel.call_count + 1);
+  const uint64_t calls_per_switch = uint64_t{1} << kernel.draw(Stream::kThreadOrder, 0) % 5;
+  const auto last = std::ranges::find(ready, kernel.last_tid, &Thread::tid);
+  if (last != ready.end() && bits % calls_per_switch != 0) return **last;
+  return *ready[scale(bits, ready.size())];
+}
+
+// Returns nullopt if the thread spins.
+std::optional<Tracee::Stop> run_to_stop(Thread& thread) {
+  using Stop = Tracee::Stop;
+  for (unsigned ticks = 1; ticks * Tracee::kTickMs < kSilentSecondsMax * 1000; ++ticks) {
+    std::optional<Stop> stop = thread.task->resume();
+    if (stop == Stop::kTick && ticks > 1 && std::has_single_bit(ticks)) {
+      stop = park_if_spinning(*thread.task, size_t{32} * ticks);
+    }
+    if (stop != Stop::kTick && stop != Stop::kStepped) return stop;
+  }
+  throw Breakdown{fmt::format("{} has computed for {} seconds without a system call",
+                              thread_text(thread), kSilentSecondsMax)};
+}
+
+void take_turn(Kernel& kernel, Thread& thread) {
+  kernel.current = &thread;
+  kernel.last_tid = thread.tid;
+  kernel.clock->readings_left = kClockReadingsPerTurn;
+  std::optional<Tracee::Stop> stop;
+  Instruction instruction = Instruction::kCpuid;
+  // How often a program asks CPUID depends on the processor, so that normally takes no turn.
+  for (int count = 0; instruction == Instruction::kCpuid && count < 10'000; ++count) {
+    stop = run_to_stop(thread);
+    if (stop != Tracee::Stop::kFault) break;
+    instruction = emulate_instruction(*thread.task, kernel.now_ns());
+  }
+  charge_call(kernel, thread);
+  if (!stop) {
+    // It may well wait for a thread that we have stalled.
+    const bool has_stall = std::ranges::any_of(kernel.threads, &Thread::is_stalled);
+    if (has_stall) thread.fruitless_count = std::min(thread.fruitless_count, kParkingsMax - 3);
+    if (thread.fruitless_count >= kParkingsMax) {
+      throw Breakdown{thread_text(thread) + " is in a loop that never yields"};
+    }
+    thread.parked_until_ns = kernel.now_ns() + (kFirstParkingNs << thread.fruitless_count++);
+    return;
+  }
+  if (stop == Tracee::Stop::kFault) {
+    if (instruction == Instruction::kOther) deliver_fault(kernel, thread);
+    return;
+  }
+  thread.call_number = thread.task->registers.orig_rax;
+  if (thread.call_number != SYS_sched_yield) thread.fruitless_count = 0;
+  const int64_t result = CallTable::get().answer({kernel, thread, *thread.process, *thread.task});
+  if (!thread.wait) kernel.finish_call(thread, result);
+  if (kernel.calls_until_stall > 0 && --kernel.calls_until_stall == 0) {
+    thread.is_stalled = true;
+    kernel.remark(
+        fmt::format("{} stalls in {}", thread_text(thread), call_name(thread.call_number)));
+  }
+}
+
+}  // namespace
+
+void Kernel::finish_call(Thread& thread, int64_t result) {
+  thread.wait.reset();
+  thread.futex.reset();
+  if (thread.mask_after_call) thread.mask = *std::exchange(thread.mask_after_call, std::nullopt);
+  if (thread.task) thread.task->registers.rax = static_cast<uint64_t>(result);
+  // Addresses depend on the real kernel, and a listing on files that the program may never use.
+  const bool is_accidental = result > INT32_MAX || thread.call_number == SYS_getdents64;
+  digest =
+      tally::draw(digest, thread.call_number, thread.tid, now_ns(), is_accidental ? 0 : result);
+  if (!options.on_call) return;
+  const char* error =
+      result < 0 && result > -4096 ? strerrorname_np(static_cast<int>(-result)) : nullptr;
+  options.on_call(fmt::format("[{}] {}({}) = {}", thread.tid, call_name(thread.call_number),
+                              std::exchange(thread.call_text, {}),
+                              error != nullptr ? error : std::to_string(result)));
+}
+
+int64_t Kernel::run(int64_t until_ns) {
+  volume.write_back();
+  std::vector<Thread*> ready;
+  while (options.disk == nullptr || !options.disk->frozen()) {
+    const int64_t next_ns = find_ready_threads(*this, ready);
+    if (ready.empty()) {
+      busy_call_count = 0;
+      return next_ns;
+    }
+    if (now_ns() >= until_ns) break;
+    take_turn(*this, choose_thread(*this, ready));
+  }
+  return now_ns();
+}
+
+}  // namespace tally::sim::os

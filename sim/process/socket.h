@@ -1,0 +1,106 @@
+// Sockets of the families AF_INET, AF_UNIX and AF_NETLINK. A connection to another machine runs on
+// SimTcp. Everything else stays within the machine, takes no time and meets no faults.
+#pragma once
+
+#include <sys/socket.h>
+
+#include "sim/process/pipe.h"
+
+namespace tally::sim {
+class TcpPoller;
+enum class TcpSocket : uint32_t;
+}  // namespace tally::sim
+
+namespace tally::sim::os {
+
+struct Kernel;
+class Socket;
+
+// Machine N has this address plus N. All are loopback addresses, as a second line of defence.
+inline constexpr uint32_t kFirstMachineIp = 0x7f01'0001;
+std::string ip_text(uint32_t ip);
+
+// All sockets of a machine.
+class Sockets {
+ public:
+  explicit Sockets(Kernel& kernel);
+  ~Sockets();
+  // Takes note of what has arrived from other machines.
+  void poll();
+
+ private:
+  friend class Socket;
+  std::unique_ptr<TcpPoller> poller_;
+  std::vector<Socket*> all_;
+  uint16_t port_count_ = 0;
+};
+
+class Socket final : public OpenFile, public std::enable_shared_from_this<Socket> {
+ public:
+  Socket(Kernel& kernel, int socket_family, int socket_kind, int open_flags);
+  ~Socket() override;
+  static void join(Socket& one, Socket& other);
+
+  // These throw Errno.
+  void bind(SocketName name);
+  void listen();
+  std::shared_ptr<Socket> accept();  // null if nobody waits
+  void shutdown(int how);
+  // As the call does without blocking. So it is repeated to learn the outcome.
+  int connect(SocketName name);
+  // `to` is null for the peer. These return a count of bytes, or a negative errno. A datagram
+  // arrives whole, even if it is longer than `count_max`.
+  int64_t send(std::string_view bytes, std::vector<FilePtr> files, const SocketName* to);
+  int64_t receive(size_t count_max, bool peeks, Parcel& out);
+  int take_error();
+  bool is_connected() const;
+  void set_user_timeout(int timeout_ms);
+
+  int64_t read(size_t count_max, std::string& out) override;
+  int64_t write(std::string_view bytes) override { return send(bytes, {}, nullptr); }
+  size_t readable_bytes() const override;
+  uint32_t events() override;
+  uint64_t edge_count(uint32_t wanted) override;
+  mode_t type() const override { return S_IFSOCK; }
+
+  const int family;
+  const int kind;
+  const int owner_pid;
+  int peer_pid = 0;
+  bool is_listening = false;
+  SocketName local;
+  std::optional<SocketName> peer;
+  std::map<std::pair<int, int>, std::string> options;  // by level and name, as they were set
+
+ private:
+  friend class Sockets;
+
+  bool has_connections() const { return kind == SOCK_STREAM || kind == SOCK_SEQPACKET; }
+  bool has_wire() const { return wire_ != TcpSocket{}; }
+  uint32_t own_ip() const;
+  bool is_on_this_machine(uint32_t ip) const;
+  Socket* find_receiver(const SocketName& name) const;
+  void use_wire(TcpSocket wire);
+  void begin_connecting(const SocketName& name);
+  int64_t send_datagram(Parcel parcel, const SocketName* to);
+  int pending_error() const;
+
+  Kernel& kernel_;
+  TcpSocket wire_{};
+  uint64_t wire_edges_ = 0;
+  int user_timeout_ms_ = 0;
+  const std::shared_ptr<Queue> incoming_;
+  std::shared_ptr<Queue> outgoing_;
+  std::deque<std::shared_ptr<Socket>> backlog_;
+  bool is_connecting_ = false;  // the program has not yet learnt the outcome from connect()
+  int error_ = 0;
+  bool has_reported_error_ = false;
+};
+
+// ---- interfaces.cpp: the machine has the network interfaces lo and eth0.
+std::vector<std::string> answer_netlink(Kernel& kernel, std::string_view request, uint32_t port);
+// Returns nullopt if `request` is no ioctl() about interfaces.
+std::optional<int> interface_ioctl(Kernel& kernel, const Tracee& task, uint32_t request,
+                                   uint64_t address);
+
+}  // namespace tally::sim::os

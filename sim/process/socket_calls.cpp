@@ -1,0 +1,322 @@
+// The calls for sockets: they translate between the program's memory and the class Socket.
+#include <linux/netlink.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <sys/un.h>
+
+#include <cstring>
+
+#include "sim/process/calls.h"
+#include "sim/process/socket.h"
+
+namespace tally::sim::os {
+namespace {
+
+// msghdr, with addresses in place of pointers.
+struct MessageHeader {
+  Address name;
+  uint32_t name_size;
+  Address vector;
+  size_t vector_size;
+  Address control;
+  size_t control_size;
+  int flags;
+};
+
+std::shared_ptr<Socket> socket_of(const Call& call, int number) {
+  return call.file<Socket>(number, ENOTSOCK);
+}
+
+SocketName read_name(const Call& call, const Socket& socket, Address address, uint32_t size) {
+  require(size >= sizeof(sa_family_t) && size <= sizeof(sockaddr_storage), EINVAL);
+  require(call.task.get<sa_family_t>(address) == socket.family, EAFNOSUPPORT);
+  SocketName name;
+  if (socket.family == AF_INET) {
+    require(size >= sizeof(sockaddr_in), EINVAL);
+    const auto given = call.task.get<sockaddr_in>(address);
+    name = {ntohl(given.sin_addr.s_addr), ntohs(given.sin_port)};
+    call.show(fmt::format("{}:{}", ip_text(name.ip), name.port));
+  } else if (socket.family == AF_UNIX) {
+    name.path = call.task.read(address + 2, size - 2);
+    if (name.path[0] != '\0') name.path.resize(std::strlen(name.path.c_str()));
+    call.show(name.path);
+  }
+  return name;
+}
+
+std::string name_bytes(const Socket& socket, const SocketName& name) {
+  if (socket.family == AF_INET) {
+    return std::string(bytes_of(sockaddr_in{AF_INET, htons(name.port), {htonl(name.ip)}, {}}));
+  }
+  if (socket.family == AF_NETLINK)
+    return std::string(bytes_of(sockaddr_nl{AF_NETLINK, 0, name.port, 0}));
+  return std::string(bytes_of(sa_family_t{AF_UNIX}))
+      .append(name.path)
+      .append(name.path[0] != '\0', '\0');
+}
+
+// `size` is the address of the room that `out` has, and gets the room that is needed.
+int give_name(const Call& call, std::string_view bytes, Address out, Address size) {
+  if (out == 0) return 0;
+  call.task.write(out, bytes.substr(0, call.task.get<uint32_t>(size)));
+  call.give(size, static_cast<uint32_t>(bytes.size()));
+  return 0;
+}
+
+// The machine is like one without IPv6.
+std::shared_ptr<Socket> make_socket(const Call& call, int family, int type, int protocol) {
+  const int kind = type & ~(SOCK_NONBLOCK | SOCK_CLOEXEC);
+  require(family == AF_INET || family == AF_UNIX || family == AF_NETLINK, EAFNOSUPPORT);
+  require(kind != SOCK_RAW || family == AF_NETLINK, EPERM);
+  require(kind == SOCK_STREAM || kind == SOCK_DGRAM || family != AF_INET, ESOCKTNOSUPPORT);
+  require(protocol == 0 || protocol == (kind == SOCK_STREAM ? IPPROTO_TCP : IPPROTO_UDP),
+          EPROTONOSUPPORT);
+  return std::make_shared<Socket>(call.kernel, family, kind, type);
+}
+
+int64_t sys_socketpair(const Call& call, int family, int type, int protocol, Address out) {
+  require(family == AF_UNIX, EOPNOTSUPP);
+  const auto one = make_socket(call, family, type, protocol);
+  const auto other = make_socket(call, family, type, protocol);
+  Socket::join(*one, *other);
+  return call.give(out, std::array{call.process.add(one, type & SOCK_CLOEXEC),
+                                   call.process.add(other, type & SOCK_CLOEXEC)});
+}
+
+int64_t sys_accept4(const Call& call, int number, Address name, Address size, int flags) {
+  const auto listener = socket_of(call, number);
+  return call.repeat(listener->blocks(), listener->read_timeout_ns, [=] {
+    const std::shared_ptr<Socket> accepted = listener->accept();
+    if (!accepted) return -EAGAIN;
+    accepted->flags |= flags & O_NONBLOCK;
+    give_name(call, name_bytes(*accepted, *accepted->peer), name, size);
+    return call.process.add(accepted, flags & SOCK_CLOEXEC);
+  });
+}
+
+int64_t sys_connect(const Call& call, int number, Address address, uint32_t size) {
+  const auto socket = socket_of(call, number);
+  if (socket->kind == SOCK_DGRAM && call.task.get<sa_family_t>(address) == AF_UNSPEC) {
+    socket->peer.reset();
+    return 0;
+  }
+  const SocketName name = read_name(call, *socket, address, size);
+  const int first = socket->connect(name);
+  if (!socket->blocks() || (first != -EINPROGRESS && first != -EALREADY)) return first;
+  const int64_t result = call.repeat(true, socket->write_timeout_ns, [=] {
+    const int next = socket->connect(name);
+    return next == -EALREADY ? -EAGAIN : next;
+  });
+  if (result == kWaits) call.thread.wait->timeout_result = -EINPROGRESS;
+  return result;
+}
+
+// ---- Bytes
+
+int64_t send_buffers(const Call& call, int number, const Buffers& buffers, int flags, Address name,
+                     uint32_t size, std::vector<FilePtr> files) {
+  const auto socket = socket_of(call, number);
+  if (flags & (MSG_OOB | MSG_FASTOPEN)) call.kernel.lack("MSG_OOB and MSG_FASTOPEN", EOPNOTSUPP);
+  std::optional<SocketName> to;
+  if (name != 0 && size != 0 && socket->kind == SOCK_DGRAM)
+    to = read_name(call, *socket, name, size);
+  return write_all(call, socket, buffers.gather(call), flags, [=](std::string_view bytes) mutable {
+    const int64_t result = socket->send(bytes, files, to ? &*to : nullptr);
+    if (result > 0) files.clear();
+    return result;
+  });
+}
+
+int64_t sys_sendmsg(const Call& call, int number, Address address, int flags) {
+  const auto header = call.task.get<MessageHeader>(address);
+  std::vector<FilePtr> files;
+  for (size_t at = 0; at + sizeof(cmsghdr) <= header.control_size;) {
+    const auto size = call.task.get<size_t>(header.control + at);
+    require(size >= sizeof(cmsghdr) && size <= header.control_size - at, EINVAL);
+    const auto [level, type] = call.task.get<std::array<int, 2>>(header.control + at + 8);
+    for (size_t i = sizeof(cmsghdr); level == SOL_SOCKET && type == SCM_RIGHTS && i < size;
+         i += 4) {
+      files.push_back(call.file(call.task.get<int>(header.control + at + i)));
+    }
+    at += CMSG_ALIGN(size);
+  }
+  return send_buffers(call, number, Buffers(call, header.vector, header.vector_size), flags,
+                      header.name, header.name_size, std::move(files));
+}
+
+// Sends only the first message, which the call is allowed to do.
+int64_t sys_sendmmsg(const Call& call, int number, Address address, uint32_t count, int flags) {
+  if (count == 0) return 0;
+  const int64_t result = sys_sendmsg(call, number, address, flags | MSG_DONTWAIT);
+  if (result == -EAGAIN && call.file(number)->blocks())
+    call.kernel.lack("sendmmsg that waits", EAGAIN);
+  if (result < 0) return result;
+  call.give(address + sizeof(MessageHeader), static_cast<uint32_t>(result));
+  return 1;
+}
+
+// Completes the msghdr at `address`.
+void give_control(const Call& call, Address address, const Parcel& parcel, int flags, bool is_cut) {
+  const auto header = call.task.get<MessageHeader>(address);
+  int result_flags = is_cut ? MSG_TRUNC : 0;
+  std::string control;
+  for (const FilePtr& file : parcel.files) {
+    if (CMSG_LEN(control.size() + 4) > header.control_size) {
+      result_flags |= MSG_CTRUNC;
+      break;
+    }
+    control += bytes_of(call.process.add(file, flags & MSG_CMSG_CLOEXEC));
+  }
+  size_t size = 0;
+  if (!control.empty()) {
+    call.give<size_t>(header.control, CMSG_LEN(control.size()));
+    call.give(header.control + 8, std::array<int, 2>{SOL_SOCKET, SCM_RIGHTS});
+    call.task.write(header.control + sizeof(cmsghdr), control);
+    size = std::min(header.control_size, CMSG_SPACE(control.size()));
+  }
+  call.give(address + offsetof(MessageHeader, control_size), size);
+  call.give(address + offsetof(MessageHeader, flags), result_flags);
+}
+
+// `header` is the address of a msghdr, or 0.
+int64_t receive_buffers(const Call& call, int number, const Buffers& buffers, int flags,
+                        Address name, Address name_size, Address header) {
+  const auto socket = socket_of(call, number);
+  if (flags & (MSG_OOB | MSG_ERRQUEUE)) return flags & MSG_OOB ? -EINVAL : -EAGAIN;
+  const bool blocks = socket->blocks() && (flags & MSG_DONTWAIT) == 0;
+  const bool is_stream = socket->kind == SOCK_STREAM;
+  const bool wants_all = blocks && is_stream && (flags & (MSG_WAITALL | MSG_PEEK)) == MSG_WAITALL;
+  const auto got = std::make_shared<Parcel>();
+  const auto finish = [=](int64_t result) {
+    if (result < 0 && got->bytes.empty()) return result;
+    const int64_t count = buffers.scatter(call, got->bytes);
+    give_name(call, is_stream ? "" : name_bytes(*socket, got->sender), name, name_size);
+    if (header != 0) give_control(call, header, *got, flags, count < std::ssize(got->bytes));
+    return flags & MSG_TRUNC ? std::ssize(got->bytes) : count;
+  };
+  const int64_t result = call.repeat(blocks, socket->read_timeout_ns, [=]() -> int64_t {
+    for (;;) {
+      Parcel next;
+      const int64_t count =
+          socket->receive(buffers.size() - got->bytes.size(), flags & MSG_PEEK, next);
+      if (count == -EAGAIN) return count;
+      ++call.kernel.moved_count;
+      next.bytes.insert(0, got->bytes);
+      *got = std::move(next);
+      const bool is_complete = got->bytes.size() == buffers.size() || !got->files.empty();
+      if (!wants_all || count <= 0 || is_complete) return finish(count);
+    }
+  });
+  if (result == kWaits) call.thread.wait->on_give_up = finish;
+  return result;
+}
+
+// ---- Options. Most only tune, so they are stored and have no effect.
+
+int sys_setsockopt(const Call& call, int number, int level, int name, Address value,
+                   uint32_t size) {
+  const auto socket = socket_of(call, number);
+  require(level == SOL_SOCKET || socket->family != AF_UNIX, EOPNOTSUPP);
+  require(level != IPPROTO_IPV6, ENOPROTOOPT);
+  require(size <= kPageBytes, EINVAL);
+  const auto is = [&](int wanted_level, int wanted) {
+    return level == wanted_level && name == wanted;
+  };
+  require(!is(IPPROTO_TCP, TCP_ULP), ENOENT);  // no TLS in the kernel
+  require(!is(SOL_SOCKET, SO_ZEROCOPY), ENOPROTOOPT);
+  if (is(SOL_SOCKET, SO_PASSCRED)) call.kernel.lack("SO_PASSCRED", ENOPROTOOPT);
+  if (is(SOL_SOCKET, SO_RCVTIMEO)) socket->read_timeout_ns = to_ns(call.task.get<timeval>(value));
+  if (is(SOL_SOCKET, SO_SNDTIMEO)) socket->write_timeout_ns = to_ns(call.task.get<timeval>(value));
+  if (is(IPPROTO_TCP, TCP_USER_TIMEOUT)) socket->set_user_timeout(call.task.get<int>(value));
+  const std::string& bytes = socket->options[{level, name}] = call.task.read(value, size);
+  if (bytes == bytes_of(0)) socket->options.erase({level, name});
+  return 0;
+}
+
+std::string option_value(Socket& socket, int level, int name) {
+  const auto of = [](const auto& value) { return std::string(bytes_of(value)); };
+  const auto set = socket.options.find({level, name});
+  if (set != socket.options.end()) return set->second;
+  if (level == IPPROTO_TCP && name == TCP_MAXSEG) return of(1460);
+  if (level == IPPROTO_TCP && name == TCP_INFO) {
+    return static_cast<char>(socket.is_connected() ? TCP_ESTABLISHED : TCP_CLOSE) +
+           std::string(231, '\0');
+  }
+  if (level != SOL_SOCKET) return of(0);
+  switch (name) {
+    case SO_ERROR: return of(socket.take_error());
+    case SO_TYPE: return of(socket.kind);
+    case SO_DOMAIN: return of(socket.family);
+    case SO_PROTOCOL:
+      return of(socket.family != AF_INET     ? 0
+                : socket.kind == SOCK_STREAM ? IPPROTO_TCP
+                                             : IPPROTO_UDP);
+    case SO_ACCEPTCONN: return of(int{socket.is_listening});
+    case SO_PEERCRED: return of(ucred{socket.peer_pid, kUserId, kUserId});
+    case SO_LINGER: return of(linger{});
+    case SO_RCVTIMEO:
+    case SO_SNDTIMEO: return of(timeval{});
+    case SO_RCVBUF:
+    case SO_SNDBUF: return of(212'992);
+    default: return of(0);
+  }
+}
+
+}  // namespace
+
+void add_socket_calls(CallTable& table) {
+  table.add("socket", [](const Call& call, int family, int type, int protocol) {
+    return call.process.add(make_socket(call, family, type, protocol), type & SOCK_CLOEXEC);
+  });
+  table.add("socketpair", sys_socketpair);
+  table.add("bind", [](const Call& call, int number, Address name, uint32_t size) {
+    const auto socket = socket_of(call, number);
+    socket->bind(read_name(call, *socket, name, size));
+    return 0;
+  });
+  table.add("listen", [](const Call& call, int number) {
+    socket_of(call, number)->listen();
+    return 0;
+  });
+  table.add("accept4", sys_accept4);
+  table.add("accept", [](const Call& call, int number, Address name, Address size) {
+    return sys_accept4(call, number, name, size, 0);
+  });
+  table.add("connect", sys_connect);
+  table.add("shutdown", [](const Call& call, int number, int how) {
+    socket_of(call, number)->shutdown(how);
+    return 0;
+  });
+  table.add("getsockname", [](const Call& call, int number, Address out, Address size) {
+    const auto socket = socket_of(call, number);
+    return give_name(call, name_bytes(*socket, socket->local), out, size);
+  });
+  table.add("getpeername", [](const Call& call, int number, Address out, Address size) {
+    const auto socket = socket_of(call, number);
+    require(socket->is_connected(), ENOTCONN);
+    return give_name(call, name_bytes(*socket, *socket->peer), out, size);
+  });
+  table.add("sendto", [](const Call& call, int number, Address data, size_t count, int flags,
+                         Address name, uint32_t size) {
+    return send_buffers(call, number, {data, count}, flags, name, size, {});
+  });
+  table.add("sendmsg", sys_sendmsg);
+  table.add("sendmmsg", sys_sendmmsg);
+  table.add("recvfrom", [](const Call& call, int number, Address out, size_t count, int flags,
+                           Address name, Address size) {
+    return receive_buffers(call, number, {out, count}, flags, name, size, 0);
+  });
+  table.add("recvmsg", [](const Call& call, int number, Address address, int flags) {
+    const auto header = call.task.get<MessageHeader>(address);
+    return receive_buffers(call, number, Buffers(call, header.vector, header.vector_size), flags,
+                           header.name, address + offsetof(MessageHeader, name_size), address);
+  });
+  table.add("setsockopt", sys_setsockopt);
+  table.add("getsockopt",
+            [](const Call& call, int number, int level, int name, Address out, Address size) {
+              const std::string value = option_value(*socket_of(call, number), level, name);
+              return give_name(call, value.substr(0, call.task.get<uint32_t>(size)), out, size);
+            });
+}
+
+}  // namespace tally::sim::os

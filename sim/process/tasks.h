@@ -1,0 +1,14 @@
+// The list of this process's tracees. While it is not empty, the simulator and they share one
+// processor, because a switch between processors makes each of their calls four times as dear.
+#pragma once
+
+#include <sys/types.h>
+
+namespace tally::sim::os {
+
+// Throws Breakdown if there are too many.
+void check_room_for_task();
+void add_task(pid_t pid);
+void remove_task(pid_t pid);
+
+}  // namespace tally::sim::os

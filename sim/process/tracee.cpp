@@ -1,0 +1,333 @@
+#include "sim/process/tracee.h"
+
+#include <asm/prctl.h>
+#include <elf.h>
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sched.h>
+#include <sys/mman.h>
+#include <sys/personality.h>
+#include <sys/prctl.h>
+#include <sys/ptrace.h>
+#include <sys/resource.h>
+#include <sys/syscall.h>
+#include <sys/time.h>
+#include <sys/uio.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstring>
+#include <fstream>
+#include <sstream>
+
+#include "sim/process/runtime.h"
+#include "sim/process/tasks.h"
+
+namespace tally::sim::os {
+namespace {
+
+// A new task exits with the position of what it could not do.
+constexpr std::string_view kSetupFailures[] = {
+    "ptrace is forbidden here. A container needs --cap-add=SYS_PTRACE, kernel.yama.ptrace_scope "
+    "must be 0 or 1, and no debugger or strace may follow the simulator's children",
+    "address randomisation cannot be switched off. A container needs --security-opt "
+    "seccomp=unconfined",
+    "the simulator's folder in /proc cannot be read",
+    "the hard limit for stacks (ulimit -Hs) is below 8 MiB",
+    "this kernel cannot filter system calls (seccomp) or trap RDTSC"};
+
+[[noreturn]] void become_tracee(const char* tracer_descriptors) {
+  prctl(PR_SET_PDEATHSIG, SIGKILL);
+  setpgid(0, 0);  // away from the signals of the terminal
+  sigset_t none;
+  sigemptyset(&none);
+  sigprocmask(SIG_SETMASK, &none, nullptr);
+  if (ptrace(PTRACE_TRACEME, 0, 0, 0) != 0) _exit(0);
+  if (personality(ADDR_NO_RANDOMIZE) < 0) _exit(1);
+  if (chdir(tracer_descriptors) != 0) _exit(2);
+  // The limit of the stack decides where Linux puts mappings.
+  const rlimit stack{8 << 20, 8 << 20};
+  const rlimit core{0, 0};
+  if (setrlimit(RLIMIT_STACK, &stack) != 0 || setrlimit(RLIMIT_CORE, &core) != 0) _exit(3);
+  if (syscall(SYS_close_range, 0, ~0U, 0) != 0) {
+    for (int number = getdtablesize(); number-- > 0;) close(number);
+  }
+  if (prctl(PR_SET_TSC, PR_TSC_SIGSEGV) != 0 || !install_filter()) _exit(4);
+  for (;;) asm volatile("int3; nop; nop; nop");
+}
+
+// For the injected calls that only a lack of resources can fail.
+uint64_t must_succeed(int64_t result, std::string_view what) {
+  if (result < 0) errno = static_cast<int>(-result);
+  return static_cast<uint64_t>(must(result, what));
+}
+
+}  // namespace
+
+long must(long result, std::string_view what) {
+  if (result >= 0) return result;
+  throw Breakdown{fmt::format("the simulator cannot {}: {}", what, std::strerror(errno))};
+}
+
+// ---- RealFd
+
+RealFd::~RealFd() {
+  if (number_ >= 0) close(number_);
+}
+
+RealFd RealFd::in_memory() {
+  return RealFd(must(memfd_create("simulated", MFD_CLOEXEC), "make a file in memory"));
+}
+
+std::string RealFd::read(uint64_t offset, uint64_t count) const {
+  std::string bytes(count, '\0');
+  const ssize_t got = pread(number_, bytes.data(), count, static_cast<off_t>(offset));
+  bytes.resize(static_cast<size_t>(must(got, "read a file")));
+  return bytes;
+}
+
+void RealFd::write(uint64_t offset, std::string_view bytes) const {
+  while (!bytes.empty()) {
+    const auto count = static_cast<size_t>(must(
+        pwrite(number_, bytes.data(), bytes.size(), static_cast<off_t>(offset)), "write a file"));
+    bytes.remove_prefix(count);
+    offset += count;
+  }
+}
+
+// ---- Life
+
+Tracee::Tracee(pid_t pid) : pid_(pid) { add_task(pid); }
+
+Tracee::~Tracee() {
+  if (pid_ == 0) return;
+  kill(pid_, SIGKILL);
+  int status = 0;
+  while (waitpid(pid_, &status, __WALL) < 0 ? errno == EINTR : WIFSTOPPED(status)) {
+  }
+  remove_task(pid_);
+}
+
+std::unique_ptr<Tracee> Tracee::create() {
+  check_room_for_task();
+  const std::string descriptors = fmt::format("/proc/{}/fd", getpid());
+  const auto pid = static_cast<pid_t>(must(fork(), "start a process"));
+  if (pid == 0) become_tracee(descriptors.c_str());
+  auto made = std::make_unique<Tracee>(pid);
+  while (WSTOPSIG(made->wait()) != SIGTRAP) ptrace(PTRACE_CONT, pid, 0, 0);
+  must(ptrace(PTRACE_SETOPTIONS, pid, 0, PTRACE_O_EXITKILL | PTRACE_O_TRACESECCOMP), "trace");
+  made->install_runtime();
+  return made;
+}
+
+std::unique_ptr<Tracee> Tracee::clone(bool shares_memory) {
+  check_room_for_task();
+  const uint64_t flags = CLONE_PARENT | CLONE_PTRACE | (shares_memory ? CLONE_VM : 0);
+  const auto pid = static_cast<pid_t>(must_succeed(inject(SYS_clone, {flags}), "start a thread"));
+  auto made = std::make_unique<Tracee>(pid);
+  made->wait();
+  made->registers = registers;
+  made->start_ticks();
+  return made;
+}
+
+void Tracee::exec(const RealFd& program, const std::vector<std::string>& arguments,
+                  const std::vector<std::string>& environment, const RealFd& clock_page) {
+  const uint64_t texts_address = kScratchAddress + 8 * (arguments.size() + environment.size() + 2);
+  std::string pointers;
+  std::string texts(1, '\0');
+  for (const auto* list : {&arguments, &environment}) {
+    for (const std::string& text : *list) {
+      pointers += bytes_of(texts_address + texts.size());
+      texts.append(text).push_back('\0');
+    }
+    pointers.append(8, '\0');
+  }
+  require(texts_address + texts.size() <= kRuntimeEnd, E2BIG);
+  // With a descriptor, the real path does not reach the new stack, where it would shift addresses.
+  const uint64_t file = open(program, O_RDONLY);
+  write(kScratchAddress, pointers + texts);
+  // After a success, Linux sends the SIGTRAP that the gate would have raised.
+  const int64_t result =
+      inject(SYS_execveat, {file, texts_address, kScratchAddress,
+                            kScratchAddress + 8 * (arguments.size() + 1), AT_EMPTY_PATH});
+  if (result < 0) {
+    inject(SYS_close, {file});
+    throw Errno{static_cast<int>(-result)};
+  }
+  install_runtime();
+  must_succeed(map(clock_page, true,
+                   {kClockAddress, kPageBytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED}),
+               "share its clock");
+  inject(SYS_arch_prctl, {ARCH_SET_CPUID, 0});  // not all processors can
+  start_ticks();
+}
+
+// There is no gate yet, so the next instructions are replaced by one for a moment.
+void Tracee::install_runtime() {
+  must(ptrace(PTRACE_GETREGS, pid_, 0, &registers), "read registers");
+  const uint64_t address = registers.rip & ~uint64_t{7};
+  const auto original = get<uint64_t>(address);
+  must(ptrace(PTRACE_POKETEXT, pid_, address, uint64_t{0xcc050f}), "change a program's memory");
+  must_succeed(call_at(address, SYS_mmap,
+                       {kRuntimeAddress, kRuntimeEnd - kRuntimeAddress, PROT_READ | PROT_WRITE,
+                        MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED}),
+               "map memory");
+  write(kRuntimeAddress, runtime_code());
+  must_succeed(call_at(address, SYS_mprotect, {kRuntimeAddress, kPageBytes, PROT_READ | PROT_EXEC}),
+               "make memory executable");
+  ptrace(PTRACE_POKETEXT, pid_, address, original);
+}
+
+void Tracee::start_ticks() {
+  constexpr timeval kTick{0, kTickMs * 1000};
+  put(kScratchAddress, itimerval{kTick, kTick});
+  must_succeed(inject(SYS_setitimer, {ITIMER_PROF, kScratchAddress}), "set a timer");
+}
+
+// ---- Running
+
+int Tracee::wait() {
+  int status = 0;
+  while (waitpid(pid_, &status, __WALL) < 0) {
+    if (errno != EINTR) must(-1, "wait for a program");
+  }
+  if (WIFSTOPPED(status)) return status;
+  remove_task(std::exchange(pid_, 0));
+  if (WIFEXITED(status) && WEXITSTATUS(status) < std::ssize(kSetupFailures)) {
+    throw Breakdown{std::string(kSetupFailures[WEXITSTATUS(status)])};
+  }
+  throw Breakdown{WTERMSIG(status) == SIGSYS
+                      ? "a program has made a 32-bit system call, or a sandbox forbids ptrace"
+                      : "a program was killed from outside, perhaps for lack of memory"};
+}
+
+Tracee::Stop Tracee::go_on(Registers& state, bool is_step) {
+  state.orig_rax = ~uint64_t{0};
+  // If this failed and we went on, Linux would execute the program's call.
+  must(ptrace(PTRACE_SETREGS, pid_, 0, &state), "set a program's registers");
+  for (;;) {
+    // No real signal is ever delivered.
+    ptrace(is_step ? PTRACE_SINGLESTEP : PTRACE_CONT, pid_, 0, 0);
+    const int status = wait();
+    must(ptrace(PTRACE_GETREGS, pid_, 0, &state), "read a program's registers");
+    // Steps and ticks come at real times, so they must leave no trace in the flags.
+    constexpr uint64_t kTrapFlag = 0x100;
+    constexpr uint64_t kResumeFlag = 0x10000;
+    state.eflags &= ~(kTrapFlag | kResumeFlag);
+    if (is_step && static_cast<int64_t>(state.orig_rax) >= 0) state.r11 &= ~kTrapFlag;
+    if (status >> 16 == PTRACE_EVENT_SECCOMP) return Stop::kCall;
+    const int signal = WSTOPSIG(status);
+    const bool is_injected = &state != &registers;
+    if (signal == SIGPROF && !is_step && !is_injected) return Stop::kTick;
+    if (signal == SIGTRAP && is_injected) return Stop::kStepped;
+    if (signal != SIGTRAP && signal != SIGSEGV && signal != SIGBUS && signal != SIGILL &&
+        signal != SIGFPE) {
+      continue;
+    }
+    ptrace(PTRACE_GETSIGINFO, pid_, 0, &fault_);
+    if (fault_.si_code <= 0) continue;  // another process has sent it
+    if (signal != SIGTRAP || fault_.si_code == SI_KERNEL) return Stop::kFault;
+    if (is_step) return Stop::kStepped;
+  }
+}
+
+int64_t Tracee::call_at(uint64_t address, long number, const Arguments& arguments) {
+  Registers state = registers;
+  state.rip = address;
+  state.rax = static_cast<uint64_t>(number);
+  state.rdi = arguments[0];
+  state.rsi = arguments[1];
+  state.rdx = arguments[2];
+  state.r10 = arguments[3];
+  state.r8 = arguments[4];
+  state.r9 = arguments[5];
+  if (go_on(state, false) != Stop::kStepped) {
+    throw Breakdown{"a program has overwritten the simulator's pages, or could not be loaded"};
+  }
+  return static_cast<int64_t>(state.rax);
+}
+
+int64_t Tracee::inject(long number, const Arguments& arguments) {
+  return call_at(kGateAddress, number, arguments);
+}
+
+// The real working directory of a task lists the descriptors of the simulator.
+uint64_t Tracee::open(const RealFd& file, int flags) {
+  write(kScratchAddress, std::to_string(file.get()) + '\0');
+  return must_succeed(inject(SYS_open, {kScratchAddress, static_cast<uint64_t>(flags | O_CLOEXEC)}),
+                      "pass a file to a program");
+}
+
+int64_t Tracee::map(const RealFd& file, bool is_writable, Arguments arguments) {
+  arguments[4] = open(file, is_writable ? O_RDWR : O_RDONLY);
+  const int64_t result = inject(SYS_mmap, arguments);
+  inject(SYS_close, {arguments[4]});
+  return result;
+}
+
+// ---- Memory and registers
+
+void Tracee::read(uint64_t address, void* out, size_t count) const {
+  if (count == 0) return;
+  const iovec here{out, count};
+  const iovec there{reinterpret_cast<void*>(address), count};
+  const ssize_t got = process_vm_readv(pid_, &here, 1, &there, 1, 0);
+  if (got < 0 && errno != EFAULT) must(got, "read a program's memory");
+  require(got == static_cast<ssize_t>(count), EFAULT);
+}
+
+std::string Tracee::read(uint64_t address, size_t count) const {
+  require(count <= INT32_MAX, EFAULT);
+  std::string bytes(count, '\0');
+  read(address, bytes.data(), count);
+  return bytes;
+}
+
+std::string Tracee::read_text(uint64_t address, size_t count_max) const {
+  std::string text;
+  for (;;) {
+    const uint64_t at = address + text.size();
+    const std::string piece = read(at, 512 - at % 512);
+    const size_t end = piece.find('\0');
+    text.append(piece, 0, end);
+    require(text.size() < count_max, ENAMETOOLONG);
+    if (end != std::string::npos) return text;
+  }
+}
+
+void Tracee::write(uint64_t address, std::string_view bytes) const {
+  if (bytes.empty()) return;
+  const iovec here{const_cast<char*>(bytes.data()), bytes.size()};
+  const iovec there{reinterpret_cast<void*>(address), bytes.size()};
+  require(process_vm_writev(pid_, &here, 1, &there, 1, 0) == std::ssize(bytes), EFAULT);
+}
+
+std::string Tracee::vector_state() const {
+  std::string state(16384, '\0');
+  iovec buffer{state.data(), state.size()};
+  must(ptrace(PTRACE_GETREGSET, pid_, NT_X86_XSTATE, &buffer), "read vector registers");
+  return state.substr(0, buffer.iov_len);
+}
+
+void Tracee::set_vector_state(std::string state) const {
+  iovec buffer{state.data(), state.size()};
+  require(ptrace(PTRACE_SETREGSET, pid_, NT_X86_XSTATE, &buffer) == 0, EFAULT);
+}
+
+std::vector<Mapping> Tracee::mappings() const {
+  std::vector<Mapping> all;
+  std::ifstream file(fmt::format("/proc/{}/maps", pid_));
+  for (std::string line; std::getline(file, line);) {
+    std::istringstream fields(line);
+    Mapping& one = all.emplace_back();
+    char dash = 0;
+    std::string device;
+    fields >> std::hex >> one.begin >> dash >> one.end >> one.permissions >> one.offset >> device >>
+        std::dec >> one.inode >> one.name;
+  }
+  return all;
+}
+
+}  // namespace tally::sim::os

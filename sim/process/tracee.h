@@ -1,0 +1,135 @@
+// Tracee is a real task of Linux that runs only when we say so. It has memory and registers, and
+// nothing else: no descriptors, no signal handlers, no children. Each simulated thread is one.
+// All are children of the simulator, and those of one process share their memory.
+#pragma once
+
+#include <signal.h>
+#include <sys/types.h>
+#include <sys/user.h>
+
+#include <array>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace tally::sim::os {
+
+// Thrown to make the program's current call fail.
+struct Errno {
+  int value;
+};
+inline void require(bool condition, int error) {
+  if (!condition) throw Errno{error};
+}
+// Thrown if a machine cannot go on.
+struct Breakdown {
+  std::string text;
+};
+// Throws Breakdown with the text of errno if a call of the simulator itself has failed.
+long must(long result, std::string_view what);
+
+// A descriptor of the simulator itself.
+class RealFd {
+ public:
+  explicit RealFd(long number = -1) : number_(static_cast<int>(number)) {}
+  RealFd(RealFd&& other) noexcept : number_(std::exchange(other.number_, -1)) {}
+  RealFd& operator=(RealFd other) noexcept {
+    std::swap(number_, other.number_);
+    return *this;
+  }
+  ~RealFd();
+  static RealFd in_memory();
+
+  int get() const { return number_; }
+  // Returns fewer bytes only at the end of the file.
+  std::string read(uint64_t offset, uint64_t count) const;
+  void write(uint64_t offset, std::string_view bytes) const;
+
+ private:
+  int number_;
+};
+
+using Registers = user_regs_struct;
+using Arguments = std::array<uint64_t, 6>;
+inline constexpr uint64_t kPageBytes = 4096;
+
+struct Mapping {
+  uint64_t begin, end, offset, inode;
+  std::string permissions, name;
+};
+
+class Tracee {
+ public:
+  enum class Stop : uint8_t {
+    kCall,     // before a system call
+    kFault,    // the processor has refused an instruction; see fault()
+    kTick,     // the task has used another kTickMs of processor time
+    kStepped,  // only after step()
+  };
+  static constexpr int kTickMs = 10;
+
+  // Makes a task that is good for nothing but exec().
+  static std::unique_ptr<Tracee> create();
+  explicit Tracee(pid_t pid);
+  ~Tracee();
+  Tracee(const Tracee&) = delete;
+
+  // Makes a task with the same registers.
+  std::unique_ptr<Tracee> clone(bool shares_memory);
+  // Replaces the memory by the ELF file `program`, with our runtime (runtime.h) beside it.
+  void exec(const RealFd& program, const std::vector<std::string>& arguments,
+            const std::vector<std::string>& environment, const RealFd& clock_page);
+  // Executes mmap() with a file of the simulator in place of the fifth argument.
+  int64_t map(const RealFd& file, bool is_writable, Arguments arguments);
+  // Makes the task execute a call that filter.cpp allows. Leaves `registers` alone.
+  int64_t inject(long number, const Arguments& arguments);
+
+  // Continues with `registers`, and updates them. A call at which the task has stopped is skipped.
+  Stop resume() { return go_on(registers, false); }
+  Stop step() { return go_on(registers, true); }
+  const siginfo_t& fault() const { return fault_; }
+
+  // These throw Errno{EFAULT} for memory that the program cannot use in this way.
+  void read(uint64_t address, void* out, size_t count) const;
+  std::string read(uint64_t address, size_t count) const;
+  std::string read_text(uint64_t address, size_t count_max = 4096) const;
+  void write(uint64_t address, std::string_view bytes) const;
+  template <class T>
+  T get(uint64_t address) const {
+    T value;
+    read(address, &value, sizeof value);
+    return value;
+  }
+  template <class T>
+  void put(uint64_t address, const T& value) const {
+    write(address, {reinterpret_cast<const char*>(&value), sizeof value});
+  }
+
+  // The floating-point and vector registers, in the format of XSAVE.
+  std::string vector_state() const;
+  void set_vector_state(std::string state) const;
+  std::vector<Mapping> mappings() const;
+
+  Registers registers{};
+
+ private:
+  int wait();
+  Stop go_on(Registers& state, bool is_step);
+  int64_t call_at(uint64_t address, long number, const Arguments& arguments);
+  uint64_t open(const RealFd& file, int flags);
+  void install_runtime();
+  void start_ticks();
+
+  pid_t pid_;  // 0 once the task has been reaped
+  siginfo_t fault_{};
+};
+
+template <class T>
+std::string_view bytes_of(const T& value) {
+  return {reinterpret_cast<const char*>(&value), sizeof value};
+}
+
+}  // namespace tally::sim::os

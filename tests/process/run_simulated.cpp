@@ -1,0 +1,137 @@
+// Runs one command on simulated machines, without a cluster around it. For process_test.py.
+//
+//     run_simulated [NAME=NUMBER | PATH=REAL_PATH]... -- COMMAND...
+//
+// Each of `machines` runs the command, with its number in $MACHINE, until machine 0 has ended.
+// A program gives orders by printing lines that begin with "!"; see obey().
+// Without arguments, this lists the emulated calls.
+#include <fmt/format.h>
+
+#include <cstdio>
+#include <deque>
+
+#include "sim/plan/params.h"
+#include "sim/process/calls.h"
+#include "sim/process/machine.h"
+#include "sim/world/sim_disk.h"
+#include "sim/world/sim_network.h"
+#include "sim/world/sim_tcp.h"
+
+namespace tally::sim {
+namespace {
+
+class Computer final : private SimDiskHost {
+ public:
+  Computer(EventQueue& queue, MachineOptions options, ProgramStart start)
+      : disk(*this),
+        machine(complete(options)),
+        queue_(queue),
+        number_(options.number),
+        start_(std::move(start)) {
+    disk.set_latency({ms(1), ms(1), ms(1), ms(1)});
+    start_.environment = {"PATH=/usr/bin:/bin", fmt::format("MACHINE={}", number_), ""};
+    boot();
+  }
+
+  void run() {
+    const Time next = machine.run(Time(queue_.now().time_since_epoch()));
+    if (next != kNever && next != std::exchange(due_, next)) {
+      queue_.push(VirtualTime(next.time_since_epoch()), EventKind::kTimer, number_);
+    }
+    for (const std::string& order : std::exchange(orders_, {})) obey(order);
+  }
+
+  SimDisk disk;
+  Machine machine;
+
+ private:
+  MachineOptions complete(MachineOptions options) {
+    options.disk = &disk;
+    options.on_line = [this](int descriptor, std::string_view line) {
+      if (line.starts_with('!')) return void(orders_.emplace_back(line.substr(1)));
+      fmt::print(descriptor == 1 ? stdout : stderr, "{}\n", line);
+    };
+    return options;
+  }
+  void boot() {
+    start_.environment.back() = fmt::format("BOOT={}", boot_count_++);
+    const std::string error = machine.start(start_);
+    if (!error.empty()) fmt::print(stderr, "{}\n", error);
+    queue_.push(queue_.now(), EventKind::kStart, number_);
+  }
+  void obey(const std::string& order) {
+    queue_.push(queue_.now(), EventKind::kWake, number_);
+    if (order == "fail sync") disk.fail_next_sync(true);
+    if (order == "fill disk") disk.set_capacity(disk.used_bytes() + 10);
+    if (order == "jump back") machine.jump_wall_clock(-ms(100'000));
+    if (order == "stall") machine.stall_thread(20);
+    if (order == "release") machine.release_threads();
+    if (order != "kill" && order != "lose power") return;
+    machine.kill();
+    if (order == "lose power") disk.crash();
+    boot();
+  }
+  void disk_schedule(uint64_t id, Duration delay) override {
+    queue_.push(queue_.now() + delay, EventKind::kDisk, number_, id);
+  }
+  uint64_t disk_draw(uint64_t, uint64_t, uint64_t, uint64_t) override { return 0; }
+  void disk_point(DiskPoint, std::string_view) override {}
+  void disk_synced(std::string_view, uint64_t, std::string_view) override {}
+
+  EventQueue& queue_;
+  const uint32_t number_;
+  ProgramStart start_;
+  Time due_{};
+  int boot_count_ = 0;
+  std::vector<std::string> orders_;
+};
+
+int run_simulated(std::vector<std::string> words) {
+  if (words.empty()) {
+    for (const std::string& name : os::CallTable::get().names()) fmt::print("{}\n", name);
+    return 0;
+  }
+  std::map<std::string, uint32_t> numbers{{"machines", 1}, {"seconds", 600}, {"processors", 1}};
+  MachineOptions options;
+  for (; words.at(0) != "--"; words.erase(words.begin())) {
+    const std::string name = words[0].substr(0, words[0].find('='));
+    const std::string value = words[0].substr(name.size() + 1);
+    if (name[0] == '/') options.mounts[name] = value;
+    if (name[0] != '/') numbers[name] = static_cast<uint32_t>(std::stoul(value));
+  }
+  words.erase(words.begin());
+
+  const Params params = calm_params();
+  EventQueue queue;
+  SimNetwork network(numbers["seed"], params.network(), 0, 3, 1, {1, 1}, queue);
+  SimTcp tcp(numbers["seed"], params, queue, network);
+  options.seed = numbers["seed"];
+  options.tcp = &tcp;
+  options.host_names = {"n1", "n2", "n3"};
+  options.has_harsh_disk = numbers["harsh"] != 0;
+  options.processor_count = numbers["processors"];
+  options.on_remark = [](const std::string& text) { fmt::print(stderr, "{}\n", text); };
+  if (numbers["calls"] != 0) options.on_call = options.on_remark;
+  std::deque<Computer> computers;
+  for (; options.number < numbers["machines"]; ++options.number) {
+    computers.emplace_back(queue, options, ProgramStart{words});
+  }
+
+  const Machine& first = computers[0].machine;
+  const VirtualTime end(std::chrono::seconds{numbers["seconds"]});
+  while (first.is_running() && !queue.empty() && queue.now() < end) {
+    const Event event = queue.pop();
+    if (event.kind == EventKind::kSegment && !tcp.on_segment(event)) continue;
+    if (event.kind == EventKind::kDisk) computers[event.who].disk.complete(event.a);
+    computers[event.who].run();
+  }
+  if (!first.breakdown().empty()) fmt::print(stderr, "breakdown: {}\n", first.breakdown());
+  fmt::print(stderr, "digest {:016x} after {} calls\n", first.digest(), first.call_count());
+  const ProgramExit exit = first.exit().value_or(ProgramExit{.code = 125});
+  return exit.signal != 0 ? 128 + exit.signal : exit.code;
+}
+
+}  // namespace
+}  // namespace tally::sim
+
+int main(int argc, char** argv) { return tally::sim::run_simulated({argv + 1, argv + argc}); }
