@@ -92,7 +92,7 @@ include(tools/dev/units.cmake)
 # Neither a server nor a sweep spends much time in files whose paths begin like this.
 set(cold_paths
   lib/cli/ lib/serve lib/simulat lib/testing net/admin/ net/server/config sim/checker/html sim/page/
-  sim/plan/ sim/replay/ sim/server/ storage/dump storage/migration/ tools/tallyctl.cpp
+  sim/plan/ sim/process/ sim/replay/ sim/server/ storage/dump storage/migration/ tools/tallyctl.cpp
   tools/tallyctl/backup tools/tallyctl/members tools/tallyctl/numbers tools/tallyproxy)
 # These files join no unit. Add a file if one of its private names collides with a name in a header.
 set(lone_files
@@ -230,6 +230,10 @@ foreach(library tally_tools tally_server tally_simulator)
 endforeach()
 # The server level of the simulator is a library of its own, because only it needs net/.
 tally_library(tally_sim_server HEADERS sim SOURCES sim/server LIBRARIES tally_sim tally_net)
+# Unchanged servers run only on x86-64 Linux.
+if(CMAKE_SYSTEM_NAME STREQUAL Linux AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+  tally_library(tally_process HEADERS sim SOURCES sim/process LIBRARIES tally_sim)
+endif()
 
 function(tally_finish_program name)
   target_link_libraries(${name} PRIVATE tally_flags ${ARGN} tally_commit CLI11::CLI11)

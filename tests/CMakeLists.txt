@@ -78,6 +78,17 @@ endfunction()
 tally_patched_sim(tallysim_disturbed sim/one-byte.patch)
 tally_patched_sim(tallysim_unrelated sim/unrelated.patch)
 
+if(TARGET tally_process)
+  add_executable(run_simulated process/run_simulated.cpp)
+  target_link_libraries(run_simulated PRIVATE tally_flags tally_process)
+  target_compile_options(run_simulated PRIVATE -O0)
+  add_executable(static_probe process/static_probe.cpp)
+  target_link_libraries(static_probe PRIVATE tally_flags)
+  set_target_properties(static_probe PROPERTIES COMPILE_OPTIONS "" LINK_OPTIONS -static)
+  set_target_properties(run_simulated static_probe PROPERTIES
+    RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
+endif()
+
 # This library is loaded into tallyd and simulates a power loss: it can undo every write that was
 # not synced. Sanitizer builds do not use it, because AddressSanitizer must be the first library
 # that is loaded.
