@@ -222,7 +222,9 @@ tally_library(tally_tools HEADERS core SOURCES lib/cli LIBRARIES tally_storage t
 tally_library(tally_server HEADERS core SOURCES lib/serve.cpp lib/client.cpp
   LIBRARIES tally_net tally_tools)
 # libevent is the HTTP server of `tallysim play`.
-tally_library(tally_simulator HEADERS sim SOURCES lib/simulate.cpp lib/testing.cpp lib/simulator
+tally_library(tally_simulator HEADERS sim
+  SOURCES lib/simulate.cpp lib/simulate_foreign.cpp lib/simulate_tally.cpp lib/testing.cpp
+    lib/simulator
   LIBRARIES tally_sim tally_tools Threads::Threads event_core event_extra)
 target_link_libraries(tally_simulator PRIVATE simdjson::simdjson)
 foreach(library tally_tools tally_server tally_simulator)

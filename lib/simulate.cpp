@@ -17,21 +17,18 @@
 #include "core/text.h"
 #include "core/user_text.h"
 #include "lib/cli/command_line.h"
-#include "lib/cli/dump_paths.h"
 #include "lib/simulator/check.h"
-#include "lib/simulator/crash_reports.h"
 #include "lib/simulator/diverge.h"
 #include "lib/simulator/explain.h"
 #include "lib/simulator/load.h"
 #include "lib/simulator/output.h"
 #include "lib/simulator/play.h"
+#include "lib/simulator/program.h"
 #include "lib/simulator/run.h"
 #include "lib/simulator/seeds.h"
 #include "lib/simulator/shrink.h"
 #include "lib/simulator/sweep.h"
 #include "sim/plan/plan.h"
-#include "sim/workload/call_workload.h"
-#include "sim/workload/workload.h"
 
 namespace tally::tools {
 namespace {
@@ -138,6 +135,24 @@ CLI::Option* add_set(CLI::App& command, std::vector<std::string>& assignments) {
       ->allow_extra_args(false);
 }
 
+void add_cluster(CLI::App& command, std::string& path) {
+  command
+      .add_option("--cluster", path,
+                  "Simulate the unchanged programs that this file describes. Capsules and shrunken "
+                  "scenarios remember it")
+      ->type_name("FILE")
+      ->check(with_advice(non_empty_name, "give the path of a cluster file"));
+}
+
+void add_files(CLI::App& command, std::string& directory) {
+  command
+      .add_option(
+          "--files", directory,
+          "With a cluster file: save the nodes' files in this new directory when the run ends")
+      ->type_name("DIR")
+      ->check(with_advice(non_empty_name, "give a directory"));
+}
+
 struct SweepFlags {
   std::string seeds;
   std::string shard;
@@ -145,7 +160,7 @@ struct SweepFlags {
   std::string scenario;
 };
 
-int sweep_command(const SweepFlags& flags, SweepOptions& options) {
+int sweep_command(const SubjectChoice& choice, const SweepFlags& flags, SweepOptions& options) {
   SeedRange range;
   std::string error = parse_seeds(flags.seeds, range);
   options.whole_first_seed = range.first;
@@ -161,8 +176,10 @@ int sweep_command(const SweepFlags& flags, SweepOptions& options) {
   }
   options.scenario_name = flags.scenario;
   LoadedRun loaded;
-  error = load(flags.scenario, loaded);
-  if (!error.empty()) return usage_error(error);
+  error = load(choice, flags.scenario, loaded);
+  if (!error.empty()) return load_error(loaded, error);
+  options.subject = loaded.subject;
+  options.cluster_flag = choice.cluster_file;
   options.scenario = loaded.scenario;
   // Check that the options do not contradict each other, by setting up a run for the first seed.
   // This way, a contradiction is reported once, and not again for every seed.
@@ -182,12 +199,15 @@ std::string list_json(const std::string& name, const std::string& group,
                      json_string(group), json_string(scenario.story()), catches);
 }
 
-int list_command(bool json) {
+int list_command(const SubjectChoice& choice, bool json) {
   // The lines to print for each group of scenarios. The map sorts the groups by their names.
   std::map<std::string, std::vector<std::string>> lines;
-  for (const std::string& name : scenario_names()) {
+  LoadedRun any;
+  if (const std::string error = load(choice, "", any); !error.empty())
+    return load_error(any, error);
+  for (const std::string& name : scenario_names(any.subject)) {
     LoadedRun loaded;
-    const std::string error = load(name, loaded);
+    const std::string error = load_for(any.subject, name, loaded);
     if (loaded.is_misfit) continue;
     if (!error.empty()) {
       fmt::print(stderr, "{}: not listed: {}\n", program_name(), printable(error));
@@ -266,7 +286,8 @@ std::vector<std::string> run_arguments(const RunOptions& run, bool seed_given) {
 }
 
 // Parses the command line, runs the subcommand, and returns the exit code.
-int run_program(int argc, char** argv, bool simulates_counters) {
+int run_program(int argc, char** argv, const Program& program) {
+  SubjectChoice choice{program.subject, program.open_cluster};
   CLI::App app(
       program_name() +
           ": runs nodes in a simulated world, breaks them on purpose, and replays what went "
@@ -339,7 +360,7 @@ int run_program(int argc, char** argv, bool simulates_counters) {
   add_run_flags(replay_app, run);
 
   ShrinkOptions shrink;
-  std::string shrink_time = "60s";
+  std::string shrink_time;
   CLI::App& shrink_app = *app.add_subcommand(
       "shrink", "Make a failing run as small as possible, and write it as a scenario");
   shrink_app
@@ -354,9 +375,9 @@ int run_program(int argc, char** argv, bool simulates_counters) {
       ->required();
   shrink_app
       .add_option("--for", shrink_time,
-                  "Stop after this time, and keep the smallest run that was found")
-      ->type_name("TIME")
-      ->capture_default_str();
+                  "Stop after this time, and keep the smallest run that was found [default: 60s, "
+                  "or 5m with a cluster file]")
+      ->type_name("TIME");
   shrink_app.add_flag("--json", shrink.json, "Print JSON, one object per line");
 
   RunOptions explain;
@@ -451,20 +472,39 @@ int run_program(int argc, char** argv, bool simulates_counters) {
   list_app.add_flag("--json", list_json, "Print JSON, one object per line");
 
   std::vector<std::string> dumped;
-  CLI::App& dump_app = *app.add_subcommand(
-      "dump", "Print the log and the snapshots of a node as text. Errors are marked with !!");
-  dump_app.add_option("path", dumped, "Data directories, or files in them")
-      ->required()
-      ->type_name("FILE");
+  CLI::App* dump_app = nullptr;
+  if (program.dump != nullptr) {
+    dump_app = app.add_subcommand(
+        "dump", "Print the log and the snapshots of a node as text. Errors are marked with !!");
+    dump_app->add_option("path", dumped, "Data directories, or files in them")
+        ->required()
+        ->type_name("FILE");
+  }
 
   CheckFlags check;
-  // Offer the `check` subcommand only if the simulated state machine is Tally's counter service.
-  const CLI::App* check_app = simulates_counters ? &add_check_command(app, check) : nullptr;
+  const CLI::App* check_app = program.has_check ? &add_check_command(app, check) : nullptr;
+
+  for (CLI::App* command : {&run_app, &sweep_app, &replay_app, &shrink_app, &explain_app,
+                            &report_app, &play_app, &diverge_app, &list_app}) {
+    if (program.open_cluster != nullptr) add_cluster(*command, choice.cluster_file);
+    if (!program.subject.is_native && command != &list_app)
+      command->get_option("--level")->group("");
+  }
+  if (program.open_cluster != nullptr) {
+    for (CLI::App* command : {&run_app, &replay_app}) {
+      add_files(*command, run.files);
+      command->add_flag("--calls", run.traces_calls,
+                        "With a cluster file: print the trace, with all system calls");
+    }
+    add_files(explain_app, explain.files);
+  }
 
   if (const auto exit = parse_command_line(app, argc, argv, kExitUsage)) return *exit;
-  if (sweep_app.parsed()) return sweep_command(sweep_flags, sweep_options);
+  if (sweep_app.parsed()) return sweep_command(choice, sweep_flags, sweep_options);
   if (diverge_app.parsed()) {
     diverge.run_arguments = run_arguments(diverge_run, diverge_seed->count() > 0);
+    if (!choice.cluster_file.empty())
+      diverge.run_arguments.push_back("--cluster=" + choice.cluster_file);
     return diverge_command(diverge);
   }
   if (explain_app.parsed()) {
@@ -472,31 +512,33 @@ int run_program(int argc, char** argv, bool simulates_counters) {
     if (explain.scenario.empty() == !explain.seed_given) {
       return usage_error("explain needs exactly one of these: a file (CAPSULE) or --seed N");
     }
-    return explain_command(explain, explain_all);
+    return explain_command(choice, explain, explain_all);
   }
   if (report_app.parsed()) {
     report.seed_given = report_seed->count() > 0;
-    if (!reported_sweep.empty()) return sweep_report_command(reported_sweep, report_out);
+    if (!reported_sweep.empty()) return sweep_report_command(choice, reported_sweep, report_out);
     if (report.scenario.empty() && !report.seed_given) {
       return usage_error("report needs a file (CAPSULE), --scenario NAME, --seed N or --sweep DIR");
     }
-    return report_command(report, report_format, report_out);
+    return report_command(choice, report, report_format, report_out);
   }
   if (play_app.parsed()) {
     play.seed_given = parse_seed(played, play.seed);
     if (!played.empty() && !play.seed_given) play.scenario = played;
-    return play_command(play, play_port);
+    return play_command(choice, play, play_port);
   }
   if (shrink_app.parsed()) {
     shrink.seed_given = shrink_seed->count() > 0;
-    const std::string error = parse_duration(shrink_time, shrink.wall_ns_max);
-    return error.empty() ? shrink_command(shrink) : usage_error(error);
+    const std::string error = shrink_app.count("--for") == 0
+                                  ? ""
+                                  : parse_duration(shrink_time, shrink.wall_ns_max.emplace());
+    return error.empty() ? shrink_command(choice, shrink) : usage_error(error);
   }
-  if (list_app.parsed()) return list_command(list_json);
+  if (list_app.parsed()) return list_command(choice, list_json);
   if (check_app != nullptr && check_app->parsed()) return check_command(check);
-  if (dump_app.parsed()) {
+  if (dump_app != nullptr && dump_app->parsed()) {
     size_t problem_count = 0;
-    const std::string error = dump_paths(dumped, problem_count);
+    const std::string error = program.dump(dumped, problem_count);
     if (!error.empty()) return usage_error(error);
     return problem_count == 0 ? kExitOk : kExitViolation;
   }
@@ -510,19 +552,17 @@ int run_program(int argc, char** argv, bool simulates_counters) {
     run.trail_first = events.first;
     run.trail_last = events.last;
   }
-  if (replay_app.parsed()) return replay_command(replayed, run);
-  return run_command(run);
+  if (replay_app.parsed()) return replay_command(choice, replayed, run);
+  return run_command(choice, run);
 }
 
-// Runs the program, flushes stdout, and returns the exit code. If the output could not be written,
-// the exit code reports a failure.
-//
-// `counts` is true if the simulated state machine is Tally's counter service.
-int run_and_flush(int argc, char** argv, bool counts) {
+}  // namespace
+
+int run_and_flush(int argc, char** argv, const Program& program) {
   int code = kExitEnvironment;
   bool written = true;
   try {
-    code = run_program(argc, argv, counts);
+    code = run_program(argc, argv, program);
     // fmt::print throws this exception if it cannot write to stdout, for example because stdout is
     // closed or the disk is full.
   } catch (const std::system_error&) {
@@ -536,37 +576,4 @@ int run_and_flush(int argc, char** argv, bool counts) {
   return kExitEnvironment;
 }
 
-}  // namespace
 }  // namespace tally::tools
-
-int tally::simulate(int argc, char** argv, const StateMachine& machine,
-                    const sim::SimpleWorkload& workload) {
-  tools::program_name() = tools::file_name_of_program(argc, argv);
-  if (!workload.command || !workload.query) {
-    return tools::usage_error(
-        "the workload passed to simulate() must set both of the functions 'command' and 'query'");
-  }
-  sim::set_state_machine(machine, workload);
-  return tools::run_and_flush(argc, argv, /*counts=*/false);
-}
-
-int tally::simulate(int argc, char** argv) {
-  return tools::run_and_flush(argc, argv, /*counts=*/true);
-}
-
-int tally::simulate(int argc, char** argv, sim::MakeSystem make_system) {
-  tools::program_name() = tools::file_name_of_program(argc, argv);
-  sim::set_system(std::move(make_system));
-  const tools::CrashReports crash_reports;
-  return simulate(argc, argv);
-}
-
-int tally::simulate(int argc, char** argv, sim::MakeSystem make_system,
-                    const sim::ModelWorkload& workload) {
-  tools::program_name() = tools::file_name_of_program(argc, argv);
-  if (workload.model == nullptr || !workload.command) {
-    return tools::usage_error("the workload passed to simulate() must set 'model' and 'command'");
-  }
-  sim::set_model_workload(&workload);
-  return simulate(argc, argv, std::move(make_system));
-}

@@ -16,11 +16,8 @@
 #include "lib/simulator/load.h"
 #include "lib/simulator/random_plan.h"
 #include "lib/simulator/run.h"
-#include "sim/foreign/foreign_host.h"
 #include "sim/plan/params.h"
 #include "sim/replay/explain.h"
-#include "sim/workload/call_workload.h"
-#include "sim/workload/workload.h"
 #include "tally_commit.h"
 
 namespace tally {
@@ -28,8 +25,6 @@ namespace {
 
 using Verdict = SimulationResult::Verdict;
 
-// The limit is on processor time, so that a busy computer fails no test.
-constexpr uint64_t kNoWallLimitNs = uint64_t{1} << 60;
 constexpr size_t kStoryLinesMax = 40;
 
 SimulationResult invalid(std::string text) {
@@ -52,7 +47,7 @@ tools::ChildOutput in_child(const std::function<void(int pipe_fd)>& work) {
     const tools::CrashReports crash_reports;
     work(pipe_fd);
   };
-  return tools::run_in_child(guarded, kNoWallLimitNs);
+  return tools::run_in_child(guarded, tools::kNoWallLimitNs);
 }
 
 std::string story_of(sim::RunSpec spec) {
@@ -103,43 +98,6 @@ void describe_violation(const sim::Scenario& scenario, const sim::RunSpec& spec,
 
 }  // namespace
 
-struct Simulation::Subject {
-  std::unique_ptr<StateMachine> machine = nullptr;
-  sim::SimpleWorkload requests = {};
-  sim::MakeSystem make_system = nullptr;
-  std::optional<sim::ModelWorkload> calls = std::nullopt;
-};
-
-// While this object exists, the simulator tests the subject.
-class Simulation::Selection {
- public:
-  explicit Selection(const Subject& subject) {
-    if (subject.machine != nullptr) sim::set_state_machine(*subject.machine, subject.requests);
-    sim::set_system(subject.make_system);
-    sim::set_model_workload(subject.calls ? &*subject.calls : nullptr);
-  }
-  Selection(const Selection&) = delete;
-  Selection& operator=(const Selection&) = delete;
-  ~Selection() {
-    sim::reset_state_machine();
-    sim::set_system(nullptr);
-    sim::set_model_workload(nullptr);
-  }
-};
-
-Simulation::Simulation() : subject_(std::make_shared<Subject>()) {}
-
-Simulation::Simulation(const StateMachine& machine, sim::SimpleWorkload workload)
-    : subject_(std::make_shared<Subject>(
-          Subject{.machine = machine.make_new(), .requests = std::move(workload)})) {}
-
-Simulation::Simulation(sim::MakeSystem make_system)
-    : subject_(std::make_shared<Subject>(Subject{.make_system = std::move(make_system)})) {}
-
-Simulation::Simulation(sim::MakeSystem make_system, sim::ModelWorkload workload)
-    : subject_(std::make_shared<Subject>(
-          Subject{.make_system = std::move(make_system), .calls = std::move(workload)})) {}
-
 Simulation& Simulation::set(std::string assignment) {
   assignments_.push_back(std::move(assignment));
   return *this;
@@ -162,11 +120,8 @@ SimulationResult Simulation::run_seeds(uint64_t first, uint64_t last) const {
 SimulationResult Simulation::run_scenario(const std::string& name_or_file) const {
   if (name_or_file.empty()) return invalid("the name of the scenario is empty");
   tools::LoadedRun loaded;
-  {
-    const Selection selection(*subject_);
-    std::string error = tools::load(name_or_file, loaded);
-    if (!error.empty()) return invalid(std::move(error));
-  }
+  std::string error = tools::load({subject_()}, name_or_file, loaded);
+  if (!error.empty()) return invalid(std::move(error));
   return run_scenario(loaded.scenario);
 }
 
@@ -177,21 +132,16 @@ SimulationResult Simulation::run_scenario(const sim::Scenario& scenario) const {
 
 SimulationResult Simulation::run(const sim::Scenario& scenario, uint64_t first,
                                  uint64_t last) const {
-  if (subject_->machine != nullptr && (!subject_->requests.command || !subject_->requests.query)) {
-    return invalid("the workload must set both of the functions 'command' and 'query'");
-  }
-  if (subject_->calls && (subject_->calls->model == nullptr || !subject_->calls->command)) {
-    return invalid("the workload must set 'model' and 'command'");
-  }
-  const Selection selection(*subject_);
+  if (!error_.empty()) return invalid(error_);
+  const sim::Subject subject = subject_();
   sim::RunSpec spec;
-  std::string error = sim::make_run_spec(scenario, first, assignments_, spec);
+  std::string error = sim::make_run_spec(subject, scenario, first, assignments_, spec);
   if (!error.empty()) return invalid(std::move(error));
   tools::ChildOutput output = in_child([&](int pipe_fd) {
     tools::install_check_handler(pipe_fd);
     for (uint64_t seed = first; seed <= last; ++seed) {
       sim::SeedReport report;
-      report.set_reason(sim::make_run_spec(scenario, seed, assignments_, spec));
+      report.set_reason(sim::make_run_spec(subject, scenario, seed, assignments_, spec));
       limit_time(spec);
       if (report.reason().empty()) report = tools::run_and_make_report(scenario, spec);
       tools::write_report(pipe_fd, report);
@@ -204,12 +154,12 @@ SimulationResult Simulation::run(const sim::Scenario& scenario, uint64_t first,
   for (result.seed = first;; ++result.seed) {
     sim::SeedReport report;
     if (!tools::take_report(output.bytes, report)) {
-      report = tools::report_of_dead_child(result.seed, output.status);
+      report = tools::report_of_dead_child(subject, result.seed, output.status);
     }
     result.digest = report.digest();
     for (const sim::Reached& one : report.reached()) reached.insert(one.name());
     if (report.verdict() == "violation") {
-      sim::make_run_spec(scenario, result.seed, assignments_, spec);
+      sim::make_run_spec(subject, scenario, result.seed, assignments_, spec);
       describe_violation(scenario, spec, report, capsule_directory_, result);
       return result;
     }
@@ -221,21 +171,21 @@ SimulationResult Simulation::run(const sim::Scenario& scenario, uint64_t first,
   result.text = fmt::format("{} ok, {} inconclusive{}", counted(result.ok_count, "run"),
                             result.inconclusive_count, reason);
   if (result.ok_count == 0) result.verdict = Verdict::kInconclusive;
-  if (first == last || !subject_->make_system) return result;
-  for (const std::string& state : subject_->make_system()->required_states()) {
-    if (reached.contains(sim::state_label(state))) continue;
+  if (first == last) return result;
+  for (const std::string& state : subject.required_states) {
+    if (reached.contains(state)) continue;
     result.verdict = Verdict::kInconclusive;
-    result.text += fmt::format("; no run has reached the {}", sim::state_label(state));
+    result.text += fmt::format("; no run has reached the {}", state);
   }
   return result;
 }
 
 sim::Scenario Simulation::pick_setting(const Pick& pick) const {
-  const Selection selection(*subject_);
+  const sim::Subject subject = subject_();
   sim::Scenario scenario;
   scenario.set_name("random-plan");
   scenario.set_seed(pick(1, 1'000'000));
-  *scenario.mutable_params() = tools::PlanPicker(pick).params();
+  *scenario.mutable_params() = tools::PlanPicker(subject, pick).params();
   // run() reports a wrong assignment.
   for (const std::string& assignment : assignments_)
     sim::set_param(*scenario.mutable_params(), assignment);
@@ -244,8 +194,8 @@ sim::Scenario Simulation::pick_setting(const Pick& pick) const {
 
 sim::Scenario Simulation::pick_part(Part part, const sim::Scenario& setting,
                                     const Pick& pick) const {
-  const Selection selection(*subject_);
-  const tools::PlanPicker picker(pick);
+  const sim::Subject subject = subject_();
+  const tools::PlanPicker picker(subject, pick);
   switch (part) {
     case Part::kFault: return picker.fault(setting.params());
     case Part::kNoise: return picker.noise(setting.params());

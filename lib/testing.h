@@ -5,8 +5,8 @@
 //     EXPECT_TRUE(passes(simulation.run_seeds(1, 100)));
 //
 // Runs happen in a child process. So a node that aborts, throws or loops forever fails only that
-// run, and nothing that a node changes is visible to the test. Use one Simulation at a time, and
-// not while other threads run.
+// run, and nothing that a node changes is visible to the test. Do not use a Simulation while
+// other threads run.
 #pragma once
 
 #include <cstdint>
@@ -22,6 +22,10 @@
 #include "sim/workload/simple_workload.h"
 
 namespace tally {
+
+namespace sim {
+struct Subject;
+}
 
 struct SimulationResult {
   enum class Verdict : uint8_t {
@@ -82,12 +86,10 @@ class Simulation {
   sim::Scenario pick_part(Part part, const sim::Scenario& setting, const Pick& pick) const;
 
  private:
-  class Selection;
-  struct Subject;
-
   SimulationResult run(const sim::Scenario& scenario, uint64_t first, uint64_t last) const;
 
-  std::shared_ptr<const Subject> subject_;
+  std::function<sim::Subject()> subject_;
+  std::string error_;  // what is wrong with the arguments of the constructor
   std::vector<std::string> assignments_;
   std::string capsule_directory_;
 };

@@ -51,7 +51,7 @@ RUN_FIELDS = {
     "wall_ns": NUMBER, "ops": OBJECT, "violation": (OBJECT, OR_NULL), "replay": TEXT,
     # "reason" is null unless the run was inconclusive, in which case it says why. "faults" looks
     # like {"fired": 5, "idle": 2}: five planned faults took effect, and two did not.
-    "reason": (TEXT, OR_NULL), "faults": OBJECT, "excused": OBJECT,
+    "reason": (TEXT, OR_NULL), "faults": OBJECT, "excused": OBJECT, "remarks": OBJECT,
 }
 OPS_FIELDS = {"ok": NUMBER, "unknown": NUMBER, "rejected": NUMBER, "failed": NUMBER}
 VIOLATION_FIELDS = {"oracle": TEXT, "message": TEXT, "event": NUMBER, "fingerprint": TEXT,
@@ -60,11 +60,12 @@ SWEEP_FIELDS = {
     "seeds": NUMBER, "ok": NUMBER, "violations": NUMBER, "vacuous": NUMBER, "undecided": NUMBER,
     "events": NUMBER, "wall_ns": NUMBER, "cpu_ns": NUMBER, "seen": OBJECT, "never_seen": LIST,
     "events_median": NUMBER, "swept": OBJECT, "coincided": OBJECT, "excused": OBJECT,
+    "unsupported": NUMBER, "remarks": OBJECT,
 }
 REPLAY_FIELDS = {
     "outcome": TEXT, "seed": NUMBER, "fingerprint": TEXT, "recorded": TEXT,
     "differs_at": (LIST, OR_NULL), "differing_event": (TEXT, OR_NULL), "events": NUMBER,
-    "digest": TEXT, "commit": TEXT, "replay": TEXT,
+    "digest": TEXT, "commit": TEXT, "replay": TEXT, "changed_inputs": LIST,
 }
 SHRINK_FIELDS = {
     "fingerprint": TEXT, "message": TEXT, "before": OBJECT, "after": OBJECT, "runs": NUMBER,

@@ -438,6 +438,19 @@ class LibraryTest(unittest.TestCase):
         run("cmake", "--build", "build", cwd=project)
         program = project / "build" / "singlesim"
         run(program, "sweep", "--seeds", "1..200")
+        symbols = run("nm", "--demangle", program)
+        self.assertIn("tally::sim::World::", symbols)
+        own = run("nm", "--demangle", self.prefix / "bin" / "tallysim")
+        for name in ("Raft", "Node", "Wal", "ReplicatedState", "sim::TallyHost"):
+            self.assertTrue(f" tally::{name}::" in own, name)
+            self.assertFalse(f" tally::{name}::" in symbols, name)
+        shown = run(program, "run", "--parameters", "--emit-plan", project / "plan.txtpb")
+        shown += (project / "plan.txtpb").read_text("utf-8") + run(program, "run", "--help")
+        self.assertIn("sync_us_max", shown)
+        self.assertNotRegex(shown, "snapshot|session|lease|segment|level|entries")
+        faults = [json.loads(run(program, "run", "--seed", str(seed), "--json").splitlines()[-1])
+                  ["faults"] for seed in range(1, 41)]
+        self.assertLess(4 * sum(one["idle"] for one in faults), sum(one["fired"] for one in faults))
         # ANSWER_EARLY switches on a deliberate bug: the server answers before its disk has synced.
         hasty = ("env", "ANSWER_EARLY=1", program)
         run(*hasty, "sweep", "--seeds", "1..200", "--stop-at-first", "--out", project / "failures",

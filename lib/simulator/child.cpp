@@ -15,10 +15,14 @@
 #include <csignal>
 #include <cstdio>
 #include <cstring>
+#include <optional>
 
 #include "core/check.h"
+#include "core/text.h"
 #include "lib/simulator/output.h"
 #include "lib/simulator/watchdog.h"
+#include "sim/replay/capsule.h"
+#include "sim/replay/explain.h"
 
 namespace tally::tools {
 namespace {
@@ -33,6 +37,7 @@ int report_pipe = -1;
 sim::World* current_world = nullptr;
 const sim::Scenario* current_scenario = nullptr;
 uint64_t current_seed = 0;
+bool is_emulating = false;
 
 SeedReport to_report(const RunResult& result) {
   SeedReport report;
@@ -44,6 +49,13 @@ SeedReport to_report(const RunResult& result) {
     report.set_clause(result.violation->clause);
     report.set_message(result.violation->message);
     report.set_violation_event(static_cast<int64_t>(result.violation->event));
+  }
+  if (result.violation && is_emulating) {
+    for (const sim::InvolvedRequest& request : involved_requests(result)) {
+      report.add_culprit_ns(request.invoke_ns);
+      report.set_culprits_end_ns(
+          std::max(report.culprits_end_ns(), request.return_ns.value_or(request.invoke_ns)));
+    }
   }
   report.set_events(static_cast<int64_t>(result.event_count));
   report.set_sim_ns(result.sim_time.count());
@@ -76,8 +88,14 @@ SeedReport to_report(const RunResult& result) {
     excuse.set_reason(reason);
     excuse.set_count(count);
   }
+  for (const auto& [text, count] : result.remarks) {
+    SeedReport::ExcuseCount& remark = *report.add_remarks();
+    remark.set_reason(printable(text));
+    remark.set_count(count);
+  }
   report.set_first_fault_event(static_cast<int64_t>(result.first_fault_event));
-  if (result.verdict != RunResult::Verdict::kOk) {
+  if (result.verdict != RunResult::Verdict::kOk || is_emulating) {
+    *report.mutable_input() = inputs_of(result);
     for (const uint64_t checkpoint : result.checkpoints) report.add_checkpoint(checkpoint);
     for (const uint16_t mark : result.marks) report.add_mark(mark);
   }
@@ -90,6 +108,9 @@ void report_failed_check(const std::string& message) {
   if (current_world != nullptr) {
     result = current_world->result_of_failed_check(message);
     sim::apply_expectations(*current_scenario, result);
+  } else if (is_emulating) {
+    result.verdict = RunResult::Verdict::kUnsupported;
+    result.reason = "the simulator has failed: " + message;
   } else {
     result.verdict = RunResult::Verdict::kViolation;
     result.violation = sim::Violation{"check", "a CHECK failed outside of the run", message, 0};
@@ -164,8 +185,9 @@ sim::RunRequest request_for(const sim::RunSpec& spec) {
   return request;
 }
 
-sim::RunSpec spec_for(const sim::RunRequest& request) {
+sim::RunSpec spec_for(const sim::Subject& subject, const sim::RunRequest& request) {
   sim::RunSpec spec;
+  spec.subject = subject;
   spec.seed = request.seed();
   spec.params = request.params();
   spec.plan.assign(request.fault().begin(), request.fault().end());
@@ -182,14 +204,14 @@ sim::RunSpec spec_for(const sim::RunRequest& request) {
 
 // The main loop of a ChildRunner's process. Executes the runs that the parent asks for, until the
 // parent closes the socket.
-[[noreturn]] void serve_runs(int socket) {
+[[noreturn]] void serve_runs(const sim::Subject& subject, int socket) {
   keep_freed_memory();
   install_check_handler(socket);
   std::string received;
   while (read_some(socket, WallClock::time_point::max(), received) != Read::kClosed) {
     sim::RunRequest request;
     if (!take_message(received, request)) continue;
-    write_report(socket, run_and_make_report(sim::Scenario(), spec_for(request)));
+    write_report(socket, run_and_make_report(sim::Scenario(), spec_for(subject, request)));
   }
   _exit(kExitOk);
 }
@@ -219,18 +241,29 @@ void install_check_handler(int pipe_fd) {
 RunResult run_or_terminate(sim::World& world) noexcept { return world.run(); }
 
 SeedReport run_and_make_report(const sim::Scenario& scenario, const sim::RunSpec& spec) {
-  const uint64_t began = cpu_ns(RUSAGE_SELF);
+  const auto used_ns = [&] {
+    return cpu_ns(RUSAGE_SELF) + (is_emulating ? cpu_ns(RUSAGE_CHILDREN) : 0);
+  };
+  is_emulating = spec.subject.is_emulated;
+  const uint64_t began = used_ns();
   current_seed = spec.seed;
   current_scenario = &scenario;
-  sim::World world(spec);
-  current_world = &world;
-  // Be generous: this formula gives about 50 times the CPU time that the longest normal run needs.
-  const Watchdog watchdog(&world.running_event(), 5 + spec.params.event_count_max() / 20'000);
-  RunResult result = run_or_terminate(world);
-  sim::apply_expectations(scenario, result);
-  current_world = nullptr;
-  SeedReport report = to_report(result);
-  report.set_cpu_ns(static_cast<int64_t>(cpu_ns(RUSAGE_SELF) - began));
+  SeedReport report;
+  {
+    sim::World world(spec);
+    current_world = &world;
+    std::optional<Watchdog> watchdog;
+    // Be generous: this formula gives about 50 times the CPU time that the longest normal run
+    // needs.
+    const int64_t seconds_max = 5 + spec.params.event_count_max() / 20'000;
+    if (!is_emulating) watchdog.emplace(&world.running_event(), seconds_max);
+    RunResult result = run_or_terminate(world);
+    sim::apply_expectations(scenario, result);
+    current_world = nullptr;
+    report = to_report(result);
+  }
+  // The time of programs counts only now that they have ended.
+  report.set_cpu_ns(static_cast<int64_t>(used_ns() - began));
   return report;
 }
 
@@ -252,16 +285,26 @@ bool take_report(std::string& received, SeedReport& report) {
   return take_message(received, report);
 }
 
-SeedReport report_of_dead_child(uint64_t seed, int status) {
+SeedReport report_of_limit(uint64_t seed, const std::string& reason) {
+  SeedReport report;
+  report.set_seed(static_cast<int64_t>(seed));
+  report.set_verdict(to_string(RunResult::Verdict::kUnsupported));
+  report.set_reason(reason);
+  return report;
+}
+
+SeedReport report_of_dead_child(const sim::Subject& subject, uint64_t seed, int status) {
+  const std::string how = WIFSIGNALED(status)
+                              ? fmt::format("killed by signal {}", WTERMSIG(status))
+                              : fmt::format("exited with code {}", WEXITSTATUS(status));
+  if (subject.is_emulated) return report_of_limit(seed, "the simulator has failed: " + how);
   if (WIFEXITED(status) && WEXITSTATUS(status) == kExitEndlessEvent) {
     return report_of_crash(seed, "one step of a node does not end");
   }
   if (WIFSIGNALED(status) && WTERMSIG(status) == SIGVTALRM) {
     return report_of_crash(seed, "no verdict in time");
   }
-  return report_of_crash(seed, WIFSIGNALED(status)
-                                   ? fmt::format("killed by signal {}", WTERMSIG(status))
-                                   : fmt::format("exited with code {}", WEXITSTATUS(status)));
+  return report_of_crash(seed, how);
 }
 
 ChildOutput run_in_child(const std::function<void(int pipe_fd)>& work, uint64_t wall_ns_max) {
@@ -288,7 +331,7 @@ ChildOutput run_in_child(const std::function<void(int pipe_fd)>& work, uint64_t 
   return output;
 }
 
-void ChildRunner::start() {
+void ChildRunner::start(const sim::Subject& subject) {
   int ends[2];
   CHECK(socketpair(AF_UNIX, SOCK_STREAM, 0, ends) == 0, "no socket: {}", std::strerror(errno));
   std::fflush(nullptr);
@@ -296,7 +339,7 @@ void ChildRunner::start() {
   CHECK(pid_ >= 0, "no process: {}", std::strerror(errno));
   if (pid_ == 0) {
     close(ends[0]);
-    serve_runs(ends[1]);
+    serve_runs(subject, ends[1]);
   }
   close(ends[1]);
   socket_ = ends[0];
@@ -322,27 +365,36 @@ SeedReport ChildRunner::run(const sim::RunSpec& spec) {
 }
 
 SeedReport ChildRunner::run_once(const sim::RunSpec& spec) {
-  if (pid_ < 0) start();
+  if (pid_ < 0) start(spec.subject);
   const std::string request = with_size(request_for(spec));
   for (std::string_view rest = request; !rest.empty();) {
     const ssize_t count = send(socket_, rest.data(), rest.size(), MSG_NOSIGNAL);
     if (count < 0 && errno == EINTR) continue;
-    if (count < 0) return report_of_dead_child(spec.seed, stop());
+    if (count < 0) return report_of_dead_child(spec.subject, spec.seed, stop());
     rest.remove_prefix(static_cast<size_t>(count));
   }
   const auto until = WallClock::now() + std::chrono::nanoseconds(wall_ns_max_);
   std::string received;
   SeedReport report;
+  ProgramsWatch watch(pid_);
   while (!take_report(received, report)) {
-    const Read read = read_some(socket_, until, received);
+    const bool is_watched = spec.subject.is_emulated;
+    const Read read = read_some(
+        socket_, is_watched ? WallClock::now() + std::chrono::seconds(1) : until, received);
     if (read == Read::kSomeBytes) continue;
+    if (read == Read::kTimeIsUp && is_watched) {
+      const std::optional<std::string> complaint = watch.complaint();
+      if (!complaint) continue;
+      stop();
+      return report_of_limit(spec.seed, *complaint);
+    }
     const int status = stop();
-    return read == Read::kClosed ? report_of_dead_child(spec.seed, status)
+    return read == Read::kClosed ? report_of_dead_child(spec.subject, spec.seed, status)
                                  : report_of_crash(spec.seed, "no verdict in time");
   }
   // Do not reuse the child process after a failed run. It may have exited, or its memory may be
   // corrupt.
-  if (report.verdict() == "violation") stop();
+  if (report.verdict() == (spec.subject.is_emulated ? "unsupported" : "violation")) stop();
   return report;
 }
 

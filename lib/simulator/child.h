@@ -14,6 +14,9 @@
 
 namespace tally::tools {
 
+// For callers whose limit is on processor time, so that a busy computer changes no verdict.
+inline constexpr uint64_t kNoWallLimitNs = uint64_t{1} << 60;
+
 // Returns the CPU time used so far, in nanoseconds. `who` is RUSAGE_SELF for this process, or
 // RUSAGE_CHILDREN for its terminated children.
 uint64_t cpu_ns(int who);
@@ -43,7 +46,9 @@ void write_report(int pipe_fd, const sim::SeedReport& report);
 bool take_report(std::string& received, sim::SeedReport& report);
 // Creates a report for a child process that ended without sending one. `status` is the child's exit
 // status from waitpid().
-sim::SeedReport report_of_dead_child(uint64_t seed, int status);
+sim::SeedReport report_of_dead_child(const sim::Subject& subject, uint64_t seed, int status);
+// Creates a report with the verdict "unsupported".
+sim::SeedReport report_of_limit(uint64_t seed, const std::string& reason);
 
 // What a child process has sent, and how it has ended.
 struct ChildOutput {
@@ -61,6 +66,7 @@ ChildOutput run_in_child(const std::function<void(int pipe_fd)>& work, uint64_t 
 class ChildRunner {
  public:
   // A run that takes more than `wall_ns_max` nanoseconds of real time is reported as a crash.
+  // Real programs have a ProgramsWatch instead.
   explicit ChildRunner(uint64_t wall_ns_max) : wall_ns_max_(wall_ns_max) {}
   ChildRunner(const ChildRunner&) = delete;
   ChildRunner& operator=(const ChildRunner&) = delete;
@@ -68,13 +74,14 @@ class ChildRunner {
 
   // Simulates `spec` in the child process, without a trace, and returns the report. A scenario file
   // can state an expected result, but this function ignores it.
+  // REQUIRES: all runs have the same subject.
   sim::SeedReport run(const sim::RunSpec& spec);
   // Ends the child process, if there is one, and returns its exit status from waitpid().
   // cpu_ns(RUSAGE_CHILDREN) includes the child's CPU time only after this call.
   int stop();
 
  private:
-  void start();
+  void start(const sim::Subject& subject);
   sim::SeedReport run_once(const sim::RunSpec& spec);
 
   const uint64_t wall_ns_max_;

@@ -78,7 +78,10 @@ std::string output_of(const std::vector<std::string>& arguments, std::string& ou
   int status = 0;
   waitpid(pid, &status, 0);
   const int code = WIFEXITED(status) ? WEXITSTATUS(status) : -1;
-  if (code == kExitOk || code == kExitViolation || code == kExitUndecided) return {};
+  if (code == kExitOk || code == kExitViolation || code == kExitUndecided ||
+      code == kExitUnsupported) {
+    return {};
+  }
   return fmt::format("{} ended with {}", arguments[0],
                      WIFEXITED(status) ? fmt::format("exit code {}", code) : "a signal");
 }
@@ -184,6 +187,7 @@ std::string scenario_difference_text(const sim::Capsule& a, const sim::Capsule& 
     sim::Scenario scenario = capsule.scenario();
     scenario.clear_story();
     scenario.clear_name();
+    scenario.clear_cluster();
     const std::string text = scenario_text(scenario);
     std::vector<std::string> lines;
     for (size_t begin = 0; begin < text.size();) {
@@ -208,6 +212,7 @@ int compare_capsules(const sim::Capsule& a, const sim::Capsule& b) {
   fmt::print("{}", scenario_difference_text(a, b));
   fmt::print("A: {} (commit {}, {} events)\nB: {} (commit {}, {} events)\n", fingerprint(a),
              a.commit(), a.events(), fingerprint(b), b.commit(), b.events());
+  fmt::print("{}", changed_inputs_text(sim::changed_inputs(a.input(), b.input())));
   const sim::Divergence divergence = find_divergence(trail_of(a), trail_of(b));
   if (divergence.same) {
     fmt::print("no difference\n");
@@ -235,7 +240,7 @@ int diverge_command(const DivergeOptions& options) {
           fmt::format("there is no file '{}'; give two programs or two capsules", *names[side]));
     }
     if (access(names[side]->c_str(), X_OK) == 0) continue;
-    const std::string error = load(*names[side], loaded[side]);
+    const std::string error = read_run(*names[side], loaded[side]);
     if (!error.empty()) return usage_error(error);
     if (!loaded[side].capsule) {
       return usage_error(*names[side] + " is neither a program nor a capsule");

@@ -37,8 +37,9 @@ constexpr size_t kSweepBytesMax = size_t{256} << 20;
 
 // Turns the command-line options into a `spec` that the simulator can run. Returns an empty string
 // on success, and otherwise an error message.
-std::string prepare(const RunOptions& options, LoadedRun& loaded, sim::RunSpec& spec) {
-  const std::string error = load(options.scenario, loaded);
+std::string prepare(const SubjectChoice& choice, const RunOptions& options, LoadedRun& loaded,
+                    sim::RunSpec& spec) {
+  const std::string error = load(choice, options.scenario, loaded);
   if (!error.empty()) return error;
   spec.explain = true;
   return spec_of(loaded, seed_of(options, loaded.scenario), options.assignments, spec);
@@ -57,13 +58,14 @@ fs::path add_capsule(const fs::path& directory, sim::FailedRun& run) {
 }
 
 // Returns the page about a capsule, or an empty string if this program does not reproduce it.
-std::string picture_of(const fs::path& capsule, const std::string& replay) {
+std::string picture_of(const SubjectChoice& choice, const fs::path& capsule,
+                       const std::string& replay) {
   constexpr uint64_t kWallNsMax = 60'000'000'000;
   RunOptions options;
   options.scenario = capsule.string();
   LoadedRun loaded;
   sim::RunSpec spec;
-  if (!prepare(options, loaded, spec).empty() || !loaded.capsule) return {};
+  if (!prepare(choice, options, loaded, spec).empty() || !loaded.capsule) return {};
   const auto draw = [&](int pipe_fd) {
     run_in_this_process(spec, [&](const sim::World& world, sim::RunResult& result, uint64_t) {
       sim::apply_expectations(loaded.scenario, result);
@@ -79,8 +81,8 @@ std::string picture_of(const fs::path& capsule, const std::string& replay) {
 
 // Draws the shortest runs of each kind of failure into files next to `out`, and links them. A
 // picture has megabytes, so there are only a few.
-bool add_pictures(const std::vector<fs::path>& capsules, const fs::path& out,
-                  std::vector<sim::FailedRun>& runs) {
+bool add_pictures(const SubjectChoice& choice, const std::vector<fs::path>& capsules,
+                  const fs::path& out, std::vector<sim::FailedRun>& runs) {
   constexpr size_t kPerKindMax = 5;
   std::vector<size_t> order(runs.size());
   std::iota(order.begin(), order.end(), size_t{0});
@@ -90,7 +92,7 @@ bool add_pictures(const std::vector<fs::path>& capsules, const fs::path& out,
     if (capsules[i].empty() || ++counts[runs[i].kind] > kPerKindMax) continue;
     const bool is_shown = isatty(STDERR_FILENO) == 1;
     if (is_shown) fmt::print(stderr, "drawing seed {}", runs[i].seed);
-    const std::string page = picture_of(capsules[i], runs[i].replay);
+    const std::string page = picture_of(choice, capsules[i], runs[i].replay);
     if (is_shown) fmt::print(stderr, "\r\033[K");
     if (page.empty()) continue;
     const std::string name = fmt::format("{}-seed-{}.html", out.stem().string(), runs[i].seed);
@@ -107,14 +109,24 @@ bool add_pictures(const std::vector<fs::path>& capsules, const fs::path& out,
 
 }  // namespace
 
-int explain_command(const RunOptions& options, bool all) {
+int explain_command(const SubjectChoice& choice, const RunOptions& options, bool all) {
   LoadedRun loaded;
   sim::RunSpec spec;
-  const std::string error = prepare(options, loaded, spec);
-  if (!error.empty()) return usage_error(error);
+  const std::string error = prepare(choice, options, loaded, spec);
+  if (!error.empty()) return load_error(loaded, error);
+  if (const int code = prepare_files(options, spec.subject); code != kExitOk) return code;
   fmt::print("seed {}: {}\n", spec.seed, run_title(options, loaded.scenario));
   return run_in_this_process(spec, [&](const sim::World& world, const sim::RunResult& result,
                                        uint64_t) {
+    if (const int code = save_files(options, world); code != kExitOk) return code;
+    if (loaded.capsule) {
+      fmt::print("{}", changed_inputs_text(
+                           sim::changed_inputs(loaded.capsule->input(), inputs_of(result))));
+    }
+    if (result.verdict == sim::RunResult::Verdict::kUnsupported) {
+      fmt::print("the simulator has met a limit of its own: {}\n", result.reason);
+      return kExitUnsupported;
+    }
     if (!result.violation) {
       sim::RunResult judged = result;
       sim::apply_expectations(loaded.scenario, judged);
@@ -138,17 +150,18 @@ int explain_command(const RunOptions& options, bool all) {
           "story.txtpb\n",
           program_name(),
           options.seed_given ? fmt::format("--seed {}", spec.seed) : shell_word(options.scenario),
-          run_flags("", options.assignments));
+          run_flags(choice.cluster_file, "", options.assignments));
     }
     return kExitViolation;
   });
 }
 
-int report_command(const RunOptions& options, const std::string& format, const std::string& out) {
+int report_command(const SubjectChoice& choice, const RunOptions& options,
+                   const std::string& format, const std::string& out) {
   LoadedRun loaded;
   sim::RunSpec spec;
-  const std::string error = prepare(options, loaded, spec);
-  if (!error.empty()) return usage_error(error);
+  const std::string error = prepare(choice, options, loaded, spec);
+  if (!error.empty()) return load_error(loaded, error);
   if (!may_write_file(out)) return kExitEnvironment;
   return run_in_this_process(
       spec, [&](const sim::World& world, const sim::RunResult& result, uint64_t) {
@@ -160,7 +173,7 @@ int report_command(const RunOptions& options, const std::string& format, const s
             : format == "mermaid"
                 ? mermaid_diagram(spec, result, story)
                 : report_html(spec, result, story, run_title(options, loaded.scenario),
-                              run_command_line(spec.seed, options.scenario, options.assignments));
+                              run_command_line(spec.seed, flags_of(choice, options)));
         if (!write_text_file(out, text)) return kExitEnvironment;
         fmt::print("{}: {} events, verdict {}, {} kB\n", out, result.event_count,
                    sim::to_string(result.verdict), (text.size() + 999) / 1000);
@@ -168,7 +181,8 @@ int report_command(const RunOptions& options, const std::string& format, const s
       });
 }
 
-int sweep_report_command(const std::string& source, const std::string& out) {
+int sweep_report_command(const SubjectChoice& choice, const std::string& source,
+                         const std::string& out) {
   std::error_code error;
   std::vector<fs::path> files;
   if (fs::is_directory(source, error)) {
@@ -200,7 +214,7 @@ int sweep_report_command(const std::string& source, const std::string& out) {
       capsules.push_back(add_capsule(file.parent_path(), record.failures[i]));
     }
   }
-  if (!may_write_file(out) || !add_pictures(capsules, out, record.failures))
+  if (!may_write_file(out) || !add_pictures(choice, capsules, out, record.failures))
     return kExitEnvironment;
   if (!write_text_file(out, sweep_html(record, program_name()))) return kExitEnvironment;
   fmt::print("{}: {} failed\n", out, counted(record.failures.size(), "run"));

@@ -15,7 +15,7 @@
 #include "core/text.h"
 #include "core/user_text.h"
 #include "lib/simulator/output.h"
-#include "sim/foreign/general_scenario.h"
+#include "sim/plan/general_scenario.h"
 #include "sim/plan/levels.h"
 #include "sim/plan/variations.h"
 
@@ -59,19 +59,59 @@ std::map<std::string, std::string_view> built_in_scenarios() {
   return texts;
 }
 
+// Returns the paths of the scenarios in the folder of a cluster file, by their names.
+std::map<std::string, std::string> scenarios_beside(const std::string& cluster_file) {
+  std::map<std::string, std::string> paths;
+  std::error_code error;
+  for (const auto& entry : fs::directory_iterator(fs::path(cluster_file).parent_path(), error)) {
+    LoadedRun loaded;
+    if (entry.path().extension() != ".txtpb" || !read_run(entry.path(), loaded).empty()) continue;
+    paths.emplace(entry.path().stem(), entry.path());
+  }
+  return paths;
+}
+
+std::string open_subject(const SubjectChoice& choice, const std::string& path, LoadedRun& loaded) {
+  if (choice.open_cluster == nullptr) return "only tallysim can run the cluster file " + path;
+  if (const std::optional<sim::ClusterError> error = choice.open_cluster(path, loaded.subject)) {
+    loaded.blames_computer = error->is_environment;
+    return error->text;
+  }
+  std::error_code ignored;
+  const fs::path whole = fs::absolute(path, ignored);
+  loaded.subject.cluster_file =
+      fs::weakly_canonical(whole.parent_path(), ignored) / whole.filename();
+  return {};
+}
+
+std::string fit_to_subject(LoadedRun& loaded) {
+  if (!loaded.is_built_in || loaded.subject.is_native) return {};
+  const auto misfit = generalize(loaded.subject, loaded.scenario);
+  loaded.is_misfit = misfit.has_value();
+  if (!misfit) return {};
+  return fmt::format("the scenario {} does not fit this system: {}", loaded.scenario.name(),
+                     *misfit);
+}
+
+void resolve_cluster_path(const fs::path& file, sim::Scenario& scenario) {
+  if (scenario.has_cluster()) scenario.set_cluster(file.parent_path() / scenario.cluster());
+}
+
 }  // namespace
 
-std::set<std::string> scenario_names() {
+std::set<std::string> scenario_names(const sim::Subject& subject) {
   std::set<std::string> names;
   std::error_code error;
   for (const auto& entry : fs::directory_iterator("scenarios", error)) {
     if (entry.path().extension() == ".txtpb") names.insert(entry.path().stem().string());
   }
+  if (!subject.cluster_file.empty()) names.emplace(kNoFaults);
+  for (const auto& [name, path] : scenarios_beside(subject.cluster_file)) names.insert(name);
   for (const auto& [name, text] : built_in_scenarios()) names.insert(name);
   return names;
 }
 
-std::string load(const std::string& name_or_file, LoadedRun& loaded) {
+std::string read_run(const std::string& name_or_file, LoadedRun& loaded) {
   loaded = LoadedRun();
   if (name_or_file.empty()) {
     loaded.scenario = sim::swarm_scenario();
@@ -86,7 +126,7 @@ std::string load(const std::string& name_or_file, LoadedRun& loaded) {
       return "--scenario: 'like:' must be followed by the name or file of a scenario, as in "
              "like:figure-8";
     }
-    const std::string error = load(name_or_file.substr(kLike.size()), loaded);
+    const std::string error = read_run(name_or_file.substr(kLike.size()), loaded);
     loaded.capsule.reset();
     loaded.scenario.clear_expect();
     loaded.scenario.set_varied(true);
@@ -106,8 +146,13 @@ std::string load(const std::string& name_or_file, LoadedRun& loaded) {
              error != std::errc::not_a_directory) {
     return fmt::format("{}: {}", path.string(), error.message());
   } else {
+    if (name_or_file == kNoFaults) {
+      loaded.scenario.set_name(name_or_file);
+      loaded.scenario.set_story("The clients work, and nothing goes wrong.");
+      return {};
+    }
     // Release a6ac1cb had this scenario under another name.
-    if (name_or_file == "wiped-node-stays-out") return load("wiped-node-is-repaired", loaded);
+    if (name_or_file == "wiped-node-stays-out") return read_run("wiped-node-is-repaired", loaded);
     text = built_in_scenarios()[name_or_file];
     if (text.empty() && fs::exists(name_or_file, error)) {
       return fmt::format("{}: this is not a regular file", name_or_file);
@@ -128,28 +173,67 @@ std::string load(const std::string& name_or_file, LoadedRun& loaded) {
   if (!sim::looks_like_capsule(text)) {
     std::string wrong =
         sim::parse_scenario(text, path.string(), loaded.scenario, &loaded.locations);
-    if (!wrong.empty() || !sim::has_own_system()) return wrong;
-    const auto texts = sim::scenario_texts();
-    if (std::ranges::find(texts, text) == texts.end()) return {};
-    // This is one of Tally's scenarios, and not one of the user's.
-    const auto misfit = generalize(*sim::make_system({}), loaded.scenario);
-    loaded.is_misfit = misfit.has_value();
-    return misfit ? fmt::format("the scenario {} does not fit this system: {}",
-                                loaded.scenario.name(), *misfit)
-                  : "";
+    loaded.is_built_in = std::ranges::count(sim::scenario_texts(), text) > 0;
+    resolve_cluster_path(path, loaded.scenario);
+    return wrong;
   }
   sim::Capsule capsule;
   const std::string wrong = sim::parse_capsule(text, path.string(), capsule, &loaded.locations);
   if (!wrong.empty()) return wrong;
   loaded.scenario = capsule.scenario();
+  resolve_cluster_path(path, loaded.scenario);
   loaded.capsule = std::move(capsule);
   return {};
+}
+
+std::string load_for(const sim::Subject& subject, const std::string& name_or_file,
+                     LoadedRun& loaded) {
+  std::error_code ignored;
+  const fs::path beside = fs::path(subject.cluster_file).parent_path() / (name_or_file + ".txtpb");
+  const bool is_beside = !subject.cluster_file.empty() && fs::is_regular_file(beside, ignored) &&
+                         !fs::is_regular_file(name_or_file, ignored);
+  const std::string error = read_run(is_beside ? beside.string() : name_or_file, loaded);
+  loaded.subject = subject;
+  return error.empty() ? fit_to_subject(loaded) : error;
+}
+
+std::string load(const SubjectChoice& choice, const std::string& name_or_file, LoadedRun& loaded) {
+  if (!choice.cluster_file.empty()) {
+    loaded = LoadedRun();
+    const std::string error = open_subject(choice, choice.cluster_file, loaded);
+    return error.empty() ? load_for(sim::Subject(loaded.subject), name_or_file, loaded) : error;
+  }
+  std::string error = load_for(choice.built_in, name_or_file, loaded);
+  if (!error.empty() || !loaded.scenario.has_cluster()) return error;
+  const std::string& path = loaded.scenario.cluster();
+  if (std::error_code ignored; choice.open_cluster != nullptr && !fs::exists(path, ignored)) {
+    return fmt::format(
+        "{} needs the cluster file {}, which is not there; if it has moved, give --cluster FILE",
+        name_or_file, path);
+  }
+  loaded.subject = {};
+  return open_subject(choice, path, loaded);
+}
+
+int load_error(const LoadedRun& loaded, const std::string& error) {
+  const int code = usage_error(error);
+  return loaded.blames_computer ? kExitEnvironment : code;
+}
+
+std::string cluster_path_in(const std::string& path, const sim::Subject& subject) {
+  if (subject.cluster_file.empty()) return {};
+  std::error_code ignored;
+  const fs::path cluster = subject.cluster_file;
+  const fs::path folder = fs::weakly_canonical(fs::absolute(path, ignored).parent_path(), ignored);
+  const fs::path down = folder.lexically_relative(cluster.parent_path());
+  return down.empty() || *down.begin() == ".." ? cluster : cluster.lexically_relative(folder);
 }
 
 std::string spec_of(const LoadedRun& loaded, uint64_t seed,
                     const std::vector<std::string>& assignments, sim::RunSpec& spec) {
   sim::ScenarioPart culprit;
-  const std::string error = sim::make_run_spec(loaded.scenario, seed, assignments, spec, &culprit);
+  const std::string error =
+      sim::make_run_spec(loaded.subject, loaded.scenario, seed, assignments, spec, &culprit);
   if (!error.empty()) return sim::location_prefix(culprit, loaded.locations) + error;
   if (spec.params.groups() > 1 && !sim::is_server_level(spec.params)) {
     fmt::print(stderr, "{}: warning: the node level simulates only the first of the {} groups\n",

@@ -23,13 +23,26 @@ int usage_error(const std::string& message);
 // Parses a seed in decimal notation. Returns false if `text` is not a number from 0 to kSeedMax.
 bool parse_seed(std::string_view text, uint64_t& seed);
 
+// What a program can simulate, and what its user has asked for.
+struct SubjectChoice {
+  sim::Subject built_in;
+  sim::OpenCluster open_cluster = nullptr;
+  std::string cluster_file = {};  // the value of --cluster
+};
+
+// The name of the scenario that has the subject's calm parameters, and nothing else.
+inline constexpr std::string_view kNoFaults = "no-faults";
+
 // A run that was loaded from a file. The file contains either a scenario, or a failed run that the
 // simulator has saved (a sim::Capsule).
 struct LoadedRun {
+  sim::Subject subject;
   sim::Scenario scenario;
   sim::FieldLocations locations;        // the position in the file of each part of the scenario
   std::optional<sim::Capsule> capsule;  // set only if the file is a capsule
-  bool is_misfit = false;  // load() has refused one of Tally's scenarios for another system
+  bool is_misfit = false;        // load() has refused one of Tally's scenarios for another system
+  bool is_built_in = false;      // it is one of Tally's scenarios
+  bool blames_computer = false;  // load() has failed, and the user's input is not at fault
 };
 
 // Loads a scenario or a saved failing run. `name_or_file` is one of:
@@ -38,7 +51,20 @@ struct LoadedRun {
 // - empty, for the default scenario, in which all parameters and faults are random.
 //
 // Returns an empty string on success, and otherwise an error message.
-std::string load(const std::string& name_or_file, LoadedRun& loaded);
+// The subject is that of --cluster, or else of the cluster file that the scenario names, or else
+// the built-in one.
+std::string load(const SubjectChoice& choice, const std::string& name_or_file, LoadedRun& loaded);
+// The same for a given subject.
+std::string load_for(const sim::Subject& subject, const std::string& name_or_file,
+                     LoadedRun& loaded);
+// Only reads the file, for callers that run nothing.
+std::string read_run(const std::string& name_or_file, LoadedRun& loaded);
+// Prints an error of load() or spec_of(), and returns the exit code.
+int load_error(const LoadedRun& loaded, const std::string& error);
+
+// Returns how the scenario file `path` should name the subject's cluster file: by a relative path
+// if it lies in the same folder or below, so that both can move together.
+std::string cluster_path_in(const std::string& path, const sim::Subject& subject);
 
 // Fills in `spec` from the scenario, the seed and the --set options (`assignments`). Returns an
 // error message, or an empty string on success.
@@ -47,7 +73,8 @@ std::string spec_of(const LoadedRun& loaded, uint64_t seed,
 
 // Returns the names of the scenarios in the directory scenarios/, and of those that were compiled
 // into this program.
-std::set<std::string> scenario_names();
+// A cluster file also has the scenarios in its own folder.
+std::set<std::string> scenario_names(const sim::Subject& subject);
 
 // Tests whether a file can be written, without leaving a new file behind. If not, prints the reason
 // to stderr and returns false.

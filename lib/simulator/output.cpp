@@ -6,6 +6,7 @@
 
 #include "core/text.h"
 #include "sim/plan/failure_id.h"
+#include "sim/plan/fit.h"
 #include "sim/plan/levels.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
@@ -28,6 +29,7 @@ int exit_code(RunResult::Verdict verdict) {
     case RunResult::Verdict::kViolation: return kExitViolation;
     case RunResult::Verdict::kVacuous:
     case RunResult::Verdict::kUndecided: return kExitUndecided;
+    case RunResult::Verdict::kUnsupported: return kExitUnsupported;
   }
   return kExitEnvironment;
 }
@@ -43,14 +45,17 @@ std::string violation_json(const Violation& violation) {
                      json_string(sim::failure_id(violation.oracle, violation.clause)));
 }
 
+std::string level_text(const RunSpec& spec) {
+  return spec.subject.is_native ? fmt::format(", {} level", sim::level_name(spec.params)) : "";
+}
+
 std::string run_header_text(const RunSpec& spec) {
   const std::string origin =
       spec.variation_of.empty() ? "" : "; begins like the scenario " + printable(spec.variation_of);
   const sim::Params& params = spec.params;
   const int64_t loss_ppm = params.network().loss_ppm();
-  return fmt::format("seed {}, commit {}, {} level, {} planned{}\nsimulated: {} and {}{}\n",
-                     spec.seed, commit_id(), sim::level_name(spec.params),
-                     counted(spec.plan.size(), "fault"), origin,
+  return fmt::format("seed {}, commit {}{}, {} planned{}\nsimulated: {} and {}{}\n", spec.seed,
+                     commit_id(), level_text(spec), counted(spec.plan.size(), "fault"), origin,
                      counted(static_cast<uint64_t>(params.nodes()), "node"),
                      counted(static_cast<uint64_t>(params.workload().clients()), "client"),
                      loss_ppm == 0 ? ""
@@ -59,7 +64,7 @@ std::string run_header_text(const RunSpec& spec) {
 }
 
 std::string parameters_text(const RunSpec& spec) {
-  std::string params = sim::params_text(spec.params);
+  std::string params = sim::params_text(shown_params(spec.subject, spec.params));
   for (size_t end = params.find(" } "); end != std::string::npos; end = params.find(" } ", end)) {
     params.replace(end, 3, " }\n  ");  // put each group of parameters on its own line
   }
@@ -70,7 +75,8 @@ std::string run_header_json(const RunSpec& spec) {
   return fmt::format(R"({{"seed":{},"commit":{},"level":"{}","faults_planned":{},"parameters":{}}})"
                      "\n",
                      spec.seed, json_string(commit_id()), sim::level_name(spec.params),
-                     spec.plan.size(), json_string(sim::params_text(spec.params)));
+                     spec.plan.size(),
+                     json_string(sim::params_text(shown_params(spec.subject, spec.params))));
 }
 
 namespace {
@@ -87,7 +93,21 @@ std::string faults_text(const RunResult& result) {
 }
 
 // Returns what a passing run has checked, and what the user can try next.
-std::string advice_text(const RunResult& result) {
+std::string advice_text(const RunResult& result, const sim::Subject& subject,
+                        const std::string& flags) {
+  if (result.verdict == RunResult::Verdict::kUnsupported) {
+    return "this is a limit of the simulator, and says nothing about the programs\n"
+           "next: add --calls to see their last system calls\n";
+  }
+  if (subject.is_emulated && result.violation) {
+    return fmt::format(
+        "next: {0} shrink --seed {1}{2} --out story.txtpb\n      {0} explain story.txtpb\n",
+        program_name(), result.seed, flags);
+  }
+  if (subject.is_emulated) {
+    return "next: add --trace text to see what the programs print, or --calls for their system "
+           "calls\n";
+  }
   if (result.violation) {
     return fmt::format(
         "next: `{0} shrink` makes this run small, and `{0} explain` shows what led to the "
@@ -114,20 +134,21 @@ std::string excuses_text(const sim::ExcuseCounts& excuses) {
   return text.empty() ? text : "declined or excused: " + text + "\n";
 }
 
-std::string excuses_json(const sim::ExcuseCounts& excuses) {
+std::string counts_json(const std::map<std::string, uint64_t>& counts) {
   std::string text;
-  for (const auto& [reason, count] : excuses) {
+  for (const auto& [reason, count] : counts) {
     sim::add_to_list(text, ",", fmt::format("{}:{}", json_string(reason), count));
   }
   return "{" + text + "}";
 }
 
-std::string result_text(const RunResult& result, const std::string& replay, uint64_t wall_ns) {
+std::string result_text(const RunResult& result, const sim::Subject& subject,
+                        const std::string& flags, uint64_t wall_ns) {
   uint64_t fired = 0;
   for (const uint64_t count : result.faults_fired) fired += count;
   std::string text = faults_text(result);
   text += fmt::format(
-      "{} in {} ms of simulated time ({} ms real), {}{}, {} {} committed\n"
+      "{} in {} ms of simulated time ({} ms real), {}{}{}\n"
       "operations: {} ok, {} with unknown outcome, {} refused by the state machine, {} not "
       "applied\n",
       counted(result.event_count, "event"), with_commas(result.sim_time.count() / 1'000'000),
@@ -135,7 +156,10 @@ std::string result_text(const RunResult& result, const std::string& replay, uint
       result.faults_without_effect == 0
           ? std::string()
           : fmt::format(" ({} more had no effect)", result.faults_without_effect),
-      with_commas(result.committed_count), result.committed_count == 1 ? "entry" : "entries",
+      subject.reports(NoteKind::committed)
+          ? fmt::format(", {} {} committed", with_commas(result.committed_count),
+                        result.committed_count == 1 ? "entry" : "entries")
+          : "",
       with_commas(result.ops.ok), with_commas(result.ops.unknown), with_commas(result.ops.rejected),
       with_commas(result.ops.failed));
   if (result.violation) {
@@ -150,9 +174,9 @@ std::string result_text(const RunResult& result, const std::string& replay, uint
         "liveness excused: the faults left the healed nodes unable to elect a leader, so their "
         "lack of progress is not a violation\n";
   }
-  text += advice_text(result);
+  text += remarks_text(result.remarks) + advice_text(result, subject, flags);
   text += fmt::format("verdict {}, digest {:016x}\nreplay: {}\n", sim::to_string(result.verdict),
-                      result.digest, replay);
+                      result.digest, run_command_line(result.seed, flags));
   return text;
 }
 
@@ -163,16 +187,18 @@ std::string result_json(const RunResult& result, const std::string& replay, uint
   return fmt::format(
       R"({{"verdict":"{}","seed":{},"digest":"{:016x}","events":{},"sim_ns":{},"wall_ns":{},)"
       R"("ops":{{"ok":{},"unknown":{},"rejected":{},"failed":{}}},"violation":{},"reason":{},)"
-      R"("faults":{{"fired":{},"idle":{}}},"excused":{},"replay":{}}})"
+      R"("faults":{{"fired":{},"idle":{}}},"excused":{},"remarks":{},"replay":{}}})"
       "\n",
       sim::to_string(result.verdict), result.seed, result.digest, result.event_count,
       result.sim_time.count(), wall_ns, result.ops.ok, result.ops.unknown, result.ops.rejected,
       result.ops.failed, violation, result.reason.empty() ? "null" : json_string(result.reason),
-      fired, result.faults_without_effect, excuses_json(result.excuses), json_string(replay));
+      fired, result.faults_without_effect, counts_json(result.excuses), counts_json(result.remarks),
+      json_string(replay));
 }
 
-std::string run_flags(const std::string& scenario, const std::vector<std::string>& assignments) {
-  std::string flags;
+std::string run_flags(const std::string& cluster, const std::string& scenario,
+                      const std::vector<std::string>& assignments) {
+  std::string flags = cluster.empty() ? "" : " --cluster " + shell_word(cluster);
   if (!scenario.empty()) flags += " --scenario " + shell_word(scenario);
   for (const std::string& assignment : assignments) {
     const bool is_level = assignment == "level=server" || assignment == "level=node";
@@ -181,9 +207,25 @@ std::string run_flags(const std::string& scenario, const std::vector<std::string
   return flags;
 }
 
-std::string run_command_line(uint64_t seed, const std::string& scenario,
-                             const std::vector<std::string>& assignments) {
-  return fmt::format("{} run --seed {}", program_name(), seed) + run_flags(scenario, assignments);
+std::string run_command_line(uint64_t seed, const std::string& flags) {
+  return fmt::format("{} run --seed {}{}", program_name(), seed, flags);
+}
+
+std::string remarks_text(const std::map<std::string, uint64_t>& remarks) {
+  std::string text;
+  for (const auto& [remark, count] : remarks) {
+    text += fmt::format("remark: {} ({})\n", printable(remark), counted(count, "time"));
+  }
+  return text;
+}
+
+std::string changed_inputs_text(const std::vector<std::string>& changes) {
+  constexpr size_t kShownMax = 10;
+  std::string text;
+  for (size_t i = 0; i < std::min(kShownMax, changes.size()); ++i)
+    text += "input: " + changes[i] + "\n";
+  if (changes.size() <= kShownMax) return text;
+  return text + fmt::format("input: and {} more\n", changes.size() - kShownMax);
 }
 
 }  // namespace tally::tools

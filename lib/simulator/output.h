@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -18,6 +19,7 @@ inline constexpr int kExitViolation = 1;
 inline constexpr int kExitUsage = 2;
 inline constexpr int kExitEnvironment = 3;
 inline constexpr int kExitUndecided = 4;
+inline constexpr int kExitUnsupported = 5;
 
 int exit_code(sim::RunResult::Verdict verdict);
 
@@ -38,21 +40,27 @@ std::string run_header_text(const sim::RunSpec& spec);
 std::string parameters_text(const sim::RunSpec& spec);
 std::string run_header_json(const sim::RunSpec& spec);
 
-// Say how often the simulator has declined a fault or excused a run: as a line, which is empty if
-// it never has, and as a JSON object.
+// Says in a line how often the simulator has declined a fault or excused a run, if it ever has.
 std::string excuses_text(const sim::ExcuseCounts& excuses);
-std::string excuses_json(const sim::ExcuseCounts& excuses);
+std::string counts_json(const std::map<std::string, uint64_t>& counts);
+// Returns words such as ", node level", or "" if the subject has no levels.
+std::string level_text(const sim::RunSpec& spec);
 
 // Returns the last lines of a run's output: its verdict and statistics. `replay` is a command that
-// repeats the run, and `wall_ns` is how much real time the run took, in nanoseconds.
-std::string result_text(const sim::RunResult& result, const std::string& replay, uint64_t wall_ns);
+// repeats the run, `flags` come from run_flags(), and `wall_ns` is the real time of the run.
+std::string result_text(const sim::RunResult& result, const sim::Subject& subject,
+                        const std::string& flags, uint64_t wall_ns);
 std::string result_json(const sim::RunResult& result, const std::string& replay, uint64_t wall_ns);
 
 // Returns a shell command that repeats the run of this seed.
-std::string run_command_line(uint64_t seed, const std::string& scenario,
-                             const std::vector<std::string>& assignments);
-// Returns the flags --scenario and --set that a tallysim command needs to repeat a run. For
+std::string run_command_line(uint64_t seed, const std::string& flags);
+// Returns the flags --cluster, --scenario and --set that a command needs to repeat a run. For
 // example: " --set nodes=5". The text begins with a space, or is empty if no flags are needed.
-std::string run_flags(const std::string& scenario, const std::vector<std::string>& assignments);
+std::string run_flags(const std::string& cluster, const std::string& scenario,
+                      const std::vector<std::string>& assignments);
+
+// These return a line for each of RunResult::remarks, and for the first few of changed_inputs().
+std::string remarks_text(const std::map<std::string, uint64_t>& remarks);
+std::string changed_inputs_text(const std::vector<std::string>& changes);
 
 }  // namespace tally::tools

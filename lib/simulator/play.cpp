@@ -31,12 +31,10 @@
 #include "lib/simulator/load.h"
 #include "lib/simulator/output.h"
 #include "lib/simulator/web_server.h"
-#include "sim/foreign/system.h"
 #include "sim/plan/plan.h"
 #include "sim/replay/capsule.h"
 #include "sim/replay/report.h"
 #include "sim/replay/shrink.h"
-#include "sim/workload/workload.h"
 #include "tally_commit.h"
 
 namespace tally::tools {
@@ -190,8 +188,8 @@ class Debugger {
       return refused("The debugger cannot read the changed run: " + std::string(status.message()));
     }
     Run run{.spec = {}, .title = printable(scenario.story()), .before = before};
-    const std::string error =
-        make_run_spec(scenario, static_cast<uint64_t>(scenario.seed()), {}, run.spec);
+    const std::string error = make_run_spec(runs_.front().spec.subject, scenario,
+                                            static_cast<uint64_t>(scenario.seed()), {}, run.spec);
     if (!error.empty()) return refused(error);
     run.spec.explain = true;
     runs_.push_back(std::move(run));
@@ -250,20 +248,20 @@ class Debugger {
 
 }  // namespace
 
-int play_command(const RunOptions& options, uint16_t port) {
+int play_command(const SubjectChoice& choice, const RunOptions& options, uint16_t port) {
   LoadedRun loaded;
   sim::RunSpec spec;
-  std::string error = load(options.scenario, loaded);
+  std::string error = load(choice, options.scenario, loaded);
   if (error.empty()) {
     error = spec_of(loaded, seed_of(options, loaded.scenario), options.assignments, spec);
   }
-  if (!error.empty()) return usage_error(error);
+  if (!error.empty()) return load_error(loaded, error);
   // Offer the beginners' tutorial only if the user has not chosen a scenario or a seed. The run
   // must also simulate Tally's counters, because the tutorial describes them.
-  const bool has_tour = options.scenario.empty() && !options.seed_given && !sim::has_own_system() &&
-                        sim::has_counters(spec.params);
+  const bool has_tour = options.scenario.empty() && !options.seed_given && spec.subject.is_native &&
+                        spec.subject.has_counters(spec.params);
   Debugger debugger(spec, run_title(options, loaded.scenario),
-                    run_command_line(spec.seed, options.scenario, options.assignments), has_tour);
+                    run_command_line(spec.seed, flags_of(choice, options)), has_tour);
   error = serve(
       port,
       [&](uint16_t chosen) {

@@ -13,6 +13,6 @@ namespace tally::tools {
 
 // Serves the debugger's web page for the run that `options` selects. Listens on the loopback
 // address at `port`, or at any free port if it is 0. Returns only if the server cannot start.
-int play_command(const RunOptions& options, uint16_t port);
+int play_command(const SubjectChoice& choice, const RunOptions& options, uint16_t port);
 
 }  // namespace tally::tools

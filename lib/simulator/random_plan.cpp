@@ -6,12 +6,11 @@
 #include <utility>
 #include <vector>
 
-#include "sim/foreign/fit_plan.h"
-#include "sim/foreign/general_scenario.h"
+#include "sim/plan/fit.h"
+#include "sim/plan/general_scenario.h"
 #include "sim/plan/levels.h"
 #include "sim/plan/params.h"
 #include "sim/replay/scenario.h"
-#include "sim/workload/workload.h"
 
 namespace tally::tools {
 namespace {
@@ -24,20 +23,19 @@ using sim::Scenario;
 constexpr int64_t kDurationMs = 3000;
 
 // Returns `part` if it is valid with these parameters, and otherwise an empty scenario.
-Scenario if_valid(Scenario part, const Params& params) {
+Scenario if_valid(const sim::Subject& subject, Scenario part, const Params& params) {
   *part.mutable_params() = params;
   sim::RunSpec spec;
-  if (!make_run_spec(part, 1, {}, spec).empty()) return {};
+  if (!make_run_spec(subject, part, 1, {}, spec).empty()) return {};
   part.clear_params();
   return part;
 }
 
-Scenario if_valid(const Fault& fault, const Params& params) {
-  const std::unique_ptr<sim::System> system = make_system(params);
-  if (system != nullptr && misfit_of(*system, fault)) return {};
+Scenario if_valid(const sim::Subject& subject, const Fault& fault, const Params& params) {
+  if (misfit_of(subject, fault)) return {};
   Scenario part;
   *part.add_fault() = fault;
-  return if_valid(std::move(part), params);
+  return if_valid(subject, std::move(part), params);
 }
 
 bool has_subject(const Fault& fault) {
@@ -67,10 +65,10 @@ Params PlanPicker::params() const {
   if (params.has_workload()) {
     params.mutable_workload()->set_clients(std::max<int64_t>(3, params.workload().clients()));
   }
-  if (!has_counters(params)) fit_to_larger_state(params);
-  if (const std::unique_ptr<sim::System> system = make_system(params)) {
+  if (!subject_.has_counters(params)) fit_to_larger_state(params);
+  if (!subject_.is_native) {
     params.mutable_workload()->set_rare_branch_percent(one_of<int64_t>({0, 25}));
-    fit_params(*system, params);
+    fit_params(subject_, params);
     if (params.spares() >= params.nodes()) params.set_spares(0);
   }
   return params;
@@ -148,12 +146,11 @@ void PlanPicker::add_optional_fields(Fault& fault, const Params& params) const {
     if (pick_(0, 3) < 2) continue;
     Fault more = fault;
     add(more);
-    if (!if_valid(more, params).fault().empty()) fault = std::move(more);
+    if (!if_valid(subject_, more, params).fault().empty()) fault = std::move(more);
   }
 }
 
 Scenario PlanPicker::fault(const Params& params) const {
-  const std::unique_ptr<sim::System> system = make_system(params);
   std::vector<sim::FaultKind> kinds;
   for (int number = sim::FaultKind_MIN; number <= sim::FaultKind_MAX; ++number) {
     if (!sim::FaultKind_IsValid(number)) continue;
@@ -161,7 +158,7 @@ Scenario PlanPicker::fault(const Params& params) const {
     Fault bare;
     bare.set_kind(kind);
     if (!level_error(bare, params).empty()) continue;
-    if (system == nullptr || is_allowed(*system, kind)) kinds.push_back(kind);
+    if (subject_.faults.contains(kind)) kinds.push_back(kind);
   }
   if (kinds.empty()) return {};
   const sim::FaultKind kind = kinds[static_cast<size_t>(pick_(0, std::ssize(kinds)))];
@@ -189,7 +186,7 @@ Scenario PlanPicker::fault(const Params& params) const {
   if (kind == sim::CLOCK_JUMP || kind == sim::SLOW_LINK) fault.set_by_ms(pick_(1, 500));
   if (kind == sim::CRASH_POINT) fault.set_point(any(sim::CrashPoint_MIN, sim::CrashPoint_MAX));
   add_optional_fields(fault, params);
-  return if_valid(fault, params);
+  return if_valid(subject_, fault, params);
 }
 
 Scenario PlanPicker::noise(const Params& params) const {
@@ -204,15 +201,15 @@ Scenario PlanPicker::noise(const Params& params) const {
     noise.set_ordinal(1);
   }
   // Another system may rely on a network that neither repeats nor reorders.
-  noise.set_effect(sim::has_own_system() ? NoiseEvent::LOSE
-                                         : any(NoiseEvent::Effect_MIN, NoiseEvent::Effect_MAX));
-  return if_valid(std::move(part), params);
+  noise.set_effect(!subject_.is_native ? NoiseEvent::LOSE
+                                       : any(NoiseEvent::Effect_MIN, NoiseEvent::Effect_MAX));
+  return if_valid(subject_, std::move(part), params);
 }
 
 // For other workloads than counters, the clients draw their operations from the seed.
 Scenario PlanPicker::operation(const Params& params) const {
   Scenario part;
-  if (!has_counters(params)) return part;
+  if (!subject_.has_counters(params)) return part;
   sim::ClientOperation& operation = *part.add_operation();
   operation.set_client(pick_(0, 3));
   operation.set_at_us(pick_(0, kDurationMs * 1000));
@@ -223,7 +220,7 @@ Scenario PlanPicker::operation(const Params& params) const {
     operation.set_add(one_of<int64_t>({1, 10, 100}));
     if (pick_(0, 4) == 3) operation.set_upper(50);
   }
-  return if_valid(std::move(part), params);
+  return if_valid(subject_, std::move(part), params);
 }
 
 }  // namespace tally::tools

@@ -7,13 +7,15 @@
 #include <initializer_list>
 
 #include "sim/plan/scenario.pb.h"
+#include "sim/plan/subject.h"
 
 namespace tally::tools {
 
 class PlanPicker {
  public:
-  // `pick` returns a number from its first argument to its second - 1, and must outlive the picker.
-  explicit PlanPicker(const std::function<int64_t(int64_t, int64_t)>& pick) : pick_(pick) {}
+  // `pick` returns a number from its first argument to its second - 1. Both must outlive this.
+  PlanPicker(const sim::Subject& subject, const std::function<int64_t(int64_t, int64_t)>& pick)
+      : subject_(subject), pick_(pick) {}
 
   sim::Params params() const;
   // Each returns a scenario with one such item, or with none if the choice does not fit.
@@ -37,6 +39,7 @@ class PlanPicker {
   sim::Target target(int64_t nodes, bool has_subject) const;
   void add_optional_fields(sim::Fault& fault, const sim::Params& params) const;
 
+  const sim::Subject& subject_;
   const std::function<int64_t(int64_t, int64_t)>& pick_;
 };
 

@@ -6,6 +6,7 @@
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
+#include <filesystem>
 #include <memory>
 #include <optional>
 
@@ -13,13 +14,12 @@
 #include "core/counter/history.h"
 #include "core/text.h"
 #include "lib/simulator/child.h"
+#include "lib/simulator/confirm.h"
 #include "lib/simulator/crash_reports.h"
 #include "lib/simulator/load.h"
 #include "lib/simulator/output.h"
 #include "lib/simulator/watchdog.h"
-#include "sim/foreign/system.h"
 #include "sim/replay/capsule.h"
-#include "sim/workload/workload.h"
 #include "tally_commit.h"
 
 namespace tally::tools {
@@ -48,9 +48,9 @@ void report_failed_check(const std::string& message) {
 
 // An endless step or a crash ends like a failed CHECK, so that its story is told. A plain run of
 // Tally leaves both to a debugger.
-RunResult run_for_story(sim::World& world) {
+RunResult run_for_story(sim::World& world, const sim::Subject& subject) {
   std::optional<CrashReports> crash_reports;
-  if (!sim::has_own_system()) crash_reports.emplace();  // simulate() has them for any other
+  if (subject.is_native) crash_reports.emplace();  // simulate() has them for any other
   const Watchdog watchdog(&world.running_event(), INT32_MAX,
                           [] { report_failed_check("one step of a node does not end"); });
   return run_or_terminate(world);
@@ -59,18 +59,46 @@ RunResult run_for_story(sim::World& world) {
 }  // namespace
 
 int run_in_this_process(const RunSpec& spec, const ResultHandler& on_result) {
+  std::optional<sim::SeedReport> mild;
+  if (spec.params.disk().harsh()) mild = ChildRunner(kNoWallLimitNs).run(without_harsh_disk(spec));
   const auto began = WallClock::now();
   sim::World world(spec);
   current_world = &world;
   current_result_handler = &on_result;
   set_check_handler(report_failed_check);
   // A run that prints throws if it cannot, and the caller handles that.
-  RunResult result = spec.explain ? run_for_story(world) : world.run();
+  RunResult result =
+      spec.explain && !spec.subject.is_emulated ? run_for_story(world, spec.subject) : world.run();
   current_world = nullptr;
+  if (mild && result.violation) {
+    result.violation->message += harsh_disk_text(fingerprint(result), *mild);
+  }
   const int code =
       on_result(world, result, static_cast<uint64_t>((WallClock::now() - began).count()));
   std::fflush(stdout);
   return code;
+}
+
+std::string flags_of(const SubjectChoice& choice, const RunOptions& options) {
+  return run_flags(choice.cluster_file, options.scenario, options.assignments);
+}
+
+int prepare_files(const RunOptions& options, const sim::Subject& subject) {
+  if (options.files.empty()) return kExitOk;
+  if (!subject.is_emulated) return usage_error("--files needs the programs of a cluster file");
+  std::error_code error;
+  std::filesystem::create_directories(options.files, error);
+  if (!error && std::filesystem::is_empty(options.files, error)) return kExitOk;
+  const int code = usage_error(fmt::format("--files {}: {}", options.files,
+                                           error ? error.message() : "the directory is not empty"));
+  return error ? kExitEnvironment : code;
+}
+
+int save_files(const RunOptions& options, const sim::World& world) {
+  const std::string error = options.files.empty() ? "" : world.save_files(options.files);
+  if (error.empty()) return kExitOk;
+  usage_error(fmt::format("--files {}: {}", options.files, error));
+  return kExitEnvironment;
 }
 
 uint64_t seed_of(const RunOptions& options, const sim::Scenario& scenario) {
@@ -96,6 +124,7 @@ bool write_history(const std::string& path, const History& history) {
 // repeat the run, change it, or keep it as a test.
 bool write_plan(const std::string& path, const RunSpec& spec, const sim::Scenario& from) {
   sim::Scenario scenario = sim::explicit_scenario(spec);
+  if (scenario.has_cluster()) scenario.set_cluster(cluster_path_in(path, spec.subject));
   scenario.set_name(from.has_name() ? from.name() : fmt::format("seed-{}", spec.seed));
   scenario.set_story(
       from.has_story()
@@ -109,13 +138,14 @@ bool write_plan(const std::string& path, const RunSpec& spec, const sim::Scenari
 // Prepares a run. Reads the scenario named in `options`, stores it in `loaded`, and fills in `spec`
 // from it. Prints the seed and the parameters of the run. Returns kExitOk on success, and otherwise
 // the exit code for the error.
-int prepare(const RunOptions& options, LoadedRun& loaded, RunSpec& spec) {
-  std::string error = load(options.scenario, loaded);
-  if (!error.empty()) return usage_error(error);
+int prepare(const SubjectChoice& choice, const RunOptions& options, LoadedRun& loaded,
+            RunSpec& spec) {
+  std::string error = load(choice, options.scenario, loaded);
+  if (!error.empty()) return load_error(loaded, error);
   const uint64_t seed = seed_of(options, loaded.scenario);
   error = spec_of(loaded, seed, options.assignments, spec);
-  if (!error.empty()) return usage_error(error);
-  if (!options.history.empty() && !sim::has_counters(spec.params)) {
+  if (!error.empty()) return load_error(loaded, error);
+  if (!options.history.empty() && !spec.subject.has_counters(spec.params)) {
     return usage_error(
         "--history works only with counters. To see the requests of this run, use --trace text");
   }
@@ -124,7 +154,12 @@ int prepare(const RunOptions& options, LoadedRun& loaded, RunSpec& spec) {
     return usage_error(fmt::format("--node {}: this run has only {}", node,
                                    counted(static_cast<uint64_t>(spec.params.nodes()), "node")));
   }
-  if (options.trace == "text" || !options.trace_filter.selects_all()) {
+  if (options.traces_calls && !spec.subject.is_emulated) {
+    return usage_error("--calls needs the programs of a cluster file");
+  }
+  spec.traces_calls = options.traces_calls;
+  if (const int code = prepare_files(options, spec.subject); code != kExitOk) return code;
+  if (options.trace == "text" || options.traces_calls || !options.trace_filter.selects_all()) {
     const auto printer =
         std::make_shared<TracePrinter>(options.trace_filter, options.json ? stderr : stdout);
     if (!printer->error().empty()) return usage_error(printer->error());
@@ -241,8 +276,8 @@ int replay_exit_code(ReplayOutcome outcome) {
 // Returns a text that tells the user what the replay did at the point where it began to differ from
 // the original run. We cannot show what the original did there, because only its hashes were saved.
 std::string divergence_text(const sim::Divergence& divergence, const sim::Capsule& capsule,
-                            const RunResult& result, EventTexts& events, const std::string& path) {
-  const std::string run = "--scenario " + shell_word(path);
+                            const RunResult& result, EventTexts& events, const std::string& flags) {
+  const std::string run = flags.substr(1);
   if (divergence.first != divergence.last) {
     return fmt::format("  to see these events with the current code: {} run {} --trail {}..{}\n",
                        program_name(), run, divergence.first, divergence.last);
@@ -266,18 +301,24 @@ std::string divergence_text(const sim::Divergence& divergence, const sim::Capsul
                     printable(capsule.commit()), program_name(), run);
 }
 
-void print_replay(const RunOptions& options, const sim::Capsule& capsule, const RunResult& result,
-                  ReplayOutcome outcome, const sim::Divergence& divergence, EventTexts& events) {
+void print_replay(const SubjectChoice& choice, const RunOptions& options,
+                  const sim::Capsule& capsule, const RunResult& result, ReplayOutcome outcome,
+                  const sim::Divergence& divergence, EventTexts& events) {
+  const std::vector<std::string> changes = sim::changed_inputs(capsule.input(), inputs_of(result));
   if (!options.json) {
+    if (result.verdict == RunResult::Verdict::kUnsupported) fmt::print("  {}\n", result.reason);
     if (result.violation) fmt::print("  {}\n", result.violation->message);
     fmt::print("{} events, digest {:016x}; recorded at commit {}, replayed at commit {}\n",
                result.event_count, result.digest, printable(capsule.commit()), commit_id());
     fmt::print("{}\n", outcome_text(outcome, divergence, capsule, result));
-    if (capsule.format_version() == 1 && !divergence.same) {
+    if (!changes.empty()) {
+      fmt::print("{}", changed_inputs_text(changes));
+    } else if (capsule.format_version() == 1 && !divergence.same) {
       fmt::print(
           "  the file has the old format_version 1, so its digests never match current ones\n");
     } else if (!divergence.same) {
-      fmt::print("{}", divergence_text(divergence, capsule, result, events, options.scenario));
+      fmt::print("{}",
+                 divergence_text(divergence, capsule, result, events, flags_of(choice, options)));
     }
     return;
   }
@@ -286,33 +327,42 @@ void print_replay(const RunOptions& options, const sim::Capsule& capsule, const 
   const std::string event = divergence.same || divergence.first != divergence.last
                                 ? std::string()
                                 : events.of(divergence.first);
+  std::string inputs;
+  for (const std::string& change : changes) sim::add_to_list(inputs, ",", json_string(change));
   fmt::print(R"({{"outcome":"{}","seed":{},"fingerprint":{},"recorded":{},"differs_at":{},)"
-             R"("differing_event":{},"events":{},"digest":"{:016x}","commit":{},"replay":{}}})"
+             R"("differing_event":{},"events":{},"digest":"{:016x}","commit":{},"replay":{},)"
+             R"("changed_inputs":[{}]}})"
              "\n",
              outcome_name(outcome), result.seed, json_string(fingerprint(result)),
              json_string(fingerprint(capsule)), range, event.empty() ? "null" : json_string(event),
              result.event_count, result.digest, json_string(capsule.commit()),
-             json_string(program_name() + " replay " + shell_word(options.scenario)));
+             json_string(program_name() + " replay " + shell_word(options.scenario) +
+                         run_flags(choice.cluster_file, "", {})),
+             inputs);
 }
 
 }  // namespace
 
-int run_command(const RunOptions& options) {
+int run_command(const SubjectChoice& choice, const RunOptions& options) {
   LoadedRun loaded;
   RunSpec spec;
-  const int prepared = prepare(options, loaded, spec);
+  const int prepared = prepare(choice, options, loaded, spec);
   if (prepared != kExitOk) return prepared;
-  const std::string replay = run_command_line(spec.seed, options.scenario, options.assignments);
-  return run_in_this_process(spec, [&](const sim::World&, RunResult& result, uint64_t wall_ns) {
+  const std::string replay = run_command_line(spec.seed, flags_of(choice, options));
+  return run_in_this_process(spec, [&](const sim::World& world, RunResult& result,
+                                       uint64_t wall_ns) {
     sim::apply_expectations(loaded.scenario, result);
-    const bool written = options.history.empty() || write_history(options.history, result.history);
-    fmt::print("{}", options.json ? result_json(result, replay, wall_ns)
-                                  : result_text(result, replay, wall_ns));
+    const bool written =
+        (options.history.empty() || write_history(options.history, result.history)) &&
+        save_files(options, world) == kExitOk;
+    fmt::print("{}", options.json
+                         ? result_json(result, replay, wall_ns)
+                         : result_text(result, spec.subject, flags_of(choice, options), wall_ns));
     return written ? exit_code(result.verdict) : kExitEnvironment;
   });
 }
 
-int replay_command(const std::string& what, RunOptions options) {
+int replay_command(const SubjectChoice& choice, const std::string& what, RunOptions options) {
   if (what.empty()) {
     return usage_error("the argument of replay is empty; give a capsule, a scenario or a seed");
   }
@@ -322,41 +372,43 @@ int replay_command(const std::string& what, RunOptions options) {
       return usage_error(fmt::format("seed '{}' is too large; a seed must be below 2^53", what));
     }
     options.seed_given = true;
-    return run_command(options);
+    return run_command(choice, options);
   }
   options.scenario = what;
   LoadedRun loaded;
-  const std::string error = load(what, loaded);
-  if (!error.empty()) return usage_error(error);
+  const std::string error = load(choice, what, loaded);
+  if (!error.empty()) return load_error(loaded, error);
   const auto expects_violation = [](const sim::Expect& expect) { return expect.has_violation(); };
   if (!loaded.capsule && std::ranges::any_of(loaded.scenario.expect(), expects_violation)) {
     // `replay` should exit with 1 if a failure happens again. But a scenario that expects a
     // violation passes when the violation happens. So `replay` would exit with 0, and the user
     // would think that the bug is fixed.
     return usage_error(
-        fmt::format("{1} is a scenario that expects a violation, not a capsule. Use `{0} run "
-                    "--scenario {1}`, which passes if the violation happens",
-                    program_name(), shell_word(what)));
+        fmt::format("{1} is a scenario that expects a violation, not a capsule. Use `{0} run{2}`, "
+                    "which passes if the violation happens",
+                    program_name(), shell_word(what), flags_of(choice, options)));
   }
-  if (!loaded.capsule) return run_command(options);
+  if (!loaded.capsule) return run_command(choice, options);
   if (!options.assignments.empty()) {
     return usage_error(fmt::format(
         "replay repeats a capsule as it was recorded, so it does not accept --set or --level. To "
-        "change parameters, use `{} run --scenario {}` with --set",
-        program_name(), shell_word(what)));
+        "change parameters, use `{} run{}` with --set",
+        program_name(), run_flags(choice.cluster_file, what, {})));
   }
   RunSpec spec;
-  const int prepared = prepare(options, loaded, spec);
+  const int prepared = prepare(choice, options, loaded, spec);
   if (prepared != kExitOk) return prepared;
   EventTexts events(spec);
-  return run_in_this_process(spec, [&](const sim::World&, RunResult& result, uint64_t) {
+  return run_in_this_process(spec, [&](const sim::World& world, RunResult& result, uint64_t) {
     sim::apply_expectations(loaded.scenario, result);
     sim::Divergence divergence;
     const ReplayOutcome outcome = judge_replay(*loaded.capsule, result, divergence);
     if (!options.history.empty() && !write_history(options.history, result.history)) {
       return kExitEnvironment;
     }
-    print_replay(options, *loaded.capsule, result, outcome, divergence, events);
+    if (const int code = save_files(options, world); code != kExitOk) return code;
+    print_replay(choice, options, *loaded.capsule, result, outcome, divergence, events);
+    if (result.verdict == RunResult::Verdict::kUnsupported) return kExitUnsupported;
     return replay_exit_code(outcome);
   });
 }

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "lib/simulator/load.h"
 #include "lib/simulator/trace.h"
 #include "sim/replay/scenario.h"
 #include "sim/world/world.h"
@@ -30,8 +31,17 @@ struct RunOptions {
   uint64_t trail_first = 0;
   uint64_t trail_last = 0;
   bool prints_parameters = false;  // JSON always contains them
+  bool traces_calls = false;
+  std::string files;  // if not empty, save the files of the nodes in this directory
   bool json = false;
 };
+
+// Returns run_flags() for these options.
+std::string flags_of(const SubjectChoice& choice, const RunOptions& options);
+// For --files: the first creates the directory before the run, and the second fills it. Each prints
+// its error, and returns the exit code.
+int prepare_files(const RunOptions& options, const sim::Subject& subject);
+int save_files(const RunOptions& options, const sim::World& world);
 
 // Returns the seed to use. A seed in `options` wins over a seed in `scenario`. The default is 1.
 uint64_t seed_of(const RunOptions& options, const sim::Scenario& scenario);
@@ -47,13 +57,13 @@ using ResultHandler =
 // `on_result` returns.
 int run_in_this_process(const sim::RunSpec& spec, const ResultHandler& on_result);
 
-int run_command(const RunOptions& options);
+int run_command(const SubjectChoice& choice, const RunOptions& options);
 
 // Implements `tallysim replay`. `what` is a seed, a scenario, or a file with a saved failure. For a
 // saved failure, the exit code is:
 // - 0: the failure is gone.
 // - 1: the failure happens again.
 // - 4: inconclusive, because the replay differs too much from the original.
-int replay_command(const std::string& what, RunOptions options);
+int replay_command(const SubjectChoice& choice, const std::string& what, RunOptions options);
 
 }  // namespace tally::tools

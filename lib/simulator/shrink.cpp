@@ -10,6 +10,7 @@
 
 #include "core/text.h"
 #include "lib/simulator/child.h"
+#include "lib/simulator/confirm.h"
 #include "lib/simulator/load.h"
 #include "lib/simulator/output.h"
 #include "sim/replay/capsule.h"
@@ -114,7 +115,7 @@ void print_json(const ShrinkResult& result, const Size& before, const Size& afte
 
 }  // namespace
 
-int shrink_command(const ShrinkOptions& options) {
+int shrink_command(const SubjectChoice& choice, const ShrinkOptions& options) {
   if (options.source.empty() == !options.seed_given) {
     return usage_error("shrink needs exactly one of these: a file (CAPSULE) or --seed N");
   }
@@ -124,33 +125,53 @@ int shrink_command(const ShrinkOptions& options) {
         "the whole run");
   }
   LoadedRun loaded;
-  std::string error = load(options.source.empty() ? options.scenario : options.source, loaded);
-  if (!error.empty()) return usage_error(error);
+  std::string error =
+      load(choice, options.source.empty() ? options.scenario : options.source, loaded);
+  if (!error.empty()) return load_error(loaded, error);
   const uint64_t seed =
       options.seed_given ? options.seed : static_cast<uint64_t>(loaded.scenario.seed());
   RunSpec spec;
   error = spec_of(loaded, seed, options.assignments, spec);
-  if (!error.empty()) return usage_error(error);
+  if (!error.empty()) return load_error(loaded, error);
 
   // Check immediately whether the output file can be written. Otherwise, the user would notice a
   // wrong path only after a minute of work.
   if (!may_write_file(options.out)) return kExitEnvironment;
   Progress progress;
-  const auto until = WallClock::now() + std::chrono::nanoseconds(options.wall_ns_max);
+  constexpr uint64_t kMinuteNs = 60'000'000'000;
+  const uint64_t wall_ns_max =
+      options.wall_ns_max.value_or(spec.subject.is_emulated ? 5 * kMinuteNs : kMinuteNs);
+  const auto until = WallClock::now() + std::chrono::nanoseconds(wall_ns_max);
   sim::ShrinkHooks hooks;
   ChildRunner runner(kRunWallNsMax);
   hooks.run = [&](const RunSpec& candidate) { return runner.run(candidate); };
-  hooks.out_of_time = [&] { return options.wall_ns_max > 0 && WallClock::now() >= until; };
+  hooks.out_of_time = [&] { return wall_ns_max > 0 && WallClock::now() >= until; };
   hooks.progress = [&](std::string_view step, const RunSpec& best, uint64_t run_count) {
     progress.show(step, best, run_count);
   };
   const std::string expected = loaded.capsule ? fingerprint(*loaded.capsule) : std::string();
-  const ShrinkResult result = shrink(spec, expected, hooks);
+  ShrinkResult result = shrink(spec, expected, hooks);
+  if (result.error.empty() && spec.subject.is_emulated) {
+    result.after = run_confirmed(result.spec, hooks.run);
+    if (fingerprint(result.after) != fingerprint(result.before)) {
+      progress.clear();
+      fmt::print(stderr,
+                 "{}: the shrunken run does not repeat, which is a limit of the simulator\n",
+                 program_name());
+      return kExitUnsupported;
+    }
+    result.spec.subject.cluster_file = cluster_path_in(options.out, spec.subject);
+  }
   runner.stop();
   progress.clear();
   if (!result.error.empty()) {
     fmt::print(stderr, "{}: {}\n", program_name(), result.error);
-    return kExitUndecided;
+    if (loaded.capsule) {
+      fmt::print(
+          stderr, "{}",
+          changed_inputs_text(sim::changed_inputs(loaded.capsule->input(), result.before.input())));
+    }
+    return result.before.verdict() == "unsupported" ? kExitUnsupported : kExitUndecided;
   }
   const std::string origin = fmt::format("seed {} at commit {}", seed, commit_id());
   const std::string name = std::filesystem::path(options.out).stem().string();

@@ -3,8 +3,11 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
+
+#include "lib/simulator/load.h"
 
 namespace tally::tools {
 
@@ -16,8 +19,8 @@ struct ShrinkOptions {
   std::vector<std::string> assignments;
   std::string out;  // the scenario file to write
   // Shrinking stops after this many nanoseconds of real time. Its result is then the smallest
-  // failing run that it has found so far. 0 means no limit.
-  uint64_t wall_ns_max = 0;
+  // failing run that it has found so far. 0 means no limit. The default suits the subject.
+  std::optional<uint64_t> wall_ns_max;
   bool json = false;
 };
 
@@ -26,6 +29,6 @@ struct ShrinkOptions {
 // - 2: The command line is wrong.
 // - 3: The scenario file cannot be written.
 // - 4: The run does not fail, or a saved run now fails in a different way.
-int shrink_command(const ShrinkOptions& options);
+int shrink_command(const SubjectChoice& choice, const ShrinkOptions& options);
 
 }  // namespace tally::tools

@@ -17,16 +17,14 @@
 #include <cstring>
 #include <map>
 #include <new>
-#include <set>
 
-#include "core/note.h"
 #include "core/text.h"
 #include "lib/simulator/child.h"
+#include "lib/simulator/confirm.h"
+#include "lib/simulator/coverage.h"
 #include "lib/simulator/load.h"
 #include "lib/simulator/output.h"
-#include "sim/foreign/fit_plan.h"
-#include "sim/foreign/foreign_host.h"
-#include "sim/plan/fault_kinds.h"
+#include "lib/simulator/watchdog.h"
 #include "sim/plan/levels.h"
 #include "sim/plan/plan.h"
 #include "sim/replay/capsule.h"
@@ -78,7 +76,8 @@ extern "C" void __gcov_dump();
     if (seed > options.last_seed) end_worker();
     shared.running[worker].store(seed);
     sim::RunSpec spec;
-    const std::string error = sim::make_run_spec(options.scenario, seed, options.assignments, spec);
+    const std::string error =
+        sim::make_run_spec(options.subject, options.scenario, seed, options.assignments, spec);
     // If the user's options conflict with the random parameters that this seed generates, report
     // the error and skip the seed.
     if (!error.empty()) {
@@ -90,7 +89,10 @@ extern "C" void __gcov_dump();
       shared.running[worker].store(kNoSeed);
       continue;
     }
-    write_report(pipe_fd, run_and_make_report(options.scenario, spec));
+    const auto run = [&](const sim::RunSpec& one) {
+      return run_and_make_report(options.scenario, one);
+    };
+    write_report(pipe_fd, run_confirmed(spec, run));
     shared.running[worker].store(kNoSeed);
   }
 }
@@ -102,6 +104,8 @@ struct Worker {
   int pipe_fd = -1;
   std::string received;
   uint64_t reported_seed = kNoSeed;  // the last seed for which this worker has sent a report
+  ProgramsWatch watch{pid};
+  std::optional<std::string> complaint = {};  // why it was killed
 };
 
 class Sweep {
@@ -131,8 +135,9 @@ class Sweep {
     print_summary();
     munmap(memory, sizeof(Shared));
     if (violation_count_ > 0) return kExitViolation;
+    if (unsupported_count_ > 0) return kExitUnsupported;
     // Another part of a divided sweep may reach the state.
-    if (options_.shard.empty() && !missed_states().empty()) return kExitUndecided;
+    if (options_.shard.empty() && !coverage_.missed_states().empty()) return kExitUndecided;
     return seed_count_ == 0 || vacuous_count_ + undecided_count_ > 0 ? kExitUndecided : kExitOk;
   }
 
@@ -197,7 +202,16 @@ class Sweep {
       for (size_t i = 0; i < polled.size(); ++i) {
         if (polled[i].revents != 0) receive(numbers[i]);
       }
+      if (options_.subject.is_emulated) end_stuck_workers();
       show_progress();
+    }
+  }
+
+  void end_stuck_workers() {
+    for (Worker& worker : workers_) {
+      if (worker.pid < 0 || worker.complaint) continue;
+      worker.complaint = worker.watch.complaint();
+      if (worker.complaint) kill(worker.pid, SIGKILL);
     }
   }
 
@@ -218,6 +232,7 @@ class Sweep {
     SeedReport report;
     while (take_report(worker.received, report)) {
       worker.reported_seed = static_cast<uint64_t>(report.seed());
+      worker.watch = ProgramsWatch(worker.pid);
       add_report(report);
     }
   }
@@ -234,7 +249,8 @@ class Sweep {
     const uint64_t seed = shared_->running[number].load();
     if (seed == kNoSeed && WIFEXITED(status) && WEXITSTATUS(status) == kExitOk) return;
     if (seed != kNoSeed && seed != worker.reported_seed) {
-      add_report(report_of_dead_child(seed, status));
+      add_report(worker.complaint ? report_of_limit(seed, *worker.complaint)
+                                  : report_of_dead_child(options_.subject, seed, status));
     }
     if (!should_stop()) start_worker(number);
   }
@@ -244,23 +260,10 @@ class Sweep {
     event_count_ += static_cast<uint64_t>(report.events());
     events_.push_back(static_cast<uint64_t>(report.events()));
     cpu_ns_ += static_cast<uint64_t>(report.cpu_ns());
-    for (int i = 0; i < report.notes_size(); ++i) {
-      notes_[i] += static_cast<uint64_t>(report.notes(i));
-    }
-    for (int i = 0; i < report.faults_fired_size(); ++i) {
-      faults_[i] += static_cast<uint64_t>(report.faults_fired(i));
-    }
     for (const auto& excuse : report.excuses()) excuses_[excuse.reason()] += excuse.count();
-    frames_corrupted_ += static_cast<uint64_t>(report.frames_corrupted());
-    losses_.writes_lost += static_cast<uint64_t>(report.writes_lost());
-    losses_.writes_torn += static_cast<uint64_t>(report.writes_torn());
-    losses_.names_lost += static_cast<uint64_t>(report.names_lost());
-    changes_.committed += static_cast<uint64_t>(report.changes_committed());
-    changes_.rolled_back += static_cast<uint64_t>(report.changes_rolled_back());
-    changes_.abandoned += static_cast<uint64_t>(report.changes_abandoned());
-    for (const sim::Reached& one : report.reached()) {
-      reached_[one.name()] += static_cast<uint64_t>(one.count());
-    }
+    for (const auto& remark : report.remarks()) remarks_[remark.reason()] += remark.count();
+    sim_ms_ += static_cast<uint64_t>(report.sim_ns()) / 1'000'000;
+    coverage_.add(report);
     for (const sim::FaultPair& pair : report.faults_coincided()) {
       ++coincided_[sim::fault_name(pair.first()) + "+" + sim::fault_name(pair.second())];
     }
@@ -272,6 +275,8 @@ class Sweep {
       ++violation_count_;
     } else if (report.verdict() == "vacuous") {
       ++vacuous_count_;
+    } else if (report.verdict() == "unsupported") {
+      ++unsupported_count_;
     } else {
       ++undecided_count_;
     }
@@ -281,9 +286,7 @@ class Sweep {
     write_failure(report);
   }
 
-  std::string replay(uint64_t seed) const {
-    return run_command_line(seed, options_.scenario_name, options_.assignments);
-  }
+  std::string replay(uint64_t seed) const { return run_command_line(seed, flags_); }
 
   // Outputs one line of JSON: to stdout if --json is set, and to sweep.json (written later) if
   // there is an output directory.
@@ -299,7 +302,7 @@ class Sweep {
                                    static_cast<uint64_t>(report.violation_event())};
     const std::string json = report.verdict() == "violation" ? violation_json(violation) : "null";
     sim::RunSpec spec;
-    sim::make_run_spec(options_.scenario, seed, options_.assignments, spec);
+    sim::make_run_spec(options_.subject, options_.scenario, seed, options_.assignments, spec);
     const std::string_view level = sim::level_name(spec.params);
     output_json_line(fmt::format(
         R"({{"verdict":"{}","seed":{},"events":{},"violation":{},"reason":{},"replay":{},)"
@@ -309,11 +312,11 @@ class Sweep {
         report.reason().empty() ? "null" : json_string(report.reason()), json_string(replay(seed)),
         json_string(commit_id()), level));
     if (!options_.json) {
-      fmt::print("seed {}: {}: {}\n  commit {}, {} level\n  replay: {}\n", seed, report.verdict(),
+      fmt::print("seed {}: {}: {}\n  commit {}{}\n  replay: {}\n", seed, report.verdict(),
                  report.verdict() == "violation"
                      ? fmt::format("{}\n  {}", fingerprint(violation), violation.message)
                      : report.reason(),
-                 commit_id(), level, replay(seed));
+                 commit_id(), level_text(spec), replay(seed));
     }
     std::fflush(stdout);
   }
@@ -322,7 +325,9 @@ class Sweep {
     if (options_.out_directory.empty()) return;
     const auto seed = static_cast<uint64_t>(report.seed());
     sim::RunSpec spec;
-    if (!sim::make_run_spec(options_.scenario, seed, options_.assignments, spec).empty()) return;
+    if (!sim::make_run_spec(options_.subject, options_.scenario, seed, options_.assignments, spec)
+             .empty())
+      return;
     const std::string path = fmt::format("{}/seed-{}.capsule", options_.out_directory, seed);
     write_text_file(
         path, sim::capsule_text(sim::make_capsule(spec, report, commit_id(), options_.scenario)));
@@ -333,15 +338,17 @@ class Sweep {
     next_progress_ = WallClock::now() + std::chrono::seconds(1);
     const uint64_t total = options_.last_seed - options_.first_seed + 1;
     const uint64_t ns = std::max<uint64_t>(1, elapsed_ns());
-    const uint64_t rate = seed_count_ * 1'000'000'000 / ns;
-    uint64_t left_s = rate == 0 ? 0 : (total - seed_count_) / rate;
+    const double rate = static_cast<double>(seed_count_) * 1e9 / static_cast<double>(ns);
+    uint64_t left_s = seed_count_ == 0
+                          ? 0
+                          : static_cast<uint64_t>(static_cast<double>(total - seed_count_) / rate);
     if (options_.wall_ns_max > 0) {
       const uint64_t to_limit =
           options_.wall_ns_max > ns ? (options_.wall_ns_max - ns) / 1'000'000'000 : 0;
-      left_s = rate == 0 ? to_limit : std::min(left_s, to_limit);
+      left_s = seed_count_ == 0 ? to_limit : std::min(left_s, to_limit);
     }
-    fmt::print(stderr, "\r\x1b[K{} of {} seeds, {} per second, {} failed, {} s left", seed_count_,
-               total, rate, violation_count_ + vacuous_count_ + undecided_count_, left_s);
+    fmt::print(stderr, "\r\x1b[K{} of {} seeds, {:.{}f} per second, {} failed, {} s left",
+               seed_count_, total, rate, rate < 10 ? 1 : 0, seed_count_ - ok_count_, left_s);
     std::fflush(stderr);
     progress_shown_ = true;
   }
@@ -353,124 +360,21 @@ class Sweep {
     progress_shown_ = false;
   }
 
-  // Returns how often each kind of event has occurred in all runs together. A count of 0 shows the
-  // user what was never tested. The events include injected faults, membership changes, and steps
-  // that nodes report, such as becoming a candidate.
-  std::map<std::string, uint64_t> coverage_counts() const {
-    std::map<std::string, uint64_t> all;
-    for (size_t i = 0; i < kNoteCount; ++i) {
-      // Leave out events that should never happen. Otherwise, the summary would list them as
-      // missing test coverage.
-      if (is_impossible(static_cast<NoteKind>(i))) continue;
-      const auto count = notes_.find(static_cast<int>(i));
-      all[std::string(kNoteNames[i])] = count == notes_.end() ? 0 : count->second;
-    }
-    const bool has_servers = has_server_runs();
-    for (int kind = sim::FaultKind_MIN; kind <= sim::FaultKind_MAX; ++kind) {
-      const auto found = faults_.find(kind);
-      const uint64_t count = found == faults_.end() ? 0 : found->second;
-      // The kinds of faults with a higher number than kLastRandomFaultKind are never chosen at
-      // random. They occur only if a scenario asks for them, so do not list them as untested.
-      if (count == 0 && kind > sim::kLastRandomFaultKind) continue;
-      const auto group = sim::traits_of(static_cast<sim::FaultKind>(kind)).group;
-      if (count == 0 && group == sim::FaultGroup::kServer && !has_servers) continue;
-      all["fault_" + sim::fault_name(static_cast<sim::FaultKind>(kind))] = count;
-    }
-    all["fault_corrupt_frame"] = frames_corrupted_;
-    all["fault_write_lost"] = losses_.writes_lost;
-    all["fault_write_torn"] = losses_.writes_torn;
-    all["fault_name_lost"] = losses_.names_lost;
-    all["change_committed"] = changes_.committed;
-    all["change_rolled_back"] = changes_.rolled_back;
-    all["change_abandoned"] = changes_.abandoned;
-    drop_inapplicable_events(all);
-    all.insert(reached_.begin(), reached_.end());
-    for (const std::string& state : missed_states()) all[state] = 0;
-    return all;
-  }
-
   bool has_server_runs() const {
     for (uint64_t offset = 0; offset < std::min<uint64_t>(seed_count_, 100); ++offset) {
       sim::RunSpec spec;
-      sim::make_run_spec(options_.scenario, options_.first_seed + offset, options_.assignments,
-                         spec);
+      sim::make_run_spec(options_.subject, options_.scenario, options_.first_seed + offset,
+                         options_.assignments, spec);
       if (sim::is_server_level(spec.params)) return true;
     }
     return false;
-  }
-
-  // When a system other than Tally is simulated, removes Tally-specific events from `counts`, so
-  // that they are not reported as untested.
-  void drop_inapplicable_events(std::map<std::string, uint64_t>& counts) const {
-    sim::RunSpec spec;
-    sim::make_run_spec(options_.scenario, options_.first_seed, options_.assignments, spec);
-    const std::unique_ptr<sim::System> system = sim::make_system(spec.params);
-    if (system == nullptr) return;
-    std::erase_if(counts, [](const auto& count) { return count.second == 0; });
-    // A simulated system that reports Raft events should have reported at least one commit. So if
-    // the sweep has seen no "committed" event, assume that the system does not report Raft events.
-    const bool reports_events = counts.contains("committed");
-    if (reports_events) {
-      // Give each Raft event that never happened a count of 0, so that the summary lists it as
-      // untested.
-      for (const NoteKind note : sim::kGeneralNotes) {
-        if (sim::has_own_system() && missing_field(note) != nullptr) continue;
-        counts.emplace(kNoteNames[static_cast<size_t>(note)], 0);
-      }
-    }
-    for (int number = sim::FaultKind_MIN; number <= sim::kLastRandomFaultKind; ++number) {
-      const auto kind = static_cast<sim::FaultKind>(number);
-      if (sim::is_allowed(*system, kind)) counts.emplace("fault_" + sim::fault_name(kind), 0);
-    }
-  }
-
-  // Returns the required states of the system that no run has reached.
-  std::vector<std::string> missed_states() const {
-    std::vector<std::string> missed;
-    if (!sim::has_own_system()) return missed;
-    for (const std::string& state : sim::make_system({})->required_states()) {
-      if (!reached_.contains(sim::state_label(state))) missed.push_back(sim::state_label(state));
-    }
-    return missed;
-  }
-
-  // The simulator infers a foreign node's notes from its status. Returns the field that it would
-  // need for this note if no run has shown that field, and otherwise null.
-  const char* missing_field(NoteKind note) const {
-    const auto lacks = [&](NoteKind one, NoteKind other) {
-      const auto is_seen = [&](NoteKind kind) {
-        const auto found = notes_.find(static_cast<int>(kind));
-        return found != notes_.end() && found->second > 0;
-      };
-      return (note == one || note == other) && !is_seen(one) && !is_seen(other);
-    };
-    if (lacks(NoteKind::vote_granted, NoteKind::vote_granted)) return "voted_for";
-    if (lacks(NoteKind::leader_found, NoteKind::leader_found)) return "leader";
-    if (lacks(NoteKind::snapshot_saved, NoteKind::snapshot_installed)) return "base_index";
-    const bool lacks_changes = lacks(NoteKind::members_change_begun, NoteKind::members_changed);
-    return lacks_changes ? "is_changing_members" : nullptr;
-  }
-
-  void print_gaps_of_own_system() const {
-    if (!sim::has_own_system()) return;
-    std::set<std::string_view> fields;
-    for (const NoteKind note : sim::kGeneralNotes) {
-      if (const char* field = missing_field(note)) fields.insert(field);
-    }
-    if (!fields.empty() && coverage_counts().contains("committed")) {
-      fmt::print("unknown, because no follower's status() has shown it: {}\n",
-                 fmt::join(fields, ", "));
-    }
-    for (const std::string& state : missed_states()) {
-      fmt::print("not passed, because no run has reached the required {}\n", state);
-    }
   }
 
   void print_summary() {
     std::string seen_json;
     std::string never_json;
     std::string never_text;
-    for (const auto& [name, count] : coverage_counts()) {
+    for (const auto& [name, count] : coverage_.counts(has_server_runs())) {
       if (count == 0) {
         never_json += (never_json.empty() ? "" : ",") + json_string(name);
         never_text += (never_text.empty() ? "" : ", ") + name;
@@ -487,7 +391,6 @@ class Sweep {
     const uint64_t median = events_.empty() ? 0 : events_[events_.size() / 2];
     // Record in the summary which flags and seeds this job ran. tools/dev/merge_sweeps.py uses this
     // to check that parallel jobs covered each seed exactly once.
-    const std::string flags = run_flags(options_.scenario_name, options_.assignments);
     const std::string shard =
         options_.shard.empty() ? "null"
                                : fmt::format(R"({{"part":"{}","of":[{},{}]}})", options_.shard,
@@ -496,11 +399,12 @@ class Sweep {
         R"({{"swept":{{"flags":{},"range":[{},{}],"shard":{}}},)"
         R"("seeds":{},"ok":{},"violations":{},"vacuous":{},"undecided":{},"events":{},)"
         R"("events_median":{},"wall_ns":{},"cpu_ns":{},"seen":{{{}}},"never_seen":[{}],)"
-        R"("coincided":{{{}}},"excused":{}}})"
+        R"("coincided":{{{}}},"excused":{},"unsupported":{},"remarks":{}}})"
         "\n",
-        json_string(flags), options_.first_seed, options_.last_seed, shard, seed_count_, ok_count_,
+        json_string(flags_), options_.first_seed, options_.last_seed, shard, seed_count_, ok_count_,
         violation_count_, vacuous_count_, undecided_count_, event_count_, median, elapsed_ns(),
-        cpu_ns_, seen_json, never_json, coincided_json, excuses_json(excuses_)));
+        cpu_ns_, seen_json, never_json, coincided_json, counts_json(excuses_), unsupported_count_,
+        counts_json(remarks_)));
     if (!options_.out_directory.empty()) {
       // If a sweep is divided among several jobs, they may all write into the same directory. So
       // each job uses a file name of its own, such as sweep-3-8.json for part 3 of 8.
@@ -510,26 +414,35 @@ class Sweep {
     }
     if (options_.json) return;
     const uint64_t cpu_ms = std::max<uint64_t>(1, cpu_ns_ / 1'000'000);
-    fmt::print(
-        "{}: {} ok, {}, {} vacuous, {} undecided\n"
-        "{} (median {} per seed) in {} ms, or {} events per CPU second\n",
-        counted(seed_count_, "seed"), ok_count_, counted(violation_count_, "violation"),
-        vacuous_count_, undecided_count_, counted(event_count_, "event"), with_commas(median),
-        with_commas(elapsed_ns() / 1'000'000), with_commas(event_count_ * 1000 / cpu_ms));
+    const bool is_emulated = options_.subject.is_emulated;
+    fmt::print("{}: {} ok, {}, {} vacuous, {} undecided{}\n", counted(seed_count_, "seed"),
+               ok_count_, counted(violation_count_, "violation"), vacuous_count_, undecided_count_,
+               is_emulated ? fmt::format(", {} unsupported", unsupported_count_) : "");
+    if (is_emulated) {
+      fmt::print("{} simulated seconds in {} ms, with {} ms of CPU time\n",
+                 with_commas(sim_ms_ / 1000), with_commas(elapsed_ns() / 1'000'000),
+                 with_commas(cpu_ms));
+    } else {
+      fmt::print("{} (median {} per seed) in {} ms, or {} events per CPU second\n",
+                 counted(event_count_, "event"), with_commas(median),
+                 with_commas(elapsed_ns() / 1'000'000), with_commas(event_count_ * 1000 / cpu_ms));
+    }
     for (const auto& [kind, seeds] : failed_seeds_by_kind_) {
       fmt::print("{}, first with seed {}: {}\n", counted(seeds.size(), "time"),
                  *std::min_element(seeds.begin(), seeds.end()), kind);
     }
-    fmt::print("{}", excuses_text(excuses_));
+    fmt::print("{}{}", excuses_text(excuses_), remarks_text(remarks_));
     // After an early stop, the list would be long, and would only distract from the violation.
     const bool stopped_early = options_.stop_at_first && violation_count_ > 0;
     if (!never_text.empty() && !stopped_early) {
       fmt::print("not tested, because it happened in no run: {}\n", never_text);
     }
-    if (!stopped_early) print_gaps_of_own_system();
+    if (!stopped_early) fmt::print("{}", coverage_.gaps_text());
   }
 
   const SweepOptions& options_;
+  const std::string flags_ =
+      run_flags(options_.cluster_flag, options_.scenario_name, options_.assignments);
   Shared* shared_ = nullptr;
   std::vector<Worker> workers_;
   const WallClock::time_point began_ = WallClock::now();
@@ -541,18 +454,16 @@ class Sweep {
   uint64_t violation_count_ = 0;
   uint64_t vacuous_count_ = 0;
   uint64_t undecided_count_ = 0;
+  uint64_t unsupported_count_ = 0;
+  uint64_t sim_ms_ = 0;
+  std::map<std::string, uint64_t> remarks_;
+  Coverage coverage_{options_.subject};
   uint64_t event_count_ = 0;
   uint64_t cpu_ns_ = 0;
-  uint64_t frames_corrupted_ = 0;
-  sim::DiskLosses losses_;
-  sim::MemberChanges changes_;
   std::vector<uint64_t> events_;
   // The failed seeds, grouped by the kind of failure. The kind is the result of fingerprint(),
   // which names the check that has failed.
   std::map<std::string, std::vector<uint64_t>> failed_seeds_by_kind_;
-  std::map<int, uint64_t> notes_;
-  std::map<int, uint64_t> faults_;
-  std::map<std::string, uint64_t> reached_;  // see Cluster::reached()
   // For each pair of fault kinds, such as "crash+partition", the number of runs in which faults of
   // both kinds were active at the same time.
   std::map<std::string, uint64_t> coincided_;
@@ -572,6 +483,9 @@ int sweep(const SweepOptions& options) {
                  std::strerror(errno));
       return kExitEnvironment;
     }
+  }
+  if (options.subject.is_emulated) {
+    if (const int code = try_without_faults(options); code != kExitOk) return code;
   }
   const int code = Sweep(options).run();
   if (interrupted != 0) {

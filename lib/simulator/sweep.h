@@ -14,6 +14,8 @@
 namespace tally::tools {
 
 struct SweepOptions {
+  sim::Subject subject;
+  std::string cluster_flag;  // the value of --cluster, for printed commands
   uint64_t first_seed = 0;
   uint64_t last_seed = 0;  // the sweep includes this seed
   // A large sweep can be split among several jobs. Each job runs only some of the seeds, but its

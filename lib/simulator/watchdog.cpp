@@ -1,9 +1,13 @@
 #include "lib/simulator/watchdog.h"
 
+#include <fmt/format.h>
 #include <sys/time.h>
 #include <unistd.h>
 
 #include <csignal>
+#include <filesystem>
+#include <fstream>
+#include <sstream>
 
 namespace tally::tools {
 namespace {
@@ -32,6 +36,32 @@ void on_tick(int /*signal*/) {
   static_cast<void>(std::raise(SIGVTALRM));
 }
 
+bool is_traced_by(const std::filesystem::path& process, const std::string& tracer) {
+  std::ifstream status(process / "status");
+  for (std::string line; std::getline(status, line);) {
+    if (line.starts_with("TracerPid:")) return line == "TracerPid:\t" + tracer;
+  }
+  return false;
+}
+
+// Returns the processor time of a process, of those that it traces, and of all their dead children.
+std::chrono::milliseconds cpu_time_with_tracees(pid_t pid) {
+  const std::string tracer = std::to_string(pid);
+  int64_t ticks = 0;
+  std::error_code error;
+  for (const auto& entry : std::filesystem::directory_iterator("/proc", error)) {
+    if (entry.path().filename() != tracer && !is_traced_by(entry, tracer)) continue;
+    std::string line;
+    std::getline(std::ifstream(entry.path() / "stat"), line, '\0');
+    // proc(5): field 2 is a name in parentheses, and fields 14 to 17 are the times.
+    std::istringstream fields(line.substr(line.rfind(')') + 1));
+    for (int field = 3; field < 14; ++field) fields >> line;
+    int64_t time = 0;
+    for (int field = 14; field <= 17 && fields >> time; ++field) ticks += time;
+  }
+  return std::chrono::milliseconds(ticks * 1000 / sysconf(_SC_CLK_TCK));
+}
+
 }  // namespace
 
 Watchdog::Watchdog(const volatile uint64_t* event, int64_t cpu_seconds_max,
@@ -53,6 +83,21 @@ Watchdog::Watchdog(const volatile uint64_t* event, int64_t cpu_seconds_max,
 Watchdog::~Watchdog() {
   const itimerval off{};
   setitimer(ITIMER_VIRTUAL, &off, nullptr);
+}
+
+std::optional<std::string> ProgramsWatch::complaint() {
+  const auto now = std::chrono::steady_clock::now();
+  if (now < looked_at_ + limits_.period) return std::nullopt;
+  looked_at_ = now;
+  const std::chrono::milliseconds cpu = cpu_time_with_tracees(tracer_);
+  if (!first_cpu_) first_cpu_ = cpu;
+  idle_periods_ = cpu == last_cpu_ ? idle_periods_ + 1 : 0;
+  last_cpu_ = cpu;
+  if (idle_periods_ >= limits_.idle_periods_max)
+    return "the simulator is stuck: neither it nor a program runs";
+  if (cpu - *first_cpu_ <= limits_.cpu_max) return std::nullopt;
+  return fmt::format("the run has not ended after {} seconds of processor time",
+                     limits_.cpu_max.count() / 1000);
 }
 
 }  // namespace tally::tools

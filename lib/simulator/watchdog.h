@@ -1,7 +1,12 @@
 // Ends a worker process whose simulated run is stuck. The parent then reports the seed.
 #pragma once
 
+#include <sys/types.h>
+
+#include <chrono>
 #include <cstdint>
+#include <optional>
+#include <string>
 
 namespace tally::tools {
 
@@ -19,6 +24,30 @@ class Watchdog {
   ~Watchdog();
   Watchdog(const Watchdog&) = delete;
   Watchdog& operator=(const Watchdog&) = delete;
+};
+
+// Watches one run of real programs from outside the process that traces them, because they can
+// compute or hang while that process only waits.
+class ProgramsWatch {
+ public:
+  struct Limits {
+    std::chrono::milliseconds period{3000};      // between two looks, and before the first
+    std::chrono::milliseconds cpu_max{300'000};  // of the tracer and its programs
+    int idle_periods_max = 20;
+  };
+
+  explicit ProgramsWatch(pid_t tracer) : ProgramsWatch(tracer, Limits()) {}
+  ProgramsWatch(pid_t tracer, Limits limits) : tracer_(tracer), limits_(limits) {}
+  // Returns why the run should be ended, if it should. Call this at least once in a period.
+  std::optional<std::string> complaint();
+
+ private:
+  pid_t tracer_;
+  Limits limits_;
+  std::chrono::steady_clock::time_point looked_at_ = std::chrono::steady_clock::now();
+  std::optional<std::chrono::milliseconds> first_cpu_;
+  std::chrono::milliseconds last_cpu_{0};
+  int idle_periods_ = 0;
 };
 
 }  // namespace tally::tools

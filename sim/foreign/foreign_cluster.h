@@ -45,7 +45,7 @@ class ForeignCluster final : public Cluster {
                          host.disk().unsynced_bytes() > 0});
   }
   Reported reported() const override { return reported_; }
-  bool may_lead_without_entry() const override { return has_own_system(); }
+  bool may_lead_without_entry() const override { return true; }
 
   std::map<std::string, uint64_t> reached() const override {
     std::map<std::string, uint64_t> all;

@@ -11,6 +11,7 @@
 #include "sim/plan/streams.h"
 #include "sim/workload/call_workload.h"
 #include "sim/world/narrator.h"
+#include "sim/world/workload.h"
 
 namespace tally::sim {
 
@@ -94,7 +95,12 @@ bool ForeignHost::request_members(std::vector<Member> members, std::string& /*re
 
 const Members& ForeignHost::members() const {
   std::vector<Member> list;
-  for (const NodeId voter : node_->voters().value_or(first_voters())) list.push_back({.id = voter});
+  if (const std::optional<std::vector<NodeId>> voters = node_->voters()) {
+    for (const NodeId voter : *voters) list.push_back({.id = voter});
+  } else {
+    const auto count = static_cast<uint64_t>(env_.params.nodes() - env_.params.spares());
+    for (uint64_t voter = 1; voter <= count; ++voter) list.push_back({.id = NodeId(voter)});
+  }
   members_ = list.empty() ? Members() : Members(std::move(list));
   return members_;
 }
@@ -107,7 +113,7 @@ uint64_t ForeignHost::random_bits() {
 
 void ForeignHost::send(NodeId to, SystemMessage message) {
   if (has_ended()) return;
-  CHECK(to != kNoNode && to.value() <= static_cast<uint64_t>(params().nodes()),
+  CHECK(to != kNoNode && to.value() <= static_cast<uint64_t>(env_.params.nodes()),
         "n{} sends a message to node {}, which does not exist", id().value(), to.value());
   MessageType type = OTHER;
   MessageType_Parse(message.name, &type);
@@ -121,7 +127,7 @@ void ForeignHost::answer(SystemAnswer answer) {
   if (has_ended()) return;
   CHECK(answer.number < senders_.size(),
         "n{} answers a request that it has not received since its start", id().value());
-  if (has_model_workload()) answer.reply.insert(0, 1, kCallReplyMark);
+  if (!env_.workload.has_counters()) answer.reply.insert(0, 1, kCallReplyMark);
   CHECK(answer.result != SystemAnswer::Result::kDone || !answer.reply.empty(),
         "n{} answers kDone without a reply", id().value());
   const Sender& sender = senders_[answer.number];
@@ -151,8 +157,8 @@ void ForeignHost::violate(std::string_view rule, std::string details) {
 bool ForeignHost::rare_branch(std::string_view name) {
   if (has_ended()) return false;
   uint64_t& taken_count = reached_[fmt::format("branch '{}'", printable(name))];
-  const int64_t percent = params().workload().rare_branch_percent();
-  if (percent == 0 || env_.queue.now() >= VirtualTime(ms(params().duration_ms()))) return false;
+  const int64_t percent = env_.params.workload().rare_branch_percent();
+  if (percent == 0 || env_.queue.now() >= VirtualTime(ms(env_.params.duration_ms()))) return false;
   uint64_t key = 0;
   for (const char c : name) key = draw(key, static_cast<uint8_t>(c));
   // All nodes of a run switch the same branches on.

@@ -50,6 +50,7 @@ class ForeignHost final : public Host, private NodeEnv {
   const LogView& log() const { return *log_; }
   // How often the nodes of this host have reached each state, and taken each rare branch.
   const std::map<std::string, uint64_t, std::less<>>& reached() const { return reached_; }
+  bool has_read_params() const { return has_read_params_; }
 
   // The class Host explains the following functions.
   bool request_transfer(NodeId to) override;
@@ -76,7 +77,10 @@ class ForeignHost final : public Host, private NodeEnv {
 
   // These functions implement NodeEnv, through which the node uses this host.
   NodeId node_id() const override { return id(); }
-  const Params& params() const override { return env_.params; }
+  const Params& params() const override {
+    has_read_params_ = true;
+    return env_.params;
+  }
   Clock& node_clock() override { return *this; }
   Disk& node_disk() override { return disk_; }
   uint64_t random_bits() override;
@@ -110,6 +114,7 @@ class ForeignHost final : public Host, private NodeEnv {
   // How often each rare branch was offered, for drawing whether it is taken.
   std::map<std::string, uint64_t, std::less<>> offered_;
   bool has_stopped_ = false;
+  mutable bool has_read_params_ = false;  // by a node, through NodeEnv
   // How often the node has called random_bits() since its start.
   uint64_t random_count_ = 0;
   // Remembers which client sent a request, so that the host can send the node's answer back to that

@@ -1,9 +1,24 @@
 #include "sim/foreign/system.h"
 
+#include <utility>
+
 #include "core/check.h"
 #include "sim/plan/fault_kinds.h"
 
 namespace tally::sim {
+namespace {
+
+MakeSystem chosen_system;
+
+}  // namespace
+
+void set_system(MakeSystem make) { chosen_system = std::move(make); }
+
+bool has_own_system() { return chosen_system != nullptr; }
+
+std::unique_ptr<System> make_system(const Params& /*params*/) {
+  return has_own_system() ? chosen_system() : nullptr;
+}
 
 std::vector<NodeId> NodeEnv::first_voters() const {
   std::vector<NodeId> voters;

@@ -209,12 +209,12 @@ class System {
 
 using MakeSystem = std::function<std::unique_ptr<System>()>;
 
-// Chooses which system the simulator tests from now on, in place of Tally. `make` creates that
-// system. Pass null to test Tally again.
+// Makes simulate(argc, argv) test the system that `make` creates, or Tally again if it is null.
+// Passing `make` to simulate() is simpler, and links less.
 void set_system(MakeSystem make);
-// Returns true if the simulator is testing a user's own system instead of Tally.
+// Returns true if set_system() or simulate() has been given a system.
 bool has_own_system();
-// Creates the System object for a run, or returns null if the simulator is testing Tally.
+// Creates that system, or returns null if there is none.
 std::unique_ptr<System> make_system(const Params& params);
 
 }  // namespace tally::sim

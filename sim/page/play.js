@@ -353,7 +353,8 @@ function linesByName(data) {
 
 function verdictsText(old, now) {
   if (old === now) return `The verdict is still "${now}".`;
-  const gone = old === "violation" && now !== "undecided" ? "The violation is gone. " : "";
+  const isJudged = now !== "undecided" && now !== "unsupported";
+  const gone = old === "violation" && isJudged ? "The violation is gone. " : "";
   const meaning = now === "vacuous" ? ": no rule was broken, but the run tested too little" : "";
   return `${gone}The verdict was "${old}", and is now "${now}"${meaning}.`;
 }

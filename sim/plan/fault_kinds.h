@@ -24,6 +24,7 @@ enum class FaultGroup : uint8_t {
   kDisk,      // disks fail, are full, or damage stored data
   kMembers,   // administrators change the members of the group
   kServer,    // signals, sockets and addresses, which only the server level has
+  kThreads,   // threads, which only real programs have
   kScenario,  // used only in scenario files, never in random runs
 };
 

@@ -96,7 +96,7 @@ void draw_server_faults(const ParamDrawer& drawer, Params& params) {
 // A run at the server level takes about 2.5 times as long as one at the node level. So with three
 // seeds in ten, a sweep spends about half of its time on each.
 Params::Level draw_level(uint64_t seed) {
-  return has_server_level() && (seed % 10 == 0 || seed % 10 >= 8) ? Params::SERVER : Params::NODE;
+  return seed % 10 == 0 || seed % 10 >= 8 ? Params::SERVER : Params::NODE;
 }
 
 std::string level_error(const Fault& fault, const Params& params) {

@@ -18,11 +18,7 @@ std::string_view level_name(const Params& params);
 // Sets the level to the one called `name`. Returns an empty string, or an error message.
 std::string set_level(Params& params, std::string_view name);
 
-// Returns true if this program can simulate the server level (sim/server/server_level.h). Defined
-// in sim/make_cluster.cpp.
-bool has_server_level();
-
-// Returns the level of a run that leaves the choice to its seed.
+// Returns the level of a run that leaves the choice to its seed, if the subject has both.
 Params::Level draw_level(uint64_t seed);
 
 // Returns an empty string if a run with these parameters can have the fault, and otherwise the end

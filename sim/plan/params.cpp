@@ -20,10 +20,12 @@ namespace {
 using google::protobuf::FieldDescriptor;
 using ProtoMessage = google::protobuf::Message;
 
-void draw_raft(const ParamDrawer& drawer, Params::Level level, Params::Raft& raft) {
+void draw_raft(const ParamDrawer& drawer, Params::Level level, int64_t given_ms,
+               Params::Raft& raft) {
   // A server's own timeouts last seconds, so a run must be long enough for them.
   const int64_t election_ms =
-      level == Params::SERVER
+      given_ms > 0 ? given_ms
+      : level == Params::SERVER
           ? drawer.one_of("raft.election_timeout_ms", {400, 1000})
           : drawer.one_of("raft.election_timeout_ms", {50, 100, 200, 400, 1000});
   raft.set_election_timeout_ms(election_ms);
@@ -56,7 +58,8 @@ void draw_network(const ParamDrawer& drawer, int64_t election_ms, Params::Networ
   // could ever become leader.
   const int64_t worst_us = election_ms * 1000 / drawer.one_of("network.latency", {10, 20, 50, 200});
   network.set_latency_us_max(worst_us);
-  network.set_latency_us_min(worst_us / drawer.one_of("network.latency_us_min", {1, 2, 10, 50}));
+  network.set_latency_us_min(
+      std::max<int64_t>(1, worst_us / drawer.one_of("network.latency_us_min", {1, 2, 10, 50})));
   network.set_heavy_tail_ppm(drawer.one_of("network.heavy_tail_ppm", {0, 0, 1000, 20000}));
   network.set_loss_ppm(drawer.one_of("network.loss_ppm", {0, 0, 1000, 10000, 100000}));
   network.set_duplicate_ppm(drawer.one_of("network.duplicate_ppm", {0, 0, 5000, 100000}));
@@ -88,6 +91,7 @@ void draw_disk(const ParamDrawer& drawer, int64_t election_ms, Params::Disk& dis
                                  worst_us / drawer.one_of("disk.write_us_max", {1, 10, 50})));
   disk.set_write_us_min(0);
   disk.set_batch_bytes(drawer.one_of("disk.batch_bytes", {512, 4096, 1048576}));
+  disk.set_harsh(false);
   disk.set_crash_copies(drawer.one_of("disk.crash_copies", {0, 0, 0, 0, 1, 3}));
 }
 
@@ -142,7 +146,7 @@ void draw_workload(const ParamDrawer& drawer, int64_t election_ms, Params::Workl
   workload.set_unreached_percent(drawer.one_of("workload.unreached_percent", {0, 50}));
   workload.set_map(false);
   workload.set_records(false);
-  workload.set_rare_branch_percent(0);  // see fit_params()
+  workload.set_rare_branch_percent(0);  // see foreign_subject()
   workload.set_lifetime_percent(drawer.one_of("workload.lifetime_percent", {0, 0, 30}));
 }
 
@@ -362,17 +366,21 @@ Params calm_params() {
   return params;
 }
 
-Params draw_params(uint64_t seed, Params::Level level, int64_t groups) {
+Params draw_params(uint64_t seed, Params::Level level, int64_t groups, GivenParams given) {
   const ParamDrawer drawer(seed);
   Params params;
   // Spares are nodes that do not belong to the group when the run begins. In one of four runs,
   // there are one or two spares, and a simulated administrator can add them to the group.
   params.set_spares(groups > 1 ? 0 : drawer.one_of("spares", {0, 0, 0, 0, 0, 0, 1, 2}));
   params.set_nodes(drawer.one_of("nodes", {3, 3, 3, 5, 5, 4, 2, 7, 1}) + params.spares());
+  if (given.nodes > 0) {
+    params.set_nodes(given.nodes);
+    params.set_spares(0);
+  }
   params.set_event_count_max(2'000'000);
   params.set_steady_ms(0);
   params.set_groups(groups);
-  draw_raft(drawer, level, *params.mutable_raft());
+  draw_raft(drawer, level, given.election_timeout_ms, *params.mutable_raft());
   const int64_t election_ms = params.raft().election_timeout_ms();
   // Give larger clusters less simulated time. They have more events per simulated second, so their
   // runs would otherwise take too long.
@@ -467,8 +475,7 @@ std::string set_param(Params& params, std::string_view assignment) {
   }
   const auto* field = message->GetDescriptor()->FindFieldByName(name);
   if (field == nullptr || field->cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE) {
-    return fmt::format("no parameter is called '{}'; `tallysim run --seed 1` prints all of them",
-                       path);
+    return fmt::format("no parameter is called '{}'; `run --parameters` prints all of them", path);
   }
   if (field->cpp_type() == FieldDescriptor::CPPTYPE_ENUM) return set_level(params, value);
   if (field->cpp_type() == FieldDescriptor::CPPTYPE_BOOL) {
@@ -496,11 +503,6 @@ std::string params_error(const Params& params) {
   const auto& network = params.network();
   const auto& disk = params.disk();
   const std::string errors[] = {
-      is_server_level(params) && !has_server_level()
-          ? "level is 'server', but this program has only the node level. A program for Tally's "
-            "nodes gets the other by calling tally::sim::enable_server_level(), or in C, "
-            "tally_enable_server_level()"
-          : "",
       order_error("spares + 1", params.spares() + 1, "nodes", params.nodes()),
       order_error("raft.heartbeat_ms", raft.heartbeat_ms(), "half of raft.election_timeout_ms",
                   raft.election_timeout_ms() / 2),

@@ -14,10 +14,16 @@ namespace tally::sim {
 // are no faults, and no messages are lost or duplicated.
 Params calm_params();
 
+// What draw_params() takes as given, unless it is 0.
+struct GivenParams {
+  int64_t nodes = 0;
+  int64_t election_timeout_ms = 0;
+};
 // Turns `seed` into a random configuration: cluster size, timing, message loss and which faults
 // occur (at least one kind). The same seed always gives the same result. If `groups` is 1,
 // the seed may choose more groups at the server level.
-Params draw_params(uint64_t seed, Params::Level level = Params::NODE, int64_t groups = 1);
+Params draw_params(uint64_t seed, Params::Level level = Params::NODE, int64_t groups = 1,
+                   GivenParams given = {});
 
 // Makes the nodes take snapshots less often, if sending large snapshots would slow down the
 // simulation too much. Call this for every state machine except the default one, which stores

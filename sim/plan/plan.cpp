@@ -183,6 +183,10 @@ void draw_fault_fields(const FaultDrawer& drawer, uint64_t fault_id, const Param
       fault.set_by_ms(
           drawer.between(fault_id, Aspect::kAmount, 1, 4 * params.raft().election_timeout_ms()));
       break;
+    case STALL_THREADS:
+      drawer.add_one_target(fault_id, fault);
+      fault.set_place(drawer.between(fault_id, Aspect::kPlace, 0, 999'999));
+      break;
     case SLOW_DISK:
       drawer.add_one_target(fault_id, fault);
       fault.set_factor(int64_t{1} << drawer.between(fault_id, Aspect::kAmount, 1, 8));

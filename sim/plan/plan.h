@@ -10,6 +10,7 @@
 
 #include "core/note.h"
 #include "sim/plan/scenario.pb.h"
+#include "sim/plan/subject.h"
 
 namespace tally::sim {
 
@@ -38,7 +39,7 @@ inline constexpr int64_t kPlanMsMax = 1'000'000'000;
 
 // The last kind of fault that random plans can contain. All kinds after it in the enum FaultKind
 // are used only in scenario files.
-inline constexpr FaultKind kLastRandomFaultKind = BACKUP;
+inline constexpr FaultKind kLastRandomFaultKind = STALL_THREADS;
 
 // Expands a repeating fault into separate faults that each happen once. For example, a fault with
 // `times` 3 and `every_ms` 100 becomes three faults, 100 ms apart.
@@ -69,7 +70,8 @@ PlanError repeat_error(const Fault& fault);
 
 // Fills in missing fault ids and validates the faults. On an error, `culprit` is the index of the
 // first invalid fault.
-PlanError assign_ids_and_validate(std::vector<Fault>& plan, const Params& params, size_t& culprit);
+PlanError assign_ids_and_validate(const Subject& subject, std::vector<Fault>& plan,
+                                  const Params& params, size_t& culprit);
 
 // Returns true if the fault stops its target nodes, and they stay down until the fault ends.
 bool takes_down(const Fault& fault);

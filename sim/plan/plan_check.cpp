@@ -258,9 +258,17 @@ PlanError amount_error(const Fault& fault) {
   return fault.place() < 0 ? PlanError{"has a negative place", "place"} : PlanError();
 }
 
-PlanError fault_error(const Fault& fault, const Params& params) {
+PlanError fault_error(const Subject& subject, const Fault& fault, const Params& params) {
   if (!fault.has_kind()) return {"has no kind", ""};
-  if (std::string error = level_error(fault, params); !error.empty()) return {error, "kind"};
+  if (!subject.faults.contains(fault.kind())) {
+    return {fmt::format(
+                "has the kind {}, which {}", FaultKind_Name(fault.kind()),
+                subject.is_native ? "needs --cluster" : "this system does not promise to survive"),
+            "kind"};
+  }
+  if (std::string error = level_error(fault, params); subject.is_native && !error.empty()) {
+    return {error, "kind"};
+  }
   // A field that would be ignored is probably a mistake, so report it as an error.
   const std::string field = unused_field(fault);
   if (!field.empty()) {
@@ -299,7 +307,8 @@ PlanError repeat_error(const Fault& fault) {
   return {"has both id and times; the repeated faults would share the id", "id"};
 }
 
-PlanError assign_ids_and_validate(std::vector<Fault>& plan, const Params& params, size_t& culprit) {
+PlanError assign_ids_and_validate(const Subject& subject, std::vector<Fault>& plan,
+                                  const Params& params, size_t& culprit) {
   std::set<int64_t> ids;
   int64_t position = 0;
   int64_t jumps_ms = 0;
@@ -310,9 +319,14 @@ PlanError assign_ids_and_validate(std::vector<Fault>& plan, const Params& params
     if (!ids.insert(fault.id()).second) {
       return {fmt::format("two faults have id {}", fault.id()), "id"};
     }
-    PlanError error = fault_error(fault, params);
+    // Only real programs have a wall clock, which can also go back.
+    const bool goes_back = subject.is_emulated && fault.kind() == CLOCK_JUMP && fault.by_ms() < 0 &&
+                           fault.by_ms() >= -kPlanMsMax;
+    Fault forward = fault;
+    if (goes_back) forward.set_by_ms(-fault.by_ms());
+    PlanError error = fault_error(subject, forward, params);
     if (error.empty() && fault.kind() == CLOCK_JUMP) {
-      jumps_ms += fault.by_ms();
+      jumps_ms += forward.by_ms();
       if (jumps_ms > kJumpsMsMax) {
         error = {
             fmt::format("raises the sum of all clock jumps above the limit of {} ms", kJumpsMsMax),

@@ -197,6 +197,9 @@ std::string action_text(const Fault& fault) {
     case KILL: return "kill " + target + duration;
     case PAUSE: return "pause " + target + duration;
     case CLOCK_JUMP:
+      if (fault.by_ms() < 0) {
+        return fmt::format("set the wall clock of {} back by {} ms", target, -fault.by_ms());
+      }
       return fmt::format("set the clock of {} forward by {} ms", target, fault.by_ms());
     case SLOW_DISK:
       return fmt::format("slow down the disk of {} by a factor of {}{}", target, fault.factor(),
@@ -250,6 +253,7 @@ std::string action_text(const Fault& fault) {
                          duration);
     case UNSAFE_RECOVER:
       return fmt::format("in a branch of the run, lose all nodes but {}, and recover it", target);
+    case STALL_THREADS: return "stall a thread of " + target + duration;
     case BACKUP: return fmt::format("take a backup, with {} first in --peers", target);
     case MESSAGES: return messages_text(fault) + duration;
   }

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <map>
 
 #include "core/text.h"
 #include "core/user_text.h"
@@ -153,6 +154,7 @@ Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_
   if (capsule.oracle() == "expectation") *scenario.mutable_expect() = origin.expect();
   scenario.set_name(fmt::format("seed-{}", spec.seed));
   scenario.set_story(fmt::format("Seed {}: {}", spec.seed, fingerprint(capsule)));
+  *capsule.mutable_input() = report.input();
   if (!report.has_digest()) return capsule;
   capsule.set_digest(fmt::format("{:016x}", report.digest()));
   print_marks(report.mark(), capsule);
@@ -185,6 +187,34 @@ std::string fingerprint(const Capsule& capsule) {
 std::string fingerprint(const RunResult& result) {
   if (!result.violation) return to_string(result.verdict);
   return fingerprint("violation", result.violation->oracle, result.violation->clause);
+}
+
+std::vector<std::string> changed_inputs(const RunInputs& before, const RunInputs& now) {
+  std::map<std::string, uint64_t> hashes;
+  for (const RunInput& input : before) hashes[input.name()] = input.hash();
+  std::vector<std::string> changed;
+  std::vector<std::string> others;
+  for (const RunInput& input : now) {
+    const auto old = hashes.extract(input.name());
+    if (old.empty()) {
+      others.push_back(printable(input.name()) + " was not used before");
+    } else if (old.mapped() != input.hash()) {
+      changed.push_back(printable(input.name()) + " has changed");
+    }
+  }
+  for (const auto& [name, hash] : hashes) others.push_back(printable(name) + " is no longer used");
+  // A changed program reads other files, which are then no cause.
+  return changed.empty() && !before.empty() && !now.empty() ? others : changed;
+}
+
+RunInputs inputs_of(const RunResult& result) {
+  RunInputs inputs;
+  for (const auto& [name, hash] : result.inputs) {
+    RunInput& input = *inputs.Add();
+    input.set_name(name);
+    input.set_hash(hash);
+  }
+  return inputs;
 }
 
 DigestTrail trail_of(const Capsule& capsule) {

@@ -40,6 +40,11 @@ std::string capsule_text(const Capsule& capsule);
 std::string fingerprint(const Capsule& capsule);
 std::string fingerprint(const RunResult& result);
 
+// Returns a sentence for each input that is not what it was, such as "/bin/sh has changed".
+using RunInputs = google::protobuf::RepeatedPtrField<RunInput>;
+std::vector<std::string> changed_inputs(const RunInputs& before, const RunInputs& now);
+RunInputs inputs_of(const RunResult& result);
+
 // Says at which event two runs begin to differ. Events are numbered from 1. A difference in the
 // final state counts as one more event: after 100 identical events, it is reported as event 101.
 struct Divergence {

@@ -34,21 +34,6 @@ std::string request_search_text(const Operation& operation, bool any_delta) {
   return any_delta ? text.substr(0, text.rfind(' ') + 1) : text + " (";
 }
 
-// Returns the requests that are involved in the violation.
-std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
-  const Violation& violation = *result.violation;
-  std::vector<InvolvedRequest> involved = violation.requests;
-  for (const size_t index : violation.operations) {
-    const Operation& operation = result.history[index];
-    // The "exactly-once" check finds that a counter's total is wrong, but not which increment
-    // caused it. So every increment of that counter is a suspect.
-    const bool match_all_increments = violation.oracle == "exactly-once";
-    involved.push_back({client_of_lane(operation.client), operation.invoke_ns, operation.return_ns,
-                        request_search_text(operation, match_all_increments)});
-  }
-  return involved;
-}
-
 // Finds the first node that committed the log entry named in the violation, and returns that node's
 // state at that moment. Returns null if there is no such entry or commit.
 const Story::NodeState* commit_of_entry(const RunResult& result, const Story& story) {
@@ -333,6 +318,20 @@ std::vector<Story::Line> last_lines(const std::vector<RequestMatcher>& matchers,
 }
 
 }  // namespace
+
+std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
+  const Violation& violation = *result.violation;
+  std::vector<InvolvedRequest> involved = violation.requests;
+  for (const size_t index : violation.operations) {
+    const Operation& operation = result.history[index];
+    // The "exactly-once" check finds that a counter's total is wrong, but not which increment
+    // caused it. So every increment of that counter is a suspect.
+    const bool match_all_increments = violation.oracle == "exactly-once";
+    involved.push_back({client_of_lane(operation.client), operation.invoke_ns, operation.return_ns,
+                        request_search_text(operation, match_all_increments)});
+  }
+  return involved;
+}
 
 int64_t violation_ns(const RunResult& result, const Story& story) {
   // The "witness" check finds bad log entries only after the run has ended. The violation really

@@ -13,6 +13,9 @@
 
 namespace tally::sim {
 
+// REQUIRES: `result` contains a violation.
+std::vector<InvolvedRequest> involved_requests(const RunResult& result);
+
 // Returns when the violation happened, in nanoseconds. This can be earlier than the time at which
 // the simulator noticed it.
 // REQUIRES: `result` contains a violation, and `story` is from the same run.

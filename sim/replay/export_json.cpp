@@ -15,7 +15,6 @@
 #include "sim/replay/capsule.h"
 #include "sim/replay/explain.h"
 #include "sim/replay/export.h"
-#include "sim/tally/local_reads.h"
 #include "sim/world/sim_clients.h"
 
 namespace tally::sim {

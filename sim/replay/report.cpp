@@ -1,8 +1,8 @@
 // The page contains the data of the run as one JSON object, with these fields:
 //
 //   title, replay      texts: the name of the run, and the command that repeats it
-//   verdict            "ok", "violation", "vacuous" or "undecided"
-//   reason             why the run is vacuous or undecided, otherwise ""
+//   verdict            "ok", "violation", "vacuous", "undecided" or "unsupported"
+//   reason             why the run is vacuous, undecided or unsupported, otherwise ""
 //   violation          null, or an object with the texts promise and message, `at`, the time at
 //                      which the violation shows, and `entry`, the index of the log entry that it
 //                      is about, or 0. `is_stall` is true if the nodes did not recover in time,
@@ -49,7 +49,6 @@
 #include "sim/page/page.h"
 #include "sim/plan/oracle_list.h"
 #include "sim/replay/explain.h"
-#include "sim/tally/local_reads.h"
 #include "sim/world/sim_clients.h"
 
 namespace tally::sim {

@@ -10,17 +10,15 @@
 #include "core/counter/operations.h"
 #include "core/raft/members.h"
 #include "core/text.h"
-#include "sim/foreign/fit_plan.h"
 #include "sim/plan/companions.h"
 #include "sim/plan/failure_id.h"
+#include "sim/plan/fit.h"
 #include "sim/plan/levels.h"
 #include "sim/plan/lifetime_operations.h"
 #include "sim/plan/oracle_list.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "sim/plan/variations.h"
-#include "sim/workload/call_workload.h"
-#include "sim/workload/workload.h"
 
 namespace tally::sim {
 namespace {
@@ -138,7 +136,8 @@ std::string noise_error(const NoiseEvent& noise, const Params& params) {
   return {};
 }
 
-std::string operation_error(const ClientOperation& operation, const Params& params) {
+std::string operation_error(const Subject& subject, const ClientOperation& operation,
+                            const Params& params) {
   const Params::Workload& workload = params.workload();
   if (operation.client() < 0 || operation.client() >= workload.clients()) {
     return fmt::format("names client {}; workload.clients is {}, so clients are 0 .. {}",
@@ -152,7 +151,7 @@ std::string operation_error(const ClientOperation& operation, const Params& para
   if (!time_error.empty()) return time_error;
   if (operation.plus_ns() < 0 || operation.plus_ns() > 999) return "needs plus_ns within 0 .. 999";
   if (operation.via() != ClientOperation::TALLY) {
-    if (!is_server_level(params) || !has_counters(params)) {
+    if (!is_server_level(params) || !subject.has_counters(params)) {
       return "has the field via, which needs the level SERVER and counters";
     }
     if (operation.via() == ClientOperation::HTTP && params.groups() < 2) {
@@ -161,9 +160,11 @@ std::string operation_error(const ClientOperation& operation, const Params& para
   }
   const bool for_counters = operation.has_counter() || operation.has_add() ||
                             operation.has_lower() || operation.has_upper();
-  if (!has_counters(params)) {
-    const std::optional<std::string> refusal = call_request_error(operation);
-    if (operation.has_request() && refusal) return "has a wrong request: " + *refusal;
+  if (operation.has_request() && subject.requests.error) {
+    const std::string refusal = subject.requests.error(operation.request());
+    if (!refusal.empty()) return "has a wrong request: " + refusal;
+  }
+  if (!subject.has_counters(params)) {
     return operation.has_request() && !for_counters
                ? ""
                : "is for counters, but the run has another state machine; it needs the field "
@@ -222,23 +223,37 @@ std::string first_error(const Items& items, std::string_view prefix, int& culpri
   return {};
 }
 
-// Computes the parameters of a run. It starts with `base`, then applies the values in the scenario,
-// and finally the assignments from the command line. Returns an error message, or an empty string.
-std::string combine_params(const Params& base, const Scenario& scenario,
-                           const std::vector<std::string>& assignments, Params& params) {
-  params = base;
-  params.MergeFrom(scenario.params());
-  for (const std::string& assignment : assignments) {
-    const std::string error = set_param(params, assignment);
-    if (!error.empty()) return error;
+// Returns why the subject cannot have these parameters, or "".
+std::string subject_params_error(const Subject& subject, const Params& params) {
+  if (is_server_level(params) && subject.is_emulated) return "level has no meaning with --cluster";
+  if (is_server_level(params) && !subject.has_server_level) {
+    return "level is 'server', but this program has only the node level. A program for Tally's "
+           "nodes gets the other by calling tally::sim::enable_server_level(), or in C, "
+           "tally_enable_server_level()";
   }
-  return {};
+  if (params.groups() > 1 && !subject.has_counters(params)) {
+    return "groups must be 1, because only counters can be divided among several groups";
+  }
+  if (!subject.is_native &&
+      (params.groups() > 1 || params.workload().map() || params.workload().records())) {
+    return "groups, workload.map and workload.records work only with Tally, and not with this "
+           "system";
+  }
+  if (subject.node_count > 0 && (params.nodes() != subject.node_count || params.spares() > 0)) {
+    return fmt::format("nodes must be {}, without spares, because the cluster file says so",
+                       subject.node_count);
+  }
+  return params.disk().harsh() && !subject.is_emulated
+             ? "disk.harsh needs --cluster; the other simulated disks are always harsh"
+             : "";
 }
 
 // `requested` has the parameters that the command line or the scenario sets.
-Params::Level level_of(const Scenario& scenario, const Params& requested, uint64_t seed) {
+Params::Level level_of(const Subject& subject, const Scenario& scenario, const Params& requested,
+                       uint64_t seed) {
   const bool is_open = !requested.has_level() || requested.level() == Params::ANY;
-  if (is_open && requested.groups() > 1 && has_server_level()) {
+  if (is_open && !subject.has_server_level) return Params::NODE;
+  if (is_open && requested.groups() > 1) {
     Params server;
     server.set_level(Params::SERVER);
     const auto fits = [&](const Fault& fault) { return level_error(fault, server).empty(); };
@@ -310,7 +325,7 @@ namespace {
 
 // Fills `spec` with a random variation of `scenario`: slightly different times, and additional
 // faults. Returns an error message, or an empty string on success.
-std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
+std::string make_varied_spec(const Subject& subject, const Scenario& scenario, uint64_t seed,
                              const std::vector<std::string>& assignments, RunSpec& spec,
                              ScenarioPart* culprit) {
   Scenario plain = scenario;
@@ -318,10 +333,10 @@ std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
   // Check the scenario for errors twice: as it is in the file, and with the user's --set options.
   // The random changes below start from the values in the file, so these must be valid even if an
   // option overrides them.
-  std::string error = make_run_spec(plain, seed, {}, spec, culprit);
-  if (error.empty()) error = make_run_spec(plain, seed, assignments, spec, culprit);
+  std::string error = make_run_spec(subject, plain, seed, {}, spec, culprit);
+  if (error.empty()) error = make_run_spec(subject, plain, seed, assignments, spec, culprit);
   if (!error.empty()) return error;
-  if (scenario.swarm() || !scenario.expect().empty() || has_own_system()) {
+  if (scenario.swarm() || !scenario.expect().empty() || !subject.is_native) {
     if (culprit != nullptr) *culprit = {"varied", -1, {}};
     return "a scenario can be varied only if it has neither `swarm` nor `expect`, and runs "
            "Tally's nodes";
@@ -329,7 +344,7 @@ std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
   // Make random changes to the scenario. If the result is invalid, for example because it conflicts
   // with a --set option, keep the original.
   RunSpec varied;
-  if (make_run_spec(vary(plain, seed), seed, assignments, varied).empty()) {
+  if (make_run_spec(subject, vary(plain, seed), seed, assignments, varied).empty()) {
     spec = std::move(varied);
     spec.variation_of = scenario.name();
   }
@@ -338,27 +353,29 @@ std::string make_varied_spec(const Scenario& scenario, uint64_t seed,
 
 }  // namespace
 
-std::string make_run_spec(const Scenario& scenario, uint64_t seed,
+std::string make_run_spec(const Subject& subject, const Scenario& scenario, uint64_t seed,
                           const std::vector<std::string>& assignments, RunSpec& spec,
                           ScenarioPart* culprit) {
   const std::string bytes = scenario.SerializeAsString();
   const bool varies_all = bytes == all_variations().SerializeAsString();
   if (scenario.varied() && !varies_all) {
-    return make_varied_spec(scenario, seed, assignments, spec, culprit);
+    return make_varied_spec(subject, scenario, seed, assignments, spec, culprit);
   }
+  Params requested = scenario.params();
+  for (const std::string& assignment : assignments) {
+    if (std::string error = set_param(requested, assignment); !error.empty()) return error;
+  }
+  const Params::Level level = level_of(subject, scenario, requested, seed);
   // Some runs are variations: they take a random file from scenarios/ and change it slightly (see
   // sim/plan/variations.h). A run is a variation in two cases:
   // - The user asked for variations only, with `--scenario like:all`.
   // - The user named no scenario. Then one seed in four gives a variation.
-  Params requested;
-  combine_params({}, scenario, assignments, requested);  // a wrong assignment is reported later
-  const Params::Level level = level_of(scenario, requested, seed);
   const bool is_swarm = bytes == swarm_scenario().SerializeAsString();
   if (varies_all || (is_swarm && level == Params::NODE && is_variation(seed))) {
     const Scenario variation = draw_variation(seed);
     // A varied scenario can run only on Tally's own nodes. If the user is testing something else,
     // or the user's options do not fit the scenario, use a fully random run instead.
-    if (!has_own_system() && make_run_spec(variation, seed, assignments, spec).empty()) {
+    if (subject.is_native && make_run_spec(subject, variation, seed, assignments, spec).empty()) {
       spec.variation_of = variation.name();
       return {};
     }
@@ -377,43 +394,25 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   }
   spec.seed = seed;
   spec.variation_of.clear();
-  Params base = scenario.swarm() ? draw_params(seed, level, requested.groups()) : calm_params();
-  std::string error = combine_params(base, scenario, assignments, spec.params);
-  if (!error.empty()) return error;
-  spec.params.set_level(level);
-  // Only counters can run beside other groups.
-  if (!has_counters(spec.params)) base.set_groups(1);
-  // The default parameters are meant for one cluster of our own Raft library. Adapt them to any
-  // other system, for example by disabling faults that it cannot survive.
-  const std::unique_ptr<System> system = make_system(spec.params);
-  if (system != nullptr) fit_params(*system, base);
-  // The default parameters assume that the state machine stores only counters. Adapt them for other
-  // state machines, whose snapshots are larger.
-  if (!has_counters(spec.params)) fit_to_larger_state(base);
-  // We have just adjusted the default parameters for the system under test. The user's own settings
-  // must still override these defaults. So apply the user's settings again.
-  combine_params(base, scenario, assignments, spec.params);
+  spec.subject = subject;
+  spec.params = scenario.swarm() ? draw_params_for(subject, seed, level, requested.groups())
+                                 : calm_params_for(subject);
+  if (subject.is_native && !subject.has_counters(requested)) {
+    spec.params.set_groups(1);  // only counters can run beside other groups
+    fit_to_larger_state(spec.params);
+  }
+  spec.params.MergeFrom(requested);
   spec.params.set_level(level);
   if (level == Params::NODE && spec.params.groups() == 1) spec.params.clear_level();
-  error = params_error(spec.params);
-  if (error.empty() && spec.params.groups() > 1 && !has_counters(spec.params)) {
-    error = "groups must be 1, because only counters can be divided among several groups";
-  }
-  if (error.empty() && has_own_system() &&
-      (spec.params.groups() > 1 || spec.params.workload().map() ||
-       spec.params.workload().records())) {
-    error =
-        "groups, workload.map and workload.records work only with Tally, and not with this system";
-  }
+  std::string error = params_error(spec.params);
+  if (error.empty()) error = subject_params_error(subject, spec.params);
   if (!error.empty()) {
     part = {"params", -1, error.substr(0, error.find(' '))};
     return error;
   }
-  spec.plan = draw_plan(seed, spec.params);
-  ensure_effective_fault(seed, spec.params, spec.plan);
-  if (system != nullptr) fit_plan(*system, spec.plan);
-  if (system == nullptr && scenario.swarm() && scenario.fault().empty()) {
-    add_small_disks(seed, spec.params, has_counters(spec.params), spec.plan);
+  spec.plan = draw_plan_for(subject, seed, spec.params);
+  if (subject.is_native && scenario.swarm() && scenario.fault().empty()) {
+    add_small_disks(seed, spec.params, subject.has_counters(spec.params), spec.plan);
   }
   // If a fault turns out to be invalid, we want to show the user where it was defined. So we
   // remember each fault's index in the scenario file. Randomly generated faults just get 0.
@@ -421,11 +420,6 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   PlanError plan_error;
   for (int place = 0; place < scenario.fault_size(); ++place) {
     plan_error = repeat_error(scenario.fault(place));
-    if (const FaultKind kind = scenario.fault(place).kind(); system && !is_allowed(*system, kind)) {
-      plan_error = {fmt::format("has the kind {}, which this system does not promise to survive",
-                                FaultKind_Name(kind)),
-                    "kind"};
-    }
     if (!plan_error.empty()) {
       part = {"fault", place, plan_error.field};
       return fmt::format("fault {} {}", place + 1, plan_error.text);
@@ -436,7 +430,7 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
     }
   }
   size_t position = 0;
-  plan_error = assign_ids_and_validate(spec.plan, spec.params, position);
+  plan_error = assign_ids_and_validate(subject, spec.plan, spec.params, position);
   if (!plan_error.empty()) {
     part = {"fault", fault_indexes[position], plan_error.field};
     return plan_error.text;
@@ -454,7 +448,7 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
   if (!error.empty()) return error_in("noise", index, error);
   spec.operations.assign(scenario.operation().begin(), scenario.operation().end());
   error = first_error(scenario.operation(), "operation", index, [&](const ClientOperation& one) {
-    return operation_error(one, spec.params);
+    return operation_error(subject, one, spec.params);
   });
   if (error.empty()) error = signs_error(scenario, index);
   if (!error.empty()) return error_in("operation", index, error);
@@ -494,6 +488,7 @@ Scenario all_variations() {
 }
 
 void apply_expectations(const Scenario& scenario, RunResult& result) {
+  if (result.verdict == RunResult::Verdict::kUnsupported) return;
   std::string expected_violation;
   std::string expected_clause;
   for (const Expect& expect : scenario.expect()) {
@@ -536,7 +531,9 @@ void apply_expectations(const Scenario& scenario, RunResult& result) {
 Scenario explicit_scenario(const RunSpec& spec) {
   Scenario scenario;
   scenario.set_seed(static_cast<int64_t>(spec.seed));
-  *scenario.mutable_params() = spec.params;
+  if (!spec.subject.cluster_file.empty()) scenario.set_cluster(spec.subject.cluster_file);
+  *scenario.mutable_params() =
+      spec.subject.is_native ? spec.params : shown_params(spec.subject, spec.params);
   // Switch random faults off, by setting their interval to 0. The scenario lists all faults of the
   // plan explicitly, so running it must not add any more.
   scenario.mutable_params()->mutable_faults()->set_interval_ms(0);

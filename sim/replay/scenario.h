@@ -36,6 +36,11 @@ std::string parse_scenario(std::string_view text, std::string_view name, Scenari
 // - `assignments`: the user's --set options, such as "nodes=5". They override the values in the
 //   scenario.
 // - `culprit`: if not null, receives the location of the error within the scenario.
+std::string make_run_spec(const Subject& subject, const Scenario& scenario, uint64_t seed,
+                          const std::vector<std::string>& assignments, RunSpec& spec,
+                          ScenarioPart* culprit = nullptr);
+// Tally's counters, or the system of set_system(), and the same function for them.
+Subject default_subject();
 std::string make_run_spec(const Scenario& scenario, uint64_t seed,
                           const std::vector<std::string>& assignments, RunSpec& spec,
                           ScenarioPart* culprit = nullptr);

@@ -7,15 +7,15 @@
 #include <algorithm>
 #include <set>
 
-#include "sim/foreign/fit_plan.h"
+#include "sim/plan/fit.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "sim/replay/capsule.h"
+#include "sim/replay/shrink_cuts.h"
 #include "sim/replay/shrink_list.h"
 #include "sim/replay/shrink_numbers.h"
 #include "sim/replay/shrink_restage.h"
 #include "sim/replay/shrink_times.h"
-#include "storage/log_format.h"
 
 namespace tally::sim {
 namespace {
@@ -31,6 +31,7 @@ constexpr int64_t kEventSlack = 20'000;
 // If a failing run stops failing after we simplify it, retry it with this many other seeds. The
 // simplification may have changed the random timing, so that the run missed the bug only by chance.
 constexpr uint64_t kReseedCount = 24;
+constexpr uint64_t kCostlyReseedCountMax = 2;
 // How many other seeds to try if a bug disappears when we remove nodes from a small failing run.
 // Small runs are fast, so we can afford many tries.
 constexpr uint64_t kSmallRunReseedCount = 60;
@@ -134,16 +135,10 @@ class Shrinker {
       step_ = "event limit";
       accept_change([](RunSpec& spec) { spec.params.set_event_count_max(kHangEvents); });
     }
-    replace_random_with_recorded(find_smaller_run() ? record_best_run() : result.before.record());
-    reduce_nodes(kReseedCount);
-    trim_start_and_end();
-    try_ending_variants(kEndingSearchEventsMax / 2);
-    try_steady_delays();
-    for (int round = 0; round < kRoundsMax; ++round) {
-      const std::string before = best_text();
-      reduce(round < kCoarseRounds ? Thoroughness::kCoarse : Thoroughness::kOneMinimal);
-      try_ending_variants(kEndingSearchEventsMax);
-      if (round >= kCoarseRounds && best_text() == before) break;
+    if (is_costly()) {
+      shrink_frugally(result.before.record());
+    } else {
+      shrink_thoroughly(result.before.record());
     }
     result.minimal = reduce_to_minimum();
     result.without = try_each_removal();
@@ -155,6 +150,80 @@ class Shrinker {
   }
 
  private:
+  void shrink_thoroughly(const RunRecord& record) {
+    replace_random_with_recorded(find_smaller_run() ? record_best_run() : record);
+    reduce_nodes(kReseedCount);
+    trim_start_and_end();
+    try_ending_variants(kEndingSearchEventsMax / 2);
+    try_steady_delays();
+    for (int round = 0; round < kRoundsMax; ++round) {
+      const std::string before = best_text();
+      reduce(round < kCoarseRounds ? Thoroughness::kCoarse : Thoroughness::kOneMinimal);
+      try_ending_variants(kEndingSearchEventsMax);
+      if (round >= kCoarseRounds && best_text() == before) break;
+    }
+  }
+
+  // ---- Runs of real programs, which take seconds. Big cuts come first, and make the rest cheaper.
+
+  bool is_costly() const { return best_.subject.is_emulated; }
+
+  void shrink_frugally(const RunRecord& record) {
+    step_ = "record choices";
+    accept_change([&](RunSpec& spec) {
+      spec.operations.assign(record.operation().begin(), record.operation().end());
+    });
+    accept_change([&](RunSpec& spec) { keep_begun_faults(spec, record, failed_at_ms()); });
+    for (int round = 0; round < kCoarseRounds; ++round) {
+      cut_around_culprits();
+      if (best_report_.culprit_ns().empty()) trim_start_and_end();
+      reduce_faults(Thoroughness::kOneMinimal);
+      reset_params_to_defaults();
+      cut_around_culprits();
+      reduce_operations(Thoroughness::kCoarse);
+      if (time_points(best_).size() <= kTimesMax) shorten_idle_periods();
+    }
+    if (best_.params.disk().harsh()) {
+      RunSpec mild = best_;
+      mild.params.mutable_disk()->set_harsh(false);
+      accept_with_any_seed(mild, kReseedCount);
+    }
+    if (std::ranges::any_of(best_.plan,
+                            [](const Fault& one) { return one.trigger().has_when(); })) {
+      replace_random_with_recorded(record_best_run());
+    }
+    simplify_faults();
+    reduce_to_minimum();
+    reduce_clients();
+    shorten_run();
+    if (time_points(best_).size() <= kTimesMax) round_times();
+  }
+
+  int64_t failed_at_ms() const {
+    const SeedReport& report = best_report_;
+    return (report.has_culprits_end_ns() ? report.culprits_end_ns() : report.sim_ns()) / 1'000'000 +
+           1;
+  }
+
+  // The checker names the operations that contradict each other. Often no others are needed.
+  void cut_around_culprits() {
+    step_ = "trim the run";
+    const int64_t end_ms = std::min(failed_at_ms(), best_.params.duration_ms());
+    accept_change([&](RunSpec& spec) {
+      restrict_to_period(spec, 0, end_ms);
+      spec.params.set_duration_ms(end_ms);
+    });
+    if (best_.operations.size() < kManyOperations || best_report_.culprit_ns().empty() ||
+        is_out_of_time_)
+      return;
+    step_ = "operations";
+    // A listed operation begins late if its client is busy, so only a record has the true times.
+    for (const std::vector<ClientOperation>& fewer : suspects_of(best_report_, record_best_run())) {
+      if (fewer.empty() || fewer.size() >= best_.operations.size()) continue;
+      if (accept_change([&](RunSpec& spec) { spec.operations = fewer; })) return;
+    }
+  }
+
   // ---- Running smaller variants of the failing run
 
   bool is_hang() const { return best_report_.oracle() == "hang"; }
@@ -165,7 +234,8 @@ class Shrinker {
   // Sets `completed` to `candidate` with its missing fields filled in.
   const SeedReport* run_candidate(const RunSpec& candidate, RunSpec& completed) {
     const Scenario scenario = explicit_scenario(candidate);
-    if (!make_run_spec(scenario, candidate.seed, {}, completed).empty()) return nullptr;
+    if (!make_run_spec(best_.subject, scenario, candidate.seed, {}, completed).empty())
+      return nullptr;
     const std::string bytes = scenario.SerializeAsString();
     const XXH128_hash_t hash = XXH3_128bits(bytes.data(), bytes.size());
     const std::pair<uint64_t, uint64_t> key(hash.high64, hash.low64);
@@ -190,6 +260,7 @@ class Shrinker {
     report.clear_record();
     report.clear_notes();
     report.clear_checkpoint();
+    report.clear_input();
     return &tried_.emplace(key, std::move(report)).first->second;
   }
 
@@ -209,6 +280,7 @@ class Shrinker {
   // true if there is one.
   bool accept_with_any_seed(const RunSpec& candidate, uint64_t seeds) {
     if (accept(candidate)) return true;
+    if (is_costly()) seeds = std::min(seeds, kCostlyReseedCountMax);
     for (uint64_t other = 1; other <= seeds && !is_out_of_time_; ++other) {
       RunSpec reseeded = candidate;
       reseeded.seed = other;
@@ -274,8 +346,7 @@ class Shrinker {
       const int64_t last_event = event_count_ + kSmallerRunEventsMax;
       for (smaller.seed = 1; smaller.seed <= kSmallerRunSeedsMax; ++smaller.seed) {
         if (event_count_ >= last_event || is_out_of_time_) break;
-        smaller.plan = draw_plan(smaller.seed, params);
-        ensure_effective_fault(smaller.seed, params, smaller.plan);
+        smaller.plan = draw_plan_for(best_.subject, smaller.seed, params);
         smaller.healed = draw_healed(smaller.seed, params);
         if (accept(smaller)) return true;
       }
@@ -378,91 +449,7 @@ class Shrinker {
     }
   }
 
-  // Removes from `spec` the faults, operations and network errors that begin outside the interval
-  // [begin_ms, end_ms). Faults that wait for a condition are always kept, because it is not known
-  // when they begin.
-  static void restrict_to_period(RunSpec& spec, int64_t begin_ms, int64_t end_ms) {
-    const auto outside = [&](int64_t at_ms) { return at_ms < begin_ms || at_ms >= end_ms; };
-    std::vector<Fault> plan;
-    for (const Fault& fault : spec.plan) {
-      if (fault.trigger().has_when() || !outside(fault.trigger().at_ms())) plan.push_back(fault);
-    }
-    spec.plan = std::move(plan);
-    std::vector<ClientOperation> operations;
-    for (const ClientOperation& operation : spec.operations) {
-      if (!outside(operation.at_us() / 1000)) operations.push_back(operation);
-    }
-    // An empty list would mean "random operations" rather than "no operations", so do not store it.
-    if (!operations.empty()) spec.operations = std::move(operations);
-    std::erase_if(spec.noise, [&](const NoiseEvent& noise) {
-      return noise.at_us() > 0 && outside(noise.at_us() / 1000);
-    });
-  }
-
   // ---- Removing nodes
-
-  // Updates the node number in a fault's condition, such as "node 4 leads", after the nodes have
-  // been renumbered. Returns false if the condition names a node that has been removed.
-  template <class Renumber>
-  static bool renumber_condition(Fault& fault, Renumber renumber) {
-    if (!fault.trigger().has_when()) return true;
-    Condition& when = *fault.mutable_trigger()->mutable_when();
-    if (when.has_node_leads()) {
-      when.set_node_leads(renumber(when.node_leads()));
-      return when.node_leads() > 0;
-    }
-    if (when.has_appended() && when.appended().has_node()) {
-      when.mutable_appended()->set_node(renumber(when.appended().node()));
-      return when.appended().node() > 0;
-    }
-    if (when.has_note() && when.note().has_node()) {
-      when.mutable_note()->set_node(renumber(when.note().node()));
-      return when.note().node() > 0;
-    }
-    return true;
-  }
-
-  // Returns a copy of the run that has only the nodes in `kept`, renumbered from 1. Faults and
-  // network errors that depend on a removed node are left out.
-  // REQUIRES: `kept` is sorted.
-  static RunSpec restrict_to_nodes(const RunSpec& spec, const std::vector<int64_t>& kept) {
-    const auto renumber = [&](int64_t node) {
-      const auto found = std::lower_bound(kept.begin(), kept.end(), node);
-      return found == kept.end() || *found != node ? int64_t{0} : found - kept.begin() + 1;
-    };
-    RunSpec smaller = spec;
-    smaller.params.set_nodes(count_of(kept.size()));
-    const int64_t first_spare = spec.params.nodes() - spec.params.spares() + 1;
-    const int64_t spares = kept.end() - std::lower_bound(kept.begin(), kept.end(), first_spare);
-    smaller.params.set_spares(std::min(spares, smaller.params.nodes() - 1));
-    smaller.healed.clear();
-    smaller.plan.clear();
-    for (Fault fault : spec.plan) {
-      bool emptied = !renumber_condition(fault, renumber);
-      for (auto* side : {fault.mutable_target(), fault.mutable_peer()}) {
-        const int before = side->size();
-        google::protobuf::RepeatedPtrField<Target> left;
-        for (Target target : *side) {
-          if (target.has_node() && renumber(target.node()) == 0) continue;
-          if (target.has_node()) target.set_node(renumber(target.node()));
-          *left.Add() = target;
-        }
-        *side = left;
-        emptied |= before > 0 && left.empty();
-      }
-      if (!emptied) smaller.plan.push_back(std::move(fault));
-    }
-    smaller.noise.clear();
-    for (NoiseEvent noise : spec.noise) {
-      const bool kept_ends = (!noise.has_from() || renumber(noise.from()) > 0) &&
-                             (!noise.has_to() || renumber(noise.to()) > 0);
-      if (!kept_ends) continue;
-      if (noise.has_from()) noise.set_from(renumber(noise.from()));
-      if (noise.has_to()) noise.set_to(renumber(noise.to()));
-      smaller.noise.push_back(noise);
-    }
-    return smaller;
-  }
 
   // Chooses `count` nodes to keep in a smaller cluster. Picks those that faults hit most often,
   // because they are the most likely to matter.
@@ -547,13 +534,17 @@ class Shrinker {
     return false;
   }
 
+  bool has_raft_params() const {
+    return best_.subject.is_native || best_.subject.parameters.contains("raft");
+  }
+
   // Tries to make the nodes compact their logs much sooner. A bug that depends on log compaction
   // then needs fewer operations.
   void try_early_compaction() {
-    if (best_.operations.size() < kManyOperations) return;
+    if (best_.operations.size() < kManyOperations || !has_raft_params()) return;
     step_ = "compact earlier";
     RunSpec small = best_;
-    small.params.mutable_disk()->set_segment_bytes(kSegmentBytesMin);
+    small.params.mutable_disk()->set_segment_bytes(1024);  // the least that is allowed
     small.params.mutable_raft()->set_snapshot_bytes(100);
     small.params.mutable_raft()->set_kept_log_bytes(0);
     accept_with_any_seed(small, kReseedCount);
@@ -563,7 +554,7 @@ class Shrinker {
   // To allow a shorter failing run, this function tries to lower two limits to 1: the log entries
   // per message, and the number of stored idempotency keys.
   void try_low_limits() {
-    if (best_.operations.size() < kManyOperations) return;
+    if (best_.operations.size() < kManyOperations || !has_raft_params()) return;
     step_ = "lower limits";
     // The number of log entries in one AppendRequest.
     accept_change([](RunSpec& spec) { spec.params.mutable_raft()->set_append_entries(1); });
@@ -808,7 +799,7 @@ class Shrinker {
   void reset_params_to_defaults() {
     step_ = "parameters";
     // The default values that will replace the run's parameters.
-    Params calm = calm_params_for(best_.params);
+    Params calm = calm_params_for(best_.subject);
     const auto& workload = best_.params.workload();
     // Copy these two settings from the failing run. With fewer clients, or fewer parallel requests
     // per client, we could not replay its operations.
@@ -818,6 +809,12 @@ class Shrinker {
     // run's operations only work on the state machine that they were written for.
     calm.mutable_workload()->set_map(workload.map());
     calm.mutable_workload()->set_records(workload.records());
+    if (is_costly()) {
+      // Programs keep their own pace, whatever the parameters say.
+      *calm.mutable_raft() = best_.params.raft();
+      calm.mutable_workload()->set_operation_timeout_ms(workload.operation_timeout_ms());
+      calm.mutable_disk()->set_harsh(best_.params.disk().harsh());
+    }
     // First, check whether the bug still appears if we reset almost all parameters to their
     // defaults at once.
     RunSpec candidate = best_;
@@ -874,7 +871,7 @@ class Shrinker {
     const bool reset_all = accept_change([&](RunSpec& spec) {
       for (int i = 0; i < fields->field_count(); ++i) set_field(spec, *fields->field(i));
     });
-    if (reset_all) return;
+    if (reset_all || is_costly()) return;
     // Setting all these parameters to their defaults at once made the failure disappear. So try the
     // default for one parameter at a time.
     for (int i = 0; i < fields->field_count(); ++i) {

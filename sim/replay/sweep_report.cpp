@@ -83,6 +83,7 @@ std::string add_summary(const dom::element& line, SweepRecord& record) {
   record.violation_count += number_in(line, "violations");
   record.vacuous_count += number_in(line, "vacuous");
   record.undecided_count += number_in(line, "undecided");
+  record.unsupported_count += number_in(line, "unsupported");
   record.event_count += number_in(line, "events");
   add_counts(line, "seen", record.seen);
   add_counts(line, "coincided", record.coincided);
@@ -102,7 +103,7 @@ class SweepPage {
       : record_(record),
         program_(program),
         run_count_(record.ok_count + record.violation_count + record.vacuous_count +
-                   record.undecided_count) {}
+                   record.undecided_count + record.unsupported_count) {}
 
   std::string html() {
     const std::string title = fmt::format("A sweep of {}", counted(run_count_, "run"));
@@ -146,6 +147,7 @@ class SweepPage {
     const Verdict verdicts[] = {
         {"violation", record_.violation_count, "a rule was broken"},
         {"undecided", record_.undecided_count, "the checker could not judge all answers"},
+        {"unsupported", record_.unsupported_count, "the simulator has met a limit of its own"},
         {"vacuous", record_.vacuous_count, "the run proves nothing"},
         {"ok", record_.ok_count, "the cluster behaved correctly despite the faults"},
     };

@@ -42,6 +42,7 @@ struct SweepRecord {
   uint64_t violation_count = 0;
   uint64_t vacuous_count = 0;
   uint64_t undecided_count = 0;
+  uint64_t unsupported_count = 0;
   uint64_t event_count = 0;
   // Maps the name of each kind of event or fault to how often it occurred in all runs together.
   // Kinds that never occurred are included, with the count 0.

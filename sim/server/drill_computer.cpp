@@ -45,7 +45,7 @@ SimPlatform::Config DrillComputer::platform_config() {
 
 std::string DrillComputer::read_options(const std::vector<PeerAddress>& peers, const Flags& flags,
                                         ServerOptions& options) {
-  const ServerOptions usual = server_options_of(env_.params, number_, /*is_founder=*/false);
+  const ServerOptions usual = server_options_of(env_, number_, /*is_founder=*/false);
   std::string text = fmt::format(
       "# A node in a drill\nid: {}\ndata: \"{}\"\ngroups: \"{}\"\nlisten: \"{}\"\ninsecure: true\n"
       "election_timeout_ms: 500\nsnapshot_log_bytes: {}\nkept_log_bytes: {}\n",

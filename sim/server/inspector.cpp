@@ -48,7 +48,7 @@ std::unique_ptr<Tallyctl> Inspector::run(std::string words, uint32_t first_peer,
 
 bool Inspector::begin_fault(const Fault& fault, const ServerHost& host) {
   // The commands know only the built-in state machines.
-  if (!has_counters(machine_.env().params)) return false;
+  if (!machine_.env().workload.has_counters()) return false;
   if (fault.kind() == UNSAFE_RECOVER) {
     if (host.start_count() == 0) return false;
     Drill drill(machine_, ++drill_count_);

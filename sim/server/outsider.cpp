@@ -13,7 +13,7 @@ namespace tally::sim {
 Outsider::Outsider(ClientMachine& machine, uint64_t process, NodeId id, uint16_t port,
                    std::vector<PeerAddress> peers)
     : machine_(machine), disk_(*this), state_machine_(machine.env().workload.make_machine()) {
-  ServerOptions options = server_options_of(machine.env().params, 0, /*is_founder=*/true);
+  ServerOptions options = server_options_of(machine.env(), 0, /*is_founder=*/true);
   options.id = id;
   options.members = std::move(peers);
   options.listen = fmt::format("0.0.0.0:{}", port);

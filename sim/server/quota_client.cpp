@@ -20,8 +20,9 @@ QuotaClient::QuotaClient(ClientMachine& machine, const Hosts& hosts, const Tally
     : machine_(machine),
       hosts_(hosts),
       oracles_(oracles),
-      pause_max_(has_counters(machine.env().params) ? ms(machine.env().params.server().quota_ms())
-                                                    : Duration(0)) {}
+      pause_max_(machine.env().workload.has_counters()
+                     ? ms(machine.env().params.server().quota_ms())
+                     : Duration(0)) {}
 
 void QuotaClient::stop() {
   pause_max_ = Duration(0);

@@ -41,10 +41,11 @@ ScriptedClient::ScriptedClient(ClientMachine& machine)
     : machine_(machine), period_(ms(machine.env().params.server().script_ms())), next_at_(period_) {
   const Params& params = machine.env().params;
   for (const Script& script : all_scripts()) {
-    const bool fits = script.kind == Script::Kind::kHttp
-                          ? params.groups() > 1
-                          : has_counters(params) && (script.kind == Script::Kind::kRedis ||
-                                                     params.server().passwords());
+    const bool fits =
+        script.kind == Script::Kind::kHttp
+            ? params.groups() > 1
+            : machine_.env().workload.has_counters() &&
+                  (script.kind == Script::Kind::kRedis || params.server().passwords());
     if (fits) scripts_.push_back(&script);
   }
   if (scripts_.empty()) stop();

@@ -15,6 +15,7 @@
 #include "sim/server/server_host.h"
 #include "sim/server/server_level.h"
 #include "sim/tally/tally_cluster.h"
+#include "sim/tally/tally_subject.h"
 
 namespace tally::sim {
 

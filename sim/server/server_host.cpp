@@ -44,7 +44,7 @@ bool ServerHost::is_starting_or_stopping() const {
 // ---- The life of a process
 
 void ServerHost::create_node() {
-  options_ = server_options_of(env_.params, number(), is_founder());
+  options_ = server_options_of(env_, number(), is_founder());
   options_.priority = priority();
   options_.observer = this;
   SimPlatform::Config config{

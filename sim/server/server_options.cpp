@@ -58,7 +58,8 @@ std::string main_directory_of(const Params& params) {
   return fmt::format("{}{}", kDataDirectory, params.groups() > 1 ? "/counter" : "");
 }
 
-ServerOptions server_options_of(const Params& params, uint32_t host, bool is_founder) {
+ServerOptions server_options_of(const HostEnv& env, uint32_t host, bool is_founder) {
+  const Params& params = env.params;
   const Params::Server& server = params.server();
   ServerOptions options;
   static_cast<NodeLimits&>(options) = node_config_of(params);
@@ -71,7 +72,7 @@ ServerOptions server_options_of(const Params& params, uint32_t host, bool is_fou
   options.insecure = true;
   options.listen = any_address(kMainPort);
   options.metrics_listen = any_address(kMetricsPort);
-  if (has_counters(params)) {
+  if (env.workload.has_counters()) {
     options.redis_listen = any_address(kRedisPort);
     options.redis_advertise = to_socket_address({host, kRedisPort}).text();
     options.redis_forward = !server.redirect();

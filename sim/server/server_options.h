@@ -8,6 +8,7 @@
 
 #include "net/server/config.h"
 #include "sim/plan/scenario.pb.h"
+#include "sim/world/host.h"
 
 namespace tally::sim {
 
@@ -19,7 +20,7 @@ const std::map<std::string, std::string>& server_files();
 // Returns the options of the server on `host`, which founds the group or waits to be added to it.
 // The first group has the state machine of the run. A second one has records, and further ones have
 // counters that nobody uses.
-ServerOptions server_options_of(const Params& params, uint32_t host, bool is_founder);
+ServerOptions server_options_of(const HostEnv& env, uint32_t host, bool is_founder);
 
 // Returns the data directory of the first group.
 std::string main_directory_of(const Params& params);

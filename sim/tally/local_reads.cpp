@@ -27,26 +27,12 @@ constexpr Endpoint kLocalClient = kFirstClient + 1'000'000;
 // gets its own random number.
 enum Aspect : uint64_t { kPause = 1, kQuery, kReadKind };
 
-// Each simulated client runs its operations in numbered "lanes", which are like threads. The
-// ordinary clients, which use the network, own the lanes 1 to N. This function returns N. Clients
-// that run inside a node's process use the lanes from N + 1 on.
-uint64_t last_ordinary_lane(const Params::Workload& workload) {
-  // The "+ 1" is for the extra client that tests the nodes at the end of the run.
-  return static_cast<uint64_t>(workload.clients() + 1) * kLanesPerClient;
-}
-
 }  // namespace
-
-std::optional<NodeId> node_of_local_lane(uint64_t lane, const Params& params) {
-  const uint64_t last_ordinary = last_ordinary_lane(params.workload());
-  if (lane <= last_ordinary) return std::nullopt;
-  return NodeId(lane - last_ordinary);
-}
 
 LocalReads::LocalReads(const HostEnv& env, Workload& workload, Oracles& oracles)
     : seed_(env.seed),
       params_(env.params.workload()),
-      has_counters_(has_counters(env.params)),
+      has_counters_(workload.has_counters()),
       clock_rate_ppm_max_(env.params.clock().rate_ppm_max()),
       queue_(env.queue),
       network_(env.network),

@@ -27,11 +27,6 @@ namespace tally::sim {
 class TallyHost;
 class Oracles;
 
-// Most clients connect over the network, but some run inside a node's process. The recorded history
-// gives each client thread a number, `lane`. This function returns the node in which that thread
-// runs, or nullopt if it belongs to a network client.
-std::optional<NodeId> node_of_local_lane(uint64_t lane, const Params& params);
-
 class LocalReads {
  public:
   LocalReads(const HostEnv& env, Workload& workload, Oracles& oracles);

@@ -17,8 +17,6 @@
 namespace tally::sim {
 namespace {
 
-const ModelWorkload* custom_workload = nullptr;
-
 // Differs from the constants in sim/world/sim_clients.cpp, so that the choices are independent.
 constexpr uint64_t kCommandAspect = 4;
 // A sweep stops a run that takes too long, and a verdict is better than that.
@@ -160,19 +158,16 @@ class CallWorkload final : public Workload {
 
 }  // namespace
 
-void set_model_workload(const ModelWorkload* workload) { custom_workload = workload; }
-
-bool has_model_workload() { return custom_workload != nullptr; }
-
-std::unique_ptr<Workload> make_call_workload(uint64_t seed, const Params& params) {
-  return std::make_unique<CallWorkload>(seed, params, *custom_workload);
-}
-
-std::optional<std::string> call_request_error(const ClientOperation& operation) {
-  if (!has_model_workload()) return std::nullopt;
-  std::string error = ModelStore(*custom_workload->model).command_error(operation.request());
-  if (error.empty()) return std::nullopt;
-  return error;
+Requests model_requests(const ModelWorkload& workload) {
+  const auto calls = std::make_shared<const ModelWorkload>(workload);
+  return {.make_workload =
+              [calls](uint64_t seed, const Params& params) {
+                return std::make_unique<CallWorkload>(seed, params, *calls);
+              },
+          .error =
+              [calls](const std::string& request) {
+                return ModelStore(*calls->model).command_error(request);
+              }};
 }
 
 }  // namespace tally::sim

@@ -98,6 +98,15 @@ std::string spell_out_operations(std::string reason, const History& history,
   return reason;
 }
 
+Requests counter_requests() {
+  return {.make_workload =
+              [](uint64_t seed, const Params& params) {
+                return std::make_unique<CounterWorkload>(seed, params);
+              },
+          .has_counters = true,
+          .error = [](const std::string&) { return "only Tally's counters have lifetimes"; }};
+}
+
 CounterWorkload::CounterWorkload(uint64_t seed, const Params& params)
     : seed_(seed), params_(params.workload()) {
   for (uint64_t i = 0; i < static_cast<uint64_t>(params_.names()); ++i) {

@@ -19,15 +19,20 @@
 #include <vector>
 
 #include "core/counter/history.h"
+#include "sim/plan/subject.h"
 #include "sim/world/workload.h"
 
 namespace tally::sim {
+
+// Increments and reads, without lifetimes.
+Requests counter_requests();
 
 class CounterWorkload final : public Workload {
  public:
   CounterWorkload(uint64_t seed, const Params& params);
 
   std::unique_ptr<StateMachine> make_machine() const override;
+  bool has_counters() const override { return true; }
   void draw_command(const OperationId& id, ClientOperation& operation) const override;
   void draw_query(uint64_t random, ClientOperation& operation) const override;
   void choose_probe(ClientOperation& operation) const override;

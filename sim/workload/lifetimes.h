@@ -24,6 +24,7 @@ class LifetimeWorkload final : public Workload {
   LifetimeWorkload(uint64_t seed, const Params& params);
 
   std::unique_ptr<StateMachine> make_machine() const override { return plain_.make_machine(); }
+  bool has_counters() const override { return true; }
   void draw_command(const OperationId& id, ClientOperation& operation) const override;
   void draw_query(uint64_t random, ClientOperation& operation) const override;
   void choose_probe(ClientOperation& operation) const override { plain_.choose_probe(operation); }

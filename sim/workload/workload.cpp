@@ -2,7 +2,6 @@
 
 #include "core/records/records.h"
 #include "core/wire/message.h"
-#include "sim/workload/call_workload.h"
 #include "sim/workload/lifetimes.h"
 #include "sim/workload/log_witness.h"
 #include "sim/workload/records.h"
@@ -11,9 +10,17 @@
 namespace tally::sim {
 namespace {
 
-// The arguments that were passed to set_state_machine(). Both are null until it is called.
-const StateMachine* custom_machine = nullptr;
-const SimpleWorkload* custom_requests = nullptr;
+std::unique_ptr<Workload> make_built_in_workload(uint64_t seed, const Params& params) {
+  if (params.workload().records()) {
+    static const Records records{};
+    static const SimpleWorkload requests = records_workload();
+    return std::make_unique<LogWitness>(seed, records, requests);
+  }
+  if (!params.workload().map()) return std::make_unique<LifetimeWorkload>(seed, params);
+  static const StringMap map{};
+  static const SimpleWorkload requests = string_map_workload();
+  return std::make_unique<LogWitness>(seed, map, requests);
+}
 
 }  // namespace
 
@@ -23,35 +30,16 @@ OperationResult answer_query(const StateMachine& machine, std::string_view query
   return {.status = Operation::Status::kRejected, .index = index};
 }
 
-void set_state_machine(const StateMachine& machine, const SimpleWorkload& requests) {
-  custom_machine = &machine;
-  custom_requests = &requests;
+Requests built_in_requests() {
+  return {.make_workload = make_built_in_workload, .has_counters = true};
 }
 
-void reset_state_machine() {
-  custom_machine = nullptr;
-  custom_requests = nullptr;
-}
-
-std::unique_ptr<Workload> make_workload(uint64_t seed, const Params& params) {
-  if (has_model_workload()) return make_call_workload(seed, params);
-  if (custom_machine != nullptr) {
-    return std::make_unique<LogWitness>(seed, *custom_machine, *custom_requests);
-  }
-  if (has_counters(params)) return std::make_unique<LifetimeWorkload>(seed, params);
-  if (params.workload().records()) {
-    static const Records records{};
-    static const SimpleWorkload requests = records_workload();
-    return std::make_unique<LogWitness>(seed, records, requests);
-  }
-  static const StringMap map{};
-  static const SimpleWorkload requests = string_map_workload();
-  return std::make_unique<LogWitness>(seed, map, requests);
-}
-
-bool has_counters(const Params& params) {
-  return custom_machine == nullptr && !has_model_workload() && !params.workload().map() &&
-         !params.workload().records();
+Requests machine_requests(const StateMachine& machine, const SimpleWorkload& requests) {
+  const std::shared_ptr<const StateMachine> own_machine = machine.make_new();
+  const auto own_requests = std::make_shared<const SimpleWorkload>(requests);
+  return {.make_workload = [=](uint64_t seed, const Params&) {
+    return std::make_unique<LogWitness>(seed, *own_machine, *own_requests);
+  }};
 }
 
 }  // namespace tally::sim

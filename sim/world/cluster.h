@@ -17,10 +17,12 @@
 namespace tally::sim {
 
 class ClientConnections;
+class Narrator;
 class SimClients;
+struct RunResult;
 
 // The simulator can test Tally as well as other replicated systems. This interface hides the
-// differences. Its implementations are TallyCluster and ForeignCluster.
+// differences. Subject::make_cluster creates the implementation.
 class Cluster {
  public:
   virtual ~Cluster() = default;
@@ -89,12 +91,27 @@ class Cluster {
   virtual ClientConnections* connect_clients(SimClients& /*clients*/) { return nullptr; }
   // Called when the client's machine has sockets that are ready, and for events kClientWake.
   virtual void wake_client(uint32_t /*client*/) {}
-  // These functions carry out a fault of FaultGroup::kServer on one of its targets. begin_fault()
+  // These functions carry out a fault of the groups kServer or kThreads on a target. begin_fault()
   // returns false if it has no effect. If the fault has a period, step_fault() is then called for
   // one target after the other. `step` says how often it was this target's turn before.
   virtual bool begin_fault(const Fault& /*fault*/, Host& /*host*/) { return false; }
   virtual void step_fault(const Fault& /*fault*/, Host& /*host*/, uint64_t /*step*/) {}
   virtual void end_fault(const Fault& /*fault*/, Host& /*host*/) {}
+
+  // ---- Real programs (Subject::is_emulated). Oracles::give_up() reports a limit of the emulation.
+
+  // Called before the first event if the run is traced. `narrator` lives until finish() returns.
+  virtual void set_narrator(Narrator& /*narrator*/) {}
+  // A hash of all that the programs have done so far. It joins the run's digest after each event.
+  virtual uint64_t digest() const { return 0; }
+  // How long the healed nodes may take to answer. By default, the election timeout decides.
+  virtual std::optional<Duration> recovery_time() const { return std::nullopt; }
+  // Called once, after the workload has judged the run. Fills in RunResult::remarks and inputs. It
+  // may still report to the oracles, or change the verdict.
+  virtual void finish(RunResult& /*result*/) {}
+  // Copies the files of the nodes into n1, n2 and so on below `directory`, which exists and is
+  // empty. Called after finish(). Returns an error message, or "".
+  virtual std::string save_files(const std::string& /*directory*/) { return {}; }
 
   // ---- Local reads
   //
@@ -112,13 +129,5 @@ class Cluster {
   // nullopt if such reads are not supported, or have been turned off.
   virtual std::optional<Envelope> begin_local_read(const Host& /*host*/) { return std::nullopt; }
 };
-
-// Registers the cluster of the server level, which is in another library.
-using MakeCluster = std::unique_ptr<Cluster> (*)(const HostEnv& env, Workload& workload);
-void set_server_cluster(MakeCluster make);
-
-// Creates the cluster for a run: Tally's own nodes, or those of another system under test. If
-// `is_traced` is true, the nodes write trace messages. Defined in sim/make_cluster.cpp.
-std::unique_ptr<Cluster> make_cluster(const HostEnv& env, Workload& workload, bool is_traced);
 
 }  // namespace tally::sim

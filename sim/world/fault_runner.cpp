@@ -41,7 +41,8 @@ std::string roles_text(const Fault& fault, const std::vector<uint32_t>& targets,
 }
 
 bool is_for_servers(const Fault& fault) {
-  return traits_of(fault.kind()).group == FaultGroup::kServer;
+  const FaultGroup group = traits_of(fault.kind()).group;
+  return group == FaultGroup::kServer || group == FaultGroup::kThreads;
 }
 
 DiskPoint disk_point(const Fault& fault) {

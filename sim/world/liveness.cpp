@@ -152,6 +152,7 @@ Duration LivenessPhase::election_timeout_max() const {
 
 // Returns how long the nodes may go without progress.
 Duration LivenessPhase::progress_time_max() const {
+  if (const std::optional<Duration> time = env_.cluster.recovery_time()) return *time;
   return election_timeout_max() * kProgressTimeouts +
          (is_server_level(env_.params) ? kReconnectTime : Duration(0));
 }
@@ -471,9 +472,12 @@ bool LivenessPhase::has_higher_priority_voter() const {
 // and they could have elected a leader.
 void LivenessPhase::report_failure() {
   const std::string within = fmt::format(
-      "the healed nodes made no progress for {} ms ({} times the longest election timeout), "
+      "the healed nodes made no progress for {} ms ({}), "
       "although all faults were over and they could reach each other",
-      progress_time_max() / ms(1), kProgressTimeouts);
+      progress_time_max() / ms(1),
+      env_.cluster.recovery_time()
+          ? "recovers_within_ms"
+          : fmt::format("{} times the longest election timeout", kProgressTimeouts));
   if (leader() == nullptr && env_.cluster.has_status()) {
     env_.oracles.violate("liveness", "the healed nodes do not elect a leader", within);
   } else if (goal_ == Goal::kCommitTestCommand) {

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <optional>
 #include <string_view>
 #include <utility>
@@ -333,6 +334,12 @@ void Narrator::write_line(VirtualTime at, std::string_view who, std::string_view
     story_->add_line(at, who, text, noise || who == "fault", std::move(notes));
   }
   if (reader_ != nullptr) reader_(at, who, text);
+}
+
+void Narrator::write_log(VirtualTime at, std::string_view who, std::string_view line) {
+  std::string text(line.substr(0, line.find_last_not_of(" \t\r") + 1));
+  std::ranges::replace(text, '\t', ' ');
+  if (!text.empty()) write_line(at, who, std::string(kLogMark) + printable(text));
 }
 
 }  // namespace tally::sim

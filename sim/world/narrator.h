@@ -107,6 +107,8 @@ class Narrator {
   // - `notes`: the kinds of events that the line reports, such as "became leader".
   void write_line(VirtualTime at, std::string_view who, std::string_view text, bool noise = false,
                   std::vector<NoteKind> notes = {});
+  // Writes a line that a program has printed. It may have any bytes.
+  void write_log(VirtualTime at, std::string_view who, std::string_view line);
 
  private:
   static constexpr size_t kNoHost = ~size_t{0};

@@ -19,6 +19,10 @@ void Oracles::violate(std::string_view oracle, std::string_view clause, std::str
                          entry};
 }
 
+void Oracles::give_up(std::string_view reason) {
+  if (!limit_) limit_ = printable(reason);
+}
+
 void Oracles::excuse(std::string_view reason, std::string_view text) {
   ++excuses_[std::string(reason)];
   if (excuse_reader_) excuse_reader_(std::string(reason) + ": " + std::string(text));

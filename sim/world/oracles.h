@@ -75,6 +75,10 @@ class Oracles {
   [[gnu::cold]] void violate(std::string_view oracle, std::string_view clause, std::string message,
                              std::vector<size_t> operations = {},
                              std::vector<InvolvedRequest> requests = {}, LogIndex entry = {});
+  // Ends the run with the verdict kUnsupported, even after a violation: the simulator has met a
+  // limit of its own. `reason` names the limit. Only the first one is kept.
+  void give_up(std::string_view reason);
+  const std::optional<std::string>& limit() const { return limit_; }
   // Reports that the simulator has declined a fault or let the nodes off, for a `reason` from
   // sim/world/excuses.h. `text` says what happened, and goes into the trace.
   void excuse(std::string_view reason, std::string_view text);
@@ -109,6 +113,7 @@ class Oracles {
 
  private:
   std::optional<Violation> violation_;
+  std::optional<std::string> limit_;
   ExcuseCounts excuses_;
   std::function<void(const std::string&)> excuse_reader_;
   uint64_t event_ = 0;

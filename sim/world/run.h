@@ -13,6 +13,7 @@
 
 #include "core/counter/history.h"
 #include "sim/plan/scenario.pb.h"
+#include "sim/plan/subject.h"
 #include "sim/world/event_queue.h"
 #include "sim/world/narrator.h"
 #include "sim/world/oracles.h"
@@ -23,6 +24,7 @@ namespace tally::sim {
 
 // Everything that determines a simulated run, and the options for recording it.
 struct RunSpec {
+  Subject subject;
   // If you add a field that affects the simulation, add it to RunRequest in scenario.proto too.
   // Otherwise, runs in child processes will not get it.
   uint64_t seed = 0;
@@ -66,6 +68,8 @@ struct RunSpec {
   // This function receives each line of the trace, a readable description of the run. Null if no
   // trace is wanted.
   TraceReader trace = nullptr;
+  // If true, the trace also has the system calls of programs.
+  bool traces_calls = false;
   // If this is not null, the run regularly writes a hash of all its events so far to this file.
   // Comparing the files of two runs shows where the runs begin to differ.
   std::FILE* trail = nullptr;
@@ -82,11 +86,12 @@ struct RunResult {
   // - kViolation: a check has failed.
   // - kVacuous: the run proves nothing, for example because none of its faults actually happened.
   // - kUndecided: the checker of the clients' answers used up its budget before it had a result.
-  enum class Verdict : uint8_t { kOk, kViolation, kVacuous, kUndecided };
+  // - kUnsupported: the simulator has met a limit of its own, such as a system call that it lacks.
+  enum class Verdict : uint8_t { kOk, kViolation, kVacuous, kUndecided, kUnsupported };
   Verdict verdict = Verdict::kOk;
   // An explanation of the verdict. It is set in three cases, and is otherwise empty:
   // - The run proved nothing (kVacuous).
-  // - The checker gave up (kUndecided).
+  // - The checker or the simulator gave up (kUndecided, kUnsupported).
   // - The run passed because its scenario expected a rule to be broken. The text then describes
   //   that violation.
   std::string reason;
@@ -125,6 +130,10 @@ struct RunResult {
   ExcuseCounts excuses;
   // See Cluster::reached().
   std::map<std::string, uint64_t> reached;
+  // What the user should know although it changes no verdict, and how often it has happened.
+  std::map<std::string, uint64_t> remarks;
+  // A hash of each thing outside the RunSpec on which the run depends, such as a file, by name.
+  std::map<std::string, uint64_t> inputs;
   // The final values of all counters that the clients have incremented.
   std::map<std::string, int64_t> values;
   // How many messages the network has corrupted on purpose. The receivers must reject them.

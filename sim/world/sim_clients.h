@@ -38,6 +38,23 @@ inline uint32_t client_of_lane(uint64_t number) {
   return static_cast<uint32_t>((number - 1) / kLanesPerClient);
 }
 
+// Each simulated client runs its operations in numbered "lanes", which are like threads. The
+// ordinary clients, which use the network, own the lanes 1 to N. This function returns N. Clients
+// that run inside a node's process use the lanes from N + 1 on.
+inline uint64_t last_ordinary_lane(const Params::Workload& workload) {
+  // The "+ 1" is for the extra client that tests the nodes at the end of the run.
+  return static_cast<uint64_t>(workload.clients() + 1) * kLanesPerClient;
+}
+
+// Most clients connect over the network, but some run inside a node's process. The recorded history
+// gives each client thread a number, `lane`. This function returns the node in which that thread
+// runs, or nullopt if it belongs to a network client.
+inline std::optional<NodeId> node_of_local_lane(uint64_t lane, const Params& params) {
+  const uint64_t last_ordinary = last_ordinary_lane(params.workload());
+  if (lane <= last_ordinary) return std::nullopt;
+  return NodeId(lane - last_ordinary);
+}
+
 // At the server level, this carries the operations of the clients to the nodes, in place of
 // SimNetwork. It reports back through the functions of SimClients.
 class ClientConnections {

@@ -32,6 +32,8 @@
 namespace tally::sim {
 
 inline constexpr std::string_view kIdleText = "no effect";
+// Stands before a line that a program has printed.
+inline constexpr std::string_view kLogMark = "| ";
 
 class Story {
  public:
@@ -50,8 +52,9 @@ class Story {
     // kinds of notes in this trace line, if any.
     std::vector<NoteKind> notes = {};
 
+    bool is_log() const { return text.starts_with(kLogMark); }
     // True if the line only says that a message has arrived, and that the node did nothing.
-    bool is_idle() const { return text.ends_with(kIdleText); }
+    bool is_idle() const { return !is_log() && text.ends_with(kIdleText); }
     bool has_note(NoteKind kind) const {
       return std::find(notes.begin(), notes.end(), kind) != notes.end();
     }

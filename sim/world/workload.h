@@ -76,6 +76,8 @@ class Workload {
 
   // Returns a state machine in its initial state. Each simulated node gets one when it starts.
   virtual std::unique_ptr<StateMachine> make_machine() const = 0;
+  // Returns true if the requests are those of core/counter/operations.h.
+  virtual bool has_counters() const { return false; }
 
   // ---- What the clients do
 
@@ -132,9 +134,5 @@ class Workload {
   // RunResult::history.
   virtual void add_requests_to(Story& story) const { static_cast<void>(story); }
 };
-
-// Creates the object that generates the clients' requests and checks the answers. Its type depends
-// on which state machine the run simulates. Defined in sim/workload/workload.cpp.
-std::unique_ptr<Workload> make_workload(uint64_t seed, const Params& params);
 
 }  // namespace tally::sim

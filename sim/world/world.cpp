@@ -22,6 +22,12 @@ std::vector<int64_t> nodes_to_heal(const RunSpec& spec, const Cluster& cluster) 
   return all;
 }
 
+Tracing tracing_of(const RunSpec& spec) {
+  if (spec.traces_calls) return Tracing::kCalls;
+  const bool is_traced = spec.explain || spec.trace != nullptr || spec.trail != nullptr;
+  return is_traced ? Tracing::kSteps : Tracing::kNone;
+}
+
 }  // namespace
 
 std::string to_string(RunResult::Verdict verdict) {
@@ -30,6 +36,7 @@ std::string to_string(RunResult::Verdict verdict) {
     case RunResult::Verdict::kViolation: return "violation";
     case RunResult::Verdict::kVacuous: return "vacuous";
     case RunResult::Verdict::kUndecided: return "undecided";
+    case RunResult::Verdict::kUnsupported: return "unsupported";
   }
   return "?";
 }
@@ -40,10 +47,10 @@ World::World(const RunSpec& spec)
                static_cast<uint32_t>(spec.params.nodes()),
                static_cast<uint32_t>(spec.params.workload().clients() + 1), kGroup, queue_),
       tcp_(spec.seed, spec.params, queue_, network_),
-      workload_(make_workload(spec.seed, spec.params)),
-      cluster_(make_cluster(
-          {spec.seed, spec_.params, queue_, network_, *workload_, &tcp_}, *workload_,
-          /*is_traced=*/spec.explain || spec.trace != nullptr || spec.trail != nullptr)),
+      workload_(spec_.subject.requests.make_workload(spec.seed, spec.params)),
+      cluster_(
+          spec_.subject.make_cluster({spec.seed, spec_.params, queue_, network_, *workload_, &tcp_},
+                                     *workload_, tracing_of(spec))),
       hosts_(cluster_->hosts()),
       oracles_(cluster_->oracles()),
       clients_(spec.seed, spec.params, spec.operations, queue_, network_, oracles_, *workload_,
@@ -82,6 +89,7 @@ World::World(const RunSpec& spec)
   network_.force_noise(spec.noise);
   if (narrator_.is_enabled()) network_.set_narrator(&narrator_);
   if (narrator_.is_enabled()) {
+    cluster_->set_narrator(narrator_);
     oracles_.set_excuse_reader(
         [this](const std::string& text) { narrator_.write_line(queue_.now(), "excuse", text); });
   }
@@ -114,10 +122,12 @@ RunResult World::run() {
       if (liveness_.is_over()) phase_ = Phase::kDone;
     }
     if (event_count_ >= limit) {
-      oracles_.violate("hang", "the run has too many events",
-                       fmt::format("the run has not ended after {} events; if it is just long and "
-                                   "not stuck, raise the limit with --set event_count_max=N",
-                                   event_count_));
+      const std::string text = fmt::format(
+          "the run has not ended after {} events; if it is just long and "
+          "not stuck, raise the limit with --set event_count_max=N",
+          event_count_);
+      if (spec_.subject.is_emulated) oracles_.give_up(text);
+      oracles_.violate("hang", "the run has too many events", text);
     }
     if (!network_.codec_error().empty()) {
       oracles_.violate("codec", "the wire codec failed", network_.codec_error());
@@ -125,6 +135,7 @@ RunResult World::run() {
   }
   running_event_ = 0;
   judge();
+  cluster_->finish(result_);
   return result();
 }
 
@@ -197,6 +208,7 @@ bool World::dispatch(const Event& event) {
   if (story_ != nullptr) {
     for (const auto& host : hosts_) story_->record_host_state(*host);
   }
+  if (spec_.subject.is_emulated) digest_.fold(cluster_->digest());
   digest_.end_event(event_count_);
   print_trail();
   narrator_.end_event();
@@ -387,10 +399,7 @@ RunResult World::result() {
     result_.disk_losses.writes_torn += losses.writes_torn;
     result_.disk_losses.names_lost += losses.names_lost;
   }
-  if (oracles_.violation()) {
-    result_.violation = oracles_.violation();
-    result_.verdict = RunResult::Verdict::kViolation;
-  }
+  give_verdict(oracles_.violation());
   return std::move(result_);
 }
 
@@ -431,8 +440,8 @@ RunResult World::result_of_failed_check(const std::string& message) {
   narrator_.on_check_failed(queue_.now(),
                             named == std::string::npos ? message : message.substr(named));
   print_trail();
-  result_.violation = Violation{"check", clause, message, event_count_};
-  result_.verdict = RunResult::Verdict::kViolation;
+  if (spec_.subject.is_emulated) oracles_.give_up("the simulator has failed: " + message);
+  give_verdict(Violation{"check", clause, message, event_count_});
   result_.digest = digest_.value();
   result_.checkpoints = digest_.checkpoints();
   Digest with_this_event = digest_;

@@ -45,6 +45,10 @@ class World {
   // If RunSpec::explain is true, the simulator records all events and their causes. This function
   // returns that record. Do not call it if the option is off.
   const Story& story() const { return *story_; }
+  // See Cluster::save_files(). Call this after run().
+  std::string save_files(const std::string& directory) const {
+    return cluster_->save_files(directory);
+  }
   // The number of the event that is being handled, or 0 outside the loop of events. A signal
   // handler may read it.
   const volatile uint64_t& running_event() const { return running_event_; }
@@ -68,7 +72,9 @@ class World {
   void fold(const Event& event);
   RunResult result();
   void fill_counts();
-  bool is_over() const { return phase_ == Phase::kDone || oracles_.violation().has_value(); }
+  bool is_over() const {
+    return phase_ == Phase::kDone || oracles_.violation() || oracles_.limit();
+  }
 
   // ---- world_trail.cpp: writes hashes of the run to a file, for comparison with another run
   std::string describe(const Event& event) const;
@@ -77,6 +83,7 @@ class World {
   // ---- world_verdict.cpp: the verdict at the end of the run
   void judge();
   void check_if_vacuous();
+  void give_verdict(const std::optional<Violation>& violation);
 
   const RunSpec spec_;
   EventQueue queue_;

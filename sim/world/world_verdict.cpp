@@ -14,7 +14,7 @@ void World::judge() {
   if (story_ != nullptr) workload_->add_requests_to(*story_);
   // If the run has already failed, workload_->judge() skips its checks. We still call it because it
   // also saves the clients' operations in `result_`, which helps to debug the failure.
-  if (oracles_.violation()) return workload_->judge(nullptr, oracles_, result_);
+  if (oracles_.violation() || oracles_.limit()) return workload_->judge(nullptr, oracles_, result_);
   const Host& host = liveness_.most_applied_host();
   const bool recovered = host.has_node() && !liveness_.is_excused() && cluster_->has_status();
   workload_->judge(recovered ? host.machine() : nullptr, oracles_, result_);
@@ -43,6 +43,17 @@ void World::check_if_vacuous() {
     }
   }
   if (!result_.reason.empty()) result_.verdict = RunResult::Verdict::kVacuous;
+}
+
+void World::give_verdict(const std::optional<Violation>& violation) {
+  if (oracles_.limit()) {
+    result_.verdict = RunResult::Verdict::kUnsupported;
+    result_.reason = *oracles_.limit();
+  } else if (violation) {
+    result_.verdict = RunResult::Verdict::kViolation;
+    result_.violation = violation;
+    result_.reason.clear();
+  }
 }
 
 }  // namespace tally::sim

@@ -7,7 +7,7 @@
 
 #include "core/counter/operations.h"
 #include "sim/foreign/foreign_host.h"
-#include "sim/foreign/general_scenario.h"
+#include "sim/plan/general_scenario.h"
 #include "sim/plan/plan.h"
 #include "sim/plan/variations.h"
 #include "sim/replay/explain.h"
@@ -251,13 +251,12 @@ TEST_F(ForeignSystem, AStatusBeforeItsSyncGetsAHintAndCanBeMarked) {
 }
 
 TEST_F(ForeignSystem, TallysGeneralScenariosRunWithoutItsExpectations) {
-  const Puppets system(nullptr);
   prepare([](Puppet&) {}, "");
   std::set<std::string> names;
   for (const std::string_view text : scenario_texts()) {
     Scenario scenario;
     ASSERT_EQ(parse_scenario(text, "test", scenario), "");
-    if (generalize(system, scenario)) continue;
+    if (generalize(default_subject(), scenario)) continue;
     names.insert(scenario.name());
     EXPECT_TRUE(scenario.expect().empty());
     EXPECT_EQ(make_run_spec(scenario, 1, {}, spec_), "") << scenario.name();

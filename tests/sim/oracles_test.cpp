@@ -203,7 +203,7 @@ class Actor {
   SimNetwork network_;
   // Not used by the tests. We need it only because TallyHost's constructor takes one.
   TallyOracles unused_oracles_{calm_params()};
-  const std::unique_ptr<Workload> workload_ = make_workload(1, params_);
+  const std::unique_ptr<Workload> workload_ = built_in_requests().make_workload(1, params_);
   const HostEnv env_{1, params_, queue_, network_, *workload_};
   std::unique_ptr<TallyHost> host_;
 };

@@ -9,6 +9,7 @@
 
 #include "sim/plan/levels.h"
 #include "sim/replay/scenario.h"
+#include "sim/tally/tally_subject.h"
 #include "sim/world/cluster.h"
 #include "sim/world/world.h"
 

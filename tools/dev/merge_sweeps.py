@@ -12,6 +12,7 @@ The exit codes are:
   1  there was a violation
   2  usage error, or two files contain the same seed, which would count twice
   4  a run was vacuous (it proves nothing) or undecided, or a part of the sweep is missing
+  5  a run was unsupported: the simulator has met a limit of its own
 """
 
 import argparse
@@ -19,7 +20,7 @@ import json
 import sys
 from typing import Any
 
-SUMMED = ("seeds", "ok", "violations", "vacuous", "undecided", "events", "cpu_ns")
+SUMMED = ("seeds", "ok", "violations", "vacuous", "undecided", "unsupported", "events", "cpu_ns")
 
 
 class BadInput(Exception):
@@ -39,7 +40,7 @@ def read(path: str) -> tuple[dict[str, Any], list[dict[str, Any]]]:
                 if not isinstance(value, dict):
                     raise BadInput(f"{path}:{number}: not a JSON object")
                 if "seeds" in value:
-                    summary = value
+                    summary = {"unsupported": 0, **value}  # older releases do not count these
                 elif "verdict" in value:
                     failures.append(value)
     except OSError as error:
@@ -80,7 +81,7 @@ def missing_shards(summaries):
 
 def merge(sweeps):
     total = dict.fromkeys(SUMMED, 0)
-    seen, coincided, excused, kinds = {}, {}, {}, {}
+    seen, coincided, excused, remarks, kinds = {}, {}, {}, {}, {}
     names = set()
     for summary, failures in sweeps:
         for name in SUMMED:
@@ -91,6 +92,8 @@ def merge(sweeps):
             coincided[pair] = coincided.get(pair, 0) + count
         for reason, count in summary.get("excused", {}).items():
             excused[reason] = excused.get(reason, 0) + count
+        for remark, count in summary.get("remarks", {}).items():
+            remarks[remark] = remarks.get(remark, 0) + count
         names.update(summary.get("seen", {}), summary.get("never_seen", ()))
         for failure in failures:
             violation = failure.get("violation")
@@ -101,6 +104,7 @@ def merge(sweeps):
     total["never_seen"] = sorted(names - set(seen))
     total["coincided"] = dict(sorted(coincided.items()))
     total["excused"] = dict(sorted(excused.items()))
+    total["remarks"] = dict(sorted(remarks.items()))
     total["missing"] = missing_shards(summary for summary, _ in sweeps)
     return total, kinds
 
@@ -123,6 +127,8 @@ def report(paths: list[str]) -> int:
         print(f"merge: shard {shard} is missing", file=sys.stderr)
     if total["violations"]:
         return 1
+    if total["unsupported"]:
+        return 5
     return 4 if total["vacuous"] + total["undecided"] or total["missing"] else 0
 
 

@@ -3,7 +3,7 @@
 
     ./dev slurm --seeds commit+1000000 --shards 100 --out sweep --sbatch=--time=30
 
-Other arguments, such as --level or --set, go to `tallysim sweep`. Ctrl-C cancels the jobs. The same
+Other arguments, such as --cluster, go to `tallysim sweep`. Ctrl-C cancels the jobs. The same
 command continues a sweep that was interrupted. The output and the exit codes are those of
 `./dev merge`, with 3 if Slurm fails or refuses, and 128 plus the number of an interrupting signal.
 """
@@ -31,7 +31,7 @@ from slurm_jobs import (SIGNALS, Jobs, SlurmFailed, Task, ranges_text, say, show
                         split_sbatch_options)
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
-USAGE, ENVIRONMENT, UNDECIDED = 2, 3, 4
+USAGE, ENVIRONMENT, UNDECIDED, UNSUPPORTED = 2, 3, 4, 5
 # Jobs outlive a restart of Slurm's controller, so this program waits for it too.
 OUTAGE_SECONDS_MAX = 600
 
@@ -74,8 +74,10 @@ class Sweep:
             done = subprocess.run([self.options.program, "sweep", "--jobs", "1", *trial],
                                   stdin=subprocess.DEVNULL, capture_output=True, text=True,
                                   check=False)
-            if done.returncode not in (0, 1, UNDECIDED):
+            if done.returncode not in (0, 1, UNDECIDED, UNSUPPORTED):
                 raise Failed(USAGE, done.stderr.strip() or f"{self.options.program} has failed")
+            if done.returncode != 0 and not done.stdout:  # the run without faults has failed
+                raise Failed(done.returncode, done.stderr.strip())
 
     def prepare_folder(self) -> None:
         """Writes the job's script, and a copy of the program that no later build can change."""
@@ -185,7 +187,7 @@ class Sweep:
                                           *["to submit"] * len(due)])
             show_progress(", ".join([
                 f"{len(self.finished)} of {len(shards)} shards", f"{self.total('seeds')} seeds",
-                f"{self.total('violations', 'vacuous', 'undecided')} failed",
+                f"{self.total('violations', 'vacuous', 'undecided', 'unsupported')} failed",
                 *(f"{count} {state}" for state, count in sorted(states.items()))]))
             # The controller serves many users, so a long sweep asks it rarely.
             time.sleep(min(30, 1 + (time.monotonic() - began) / 20))

@@ -1,0 +1,126 @@
+#include "sim/replay/shrink_cuts.h"
+
+#include <algorithm>
+#include <set>
+#include <string>
+
+#include "sim/workload/model_workload.h"
+
+namespace tally::sim {
+namespace {
+
+// Updates the node number in a fault's condition, such as "node 4 leads", after the nodes have
+// been renumbered. Returns false if the condition names a node that has been removed.
+template <class Renumber>
+bool renumber_condition(Fault& fault, Renumber renumber) {
+  if (!fault.trigger().has_when()) return true;
+  Condition& when = *fault.mutable_trigger()->mutable_when();
+  if (when.has_node_leads()) {
+    when.set_node_leads(renumber(when.node_leads()));
+    return when.node_leads() > 0;
+  }
+  if (when.has_appended() && when.appended().has_node()) {
+    when.mutable_appended()->set_node(renumber(when.appended().node()));
+    return when.appended().node() > 0;
+  }
+  if (when.has_note() && when.note().has_node()) {
+    when.mutable_note()->set_node(renumber(when.note().node()));
+    return when.note().node() > 0;
+  }
+  return true;
+}
+
+std::string key_of_operation(const ClientOperation& operation) {
+  const std::optional<Call> call = decode_call(operation.request());
+  return call ? call->key : operation.counter();
+}
+
+}  // namespace
+
+void restrict_to_period(RunSpec& spec, int64_t begin_ms, int64_t end_ms) {
+  const auto outside = [&](int64_t at_ms) { return at_ms < begin_ms || at_ms >= end_ms; };
+  std::vector<Fault> plan;
+  for (const Fault& fault : spec.plan) {
+    if (fault.trigger().has_when() || !outside(fault.trigger().at_ms())) plan.push_back(fault);
+  }
+  spec.plan = std::move(plan);
+  std::vector<ClientOperation> operations;
+  for (const ClientOperation& operation : spec.operations) {
+    if (!outside(operation.at_us() / 1000)) operations.push_back(operation);
+  }
+  // An empty list would mean "random operations" rather than "no operations", so do not store it.
+  if (!operations.empty()) spec.operations = std::move(operations);
+  std::erase_if(spec.noise, [&](const NoiseEvent& noise) {
+    return noise.at_us() > 0 && outside(noise.at_us() / 1000);
+  });
+}
+
+RunSpec restrict_to_nodes(const RunSpec& spec, const std::vector<int64_t>& kept) {
+  const auto renumber = [&](int64_t node) {
+    const auto found = std::lower_bound(kept.begin(), kept.end(), node);
+    return found == kept.end() || *found != node ? int64_t{0} : found - kept.begin() + 1;
+  };
+  RunSpec smaller = spec;
+  smaller.params.set_nodes(std::ssize(kept));
+  const int64_t first_spare = spec.params.nodes() - spec.params.spares() + 1;
+  const int64_t spares = kept.end() - std::lower_bound(kept.begin(), kept.end(), first_spare);
+  smaller.params.set_spares(std::min(spares, smaller.params.nodes() - 1));
+  smaller.healed.clear();
+  smaller.plan.clear();
+  for (Fault fault : spec.plan) {
+    bool emptied = !renumber_condition(fault, renumber);
+    for (auto* side : {fault.mutable_target(), fault.mutable_peer()}) {
+      const int before = side->size();
+      google::protobuf::RepeatedPtrField<Target> left;
+      for (Target target : *side) {
+        if (target.has_node() && renumber(target.node()) == 0) continue;
+        if (target.has_node()) target.set_node(renumber(target.node()));
+        *left.Add() = target;
+      }
+      *side = left;
+      emptied |= before > 0 && left.empty();
+    }
+    if (!emptied) smaller.plan.push_back(std::move(fault));
+  }
+  smaller.noise.clear();
+  for (NoiseEvent noise : spec.noise) {
+    const bool kept_ends = (!noise.has_from() || renumber(noise.from()) > 0) &&
+                           (!noise.has_to() || renumber(noise.to()) > 0);
+    if (!kept_ends) continue;
+    if (noise.has_from()) noise.set_from(renumber(noise.from()));
+    if (noise.has_to()) noise.set_to(renumber(noise.to()));
+    smaller.noise.push_back(noise);
+  }
+  return smaller;
+}
+
+void keep_begun_faults(RunSpec& spec, const RunRecord& record, int64_t end_ms) {
+  std::vector<Fault> begun;
+  for (size_t position = 0; const int64_t begun_ns : record.begun_ns()) {
+    if (begun_ns >= 0 && begun_ns / 1'000'000 < end_ms) begun.push_back(spec.plan[position]);
+    ++position;
+  }
+  spec.plan = std::move(begun);
+}
+
+std::vector<std::vector<ClientOperation>> suspects_of(const SeedReport& report,
+                                                      const RunRecord& record) {
+  std::vector<ClientOperation> named;
+  std::set<std::string> keys;
+  for (const ClientOperation& operation : record.operation()) {
+    const int64_t at_ns = operation.at_us() * 1000 + operation.plus_ns();
+    if (std::count(report.culprit_ns().begin(), report.culprit_ns().end(), at_ns) == 0) continue;
+    named.push_back(operation);
+    keys.insert(key_of_operation(operation));
+  }
+  std::vector<ClientOperation> later;
+  std::vector<ClientOperation> all;
+  for (const ClientOperation& operation : record.operation()) {
+    if (!keys.contains(key_of_operation(operation))) continue;
+    all.push_back(operation);
+    if (operation.at_us() >= named.front().at_us()) later.push_back(operation);
+  }
+  return {named, later, all};
+}
+
+}  // namespace tally::sim

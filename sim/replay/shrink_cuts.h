@@ -1,0 +1,29 @@
+// Ways to remove a large part of a run at once. The shrinker tries whether it still fails.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "sim/world/run.h"
+
+namespace tally::sim {
+
+// Removes from `spec` the faults, operations and network errors that begin outside the interval
+// [begin_ms, end_ms). Faults that wait for a condition are always kept, because it is not known
+// when they begin.
+void restrict_to_period(RunSpec& spec, int64_t begin_ms, int64_t end_ms);
+
+// Returns a copy of the run that has only the nodes in `kept`, renumbered from 1. Faults and
+// network errors that depend on a removed node are left out.
+// REQUIRES: `kept` is sorted.
+RunSpec restrict_to_nodes(const RunSpec& spec, const std::vector<int64_t>& kept);
+
+// Keeps the faults that began before `end_ms` in the run that has made `record`.
+void keep_begun_faults(RunSpec& spec, const RunRecord& record, int64_t end_ms);
+
+// Returns ever longer selections of the recorded operations: those that the violation names, all on
+// their keys from then on, and all on their keys.
+std::vector<std::vector<ClientOperation>> suspects_of(const SeedReport& report,
+                                                      const RunRecord& record);
+
+}  // namespace tally::sim

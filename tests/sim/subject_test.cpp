@@ -1,0 +1,178 @@
+// Tests what the testbed does for a subject that is not Tally: it fits plans and parameters, and
+// tells its own limits from failures.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <sys/ptrace.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <csignal>
+#include <set>
+#include <thread>
+
+#include "lib/simulator/confirm.h"
+#include "lib/simulator/watchdog.h"
+#include "sim/plan/fit.h"
+#include "sim/plan/params.h"
+#include "sim/plan/plan.h"
+#include "sim/replay/capsule.h"
+#include "sim/replay/shrink.h"
+
+namespace tally::sim {
+namespace {
+
+using testing::ElementsAre;
+using testing::HasSubstr;
+
+Subject some_programs() {
+  return {.requests = {.has_counters = true},
+          .node_count = 3,
+          .election_timeout_ms = 700,
+          .faults = {KILL, PAUSE, PARTITION, RING, STALL_THREADS, STOP},
+          .notes = {NoteKind::recovered},
+          .is_emulated = true,
+          .cluster_file = "/a/cluster.txtpb"};
+}
+
+RunSpec drawn_for(const Subject& subject, uint64_t seed,
+                  const std::vector<std::string>& sets = {}) {
+  RunSpec spec;
+  EXPECT_EQ(make_run_spec(subject, swarm_scenario(), seed, sets, spec), "") << seed;
+  return spec;
+}
+
+TEST(Subject, PlansUseAllThatItHasAndNothingElse) {
+  for (const bool shows_leader : {false, true}) {
+    Subject subject = some_programs();
+    if (shows_leader) subject.notes.push_back(NoteKind::became_leader);
+    std::set<FaultKind> kinds;
+    std::set<NoteKind> notes;
+    bool aims_at_leader = false;
+    for (uint64_t seed = 1; seed <= 100; ++seed) {
+      const RunSpec spec = drawn_for(subject, seed);
+      EXPECT_FALSE(spec.plan.empty()) << seed;
+      for (const Fault& fault : spec.plan) {
+        kinds.insert(fault.kind());
+        if (fault.trigger().has_when())
+          notes.insert(*parse_note_kind(fault.trigger().when().note().name()));
+        aims_at_leader |= fault.target(0).has_role() && fault.target(0).role() == LEADER;
+      }
+    }
+    EXPECT_EQ(kinds, (std::set{KILL, PAUSE, PARTITION, STALL_THREADS, STOP}))
+        << "a ring needs four";
+    EXPECT_THAT(notes, testing::UnorderedElementsAreArray(subject.notes));
+    EXPECT_EQ(aims_at_leader, shows_leader);
+  }
+}
+
+TEST(Subject, AWrittenRunHasOnlyItsParametersAndIsReadBackWhole) {
+  for (uint64_t seed = 1; seed <= 20; ++seed) {
+    RunSpec spec = drawn_for(some_programs(), seed, {"raft.lease_ms=5"});
+    const Scenario written = explicit_scenario(spec);
+    EXPECT_EQ(written.cluster(), "/a/cluster.txtpb");
+    EXPECT_EQ(params_text(written.params()).find("snapshot"), std::string::npos);
+    RunSpec read;
+    ASSERT_EQ(make_run_spec(spec.subject, written, seed, {}, read), "");
+    spec.params.mutable_faults()->set_interval_ms(0);
+    EXPECT_EQ(params_text(read.params), params_text(spec.params));
+  }
+}
+
+TEST(Subject, RefusesWhatItCannotHave) {
+  RunSpec spec;
+  EXPECT_THAT(make_run_spec(some_programs(), {}, 1, {"nodes=5"}, spec), HasSubstr("must be 3"));
+  EXPECT_THAT(make_run_spec({}, 1, {"disk.harsh=true"}, spec), HasSubstr("needs --cluster"));
+  EXPECT_THAT(make_run_spec({}, 1, {"faults.interval_ms=500", "faults.stall_threads=1"}, spec),
+              HasSubstr("needs --cluster"));
+}
+
+TEST(Subject, ALimitIsNeitherAViolationNorAsExpected) {
+  RunSpec spec = drawn_for(default_subject(), 1);
+  spec.subject.make_cluster = [](const HostEnv& env, Workload& workload, Tracing tracing) {
+    auto cluster = default_subject().make_cluster(env, workload, tracing);
+    cluster->oracles().violate("liveness", "a clause", "a message");
+    cluster->oracles().give_up("no mq_open");
+    return cluster;
+  };
+  RunResult result = run(spec);
+  Scenario expecting;
+  expecting.add_expect()->set_violation("liveness");
+  apply_expectations(expecting, result);
+  EXPECT_EQ(fingerprint(result), "unsupported");
+  EXPECT_EQ(result.reason, "no mq_open");
+}
+
+SeedReport ending_with(const std::string& verdict, uint64_t digest, uint64_t input_hash = 0) {
+  SeedReport report;
+  report.set_verdict(verdict);
+  report.set_digest(digest);
+  RunResult result;
+  result.inputs = {{"/bin/a", input_hash}, {"/bin/b", 1}};
+  *report.mutable_input() = inputs_of(result);
+  return report;
+}
+
+SeedReport confirmed_by(const std::vector<SeedReport>& endings, const std::string& harsh) {
+  size_t count = 0;
+  return tools::run_confirmed(drawn_for(some_programs(), 1, {"disk.harsh=" + harsh}),
+                              [&](const RunSpec& spec) {
+                                EXPECT_EQ(spec.params.disk().harsh(), harsh == "true" && count < 2);
+                                return endings.at(count++);
+                              });
+}
+
+TEST(Subject, AFailureOfProgramsMustRepeat) {
+  const SeedReport failed = ending_with("violation", 1);
+  EXPECT_EQ(confirmed_by({failed, failed}, "false").verdict(), "violation");
+  const SeedReport report = confirmed_by({failed, ending_with("violation", 2, 7)}, "false");
+  EXPECT_EQ(report.verdict(), "unsupported");
+  EXPECT_THAT(report.reason(), HasSubstr("/bin/a has changed"));
+}
+
+TEST(Subject, AFailureSaysWhetherItNeedsTheHarshDisk) {
+  const SeedReport failed = ending_with("violation", 1);
+  EXPECT_THAT(confirmed_by({failed, failed, failed}, "true").message(), HasSubstr("does not need"));
+  EXPECT_THAT(confirmed_by({failed, failed, ending_with("ok", 2)}, "true").message(),
+              HasSubstr("[needs disk.harsh"));
+}
+
+TEST(Subject, AChangedInputHidesThoseThatAreOnlyNew) {
+  const RunInputs before = ending_with("ok", 1).input();
+  RunInputs now = before;
+  EXPECT_THAT(changed_inputs(before, now), ElementsAre());
+  now.Add()->set_name("/bin/c");
+  EXPECT_THAT(changed_inputs(before, now), ElementsAre("/bin/c was not used before"));
+  now[1].set_hash(9);
+  EXPECT_THAT(changed_inputs(before, now), ElementsAre("/bin/b has changed"));
+}
+
+// Watches a process that only waits for the one that it traces.
+std::string complaint_about(bool is_busy, int idle_periods_max) {
+  using std::chrono::milliseconds;
+  const pid_t tracer = fork();
+  if (tracer < 0) return "no process";
+  if (tracer == 0) {
+    const pid_t own = getpid();
+    if (fork() == 0) {
+      ptrace(PTRACE_TRACEME, 0, nullptr, nullptr);
+      while (is_busy && getppid() == own) {
+      }
+      _exit(0);
+    }
+    for (;;) pause();
+  }
+  tools::ProgramsWatch watch(tracer, {milliseconds(20), milliseconds(100), idle_periods_max});
+  std::optional<std::string> complaint;
+  for (; !complaint; complaint = watch.complaint()) std::this_thread::sleep_for(milliseconds(10));
+  kill(tracer, SIGKILL);
+  waitpid(tracer, nullptr, 0);
+  return *complaint;
+}
+
+TEST(ProgramsWatch, NoticesBusyProgramsAndAStuckTracer) {
+  EXPECT_THAT(complaint_about(true, 500), HasSubstr("processor time"));
+  EXPECT_THAT(complaint_about(false, 3), HasSubstr("stuck"));
+}
+
+}  // namespace
+}  // namespace tally::sim
