@@ -60,14 +60,15 @@ target_link_libraries(sim_tests PRIVATE tally_simulator tally_sim_server)
 # 1500 happens one nanosecond later, and `tallysim diverge` must find this event. The second has
 # changes that affect no run, so capsules must still replay with it.
 find_program(PATCH patch REQUIRED)
-function(tally_patched_sim name patch)
-  set(patched ${CMAKE_CURRENT_BINARY_DIR}/patched/${name}/world.cpp)
+function(tally_patched_sim name source patch)
+  cmake_path(GET source FILENAME file)
+  set(patched ${CMAKE_CURRENT_BINARY_DIR}/patched/${name}/${file})
   add_custom_command(
     OUTPUT ${patched}
     COMMAND ${CMAKE_COMMAND} -E make_directory ${CMAKE_CURRENT_BINARY_DIR}/patched/${name}
     COMMAND ${PATCH} --quiet --batch --fuzz=2 --output=${patched}
-            ${CMAKE_SOURCE_DIR}/sim/world/world.cpp ${CMAKE_CURRENT_SOURCE_DIR}/${patch}
-    DEPENDS ${CMAKE_SOURCE_DIR}/sim/world/world.cpp ${CMAKE_CURRENT_SOURCE_DIR}/${patch}
+            ${CMAKE_SOURCE_DIR}/${source} ${CMAKE_CURRENT_SOURCE_DIR}/${patch}
+    DEPENDS ${CMAKE_SOURCE_DIR}/${source} ${CMAKE_CURRENT_SOURCE_DIR}/${patch}
     VERBATIM)
   add_executable(${name} $<TARGET_OBJECTS:tallysim> ${patched})
   target_link_libraries(${name} PRIVATE tally_flags tally_simulator tally_sim_server)
@@ -75,8 +76,10 @@ function(tally_patched_sim name patch)
   tally_compile_cold(${patched})
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
 endfunction()
-tally_patched_sim(tallysim_disturbed sim/one-byte.patch)
-tally_patched_sim(tallysim_unrelated sim/unrelated.patch)
+tally_patched_sim(tallysim_disturbed sim/world/world.cpp sim/one-byte.patch)
+tally_patched_sim(tallysim_unrelated sim/world/world.cpp sim/unrelated.patch)
+# A third one has the bug of docs/tutorial.md.
+tally_patched_sim(tallysim_tutorial core/raft/election.cpp bugs/no-log-check-in-vote.patch)
 
 if(TARGET tally_process)
   add_executable(run_simulated process/run_simulated.cpp)

@@ -1,0 +1,126 @@
+#!/usr/bin/env python3
+"""Runs the `console tutorial` blocks of the tutorial and the README, and compares all that they
+print, except for commits and real times.
+
+With --rewrite, as in `./dev tutorial`, writes today's seed, output and picture into the pages.
+
+The commands run in a directory that has only the patch and the file that it changes. There, ./dev
+compiles nothing, but takes the program that the build has made from this content of the file.
+"""
+
+import argparse
+import base64
+import difflib
+import os
+import pathlib
+import re
+import shlex
+import subprocess
+import sys
+import tempfile
+
+from pages_test import FENCE, STEP, TOP, blocks, run_in_one_shell
+
+LABEL = "console tutorial"
+TUTORIAL = TOP / "docs/tutorial.md"
+BUILD = pathlib.Path(os.environ["TALLY_BIN_DIR"]).resolve().parent
+WITH_BUG = BUILD / "tests/tallysim_tutorial"
+CLONE = f"""
+exec 2>&1
+top={shlex.quote(str(TOP))} build={shlex.quote(str(BUILD))} file=core/raft/election.cpp
+mkdir -p core/raft tests scenarios build/release/bin
+cp "$top/$file" $file
+ln -s "$top/tests/bugs" tests
+unset "${{!GIT_@}}"
+export GIT_CEILING_DIRECTORIES=${{PWD%/*}}
+command -v git >/dev/null || git() {{ patch -s -p1 "${{@:2:$#-2}}" < "${{!#}}"; }}
+function ./dev() {{
+  if cmp -s $file "$top/$file"; then
+    ln -sf "$build/bin/tallysim" build/release/bin/tallysim
+  else
+    cmp $file "$build/tests/patched/tallysim_tutorial/election.cpp" || return 3
+    ln -sf "$build/tests/tallysim_tutorial" build/release/bin/tallysim
+  fi
+  build/release/bin/tallysim "${{1/sim/run}}" "${{@:2}}"
+}}
+"""
+UNSTEADY = re.compile(r"(?<=commit )\S+(?=, \w+ level)|[\d,]+ ms real|[\d.,]+ s of CPU|"
+                      r"[\d,]+ ms, or [\d,]+ events per CPU second|[\d,]+ kB")
+
+
+def outputs_of(commands, directory):
+    directory.mkdir()
+    steps = [f"cd {shlex.quote(str(directory))} || exit{CLONE}", *commands]
+    results, errors = run_in_one_shell([(command, "") for command in steps])
+    assert len(results) == len(steps), f"$ {steps[len(results)]}\ndoes not end\n{errors}"
+    for command, (printed, code) in zip(steps, results):
+        wanted = re.search(r"# exit code (\d+)$", command)
+        assert code == (wanted[1] if wanted else "0"), f"$ {command}\nends with {code}:\n{printed}"
+    return [printed for printed, _ in results[1:]]
+
+
+def commands_of(text):
+    return [command for command, _ in STEP.findall("".join(blocks(text, LABEL)))]
+
+
+def up_to_date(text, directory):
+    """Returns the page with the seed that its sweep finds, and the output of its commands."""
+    commands = commands_of(text)
+    sweep = next(i for i, command in enumerate(commands) if command.startswith("./dev sweep"))
+    found = outputs_of(commands[:sweep + 1], directory.with_suffix(".sweep"))[-1]
+    seed = re.match(r"seed (\d+): violation: leader completeness", found)
+    assert seed, f"the pages tell of leader completeness; change them or their --seeds:\n{found}"
+    commands = [re.sub(r"--seed \d+", f"--seed {seed[1]}", command) for command in commands]
+    steps = (f"$ {command}\n{printed}"
+             for command, printed in zip(commands, outputs_of(commands, directory)))
+
+    def step(shown):
+        real = next(steps)
+        return shown[0] if UNSTEADY.sub("", shown[0]) == UNSTEADY.sub("", real) else real
+
+    return FENCE.sub(lambda block: f"```{LABEL}\n{STEP.sub(step, block[2])}```"
+                     if block[1] == LABEL else block[0], text)
+
+
+def test_the_kept_scenario_catches_the_bug(directory):
+    done = subprocess.run([WITH_BUG, "run", "--scenario", "lost-entry"], cwd=directory, text=True,
+                          capture_output=True, check=False)
+    assert done.returncode == 1 and "leader completeness" in done.stdout, done
+
+
+def take_picture(report):
+    from report_test import Browser
+    browser = Browser()
+    try:
+        browser.open(report)
+        (TOP / "docs/report.png").write_bytes(base64.b64decode(browser.call("GET", "/screenshot")))
+    finally:
+        browser.close()
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--rewrite", action="store_true")
+    rewrites = parser.parse_args().rewrite
+    is_stale = False
+    for page in TUTORIAL, TOP / "README.md":
+        with tempfile.TemporaryDirectory() as name:
+            directory = pathlib.Path(name, "clone")
+            shown = page.read_text("utf-8")
+            real = up_to_date(shown, directory)
+            sys.stdout.writelines(difflib.unified_diff(
+                shown.splitlines(True), real.splitlines(True), page.name, "today", n=1))
+            is_stale |= real != shown
+            if page == TUTORIAL:
+                test_the_kept_scenario_catches_the_bug(directory)
+            if rewrites and real != shown:
+                if page == TUTORIAL:
+                    take_picture(directory / "lost-entry.html")
+                page.write_text(real, "utf-8")
+    if is_stale and not rewrites:
+        sys.exit("The output has changed. `./dev tutorial` writes it into the pages.")
+    print("Check that the text still fits the output." if is_stale else "The pages are up to date.")
+
+
+if __name__ == "__main__":
+    main()
