@@ -2,6 +2,7 @@
 """Writes the Debian packages tally, libtally and libtally-dev from a finished build."""
 
 import argparse
+import email.utils
 import gzip
 import hashlib
 import os
@@ -17,6 +18,7 @@ TOP = HERE.parent
 # What the installed CMake files look for.
 DEVELOPMENT_PACKAGES = ("libprotobuf-dev", "libfmt-dev", "libssl-dev", "prometheus-cpp-dev",
                         "libsimdjson-dev", "libhttp-parser-dev", "libevent-dev", "libxxhash-dev")
+MAINTAINER = "The Tally project"
 PROGRAMS = {"tallyd": "one node of a Tally cluster",
             "tallyctl": "use and administer a Tally cluster",
             "tallysim": "simulate Tally clusters in which things go wrong",
@@ -109,11 +111,18 @@ def package_version(build: pathlib.Path) -> str:
     return f"{version}+git{seconds.strip()}.{re.sub(r'[^A-Za-z0-9]', '.', commit)}"
 
 
+def changelog(version: str) -> bytes:
+    date = email.utils.formatdate((TOP / "CHANGELOG.md").stat().st_mtime, localtime=True)
+    return gzip.compress(f"tally ({version}) unstable; urgency=medium\n\n"
+                         "  * See /usr/share/doc/tally/CHANGELOG.md in the package tally.\n\n"
+                         f" -- {MAINTAINER} <>  {date}\n".encode(), mtime=0)
+
+
 def write_package(root: pathlib.Path, fields: dict[str, str], out: pathlib.Path,
                   compression: str) -> None:
     files = sorted(path for path in root.rglob("*") if path.is_file() and not path.is_symlink()
                    and path.parent != root / "DEBIAN")
-    fields = {**fields, "Priority": "optional", "Maintainer": "The Tally project",
+    fields = {**fields, "Priority": "optional", "Maintainer": MAINTAINER,
               "Architecture": run("dpkg", "--print-architecture").strip(),
               "Installed-Size": str(sum(path.stat().st_size for path in files) // 1024)}
     put(root / "DEBIAN/control", "".join(f"{key}: {fields[key]}\n" for key in fields).encode())
@@ -137,7 +146,8 @@ def main() -> None:
     for old in [*out.glob("tally_*.deb"), *out.glob("libtally*.deb")]:
         old.unlink()
     version = package_version(build)
-    shared = (build / "lib/libtally.so").readlink().name.replace(".so.", "")
+    soname = (build / "lib/libtally.so").readlink().name
+    shared = soname.replace(".so.", "")
     packages: list[tuple[str, str, str, list[str], str]] = [
         ("tally", "programs", "database", ["passwd"],
          "replicated counter service and its simulator\n"
@@ -152,14 +162,17 @@ def main() -> None:
             root = pathlib.Path(work, name)
             run("env", f"DESTDIR={root}", "cmake", "--install", build, "--prefix", "/usr",
                 "--component", component, "--strip")
-            fields = {"Package": name, "Version": version, "Section": section,
+            fields = {"Package": name, "Source": "tally", "Version": version, "Section": section,
                       "Depends": ", ".join(library_dependencies(root) + depends),
                       "Description": description}
+            put(root / f"usr/share/doc/{name}/changelog.gz", changelog(version))
             if component == "programs":
                 fields["Recommends"] = "python3, openssl"  # for tallycerts
                 add_files_of_programs(root, version)
             elif component == "shared":
                 put(root / "DEBIAN/triggers", b"activate-noawait ldconfig\n")
+                put(root / "DEBIAN/shlibs",
+                    f"{soname.replace('.so.', ' ')} {name} (>= {version})\n".encode())
             else:
                 shutil.copytree(TOP / "examples", root / "usr/share/doc/tally/examples",
                                 ignore=shutil.ignore_patterns("build", "__pycache__"))

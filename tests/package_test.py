@@ -108,6 +108,18 @@ class Packages(unittest.TestCase):
         said = self.call("sh", "-c", f"systemd-analyze verify --man=no {unit} 2>&1")
         self.assertNotIn("tallyd.service", said)
 
+    @unittest.skipUnless(shutil.which("lintian"), "`./dev check --full` installs lintian")
+    def test_lintian_misses_only_a_licence_and_a_maintainer(self):
+        # Only this test leaves the packages uncompressed.
+        self.call("lintian", "--no-cfg", "--fail-on", "error,warning", "--suppress-tags",
+                  "no-copyright-file,malformed-contact,uses-no-compression-for-control-tarball,"
+                  "uses-no-compression-for-data-tarball", *self.packages)
+
+    def test_the_release_has_a_number_and_the_library_its_first_name(self):
+        number = re.search(r"Tally (\S+),", self.call("tallyd", "--version"))[1]
+        self.assertIn(f"| {number} | this one |", (TOP / "CHANGELOG.md").read_text())
+        self.assertTrue(list(self.root.glob("usr/lib/**/libtally.so.0.1")))
+
     def manual(self, program):
         text = self.call("zcat", self.root / f"usr/share/man/man1/{program}.1.gz")
         return text.replace("\\&", "").replace("\\-", "-")
