@@ -73,7 +73,7 @@ SHRINK_FIELDS = {
 }
 CHECK_FIELDS = {
     "verdict": TEXT, "ops": NUMBER, "unknown_used": NUMBER, "unknown_unspent": NUMBER,
-    "reason": (TEXT, OR_NULL),
+    "reason": (TEXT, OR_NULL), "bad_keys": list, "assumed": dict,
 }
 
 ADD = ('{"client":1,"seq":1,"op":"add","counter":"a","delta":5,"invoke":10,"return":20,'
