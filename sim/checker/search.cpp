@@ -47,7 +47,10 @@ namespace {
 
 // The search explores several orders of the operations at the same time. If every increment got an
 // answer, few orders are possible, so it starts with only this many.
-constexpr size_t kWidthMinAllAnswered = 2;
+constexpr size_t kWidthMinAllAnswered = 8;
+// If every increment got an answer, a wrong choice shows by the time that the operations then in
+// progress have returned. So the search goes back to the oldest, and this many layers for each.
+constexpr size_t kReachPerOperation = 2;
 // To stay fast, the checker first follows only the most promising orders of the operations, at most
 // this many. If they all fail, it tries every order.
 constexpr size_t kWidthMax = size_t{1} << 14;
@@ -192,7 +195,8 @@ class Search {
     size_t attempt_count = 0;
     bool is_exhaustive = !space_.has_unanswered();
     for (;;) {
-      const size_t width = std::min(kWidthMax, width_min_ << (2 * attempt_count));
+      const size_t doublings = space_.has_unanswered() ? 2 * attempt_count : attempt_count;
+      const size_t width = std::min(kWidthMax, width_min_ << doublings);
       space_.set_variant_count_max(size_t{1} << attempt_count);
       if (depth >= last_snapshot_depth() + snapshot_distance_) {
         if (is_exhaustive && layer_.states.size() == 1) {
@@ -222,9 +226,19 @@ class Search {
       // Dead end. Remember how far the search got, then backtrack and try again. Each retry goes
       // back twice as far, and considers more alternatives.
       dead_end_depth = std::max(dead_end_depth, depth);
-      backtrack(backtrack_distance_min_ << attempt_count, &depth, &is_exhaustive);
+      const State& stuck = furthest();
+      space_.learn_from_dead_end(layer_, stuck);
+      size_t distance = backtrack_distance_min_ << attempt_count;
+      if (!space_.has_unanswered()) distance = std::min(distance, reach(stuck, layer_));
+      backtrack(distance, &depth, &is_exhaustive);
       ++attempt_count;
     }
+  }
+
+  // Returns a number of layers that leads back before the operations that are pending in `stuck`.
+  static size_t reach(const State& stuck, const Layer& layer) {
+    return stuck.next - layer.pending[stuck.pending_begin] +
+           kReachPerOperation * stuck.pending_count;
   }
 
   size_t last_snapshot_depth() const {

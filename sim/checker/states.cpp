@@ -4,7 +4,6 @@
 #include <xxhash.h>
 
 #include <algorithm>
-#include <numeric>
 
 #include "sim/checker/sort.h"
 
@@ -39,7 +38,7 @@ void Layer::clear() {
 }
 
 StateSpace::StateSpace(const CounterOps& ops, Budget& budget)
-    : initial_(ops.initial), budget_(budget) {
+    : initial_(ops.initial), budget_(budget), ranking_(ops.completed.size() + ops.rejected.size()) {
   load_ops(ops);
   load_classes(ops);
 }
@@ -185,7 +184,9 @@ bool StateSpace::apply_read_only_ops() {
 // REQUIRES: the caller has already removed `p` from the list of pending operations.
 void StateSpace::apply_increment(uint32_t p) {
   scratch_.value = ops_[p].post;
-  scratch_.return_time_sum += since_first_invoke(ops_[p].ret) >> return_time_shift_;
+  const uint64_t ret = since_first_invoke(ops_[p].ret);
+  const uint64_t duration = ret - since_first_invoke(ops_[p].invoke);
+  scratch_.return_time_sum += (ret - duration / 4) >> return_time_shift_;
   push_trail_op(ops_[p].index);
 }
 
@@ -531,30 +532,17 @@ void StateSpace::apply_batch_and_op(Layer& layer, size_t s, size_t i, const Batc
   add_scratch(is_increment ? next : layer, parent);
 }
 
+void StateSpace::learn_from_dead_end(const Layer& layer, const State& state) {
+  for (size_t i = 0; i < state.pending_count; ++i) {
+    const uint32_t p = layer.pending[state.pending_begin + i];
+    if (ops_[p].ret == state.earliest_return) ranking_.urge(p);
+  }
+}
+
 void StateSpace::keep_best_states(Layer& layer, size_t width) {
   if (layer.states.size() <= width) return;
-  std::vector<uint32_t>& ranking = ranking_;
-  ranking.resize(layer.states.size());
-  std::iota(ranking.begin(), ranking.end(), 0U);
-  // Move the `width` most promising states to the front. A full sort is not needed, because the
-  // rest will be dropped.
-  std::nth_element(ranking.begin(), ranking.begin() + static_cast<ptrdiff_t>(width), ranking.end(),
-                   [&](uint32_t a, uint32_t b) {
-                     const State& x = layer.states[a];
-                     const State& y = layer.states[b];
-                     // Prefer the state that has applied fewer unanswered increments. The remaining
-                     // ones may be needed to explain later changes of the counter.
-                     if (x.used_unanswered_count != y.used_unanswered_count) {
-                       return x.used_unanswered_count < y.used_unanswered_count;
-                     }
-                     return x.return_time_sum != y.return_time_sum
-                                ? x.return_time_sum < y.return_time_sum
-                                : a < b;
-                   });
-  ranking.resize(width);
-  std::sort(ranking.begin(), ranking.end());
   kept_.clear();
-  for (uint32_t s : ranking) {
+  for (uint32_t s : ranking_.choose(layer, width)) {
     State state = layer.states[s];
     if (!make_room(kept_, state.pending_count, state.candidate_count)) {
       out_of_memory_ = true;

@@ -35,6 +35,7 @@
 
 #include "sim/checker/budget.h"
 #include "sim/checker/model.h"
+#include "sim/checker/ranking.h"
 
 namespace tally::sim::checker {
 
@@ -99,7 +100,8 @@ struct State {
   // The sum of the return times of the successful increments that were applied so far, scaled down
   // so that it cannot overflow. The search prefers a low sum, which means that the oldest
   // increments were applied first. An old increment should not be put off, because many later
-  // operations have to wait for it.
+  // operations have to wait for it. Each time is moved a quarter of the way to the invocation,
+  // because a slow increment has probably taken effect long before its return.
   uint64_t return_time_sum = 0;
   // The search looks at the operations in order of start time. This is the index of the first one
   // that it has not considered yet.
@@ -193,6 +195,8 @@ class StateSpace {
   void expand_needed_unanswered(Layer& layer, size_t s, bool allow_combinations, Layer& next);
   // Keeps only the `width` most promising search states in `layer`, and drops all others.
   void keep_best_states(Layer& layer, size_t width);
+  // `state` is a dead end. From now on, prefers states in which its most urgent operation is done.
+  void learn_from_dead_end(const Layer& layer, const State& state);
 
   // Makes `to` a copy of `from`. If there is not enough memory, `to` stays unchanged, and
   // is_out_of_memory() returns true from then on.
@@ -268,6 +272,7 @@ class StateSpace {
 
   const int64_t initial_;
   Budget& budget_;
+  Ranking ranking_;
   bool out_of_memory_ = false;
   mutable uint64_t extra_work_ = 0;  // measured in words of memory that were read or copied
   // The search records every path that it tries. When the record grows beyond this many entries,
@@ -295,7 +300,6 @@ class StateSpace {
   std::vector<uint32_t> scratch_used_;
   // Temporary buffers. They are members only so that their memory is reused between calls.
   std::vector<uint32_t> best_;
-  std::vector<uint32_t> ranking_;
   Layer kept_;
   // While the search tries out a step, it appends operations to the vector trail_ops_. It may have
   // to undo that step. So it saves the vector's old size here.
