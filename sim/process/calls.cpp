@@ -164,11 +164,13 @@ std::string Buffers::gather(const Call& call) const {
   for (const Part& part : parts_) bytes += call.task.read(part.address, part.count);
   call.kernel.digest = hash_bytes(bytes, call.kernel.digest);
   call.show(bytes);
+  call.kernel.empty_call_count = 0;
   return bytes;
 }
 
 int64_t Buffers::scatter(const Call& call, std::string_view bytes) const {
   call.show(bytes);
+  call.kernel.empty_call_count = 0;
   size_t done = 0;
   for (const Part& part : parts_) {
     const std::string_view piece = bytes.substr(done, part.count);

@@ -324,6 +324,9 @@ size_t FileTree::write(const InodePtr& file, uint64_t offset, std::string_view b
     require(offset < end_max, ENOSPC);
     bytes = bytes.substr(0, end_max - offset);
   }
+  if ((written_bytes_ += bytes.size()) > uint64_t{2} << 30) {
+    throw Breakdown{"the programs of a machine have written over 2 GiB, and files are in memory"};
+  }
   file->data->write(offset, bytes);
   file->size = std::max(file->size, offset + bytes.size());
   file->modified_ns = kernel_.wall_ns();
@@ -334,6 +337,7 @@ size_t FileTree::write(const InodePtr& file, uint64_t offset, std::string_view b
 void FileTree::resize(const InodePtr& file, uint64_t size) {
   kernel_.volume.begin_change(*file);
   file->modified_ns = kernel_.wall_ns();
+  file->stored.was_emptied |= size == 0;
   if (size == file->size) return;
   require(ftruncate(file->data->get(), static_cast<off_t>(size)) == 0, EFBIG);
   file->size = size;
@@ -342,10 +346,12 @@ void FileTree::resize(const InodePtr& file, uint64_t size) {
 
 // ---- PlainFile
 
-PlainFile::PlainFile(FileTree& tree, int open_flags, const InodePtr& file)
-    : OpenFile(open_flags, file), tree_(tree) {
-  if (file->is_regular() && (flags & O_PATH) == 0) content = tree.content(*file);
+PlainFile::PlainFile(Kernel& kernel, int open_flags, const InodePtr& file)
+    : OpenFile(open_flags, file), kernel_(kernel) {
+  if (file->is_regular() && (flags & O_PATH) == 0) content = kernel.files.content(*file);
 }
+
+PlainFile::~PlainFile() { kernel_.volume.record_close(inode); }
 
 std::string PlainFile::read_at(uint64_t at, size_t count_max) const {
   require(content != nullptr, EISDIR);
@@ -354,7 +360,7 @@ std::string PlainFile::read_at(uint64_t at, size_t count_max) const {
 }
 
 size_t PlainFile::write_at(uint64_t at, std::string_view bytes) {
-  return tree_.write(inode, (flags & O_APPEND) != 0 ? inode->size : at, bytes);
+  return kernel_.files.write(inode, (flags & O_APPEND) != 0 ? inode->size : at, bytes);
 }
 
 int64_t PlainFile::read(size_t count_max, std::string& out) {

@@ -61,6 +61,7 @@ class FileTree {
   InodePtr root_;
   InodePtr data_;
   uint64_t inode_count_ = 1;
+  uint64_t written_bytes_ = 0;
   std::map<std::string, std::string> real_files_read_;  // the real path for each simulated one
   std::map<std::string, uint64_t> real_listings_read_;
 };
@@ -74,7 +75,8 @@ void for_each_page(const RealFd& file, const std::function<void(uint64_t, std::s
 // An open regular file or directory.
 class PlainFile final : public OpenFile {
  public:
-  PlainFile(FileTree& tree, int open_flags, const InodePtr& file);
+  PlainFile(Kernel& kernel, int open_flags, const InodePtr& file);
+  ~PlainFile() override;
   int64_t read(size_t count_max, std::string& out) override;
   int64_t write(std::string_view bytes) override;
   size_t readable_bytes() const override { return inode->size - std::min(offset, inode->size); }
@@ -86,7 +88,7 @@ class PlainFile final : public OpenFile {
   std::vector<std::pair<std::string, InodePtr>> listing;  // as it was when `offset` was last 0
 
  private:
-  FileTree& tree_;
+  Kernel& kernel_;
 };
 
 }  // namespace tally::sim::os

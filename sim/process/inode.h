@@ -47,6 +47,7 @@ struct Stored {
   std::map<std::string, InodePtr> durable_entries;
   std::vector<Change> unsynced;
   uint64_t last_journal_ordinal = 0;  // of the last change of a name or length
+  bool was_emptied = false;           // since it was last closed
   bool has_failed_sync = false;       // so the cache has data that the disk will never get
   // Once a program has mapped the file for writing: its content after all recorded changes.
   std::optional<SparseBytes> recorded;

@@ -181,8 +181,9 @@ struct Kernel {
   std::optional<ProgramExit> exit;
   std::shared_ptr<Queue> input;
 
-  int last_tid = 0;             // the thread that ran last
-  int64_t busy_call_count = 0;  // since all threads last waited
+  int last_tid = 0;              // the thread that ran last
+  int64_t busy_call_count = 0;   // since all threads last waited
+  int64_t empty_call_count = 0;  // since then, or since a call last moved bytes
   uint64_t calls_until_stall = 0;
   uint64_t call_count = 0;
   uint64_t random_count = 0;

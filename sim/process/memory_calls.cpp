@@ -81,7 +81,7 @@ int sys_mincore(const Call& call, Address address, size_t size, Address out) {
 int sys_memfd_create(const Call& call, Text name, int flags) {
   const InodePtr file = call.kernel.files.make(Inode::Place::kMemory, S_IFREG | 0777);
   file->name = "memfd:" + name;
-  return call.process.add(std::make_shared<PlainFile>(call.kernel.files, O_RDWR, file),
+  return call.process.add(std::make_shared<PlainFile>(call.kernel, O_RDWR, file),
                           flags & int{MFD_CLOEXEC});
 }
 

@@ -48,7 +48,8 @@ int64_t sys_openat(const Call& call, int directory, Text path, int flags, mode_t
     require((inode->mode & (writes ? S_IWUSR : S_IRUSR)) != 0, EACCES);
     if (flags & O_TRUNC) files.resize(inode, 0);
   }
-  return call.process.add(std::make_shared<PlainFile>(files, kept_flags, inode), flags & O_CLOEXEC);
+  return call.process.add(std::make_shared<PlainFile>(call.kernel, kept_flags, inode),
+                          flags & O_CLOEXEC);
 }
 
 int64_t sys_getdents64(const Call& call, int number, Address out, uint32_t room) {

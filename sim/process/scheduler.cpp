@@ -20,11 +20,12 @@ std::string thread_text(const Thread& thread) {
   return fmt::format("thread {} ({})", thread.tid, thread.name);
 }
 
-// A call takes a microsecond. It takes longer on a machine that never rests, or a program that
-// polls would need a million calls for each second.
+// A call takes a microsecond. But then a program that polls would need a million calls for each
+// second. So calls slow down on a machine that never rests, and sooner if they move no bytes.
 void charge_call(Kernel& kernel, Thread& thread) {
-  const int64_t cost_ns =
-      1000 + std::clamp<int64_t>(++kernel.busy_call_count - 2000, 0, 20'000) * 10;
+  const int64_t excess =
+      std::max(++kernel.empty_call_count - 2000, ++kernel.busy_call_count - 300'000);
+  const int64_t cost_ns = 1000 + std::clamp<int64_t>(excess, 0, 20'000) * 50;
   kernel.clock->monotonic_ns += cost_ns;
   thread.process->cpu_ns += cost_ns;
   ++kernel.call_count;
@@ -174,7 +175,7 @@ int64_t Kernel::run(int64_t until_ns) {
   while (options.disk == nullptr || !options.disk->frozen()) {
     const int64_t next_ns = find_ready_threads(*this, ready);
     if (ready.empty()) {
-      busy_call_count = 0;
+      busy_call_count = empty_call_count = 0;
       return next_ns;
     }
     if (now_ns() >= until_ns) break;

@@ -104,6 +104,11 @@ void Volume::record_resize(const InodePtr& file) {
   end_change(*file);
 }
 
+void Volume::record_close(const InodePtr& file) {
+  if (!std::exchange(file->stored.was_emptied, false) || !holds(*file) || is_harsh_) return;
+  journal_.push_back({++ordinal_, kernel_.now_ns(), {}, {}, file});
+}
+
 void Volume::record_names(std::vector<NameChange> changes, std::string text, InodePtr replacement) {
   const InodePtr directory = changes.front().directory;
   if (!holds(*directory)) return;

@@ -5,7 +5,8 @@
 //   5 seconds, or with any sync that needs the journal.
 // - Data reaches the disk within 35 seconds, or with a sync of its file. Of unsynced overwrites,
 //   each sector keeps any number. A file grows only over data that is there, by writes or pages.
-// - A rename that replaces a file is not durable before the new data is (auto_da_alloc).
+// - A rename that replaces a file is not durable before the new data is. The same holds for
+//   closing a file that was emptied (auto_da_alloc).
 // - A failed sync loses its data, which stays readable until the power fails.
 //
 // A harsh volume keeps only the order of names and the time limits.
@@ -41,6 +42,7 @@ class Volume final : private DiskContent {
   void begin_change(const Inode& inode);
   void record_write(const InodePtr& file, uint64_t offset, std::string_view bytes);
   void record_resize(const InodePtr& file);
+  void record_close(const InodePtr& file);
   // `changes` survive together. `replacement` is a file that is renamed over another one.
   void record_names(std::vector<NameChange> changes, std::string text, InodePtr replacement);
   // The file can now change without any call.

@@ -72,7 +72,8 @@ def probe_futexes():
 def probe_signals():
     me, got, info = os.getpid(), [], words(0, -1)
     signal.signal(signal.SIGUSR1, lambda number, _: got.append(number))
-    show(call("tkill", me, 10), got, call("tgkill", me, me, 99), call("rt_sigaction", 9, info, 0, 8))
+    show(call("tkill", me, 10), got, call("tgkill", me, me, 99))
+    show(call("rt_sigaction", 9, info, 0, 8))
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1, 40])
     for _ in range(2):
         show(call("rt_sigqueueinfo", me, 10, info), call("rt_tgsigqueueinfo", me, me, 40, info))

@@ -93,7 +93,8 @@ def probe_edges():
 
     inner.register(one, select.EPOLLIN | select.EPOLLET)
     outer.register(inner, select.EPOLLIN)
-    show(attempt(inner.register, one), attempt(inner.register, outer), attempt(outer.modify, one, 1))
+    show(attempt(inner.register, one), attempt(inner.register, outer))
+    show(attempt(outer.modify, one, 1))
     for _ in range(2):
         show(news(outer), one.send(b"x"), news(outer, -1), news(inner), news(inner))
     for how in (0, select.EPOLLONESHOT, select.EPOLLET | select.EPOLLOUT, 0):
@@ -107,7 +108,8 @@ def probe_waiting():
     counter, epoll = os.eventfd(2, os.EFD_NONBLOCK), select.epoll.fromfd(call("epoll_create", 1))
     epoll.register(counter, select.EPOLLIN | select.EPOLLET)
     show(epoll.poll(0), os.eventfd_write(counter, 3), epoll.poll(0), os.eventfd_read(counter))
-    show(attempt(os.read, counter, 8), call("epoll_pwait2", epoll.fileno(), words(), 1, words(0, 9)))
+    show(attempt(os.read, counter, 8))
+    show(call("epoll_pwait2", epoll.fileno(), words(), 1, words(0, 9)))
     reader, writer = os.pipe()
     bits, left = words(1 << reader), words(0, 1000)
     show(call("select", 64, bits, 0, 0, left), bits[0], left[1], events(reader), events(writer))

@@ -209,7 +209,8 @@ class PowerLoss(unittest.TestCase):
 
     def test_what_must_survive(self):
         for more, order in (("sync f", "lose power"), ("sleep 40", "lose power"), (":", "kill")):
-            self.assertEqual(self.outcomes(f"printf a >> f; {more}", order=order, boots=8), {"olda"})
+            found = self.outcomes(f"printf a >> f; {more}", order=order, boots=8)
+            self.assertEqual(found, {"olda"})
 
     def test_overwrites_tear_at_sectors(self):
         found = self.outcomes(f"printf {'a' * 1024} > f; sync; printf {'b' * 1024} 1<> f")
@@ -230,9 +231,10 @@ class PowerLoss(unittest.TestCase):
 
     def test_truncating_can_leave_nothing(self):
         self.assertEqual(self.outcomes("printf x > f"), {"old", "", "x"})
+        self.assertEqual(self.outcomes("printf x > f; sleep 7", boots=8), {"x"})
 
     def test_mapped_writes_need_a_sync(self):
-        steps = "python3 -S -c \"import mmap, os; m = mmap.mmap(os.open('f', 2), 0); m[0] = 79; {}\""
+        steps = "python3 -Sc \"import mmap, os; m = mmap.mmap(os.open('f', 2), 0); m[0] = 79; {}\""
         self.assertIn("old", self.outcomes(steps.format(""), boots=6))
         self.assertEqual(self.outcomes(steps.format("m.flush()"), boots=6), {"Old"})
 
