@@ -97,7 +97,7 @@ set(cold_paths
 # These files join no unit. Add a file if one of its private names collides with a name in a header.
 set(lone_files
   core/raft/election.cpp sim/world/world.cpp  # tests link patched copies
-  sim/checker/order_search.cpp
+  sim/checker/order_search.cpp tests/checker/handmade_test.cpp
 )
 
 find_program(CCACHE ccache)

@@ -19,6 +19,8 @@
 namespace tally::sim {
 namespace {
 
+using Verdict = CheckResult::Verdict;
+
 using testing::HasSubstr;
 
 // Returns "ok", the reason of another verdict, or the reader's error.
@@ -148,7 +150,6 @@ TEST(Jepsen, ALineOfALogWithAWrongTypeIsNotSkipped) {
 }
 
 TEST(Jepsen, OneCallJudgesAText) {
-  using Verdict = CheckResult::Verdict;
   const std::string stale = "hello\n" + did("write", "1") + saw("2");
   EXPECT_THAT(check_history_text(stale, "register").result.reason, HasSubstr("2, lines 4 to 5"));
   EXPECT_THAT(check_history_text(stale, "set").error, HasSubstr("history:2: a set has"));
