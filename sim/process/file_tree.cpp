@@ -355,6 +355,7 @@ PlainFile::~PlainFile() { kernel_.volume.record_close(inode); }
 
 std::string PlainFile::read_at(uint64_t at, size_t count_max) const {
   require(content != nullptr, EISDIR);
+  if (flags & O_DIRECT) kernel_.volume.drop_clean_pages(inode);
   if (!inode->text) count_max = std::min(count_max, inode->size - std::min(at, inode->size));
   return content->read(at, count_max);
 }

@@ -180,8 +180,14 @@ void add_io_calls(CallTable& table) {
   table.add("fdatasync",
             [](const Call& call, int number) { return sync_file(call, number, true); });
   table.add("sync syncfs", [](const Call& call) { return call.wait_for_sync(nullptr, false); });
+  table.add("fadvise64", [](const Call& call, int number, int64_t, int64_t, int advice) {
+    const InodePtr& file = call.file(number)->inode;
+    require(file != nullptr, ESPIPE);
+    if (advice == POSIX_FADV_DONTNEED) call.kernel.volume.drop_clean_pages(file);
+    return 0;
+  });
   // sync_file_range() promises nothing about a power loss.
-  table.add("sync_file_range fadvise64 readahead",
+  table.add("sync_file_range readahead",
             [](const Call& call, int number) { return call.file(number)->inode ? 0 : -ESPIPE; });
 }
 

@@ -21,6 +21,12 @@ void make_durable(Stored& file, uint64_t last_ordinal) {
   file.unsynced.erase(file.unsynced.begin(), change);
 }
 
+void fill_cache(const Inode& file, const SparseBytes& content) {
+  must(ftruncate(file.data->get(), 0), "empty a file");
+  for (const auto& [at, page] : content.pages) file.data->write(at, page);
+  must(ftruncate(file.data->get(), static_cast<off_t>(file.size)), "resize a file");
+}
+
 // Calls `use(offset, piece)` for the parts of `bytes` between multiples of `unit`.
 template <class Use>
 void for_each_piece(uint64_t offset, std::string_view bytes, uint64_t unit, Use use) {
@@ -92,7 +98,14 @@ void Volume::add_change(const InodePtr& file, uint64_t offset, std::string_view 
 
 void Volume::record_write(const InodePtr& file, uint64_t offset, std::string_view bytes) {
   if (!holds(*file)) return;
-  add_change(file, offset, bytes, false);
+  if (file->stored.has_failed_sync) {
+    // Linux writes whole pages, and so makes up for what was lost in them.
+    const uint64_t begin = offset - offset % kPageBytes;
+    const uint64_t end = offset + bytes.size();
+    add_change(file, begin, file->data->read(begin, end + -end % kPageBytes - begin), false);
+  } else {
+    add_change(file, offset, bytes, false);
+  }
   end_change(*file);
 }
 
@@ -201,6 +214,15 @@ void Volume::on_synced(DiskStatus status) {
   }
 }
 
+void Volume::drop_clean_pages(const InodePtr& file) {
+  if (!file->stored.has_failed_sync || !file->is_regular()) return;
+  find_mapped_writes(file);
+  Stored copy = file->stored;
+  make_durable(copy, ordinal_);
+  fill_cache(*file, copy.durable);
+  if (copy.recorded) file->stored.recorded = copy.durable;
+}
+
 void Volume::forget_syncs() {
   syncs_.clear();
   if (disk_) disk_->detach_client();
@@ -295,9 +317,7 @@ void Volume::lose_power(DiskLosses& losses) {
     if (!std::exchange(stored.has_failed_sync, false) && stored.unsynced.empty()) continue;
     lose_changes(*file, loses_all, losses);
     file->size = stored.durable.size;
-    must(ftruncate(file->data->get(), 0), "empty a file");
-    for (const auto& [at, page] : stored.durable.pages) file->data->write(at, page);
-    must(ftruncate(file->data->get(), static_cast<off_t>(file->size)), "resize a file");
+    fill_cache(*file, stored.durable);
   }
   committed_ordinal_ = ordinal_;
   kernel_.shared_segments.clear();

@@ -7,7 +7,7 @@
 //   each sector keeps any number. A file grows only over data that is there, by writes or pages.
 // - A rename that replaces a file is not durable before the new data is. The same holds for
 //   closing a file that was emptied (auto_da_alloc).
-// - A failed sync loses its data, which stays readable until the power fails.
+// - A failed sync loses its data, which stays readable until the cache drops it.
 //
 // A harsh volume keeps only the order of names and the time limits.
 #pragma once
@@ -49,6 +49,8 @@ class Volume final : private DiskContent {
   void watch_mapping(const InodePtr& file);
   // A null `inode` stands for all files.
   SyncResult begin_sync(const InodePtr& inode, bool is_data_only);
+  // Forgets what only the cache has, because its sync has failed.
+  void drop_clean_pages(const InodePtr& file);
   uint64_t free_bytes(const Inode& inode) const;
 
   // Makes old changes durable, as Linux does unasked.

@@ -241,6 +241,10 @@ class PowerLoss(unittest.TestCase):
     def test_a_failed_sync_is_not_made_up_for(self):
         steps = "printf new 1<> f; echo '!fail sync'; sleep 1; sync f || { sync f && cat f; echo; }"
         self.assertEqual(self.outcomes(steps, boots=1), {"new", "old"})
+        dropped = f"{steps}; dd if=f iflag=nocache count=0"
+        self.assertEqual(self.outcomes(dropped, order="kill", boots=1), {"new", "old"})
+        rewritten = f"{steps}; printf x >> f; sync f"
+        self.assertEqual(self.outcomes(rewritten, boots=1), {"new", "newx"})
 
     def test_a_full_disk_takes_what_fits(self):
         result = python("""
