@@ -112,7 +112,8 @@ class Packages(unittest.TestCase):
     def test_lintian_misses_only_a_licence_and_a_maintainer(self):
         # Only this test leaves the packages uncompressed.
         self.call("lintian", "--no-cfg", "--fail-on", "error,warning", "--suppress-tags",
-                  "no-copyright-file,malformed-contact,uses-no-compression-for-control-tarball,"
+                  "no-copyright-file,malformed-contact,bogus-mail-host-in-debian-changelog,"
+                  "uses-no-compression-for-control-tarball,"
                   "uses-no-compression-for-data-tarball", *self.packages)
 
     def test_the_release_has_a_number_and_the_library_its_first_name(self):
