@@ -71,6 +71,11 @@ def write_data(cluster, part, flags, facts):
         command = f"TALLY.INCRBY {part}-key 4 ONCE order-1 FOR 30d"
         facts["keys"][command] = cluster.redis(command)
         names.append(f"{part}-key")
+    if "--expire" in flags["tallyctl inc"]:
+        name = f"{part}-lifetime"
+        ctl("inc", name, "9", "--expire", "20d")
+        facts.setdefault("lifetimes", {})[name] = int(cluster.redis(f"TTL {name}"))
+        names.append(name)
     if "--groups" in flags["tallyd"]:
         ctl("--group", "metadata", "put", "hosts", part, "env=prod", f"in={part}")
         facts["records"] = ctl("--group", "metadata", "select", "hosts")
@@ -108,6 +113,10 @@ def record_cluster(programs, folder, flags):
         write_data(cluster, "late", flags, facts)
         for command, reply in facts["sessions"].items():
             expect(cluster.redis(command) == reply, f"{command} has counted twice")
+        if identity := cluster.identity():
+            facts["identity"] = identity
+        if "tallyctl backup" in flags:
+            cluster.ctl(*PATIENT, "backup", str(folder / "tally.backup"))
         for node in cluster.members:
             cluster.kill(node)
         facts["members"] = cluster.members

@@ -85,6 +85,10 @@ class RecordedCluster(Cluster):
             line = replies.readline().strip()
             return replies.readline().strip() if re.match(r"\$\d", line) else line.lstrip(":")
 
+    def identity(self):
+        """Returns the identity that the first member names, if its release knows identities."""
+        return self.status()[0].get("identity")
+
     def metric_names(self):
         """Returns the series that the running nodes export, without the values of those labels that
         are numbers. Notes are left out too, because they appear only when they have happened.

@@ -46,6 +46,10 @@ def check_data(cluster, facts):
     for name, value in facts["counters"].items():
         found = int(cluster.ctl(*PATIENT, "get", name).stdout)
         expect(found == value, f"{name} is {found}, and was {value}")
+    for name, seconds in facts.get("lifetimes", {}).items():
+        # Time does not count while the whole cluster is down.
+        left = int(cluster.redis(f"TTL {name}"))
+        expect(seconds - 3600 < left <= seconds, f"{name} has {left} s left, and had {seconds}")
     if "records" in facts:
         found = cluster.ctl(*PATIENT, "--group", "metadata", "select", "hosts").stdout.strip()
         expect(found == facts["records"], f"the records are {found}")
@@ -71,6 +75,23 @@ def test_data_directories_and_configurations_open_whole():
                 cluster.kill(node)
                 cluster.start(node)
             check_data(cluster, facts)
+            if "identity" in facts:
+                expect(cluster.identity() == facts["identity"], "the identity has changed")
+
+
+def test_backups_are_restored_whole():
+    for release in releases():
+        facts = facts_of(release)
+        if "tallyctl backup" not in facts["flags"]:
+            continue
+        with RecordedCluster(BINARIES, facts["members"]) as cluster:
+            for node in cluster.members:
+                shutil.copy(release / f"node{node}.conf", cluster.home)
+                cluster.start(node, "--bootstrap", "--peers", cluster.peers(), "--restore",
+                              str(release / "tally.backup"))
+            check_data(cluster, facts)
+            expect(wait_for(cluster.identity, "an identity") != facts["identity"],
+                   "a restored cluster has the old identity")
 
 
 def test_an_old_tallyctl_is_accepted_or_told_why_not():

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Updates a real cluster from the last release to today's programs, one node at a time and under
+"""Updates a real cluster from an earlier release to today's programs, one node at a time and under
 load. `./dev check --full` builds that release, and runs this script.
 
 TALLY_BIN_DIR names the folder with today's programs, and TALLY_OLD_BIN_DIR that of the release.
@@ -19,6 +19,8 @@ OLD = pathlib.Path(os.environ["TALLY_OLD_BIN_DIR"]).resolve()
 FLAGS = ("--groups", "counter=counters,metadata=records", "--segment-bytes", "1048576",
          "--kept-log-bytes", "0", "--snapshot-log-bytes", "20000")
 RAISED = "raises the group's level"
+# A release with lifetimes knows today's feature level, and raises it without waiting for an update.
+OLD_LACKS_LEVEL = "--expire" not in run(OLD / "tallyctl", "inc", "--help").stdout
 
 
 class MixedCluster(Cluster):
@@ -130,7 +132,8 @@ def test_nodes_are_updated_one_at_a_time_and_can_go_back():
             cluster.lead(node)
             load.wait()
         for node in cluster.ids:
-            expect(not cluster.level_was_raised(), "the level was raised before all had it")
+            expect(not (OLD_LACKS_LEVEL and cluster.level_was_raised()),
+                   "the level was raised before all had it")
             cluster.switch(node, NEW)
             load.wait()
         wait_for(cluster.level_was_raised, "the group raises its feature level")
@@ -156,7 +159,8 @@ def test_an_old_follower_gets_a_snapshot_from_a_new_leader():
         cluster.switch(3, OLD, kills=True)
         cluster.lead(3)
         load.wait()
-        expect(not cluster.level_was_raised(), "the level was raised although node 3 lacks it")
+        expect(not (OLD_LACKS_LEVEL and cluster.level_was_raised()),
+               "the level was raised although node 3 lacks it")
 
 
 def test_the_old_tallyctl_administers_todays_nodes():
