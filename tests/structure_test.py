@@ -42,7 +42,7 @@ ONLY_REPORTS = ("net/server/metrics.cpp",)
 WITHOUT_CIRCLES = ("core", "storage", "net", "sim", "lib")
 # The subfolders of sim/, from the lowest layer to the highest.
 SIM_LAYERS = ("page", "checker", "plan", "world", "workload", "foreign", "tally", "replay",
-              "server")
+              "server", "programs")
 # The simulated world must work for any system, so it may not include these files.
 NOT_IN_THE_WORLD = ("core/node/", "core/raft/raft.h", "sim/checker/")
 GENERATED_HEADERS = {"tally_commit.h"}

@@ -1,0 +1,121 @@
+#include "sim/programs/client_models.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <charconv>
+#include <iterator>
+#include <sstream>
+#include <vector>
+
+#include "core/counter/operations.h"
+#include "core/draw.h"
+#include "sim/workload/call_workload.h"
+#include "sim/workload/counters.h"
+
+namespace tally::sim {
+namespace {
+
+// Values that do not repeat show stale reads best, but a cas must guess the old one. So one write
+// in three has a small value.
+std::vector<std::string> draw_arguments(const std::string& function, uint64_t random) {
+  const auto small = [&](uint64_t aspect) { return std::to_string(draw(random, aspect) % 3); };
+  const std::string rare = std::to_string(100'000 + draw(random, 3) % 900'000);
+  if (function == "cas") return {small(1), small(2)};
+  if (function == "write") return {draw(random, 4) % 3 == 0 ? small(1) : rare};
+  if (function == "put" || function == "append") return {"v" + rare};
+  if (function == "add" || function == "enqueue") return {rare};
+  return {};
+}
+
+std::optional<int64_t> whole_number_in(const std::string& text) {
+  int64_t value = 0;
+  const char* end = text.data() + text.size();
+  const auto [stop, code] = std::from_chars(text.data(), end, value);
+  return code == std::errc() && stop == end ? std::optional(value) : std::nullopt;
+}
+
+}  // namespace
+
+std::span<const ClientModel> client_models() {
+  static const ClientModel kModels[] = {
+      {"counter", "get", {"add"}, nullptr},
+      {"register", "read", {"write", "cas"}, &register_model()},
+      {"kv", "get", {"put", "append"}, &kv_model()},
+      {"set", "read", {"add"}, &set_model()},
+      {"queue", "dequeue", {"enqueue"}, &queue_model(), true},
+      {"mutex", "acquire", {"release"}, &mutex_model(), true},
+  };
+  return kModels;
+}
+
+Requests requests_for(const ClientModel& model, const std::set<std::string>& operations) {
+  if (model.sequential == nullptr) return counter_requests();
+  std::vector<std::string> lots;
+  for (const std::string& function : operations) {
+    if (function == model.reader && !model.reader_changes_state) continue;
+    // A put hides lost appends, and most cas change nothing.
+    lots.insert(lots.end(), function == "put" || function == "cas" ? 1 : 3, function);
+  }
+  ModelWorkload workload{.model = model.sequential};
+  workload.command = [lots](uint64_t random) {
+    const std::string& function = lots[scale(random, lots.size())];
+    return Call{.function = function, .arguments = draw_arguments(function, random)};
+  };
+  if (!model.reader_changes_state) {
+    workload.query = [&model](uint64_t /*random*/) { return Call{.function = model.reader}; };
+  }
+  return model_requests(workload);
+}
+
+Call call_for(const ClientOperation& operation) {
+  if (!operation.has_counter()) return decode_call(operation.request()).value_or(Call());
+  if (operation.get()) return {.key = operation.counter(), .function = "get"};
+  return {.key = operation.counter(),
+          .function = "add",
+          .arguments = {std::to_string(operation.add())}};
+}
+
+ClientOperation final_read_of(const ClientModel& model, const std::string& key) {
+  ClientOperation operation;
+  operation.set_get(!model.reader_changes_state);
+  if (model.sequential == nullptr) {
+    operation.set_counter(key);
+  } else {
+    operation.set_request(encode_call({.key = key, .function = model.reader}));
+  }
+  return operation;
+}
+
+bool has_more_to_read(const ClientOperation& operation, const std::string& reply) {
+  return call_for(operation).function == "dequeue" && reply != kCallReplyMark + std::string("nil");
+}
+
+std::optional<std::string> expected_instead(const ClientOperation& operation,
+                                            const std::string& answer) {
+  const std::string function = call_for(operation).function;
+  if (operation.has_counter()) {
+    if (!whole_number_in(answer)) return "the value of the counter";
+  } else if (function == "cas" || function == "acquire" || function == "release") {
+    if (answer != "true" && answer != "false") return "'true' or 'false'";
+  } else if (function != "read" && function != "get" && function != "dequeue" && answer != "ok") {
+    return "'ok'";
+  }
+  return std::nullopt;
+}
+
+std::string reply_for(const ClientModel& model, const ClientOperation& operation,
+                      const std::string& answer) {
+  if (operation.has_counter()) {
+    std::string reply;
+    append_answer({.value = whole_number_in(answer).value_or(0)}, reply);
+    return reply;
+  }
+  if (model.sequential != &set_model()) return kCallReplyMark + answer;
+  std::istringstream text(answer);
+  const std::multiset<std::string> words{std::istream_iterator<std::string>(text), {}};
+  return fmt::format("{}{}", kCallReplyMark, fmt::join(words, " "));
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,83 @@
+#include "sim/programs/command_text.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+namespace tally::sim {
+namespace {
+
+bool is_among(char c, std::string_view all) { return all.find(c) != std::string_view::npos; }
+
+// Returns "name" if `text` begins with "{name}", and otherwise "".
+std::string placeholder_at(std::string_view text) {
+  if (text.size() < 3 || text[0] != '{' || text[1] < 'a' || text[1] > 'z') return {};
+  const size_t end = text.find_first_not_of("abcdefghijklmnopqrstuvwxyz_0123456789", 1);
+  if (end == std::string_view::npos || text[end] != '}') return {};
+  return std::string(text.substr(1, end - 1));
+}
+
+std::string unknown_placeholder_text(const std::string& name, const Placeholders& values) {
+  if (name == "peers") return "{peers} needs a field such as peer: \"{id}={ip}:7000\" in `nodes`";
+  std::string known;
+  for (const auto& [each, value] : values) known += " {" + each + "}";
+  return fmt::format("{0} is no placeholder. These exist:{1}. For the text itself, write {{{0}}}",
+                     "{" + name + "}", known);
+}
+
+}  // namespace
+
+CommandWords split_command(std::string_view command) {
+  CommandWords split;
+  char quote = 0;
+  bool is_in_word = false;
+  for (size_t at = 0; at < command.size(); ++at) {
+    const char c = command[at];
+    if (quote == 0 && is_among(c, " \t\r\n")) {
+      is_in_word = false;
+      continue;
+    }
+    if (!std::exchange(is_in_word, true)) split.words.emplace_back();
+    if (c == '\\' && quote != '\'') {
+      if (++at == command.size()) return {.error = "the command ends with a backslash"};
+      if (quote != 0 && !is_among(command[at], "\"\\$`")) split.words.back() += c;
+      split.words.back() += command[at];
+    } else if (quote == 0 && is_among(c, "'\"")) {
+      quote = c;
+    } else if (quote != 0 && c == quote) {
+      quote = 0;
+    } else if (quote == 0 && is_among(c, "|&;<>`$")) {
+      return {.error = fmt::format(
+                  "no shell runs the command: put '{}' in quotes, or write sh -c '...'", c)};
+    } else {
+      split.words.back() += c;
+    }
+  }
+  if (quote != 0) return {.error = fmt::format("the quote {} is not closed", quote)};
+  return split;
+}
+
+CleanText fill_placeholders(std::string_view text, const Placeholders& values) {
+  std::string filled;
+  while (!text.empty()) {
+    const std::string name = placeholder_at(text);
+    const std::string inner = is_among(text[0], "{$") ? placeholder_at(text.substr(1)) : "";
+    size_t taken = 1;
+    if (!name.empty()) {
+      const auto found = values.find(name);
+      if (found == values.end()) return {{}, unknown_placeholder_text(name, values)};
+      filled += found->second;
+      taken = name.size() + 2;
+    } else if (!inner.empty() && text.starts_with("{{" + inner + "}}")) {
+      filled += "{" + inner + "}";
+      taken = inner.size() + 4;
+    } else {
+      if (!inner.empty() && text[0] == '$') taken = 2;
+      filled += text.substr(0, taken);
+    }
+    text.remove_prefix(taken);
+  }
+  return {filled, {}};
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,28 @@
+// The syntax of commands in a cluster file: quotes as in a shell, and placeholders such as {ip}.
+#pragma once
+
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/user_text.h"
+
+namespace tally::sim {
+
+struct CommandWords {
+  std::vector<std::string> words = {};
+  std::string error = {};
+};
+
+// Splits at spaces, except within '...' and "..." or after a backslash. What only a shell could do,
+// such as a pipe, is an error.
+CommandWords split_command(std::string_view command);
+
+using Placeholders = std::map<std::string, std::string>;
+
+// Replaces each {name} by its value, and {{name}} by {name}. An unknown name is an error. Other
+// braces stay, such as those of JSON or of ${NAME}.
+CleanText fill_placeholders(std::string_view text, const Placeholders& values);
+
+}  // namespace tally::sim

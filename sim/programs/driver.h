@@ -1,0 +1,41 @@
+// A Driver carries the requests of one client to the nodes, one at a time.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "sim/checker/calls.h"
+#include "sim/programs/programs.h"
+
+namespace tally::sim {
+
+class Driver {
+ public:
+  struct Answer {
+    Call::Status status = Call::Status::kOk;
+    std::string text = {};  // the answer, or why there is none
+  };
+  struct Step {
+    std::optional<Answer> answer = {};
+    VirtualTime next = VirtualTime::max();  // when step() is due, unless a socket is ready earlier
+  };
+
+  virtual ~Driver() = default;
+
+  // The earliest time for send().
+  virtual VirtualTime ready_at() const { return {}; }
+  // REQUIRES: the last request has got its Answer.
+  virtual void send(const Call& call) = 0;
+  virtual Step step() = 0;
+  // Ends the open request, whose time is over.
+  virtual Answer abandon() = 0;
+};
+
+// Runs the user's program, which reads a line for each request and prints a line for each answer.
+std::unique_ptr<Driver> make_line_driver(Programs& programs, uint32_t client);
+// Speaks the protocol of Redis.
+std::unique_ptr<Driver> make_redis_driver(Programs& programs, uint32_t client);
+
+}  // namespace tally::sim

@@ -1,0 +1,138 @@
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "core/text.h"
+#include "sim/checker/check_text.h"
+#include "sim/programs/program_clients.h"
+
+namespace tally::sim {
+namespace {
+
+class FreeClients final : public ProgramClients {
+ public:
+  FreeClients(Programs& programs, SimClients& clients)
+      : programs_(programs), clients_(clients), all_(clients.client_count() - 1) {
+    for (uint32_t client = 0; client < all_.size(); ++client) {
+      all_[client].program =
+          std::make_unique<Program>(programs, programs.node_count() + client, nullptr,
+                                    [this](int descriptor, std::string_view line) {
+                                      if (descriptor == 1 && programs_.setup.model != nullptr)
+                                        record(line);
+                                      return true;
+                                    });
+      programs.env.queue.push(VirtualTime(programs.setup.starts_within), EventKind::kClientWake,
+                              client);
+    }
+  }
+
+  Kind kind() const override { return Kind::kFree; }
+  void begin(uint32_t /*client*/, uint64_t /*lane*/, const OperationId& /*id*/,
+             const ClientOperation& /*operation*/) override {}
+
+  void probe() override {
+    const VirtualTime from = std::max(programs_.now(), VirtualTime(programs_.setup.starts_within));
+    ended_by_ = from + programs_.setup.recovers_within;
+    for (uint32_t client = 0; client < all_.size(); ++client) {
+      programs_.env.queue.push(from, EventKind::kClientWake, client);
+      programs_.env.queue.push(*ended_by_, EventKind::kClientWake, client);
+    }
+    if (ended_count_ == all_.size()) clients_.end_probe(0);
+  }
+
+  void wake(uint32_t client) override {
+    Free& one = all_[client];
+    Machine& machine = one.program->machine();
+    if (!std::exchange(one.has_started, true)) one.program->start();
+    if (!machine.is_running()) return;
+    if (ended_by_ && std::exchange(one.has_input, false)) machine.close_input();
+    one.alarm.set(programs_.env.queue, client, run_client(*one.program, programs_.now()));
+    if (!machine.is_running()) return on_exit(client);
+    if (!ended_by_ || programs_.now() < *ended_by_) return;
+    programs_.oracles.violate(
+        "liveness", "a client does not finish",
+        fmt::format("client {} still runs {} ms (recovers_within_ms) after the end of the faults "
+                    "and of its input{}",
+                    client, programs_.setup.recovers_within / ms(1), one.program->last_words()));
+  }
+
+  void finish() override {}
+
+  void judge(RunResult& result) override {
+    if (programs_.oracles.violation() || programs_.oracles.limit()) return;
+    if (programs_.setup.model != nullptr) judge_history(result);
+    if (result.verdict != RunResult::Verdict::kOk || programs_.oracles.violation()) return;
+    if (last_exit_event_ > result.first_fault_event) return;
+    result.verdict = RunResult::Verdict::kVacuous;
+    result.reason =
+        "all clients ended before the first fault; let them work until their input ends";
+  }
+
+ private:
+  struct Free {
+    std::unique_ptr<Program> program;
+    bool has_started = false;
+    bool has_input = true;
+    ClientAlarm alarm;
+  };
+
+  void record(std::string_view line) {
+    constexpr size_t kHistoryBytesMax = 64 << 20;
+    if (history_.size() > kHistoryBytesMax) {
+      return programs_.oracles.give_up("the clients print a history of more than 64 MiB");
+    }
+    history_.append(line).push_back('\n');
+  }
+
+  void on_exit(uint32_t client) {
+    const Program& program = *all_[client].program;
+    programs_.say(programs_.node_count() + client, program.exit_text());
+    last_exit_event_ = programs_.oracles.event_number();
+    if (++ended_count_ == all_.size() && ended_by_) clients_.end_probe(0);
+    const std::optional<ProgramExit> exit = program.machine().exit();
+    if (!exit || (exit->code == 0 && exit->signal == 0)) return;
+    programs_.oracles.violate(
+        "client", "a client fails",
+        fmt::format("client {} {}{}", client, program.exit_text(), program.last_words()));
+  }
+
+  void judge_history(RunResult& result) {
+    CheckOptions options;
+    options.budget = 5'000'000;
+    const TextCheck check =
+        check_history_text(history_, programs_.setup.model->name, options, "output");
+    if (!check.error.empty()) {
+      return programs_.oracles.violate(
+          "client", "the clients print no valid history",
+          printable(check.error) + ". If the clients only fail or succeed, write model: \"none\"");
+    }
+    clients_.end_probe(check.result.op_count);
+    std::string reason = check.result.reason;
+    std::ranges::replace(reason, '\n', ' ');
+    if (check.result.verdict == CheckResult::Verdict::kViolation) {
+      programs_.oracles.violate("linearizability", "no order explains what clients saw",
+                                printable(reason));
+    } else if (check.result.verdict == CheckResult::Verdict::kUnknown) {
+      result.verdict =
+          check.has_answers ? RunResult::Verdict::kUndecided : RunResult::Verdict::kVacuous;
+      result.reason = printable(reason);
+    }
+  }
+
+  Programs& programs_;
+  SimClients& clients_;
+  std::string history_;
+  std::optional<VirtualTime> ended_by_;  // set when the faults are over
+  size_t ended_count_ = 0;
+  uint64_t last_exit_event_ = 0;
+  std::vector<Free> all_;
+};
+
+}  // namespace
+
+std::unique_ptr<ProgramClients> make_free_clients(Programs& programs, SimClients& clients) {
+  return std::make_unique<FreeClients>(programs, clients);
+}
+
+}  // namespace tally::sim

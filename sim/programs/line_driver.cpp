@@ -1,0 +1,93 @@
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "core/user_text.h"
+#include "sim/programs/driver.h"
+
+namespace tally::sim {
+namespace {
+
+// The program starts with its first request, and again after it has ended or hung.
+class LineDriver final : public Driver {
+ public:
+  LineDriver(Programs& programs, uint32_t client)
+      : programs_(programs),
+        client_(client),
+        program_(programs, programs.node_count() + client, nullptr,
+                 [this](int descriptor, std::string_view line) {
+                   if (descriptor == 1) on_output(line);
+                   return descriptor != 1;
+                 }) {}
+
+  VirtualTime ready_at() const override { return ready_at_; }
+
+  void send(const Call& call) override {
+    is_waiting_ = true;
+    if (!program_.machine().is_running() && !program_.start()) return;
+    program_.machine().write_input(encode_call(call) + "\n");
+  }
+
+  Step step() override {
+    if (!program_.machine().is_running()) return {};
+    const VirtualTime next = run_client(program_, programs_.now());
+    if (!program_.machine().is_running()) {
+      // Starts are costly, and a client may die of every request while a node is down.
+      ready_at_ = programs_.now() + programs_.setup.election_timeout / 2;
+      ++programs_.remarks[fmt::format("a client {}, and is started again", program_.exit_text())];
+      if (std::exchange(is_waiting_, false)) {
+        answer_ = {Call::Status::kUnknown,
+                   "the client " + program_.exit_text() + program_.last_words()};
+      }
+    }
+    return {std::exchange(answer_, std::nullopt), next};
+  }
+
+  Answer abandon() override {
+    is_waiting_ = false;
+    is_being_killed_ = true;
+    program_.machine().kill();
+    is_being_killed_ = false;
+    return {Call::Status::kUnknown,
+            fmt::format("the client prints no answer in time, and is killed{}{}",
+                        has_printed_ ? "" : " (does it flush its output after each line?)",
+                        program_.last_words())};
+  }
+
+ private:
+  void on_output(std::string_view line) {
+    if (is_being_killed_) return;  // half a line
+    has_printed_ = true;
+    if (!std::exchange(is_waiting_, false)) {
+      return programs_.oracles.violate(
+          "client", "a client prints something that is no answer",
+          fmt::format("client {} prints {}, although no request is open. Print one line for each "
+                      "request, and all else to stderr; or give the clients `free: true`",
+                      client_, excerpt(line)));
+    }
+    const std::string_view word = line.substr(0, line.find_first_of(" :"));
+    if (word != "failed" && word != "unknown") {
+      answer_ = {Call::Status::kOk, std::string(trimmed(line))};
+      return;
+    }
+    answer_ = {word == "failed" ? Call::Status::kFailed : Call::Status::kUnknown,
+               std::string(trimmed(line.substr(std::min(line.size(), word.size() + 1), 300)))};
+  }
+
+  Programs& programs_;
+  const uint32_t client_;
+  VirtualTime ready_at_{};
+  bool is_waiting_ = false;
+  bool is_being_killed_ = false;
+  bool has_printed_ = false;
+  std::optional<Answer> answer_;
+  Program program_;
+};
+
+}  // namespace
+
+std::unique_ptr<Driver> make_line_driver(Programs& programs, uint32_t client) {
+  return std::make_unique<LineDriver>(programs, client);
+}
+
+}  // namespace tally::sim

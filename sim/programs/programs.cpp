@@ -1,0 +1,106 @@
+#include "sim/programs/programs.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <utility>
+
+#include "core/draw.h"
+#include "core/text.h"
+#include "core/user_text.h"
+#include "sim/plan/streams.h"
+
+namespace tally::sim {
+
+std::string Programs::who(uint32_t number) const {
+  return number < node_count() ? fmt::format("n{}", number + 1)
+                               : fmt::format("client {}", number - node_count());
+}
+
+void Programs::say(uint32_t number, std::string_view text) const {
+  if (narrator != nullptr) narrator->write_line(now(), who(number), printable(text));
+}
+
+uint64_t machine_seed(uint64_t seed, uint32_t number) {
+  return draw(seed, static_cast<uint64_t>(Stream::kElection), number);
+}
+
+Program::Program(Programs& programs, uint32_t number, SimDisk* disk, LineReader reader)
+    : programs_(programs),
+      number_(number),
+      launch_(number < programs.node_count()
+                  ? programs.setup.nodes[number]
+                  : programs.setup.clients[number - programs.node_count()]),
+      reader_(std::move(reader)),
+      machine_(options(disk)) {
+  programs.all.push_back(this);
+}
+
+MachineOptions Program::options(SimDisk* disk) {
+  const HostEnv& env = programs_.env;
+  MachineOptions chosen{.seed = machine_seed(env.seed, number_),
+                        .number = number_,
+                        .tcp = env.tcp,
+                        .disk = disk,
+                        .has_harsh_disk = env.params.disk().harsh(),
+                        .processor_count = launch_.processor_count,
+                        .mounts = programs_.setup.mounts,
+                        .files = launch_.files};
+  for (uint32_t number = 0; number < env.tcp->machine_count(); ++number) {
+    chosen.host_names.push_back(machine_name(number, programs_.node_count()));
+  }
+  chosen.on_line = [this](int descriptor, std::string_view line) { on_line(descriptor, line); };
+  chosen.on_remark = [this](const std::string& text) { programs_.say(number_, text); };
+  if (programs_.tracing == Tracing::kCalls) chosen.on_call = chosen.on_remark;
+  return chosen;
+}
+
+void Program::on_line(int descriptor, std::string_view line) {
+  constexpr size_t kLineCount = 4;
+  constexpr size_t kLineBytesMax = 300;
+  if (line.ends_with('\r')) line.remove_suffix(1);
+  if (!reader_(descriptor, line) || trimmed(line).empty()) return;
+  if (last_lines_.size() == kLineCount) last_lines_.pop_front();
+  last_lines_.emplace_back(trimmed(line).substr(0, kLineBytesMax));
+  if (programs_.narrator == nullptr) return;
+  programs_.narrator->write_log(programs_.now(), programs_.who(number_), line);
+}
+
+bool Program::start() {
+  ProgramStart start = launch_.start;
+  if (!std::exchange(has_started_, true)) {
+    start.arguments.insert(start.arguments.end(), launch_.first_start.begin(),
+                           launch_.first_start.end());
+  }
+  last_lines_.clear();
+  const std::string error = machine_.start(start);
+  if (!error.empty()) programs_.oracles.give_up("a program cannot be loaded: " + error);
+  return error.empty();
+}
+
+Time Program::run(Time now) {
+  const Time next = machine_.run(now);
+  if (!machine_.breakdown().empty()) {
+    programs_.oracles.give_up(fmt::format("{}: {}", programs_.who(number_), machine_.breakdown()));
+  }
+  return next;
+}
+
+std::string Program::exit_text() const {
+  const std::optional<ProgramExit> exit = machine_.exit();
+  if (!exit) return "cannot go on in the simulator";
+  return exit->signal != 0 ? fmt::format("dies of the signal {}", exit->signal)
+                           : fmt::format("exits with the code {}", exit->code);
+}
+
+std::string Program::last_words() const {
+  if (last_lines_.empty()) return {};
+  return printable(fmt::format(". Its last lines: {}", fmt::join(last_lines_, " | ")));
+}
+
+VirtualTime run_client(Program& program, VirtualTime now) {
+  const Time next = program.run(Time(now.time_since_epoch()));
+  return next == kNever ? VirtualTime::max() : VirtualTime(next.time_since_epoch());
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,109 @@
+// Programs is what the nodes and clients of one run share: it makes their machines, passes their
+// lines to the trace, and collects what the verdict needs.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "sim/process/machine.h"
+#include "sim/programs/cluster_file.h"
+#include "sim/world/host.h"
+#include "sim/world/narrator.h"
+#include "sim/world/oracles.h"
+
+namespace tally::sim {
+
+// Programs show no log, so only their clients and their exits are judged.
+class ProgramOracles final : public Oracles {
+ public:
+  explicit ProgramOracles(size_t node_count) : node_count_(node_count) {}
+
+  LogIndex committed_index() const override { return {}; }
+  bool is_quorum(const std::vector<NodeId>& ids) const override {
+    return ids.size() == node_count_;
+  }
+  using Oracles::event_number;
+
+ private:
+  const size_t node_count_;
+};
+
+class Program;
+
+struct Programs {
+  const ClusterSetup& setup;
+  const HostEnv env;
+  const Tracing tracing;
+  ProgramOracles oracles{setup.nodes.size()};
+  Narrator* narrator = nullptr;  // null if the run is not traced
+  std::vector<const Program*> all = {};
+  std::map<std::string, uint64_t> remarks = {};
+  uint64_t election_count = 0;  // how often a line has matched `leads_when`
+
+  VirtualTime now() const { return env.queue.now(); }
+  uint32_t node_count() const { return static_cast<uint32_t>(setup.nodes.size()); }
+  // "n1" or "client 0", by the number of the machine.
+  std::string who(uint32_t number) const;
+  void say(uint32_t number, std::string_view text) const;
+};
+
+// The command of one node or client, on its machine. It must live as long as the run.
+class Program {
+ public:
+  // Gets each line of output, and returns false if it is no part of the log.
+  using LineReader = std::function<bool(int descriptor, std::string_view line)>;
+
+  // `disk` may be null.
+  Program(Programs& programs, uint32_t number, SimDisk* disk, LineReader reader);
+  Program(const Program&) = delete;
+
+  // Like the functions of Machine, but a failure ends the run as unsupported.
+  bool start();
+  Time run(Time now);
+
+  const Launch& launch() const { return launch_; }
+  Machine& machine() { return machine_; }
+  const Machine& machine() const { return machine_; }
+  // Such as "exits with the code 1".
+  std::string exit_text() const;
+  // The end of the log since start(), to be appended to a sentence.
+  std::string last_words() const;
+
+ private:
+  MachineOptions options(SimDisk* disk);
+  void on_line(int descriptor, std::string_view line);
+
+  Programs& programs_;
+  const uint32_t number_;
+  const Launch& launch_;
+  const LineReader reader_;
+  std::deque<std::string> last_lines_;
+  bool has_started_ = false;
+  Machine machine_;
+};
+
+// Returns the seed of a machine in a run with this seed.
+uint64_t machine_seed(uint64_t seed, uint32_t number);
+
+// The clocks of clients show the virtual time. Returns when the program must run again.
+VirtualTime run_client(Program& program, VirtualTime now);
+
+// Schedules the events kClientWake of one client, without flooding the queue.
+class ClientAlarm {
+ public:
+  void set(EventQueue& queue, uint32_t client, VirtualTime at) {
+    if (at == VirtualTime::max() || (next_ > queue.now() && next_ <= at)) return;
+    next_ = std::max(at, queue.now());
+    queue.push(next_, EventKind::kClientWake, client);
+  }
+
+ private:
+  VirtualTime next_{};
+};
+
+}  // namespace tally::sim

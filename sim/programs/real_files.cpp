@@ -1,0 +1,163 @@
+#include "sim/programs/real_files.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <filesystem>  // allow(os-header): real programs are the input of a run
+#include <fstream>     // allow(os-header): so is the cluster file
+#include <vector>
+
+#include "core/text.h"
+
+namespace tally::sim {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr std::string_view kClusterFolder = "/cluster";
+
+fs::file_status real_status(const fs::path& path) {
+  std::error_code ignored;
+  return fs::status(path, ignored);
+}
+
+bool is_real_program(const fs::path& path) {
+  const fs::file_status status = real_status(path);
+  return fs::is_regular_file(status) &&
+         (status.permissions() & fs::perms::owner_exec) != fs::perms::none;
+}
+
+bool lies_within(const std::string& path, std::string_view folder) {
+  return (path + "/").starts_with(std::string(folder) + "/");
+}
+
+std::vector<std::string> pieces_between(std::string_view text, std::string_view separators) {
+  std::vector<std::string> pieces;
+  for (size_t begin = 0; begin < text.size();) {
+    const size_t end = std::min(text.find_first_of(separators, begin), text.size());
+    if (end > begin) pieces.emplace_back(text.substr(begin, end - begin));
+    begin = end + 1;
+  }
+  return pieces;
+}
+
+std::vector<fs::path> real_entries(const fs::path& folder) {
+  std::vector<fs::path> entries;
+  std::error_code error;
+  for (fs::directory_iterator at(folder, error), end; !error && at != end; at.increment(error)) {
+    entries.push_back(at->path());
+  }
+  return entries;
+}
+
+// Python lists the folder of its script. If it saw the capsules that a sweep writes there, none of
+// them would replay.
+bool is_by_product(const fs::path& path) {
+  const auto is_result = [](const fs::path& file) {
+    return file.extension() == ".capsule" || file.extension() == ".txtpb" ||
+           file.extension() == ".html";
+  };
+  if (!fs::is_directory(real_status(path))) return is_result(path);
+  const std::vector<fs::path> entries = real_entries(path);
+  return path.filename() == "__pycache__" || entries.empty() ||
+         std::ranges::any_of(entries,
+                             [](const auto& one) { return one.extension() == ".capsule"; });
+}
+
+}  // namespace
+
+CleanText read_cluster_text(const std::string& path) {
+  if (fs::is_directory(real_status(path))) return {{}, "this is a folder; name the file in it"};
+  if (!fs::exists(real_status(path))) return {{}, "there is no such cluster file"};
+  return read_clean_text(std::ifstream(path, std::ios::binary), 1 << 20);
+}
+
+RealFiles::RealFiles(const std::string& path, std::string_view text) {
+  std::error_code ignored;
+  fs::path top = fs::weakly_canonical(fs::absolute(path, ignored), ignored).parent_path();
+  real_here_ = top;
+  const auto mentions = [&](const std::string& part) {
+    return text.find(part) != std::string_view::npos;
+  };
+  for (std::string up = ".."; mentions("{here}/" + up) || mentions("run: \"" + up); up += "/..") {
+    if (top == top.root_path()) break;
+    here_.insert(0, "/" + top.filename().string());
+    top = top.parent_path();
+  }
+  here_.insert(0, kClusterFolder);
+  real_top_ = top;
+  // Mount the entries of each folder on the way, so that these listings stay as they are now.
+  fs::path below;
+  for (fs::path folder = real_here_; below != top; below = folder, folder = folder.parent_path()) {
+    for (const fs::path& entry : real_entries(folder)) {
+      if (entry == below || !fs::exists(real_status(entry))) continue;
+      if (is_by_product(entry) && !mentions("/" + entry.filename().string())) continue;
+      mounts_[kClusterFolder / entry.lexically_relative(top)] = entry;
+    }
+  }
+}
+
+std::string RealFiles::real_path(const std::string& path) const {
+  return lies_within(path, kClusterFolder) ? real_top_ + path.substr(kClusterFolder.size()) : path;
+}
+
+// Each machine has temporary folders of its own, which hide the real ones.
+void RealFiles::show_if_hidden(const std::string& path) {
+  std::string normal = fs::path(path).lexically_normal();
+  if (normal.ends_with('/')) normal.pop_back();
+  const fs::file_status status = real_status(normal);
+  if (!fs::is_regular_file(status) && !fs::is_directory(status)) return;
+  for (const std::string_view hidden : {"/tmp/", "/var/tmp/", "/dev/shm/"}) {
+    if (normal.starts_with(hidden)) mounts_[normal] = normal;
+  }
+}
+
+std::string RealFiles::show(const std::string& word) {
+  std::error_code ignored;
+  const fs::path own_folder = fs::read_symlink("/proc/self/exe", ignored).parent_path();
+  std::vector<std::string> pieces = pieces_between(word, " \t\n=:,;'\"");
+  if (pieces.size() == 1 && lies_within(word, kClusterFolder) &&
+      word.find('*') == std::string::npos && !fs::exists(real_status(real_path(word)))) {
+    return fmt::format("{} does not exist. Programs can create files only in /data and /tmp",
+                       printable(real_path(word)));
+  }
+  pieces.push_back(word);
+  for (const std::string& piece : pieces) {
+    if (piece.find('/') != std::string::npos) {
+      show_if_hidden(piece);
+    } else if (is_real_program(own_folder / piece)) {
+      mounts_["/tally/bin/" + piece] = own_folder / piece;
+    }
+  }
+  return {};
+}
+
+CleanText RealFiles::find_program(const std::string& name, std::string_view search_path) {
+  if (name.find('/') != std::string::npos) {
+    const std::string path = (fs::path(here_) / name).lexically_normal();
+    const std::string real = real_path(path);
+    show_if_hidden(path);
+    if (is_real_program(real)) return {path, {}};
+    return {{},
+            fmt::format("the program {} {}", printable(real),
+                        fs::exists(real_status(real)) ? "is not executable" : "does not exist")};
+  }
+  show(name);
+  // allow(environment): it only finds the program, whose content is an input of the run
+  const char* callers_path = std::getenv("PATH");
+  const std::string all = fmt::format("{}:{}", search_path, callers_path ? callers_path : "");
+  for (const std::string& folder : pieces_between(all, ":")) {
+    const std::string path = fs::path(folder) / name;
+    if (!path.starts_with('/')) continue;
+    if (!is_real_program(mounts_.contains(path) ? mounts_[path] : real_path(path))) continue;
+    show_if_hidden(path);
+    return {path, {}};
+  }
+  std::string advice = "install it, or give its path";
+  if (name.find('=') != std::string::npos) advice = "variables belong into the field `environment`";
+  if (is_real_program(fs::path(real_here_) / name)) advice = "write {here}/" + printable(name);
+  return {{}, fmt::format("the program {} was not found; {}", excerpt(name), advice)};
+}
+
+}  // namespace tally::sim

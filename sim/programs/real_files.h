@@ -1,0 +1,45 @@
+// RealFiles gives the files that a cluster file names fixed paths in the simulation, so that a run
+// does not depend on where they lie, or on the caller's working directory.
+#pragma once
+
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "core/user_text.h"
+
+namespace tally::sim {
+
+// The PATH of all programs. Its last folder has programs that lie beside the simulator.
+inline constexpr std::string_view kProgramPath =
+    "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/tally/bin";
+
+CleanText read_cluster_text(const std::string& path);
+
+class RealFiles {
+ public:
+  // `text` is the content of the cluster file at `path`, without comments.
+  RealFiles(const std::string& path, std::string_view text);
+
+  // Where programs see the folder of the cluster file.
+  const std::string& here() const { return here_; }
+  // See MachineOptions::mounts.
+  const std::map<std::string, std::string>& mounts() const { return mounts_; }
+
+  // Returns the path of a program in the simulation. A plain name is sought in `search_path`,
+  // beside the simulator, and in the caller's PATH. A relative path begins at here().
+  CleanText find_program(const std::string& name, std::string_view search_path);
+  // Lets programs see what an argument names. Returns an error if it is a missing file of here().
+  std::string show(const std::string& word);
+
+ private:
+  std::string real_path(const std::string& path) const;
+  void show_if_hidden(const std::string& path);
+
+  std::string real_here_;
+  std::string real_top_;  // the folder that is /cluster
+  std::string here_;
+  std::map<std::string, std::string> mounts_;
+};
+
+}  // namespace tally::sim

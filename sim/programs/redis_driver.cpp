@@ -1,0 +1,144 @@
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "core/user_text.h"
+#include "sim/programs/driver.h"
+#include "sim/workload/resp_reply.h"
+
+namespace tally::sim {
+namespace {
+
+std::vector<std::string> redis_words(const ClientModel& model, const Call& call) {
+  const bool is_set = model.sequential == &set_model();
+  const std::map<std::string, std::vector<std::string>> commands = {
+      {"get", {"GET"}},
+      {"read", {is_set ? "SMEMBERS" : "GET"}},
+      {"add", {is_set ? "SADD" : "INCRBY"}},
+      {"put", {"SET"}},
+      {"write", {"SET"}},
+      {"append", {"APPEND"}},
+      {"enqueue", {"RPUSH"}},
+      {"dequeue", {"LPOP"}},
+      {"acquire", {"SETNX"}},
+      {"release", {"DEL"}},
+      {"cas",
+       {"EVAL",
+        fmt::format("if (redis.call('GET', KEYS[1]) or '{}') ~= ARGV[1] then return 0 end "
+                    "redis.call('SET', KEYS[1], ARGV[2]) return 1",
+                    model.sequential == &register_model() ? "nil" : ""),
+        "1"}}};
+  std::vector<std::string> words = commands.at(call.function);
+  words.push_back(call.key);
+  words.insert(words.end(), call.arguments.begin(), call.arguments.end());
+  if (call.function == "acquire") words.emplace_back("1");
+  return words;
+}
+
+// Returns what a client program would print for this reply.
+std::string redis_answer(const ClientModel& model, const Call& call, const RespReply& reply) {
+  if (model.sequential == nullptr) return reply.type == '_' ? "0" : reply.text;
+  if (call.function == "cas" || model.sequential == &mutex_model()) {
+    return reply.text == "1" ? "true" : reply.text == "0" ? "false" : reply.describe();
+  }
+  if (call.function != model.reader) return "ok";
+  if (reply.type == '_') return model.sequential == &kv_model() ? "" : "nil";
+  if (reply.type != '*') return reply.text;
+  std::string words;
+  for (const RespReply& item : reply.items) add_to_list(words, " ", item.text);
+  return words;
+}
+
+bool denies_execution(const RespReply& error) {
+  constexpr std::string_view kRefusals[] = {
+      "LOADING", "READONLY", "MISCONF", "MASTERDOWN", "CLUSTERDOWN",        "NOREPLICAS",
+      "NOAUTH",  "DENIED",   "OOM",     "ASK",        "ERR unknown command"};
+  return error.is_not_applied() ||
+         std::ranges::any_of(kRefusals, [&](auto word) { return error.text.starts_with(word); });
+}
+
+// It stays with one node until a request fails, and then turns to the next. It repeats nothing.
+class RedisDriver final : public Driver {
+ public:
+  RedisDriver(Programs& programs, uint32_t client)
+      : programs_(programs),
+        tcp_(*programs.env.tcp),
+        poller_(tcp_),
+        machine_(programs.node_count() + client),
+        node_(client % programs.node_count()) {}
+  ~RedisDriver() override { hang_up(); }
+
+  void send(const Call& call) override {
+    if (socket_ != TcpSocket::kNone &&
+        (tcp_.readiness(socket_) & (kTcpPeerEnded | kTcpBroken)) != 0) {
+      hang_up();
+    }
+    if (socket_ == TcpSocket::kNone) {
+      socket_ = tcp_.connect(machine_, {node_, programs_.setup.redis_port}).socket;
+      poller_.watch(socket_, kTcpReadable | kTcpWritable | kTcpPeerEnded | kTcpEdge);
+    }
+    call_ = call;
+    unsent_ = resp_command(redis_words(*programs_.setup.model, call));
+  }
+
+  Step step() override {
+    std::vector<TcpPoller::Ready> ready;
+    poller_.poll(ready);
+    if (!call_) return {};
+    if (tcp_.error(socket_) == TcpStatus::kRefused) {
+      return {fail(fmt::format("nobody listens at the port {} (redis_port of the built-in client)",
+                               programs_.setup.redis_port))};
+    }
+    if (!unsent_.empty() && (tcp_.readiness(socket_) & kTcpWritable) != 0) {
+      unsent_.erase(0, tcp_.send(socket_, unsent_).bytes);
+    }
+    TcpStatus status = TcpStatus::kOk;
+    while (status == TcpStatus::kOk) status = tcp_.receive(socket_, 1 << 20, received_).status;
+    std::string_view rest = received_;
+    const std::optional<RespReply> reply = take_reply(rest);
+    if (!reply)
+      return status == TcpStatus::kWouldBlock ? Step() : Step{fail("the connection ends")};
+    if (reply->type == '?')
+      return {fail("this is not the protocol of Redis: " + excerpt(received_))};
+    if (reply->type == '-') return {fail(reply->text.substr(0, 150), denies_execution(*reply))};
+    received_ = std::string(rest);
+    return {
+        Answer{.text = redis_answer(*programs_.setup.model, *std::exchange(call_, {}), *reply)}};
+  }
+
+  Answer abandon() override { return fail("no answer in time"); }
+
+ private:
+  Answer fail(const std::string& why, bool is_refusal = false) {
+    Answer answer{is_refusal || !unsent_.empty() ? Call::Status::kFailed : Call::Status::kUnknown,
+                  fmt::format("n{}: {}", node_ + 1, why)};
+    hang_up();
+    call_.reset();
+    node_ = (node_ + 1) % programs_.node_count();
+    return answer;
+  }
+
+  void hang_up() {
+    if (socket_ != TcpSocket::kNone) tcp_.close(std::exchange(socket_, TcpSocket::kNone));
+    received_.clear();
+  }
+
+  Programs& programs_;
+  SimTcp& tcp_;
+  TcpPoller poller_;
+  const uint32_t machine_;
+  uint32_t node_;
+  TcpSocket socket_ = TcpSocket::kNone;
+  std::optional<Call> call_;  // the open request
+  std::string unsent_;
+  std::string received_;
+};
+
+}  // namespace
+
+std::unique_ptr<Driver> make_redis_driver(Programs& programs, uint32_t client) {
+  return std::make_unique<RedisDriver>(programs, client);
+}
+
+}  // namespace tally::sim
