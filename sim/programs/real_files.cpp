@@ -54,15 +54,16 @@ std::vector<fs::path> real_entries(const fs::path& folder) {
 // Python lists the folder of its script. If it saw the capsules that a sweep writes there, none of
 // them would replay.
 bool is_by_product(const fs::path& path) {
-  const auto is_result = [](const fs::path& file) {
-    return file.extension() == ".capsule" || file.extension() == ".txtpb" ||
-           file.extension() == ".html";
+  const auto is_from_sweep = [](const fs::path& file) {
+    return file.extension() == ".capsule" ||
+           (file.extension() == ".json" && file.stem().string().starts_with("sweep"));
   };
-  if (!fs::is_directory(real_status(path))) return is_result(path);
+  if (!fs::is_directory(real_status(path))) {
+    return is_from_sweep(path) || path.extension() == ".txtpb" || path.extension() == ".html";
+  }
   const std::vector<fs::path> entries = real_entries(path);
   return path.filename() == "__pycache__" || entries.empty() ||
-         std::ranges::any_of(entries,
-                             [](const auto& one) { return one.extension() == ".capsule"; });
+         std::ranges::any_of(entries, is_from_sweep);
 }
 
 }  // namespace

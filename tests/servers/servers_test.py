@@ -1,0 +1,39 @@
+#!/usr/bin/env python3
+"""Runs a few seeds of each example in examples/servers. full.py runs many."""
+
+import os
+import unittest
+
+from simulated import EXAMPLES, ClusterTest
+
+
+class ServersTest(ClusterTest):
+    def sweep(self, name, seeds, codes=(0,)):
+        # A sweep also checks that a run without faults passes and repeats.
+        summary = self.results("sweep", "--cluster", EXAMPLES / f"{name}.txtpb", "--seeds", seeds,
+                               codes=codes)[-1]
+        self.assertEqual(summary["unsupported"], 0)
+
+    def test_a_lost_write_of_redis_is_found_shrunk_and_explained(self):
+        story = self.shrunken_loss(EXAMPLES / "redis/cluster.txtpb", "1..12", "100s")
+        self.assertEqual(story.count("fault {"), 1, story)
+        self.assertLessEqual(story.count("operation {"), 2, story)
+        self.assertIn("incr.aof", self.sim("explain", "story.txtpb", codes=(0, 1)))
+
+    def test_redis_loses_nothing_if_it_always_syncs(self):
+        self.sweep("redis/always", "1..12")
+
+    def test_etcd(self):
+        self.sweep("etcd/cluster", "1..1")
+
+    def test_pysyncobj(self):
+        self.sweep("pysyncobj/cluster", "1..1", codes=(0, 1))
+
+    @unittest.skipIf(os.environ.get("TALLY_SANITIZE"), "sanitizers need the real /proc")
+    def test_tallyd(self):
+        self.sweep("tallyd/cluster", "1..4")
+        self.sweep("tallyd/tls", "1..1")
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,26 @@
+#!/bin/bash
+# Sweeps an example of examples/servers up to its first failure, and shrinks and explains that.
+#
+# usage: servers.sh TALLYSIM CLUSTER_FILE OUT_DIRECTORY [ARGUMENT_OF_SWEEP...]
+#
+# To show a failure is the purpose, so the exit code is then 0.
+set -eu
+tallysim=$1 cluster=$2 out=$3
+shift 3
+
+show() {
+  printf '\n$ %s\n' "$*"
+  "$@"
+}
+
+[[ " $*" == *" --seeds"* ]] || set -- --seeds 1..40 "$@"
+mkdir -p "$out"
+rm -f "$out"/seed-*.capsule
+code=0
+show "$tallysim" sweep --cluster "$cluster" --stop-at-first --out "$out" "$@" || code=$?
+((code == 1)) || exit "$code"
+capsule=$(grep -ls '^verdict: "violation"' "$out"/seed-*.capsule | sort -V | head -n 1)
+[[ -n $capsule ]] || exit "$code"
+# Both commands may exit with 1 for the violation.
+show "$tallysim" shrink "$capsule" --for 2m --out "$out/story.txtpb" || (($? == 1))
+show "$tallysim" explain "$out/story.txtpb" || (($? == 1))
