@@ -93,7 +93,8 @@ include(tools/dev/units.cmake)
 set(cold_paths
   lib/cli/ lib/serve lib/simulat lib/testing net/admin/ net/server/config sim/checker/html sim/page/
   sim/plan/ sim/process/ sim/replay/ sim/server/ storage/dump storage/migration/ tools/tallyctl.cpp
-  tools/tallyctl/backup tools/tallyctl/members tools/tallyctl/numbers tools/tallyproxy)
+  tools/tallyctl/backup tools/tallyctl/members tools/tallyctl/numbers tools/tallyproxy
+  sim/programs/)
 # These files join no unit. Add a file if one of its private names collides with a name in a header.
 set(lone_files
   core/raft/election.cpp sim/world/world.cpp  # tests link patched copies
@@ -235,6 +236,7 @@ tally_library(tally_sim_server HEADERS sim SOURCES sim/server LIBRARIES tally_si
 # Unchanged servers run only on x86-64 Linux.
 if(CMAKE_SYSTEM_NAME STREQUAL Linux AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
   tally_library(tally_process HEADERS sim SOURCES sim/process LIBRARIES tally_sim)
+  tally_library(tally_programs HEADERS sim SOURCES sim/programs LIBRARIES tally_process)
 endif()
 
 function(tally_finish_program name)
@@ -264,7 +266,7 @@ function(tally_program name)
   tally_finish_program(${name} ${ARGN})
 endfunction()
 
-tally_program(tallysim tally_simulator tally_sim_server)
+tally_program(tallysim tally_simulator tally_sim_server $<TARGET_NAME_IF_EXISTS:tally_programs>)
 tally_link_hot_first(tallysim tally_sim)
 tally_program(tallyd tally_server)
 tally_program(tallyproxy tally_net tally_tools)

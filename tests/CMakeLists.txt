@@ -71,7 +71,8 @@ function(tally_patched_sim name source patch)
     DEPENDS ${CMAKE_SOURCE_DIR}/${source} ${CMAKE_CURRENT_SOURCE_DIR}/${patch}
     VERBATIM)
   add_executable(${name} $<TARGET_OBJECTS:tallysim> ${patched})
-  target_link_libraries(${name} PRIVATE tally_flags tally_simulator tally_sim_server)
+  target_link_libraries(${name} PRIVATE tally_flags tally_simulator tally_sim_server
+    $<TARGET_NAME_IF_EXISTS:tally_programs>)
   tally_use_headers(${name} sim)
   tally_compile_cold(${patched})
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})

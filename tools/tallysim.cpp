@@ -1,8 +1,13 @@
 // tallysim: the simulator for Tally clusters that replicate counters. See lib/simulate.h.
 #include "lib/simulator/program.h"
+#include "sim/programs/open_cluster.h"
 #include "sim/server/server_level.h"
 
 int main(int argc, char** argv) {
   tally::sim::enable_server_level();
+#if defined(__linux__) && defined(__x86_64__)
+  return tally::tools::simulate_tally(argc, argv, tally::sim::open_cluster);
+#else
   return tally::tools::simulate_tally(argc, argv, nullptr);
+#endif
 }
