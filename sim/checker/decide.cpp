@@ -21,6 +21,7 @@ constexpr size_t kWitnessOpsMax = 12;
 struct Window {
   std::optional<Timed> anchor;  // the operation that reveals the first state
   Problem problem;
+  SearchResult refutation = {};
 };
 
 // Returns the operations between `anchor` (or the beginning) and the time `end`.
@@ -68,6 +69,7 @@ std::optional<Window> refute_window(Machine& machine, const Problem& whole, cons
                    back < 4 ? stuck.ret : ends[std::min(2 * (back - 4), ends.size() - 1)]);
     const SearchResult result =
         search_order(machine, window.problem, {.thrift = kThrift, .patience = patience}, budget);
+    window.refutation = result;
     if (result.answer == Answer::kViolation) return window;
     if (!anchor || result.is_at_limit) break;
     if (result.answer == Answer::kUndecided) ++undecided_count;
@@ -101,14 +103,17 @@ void discard_answers(Machine& machine, Problem& problem, Budget& budget) {
   }
 }
 
-Decision to_violation(Machine& machine, Window window, const Timed& stuck, uint64_t memory_bytes) {
+Decision to_violation(Machine& machine, Window window, uint64_t memory_bytes) {
   CheckOptions limits;
   limits.budget = kShrinkSteps;
   limits.memory_bytes = memory_bytes;
   Budget budget(limits);
   discard_answers(machine, window.problem, budget);
   if (window.problem.answered.size() > kWitnessOpsMax) {
-    return {.answer = Answer::kViolation, .ops = {stuck.op}};
+    const SearchResult& refutation = window.refutation;
+    std::vector<uint32_t> ops = {refutation.stuck.op};
+    if (refutation.foreseen.op != ops.front()) ops.push_back(refutation.foreseen.op);
+    return {.answer = Answer::kViolation, .ops = std::move(ops)};
   }
   Decision decision{.answer = Answer::kViolation, .ops = {}, .is_contradiction = true};
   if (window.anchor) decision.ops.push_back(window.anchor->op);
@@ -141,9 +146,12 @@ Decision decide(Machine& machine, const Problem& problem, Budget& budget) {
       if (result.stuck.ret >= stuck.ret || result.answer == Answer::kViolation) {
         stuck = result.stuck;
         if (!machine.looks_ahead) window = refute_window(machine, problem, stuck, patience, budget);
+        if (!window && result.foreseen.op != stuck.op) {
+          window = refute_window(machine, problem, result.foreseen, patience, budget);
+        }
       }
-      if (!window && result.answer == Answer::kViolation) window = {std::nullopt, problem};
-      if (window) return to_violation(machine, std::move(*window), stuck, budget.bytes_max());
+      if (!window && result.answer == Answer::kViolation) window = {std::nullopt, problem, result};
+      if (window) return to_violation(machine, std::move(*window), budget.bytes_max());
       if (!result.is_at_limit) {
         ++i;
         continue;

@@ -158,6 +158,7 @@ class JepsenConverter {
 
   void add_mutex_call(const JepsenOp& op) {
     Call& call = add_call(op);
+    if (!op.input.is_nil()) ++ignored_value_count_;
     if (op.function == "lock") call.function = "acquire";
     if (op.function == "unlock") call.function = "release";
     if (!op.is_ok()) return;
@@ -278,6 +279,7 @@ class JepsenConverter {
         history_.meanings.push_back(fmt::format("{} {}", counted(count, noun), meaning));
     };
     state(completed_value_count_, "change", "wrote the value of the :ok, not that of the :invoke");
+    state(ignored_value_count_, "operation", "had a :value that does not name the mutex");
     state(void_cas_count_, "failed cas operation", "said nothing about the value (--failed-cas)");
     state(false_cas_count_, "failed cas operation", "found another value (--failed-cas)");
     if (kind == ModelKind::kCounter && adds_return_values_) {
@@ -307,6 +309,7 @@ class JepsenConverter {
   bool has_only_string_keys_ = true;
   bool has_nil_reads_ = false;
   uint64_t completed_value_count_ = 0;
+  uint64_t ignored_value_count_ = 0;
   uint64_t void_cas_count_ = 0;
   uint64_t false_cas_count_ = 0;
 };

@@ -38,7 +38,9 @@ bool are_columns(std::string_view process, std::string_view type, std::string_vi
   const bool has_function = function.starts_with(':') || function.starts_with('"');
   if (process == ":type") return false;
   if (is_type && has_colon) return is_number || has_function || has_tab;
-  if (is_type) return !function.empty() && (has_tab || (is_number && starts_line));
+  // Without its colon, "info" after another word than a number is the level of a logger.
+  if (is_type)
+    return starts_line && !function.empty() && (is_number || (has_tab && type != "info"));
   // A line that is laid out like an event must not be skipped because of a wrong type.
   if (!function.starts_with(':')) return false;
   return is_number ? starts_line || has_tab : has_tab && has_colon;

@@ -91,10 +91,16 @@ Ceiling::Ceiling(const Machine& machine, const Timeline& timeline)
   Height lowest = Height{1} << 100;
   returns_[size].room_min = lowest;
   for (uint32_t at = size; at-- > 0;) {
-    for (const uint32_t op : timeline.opened_at(at)) lowest = std::min(lowest, start(op));
     Return& here = returns_[at];
+    here.lowest = returns_[at + 1].lowest;
+    for (const uint32_t op : timeline.opened_at(at)) {
+      if (start(op) > lowest) continue;
+      lowest = start(op);
+      here.lowest = op;
+    }
     here.room = lowest - here.sum;
     here.room_min = std::min(here.room, returns_[at + 1].room_min);
+    here.tightest = here.room == here.room_min ? here.lowest : returns_[at + 1].tightest;
     uint32_t next = at + 1;
     while (next < size && returns_[next].room >= here.room) next = returns_[next].next_tighter;
     here.next_tighter = next;
@@ -110,16 +116,17 @@ bool Ceiling::has_passed(Machine::State state, uint32_t position) const {
   return height(state) > start(position);
 }
 
-bool Ceiling::will_pass(Machine::State state, uint32_t position,
-                        std::span<const uint32_t> done) const {
+uint32_t Ceiling::find_obstacle(Machine::State state, uint32_t position,
+                                std::span<const uint32_t> done) const {
   Height excess = height(state) - returns_[position].sum;
   auto next = done.begin();
   for (uint32_t at = position + 1; at < timeline_.size(); at = returns_[at].next_tighter) {
     for (; next != done.end() && *next < at; ++next) excess -= amount(*next);
-    if (excess <= returns_[at].room_min) return false;
-    if (excess > returns_[at].room || next == done.end()) return true;
+    if (excess <= returns_[at].room_min) break;
+    if (excess > returns_[at].room) return returns_[at].lowest;
+    if (next == done.end()) return returns_[at].tightest;
   }
-  return false;
+  return kNothing;
 }
 
 SpentSets::SpentSets(const Machine& machine, std::vector<Timed> unanswered, Budget& budget)

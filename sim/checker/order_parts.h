@@ -71,9 +71,10 @@ class Ceiling {
 
   // Returns true if `state` is beyond the one that the operation at `position` must start from.
   bool has_passed(Machine::State state, uint32_t position) const;
-  // Returns true if the adds that must precede some later operation lead from `state` beyond its
-  // answer. `done` has the positions from `position` on that have taken effect, sorted.
-  bool will_pass(Machine::State state, uint32_t position, std::span<const uint32_t> done) const;
+  // Returns a later operation if the adds that must precede it lead from `state` beyond its answer,
+  // or else kNothing. `done` has the positions from `position` on that have taken effect, sorted.
+  uint32_t find_obstacle(Machine::State state, uint32_t position,
+                         std::span<const uint32_t> done) const;
 
  private:
   using Height = __int128;  // a state or an amount, with the sign that makes it rise
@@ -82,6 +83,8 @@ class Ceiling {
     Height room = 0;      // how far the state may be above `sum` when the search gets here
     Height room_min = 0;  // from here on
     uint32_t next_tighter = 0;
+    uint32_t lowest = kNothing;    // the operation that sets `room`
+    uint32_t tightest = kNothing;  // the one that sets `room_min`
   };
 
   Height height(Machine::State state) const {

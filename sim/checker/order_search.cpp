@@ -64,6 +64,7 @@ class OrderSearch {
     return {.answer = queue_.empty() && !is_at_limit ? Answer::kViolation : Answer::kUndecided,
             .order = {},
             .stuck = timeline_.at(furthest_),
+            .foreseen = timeline_.at(std::max(furthest_, foreseen_)),
             .is_at_limit = is_at_limit};
   }
 
@@ -253,19 +254,24 @@ class OrderSearch {
     }
   }
 
-  bool is_below_ceiling() {
+  // Returns an operation whose answer the state has passed or must pass, or kNothing.
+  uint32_t find_obstacle() {
     done_.clear();
     for (const uint32_t op : timeline_.slots()) {
       if (op == kNothing) continue;
-      if (!point_.is_done(op) && ceiling_.has_passed(point_.state(), op)) return false;
+      if (!point_.is_done(op) && ceiling_.has_passed(point_.state(), op)) return op;
       if (point_.is_done(op) && !point_.traits(op).is_read) done_.push_back(op);
     }
     std::sort(done_.begin(), done_.end());
-    return !ceiling_.will_pass(point_.state(), point_.position(), done_);
+    return ceiling_.find_obstacle(point_.state(), point_.position(), done_);
   }
 
   bool is_worth_keeping() {
-    if (machine_.direction != 0 && !is_below_ceiling()) return false;
+    const uint32_t obstacle = machine_.direction == 0 ? kNothing : find_obstacle();
+    if (obstacle != kNothing) {
+      foreseen_ = std::max(foreseen_, obstacle);
+      return false;
+    }
     if (!point_.is_early()) return true;
     list_waiting();
     return machine_.is_worth_reaching(point_.state(), waiting_);
@@ -364,7 +370,8 @@ class OrderSearch {
   std::vector<uint32_t> waiting_;
   std::vector<uint32_t> done_;
   uint32_t furthest_ = 0;  // the latest return that the search has reached
-  uint64_t work_ = 0;      // small steps that the budget has not been charged for yet
+  uint32_t foreseen_ = 0;
+  uint64_t work_ = 0;  // small steps that the budget has not been charged for yet
   bool is_at_limit_ = false;
   std::optional<Node> goal_;
 };

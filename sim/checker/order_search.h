@@ -46,6 +46,8 @@ struct SearchResult {
   std::vector<uint32_t> order;  // for kOk: the operations that take effect
   // Otherwise: the first operation whose return the search could not pass.
   Timed stuck = {};
+  // The last operation whose answer has ruled out an order: `stuck`, or a later one by rule 6.
+  Timed foreseen = {};
   // For kUndecided: true if more patience would not help, because the search has reached a limit of
   // the budget or, if it is narrow, its end.
   bool is_at_limit = false;

@@ -48,9 +48,6 @@ namespace {
 // The search explores several orders of the operations at the same time. If every increment got an
 // answer, few orders are possible, so it starts with only this many.
 constexpr size_t kWidthMinAllAnswered = 8;
-// If every increment got an answer, a wrong choice shows by the time that the operations then in
-// progress have returned. So the search goes back to the oldest, and this many layers for each.
-constexpr size_t kReachPerOperation = 2;
 // To stay fast, the checker first follows only the most promising orders of the operations, at most
 // this many. If they all fail, it tries every order.
 constexpr size_t kWidthMax = size_t{1} << 14;
@@ -224,21 +221,15 @@ class Search {
       if (is_exhaustive) return PassResult::kProvenImpossible;
       if (width == kWidthMax) return PassResult::kGaveUp;
       // Dead end. Remember how far the search got, then backtrack and try again. Each retry goes
-      // back twice as far, and considers more alternatives.
+      // back further, and considers more alternatives.
       dead_end_depth = std::max(dead_end_depth, depth);
-      const State& stuck = furthest();
-      space_.learn_from_dead_end(layer_, stuck);
-      size_t distance = backtrack_distance_min_ << attempt_count;
-      if (!space_.has_unanswered()) distance = std::min(distance, reach(stuck, layer_));
-      backtrack(distance, &depth, &is_exhaustive);
+      space_.learn_from_dead_end(layer_, furthest());
+      // Only a wasted unanswered increment can stay unnoticed for a very long time.
+      const size_t factor = space_.has_unanswered() ? size_t{1} << attempt_count
+                                                    : 1 + attempt_count * (attempt_count + 1) / 2;
+      backtrack(backtrack_distance_min_ * factor, &depth, &is_exhaustive);
       ++attempt_count;
     }
-  }
-
-  // Returns a number of layers that leads back before the operations that are pending in `stuck`.
-  static size_t reach(const State& stuck, const Layer& layer) {
-    return stuck.next - layer.pending[stuck.pending_begin] +
-           kReachPerOperation * stuck.pending_count;
   }
 
   size_t last_snapshot_depth() const {
@@ -499,7 +490,7 @@ class Search {
   // then go back to a snapshot instead of starting over.
   const size_t snapshot_distance_;
   // At a dead end, the search goes back at least this many steps and tries again. If it gets stuck
-  // there again, it goes back twice as far, and so on.
+  // there again, it goes back further.
   const size_t backtrack_distance_min_;
   Budget& budget_;
   Explanation* why_;

@@ -228,6 +228,7 @@ class Meanings(unittest.TestCase):
     def test_no_event_is_dropped_in_silence(self):
         history = events(("write", 1, 1))
         self.expect(as_log(history), 0, "Jepsen's analysis (2, the first in line 5)")
+        self.expect(as_text(history, "12:00\tinfo\tmain: "), 0, "ok: 1 operation")
         self.expect(as_log(history) * 2, 2, "that of line 5 has none")
         self.expect(as_text(history) + "x:invoke:read", 0, "not laid out as an event (line 3)")
         self.expect(as_text(history).replace("\n", " "), 2, "more than one event")
