@@ -10,7 +10,8 @@ Each bug is a patch file, tests/bugs/NAME.patch. The file begins with lines that
 
 `Oracle` lists the oracles that are expected to catch the bug. One of them is enough. `Args` is
 optional and contains arguments for the sweep. Unless it names a level or a scenario, a bug in net/
-is looked for at the server level, and any other at the node level.
+is looked for at the server level, and any other at the node level. With --cluster, the bug is in the
+program tallyd, which runs unchanged.
 
 The first failing seed of each range of seeds is shrunk to a small scenario, which is written to
 build/bugs/out/NAME/NAME-SEED.txtpb. Its story is written beside it, and must show every node,
@@ -108,12 +109,12 @@ def run(command, **options):
                           stderr=subprocess.STDOUT, text=True, **options)
 
 
-def build_tallysim(commit, jobs, apart=()):
+def build_tallysim(commit, jobs, apart=(), more=()):
     """The files in `apart` are compiled by themselves, so that changing them costs little."""
     environment = dict(os.environ, CCACHE_BASEDIR=str(TREE), CCACHE_ABSSTDERR="1")
     for command in (["cmake", "--preset", "release", "-DTALLY_TESTS=OFF",
                      f"-DTALLY_COMMIT={commit}", f"-DTALLY_APART={';'.join(sorted(apart))}"],
-                    ["ninja", "-C", str(BUILD), "-j", str(jobs), "--quiet", "tallysim"]):
+                    ["ninja", "-C", str(BUILD), "-j", str(jobs), "--quiet", "tallysim", *more]):
         done = run(command, cwd=TREE, env=environment)
         if done.returncode != 0:
             raise Failed(f"does not build:\n{done.stdout.rstrip()}")
@@ -163,16 +164,21 @@ def program_with(bug, arguments):
     The program is kept, so that the seeds that have revealed the bug can be repeated later.
     """
     program = WORK / "bin" / f"tallysim-{bug.name}"
+    more = ["tallyd"] if "--cluster" in bug.arguments else []
+    if more:  # tallysim finds them in its own folder
+        program = WORK / "bin" / bug.name / "tallysim"
     built_from = program.with_name(program.name + ".sha256")
     wanted = hashlib.sha256(arguments.source.encode() + bug.patch.read_bytes()).hexdigest()
     if program.exists() and built_from.exists() and built_from.read_text() == wanted:
         return program
     with planted(bug.patch):
-        built = build_tallysim(f"planted-{bug.name}", arguments.jobs, arguments.apart)
+        built = build_tallysim(f"planted-{bug.name}", arguments.jobs, arguments.apart, more)
     program.parent.mkdir(parents=True, exist_ok=True)
     built_from.unlink(missing_ok=True)
     program.unlink(missing_ok=True)
     shutil.copy2(built, program)
+    for name in more:
+        shutil.copy2(built.with_name(name), program.with_name(name))
     built_from.write_text(wanted)
     return program
 
@@ -209,7 +215,7 @@ class Bug:
     @property
     def arguments(self):
         given = shlex.split(self.fields.get("Args", ""))
-        if "--level" in given or "--scenario" in given:
+        if {"--level", "--scenario", "--cluster"} & set(given):
             return given
         # Only the server level runs net/, and the node level finds all other bugs sooner.
         is_in_net = "\n+++ b/net/" in self.patch.read_text(encoding="utf-8")
