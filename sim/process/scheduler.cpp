@@ -98,6 +98,15 @@ Thread& choose_thread(Kernel& kernel, const std::vector<Thread*>& ready) {
   return *ready[scale(bits, ready.size())];
 }
 
+// Most seeds wake an idle machine only at ticks, like a kernel without high-resolution timers. Then
+// more timers expire together, and runtimes that nap for microseconds make far fewer calls.
+int64_t at_next_tick(const Kernel& kernel, int64_t ns) {
+  constexpr int64_t kTicksNs[] = {1, 1'000'000, 4'000'000, 4'000'000};
+  const int64_t tick_ns =
+      kTicksNs[scale(kernel.draw(Stream::kThreadOrder, 0), std::size(kTicksNs))];
+  return ns == kForeverNs ? ns : (ns + tick_ns - 1) / tick_ns * tick_ns;
+}
+
 // Returns nullopt if the thread spins.
 std::optional<Tracee::Stop> run_to_stop(Thread& thread) {
   using Stop = Tracee::Stop;
@@ -176,7 +185,7 @@ int64_t Kernel::run(int64_t until_ns) {
     const int64_t next_ns = find_ready_threads(*this, ready);
     if (ready.empty()) {
       busy_call_count = empty_call_count = 0;
-      return next_ns;
+      return at_next_tick(*this, next_ns);
     }
     if (now_ns() >= until_ns) break;
     take_turn(*this, choose_thread(*this, ready));

@@ -1,36 +1,42 @@
 """A client of etcd for the model "register". Usage: client.py NUMBER IP,IP,..."""
 
 import base64
-import http.client
 import json
+import socket
 import sys
+from typing import Any
 
 
-def execute(node: http.client.HTTPConnection, function: str, *words: str) -> str:
+def post(ip: str, verb: str, **fields: object) -> Any:
+    # Every run starts its clients anew, and importing http.client would double their cost.
+    body = json.dumps(fields)
+    with socket.create_connection((ip, 2379), timeout=1.5) as node:
+        node.sendall(f"POST /v3/kv/{verb} HTTP/1.0\r\n"
+                     f"Content-Length: {len(body)}\r\n\r\n{body}".encode())
+        head, _, reply = node.makefile("rb").read().partition(b"\r\n\r\n")
+    if not head.startswith(b"HTTP/1.0 200"):
+        raise ValueError(reply)
+    return json.loads(reply)
+
+
+def execute(ip: str, function: str, *words: str) -> str:
     key, *values = (base64.b64encode(word.encode()).decode() for word in words)
     if function == "read":
-        node.request("POST", "/v3/kv/range", json.dumps({"key": key}))
-    elif function == "write":
-        node.request("POST", "/v3/kv/put", json.dumps({"key": key, "value": values[0]}))
-    else:
-        node.request("POST", "/v3/kv/txn", json.dumps({
-            "compare": [{"key": key, "target": "VALUE", "value": values[0]}],
-            "success": [{"request_put": {"key": key, "value": values[1]}}]}))
-    response = node.getresponse()
-    if response.status != 200:
-        raise http.client.HTTPException(response.read())
-    reply = json.load(response)
-    if function == "read":
-        return base64.b64decode(reply["kvs"][0]["value"]).decode() if "kvs" in reply else "nil"
-    return "ok" if function == "write" else json.dumps(reply.get("succeeded", False))
+        found = post(ip, "range", key=key).get("kvs")
+        return base64.b64decode(found[0]["value"]).decode() if found else "nil"
+    if function == "write":
+        post(ip, "put", key=key, value=values[0])
+        return "ok"
+    reply = post(ip, "txn", compare=[{"key": key, "target": "VALUE", "value": values[0]}],
+                 success=[{"request_put": {"key": key, "value": values[1]}}])
+    return json.dumps(reply.get("succeeded", False))
 
 
-nodes = [http.client.HTTPConnection(ip, 2379, timeout=4.5) for ip in sys.argv[2].split(",")]
+ips = sys.argv[2].split(",")
 turn = int(sys.argv[1])
 for line in sys.stdin:
     try:
-        print(execute(nodes[turn % len(nodes)], *line.split()))
-    except (OSError, http.client.HTTPException) as error:
+        print(execute(ips[turn % len(ips)], *line.split()))
+    except (OSError, ValueError) as error:
         print("failed" if isinstance(error, ConnectionRefusedError) else "unknown", repr(error))
-        nodes[turn % len(nodes)].close()
         turn += 1
