@@ -108,7 +108,7 @@ class Packages(unittest.TestCase):
         said = self.call("sh", "-c", f"systemd-analyze verify --man=no {unit} 2>&1")
         self.assertNotIn("tallyd.service", said)
 
-    @unittest.skipUnless(shutil.which("lintian"), "`./dev check --full` installs lintian")
+    @unittest.skipUnless("TALLY_LINTIAN" in os.environ, "slow, so left to `./dev check --full`")
     def test_lintian_misses_only_a_licence_and_a_maintainer(self):
         # Only this test leaves the packages uncompressed.
         self.call("lintian", "--no-cfg", "--fail-on", "error,warning", "--suppress-tags",
