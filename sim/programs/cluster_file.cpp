@@ -217,6 +217,7 @@ class ClusterReader {
     for (int i = 0; i < kind.files_size(); ++i) {
       add_file(fmt::format("{}.files[{}]", group, i), kind.files(i), launch);
     }
+    launch.files[real_.here() + "/.here"];  // the folder exists even if all its files are hidden
     const std::map<std::string, std::string> environment = environment_of(group, kind);
     for (const auto& [name, value] : environment) {
       launch.start.environment.push_back(fmt::format("{}={}", name, value));
