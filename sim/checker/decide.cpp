@@ -121,21 +121,46 @@ Decision to_violation(Machine& machine, Window window, uint64_t memory_bytes) {
   return decision;
 }
 
+// A counter that goes one way cannot take back an unanswered add that was spent in vain, and the
+// search may notice that far too late to go back. So this searches again with one of those adds
+// held back until after the dead end, for as long as that leads further. It can prove no violation.
+std::optional<std::vector<uint32_t>> search_with_less(Machine& machine, Problem problem,
+                                                      SearchResult best, const SearchStyle& style,
+                                                      Budget& budget) {
+  constexpr size_t kSuspectsMax = 6;
+  for (size_t next = 0; next < std::min(best.last_spent.size(), kSuspectsMax);) {
+    const Timed suspect = best.last_spent[next++];
+    Problem stricter = problem;
+    for (Timed& timed : stricter.unanswered) {
+      const bool is_alike = machine.traits[timed.op].kind == machine.traits[suspect.op].kind;
+      if (!is_alike || timed.invoke < suspect.invoke) continue;
+      timed.invoke = std::max(timed.invoke, best.stuck.ret);
+    }
+    SearchResult result = search_order(machine, stricter, style, budget);
+    if (result.answer == Answer::kOk) return std::move(result.order);
+    if (result.stuck.ret <= best.stuck.ret) continue;
+    problem = std::move(stricter);
+    best = std::move(result);
+    next = 0;
+  }
+  return std::nullopt;
+}
+
 }  // namespace
 
 Decision decide(Machine& machine, const Problem& problem, Budget& budget) {
   // No style suits all histories, so they take turns, with more patience in each round.
   std::vector<SearchStyle> styles = {{.thrift = kThrift}};
   if (!problem.unanswered.empty()) {
+    if (machine.direction != 0) styles.push_back({.thrift = 4 * kThrift});
     styles.push_back({.thrift = 4 * kThrift, .is_narrow = true});
     styles.push_back({.thrift = 0});
   }
   Timed stuck{.op = 0, .invoke = kTimeMin, .ret = kTimeMin};
-  // Each turn starts from the beginning, so a long history deserves more patience.
-  const uint64_t first_patience = kFirstPatience + 4 * problem.answered.size();
-  for (uint64_t patience = first_patience;; patience = std::min(patience, ~uint64_t{0} / 8) * 8) {
+  for (uint64_t patience = kFirstPatience;; patience = std::min(patience, ~uint64_t{0} / 8) * 8) {
     for (size_t i = 0; i < styles.size();) {
-      styles[i].patience = patience;
+      // Each turn starts from the beginning, so a long history deserves more patience.
+      styles[i].patience = std::max(patience, kFirstPatience + 4 * problem.answered.size());
       styles[i].reports_progress = true;
       SearchResult result = search_order(machine, problem, styles[i], budget);
       if (result.answer == Answer::kOk) return {.ops = std::move(result.order)};
@@ -152,6 +177,10 @@ Decision decide(Machine& machine, const Problem& problem, Budget& budget) {
       }
       if (!window && result.answer == Answer::kViolation) window = {std::nullopt, problem, result};
       if (window) return to_violation(machine, std::move(*window), budget.bytes_max());
+      if (machine.direction != 0 && i == 0 && !result.is_at_limit) {
+        auto order = search_with_less(machine, problem, result, styles[i], budget);
+        if (order) return {.ops = std::move(*order)};
+      }
       if (!result.is_at_limit) {
         ++i;
         continue;

@@ -196,6 +196,16 @@ const std::vector<uint32_t>& SpentSets::counts(uint32_t set, uint64_t& work) {
   return counts_;
 }
 
+std::vector<Timed> SpentSets::last_ops(uint32_t set) {
+  uint64_t work = 0;
+  std::vector<uint32_t> left = counts(set, work);
+  std::vector<Timed> ops;
+  walk(set, 0, [&](uint32_t pool, int32_t /*change*/) {
+    if (left[pool] > 0) ops.push_back(pools_[pool][std::exchange(left[pool], 0) - 1]);
+  });
+  return ops;
+}
+
 bool SpentSets::is_subset(uint32_t small, uint32_t large, uint64_t& work) {
   if (size_of(small) > size_of(large)) return false;
   walk(small, large, [&](uint32_t pool, int32_t change) { differences_[pool] += change; });

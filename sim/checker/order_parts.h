@@ -123,6 +123,8 @@ class SpentSets {
   void drop_last() { links_.pop_back(); }
   // Returns how many operations of each pool `set` contains. Valid until the next call.
   const std::vector<uint32_t>& counts(uint32_t set, uint64_t& work);
+  // Returns the last operation of each pool in `set`, beginning with the one that was added last.
+  std::vector<Timed> last_ops(uint32_t set);
   bool is_subset(uint32_t small, uint32_t large, uint64_t& work);
 
  private:

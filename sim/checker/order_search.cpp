@@ -65,6 +65,7 @@ class OrderSearch {
             .order = {},
             .stuck = timeline_.at(furthest_),
             .foreseen = timeline_.at(std::max(furthest_, foreseen_)),
+            .last_spent = spent_.last_ops(furthest_spent_),
             .is_at_limit = is_at_limit};
   }
 
@@ -302,6 +303,7 @@ class OrderSearch {
       goal_ = node;
       return true;
     }
+    const bool is_furthest = point_.position() > furthest_;
     furthest_ = std::max(furthest_, point_.position());
     if (!make_room_for_node()) {
       is_at_limit_ = true;
@@ -319,6 +321,7 @@ class OrderSearch {
     const auto number = static_cast<uint32_t>(nodes_.size());
     node.next_in_bucket = std::exchange(bucket, number);
     nodes_.push_back(node);
+    if (is_furthest) furthest_spent_ = node.spent;
     words_.insert(words_.end(), point_.words.begin(), point_.words.end());
     enqueue(number, Stage::kReturning);
     return true;
@@ -369,7 +372,8 @@ class OrderSearch {
   std::vector<uint32_t> candidates_;
   std::vector<uint32_t> waiting_;
   std::vector<uint32_t> done_;
-  uint32_t furthest_ = 0;  // the latest return that the search has reached
+  uint32_t furthest_ = 0;        // the latest return that the search has reached
+  uint32_t furthest_spent_ = 0;  // the set of spent_ with which it first got there
   uint32_t foreseen_ = 0;
   uint64_t work_ = 0;  // small steps that the budget has not been charged for yet
   bool is_at_limit_ = false;

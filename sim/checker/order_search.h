@@ -48,6 +48,8 @@ struct SearchResult {
   Timed stuck = {};
   // The last operation whose answer has ruled out an order: `stuck`, or a later one by rule 6.
   Timed foreseen = {};
+  // On the way to `stuck`: the unanswered operation of each kind that was spent last, latest first.
+  std::vector<Timed> last_spent = {};
   // For kUndecided: true if more patience would not help, because the search has reached a limit of
   // the budget or, if it is narrow, its end.
   bool is_at_limit = false;

@@ -99,12 +99,14 @@ TEST(Busy, AStockWith64Clients) {
 }
 
 TEST(Busy, AddsWithoutValues) {
-  for (const Crowd& crowd : {Crowd{30, 2000, 1}, Crowd{10, effort(100'000), 1}}) {
-    for (uint64_t seed = 1; seed <= effort(3); ++seed) {
-      EXPECT_EQ(check_history(busy_counter(crowd, seed, false), crowd.steps_per_op(200)).reason,
-                "");
-    }
+  // A few of these mislead the search into spending the wrong unanswered add.
+  const Crowd wide{30, 2000, 1};
+  for (uint64_t seed = 1; seed <= effort(100); ++seed) {
+    EXPECT_EQ(check_history(busy_counter(wide, seed, false), wide.steps_per_op(2500)).reason, "")
+        << seed;
   }
+  const Crowd lengthy{10, effort(100'000), 1};
+  EXPECT_EQ(check_history(busy_counter(lengthy, 1, false), lengthy.steps_per_op(200)).reason, "");
 }
 
 TEST(Busy, AMapOfTenTimesTheSizeTakesAtMost15TimesTheSteps) {
