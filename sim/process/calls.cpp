@@ -160,9 +160,14 @@ size_t Buffers::size() const {
 }
 
 std::string Buffers::gather(const Call& call) const {
-  std::string bytes;
-  for (const Part& part : parts_) bytes += call.task.read(part.address, part.count);
-  call.kernel.digest = hash_bytes(bytes, call.kernel.digest);
+  require(size() < INT32_MAX, EFAULT);
+  std::string bytes(size(), '\0');
+  char* next = bytes.data();
+  for (const Part& part : parts_) {
+    call.task.read(part.address, next, part.count);
+    next += part.count;
+  }
+  if (!is_padding(bytes)) call.kernel.digest = hash_bytes(bytes, call.kernel.digest);
   call.show(bytes);
   call.kernel.empty_call_count = 0;
   return bytes;

@@ -324,14 +324,19 @@ size_t FileTree::write(const InodePtr& file, uint64_t offset, std::string_view b
     require(offset < end_max, ENOSPC);
     bytes = bytes.substr(0, end_max - offset);
   }
+  const size_t count = bytes.size();
+  if (offset >= file->size && is_padding(bytes) && !file->stored.has_failed_sync) {
+    must(ftruncate(file->data->get(), static_cast<off_t>(offset + count)), "resize a file");
+    bytes = {};
+  }
   if ((written_bytes_ += bytes.size()) > uint64_t{2} << 30) {
     throw Breakdown{"the programs of a machine have written over 2 GiB, and files are in memory"};
   }
   file->data->write(offset, bytes);
-  file->size = std::max(file->size, offset + bytes.size());
+  file->size = std::max(file->size, offset + count);
   file->modified_ns = kernel_.wall_ns();
   kernel_.volume.record_write(file, offset, bytes);
-  return bytes.size();
+  return count;
 }
 
 void FileTree::resize(const InodePtr& file, uint64_t size) {

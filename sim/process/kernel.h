@@ -197,6 +197,10 @@ struct Kernel {
 
 // The beginning of `bytes`, as a string of C.
 std::string excerpt(std::string_view bytes);
+// Servers prepare logs with many megabytes of zeros, which we neither store nor hash.
+inline bool is_padding(std::string_view bytes) {
+  return bytes.size() >= kPageBytes && bytes[0] == '\0' && bytes.starts_with(bytes.substr(1));
+}
 
 // ---- exec.cpp
 // Replaces the program of the thread's process by `file`, which was named `path`.

@@ -216,6 +216,10 @@ class PowerLoss(unittest.TestCase):
         found = self.outcomes(f"printf {'a' * 1024} > f; sync; printf {'b' * 1024} 1<> f")
         self.assertEqual(found, {x * 512 + y * 512 for x in "ab" for y in "ab"})
 
+    def test_zeros_count_as_data(self):
+        steps = "head -c 8192 /dev/zero >> f; printf x >> f; sync f"
+        self.assertEqual(self.outcomes(steps, boots=3), {f"old{'0' * 8192}x"})
+
     def test_renames(self):
         steps = "printf new > g; mv g f"
         self.assertEqual(self.outcomes(steps), {"old", "new"})
