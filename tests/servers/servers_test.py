@@ -2,6 +2,7 @@
 """Runs a few seeds of each example in examples/servers. full.py runs many."""
 
 import os
+import subprocess
 import unittest
 
 from simulated import EXAMPLES, ClusterTest
@@ -25,6 +26,12 @@ class ServersTest(ClusterTest):
 
     def test_etcd(self):
         self.sweep("etcd/cluster", "1..1")
+
+    def test_the_stale_read_of_etcd(self):
+        if "3.4.23" not in subprocess.check_output(["etcd", "--version"], text=True):
+            self.skipTest("the scenario is written for etcd 3.4.23")
+        output = self.sim("run", "--scenario", EXAMPLES / "etcd/stale-read.txtpb")
+        self.assertIn("read → 1", output)
 
     def test_pysyncobj(self):
         self.sweep("pysyncobj/cluster", "1..1", codes=(0, 1))
