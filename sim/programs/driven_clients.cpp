@@ -151,12 +151,11 @@ class DrivenClients final : public ProgramClients {
   }
 
   void report_no_recovery() {
-    const bool is_violation = programs_.report_no_recovery(
-        "the healed nodes do not execute commands",
+    programs_.oracles.violate(
+        "liveness", "the healed nodes do not execute commands",
         fmt::format("client {} is not served within {} ms (recovers_within_ms), although no fault "
                     "is left. Its last attempt: {}",
                     prober(), programs_.setup.recovers_within / ms(1), printable(last_attempt_)));
-    if (!is_violation) clients_.end_probe(0);
   }
 
   Programs& programs_;

@@ -50,13 +50,11 @@ class FreeClients final : public ProgramClients {
     one.alarm.set(programs_.env.queue, client, run_client(*one.program, programs_.now()));
     if (!machine.is_running()) return on_exit(client);
     if (!ended_by_ || programs_.now() < *ended_by_) return;
-    const bool is_violation = programs_.report_no_recovery(
-        "a client does not finish",
+    programs_.oracles.violate(
+        "liveness", "a client does not finish",
         fmt::format("client {} still runs {} ms (recovers_within_ms) after the end of the faults "
                     "and of its input{}",
                     client, programs_.setup.recovers_within / ms(1), one.program->last_words()));
-    last_exit_event_ = programs_.oracles.event_number();
-    if (!is_violation) clients_.end_probe(0);
   }
 
   void finish() override {}

@@ -53,14 +53,8 @@ void ProcessHost::judge_exit() {
     exit_text_ += ", as it may after a full or failing disk";
     return;
   }
-  const Duration age = programs_.now() - life_.started_at;
-  if (age < programs_.setup.starts_within && disk_.io_error_count() > 0 &&
-      !life_.was_asked_to_stop) {
-    exit_text_ += ", as it may on a disk that has dropped the data of a failed sync";
-    programs_.damage_refused_at = programs_.now();
-    return;
-  }
   if (life_.was_asked_to_stop || program_.launch().may_exit || !program_.machine().exit()) return;
+  const Duration age = programs_.now() - life_.started_at;
   std::string_view clause = "a process ends without a cause";
   if (age < programs_.setup.starts_within) {
     clause = start_count() == 1 ? "a server does not start" : "a server does not start again";

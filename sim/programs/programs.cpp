@@ -21,16 +21,6 @@ void Programs::say(uint32_t number, std::string_view text) const {
   if (narrator != nullptr) narrator->write_line(now(), who(number), printable(text));
 }
 
-bool Programs::report_no_recovery(std::string_view clause, std::string message) {
-  if (damage_refused_at &&
-      now() - *damage_refused_at <= setup.starts_within + setup.election_timeout) {
-    ++remarks["the recovery is not judged: a node refuses files that a failed sync has damaged"];
-    return false;
-  }
-  oracles.violate("liveness", clause, std::move(message));
-  return true;
-}
-
 uint64_t machine_seed(uint64_t seed, uint32_t number) {
   return draw(seed, static_cast<uint64_t>(Stream::kElection), number);
 }

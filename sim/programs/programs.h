@@ -44,12 +44,7 @@ struct Programs {
   std::vector<const Program*> all = {};
   std::map<std::string, uint64_t> remarks = {};
   uint64_t election_count = 0;  // how often a line has matched `leads_when`
-  // When a node has last refused to start on a disk that has dropped the data of a failed sync.
-  std::optional<VirtualTime> damage_refused_at = {};
 
-  // Reports that the clients are not served after the faults. If a node is down for good because
-  // of its damaged disk, this is only a remark, and the function returns false.
-  bool report_no_recovery(std::string_view clause, std::string message);
   VirtualTime now() const { return env.queue.now(); }
   uint32_t node_count() const { return static_cast<uint32_t>(setup.nodes.size()); }
   // "n1" or "client 0", by the number of the machine.

@@ -103,12 +103,6 @@ class ClusterFileTest(ClusterTest):
                      fault("DISK_FULL", "duration_ms: 2000 room_bytes: 0")):
             self.assertIn("as it may", self.trace(writer, plan))
 
-    def test_a_server_may_refuse_what_a_failed_sync_has_damaged(self):
-        text = script("mkdir lock || exit 1; redis-server --protected-mode no --appendonly yes "
-                      "--appendfsync always")
-        self.assertIn("the recovery is not judged", self.trace(
-            f"nodes {{ count: 1 {text} }} {KV}", fault("SYNC_FAILS", "duration_ms: 2000")))
-
     def test_faults_find_the_leader_and_move_its_wall_clock(self):
         text = script("sleep {id}; [ {id} = 3 ] || echo I lead; sleep 5; date +{name}@%R; sleep 99")
         trace = self.trace(f'nodes {{ count: 3 {text} leads_when: "I lead" }} {WAITING}',
@@ -156,8 +150,8 @@ class ClusterFileTest(ClusterTest):
             ("none", "true", 4, "ended before the first fault"),
         ]:
             with self.subTest(text):
-                cluster = f'{IDLE} model: "{model}" clients {{ count: 2 free: true {script(text)} }}'
-                self.assertIn(words, self.trace(cluster, fault("KILL"), code))
+                cluster = f'model: "{model}" clients {{ count: 2 free: true {script(text)} }}'
+                self.assertIn(words, self.trace(IDLE + cluster, fault("KILL"), code))
 
     def test_a_lacking_call_is_neither_ok_nor_a_violation(self):
         def node(then):
