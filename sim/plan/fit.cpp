@@ -146,19 +146,25 @@ void begin_by_the_clock(uint64_t seed, const Params& params, Fault& fault) {
   name_nodes(seed, params, SUBJECT, fault);
 }
 
-// Returns true if a timed fault of the plan may cause the note while `trigger` waits for it.
-bool may_be_provoked(NoteKind note, const Trigger& trigger, const std::vector<Fault>& plan) {
-  return std::ranges::any_of(plan, [&](const Fault& cause) {
+// Returns the first end of a timed fault that may cause the note while `trigger` waits for it.
+std::optional<int64_t> provoked_at_ms(NoteKind note, const Trigger& trigger,
+                                      const std::vector<Fault>& causes) {
+  std::optional<int64_t> first_ms;
+  for (const Fault& cause : causes) {
     const bool deposes = cause.kind() == PAUSE || traits_of(cause.kind()).scope == FaultScope::kCut;
+    const bool provokes = takes_down(cause) || (deposes && note != NoteKind::recovered);
     const int64_t end_ms = cause.trigger().at_ms() + cause.duration_ms();
-    return cause.trigger().has_at_ms() && end_ms >= trigger.from_ms() &&
-           end_ms <= trigger.deadline_ms() &&
-           (takes_down(cause) || (deposes && note != NoteKind::recovered));
-  });
+    if (provokes && cause.trigger().has_at_ms() && end_ms >= trigger.from_ms() &&
+        end_ms <= first_ms.value_or(trigger.deadline_ms())) {
+      first_ms = end_ms;
+    }
+  }
+  return first_ms;
 }
 
 // Lets the fault wait for a note that the subject has. Returns false if none can be expected.
-bool fit_note(const Subject& subject, const std::vector<Fault>& plan, Trigger& trigger) {
+bool fit_note(const Subject& subject, const std::vector<Fault>& drawn,
+              const std::vector<Fault>& earlier, Trigger& trigger) {
   if (subject.notes.empty()) return false;
   NoteSeen& seen = *trigger.mutable_when()->mutable_note();
   NoteKind note = *parse_note_kind(seen.name());
@@ -169,7 +175,18 @@ bool fit_note(const Subject& subject, const std::vector<Fault>& plan, Trigger& t
   // Nodes that show no log report something only after a fault.
   seen.clear_count();
   seen.clear_node();
-  return may_be_provoked(note, trigger, plan);
+  return provoked_at_ms(note, trigger, note == NoteKind::recovered ? earlier : drawn).has_value();
+}
+
+// Gives a fault that waits for the next restart the time at which it will begin.
+Fault with_expected_time(Fault fault, const std::vector<Fault>& earlier) {
+  Trigger& trigger = *fault.mutable_trigger();
+  const NoteSeen& note = trigger.when().note();
+  if (parse_note_kind(note.name()) != NoteKind::recovered || note.has_count()) return fault;
+  if (const auto at_ms = provoked_at_ms(NoteKind::recovered, trigger, earlier)) {
+    trigger.set_at_ms(*at_ms + trigger.after_ms());
+  }
+  return fault;
 }
 
 // Returns true if `fault` needs a running node, and `earlier` certainly keeps that node down.
@@ -245,6 +262,7 @@ std::vector<Fault> draw_plan_for(const Subject& subject, uint64_t seed, const Pa
   std::erase_if(drawn,
                 [&](const Fault& one) { return !can_be_drawn(subject, params, one.kind()); });
   std::vector<Fault> plan;
+  std::vector<Fault> timeline;  // the same faults, with their times as far as these are known
   for (Fault& fault : drawn) {
     // These fields need Tally's file format, or a node that copes with them.
     fault.clear_aim();
@@ -254,16 +272,20 @@ std::vector<Fault> draw_plan_for(const Subject& subject, uint64_t seed, const Pa
     if (subject.is_emulated && fault.kind() == CLOCK_JUMP && fault.by_ms() % 2 == 1) {
       fault.set_by_ms(-fault.by_ms());
     }
-    if (fault.trigger().has_when() && !fit_note(subject, drawn, *fault.mutable_trigger())) {
+    if (fault.trigger().has_when() &&
+        !fit_note(subject, drawn, timeline, *fault.mutable_trigger())) {
       begin_by_the_clock(seed, params, fault);
     }
     if (!subject.reports(NoteKind::became_leader)) {
       for (const Role role : {LEADER, RANDOM_FOLLOWER}) name_nodes(seed, params, role, fault);
     }
-    const auto is_in_the_way = [&](const Fault& one) {
-      return finds_node_down(fault, one, params);
+    const Fault timed = with_expected_time(fault, timeline);
+    const auto collides = [&](const Fault& other) {
+      return finds_node_down(timed, other, params) || finds_node_down(other, timed, params);
     };
-    if (std::ranges::none_of(plan, is_in_the_way)) plan.push_back(fault);
+    if (std::ranges::any_of(timeline, collides)) continue;
+    plan.push_back(fault);
+    timeline.push_back(timed);
   }
   if (subject.faults.contains(CRASH)) {
     ensure_effective_fault(seed, params, plan);

@@ -12,6 +12,7 @@
 #include "core/counter/operations.h"
 #include "sim/plan/oracle_list.h"
 #include "sim/plan/plan.h"
+#include "sim/replay/program_story.h"
 #include "sim/replay/sides.h"
 #include "sim/world/sim_clients.h"
 
@@ -317,6 +318,22 @@ std::vector<Story::Line> last_lines(const std::vector<RequestMatcher>& matchers,
   return kept;
 }
 
+// A message that never came can be the cause, so this takes all lines up to the violation.
+Outline outline_of_programs(const RunResult& result, const Story& story, size_t line_count_max) {
+  std::vector<Story::Line> lines = story.lines();
+  const VirtualTime end{Duration(violation_ns(result, story))};
+  std::erase_if(lines, [&](const Story::Line& line) { return line.at > end; });
+  const std::vector<InvolvedRequest> involved = involved_requests(result);
+  const auto is_involved = [&](const Story::Line& line) {
+    const int64_t at_ns = line.at.time_since_epoch().count();
+    return std::ranges::any_of(involved, [&](const InvolvedRequest& one) {
+      return (at_ns == one.invoke_ns || at_ns == one.return_ns) &&
+             line.who == fmt::format("client {}", one.client);
+    });
+  };
+  return {program_story(lines, is_involved, line_count_max), lines.size(), lines.size()};
+}
+
 }  // namespace
 
 std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
@@ -352,13 +369,15 @@ int64_t violation_ns(const RunResult& result, const Story& story) {
   return at_ns;
 }
 
-Outline outline_of(const RunResult& result, const Story& story, size_t line_count_max) {
+Outline outline_of(const Subject& subject, const RunResult& result, const Story& story,
+                   size_t line_count_max) {
   Outline outline;
   if (!result.violation) {
     outline.lines = story.lines();
     std::erase_if(outline.lines, [](const Story::Line& line) { return !is_key_event({}, line); });
     return outline;
   }
+  if (subject.is_emulated) return outline_of_programs(result, story, line_count_max);
   const bool is_stall = checks_final_state(result.violation->oracle);
   std::vector<Story::Line> sides;
   if (!is_stall) sides = sides_of(*result.violation, story);
@@ -394,7 +413,7 @@ Outline outline_of(const RunResult& result, const Story& story, size_t line_coun
 std::string explain_text(const RunSpec& spec, const RunResult& result, const Story& story,
                          size_t line_count_max) {
   const Violation& violation = *result.violation;
-  const Outline outline = outline_of(result, story, line_count_max);
+  const Outline outline = outline_of(spec.subject, result, story, line_count_max);
   std::string text = fmt::format("Trace lines that led to the violation ({} of {}).",
                                  outline.relevant_count, outline.causal_line_count);
   if (outline.relevant_count < outline.causal_line_count) {
@@ -403,7 +422,12 @@ std::string explain_text(const RunSpec& spec, const RunResult& result, const Sto
         "except for the last election, and the steps and requests that the violation is about.";
   }
   text += "\n";
-  if (outline.lines.size() < outline.relevant_count) {
+  if (spec.subject.is_emulated) {
+    text = fmt::format(
+        "{} of the {} lines up to the violation{}. The programs have printed those with '|'.\n",
+        outline.lines.size(), outline.relevant_count,
+        line_count_max == 0 ? "" : " (--all shows all)");
+  } else if (outline.lines.size() < outline.relevant_count) {
     text += fmt::format(
         "These {} lines are folded into {}: \"...\" stands for repeated or less important lines. "
         "--all unfolds them.\n",

@@ -44,7 +44,8 @@ struct Outline {
 // If there was no violation, this function returns all lines about faults, about changes of
 // leadership, and about the check of the nodes at the end of the run, whatever `line_count_max` is.
 // REQUIRES: `story` was recorded in the run that ended with `result`.
-Outline outline_of(const RunResult& result, const Story& story, size_t line_count_max);
+Outline outline_of(const Subject& subject, const RunResult& result, const Story& story,
+                   size_t line_count_max);
 
 // When a run breaks a rule, the user wants to know why. This function returns a report with the
 // events that led to the failure, and the rule that was broken. It shows about `line_count_max`

@@ -284,7 +284,7 @@ std::string shiviz_log(const Story& story) {
 }
 
 std::string mermaid_diagram(const RunSpec& spec, const RunResult& result, const Story& story) {
-  std::vector<Story::Line> lines = outline_of(result, story, kLineCountMax / 2).lines;
+  std::vector<Story::Line> lines = outline_of(spec.subject, result, story, kLineCountMax / 2).lines;
   shorten(lines);
   SequenceDiagram diagram(spec, story, lines);
   if (result.violation) diagram.add_note_for_all("violation: " + result.violation->message);

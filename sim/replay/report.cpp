@@ -173,7 +173,8 @@ class Report {
       texts_.append(line.who + '\t' + line.text, out_);
     };
     append_rows("lines", visible_rows(lines_), write_line);
-    append_rows("outline", outline_of(result_, story_, kOutlineCountMax).lines, write_line);
+    append_rows("outline", outline_of(spec_.subject, result_, story_, kOutlineCountMax).lines,
+                write_line);
     out_ += "\"patterns\":[";
     for (const std::string& pattern : texts_.patterns()) {
       if (out_.back() != '[') out_ += ',';

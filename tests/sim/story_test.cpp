@@ -109,7 +109,7 @@ TEST(Story, AShortenedExplanationKeepsTheLatestFaults) {
   EXPECT_EQ(text.find("fault 1: "), std::string::npos) << text;
   const std::string all = explain_text(spec, result, world.story(), 0);
   EXPECT_NE(all.find("fault 1: "), std::string::npos);
-  const size_t line_count = outline_of(result, world.story(), 0).lines.size();
+  const size_t line_count = outline_of(spec.subject, result, world.story(), 0).lines.size();
   // Allow one line fewer than the full trace has, so that the oldest line falls outside the limit.
   // The text must still be complete: the oldest line is important, and explain_text() keeps
   // important lines despite the limit.

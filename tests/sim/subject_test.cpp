@@ -16,6 +16,7 @@
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "sim/replay/capsule.h"
+#include "sim/replay/program_story.h"
 #include "sim/replay/shrink.h"
 
 namespace tally::sim {
@@ -144,6 +145,22 @@ TEST(Subject, AChangedInputHidesThoseThatAreOnlyNew) {
   EXPECT_THAT(changed_inputs(before, now), ElementsAre("/bin/c was not used before"));
   now[1].set_hash(9);
   EXPECT_THAT(changed_inputs(before, now), ElementsAre("/bin/b has changed"));
+}
+
+TEST(ProgramStory, KeepsFaultsAndUnusualLogLinesAmongMany) {
+  std::vector<Story::Line> lines = {{1, {}, "n1", "| 10:00 ready"},
+                                    {2, {}, "n1", "loses 5 bytes"},
+                                    {2, {}, "fault", "crash", true},
+                                    {3, {}, "n1", "| 10:01 log is short"}};
+  for (uint64_t event = 4; event < 100; ++event) {
+    lines.push_back({event, {}, "n1", "| 10:" + std::to_string(event) + " ready"});
+    lines.push_back({event, {}, "client 0", event == 50 ? "get k1" : "get k0"});
+  }
+  const auto is_involved = [](const Story::Line& line) { return line.text == "get k1"; };
+  std::vector<std::string> texts;
+  for (const Story::Line& line : program_story(lines, is_involved, 4)) texts.push_back(line.text);
+  EXPECT_THAT(texts, ElementsAre("crash", "loses 5 bytes", "| 10:01 log is short", "get k1"));
+  EXPECT_EQ(program_story(lines, is_involved, 0).size(), lines.size());
 }
 
 // Watches a process that only waits for the one that it traces.

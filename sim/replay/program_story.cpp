@@ -1,0 +1,98 @@
+#include "sim/replay/program_story.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <map>
+#include <numeric>
+#include <set>
+#include <string>
+#include <string_view>
+
+namespace tally::sim {
+namespace {
+
+enum class Interest : uint8_t { kEssential, kEffect, kNewLog, kKnownLog, kNone };
+
+// Replaces each word that has a digit with #, so that times, ids and hashes make no difference.
+std::string shape_of_log(std::string_view text) {
+  std::string shape;
+  while (!text.empty()) {
+    const std::string_view word = text.substr(0, text.find_first_of(" ,\"="));
+    shape += word.find_first_of("0123456789") == std::string_view::npos ? word : "#";
+    text.remove_prefix(std::min(text.size(), word.size() + 1));
+  }
+  return shape;
+}
+
+bool is_request_line(const Story::Line& line) {
+  return !line.is_log() && line.who.starts_with("client ");
+}
+
+std::vector<Interest> interests_of(const std::vector<Story::Line>& lines,
+                                   const std::function<bool(const Story::Line&)>& is_involved) {
+  constexpr int kRequestLinesMax = 16;
+  constexpr int kAlikeMax = 2;
+  constexpr size_t kLastLinesCount = 8;
+  const bool has_few_requests = std::ranges::count_if(lines, is_request_line) <= kRequestLinesMax;
+  const bool ends_in_failure = std::ranges::none_of(lines, is_involved);
+  bool is_calm = std::ranges::any_of(lines, &Story::Line::is_fault);
+  std::set<std::string> calm_shapes;
+  std::map<std::string, int> counts;  // since the last fault
+  std::vector<Interest> interests;
+  for (const Story::Line& line : lines) {
+    if (line.is_fault) {
+      is_calm = false;
+      counts.clear();
+    }
+    const std::string shape = shape_of_log(line.text);
+    const int count = ++counts[line.who + shape];
+    const bool is_last = ends_in_failure && interests.size() + kLastLinesCount >= lines.size();
+    Interest& interest = interests.emplace_back(Interest::kNone);
+    if (line.is_fault || line.who == "phase" || is_involved(line) || is_last) {
+      interest = Interest::kEssential;
+    } else if (is_request_line(line)) {
+      if (has_few_requests) interest = Interest::kEssential;
+    } else if (!line.is_log()) {
+      interest = Interest::kEffect;
+    } else if (is_calm) {
+      calm_shapes.insert(shape);
+    } else if (count <= kAlikeMax) {
+      interest = count > 1 || calm_shapes.contains(shape) ? Interest::kKnownLog : Interest::kNewLog;
+    }
+  }
+  return interests;
+}
+
+void shorten_log(std::string& text) {
+  size_t size = 300;
+  if (text.size() <= size) return;
+  while ((text[size] & 0xC0) == 0x80) --size;  // within a character of UTF-8
+  text.replace(size, std::string::npos, "...");
+}
+
+}  // namespace
+
+std::vector<Story::Line> program_story(std::vector<Story::Line> lines,
+                                       const std::function<bool(const Story::Line&)>& is_involved,
+                                       size_t count_max) {
+  std::ranges::stable_sort(
+      lines, {}, [](const Story::Line& line) { return std::pair(line.event, !line.is_fault); });
+  if (count_max == 0) return lines;
+  const std::vector<Interest> interests = interests_of(lines, is_involved);
+  // Of equally interesting lines, the later ones are closer to the failure.
+  std::vector<size_t> chosen(lines.size());
+  std::iota(chosen.rbegin(), chosen.rend(), size_t{0});
+  std::erase_if(chosen, [&](size_t i) { return interests[i] == Interest::kNone; });
+  std::ranges::stable_sort(chosen, {}, [&](size_t i) { return interests[i]; });
+  while (chosen.size() > count_max && interests[chosen.back()] != Interest::kEssential)
+    chosen.pop_back();
+  std::ranges::sort(chosen);
+  std::vector<Story::Line> story;
+  for (const size_t i : chosen) {
+    story.push_back(std::move(lines[i]));
+    if (story.back().is_log()) shorten_log(story.back().text);
+  }
+  return story;
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,19 @@
+// Chooses the lines for the story of real programs. Their logs mean nothing to the simulator, so it
+// prefers the lines that are unlike all that the programs had printed before the first fault.
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <vector>
+
+#include "sim/world/story.h"
+
+namespace tally::sim {
+
+// Returns about `count_max` of `lines`, with long ones shortened, or all of them if that is 0. Each
+// fault stands before its effects. `is_involved` selects the requests that the violation is about.
+std::vector<Story::Line> program_story(std::vector<Story::Line> lines,
+                                       const std::function<bool(const Story::Line&)>& is_involved,
+                                       size_t count_max);
+
+}  // namespace tally::sim
