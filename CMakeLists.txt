@@ -97,6 +97,7 @@ set(cold_paths
   sim/programs/)
 # These files join no unit. Add a file if one of its private names collides with a name in a header.
 set(lone_files
+  core/raft/members.cpp  # the simulator of another system links only this part of core/raft
   core/raft/election.cpp sim/world/world.cpp  # tests link patched copies
   sim/checker/order_search.cpp tests/checker/handmade_test.cpp
 )
