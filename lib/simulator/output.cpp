@@ -99,11 +99,7 @@ std::string advice_text(const RunResult& result, const sim::Subject& subject,
     return "this is a limit of the simulator, and says nothing about the programs\n"
            "next: add --calls to see their last system calls\n";
   }
-  if (subject.is_emulated && result.violation) {
-    return fmt::format(
-        "next: {0} shrink --seed {1}{2} --out story.txtpb\n      {0} explain story.txtpb\n",
-        program_name(), result.seed, flags);
-  }
+  if (subject.is_emulated && result.violation) return shrink_advice(result.seed, flags);
   if (subject.is_emulated) {
     return "next: add --trace text to see what the programs print, or --calls for their system "
            "calls\n";
@@ -209,6 +205,12 @@ std::string run_flags(const std::string& cluster, const std::string& scenario,
 
 std::string run_command_line(uint64_t seed, const std::string& flags) {
   return fmt::format("{} run --seed {}{}", program_name(), seed, flags);
+}
+
+std::string shrink_advice(uint64_t seed, const std::string& flags) {
+  return fmt::format(
+      "next: {0} shrink --seed {1}{2} --out story.txtpb\n      {0} explain story.txtpb\n",
+      program_name(), seed, flags);
 }
 
 std::string remarks_text(const std::map<std::string, uint64_t>& remarks) {

@@ -59,6 +59,9 @@ std::string run_command_line(uint64_t seed, const std::string& flags);
 std::string run_flags(const std::string& cluster, const std::string& scenario,
                       const std::vector<std::string>& assignments);
 
+// Returns the commands that lead from a failing seed to its story.
+std::string shrink_advice(uint64_t seed, const std::string& flags);
+
 // These return a line for each of RunResult::remarks, and for the first few of changed_inputs().
 std::string remarks_text(const std::map<std::string, uint64_t>& remarks);
 std::string changed_inputs_text(const std::vector<std::string>& changes);

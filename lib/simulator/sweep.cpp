@@ -273,6 +273,7 @@ class Sweep {
     }
     if (report.verdict() == "violation") {
       ++violation_count_;
+      first_violation_ = std::min(first_violation_, static_cast<uint64_t>(report.seed()));
     } else if (report.verdict() == "vacuous") {
       ++vacuous_count_;
     } else if (report.verdict() == "unsupported") {
@@ -438,6 +439,9 @@ class Sweep {
       fmt::print("not tested, because it happened in no run: {}\n", never_text);
     }
     if (!stopped_early) fmt::print("{}", coverage_.gaps_text());
+    if (is_emulated && violation_count_ > 0) {
+      fmt::print("{}", shrink_advice(first_violation_, flags_));
+    }
   }
 
   const SweepOptions& options_;
@@ -452,6 +456,7 @@ class Sweep {
   uint64_t seed_count_ = 0;
   uint64_t ok_count_ = 0;
   uint64_t violation_count_ = 0;
+  uint64_t first_violation_ = kNoSeed;
   uint64_t vacuous_count_ = 0;
   uint64_t undecided_count_ = 0;
   uint64_t unsupported_count_ = 0;

@@ -21,6 +21,12 @@ bool needs_tally(const Scenario& scenario) {
          params.workload().records() || std::ranges::any_of(scenario.expect(), is_violation);
 }
 
+bool is_made_by_its_faults(const Scenario& scenario) {
+  return !scenario.fault().empty() && scenario.group() != SNAPSHOT &&
+         !scenario.params().has_network() &&
+         std::ranges::none_of(scenario.fault(), &Fault::permanent);
+}
+
 // Programs have a pace of their own, so only the faults are kept, and stretched to that pace.
 void keep_only_faults(const Subject& subject, Scenario& scenario) {
   const Params written = scenario.params();
@@ -96,6 +102,7 @@ std::optional<std::string> generalize(const Subject& subject, Scenario& scenario
     return fmt::format("it needs {} nodes, and this system has {}", wanted.nodes(), fitted.nodes());
   }
   if (subject.election_timeout_ms > 0) {
+    if (!is_made_by_its_faults(scenario)) return "it needs settings of Tally's nodes or messages";
     keep_only_faults(subject, scenario);
   } else {
     *scenario.mutable_params() = fitted;

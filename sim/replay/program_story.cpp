@@ -28,13 +28,25 @@ bool is_request_line(const Story::Line& line) {
   return !line.is_log() && line.who.starts_with("client ");
 }
 
+// Returns where the last lines begin. A stack trace among them stays whole.
+size_t begin_of_ending(const std::vector<Story::Line>& lines) {
+  constexpr size_t kEndingMin = 8;
+  constexpr size_t kEndingMax = 60;
+  size_t begin = lines.size() - std::min(lines.size(), kEndingMin);
+  while (begin > 0 && lines.size() - begin < kEndingMax && lines[begin].is_log() &&
+         lines[begin - 1].is_log() && lines[begin - 1].who == lines[begin].who) {
+    --begin;
+  }
+  return begin;
+}
+
 std::vector<Interest> interests_of(const std::vector<Story::Line>& lines,
                                    const std::function<bool(const Story::Line&)>& is_involved) {
   constexpr int kRequestLinesMax = 16;
   constexpr int kAlikeMax = 2;
-  constexpr size_t kLastLinesCount = 8;
   const bool has_few_requests = std::ranges::count_if(lines, is_request_line) <= kRequestLinesMax;
-  const bool ends_in_failure = std::ranges::none_of(lines, is_involved);
+  const size_t ending =
+      std::ranges::any_of(lines, is_involved) ? lines.size() : begin_of_ending(lines);
   bool is_calm = std::ranges::any_of(lines, &Story::Line::is_fault);
   std::set<std::string> calm_shapes;
   std::map<std::string, int> counts;  // since the last fault
@@ -46,7 +58,7 @@ std::vector<Interest> interests_of(const std::vector<Story::Line>& lines,
     }
     const std::string shape = shape_of_log(line.text);
     const int count = ++counts[line.who + shape];
-    const bool is_last = ends_in_failure && interests.size() + kLastLinesCount >= lines.size();
+    const bool is_last = interests.size() >= ending;
     Interest& interest = interests.emplace_back(Interest::kNone);
     if (line.is_fault || line.who == "phase" || is_involved(line) || is_last) {
       interest = Interest::kEssential;
@@ -84,8 +96,8 @@ std::vector<Story::Line> program_story(std::vector<Story::Line> lines,
   std::iota(chosen.rbegin(), chosen.rend(), size_t{0});
   std::erase_if(chosen, [&](size_t i) { return interests[i] == Interest::kNone; });
   std::ranges::stable_sort(chosen, {}, [&](size_t i) { return interests[i]; });
-  while (chosen.size() > count_max && interests[chosen.back()] != Interest::kEssential)
-    chosen.pop_back();
+  const auto essential = static_cast<size_t>(std::ranges::count(interests, Interest::kEssential));
+  chosen.resize(std::min(chosen.size(), std::max(count_max, essential + count_max / 2)));
   std::ranges::sort(chosen);
   std::vector<Story::Line> story;
   for (const size_t i : chosen) {

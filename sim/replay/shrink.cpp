@@ -176,7 +176,8 @@ class Shrinker {
     accept_change([&](RunSpec& spec) { keep_begun_faults(spec, record, failed_at_ms()); });
     for (int round = 0; round < kCoarseRounds; ++round) {
       cut_around_culprits();
-      if (best_report_.culprit_ns().empty()) trim_start_and_end();
+      if (failed_at_ms() > best_.params.duration_ms() && best_.plan.size() > 1)
+        trim_start_and_end();
       reduce_faults(Thoroughness::kOneMinimal);
       reset_params_to_defaults();
       cut_around_culprits();
@@ -197,6 +198,7 @@ class Shrinker {
     reduce_clients();
     shorten_run();
     if (time_points(best_).size() <= kTimesMax) round_times();
+    accept_change(end_faults_with_run);
   }
 
   int64_t failed_at_ms() const {

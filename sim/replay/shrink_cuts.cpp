@@ -103,6 +103,13 @@ void keep_begun_faults(RunSpec& spec, const RunRecord& record, int64_t end_ms) {
   spec.plan = std::move(begun);
 }
 
+void end_faults_with_run(RunSpec& spec) {
+  for (Fault& fault : spec.plan) {
+    const int64_t left_ms = spec.params.duration_ms() - fault.trigger().at_ms();
+    if (fault.duration_ms() > left_ms) fault.set_duration_ms(left_ms);
+  }
+}
+
 std::vector<std::vector<ClientOperation>> suspects_of(const SeedReport& report,
                                                       const RunRecord& record) {
   std::vector<ClientOperation> named;

@@ -21,6 +21,9 @@ RunSpec restrict_to_nodes(const RunSpec& spec, const std::vector<int64_t>& kept)
 // Keeps the faults that began before `end_ms` in the run that has made `record`.
 void keep_begun_faults(RunSpec& spec, const RunRecord& record, int64_t end_ms);
 
+// Shortens the faults that the end of the safety phase would cut off, so that their texts are true.
+void end_faults_with_run(RunSpec& spec);
+
 // Returns ever longer selections of the recorded operations: those that the violation names, all on
 // their keys from then on, and all on their keys.
 std::vector<std::vector<ClientOperation>> suspects_of(const SeedReport& report,

@@ -666,6 +666,13 @@ void FaultRunner::start_node(Host& host) {
 }
 
 void FaultRunner::handle_node_exit(Host& host, Host::ExitReason reason) {
+  // A program may live on after its sync has failed. A Raft node stops, which is counted below.
+  const bool may_have_failed =
+      host.disk().io_error_count() > 0 && !host.disk().sync_fails() && !env_.cluster.has_status();
+  for (size_t position = 0; may_have_failed && position < fault_states_.size(); ++position) {
+    if (env_.plan[position].kind() != SYNC_FAILS || !acts_on(position, host.number())) continue;
+    if (!std::exchange(fault_states_[position].hit, true)) count_fired(position);
+  }
   if (reason == Host::ExitReason::kNone) return;
   changed_at_ = env_.queue.now();
   env_.narrator.forget_causes(host);
