@@ -55,7 +55,7 @@ Field field_named(std::string_view key, unsigned guess) {
 
 // Quotes a part of the file for an error message. The result is on one line, contains only
 // printable characters, and is cut off if it is too long.
-std::string excerpt(std::string_view text) {
+std::string ascii_excerpt(std::string_view text) {
   constexpr size_t kShownBytesMax = 40;
   while (!text.empty() && static_cast<uint8_t>(text.back()) <= ' ') text.remove_suffix(1);
   std::string shown;
@@ -91,7 +91,7 @@ class LineReader {
       return fmt::format(
           "found {}, which is not a complete JSON object; expected one operation per line, such as "
           "{{\"client\":1,\"seq\":7,...}}",
-          excerpt(line));
+          ascii_excerpt(line));
     }
     seen_ = 0;
     unsigned named = 0;  // like seen_, but with the fields that are null
@@ -101,7 +101,8 @@ class LineReader {
       std::string_view key;
       if (std::move(item).get(field) || field.unescaped_key().get(key)) return broken_json();
       const Field name = field_named(key, guess);
-      if (name == kFieldCount) return fmt::format("unknown field {}; remove it", excerpt(key));
+      if (name == kFieldCount)
+        return fmt::format("unknown field {}; remove it", ascii_excerpt(key));
       if ((named & bit(name)) != 0) {
         return fmt::format("field \"{}\" appears twice; remove one of them", key);
       }
@@ -143,7 +144,7 @@ class LineReader {
 
   // Returns the JSON value as it is written in the file, in quotes, for use in an error message.
   static std::string value_excerpt(ondemand::value value) {
-    return excerpt(value.raw_json_token());
+    return ascii_excerpt(value.raw_json_token());
   }
 
   template <class Integer>
