@@ -90,6 +90,12 @@ class JepsenConverter {
     return history_.calls.emplace_back(std::move(call));
   }
 
+  // Some clients record the database's reply in place of the value.
+  static bool is_receipt(const Datum& value) {
+    if (value.is_name()) return value.text == "ok" || value.text == "OK";
+    return value.is_atom("true") || value.is_atom("false");
+  }
+
   // Returns what a change has written. A client may choose that after the invocation, so the :ok
   // counts, as in Knossos. The value of an :info is often its error, such as :timed-out.
   Datum& argument_of(JepsenOp& op) {
@@ -97,7 +103,14 @@ class JepsenConverter {
     if (!op.is_ok()) {
       return op.input.is_nil() && op.output.kind != Datum::Kind::kKeyword ? op.output : op.input;
     }
-    if (op.output != op.input) ++completed_value_count_;
+    if (op.output == op.input) return op.output;
+    if (is_receipt(op.output) && !op.input.is_nil() && !is_receipt(op.input) &&
+        op.function != "cas") {
+      if (op.output.is_atom("false")) refuse(op, op.output, "what did not happen is a :fail");
+      ++receipt_count_;
+      return op.input;
+    }
+    ++completed_value_count_;
     return op.output;
   }
 
@@ -127,6 +140,7 @@ class JepsenConverter {
       call.arguments.push_back(cell_text(value, is_map));
     } else if (op.is_ok() && op.output.is_nil() && options_.ignores_nil_reads) {
       call.status = Call::Status::kUnknown;
+      ++ignored_read_count_;
     } else if (op.is_ok()) {
       has_nil_reads_ |= op.output.is_nil();
       call.result = cell_text(op.output, is_map);
@@ -177,6 +191,8 @@ class JepsenConverter {
 
   void add_set_call(JepsenOp& op) {
     Call& call = add_call(op);
+    if (op.function == "write" || op.function == "put" || op.function == "append")
+      call.function = "add";
     if (!op.is_read()) return call.arguments.push_back(word_of(argument_of(op)));
     call.function = "read";
     if (!op.is_ok()) return;
@@ -279,13 +295,20 @@ class JepsenConverter {
         history_.meanings.push_back(fmt::format("{} {}", counted(count, noun), meaning));
     };
     state(completed_value_count_, "change", "wrote the value of the :ok, not that of the :invoke");
-    state(ignored_value_count_, "operation", "had a :value that does not name the mutex");
+    state(ignored_value_count_, "operation",
+          "had a :value that was ignored; a lock's name goes in :key");
+    state(receipt_count_, "change", "wrote the value of the :invoke, which the :ok only confirms");
+    state(ignored_read_count_, "read", "of nil counted as unanswered (--ignore-nil-reads)");
     state(void_cas_count_, "failed cas operation", "said nothing about the value (--failed-cas)");
     state(false_cas_count_, "failed cas operation", "found another value (--failed-cas)");
     if (kind == ModelKind::kCounter && adds_return_values_) {
       history_.meanings.emplace_back("the :ok of an add has the new value, not the amount");
     }
-    if (kind == ModelKind::kUnorderedQueue) history_.key_origin = "the elements";
+    if (kind == ModelKind::kUnorderedQueue) {
+      history_.key_origin = "the elements";
+      history_.meanings.emplace_back(
+          "elements may get lost, so finding the queue empty counts as no answer");
+    }
     if (false_cas_count_ > 0) {
       offer("With --failed-cas nothing, the history is ok. Knossos reads it that way.").failed_cas =
           FailedCas::kNothing;
@@ -310,6 +333,8 @@ class JepsenConverter {
   bool has_nil_reads_ = false;
   uint64_t completed_value_count_ = 0;
   uint64_t ignored_value_count_ = 0;
+  uint64_t receipt_count_ = 0;
+  uint64_t ignored_read_count_ = 0;
   uint64_t void_cas_count_ = 0;
   uint64_t false_cas_count_ = 0;
 };

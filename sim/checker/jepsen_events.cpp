@@ -122,6 +122,11 @@ class EventReader {
                  is_nemesis(line.event.substr(0, line.event.find_first_of(" \t")))) {
         pass_nemesis();  // its value is often not EDN
       } else if (!line.has_prefix && (has_logger || is_after_heading)) {
+        if (line_ == last_line_ + 1) {
+          return fail(
+              "this event has no logger's prefix, but the line before has one; remove all "
+              "prefixes, or the lines that are not part of the history");
+        }
         if (analysis_line == 0) analysis_line = line_;
         pass_over("events without a logger's prefix, taken for Jepsen's analysis");
       } else if (is_after_heading) {
@@ -162,6 +167,7 @@ class EventReader {
       event.items.push_back({.kind = Kind::kKeyword, .text = name});
       if (!reader.read(event.items.emplace_back())) return fail(reader.error());
     }
+    const std::string_view tail = text.substr(reader.offset());
     if (reader.peek()) {
       const std::string_view error = text.substr(reader.offset());
       if (classify_line(text.substr(text.find_first_of(" \t"))).kind == LogLine::Kind::kColumns &&
@@ -170,6 +176,17 @@ class EventReader {
       }
       event.items.push_back({.kind = Kind::kKeyword, .text = "error"});
       event.items.push_back({.kind = Kind::kAtom, .text = std::string(error)});
+    }
+    // Only :fail and :info need a fifth column. Elsewhere, it may be the rest of the value.
+    const std::string_view type = name_of(event.items[3]);
+    if (!trimmed(tail).empty() && (type == "invoke" || type == "ok")) {
+      const bool has_tabs = text.find('\t') != text.npos;
+      if (has_tabs && !trimmed(tail.substr(0, tail.find('\t'))).empty()) {
+        return fail(fmt::format(
+            "the value is followed by {}; put a string in quotes, and a list in brackets",
+            excerpt(trimmed(tail))));
+      }
+      pass_over("text after the value of an :invoke or :ok");
     }
     return add(event);
   }

@@ -100,6 +100,31 @@ ModelKind counter_or_set(JepsenOps& read) {
   return ModelKind::kCounter;
 }
 
+// Returns `cell`, which is a register or a map. But if single values go in and only collections
+// come out, the object probably collects them.
+ModelKind unless_it_collects(ModelKind cell, JepsenOps& read, const ReadOptions& options) {
+  const JepsenOp* example = nullptr;
+  for (const JepsenOp& op : read.ops) {
+    const auto has_parts = [](const Datum& value) {
+      return value.is_collection() || value.kind == Datum::Kind::kMap;
+    };
+    if (!op.is_read()) {
+      if (has_parts(op.input) || (op.is_ok() && has_parts(op.output))) return cell;
+    } else if (op.is_ok() && !op.output.is_nil()) {
+      if (!has_parts(op.output)) return cell;
+      if (example == nullptr) example = &op;
+    }
+  }
+  if (example != nullptr && !options.has_first_value) {
+    read.fail(
+        example->completed->line,
+        fmt::format("single values are written, but reads give collections such as {}; give "
+                    "--model set or --model {}. For lists and banks, use Elle",
+                    excerpt(example->output.canonical()), kModelNames[static_cast<size_t>(cell)]));
+  }
+  return cell;
+}
+
 }  // namespace
 
 void separate_keys(JepsenOps& read, const ReadOptions& options, JepsenHistory& history) {
@@ -126,8 +151,8 @@ ModelKind guess_model(JepsenOps& read, const ReadOptions& options) {
   for (const JepsenOp& op : read.ops) {
     const std::string& f = op.function;
     if (f == "add") return counter_or_set(read);
-    if (f == "put" || f == "append") return ModelKind::kKv;
-    if (f == "write") return ModelKind::kRegister;
+    if (f == "put" || f == "append") return unless_it_collects(ModelKind::kKv, read, options);
+    if (f == "write") return unless_it_collects(ModelKind::kRegister, read, options);
     if (f == "acquire" || f == "release" || f == "lock" || f == "unlock") return ModelKind::kMutex;
     if (f == "enqueue" || f == "dequeue" || f == "drain") return ModelKind::kQueue;
     has_gets = has_gets || f == "get";

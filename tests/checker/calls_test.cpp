@@ -2,6 +2,7 @@
 // for a model of the test's own.
 #include "sim/checker/calls.h"
 
+#include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -12,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "sim/checker/check_text.h"
 #include "tests/checker/oracle.h"
 #include "tests/effort.h"
 
@@ -274,6 +276,65 @@ TEST(Calls, ASetAgreesWithTheExhaustiveSearch) {
 TEST(Calls, AQueueAgreesWithTheExhaustiveSearch) {
   for (const int64_t max : {2, 200})
     compare(queue_model(), element_calls("enqueue", "dequeue", max));
+}
+
+// An unordered queue of digits. A dequeue may give any of them, or nil.
+class DigitBag final : public SequentialModel {
+ public:
+  std::string execute(std::string& state, const Call& call) const override {
+    if (call.function == "enqueue") {
+      state += call.arguments[0];
+      std::ranges::sort(state);
+      return "ok";
+    }
+    const size_t at = call.result ? state.find(*call.result) : state.size() / 2;
+    if (at >= state.size()) return "nil";
+    std::string taken = state.substr(at, 1);
+    state.erase(at, 1);
+    return taken;
+  }
+};
+
+// This model exists only in the reader, so the calls go through a text.
+TEST(Calls, AnUnorderedQueueAgreesWithTheExhaustiveSearch) {
+  const DigitBag bag;
+  const uint64_t seed_count = effort(20'000);
+  uint64_t violation_count = 0;
+  for (uint64_t seed = 1; seed <= seed_count; ++seed) {
+    Calls calls = small_calls(seed, bag, element_calls("enqueue", "dequeue", seed % 7 < 3 ? 2 : 9));
+    if (seed % 2 == 0) share_clients(calls, static_cast<int64_t>(1 + seed % 5));
+    const int64_t error = seed % 6 == 0 ? 1 : 0;
+    std::string text;
+    bool has_answers = false;
+    for (Call& call : calls) {
+      const std::string input = call.arguments.empty() ? "nil" : call.arguments[0];
+      const std::string element = call.arguments.empty() ? call.result.value_or("nil") : input;
+      const auto write = [&](const char* type, const std::string& value, int64_t time) {
+        text += fmt::format("{{:process {}, :type :{}, :f :{}, :value {}, :time {}}}\n",
+                            call.client, type, call.function, value, 100 + time);
+      };
+      write("invoke", input, call.invoke_time);
+      write(call.result                      ? "ok"
+            : call.status == Status::kFailed ? "fail"
+                                             : "info",
+            element, *call.return_time);
+      has_answers |= call.result && element != "nil";
+      // Where the times leave it open, a client's order counts only for each element.
+      call.client = call.client * 256 + static_cast<uint8_t>(element[0]);
+    }
+    const bool fits = some_order_fits(calls, bag, error);
+    const TextCheck check =
+        check_history_text(text, "unordered-queue", {.max_clock_error_ns = error});
+    ASSERT_EQ(check.error, "") << text;
+    ASSERT_EQ(check.result.verdict, !fits         ? Verdict::kViolation
+                                    : has_answers ? Verdict::kOk
+                                                  : Verdict::kUnknown)
+        << "seed " << seed << "\n"
+        << text << check.result.reason;
+    if (!fits) ++violation_count;
+  }
+  EXPECT_GT(violation_count, seed_count / 20);
+  EXPECT_LT(violation_count, seed_count * 9 / 10);
 }
 
 TEST(Calls, CountersKeepTheOrderOfEachClient) {

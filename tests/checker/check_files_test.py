@@ -171,7 +171,7 @@ class Meanings(unittest.TestCase):
     def test_reads_of_nil_count_unless_they_are_ignored(self):
         history = events(("write", 1, 1), ("read", None, None))
         self.expect(history, 1, "--ignore-nil-reads")
-        self.expect(history, 0, "", "--ignore-nil-reads")
+        self.expect(history, 0, "1 read of nil counted as unanswered", "--ignore-nil-reads")
 
     def test_a_history_without_answers_proves_nothing(self):
         for f in ("write", "add", "put", "acquire", "enqueue"):
@@ -202,6 +202,30 @@ class Meanings(unittest.TestCase):
         self.expect(events(("cas", [None, 1], False)), 2, "is a :fail")
         self.expect(events(("acquire", None, False)), 2, "is a :fail")
 
+    def test_an_ok_may_only_confirm_a_change(self):
+        for change, receipt, read, seen in (("write", "OK", "read", 3), ("add", True, "read", [3]),
+                                            ("enqueue", "ok", "dequeue", 3)):
+            self.expect(events((change, 3, receipt), (read, None, seen)), 0, "only confirms")
+            self.expect(events((change, 3, False), (read, None, seen)), 2, "is a :fail")
+        for invoked in (None, True, False):
+            self.expect(as_edn(events(("write", invoked, False), ("read", None, False))), 0)
+
+    def test_a_set_that_is_written_to_is_no_register(self):
+        for f, cell in (("write", "register"), ("append", "kv")):
+            history = events((f, "a", "a"), (f, "b", "b"), ("read", None, ["b", "a"]))
+            self.expect(history, 2, f"give --model set or --model {cell}")
+            self.expect(as_edn(history), 0, "", "--model", "set")
+            self.expect(as_edn(history), 1, "", "--model", cell)
+            self.expect(as_edn(history + events(("read", None, "b"))), 1)
+
+    def test_no_part_of_a_value_is_dropped_in_silence(self):
+        for gap in " ,;":
+            history = events(("write", f"a{gap}b", f"a{gap}b"), ("read", None, f"a{gap}c"))
+            bare = as_text(history).replace('"', "")
+            self.expect(bare, 2, ":1: the value is followed by")
+            self.expect(bare.replace("\t", " "), 0, "passed over: text after the value")
+        self.expect(as_text(events(("read", None, None))).rstrip() + "\t:not-found", 0, "(line 2)")
+
     def test_an_answer_for_another_key_is_refused(self):
         self.expect(events(("write", [1, 5], [1, 5]), ("read", [1, None], [2, 5])), 2, "key '2'")
         history = [dict(event, key=i) for i, event in enumerate(events(("put", "a", "a")))]
@@ -229,6 +253,7 @@ class Meanings(unittest.TestCase):
         history = events(("write", 1, 1))
         self.expect(as_log(history), 0, "Jepsen's analysis (2, the first in line 5)")
         self.expect(as_text(history, "12:00\tinfo\tmain: "), 0, "ok: 1 operation")
+        self.expect(as_text(history, "INFO - ") + as_text(history), 2, ":3: this event has no")
         self.expect(as_log(history) * 2, 2, "that of line 5 has none")
         self.expect(as_text(history) + "x:invoke:read", 0, "not laid out as an event (line 3)")
         self.expect(as_text(history).replace("\n", " "), 2, "more than one event")
@@ -237,7 +262,7 @@ class Meanings(unittest.TestCase):
     def test_a_queue_may_be_unordered(self):
         history = events(("enqueue", 1, 1), ("enqueue", 2, 2), ("drain", None, [2, 1]))
         self.expect(history, 1, "--model unordered-queue")
-        self.expect(history, 0, "", "--model", "unordered-queue")
+        self.expect(history, 0, "elements may get lost", "--model", "unordered-queue")
         self.expect(history + events(("dequeue", None, 1)), 1, "", "--model", "unordered-queue")
 
     def test_null_is_an_absent_field(self):

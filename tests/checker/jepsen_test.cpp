@@ -152,7 +152,7 @@ TEST(Jepsen, ALineOfALogWithAWrongTypeIsNotSkipped) {
 TEST(Jepsen, OneCallJudgesAText) {
   const std::string stale = "hello\n" + did("write", "1") + saw("2");
   EXPECT_THAT(check_history_text(stale, "register").result.reason, HasSubstr("2, lines 4 to 5"));
-  EXPECT_THAT(check_history_text(stale, "set").error, HasSubstr("history:2: a set has"));
+  EXPECT_THAT(check_history_text(stale, "queue").error, HasSubstr("history:2: a queue has"));
   EXPECT_THAT(check_history_text(stale, "tree").error, HasSubstr("there is no model"));
   EXPECT_EQ(check_history_text(stale, "", {.budget = 0}).result.verdict, Verdict::kUnknown);
   EXPECT_EQ(check_history_text("", "kv").result.verdict, Verdict::kUnknown);
