@@ -373,11 +373,10 @@ void Client::maybe_close_idle_session(Time now) {
 // necessary. The request is not added to requests_, because nobody waits for its answer.
 void Client::close_session() {
   if (!has_session()) return;
-  Send out;
+  Send& out = sends_.emplace_back();
   out.to = config_.nodes[target_index_];
   out.request.request_id = ++request_count_ << kAttemptBits | 1;
   out.request.operation = CloseSessionRequest{std::exchange(session_, {})};
-  sends_.push_back(std::move(out));
 }
 
 // Starts opening a session if a command needs one and we have none. Stops trying when no command

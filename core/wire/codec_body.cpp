@@ -191,7 +191,7 @@ size_t append_body(const Struct& from, std::string& out) {
   const size_t start = out.size();
   out.resize(start + size);
   // This call reuses the size from ByteSizeLong() above. SerializeToArray() would compute it again.
-  body.SerializeWithCachedSizesToArray(reinterpret_cast<uint8_t*>(out.data() + start));
+  (void)body.SerializeWithCachedSizesToArray(reinterpret_cast<uint8_t*>(out.data() + start));
   return size;
 }
 

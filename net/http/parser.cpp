@@ -103,6 +103,23 @@ class HttpParser::Reader {
     }
   }
 
+  // The library's own texts could change with its version, and with them the digests of runs.
+  static std::string_view syntax_error_text(http_errno code) {
+    switch (code) {
+      case HPE_INVALID_METHOD: return "it does not begin with a method";
+      case HPE_INVALID_URL: return "its target is malformed";
+      case HPE_INVALID_CONSTANT:
+      case HPE_INVALID_VERSION: return "its first line does not end with a version of HTTP";
+      case HPE_LF_EXPECTED: return "a carriage return has no line feed after it";
+      case HPE_INVALID_HEADER_TOKEN: return "a header has a forbidden character";
+      case HPE_INVALID_CONTENT_LENGTH: return "Content-Length is not a valid number";
+      case HPE_UNEXPECTED_CONTENT_LENGTH: return "it gives its length twice";
+      case HPE_INVALID_CHUNK_SIZE: return "the size of a chunk is not a hexadecimal number";
+      case HPE_INVALID_TRANSFER_ENCODING: return "Transfer-Encoding does not end with 'chunked'";
+      default: return "its syntax is wrong";
+    }
+  }
+
   void explain_syntax_error() {
     const auto code = static_cast<http_errno>(parser_.http_errno);
     const size_t word_end = beginning_.find_first_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZ-_");
@@ -112,7 +129,7 @@ class HttpParser::Reader {
     } else if (code == HPE_HEADER_OVERFLOW) {
       fail(413, "the extensions or trailers of the chunks are too long");
     } else {
-      fail(400, fmt::format("this is not a valid HTTP request: {}", http_errno_description(code)));
+      fail(400, fmt::format("this is not a valid HTTP request: {}", syntax_error_text(code)));
     }
   }
 

@@ -116,7 +116,7 @@ void ForeignHost::send(NodeId to, SystemMessage message) {
   CHECK(to != kNoNode && to.value() <= static_cast<uint64_t>(env_.params.nodes()),
         "n{} sends a message to node {}, which does not exist", id().value(), to.value());
   MessageType type = OTHER;
-  MessageType_Parse(message.name, &type);
+  if (!MessageType_Parse(message.name, &type)) type = OTHER;
   if (is_traced_ && message.text.empty()) message.text = message.name;
   auto foreign = std::make_shared<ForeignMessage>(ForeignMessage{
       std::move(message.bytes), std::move(message.name), type, std::move(message.text)});

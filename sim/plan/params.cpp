@@ -530,7 +530,7 @@ std::string params_text(const Params& params) {
   google::protobuf::TextFormat::Printer printer;
   printer.SetSingleLineMode(true);
   std::string text;
-  printer.PrintToString(params, &text);
+  (void)printer.PrintToString(params, &text);
   if (!text.empty() && text.back() == ' ') text.pop_back();
   return text;
 }

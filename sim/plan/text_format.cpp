@@ -72,7 +72,7 @@ std::string one_line(const ProtoMessage& message) {
   printer.SetSingleLineMode(true);
   printer.SetUseUtf8StringEscaping(true);
   std::string text;
-  printer.PrintToString(message, &text);
+  (void)printer.PrintToString(message, &text);
   while (!text.empty() && text.back() == ' ') text.pop_back();
   return text;
 }
