@@ -15,6 +15,7 @@ set(unit_file_count_max 12)
 # the declared name. This relies on the format of `./dev fmt`.
 function(tally_private_declarations out file)
   file(READ ${PROJECT_SOURCE_DIR}/${file} text)
+  string(REGEX REPLACE "\\[\\[[a-z_:, ]+]] " "" text "${text}")
   string(REGEX REPLACE "[][;@`]" "{" text "${text}")
   string(REPLACE "\nnamespace {\n" "@\n" text "${text}")
   string(REPLACE "\n}  // namespace\n" "`\n" text "${text}")
@@ -77,7 +78,7 @@ function(tally_make_units out prefix)
   set(${out} ${sources} PARENT_SCOPE)
 endfunction()
 
-# Compiles the given files with little optimisation, which takes about 40 % less time.
+# Compiles the given files with little optimisation, which takes a third less time.
 function(tally_compile_cold)
   if(NOT TALLY_FUZZ)
     set_property(SOURCE ${ARGN} APPEND PROPERTY COMPILE_OPTIONS $<$<CONFIG:Release>:-Og>

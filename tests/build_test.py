@@ -1,0 +1,119 @@
+#!/usr/bin/env python3
+"""Tests how the build groups files into units, and what ./dev says before and during a build."""
+
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import tempfile
+import unittest
+
+TOP = pathlib.Path(__file__).resolve().parents[1]
+PROJECT = f"""cmake_minimum_required(VERSION 3.25)
+project(small LANGUAGES CXX)
+include("{TOP}/tools/dev/units.cmake")
+set(cold_paths code/cold)
+add_library(tally_flags INTERFACE)
+target_include_directories(tally_flags INTERFACE .)
+add_library(small STATIC)
+tally_sources(small SOURCES code)
+"""
+
+
+class InFolder(unittest.TestCase):
+    def setUp(self):
+        self.home = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def write(self, name, text):
+        path = self.home / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text, encoding="utf-8")
+        return path
+
+    def call(self, *command, code=0, **environment):
+        done = subprocess.run(command, cwd=self.home, env=os.environ | environment, text=True,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+        self.assertEqual(done.returncode, code, done.stdout)
+        return done.stdout
+
+
+class Units(InFolder):
+    def units_of(self, private_code, *flags):
+        """Builds files with this private code. Returns the files of each unit, as one string."""
+        self.write("CMakeLists.txt", PROJECT)
+        for name, code in private_code.items():
+            self.write(f"code/{name}.cpp", f"\nnamespace {{\n{code}\n}}  // namespace\n")
+        self.call("cmake", "-G", "Ninja", "-B", "build", *flags)
+        self.call("ninja", "-C", "build")
+        texts = [unit.read_text() for unit in self.home.glob("build/units/**/*.cpp")]
+        return sorted(" ".join(re.findall(r"(\w+)\.cpp", text)) for text in texts)
+
+    def test_folders_and_cold_files_have_their_own_units(self):
+        self.assertEqual(self.units_of({"a": "", "b": "", "cold": "", "new/c": ""}),
+                         ["a b", "c", "cold"])
+
+    def test_files_with_the_same_private_name_are_kept_apart(self):
+        files = {"a": "int x[] = {1};", "b": "struct x final {};", "c": "void x(int) {}",
+                 "d": "void x(long) {}", "e": "enum class x : int {};", "f": "using x = int;",
+                 "g": "using x = int;", "h": "using x = long;", "i": "int xx;",
+                 "j": "[[noreturn]] void x() { throw 1; }"}
+        self.assertEqual(self.units_of(files), ["a i", "b", "c", "d", "e", "f g", "h", "j"])
+
+    def test_an_edited_file_is_compiled_by_itself(self):
+        self.assertEqual(self.units_of({"a": "", "b": ""}, "-DTALLY_APART=code/a.cpp"), ["b"])
+        self.assertTrue((self.home / "build/CMakeFiles/small.dir/code/a.cpp.o").exists())
+
+    def test_a_program_gets_the_optimised_copy_of_an_inline_function(self):
+        shared = ("[[gnu::noipa]] inline int is_cold() {{ return {1}; }}\n"
+                  "int {0}() {{ return is_cold(); }}\n")
+        self.write("code/cold.cpp", shared.format("cold", 1))
+        self.write("code/hot.cpp", shared.format("hot", 0))
+        self.write("main.cpp", "int cold();\nint main() { return cold(); }\n")
+        self.write("CMakeLists.txt", PROJECT + "add_executable(main main.cpp)\n"
+                   "target_link_libraries(main small)\ntally_link_hot_first(main small)\n")
+        self.call("cmake", "-G", "Ninja", "-B", "build")
+        self.call("ninja", "-C", "build")
+        self.call("build/main")
+
+
+class Configuring(InFolder):
+    def configure(self, *flags, **options):
+        return self.call("cmake", "-S", TOP, "--preset", "release", "-B", self.home,
+                         "-DTALLY_TESTS=OFF", *flags, **options)
+
+    def test_warnings_are_errors_only_on_request(self):
+        for value in ("ON", ""):
+            self.configure(TALLY_WERROR=value)
+            self.assertEqual("-Werror" in (self.home / "build.ninja").read_text(), bool(value))
+
+    def test_one_error_names_all_missing_libraries(self):
+        said = self.configure("-DCMAKE_DISABLE_FIND_PACKAGE_fmt=ON",
+                              "-DCMAKE_DISABLE_FIND_PACKAGE_CLI11=ON", code=1)
+        self.assertRegex(said, r"fmt \(in Debian: libfmt-dev\)\s+CLI11 ")
+
+
+class DevWithoutApt(InFolder):
+    def dev(self, programs, code):
+        """Runs `./dev sim` on a system that has little more than these imitated programs."""
+        shutil.copy(TOP / "dev", self.home)
+        for name, script in programs.items():
+            self.write(f"bin/{name}", f"#!/bin/sh\n{script}\n").chmod(0o755)
+        for name in ("dirname", "env", "mktemp", "rm", "sleep"):
+            (self.home / "bin" / name).symlink_to(shutil.which(name))
+        return self.call("./dev", "sim", code=code, PATH=str(self.home / "bin"), TALLY_JOBS="2",
+                         TALLY_PROGRESS_SECONDS="1")
+
+    def test_missing_programs_are_named(self):
+        self.assertIn("install these programs: cmake ninja protoc\n", self.dev({"g++": ""}, 3))
+
+    def test_a_build_is_announced_and_shows_progress_and_errors_in_a_pipe(self):
+        (self.home / "build/release").mkdir(parents=True)
+        ninja = "echo '[step 3 of 9] a.o'; printf 'an '; sleep 3; echo error; exit 1"
+        said = self.dev({"g++": "", "cmake": "", "protoc": "", "ninja": ninja}, 3)
+        self.assertRegex(said, r"(?s)takes about \d+ CPU minutes.*release: step 3 of 9\n.*an error")
+        self.assertNotIn("a.o", said)
+
+
+if __name__ == "__main__":
+    unittest.main()
