@@ -88,7 +88,6 @@ target_compile_options(tally_flags INTERFACE $<$<BOOL:${TALLY_WERROR}>:-Werror>
   "$<$<CXX_COMPILER_ID:Clang>:SHELL:-Xclang -fno-pch-timestamp>")
 target_include_directories(tally_flags INTERFACE ${PROJECT_SOURCE_DIR})
 
-include(tools/dev/units.cmake)
 # Neither a server nor a sweep spends much time in files whose paths begin like this.
 set(cold_paths
   lib/cli/ lib/serve lib/simulat lib/testing net/admin/ net/server/config sim/checker/html sim/page/
@@ -114,6 +113,8 @@ target_link_libraries(tally_flags INTERFACE Threads::Threads)
 target_include_directories(tally_flags SYSTEM INTERFACE ${TALLY_XXHASH_INCLUDE})
 
 # ---- Layers -----------------------------------------------------------------------------------
+
+include(tools/dev/units.cmake)
 
 # tally_library(NAME HEADERS core|sim SOURCES PATH... [EXCEPT PATH...] LIBRARIES LIBRARY...) makes a
 # static library. tally_sources() explains the arguments.

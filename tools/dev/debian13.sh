@@ -9,7 +9,7 @@ set -o pipefail
 
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd -P)
 root=$top/build/debian13
-copy=/srv/tally
+copy=/srv/tally  # allow(computer-path): this script makes the folder
 
 # Mounts in a namespace of their own are invisible outside, and vanish when the command ends.
 if [[ ${1:-} != --unshared ]]; then

@@ -78,10 +78,26 @@ function(tally_make_units out prefix)
   set(${out} ${sources} PARENT_SCOPE)
 endfunction()
 
-# Compiles the given files with little optimisation, which takes a third less time.
+# -Og compiles faster than -O1, but fails on xxHash in systems newer than Debian 12.
+set(cold_options -O1)
+if(TALLY_XXHASH_INCLUDE)
+  file(STRINGS ${TALLY_XXHASH_INCLUDE}/xxhash.h version REGEX "^#define XXH_VERSION_[MR]")
+  if(version MATCHES "MAJOR +0;.*MINOR +8;.*RELEASE +1$" AND
+     CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
+    set(cold_options -Og)
+  endif()
+endif()
+# From gcc 13 on, a header that was precompiled with -O2 fits only files with these parts of -O2.
+include(CheckCXXCompilerFlag)
+check_cxx_compiler_flag(-munroll-only-small-loops TALLY_HAS_UNROLL_OPTION)
+if(TALLY_HAS_UNROLL_OPTION AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+  list(APPEND cold_options -munroll-only-small-loops -mvzeroupper)
+endif()
+
+# Compiles the given files with little optimisation, which takes up to a third less time.
 function(tally_compile_cold)
   if(NOT TALLY_FUZZ)
-    set_property(SOURCE ${ARGN} APPEND PROPERTY COMPILE_OPTIONS $<$<CONFIG:Release>:-Og>
+    set_property(SOURCE ${ARGN} APPEND PROPERTY COMPILE_OPTIONS "$<$<CONFIG:Release>:${cold_options}>"
       $<$<CONFIG:Sanitize>:-O0>
       # Otherwise clang refuses headers that it has precompiled with -O1.
       "$<$<AND:$<CONFIG:Sanitize>,$<CXX_COMPILER_ID:Clang>>:-Xclang;-fno-validate-pch>")

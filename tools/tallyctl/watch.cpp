@@ -1,6 +1,5 @@
 #include "tools/tallyctl/watch.h"
 
-#include <fmt/chrono.h>
 #include <fmt/format.h>
 #include <poll.h>
 #include <unistd.h>
@@ -111,7 +110,12 @@ void add_wrapped(const Line& line, size_t width, size_t indent, std::vector<Line
   }
 }
 
-std::string clock_text() { return fmt::format("{:%H:%M:%S}", fmt::localtime(std::time(nullptr))); }
+std::string clock_text() {
+  const std::time_t now = std::time(nullptr);
+  std::tm local{};
+  localtime_r(&now, &local);
+  return fmt::format("{:02}:{:02}:{:02}", local.tm_hour, local.tm_min, local.tm_sec);
+}
 
 std::string latency_text(uint64_t us) {
   if (us < 10'000) {
