@@ -45,6 +45,11 @@ int sys_capget(const Call& call, Address header, Address out) {
   return 0;
 }
 
+template <int kError>
+int refuse_call(const Call& call) {
+  return call.kernel.refuse("the system call " + call_name(call.thread.call_number), kError);
+}
+
 template <class... Ids>
 int keep_user(const Call&, Ids... ids) {
   return ((ids == kUserId || ids == ~0U) && ...) ? 0 : -EPERM;
@@ -93,21 +98,23 @@ void add_fact_calls(CallTable& table) {
       "setpriority ioprio_get ioprio_set mlock mlock2 munlock mlockall munlockall",
       [](const Call&) { return 0; });
 
-  // Real machines give these answers too, so they are no lacks. First, what needs root.
+  // These need root on many real machines too.
   table.add(
       "setgroups capset chroot mount umount2 unshare setns sethostname settimeofday "
       "clock_settime reboot bpf perf_event_open userfaultfd ptrace",
-      [](const Call&) { return -EPERM; });
-  // Older or smaller kernels do not have these, so programs can do without.
+      refuse_call<EPERM>);
+  // The libraries that make these calls always have another way.
+  table.add("rseq clone3 fchmodat2", [](const Call&) { return -ENOSYS; });
+  // Older or smaller kernels do not have these, so most programs can do without.
   table.add(
-      "rseq clone3 io_uring_setup io_setup openat2 fchmodat2 pidfd_open seccomp "
-      "landlock_create_ruleset pkey_alloc get_mempolicy set_mempolicy mbind "
-      "copy_file_range name_to_handle_at",
-      [](const Call&) { return -ENOSYS; });
+      "io_uring_setup io_setup openat2 pidfd_open seccomp landlock_create_ruleset pkey_alloc "
+      "get_mempolicy set_mempolicy mbind copy_file_range name_to_handle_at",
+      refuse_call<ENOSYS>);
+  table.add("splice", refuse_call<EINVAL>);
   table.add(
       "getxattr lgetxattr fgetxattr setxattr lsetxattr fsetxattr listxattr llistxattr "
       "flistxattr removexattr lremovexattr fremovexattr",
-      [](const Call&) { return -ENOTSUP; });
+      refuse_call<ENOTSUP>);
 }
 
 }  // namespace tally::sim::os

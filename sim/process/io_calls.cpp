@@ -93,7 +93,7 @@ int sys_fallocate(const Call& call, int number, int mode, int64_t offset, int64_
   const auto file = call.file<PlainFile>(number, ESPIPE);
   require(file->can_write(), EBADF);
   require(offset >= 0 && count > 0, EINVAL);
-  require((mode & ~FALLOC_FL_KEEP_SIZE) == 0, EOPNOTSUPP);
+  if (mode & ~FALLOC_FL_KEEP_SIZE) return call.kernel.refuse("fallocate for holes", EOPNOTSUPP);
   const uint64_t end = static_cast<uint64_t>(offset) + static_cast<uint64_t>(count);
   if (end <= file->inode->size) return 0;
   require(end - file->inode->size <= call.kernel.volume.free_bytes(*file->inode), ENOSPC);
@@ -166,8 +166,6 @@ void add_io_calls(CallTable& table) {
             });
   table.add("pwritev2", sys_pwritev2);
   table.add("sendfile", sys_sendfile);
-  // Programs must expect that a file cannot be spliced, and then copy the bytes.
-  table.add("splice", [](const Call&) { return -EINVAL; });
   table.add("lseek", sys_lseek);
   table.add("fallocate", sys_fallocate);
   table.add("ftruncate", [](const Call& call, int number, int64_t size) {

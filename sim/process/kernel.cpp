@@ -55,6 +55,19 @@ void Kernel::lack(const std::string& what, int error) {
   throw Errno{error};
 }
 
+int Kernel::refuse(const std::string& what, int error) {
+  first_refusals.try_emplace(what, call_count, now_ns());
+  return -error;
+}
+
+void Kernel::blame_recent_refusals() {
+  for (const auto& [what, when] : first_refusals) {
+    if (call_count > when.first + 200 || now_ns() > when.second + kSecondNs / 10) continue;
+    ++lacks[what];
+    remark("the program fails just after it has found that the simulator lacks " + what);
+  }
+}
+
 std::string excerpt(std::string_view bytes) {
   std::string text = "\"";
   for (const char byte : bytes) {

@@ -148,6 +148,10 @@ struct Kernel {
   void remark(const std::string& text) const;
   // Notes that we lack `what`, and fails the call.
   [[noreturn]] void lack(const std::string& what, int error);
+  // Fails a call that programs normally do without. If the program fails soon after it has first
+  // been refused `what`, then that counts as a lack.
+  int refuse(const std::string& what, int error);
+  void blame_recent_refusals();
 
   // ---- scheduler.cpp
   // Runs threads until `until_ns`. Returns when there is more to do.
@@ -192,6 +196,7 @@ struct Kernel {
   uint64_t memory_count = 0;
   uint64_t digest = 0;
   std::map<std::string, uint64_t> lacks;
+  std::map<std::string, std::pair<uint64_t, int64_t>> first_refusals;  // call_count and now_ns()
   std::string breakdown;
 };
 

@@ -101,7 +101,9 @@ void Kernel::end_process(Process& process, int status) {
     return entry.second->parent == 1 && entry.second->exit_status;
   });
   if (process.pid == first_pid && status != 0) end_all();
-  if (processes.empty()) exit = how;
+  if (!processes.empty()) return;
+  exit = how;
+  if (status != 0) blame_recent_refusals();
 }
 
 void Kernel::end_all() {

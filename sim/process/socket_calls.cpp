@@ -66,6 +66,7 @@ int give_name(const Call& call, std::string_view bytes, Address out, Address siz
 // The machine is like one without IPv6.
 std::shared_ptr<Socket> make_socket(const Call& call, int family, int type, int protocol) {
   const int kind = type & ~(SOCK_NONBLOCK | SOCK_CLOEXEC);
+  if (family == AF_INET6) throw Errno{-call.kernel.refuse("IPv6", EAFNOSUPPORT)};
   require(family == AF_INET || family == AF_UNIX || family == AF_NETLINK, EAFNOSUPPORT);
   require(kind != SOCK_RAW || family == AF_NETLINK, EPERM);
   require(kind == SOCK_STREAM || kind == SOCK_DGRAM || family != AF_INET, ESOCKTNOSUPPORT);

@@ -83,6 +83,12 @@ class Conformance(unittest.TestCase):
         self.assertEqual(result.stdout.split(), list(FIXED_ANSWERS))
         self.assertNotIn("lacks", result.stderr)
 
+    def test_a_refusal_is_a_lack_if_the_program_cannot_do_without(self):
+        need = "import socket; socket.socket(socket.AF_INET6)"
+        self.assertIn("lacks IPv6", simulate([*PYTHON, "-c", need]).stderr)
+        later = simulate(["sh", "-c", f"python3 -Sc '{need}'; sleep 1; exit 1"])
+        self.assertNotIn("lacks", later.stderr)
+
     def test_a_lack_is_named(self):
         result = python("print(call('mq_open'))")
         self.assertEqual(result.stdout, "ENOSYS\n")
