@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "core/text.h"
+#include "sim/plan/fault_kinds.h"
 #include "sim/plan/text_format.h"
 #include "sim/programs/cluster.pb.h"
 #include "sim/programs/command_text.h"
@@ -112,10 +113,24 @@ class ClusterReader {
              fmt::format("the fault {} does not exist for real programs; choose among {}",
                          FaultKind_Name(file_.survives(i)), names));
     }
+    if (file_.survives().empty() && !locations_.of("survives").empty()) {
+      refuse("survives",
+             "the list is empty; leave it out for all faults, or run --scenario no-faults");
+    }
+    const auto can_happen = [&](FaultKind kind) {
+      return traits_of(kind).nodes_min <= std::ssize(kinds_);
+    };
+    if (std::ranges::none_of(setup_.faults, can_happen)) {
+      refuse("survives", "none of these faults can happen with " + counted(kinds_.size(), "node"));
+    }
   }
 
   void read_model() {
-    if (file_.model() == "none" && setup_.has_free_clients) return;
+    if (file_.model() == "none") {
+      if (!setup_.has_free_clients)
+        refuse("model", "the model none needs clients with `free: true`");
+      return;
+    }
     std::string names;
     for (const ClientModel& model : client_models()) {
       add_to_list(names, ", ", model.name);

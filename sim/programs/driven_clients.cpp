@@ -154,8 +154,9 @@ class DrivenClients final : public ProgramClients {
     programs_.oracles.violate(
         "liveness", "the healed nodes do not execute commands",
         fmt::format("client {} is not served within {} ms (recovers_within_ms), although no fault "
-                    "is left. Its last attempt: {}",
-                    prober(), programs_.setup.recovers_within / ms(1), printable(last_attempt_)));
+                    "is left. Its last attempt: {}{}",
+                    prober(), programs_.setup.recovers_within / ms(1), printable(last_attempt_),
+                    clients_.counts().ok > 0 ? "" : ". Do the servers listen on {ip} or 0.0.0.0?"));
   }
 
   Programs& programs_;

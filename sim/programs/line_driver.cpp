@@ -32,6 +32,7 @@ class LineDriver final : public Driver {
     if (!program_.machine().is_running()) return {};
     const VirtualTime next = run_client(program_, programs_.now());
     if (!program_.machine().is_running()) {
+      check_if_broken();
       // Starts are costly, and a client may die of every request while a node is down.
       ready_at_ = programs_.now() + programs_.setup.election_timeout / 2;
       ++programs_.remarks[fmt::format("a client {}, and is started again", program_.exit_text())];
@@ -49,15 +50,27 @@ class LineDriver final : public Driver {
     program_.machine().kill();
     is_being_killed_ = false;
     return {Call::Status::kUnknown,
-            fmt::format("the client prints no answer in time, and is killed{}{}",
-                        has_printed_ ? "" : " (does it flush its output after each line?)",
-                        program_.last_words())};
+            fmt::format(
+                "the client prints no answer in time, and is killed{}{}",
+                programs_.has_client_printed ? "" : " (does it flush its output after each line?)",
+                program_.last_words())};
   }
 
  private:
+  // While the servers start, even a working client may die of a refused connection.
+  void check_if_broken() {
+    if (++exit_count_ < 3 || programs_.has_client_printed ||
+        programs_.now() < VirtualTime(programs_.setup.starts_within)) {
+      return;
+    }
+    programs_.oracles.violate("client", "a client fails",
+                              fmt::format("no client has ever answered, and client {} again {}{}",
+                                          client_, program_.exit_text(), program_.last_words()));
+  }
+
   void on_output(std::string_view line) {
     if (is_being_killed_) return;  // half a line
-    has_printed_ = true;
+    programs_.has_client_printed = true;
     if (!std::exchange(is_waiting_, false)) {
       return programs_.oracles.violate(
           "client", "a client prints something that is no answer",
@@ -79,7 +92,7 @@ class LineDriver final : public Driver {
   VirtualTime ready_at_{};
   bool is_waiting_ = false;
   bool is_being_killed_ = false;
-  bool has_printed_ = false;
+  uint64_t exit_count_ = 0;
   std::optional<Answer> answer_;
   Program program_;
 };

@@ -44,6 +44,7 @@ struct Programs {
   std::vector<const Program*> all = {};
   std::map<std::string, uint64_t> remarks = {};
   uint64_t election_count = 0;  // how often a line has matched `leads_when`
+  bool has_client_printed = false;
 
   VirtualTime now() const { return env.queue.now(); }
   uint32_t node_count() const { return static_cast<uint32_t>(setup.nodes.size()); }

@@ -35,7 +35,9 @@ class ClusterFileTest(ClusterTest):
             ("", "needs nodes"),
             (IDLE, "needs a `model`"),
             (IDLE + 'model: "map"', ":2:1: 'map' is no model"),
-            (IDLE + 'model: "none"', "none for free clients"),
+            (IDLE + 'model: "none"', "needs clients with `free: true`"),
+            (IDLE + KV + "survives: []", ":3:1: the list is empty"),
+            (IDLE + KV + "survives: PARTITION", "can happen with 1 node"),
             (IDLE + KV + 'operations: ["put"]', ":3:1: the operations"),
             (IDLE + KV + "survives: [KILL, TRANSFER]", ":3:1: the fault TRANSFER"),
             (IDLE + KV + "recovers_within_ms: -1", ":3:1: recovers_within_ms is -1"),
@@ -127,7 +129,7 @@ class ClusterFileTest(ClusterTest):
             ("while read r; do echo OK; done", "with 'OK'; expected 'ok'"),
             ("read r; printf 'failed\\nhello\\n'; cat", "prints 'hello', although no request"),
             ("exec sleep 1000", "Its last attempt: .* flush"),
-            ("echo no module >&2; exit 4", "Its last attempt: .* code 4. Its last lines: no mod"),
+            ("echo no module >&2; exit 4", "ever answered.* code 4. Its last lines: no mod"),
             ("while read r; do echo failed: down; done", "within 6000 ms .* failed: down"),
         ]:
             with self.subTest(text):
