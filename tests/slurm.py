@@ -169,6 +169,16 @@ class SlurmSweep(unittest.TestCase):
             self.assertEqual(total[name], local[name])
         self.assertEqual(total["missing"], [])
 
+    @unittest.skipUnless(os.uname().machine == "x86_64", "real programs need x86-64")
+    def test_a_cluster_file_is_tried_here_and_swept_there(self):
+        cluster = self.folder / "cluster.txtpb"
+        arguments = ("--seeds", "1..3", "--cluster", cluster.name, "--scenario", "no-faults")
+        cluster.write_text('nodes { count: 1 run: "false" } model: "kv"', "utf-8")
+        self.assertIn("no seeds were swept", self.finish(self.start(*arguments), 1)[1])
+        self.assertEqual(self.starts(), [0, 0, 0])
+        cluster.write_bytes((TOP / "examples/servers/redis/cluster.txtpb").read_bytes())
+        self.assertEqual(self.finish(self.start(*arguments), 0)[0][-1]["ok"], 3)
+
     def test_a_killed_shard_runs_again_and_a_terminal_shows_progress(self):
         terminal, other_end = pty.openpty()
         self.addCleanup(os.close, terminal)

@@ -136,7 +136,8 @@ function fillHead() {
   byId("verdict").textContent = run.verdict;
   byId("title").textContent = run.title;
   const count = run.events.toLocaleString("en");
-  byId("facts").append(`${run.nodes} nodes, ${count} events in ${timeText(run.end)}.`);
+  const nodes = run.nodes === 1 ? "1 node" : `${run.nodes} nodes`;
+  byId("facts").append(`${nodes}, ${count} events in ${timeText(run.end)}.`);
   if (run.replay) byId("facts").append(" To repeat it: ", element("code", run.replay));
   if (run.first > 1 || run.last < run.events) {
     const [first, last] = [run.first, run.last].map((event) => event.toLocaleString("en"));
@@ -159,11 +160,12 @@ function fillHead() {
     byId("reason").append(button);
   }
   byId("violation").hidden = !run.violation;
+  byId("show-logs").hidden = !run.has_log;
   byId("picture").style.setProperty("--content", `${contentHeight + 2}px`);
   byId("outline").textContent = run.violation ? "What led to it" : "Main events";
   const used = new Set(messages.map((message) => KINDS[message.kind]));
   for (const kind of KINDS) {
-    if (run.names.length && !used.has(kind)) continue;
+    if ((run.names.length || !run.has_log) && !used.has(kind)) continue;
     const button = element("button", kind.name);
     button.style.setProperty("--kind", `var(--${kind.colour})`);
     const mark = () => button.setAttribute("aria-pressed", !view.hidden.has(kind.name));
@@ -186,7 +188,7 @@ showTab(byId(firstTab)?.dataset.panel ? firstTab : shownTab);
 resize();
 listen();
 if (!hasView && !view.selected) {
-  if (!run.violation) showAll();
+  if (!run.violation || !messages.length) showAll();
   else if (!run.violation.is_stall && !run.violation.is_hang) showDecisiveStep();
   else if (run.events <= SMALL_EVENT_COUNT) showStory();
   else showViolation();

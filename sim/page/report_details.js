@@ -162,6 +162,7 @@ function stateTable(thing) {
     sessions: ifUp((state) => state.sessions),
     "bytes not synced": (state) => (state?.unsynced ?? 0).toLocaleString("en"),
   };
+  if (!run.has_log) for (const name of Object.keys(fields).slice(1, -1)) delete fields[name];
   const cell = (tag, text, style) => element(tag, String(text), style);
   const head = ["node", ...Object.keys(fields)].map((name) => cell("th", name));
   const isUpTo = upTo(thing);
@@ -202,13 +203,16 @@ function notesOn(thing) {
     for (const [text, names] of namesByText) add(`${head} ${names.join(", ")}`, text);
   };
   addAll("Followers of", (node) => knownBy(node, run.followers, thing));
-  addAll("Members according to", (node) => knownBy(node, run.members, thing) || "not known yet");
+  if (run.has_log) {
+    addAll("Members according to", (node) => knownBy(node, run.members, thing) || "not known yet");
+  }
   addAll("Open sessions on", (node) => knownBy(node, run.sessions, thing));
   addAll("Not synced on", (node, { durable, last }) => {
     const files = knownBy(node, run.unsynced, thing);
     const entries = last === durable + 1 ? `entry ${last}` : `entries ${durable + 1} to ${last}`;
     return [last > durable && entries, files && `writes to ${files}`].filter(Boolean).join("; ");
   });
+  if (!run.has_log) return paragraphs;
   const note =
     "Even an idle node can have bytes that are not synced: Tally fills its next log file with " +
     "zeros in advance.";
@@ -336,8 +340,8 @@ function thingAt(x, y) {
   return {
     id: `n${index + 1}@${Math.max(Math.round(at), 0)}`,
     text:
-      state.power === POWER_DOWN
-        ? `${nameOf(index)} is down`
+      state.power === POWER_DOWN || !run.has_log
+        ? `${nameOf(index)} is ${POWERS[state.power]}`
         : `${nameOf(index)}: ${ROLES[state.role]}, term ${state.term}\nlog ends at ${state.last}, ` +
           `durable ${state.durable}, committed ${state.committed}, applied ${state.applied}`,
   };

@@ -51,7 +51,7 @@ function draw() {
   pen.font = "12px system-ui, 'Segoe UI', Roboto, 'DejaVu Sans', sans-serif";
   pen.textBaseline = "middle";
   drawFaultedRows();
-  drawCharts();
+  if (run.has_log) drawCharts();
   drawMessages();
   for (let node = 0; node < run.nodes; ++node) drawRoles(node);
   drawOperations();
@@ -175,7 +175,8 @@ function drawRoles(node) {
     const ink = state.role === 3 && isUp ? colour("leader-ink") : colour("ink");
     const what = isUp ? ROLES[state.role] : `${POWERS[state.power]}, ${ROLES[state.role]}`;
     const term = `term ${state.term}`;
-    label([`${what} · ${term}`, term, `${state.term}`], x, end, y + BAND / 2, ink);
+    const texts = run.has_log ? [`${what} · ${term}`, term, `${state.term}`] : [what];
+    label(texts, x, end, y + BAND / 2, ink);
   };
   forVisibleStates(statesOf[node], (state, x, end) => {
     if (
@@ -507,7 +508,7 @@ function drawNames() {
   endpointRows.forEach((row, endpoint) => {
     if (row.bottom < row.top) return;
     write(nameOf(endpoint), row.top + (endpoint < run.nodes ? BAND : ROW - 4) / 2, colour("ink"));
-    if (endpoint >= run.nodes) return;
+    if (endpoint >= run.nodes || !run.has_log) return;
     pen.save();
     pen.font = "10px system-ui, 'DejaVu Sans', sans-serif";
     if (chart < CHART_MIN) {

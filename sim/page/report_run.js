@@ -114,7 +114,7 @@ const faults = run.faults
 
 const POWERS = ["down", "running", "paused", "left out of the last phase"];
 const ROLES = [
-  "follower",
+  run.has_log ? "follower" : "running",
   "asks for pre-votes",
   "candidate",
   "leader",

@@ -105,7 +105,8 @@ class FreeClients final : public ProgramClients {
     if (!check.error.empty()) {
       return programs_.oracles.violate(
           "client", "the clients print no valid history",
-          printable(check.error) + ". If the clients only fail or succeed, write model: \"none\"");
+          fmt::format("{}. If the clients only fail or succeed, write model: \"none\"",
+                      printable(check.error)));
     }
     clients_.end_probe(check.result.op_count);
     std::string reason = check.result.reason;

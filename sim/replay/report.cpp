@@ -10,6 +10,7 @@
 //   events, end        the number of events, and the time at the end of the run
 //   first, last        the events that the page contains: see kEventCountMax
 //   nodes, clients     how many there are
+//   has_log            false if the nodes show neither terms nor logs
 //   patterns           the patterns of all texts. Below, TEXT stands for a text in the short form
 //                      that the class TextCompressor writes.
 //   messages           [event, at, how long it took, from, to, type, fate, TEXT]: see
@@ -124,6 +125,7 @@ class Report {
     append(R"("events":{},"end":{},"first":{},"last":{},"nodes":{},"clients":{},)",
            result_.event_count, result_.sim_time.count() / 1000, first_event_, last_event_,
            spec_.params.nodes(), spec_.params.workload().clients() + 1);
+    append(R"("has_log":{},)", spec_.subject.reports(NoteKind::committed));
     append_rows("messages", visible_rows(story_.messages()), [this](const Story::Message& message) {
       append_moment(message.event, message.at);
       append("{},{},{},{},{},", us_of(message.at) - us_of(message.sent_at), number_of(message.from),

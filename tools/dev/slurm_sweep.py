@@ -89,6 +89,8 @@ class Sweep:
                               str(self.folder), *limit, *self.sweep_arguments])
         text = (f"#!/bin/sh\n# The program's SHA-256: "
                 f"{hashlib.sha256(program.read_bytes()).hexdigest()}\n"
+                "# A cluster file may name programs that lie beside the original.\n"
+                f'PATH="$PATH":{shlex.quote(str(program.resolve().parent))}\n'
                 f'exec {command} --jobs "$1" '
                 f'--shard "$(($2 + SLURM_ARRAY_TASK_ID))/{options.shards}"\n')
         script = self.folder / "job.sh"
