@@ -383,7 +383,7 @@ SeedReport ChildRunner::run_once(const sim::RunSpec& spec) {
         socket_, is_watched ? WallClock::now() + std::chrono::seconds(1) : until, received);
     if (read == Read::kSomeBytes) continue;
     if (read == Read::kTimeIsUp && is_watched) {
-      const std::optional<std::string> complaint = watch.complaint();
+      const std::optional<std::string> complaint = is_cancelled() ? "cancelled" : watch.complaint();
       if (!complaint) continue;
       stop();
       return report_of_limit(spec.seed, *complaint);

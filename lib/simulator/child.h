@@ -76,6 +76,8 @@ class ChildRunner {
   // can state an expected result, but this function ignores it.
   // REQUIRES: all runs have the same subject.
   sim::SeedReport run(const sim::RunSpec& spec);
+  // A run of real programs ends as "unsupported" within a second after this has become true.
+  std::function<bool()> is_cancelled = [] { return false; };
   // Ends the child process, if there is one, and returns its exit status from waitpid().
   // cpu_ns(RUSAGE_CHILDREN) includes the child's CPU time only after this call.
   int stop();

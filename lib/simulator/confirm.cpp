@@ -105,7 +105,7 @@ int try_without_faults(const SweepOptions& options) {
   if (report.verdict() == "ok") return kExitOk;
   const bool is_violation = report.verdict() == "violation";
   const bool is_limit = report.verdict() == "unsupported";
-  const std::string log = is_limit ? "" : last_log_lines(spec);
+  const std::string log = report.has_digest() ? last_log_lines(spec) : "";
   const std::string& cluster =
       options.cluster_flag.empty() ? options.subject.cluster_file : options.cluster_flag;
   fmt::print(stderr,

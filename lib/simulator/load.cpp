@@ -93,6 +93,19 @@ std::string fit_to_subject(LoadedRun& loaded) {
                      *misfit);
 }
 
+// Looks near `file` for a cluster file that has moved with it. Returns a word for --cluster.
+std::string moved_cluster_file(const fs::path& file, const fs::path& cluster) {
+  std::error_code ignored;
+  for (const fs::path& tail :
+       {cluster.parent_path().filename() / cluster.filename(), cluster.filename()}) {
+    for (const char* folder : {".", ".."}) {
+      const fs::path path = (file.parent_path() / folder / tail).lexically_normal();
+      if (fs::is_regular_file(path, ignored)) return shell_word(path.string());
+    }
+  }
+  return "FILE";
+}
+
 void resolve_cluster_path(const fs::path& file, sim::Scenario& scenario) {
   if (scenario.has_cluster()) scenario.set_cluster(file.parent_path() / scenario.cluster());
 }
@@ -208,8 +221,8 @@ std::string load(const SubjectChoice& choice, const std::string& name_or_file, L
   const std::string& path = loaded.scenario.cluster();
   if (std::error_code ignored; choice.open_cluster != nullptr && !fs::exists(path, ignored)) {
     return fmt::format(
-        "{} needs the cluster file {}, which is not there; if it has moved, give --cluster FILE",
-        name_or_file, path);
+        "{} needs the cluster file {}, which is not there; if it has moved, give --cluster {}",
+        name_or_file, path, moved_cluster_file(name_or_file, path));
   }
   loaded.subject = {};
   return open_subject(choice, path, loaded);

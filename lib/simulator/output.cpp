@@ -97,12 +97,11 @@ std::string advice_text(const RunResult& result, const sim::Subject& subject,
                         const std::string& flags) {
   if (result.verdict == RunResult::Verdict::kUnsupported) {
     return "this is a limit of the simulator, and says nothing about the programs\n"
-           "next: add --calls to see their last system calls\n";
+           "hint: --calls shows their last system calls\n";
   }
   if (subject.is_emulated && result.violation) return shrink_advice(result.seed, flags);
   if (subject.is_emulated) {
-    return "next: add --trace text to see what the programs print, or --calls for their system "
-           "calls\n";
+    return "hint: --trace text shows what the programs print, and --calls their system calls\n";
   }
   if (result.violation) {
     return fmt::format(

@@ -5,8 +5,10 @@
 #include <unistd.h>
 
 #include <chrono>
+#include <csignal>
 #include <cstdio>
 #include <filesystem>
+#include <utility>
 
 #include "core/text.h"
 #include "lib/simulator/child.h"
@@ -27,6 +29,14 @@ using WallClock = std::chrono::steady_clock;
 // The timeout of a run, in nanoseconds of real time. Normal runs take only milliseconds, so a run
 // that reaches this timeout is in an endless loop.
 constexpr uint64_t kRunWallNsMax = 20'000'000'000;
+
+volatile std::sig_atomic_t is_shrink_interrupted = 0;
+
+// The first Ctrl-C ends the shrinking as its time limit would, and the second ends the program.
+void stop_shrinking(int signal) {
+  is_shrink_interrupted = 1;
+  static_cast<void>(std::signal(signal, SIG_DFL));
+}
 
 // Shows one line of progress on the terminal while a failing run is being simplified, for example
 // how many faults are left. If stderr is not a terminal, nothing is shown.
@@ -144,15 +154,37 @@ int shrink_command(const SubjectChoice& choice, const ShrinkOptions& options) {
   const auto until = WallClock::now() + std::chrono::nanoseconds(wall_ns_max);
   sim::ShrinkHooks hooks;
   ChildRunner runner(kRunWallNsMax);
-  hooks.run = [&](const RunSpec& candidate) { return runner.run(candidate); };
-  hooks.out_of_time = [&] { return wall_ns_max > 0 && WallClock::now() >= until; };
+  bool has_lost_a_run = false;
+  hooks.out_of_time = [&] {
+    return is_shrink_interrupted != 0 || (wall_ns_max > 0 && WallClock::now() >= until);
+  };
+  hooks.run = [&, is_first = true](const RunSpec& candidate) mutable {
+    sim::SeedReport report = runner.run(candidate);
+    if (std::exchange(is_first, false)) {
+      // From now on, there is something to write.
+      runner.is_cancelled = hooks.out_of_time;
+      for (const int signal : {SIGINT, SIGTERM})
+        static_cast<void>(std::signal(signal, stop_shrinking));
+    } else if (hooks.out_of_time()) {
+      has_lost_a_run = true;  // the signal may have hit it too
+      report = report_of_limit(candidate.seed, "cancelled");
+    }
+    return report;
+  };
   hooks.progress = [&](std::string_view step, const RunSpec& best, uint64_t run_count) {
     progress.show(step, best, run_count);
   };
   const std::string expected = loaded.capsule ? fingerprint(*loaded.capsule) : std::string();
   ShrinkResult result = shrink(spec, expected, hooks);
+  if (has_lost_a_run) {
+    result.minimal = false;
+    for (sim::RemovalTrial& trial : result.without) trial.outcome = "not tried";
+  }
   if (result.error.empty() && spec.subject.is_emulated) {
-    result.after = run_confirmed(result.spec, hooks.run);
+    if (!hooks.out_of_time()) {
+      const sim::SeedReport confirmed = run_confirmed(result.spec, hooks.run);
+      if (!has_lost_a_run) result.after = confirmed;
+    }
     if (fingerprint(result.after) != fingerprint(result.before)) {
       progress.clear();
       fmt::print(stderr,

@@ -50,7 +50,7 @@ struct Shared {
 };
 
 volatile std::sig_atomic_t interrupted = 0;
-void on_interrupt(int) { interrupted = 1; }
+void on_interrupt(int signal) { interrupted = signal; }
 
 // ---- Code of the worker processes
 
@@ -125,6 +125,7 @@ class Sweep {
     struct sigaction action {};
     action.sa_handler = on_interrupt;
     sigaction(SIGINT, &action, nullptr);
+    sigaction(SIGTERM, &action, nullptr);
     workers_.resize(options_.jobs);
     for (unsigned number = 0; number < options_.jobs; ++number) {
       if (!start_worker(number)) return kExitEnvironment;
@@ -406,7 +407,9 @@ class Sweep {
         violation_count_, vacuous_count_, undecided_count_, event_count_, median, elapsed_ns(),
         cpu_ns_, seen_json, never_json, coincided_json, counts_json(excuses_), unsupported_count_,
         counts_json(remarks_)));
-    if (!options_.out_directory.empty()) {
+    // A shard that a scheduler has ended must not look finished.
+    const bool is_cancelled = interrupted == SIGTERM && !options_.shard.empty();
+    if (!options_.out_directory.empty() && !is_cancelled) {
       // If a sweep is divided among several jobs, they may all write into the same directory. So
       // each job uses a file name of its own, such as sweep-3-8.json for part 3 of 8.
       std::string part = options_.shard.empty() ? "" : "-" + options_.shard;
@@ -497,7 +500,7 @@ int sweep(const SweepOptions& options) {
     fmt::print(stderr, "{}: interrupted; the summary covers only the seeds that had finished\n",
                program_name());
   }
-  return code;
+  return interrupted == SIGTERM ? 128 + SIGTERM : code;
 }
 
 }  // namespace tally::tools

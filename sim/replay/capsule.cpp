@@ -202,7 +202,8 @@ std::vector<std::string> changed_inputs(const RunInputs& before, const RunInputs
       changed.push_back(printable(input.name()) + " has changed");
     }
   }
-  for (const auto& [name, hash] : hashes) others.push_back(printable(name) + " is no longer used");
+  for (const auto& [name, hash] : hashes)
+    others.push_back(printable(name) + " is missing, or no longer used");
   // A changed program reads other files, which are then no cause.
   return changed.empty() && !before.empty() && !now.empty() ? others : changed;
 }

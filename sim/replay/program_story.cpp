@@ -97,7 +97,9 @@ std::vector<Story::Line> program_story(std::vector<Story::Line> lines,
   std::erase_if(chosen, [&](size_t i) { return interests[i] == Interest::kNone; });
   std::ranges::stable_sort(chosen, {}, [&](size_t i) { return interests[i]; });
   const auto essential = static_cast<size_t>(std::ranges::count(interests, Interest::kEssential));
-  chosen.resize(std::min(chosen.size(), std::max(count_max, essential + count_max / 2)));
+  const auto effects = static_cast<size_t>(std::ranges::count(interests, Interest::kEffect));
+  const size_t with_some_logs = essential + std::min(effects, count_max) + count_max / 3;
+  chosen.resize(std::min(chosen.size(), std::max(count_max, with_some_logs)));
   std::ranges::sort(chosen);
   std::vector<Story::Line> story;
   for (const size_t i : chosen) {

@@ -2,9 +2,12 @@
 """Tests that every subcommand of tallysim works with a cluster file."""
 
 import json
+import pathlib
 import shlex
+import signal
 import subprocess
 import sys
+import time
 import unittest
 import urllib.request
 
@@ -103,6 +106,27 @@ class CommandsTest(ClusterTest):
                    "fault { kind: SYNC_FAILS trigger { at_ms: 500 } target { node: 1 } }")
         result = self.results("run", "--cluster", CLUSTER, "--scenario", "sync.txtpb", codes=(0, 1))
         self.assertEqual(result[-1]["faults"], {"fired": 1, "idle": 0})
+
+    def signalled(self, number, *arguments):
+        """Sends the signal as soon as tallysim catches it, and returns the exit code and output."""
+        with subprocess.Popen([BIN / "tallysim", *arguments], cwd=self.folder, text=True,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
+            status = pathlib.Path(f"/proc/{process.pid}/status")
+            while process.poll() is None:
+                if int(status.read_text().split("SigCgt:")[1].split()[0], 16) >> (number - 1) & 1:
+                    process.send_signal(number)
+                    break
+                time.sleep(0.01)
+            output = process.communicate()[0]
+        return process.returncode, output
+
+    def test_signals_lose_no_results(self):
+        _, said = self.signalled(signal.SIGINT, "shrink", self.failure()[1], "--out", "story.txtpb")
+        self.assertIn("not minimal", said)
+        self.assertIn("as expected", self.sim("run", "--scenario", "story.txtpb"))
+        code, said = self.signalled(signal.SIGTERM, "sweep", "--cluster", CLUSTER, "--seeds=1..99")
+        self.assertEqual(code, 143)
+        self.assertIn("0 unsupported", said)
 
     def test_diverge_passes_the_cluster_file_on(self):
         self.assertIn("no difference", self.sim("diverge", BIN / "tallysim", BIN / "tallysim",
