@@ -10,8 +10,8 @@ Each bug is a patch file, tests/bugs/NAME.patch. The file begins with lines that
 
 `Oracle` lists the oracles that are expected to catch the bug. One of them is enough. `Args` is
 optional and contains arguments for the sweep. Unless it names a level or a scenario, a bug in net/
-is looked for at the server level, and any other at the node level. With --cluster, the bug is in the
-program tallyd, which runs unchanged.
+is looked for at the server level, and any other at the node level. With --cluster, the bug is
+in the program tallyd, which runs unchanged.
 
 The first failing seed of each range of seeds is shrunk to a small scenario, which is written to
 build/bugs/out/NAME/NAME-SEED.txtpb. Its story is written beside it, and must show every node,

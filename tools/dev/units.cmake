@@ -97,7 +97,8 @@ endif()
 # Compiles the given files with little optimisation, which takes up to a third less time.
 function(tally_compile_cold)
   if(NOT TALLY_FUZZ)
-    set_property(SOURCE ${ARGN} APPEND PROPERTY COMPILE_OPTIONS "$<$<CONFIG:Release>:${cold_options}>"
+    set_property(SOURCE ${ARGN} APPEND PROPERTY COMPILE_OPTIONS
+      "$<$<CONFIG:Release>:${cold_options}>"
       $<$<CONFIG:Sanitize>:-O0>
       # Otherwise clang refuses headers that it has precompiled with -O1.
       "$<$<AND:$<CONFIG:Sanitize>,$<CXX_COMPILER_ID:Clang>>:-Xclang;-fno-validate-pch>")
