@@ -78,7 +78,8 @@ std::vector<std::string> first_counter_values(const History& history, std::strin
     high = std::min(high, start - down);
     starts.push_back(start);
   }
-  if (!starts.empty()) starts.insert(starts.end(), {high, low, high - 1, low + 1});
+  if (starts.empty()) return {};
+  for (const __int128 edge : {high, low, high - 1, low + 1}) starts.push_back(edge);
   std::vector<std::string> values;
   for (const __int128 start : starts) {
     if (low <= start && start <= high) propose_value(fmt::format("{}", start), values);

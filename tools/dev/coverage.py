@@ -26,7 +26,10 @@ Lines = dict[int, bool]
 def read_coverage(build: pathlib.Path) -> dict[str, Lines]:
     """Merges the counts of all object files, because a header's lines are spread over many."""
     files: dict[str, Lines] = collections.defaultdict(dict)
+    rules = (build / "build.ninja").read_text(encoding="utf-8")
     for notes in sorted(build.glob("CMakeFiles/**/*.gcno")):
+        if str(notes.relative_to(build).with_suffix(".o")) not in rules:
+            continue  # left by an earlier build, whose units were different
         report = subprocess.run(["gcov", "--json-format", "--stdout", notes], cwd=build,
                                 capture_output=True, check=True).stdout
         for file in json.loads(report)["files"]:
