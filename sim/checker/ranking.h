@@ -7,6 +7,7 @@
 // the best in which it has not come first; then the second best of each, and so on.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <vector>
 

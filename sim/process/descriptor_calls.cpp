@@ -92,7 +92,7 @@ int64_t take_lock(const Call& call, const FilePtr& file, const FileLock& lock, b
 }
 
 int64_t sys_flock(const Call& call, int number, int operation) {
-  const FilePtr file = call.file(number);
+  const FilePtr& file = call.file(number);
   const int kind = operation & ~LOCK_NB;
   require(kind == LOCK_SH || kind == LOCK_EX || kind == LOCK_UN, EINVAL);
   if (!file->inode) return 0;

@@ -28,7 +28,7 @@ int64_t read_buffers(const Call& call, int number, const Buffers& buffers, int64
 // `sync_flags` can add O_DSYNC or O_SYNC to those of the file.
 int64_t write_bytes(const Call& call, int number, std::string bytes, int64_t offset,
                     int sync_flags = 0) {
-  const FilePtr file = call.file(number);
+  const FilePtr& file = call.file(number);
   require(file->can_write(), EBADF);
   if (offset == kAtPosition && file->type() != S_IFREG) {
     return write_all(call, file, std::move(bytes), 0,
