@@ -145,9 +145,13 @@ class HelpFormatter final : public CLI::Formatter {
   std::string make_option_opts(const CLI::Option* option) const override {
     std::string text = Formatter::make_option_opts(option);
     if (!has_default(*option)) return text;
-    const std::string assignment = "=" + option->get_default_str();
-    const size_t at = text.rfind(assignment);
-    return at == std::string::npos ? text : text.erase(at, assignment.size());
+    const std::string value = option->get_default_str();
+    // The form depends on the version of CLI11.
+    for (const std::string& shown : {"=" + value, " [" + value + "] "}) {
+      const size_t at = text.rfind(shown);
+      if (at != std::string::npos) return text.erase(at, shown.size());
+    }
+    return text;
   }
   std::string make_option_desc(const CLI::Option* option) const override {
     const std::string text = Formatter::make_option_desc(option);

@@ -410,8 +410,10 @@ PYTHON = 'import redis, sys; print(redis.Redis(port=int(sys.argv[1])).incr("lost
 
 def test_libraries_retry_after_a_lost_reply_as_documented():
     """Checks the table "Libraries that repeat commands" in docs/redis.md."""
+    version = subprocess.check_output(
+        ["/usr/bin/python3", "-c", "import redis; print(redis.VERSION[0])"])
     programs = {
-        "redis-py before version 6": (["/usr/bin/python3", "-c", PYTHON], False),
+        "redis-py": (["/usr/bin/python3", "-c", PYTHON], int(version) >= 6),
         "Perl's Redis": (["perl", "-MRedis", "-e", PERL], False),
         "node-redis": (["node", "-e", NODE_REDIS], False),
         "ioredis": (["node", "-e", IOREDIS.replace("OPTIONS", "{}")], True),

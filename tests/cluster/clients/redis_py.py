@@ -12,6 +12,8 @@ import sys
 import time
 
 import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 counter, file, ports = sys.argv[1], sys.argv[2], [int(port) for port in sys.argv[3:]]
 said = {"ok": 0, "unknown": 0, "failed": 0, "reconnects": 0}
@@ -21,7 +23,8 @@ turn = 0
 def connect():
     global turn
     while True:
-        client = redis.Redis(port=ports[turn % len(ports)], socket_timeout=20)
+        client = redis.Redis(port=ports[turn % len(ports)], socket_timeout=20,
+                             retry=Retry(NoBackoff(), 0))
         turn += 1
         try:
             client.ping()
