@@ -220,7 +220,7 @@ def test_invalid_certificates_are_refused():
         foreign = stack.enter_context(certificates())
         expired = stack.enter_context(tempfile.TemporaryDirectory())
         shutil.copytree(home / "ca", pathlib.Path(expired) / "ca")
-        make_certificates(expired, "--days=-1")
+        make_certificates(expired, "--days=0")
         cluster = Cluster(BIN, nodes=1, flags=(*FAST, "--tls", str(home / "node1")))
         stack.enter_context(cluster)
         client = ["--tls", str(home / "client")]

@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <map>
 #include <string>
+#include <thread>
 
 namespace tally {
 
@@ -30,7 +31,7 @@ class Certificates {
         {"good", ""},
         {"foreign", ""},
         {"other-cluster", "--cluster 'x/y %'"},
-        {"expired", "--days=-1"},
+        {"expired", "--days=0"},
     };
     const std::string authority = name.substr(0, name.find('/'));
     const auto arguments = kArguments.find(authority);
@@ -39,6 +40,8 @@ class Certificates {
       const std::string command = "python3 -B " TALLY_SOURCE_DIR "/tools/dev/certs.py " + home +
                                   " " + arguments->second + " > /dev/null";
       EXPECT_EQ(std::system(command.c_str()), 0) << command;
+      // Libraries differ on whether a certificate is valid in its last second.
+      if (authority == "expired") std::this_thread::sleep_for(std::chrono::seconds(1));
     }
     return root_directory_ + "/" + name;
   }
