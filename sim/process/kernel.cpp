@@ -62,7 +62,7 @@ int Kernel::refuse(const std::string& what, int error) {
 
 void Kernel::blame_recent_refusals() {
   for (const auto& [what, when] : first_refusals) {
-    if (call_count > when.first + 200 || now_ns() > when.second + kSecondNs / 10) continue;
+    if (call_count > when.first + 1000 || now_ns() > when.second + kSecondNs / 10) continue;
     ++lacks[what];
     remark("the program fails just after it has found that the simulator lacks " + what);
   }
