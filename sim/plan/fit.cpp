@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "sim/plan/fault_kinds.h"
+#include "sim/plan/gray_failures.h"
 #include "sim/plan/param_drawer.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
@@ -258,6 +259,10 @@ std::vector<Fault> draw_plan_for(const Subject& subject, uint64_t seed, const Pa
   if (subject.is_native) {
     ensure_effective_fault(seed, params, drawn);
     return drawn;
+  }
+  if (subject.is_emulated) {
+    auto gray = draw_gray_failures(seed, params, subject.reports(NoteKind::became_leader));
+    if (!gray.empty()) drawn = std::move(gray);
   }
   std::erase_if(drawn,
                 [&](const Fault& one) { return !can_be_drawn(subject, params, one.kind()); });

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <memory>
 
+#include "sim/plan/gray_failures.h"
 #include "sim/plan/param_drawer.h"
+#include "sim/plan/plan.h"
 #include "sim/programs/cluster_file.h"
 #include "sim/programs/process_cluster.h"
 
@@ -44,6 +46,10 @@ void draw_program_run(const ClusterSetup& setup, uint64_t seed, Params& params) 
   faults.set_aimed_percent(drawer.one_of("faults.aimed_percent", {0, 0, 30}));
   // Replicas hide a missing sync from every other fault.
   if (drawer.chance("faults.crash_all", 25)) faults.set_crash_all(10);
+  if (setup.nodes.size() > 1 && drawer.chance("faults.gray", 25)) {
+    for (const FaultKind kind : kGrayFailureKinds) set_weight(faults, kind, 1);
+    faults.set_length_ms_max(5 * election_ms);
+  }
   params.set_duration_ms(faults.calm_start_ms() + window_ms + faults.calm_end_ms());
   Params::Workload& workload = *params.mutable_workload();
   workload.set_names(drawer.one_of("workload.names", {1, 2, 4}));

@@ -66,6 +66,27 @@ TEST(Subject, PlansUseAllThatItHasAndNothingElse) {
   }
 }
 
+TEST(Subject, SomeNodesAreSlowBeforeTheyHang) {
+  Subject subject = some_programs();
+  subject.faults.insert(SLOW_LINK);
+  const auto count_with = [&](const std::string& partitions) {
+    int count = 0;
+    for (uint64_t seed = 1; seed <= 40; ++seed) {
+      const RunSpec spec = drawn_for(subject, seed,
+                                     {"faults.slow_link=1", "faults.pause=1", partitions,
+                                      "faults.length_ms_max=3500", "duration_ms=60000"});
+      const Fault& slow = spec.plan.front();
+      count += std::ranges::any_of(spec.plan, [&](const Fault& next) {
+        return slow.kind() == SLOW_LINK && next.kind() == PAUSE &&
+               next.trigger().at_ms() == slow.trigger().at_ms() + slow.duration_ms();
+      });
+    }
+    return count;
+  };
+  EXPECT_GT(count_with("faults.partition=1"), 10);
+  EXPECT_EQ(count_with("faults.partition=0"), 0);
+}
+
 TEST(Subject, AWrittenRunHasOnlyItsParametersAndIsReadBackWhole) {
   for (uint64_t seed = 1; seed <= 20; ++seed) {
     RunSpec spec = drawn_for(some_programs(), seed, {"raft.lease_ms=5"});
