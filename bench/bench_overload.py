@@ -122,8 +122,9 @@ class Overload:
         found += [f"{count} increments that were not accepted were answered by '{what}', which "
                   "does not say that they were not applied"
                   for what, count in self.refused.items() if count and what not in self.certain]
-        if not any(self.refused.values()):
-            found.append("nothing was refused: this was no overload, and proves nothing")
+        if not any(self.refused.values()) and not self.not_begun:
+            found.append("nothing was refused or held back: this was no overload, and proves "
+                         "nothing")
         if not self.accepted:
             found.append("nothing was accepted")
         return [f"overload, {self.how}: {each}" for each in found]

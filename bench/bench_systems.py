@@ -63,8 +63,8 @@ class System:
 
 
 class Tally(System):
-    def __init__(self, binaries, within, redis, flags=(), tls=None):
-        self.cluster = Cluster(binaries, within=within, redis=redis, flags=flags, tls=tls)
+    def __init__(self, binaries, within, redis, **how):
+        self.cluster = Cluster(binaries, within=within, redis=redis, **how)
         self.leader = None
 
     def __enter__(self):
@@ -186,8 +186,9 @@ class Etcd(Peer):
     every 100 ms, and a sync for every put.
     """
 
-    def __init__(self, within, nodes=3):
+    def __init__(self, within, nodes=3, entry=()):
         super().__init__(within, "etcd")
+        self.entry = entry
         ports = free_ports(2 * nodes)
         self.client_ports, self.peer_ports = ports[:nodes], ports[nodes:]
 
@@ -195,7 +196,7 @@ class Etcd(Peer):
         members = ",".join(f"n{number}=http://127.0.0.1:{port}"
                            for number, port in enumerate(self.peer_ports))
         for number, (client, peer) in enumerate(zip(self.client_ports, self.peer_ports)):
-            self.spawn("etcd", "--name", f"n{number}", "--data-dir", f"data{number}",
+            self.spawn(*self.entry, "etcd", "--name", f"n{number}", "--data-dir", f"data{number}",
                        "--listen-client-urls", f"http://127.0.0.1:{client}",
                        "--advertise-client-urls", f"http://127.0.0.1:{client}",
                        "--listen-peer-urls", f"http://127.0.0.1:{peer}",

@@ -110,6 +110,9 @@ if(NOT TALLY_SANITIZE)
   list(APPEND test_environment TALLY_ODD_SYSTEM_LIBRARY=${CMAKE_CURRENT_BINARY_DIR}/odd_system.so)
 endif()
 
+add_executable(slow_disk cluster/slow_disk.cpp)
+target_link_libraries(slow_disk PRIVATE tally_flags)
+
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 if(TALLY_SANITIZE)
   list(APPEND test_environment TALLY_SANITIZE=${TALLY_SANITIZE})
