@@ -17,7 +17,9 @@ enum class FeatureLevel : uint64_t {
   k1 = 1,
   // Counters with lifetimes, the log command kTick, and format 5 of the state.
   k2 = 2,
+  // The marks of transactions in commands for counters, and format 6 of the state.
+  k3 = 3,
 };
-inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::k2;
+inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::k3;
 
 }  // namespace tally

@@ -68,6 +68,11 @@ class StateMachine {
   // has reached this level.
   // REQUIRES: `command` is valid.
   virtual FeatureLevel level_of(std::string_view /*command*/) const { return FeatureLevel::k1; }
+  // Returns the level of the older command that the sender uses if `command` is refused as too new.
+  // If the group has that level, the leader refuses at once, and waits for no member that is down.
+  virtual FeatureLevel fallback_level_of(std::string_view command) const {
+    return level_of(command);
+  }
 
   // Returns how many records the state contains, for example how many counters. Nodes use this
   // number to limit how much memory clients can fill (see NodeConfig::record_count_max). A state

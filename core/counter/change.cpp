@@ -4,6 +4,8 @@
 
 #include <array>
 
+#include "core/check.h"
+#include "core/counter/transaction.h"
 #include "core/packed.h"
 #include "core/text.h"
 
@@ -31,6 +33,15 @@ constexpr uint64_t kAnswerFlagsEnd = 64;
 constexpr char kWithLifetimes = 1;
 // Begins a reads_query(). As a value_query(), it would ask for a name that is not UTF-8.
 constexpr std::string_view kReadsTag = "\x01\xff";
+
+std::optional<std::string_view> take_unmarked_name(std::string_view& command) {
+  if (begins_with_change(command)) {
+    Change change;
+    return take_operation(command, change) ? std::optional(change.name) : std::nullopt;
+  }
+  Increment increment;
+  return take_operation(command, increment) ? std::optional(increment.name) : std::nullopt;
+}
 
 }  // namespace
 
@@ -75,12 +86,22 @@ bool take_operation(std::string_view& command, Change& change) {
 }
 
 std::optional<std::string_view> take_operation_name(std::string_view& command) {
-  if (begins_with_change(command)) {
-    Change change;
-    return take_operation(command, change) ? std::optional(change.name) : std::nullopt;
+  take_mark(TransactionMark::kHold, command);
+  const std::optional<std::string_view> name = take_unmarked_name(command);
+  take_mark(TransactionMark::kEnd, command);
+  return name;
+}
+
+std::string without_marks(std::string_view command) {
+  std::string plain;
+  while (!command.empty()) {
+    take_mark(TransactionMark::kHold, command);
+    const std::string_view before = command;
+    CHECK(take_unmarked_name(command).has_value(), "not a command for counters");
+    plain += before.substr(0, before.size() - command.size());
+    take_mark(TransactionMark::kEnd, command);
   }
-  Increment increment;
-  return take_operation(command, increment) ? std::optional(increment.name) : std::nullopt;
+  return plain;
 }
 
 void append_change_answer(const ChangeAnswer& answer, std::string& reply) {

@@ -76,7 +76,7 @@ inline bool begins_with_change(std::string_view command) {
 // Like take_operation() for an Increment.
 bool take_operation(std::string_view& command, Change& change);
 // Removes the first operation of either kind from `command`, and returns the name of its counter.
-// Returns nullopt if the bytes are malformed.
+// Its marks (core/counter/transaction.h) go with it. Returns nullopt if the bytes are malformed.
 std::optional<std::string_view> take_operation_name(std::string_view& command);
 
 void append_change_answer(const ChangeAnswer& answer, std::string& reply);

@@ -6,6 +6,7 @@
 #include <xxhash.h>
 
 #include "core/check.h"
+#include "core/counter/transaction.h"
 #include "core/draw.h"
 #include "core/note.h"
 #include "core/packed.h"
@@ -20,11 +21,12 @@ constexpr size_t kFreeNodesMax = 64;
 constexpr size_t kListReplyBytesLimit = size_t{8} << 10;
 
 // Returns true if `change` can make an absent counter exist.
-bool may_create(const Change& change) {
+bool may_create(const Change& change, bool holds) {
   if (change.kind == Change::Kind::kLifetime || (change.conditions & Change::kIfPresent) != 0) {
     return false;
   }
-  return change.amount != 0 || change.saturates || change.lifetime == Change::Lifetime::kSet;
+  return holds || change.amount != 0 || change.saturates ||
+         change.lifetime == Change::Lifetime::kSet;
 }
 
 }  // namespace
@@ -67,10 +69,15 @@ std::string Counters::command_error(std::string_view command) const {
 }
 
 FeatureLevel Counters::level_of(std::string_view command) const {
+  if (without_marks(command).size() < command.size()) return FeatureLevel::k3;
   for (Increment increment; !command.empty();) {
     if (!take_operation(command, increment)) return FeatureLevel::k2;
   }
   return FeatureLevel::k1;
+}
+
+FeatureLevel Counters::fallback_level_of(std::string_view command) const {
+  return level_of(without_marks(command));
 }
 
 uint64_t Counters::added_record_count(std::string_view command, uint64_t room) const {
@@ -81,19 +88,22 @@ uint64_t Counters::added_record_count(std::string_view command, uint64_t room) c
   // Exact counting is slow. If the command fits even in the worst case, the worst-case number is
   // good enough for the caller.
   if (upper_bound <= room) return upper_bound;
-  uint64_t count = 0;
+  std::set<std::string_view> added;
   Increment increment;
   Change change;
   while (!command.empty()) {
+    const bool holds = take_mark(TransactionMark::kHold, command);
     if (begins_with_change(command)) {
       if (!take_operation(command, change)) break;
-      if (may_create(change) && !counters_.contains(change.name)) ++count;
+      if (may_create(change, holds) && !counters_.contains(change.name)) added.insert(change.name);
     } else {
       if (!take_operation(command, increment)) break;
-      if (increment.delta != 0 && !counters_.contains(increment.name)) ++count;
+      const bool writes = holds || increment.delta != 0;
+      if (writes && !counters_.contains(increment.name)) added.insert(increment.name);
     }
+    take_mark(TransactionMark::kEnd, command);
   }
-  return count;
+  return added.size();
 }
 
 bool Counters::apply(LogTime time, std::string_view command, std::string& reply) {
@@ -101,10 +111,13 @@ bool Counters::apply(LogTime time, std::string_view command, std::string& reply)
   size_t count = 0;
   size_t failed_count = 0;
   for (; !command.empty(); ++count) {
+    if (take_mark(TransactionMark::kEnd, command)) held_.clear();
+    if (command.empty()) break;
+    const bool holds = take_mark(TransactionMark::kHold, command);
     if (begins_with_change(command)) {
       Change next;
       CHECK(take_operation(command, next), "not a command for counters");
-      ChangeAnswer answer = change(next);
+      ChangeAnswer answer = change(next, holds);
       if (next.wants_name_hash) answer.counter.name_hash = counter_name_hash(next.name);
       if (answer.counter.error != CounterAnswer::Error::kNone) ++failed_count;
       append_change_answer(answer, reply);
@@ -112,11 +125,12 @@ bool Counters::apply(LogTime time, std::string_view command, std::string& reply)
     }
     Increment increment;
     CHECK(take_operation(command, increment), "not a command for counters");
-    CounterAnswer answer = add(increment);
+    CounterAnswer answer = add(increment, holds);
     if (increment.wants_name_hash) answer.name_hash = counter_name_hash(increment.name);
     if (answer.error != CounterAnswer::Error::kNone) ++failed_count;
     append_answer(answer, reply);
   }
+  held_.clear();
   // The result says whether the command may have changed anything. With one increment, that is true
   // if the increment succeeded. With several, we always return true, because some may have
   // succeeded even if others failed.
@@ -134,7 +148,7 @@ auto Counters::find_for_change(std::string_view name) -> Capture::Map::iterator 
   return counters_.end();
 }
 
-CounterAnswer Counters::add(const Increment& increment) {
+CounterAnswer Counters::add(const Increment& increment, bool holds) {
   const auto found = find_for_change(increment.name);
   if (found == counters_.end()) {
     // The counter does not exist yet, so check its name. Existing counters need no check, because
@@ -153,7 +167,9 @@ CounterAnswer Counters::add(const Increment& increment) {
   }
   const uint64_t end_ms = found == counters_.end() ? kEndless : found->second.end_ms;
   store(increment.name, found, new_value, end_ms);
-  const bool exists_at_zero = new_value == 0 && end_ms != kEndless;
+  if (holds && new_value == 0) held_.insert(increment.name);
+  const bool exists_at_zero =
+      new_value == 0 && (end_ms != kEndless || held_.contains(increment.name));
   return {.value = new_value, .name_hash = exists_at_zero ? counter_name_hash(increment.name) : 0};
 }
 
@@ -177,6 +193,7 @@ void Counters::store(std::string_view name, Capture::Map::iterator found, int64_
       found = counters_.insert(std::move(node)).position;
     }
     found->second.name_hash = XXH3_64bits(name.data(), name.size());
+    scan_order_.insert(found->second.name_hash, *found);
   }
   Counter& counter = found->second;
   hash_sum_ -= counter.hash;
@@ -193,6 +210,7 @@ void Counters::store(std::string_view name, Capture::Map::iterator found, int64_
   last_changed_ = found;
   if (is_absent) {
     last_changed_.reset();
+    scan_order_.erase(counter.name_hash, *found);
     Capture::Map::node_type node = counters_.extract(found);
     if (free_nodes_.size() < kFreeNodesMax) free_nodes_.push_back(std::move(node));
   }

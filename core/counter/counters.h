@@ -15,6 +15,7 @@
 
 #include "core/counter/change.h"
 #include "core/counter/operations.h"
+#include "core/counter/scan_order.h"
 #include "core/map_capture.h"
 #include "core/state_machine.h"
 
@@ -41,12 +42,19 @@ class Counters final : public StateMachine {
   size_t counter_count() const { return counters_.size(); }
   // The number of counters that have a lifetime.
   size_t lifetime_count() const { return endings_.size(); }
+  // Calls `visit(name, exists)` for the stored counters, as ScanOrder::scan() does.
+  template <class Visit>
+  uint64_t scan(uint64_t cursor, Visit visit) const {
+    return scan_order_.scan(
+        cursor, [&](const auto& each) { return visit(each.first, !has_ended(each.second)); });
+  }
 
   // ---- StateMachine. core/counter/operations.h creates the commands and queries.
   std::string name() const override { return "counters"; }
 
   std::string command_error(std::string_view command) const override;
   FeatureLevel level_of(std::string_view command) const override;
+  FeatureLevel fallback_level_of(std::string_view command) const override;
   uint64_t record_count() const override { return counters_.size(); }
   uint64_t added_record_count(std::string_view command, uint64_t room) const override;
   // Executes the command's increments in order, and appends one answer for each to `reply`. A
@@ -94,13 +102,13 @@ class Counters final : public StateMachine {
   };
 
   Capture::Map::iterator find_for_change(std::string_view name);
-  CounterAnswer add(const Increment& increment);
+  CounterAnswer add(const Increment& increment, bool holds);
   void list(std::string_view prefix, std::string_view after, bool with_lifetimes,
             std::string& reply) const;
   void store(std::string_view name, Capture::Map::iterator found, int64_t value, uint64_t end_ms);
 
   // ---- Defined in lifetimes.cpp
-  ChangeAnswer change(const Change& change);
+  ChangeAnswer change(const Change& change, bool holds);
   void answer_as_reads(LogTime now, std::string_view command, std::string& reply) const;
   bool has_ended(const Counter& counter) const;
   static std::optional<uint64_t> left_ms(const Counter& counter, LogTime now);
@@ -111,6 +119,10 @@ class Counters final : public StateMachine {
   // The counters that have a lifetime, by its end. Those that have ended are absent, although they
   // are stored until remove_ended() gets to them.
   std::set<Ending> endings_;
+  ScanOrder<Capture::Map::value_type> scan_order_;  // all of counters_
+  // The counters that exist even at 0, because the current transaction holds them. The names point
+  // into its command, so this is empty outside of apply().
+  std::set<std::string_view> held_;
   LogTime now_;  // the log time of the last entry
   // Points to the counter that was changed last. Empty if there is none, or if that change removed
   // the counter. Many commands in a row often change the same counter, so this saves lookups.

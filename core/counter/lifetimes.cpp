@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "core/counter/counters.h"
+#include "core/counter/transaction.h"
 
 namespace tally {
 namespace {
@@ -50,11 +51,11 @@ CounterAnswer::Error amount_to_add(const Change& change, int64_t value, int64_t&
 
 }  // namespace
 
-ChangeAnswer Counters::change(const Change& change) {
+ChangeAnswer Counters::change(const Change& change, bool holds) {
   const auto found = find_for_change(change.name);
   const Counter old = found == counters_.end() ? Counter{} : found->second;
   ChangeAnswer answer{.counter = {.value = old.value},
-                      .existed = found != counters_.end(),
+                      .existed = found != counters_.end() || held_.contains(change.name),
                       .left_ms = left_ms(old, now_)};
   const bool needs_counter =
       (change.conditions & Change::kIfPresent) != 0 || change.kind == Change::Kind::kLifetime;
@@ -73,7 +74,13 @@ ChangeAnswer Counters::change(const Change& change) {
   answer.is_applied = changes_lifetime || change.kind != Change::Kind::kLifetime;
   if (!answer.is_applied) return answer;
   if (changes_lifetime) next.end_ms = end_ms;
-  if (changes_lifetime && sets_lifetime && change.lifetime_ms == 0) next = Counter{};
+  const bool ends_now = changes_lifetime && sets_lifetime && change.lifetime_ms == 0;
+  if (ends_now) next = Counter{};
+  if (ends_now || !holds) {
+    held_.erase(change.name);
+  } else if (next.value == 0) {
+    held_.insert(change.name);
+  }
   answer.left_ms = left_ms(next, now_);
   store(change.name, found, next.value, next.end_ms);
   // Clients can begin lifetimes faster than pass_time() ends them. So each pays for a removal.
@@ -99,6 +106,7 @@ std::optional<Counters::Found> Counters::look_up(std::string_view name, LogTime 
 // REQUIRES: `command` is valid.
 void Counters::answer_as_reads(LogTime now, std::string_view command, std::string& reply) const {
   while (!command.empty()) {
+    take_mark(TransactionMark::kHold, command);
     const bool is_change = begins_with_change(command);
     const std::string_view name = take_operation_name(command).value();
     const std::optional<Found> found = look_up(name, now);

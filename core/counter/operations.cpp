@@ -5,6 +5,7 @@
 #include <xxhash.h>
 
 #include "core/counter/change.h"
+#include "core/counter/transaction.h"
 #include "core/little_endian.h"
 #include "core/packed.h"
 #include "core/text.h"
@@ -168,6 +169,7 @@ std::string command_text(std::string_view command) {
     const std::optional<std::string_view> name = take_operation_name(command);
     if (!name || !counter_name_error(*name).empty()) return "an invalid command";
     if (!text.empty()) text += ", ";
+    if (take_mark(TransactionMark::kHold, operation)) text += "hold and ";
     if (begins_with_change(operation)) {
       Change change;
       take_operation(operation, change);
@@ -177,6 +179,7 @@ std::string command_text(std::string_view command) {
       take_operation(operation, increment);
       text += fmt::format("increment {} by {}", printable(increment.name), increment.delta);
     }
+    if (take_mark(TransactionMark::kEnd, operation)) text += ", end the transaction";
   }
   return text;
 }

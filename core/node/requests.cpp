@@ -68,7 +68,11 @@ void Requests::admit(Envelope&& envelope, bool quorum_disk_full) {
     }
     const uint64_t room = room_for_records();
     added_record_count = node_.state.machine().added_record_count(command->view(), room);
-    if (added_record_count > room) {
+    // Only a leader that has applied an entry of its term knows of all records that were removed.
+    if (added_record_count > room && node_.raft->is_leader()) {
+      if (term_of(node_.state.applied_index()) != node_.raft->term()) {
+        return answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kBusy);
+      }
       answer_failure(client, request.request_id, Outcome::kRejected, Reason::kRecordsFull);
       order_.settle();
       return;
@@ -153,7 +157,9 @@ bool Requests::refuse_unknown_to_members(Endpoint client, const ClientRequest& r
   // A raise may be among the entries that this leader has not applied yet, or be about to come.
   const Raft& raft = *node_.raft;
   const bool is_current = term_of(node_.state.applied_index()) == raft.term();
-  if (is_current && raft.has_member_without(needed)) {
+  const bool has_fallback = node_.state.machine().fallback_level_of(command->view()) <= level;
+  if (is_current &&
+      (has_fallback ? raft.common_level() < needed : raft.has_member_without(needed))) {
     answer_failure(client, request.request_id, Outcome::kRejected, Reason::kNotUpdated,
                    "this command waits until all members of the group run a release that knows it, "
                    "and have been up together once. 'tallyctl status' shows their versions");

@@ -184,3 +184,16 @@ groups:
             counters.
             What to do: 'tallyctl status' says which limit it is, and which option of tallyd raises it.
             "Limit what clients can use" in docs/operations.md explains the limits.
+
+      - alert: TallyRefusesRedisWrites
+        expr: >-
+          sum by (job, reason) (increase(tally_redis_refused_total{job=~"tally.*",
+          reason!~"busy|moved|no_leader|command"}[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} refuses writes of Redis clients: {{ $labels.reason }}"
+          description: >-
+            What it means: many libraries hide these errors, and a rate limiter then lets every
+            request pass.
+            What to do: a warning in the node's log has the client's address and the error.
+            "Refusals that libraries hide" in docs/redis.md explains the reasons.

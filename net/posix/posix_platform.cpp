@@ -10,6 +10,7 @@
 #include <atomic>
 #include <cerrno>
 #include <chrono>
+#include <cstdlib>
 #include <filesystem>
 #include <system_error>
 #include <thread>
@@ -192,8 +193,15 @@ OpenedDirectory PosixPlatform::open_directory(const std::string& path) {
 ProcessInfo PosixPlatform::process_info() {
   utsname system{};
   uname(&system);
+  const std::string status = read_file("/proc/self/status").bytes;
+  const auto bytes_of = [&](std::string_view label) -> uint64_t {
+    const size_t at = status.find(label);
+    if (at == std::string::npos) return 0;
+    return 1024 * std::strtoull(status.c_str() + at + label.size(), nullptr, 10);
+  };
   return {static_cast<uint64_t>(getpid()),
-          fmt::format("{} {} {}", system.sysname, system.release, system.machine)};
+          fmt::format("{} {} {}", system.sysname, system.release, system.machine),
+          bytes_of("\nVmRSS:"), bytes_of("\nVmHWM:")};
 }
 
 }  // namespace tally

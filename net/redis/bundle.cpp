@@ -1,5 +1,7 @@
 #include "net/redis/bundle.h"
 
+#include "core/check.h"
+#include "core/counter/transaction.h"
 #include "net/redis/resp.h"
 
 namespace tally {
@@ -43,6 +45,7 @@ bool put_change(RedisBundle::Reply reply, const ChangeAnswer& answer, bool resp3
       break;
     case kSecondsLeft: put_lifetime(out, answer.existed, answer.left_ms, 1000); break;
     case kMsLeft: put_lifetime(out, answer.existed, answer.left_ms, 1); break;
+    case kType: put_simple(out, answer.existed ? "string" : "none"); break;
   }
   return true;
 }
@@ -55,25 +58,60 @@ void put_lifetime(std::string& out, bool exists, std::optional<uint64_t> left_ms
   put_integer(out, static_cast<int64_t>((*left_ms + unit_ms / 2) / unit_ms));
 }
 
+RedisBundle RedisBundle::for_transaction() {
+  RedisBundle bundle;
+  bundle.is_for_transaction_ = true;
+  return bundle;
+}
+
+// Call this before each operation that writes, unless it deletes.
+void RedisBundle::begin_write() {
+  if (!is_for_transaction_) return;
+  append_mark(TransactionMark::kHold, command_);
+  ++mark_count_;
+}
+
 void RedisBundle::add_change(const Change& change, Reply reply) {
+  const bool reads =
+      reply == Reply::kSecondsLeft || reply == Reply::kMsLeft || reply == Reply::kType;
+  if (!reads) begin_write();
   append_change(change, command_);
   reply_specs_.push_back({Kind::kChange, static_cast<uint32_t>(reply)});
-  const bool reads = reply == Reply::kSecondsLeft || reply == Reply::kMsLeft;
   ++(reads ? read_count_ : increment_count_);
   ++weight_;
 }
 
-void RedisBundle::add_delete(std::span<const std::string_view> names) {
-  for (const std::string_view name : names) {
-    append_change({.kind = Change::Kind::kSet, .name = name, .lifetime = Change::Lifetime::kRemove},
-                  command_);
+void RedisBundle::add_mset(std::span<const Change> changes) {
+  for (const Change& change : changes) {
+    begin_write();
+    append_change(change, command_);
   }
+  reply_specs_.push_back({Kind::kMset, static_cast<uint32_t>(changes.size())});
+  increment_count_ += changes.size();
+  weight_ += 1 + changes.size() / kOperationsPerWeight;
+}
+
+void RedisBundle::append_deletion(std::string_view name) {
+  append_change({.kind = Change::Kind::kSet, .name = name, .lifetime = Change::Lifetime::kRemove},
+                command_);
+}
+
+void RedisBundle::add_get_and_delete(std::string_view name) {
+  append_deletion(name);
+  reply_specs_.push_back({Kind::kChange, static_cast<uint32_t>(Reply::kOldValue)});
+  ++increment_count_;
+  ++weight_;
+}
+
+void RedisBundle::add_delete(std::span<const std::string_view> names) {
+  for (const std::string_view name : names) append_deletion(name);
   reply_specs_.push_back({Kind::kDelete, static_cast<uint32_t>(names.size())});
   increment_count_ += names.size();
   weight_ += 1 + names.size() / kOperationsPerWeight;
 }
 
 void RedisBundle::add_increment(const Increment& increment) {
+  begin_write();
   append_operation(increment, command_);
   reply_specs_.push_back({Kind::kIncrement});
   ++increment_count_;
@@ -107,10 +145,33 @@ void RedisBundle::add_known_reply(std::string_view reply) {
 }
 
 void RedisBundle::add_transaction(const RedisBundle& transaction) {
+  CHECK(empty());
+  append_transaction(Kind::kTransaction, transaction);
+}
+
+void RedisBundle::add_whole_transaction(const RedisBundle& transaction) {
+  CHECK(!has_transaction());
+  append_transaction(Kind::kWholeTransaction, transaction);
+  queued_count_ += static_cast<uint32_t>(1 + transaction.size());
+}
+
+bool RedisBundle::remove_marks() {
+  if (mark_count_ == 0) return false;
+  command_ = without_marks(command_);
+  mark_count_ = 0;
+  return true;
+}
+
+void RedisBundle::append_transaction(Kind kind, const RedisBundle& transaction) {
+  CHECK(transaction.is_for_transaction_ && !is_for_transaction_);
   command_ += transaction.command_;
+  if (transaction.mark_count_ > 0) {
+    append_mark(TransactionMark::kEnd, command_);
+    mark_count_ += transaction.mark_count_ + 1;
+  }
+  inner_count_ += static_cast<uint32_t>(transaction.size());
   known_replies_ += transaction.known_replies_;
-  reply_specs_.push_back(
-      {Kind::kTransaction, static_cast<uint32_t>(transaction.reply_specs_.size())});
+  reply_specs_.push_back({kind, static_cast<uint32_t>(transaction.reply_specs_.size())});
   reply_specs_.insert(reply_specs_.end(), transaction.reply_specs_.begin(),
                       transaction.reply_specs_.end());
   increment_count_ += transaction.increment_count_;
@@ -129,6 +190,7 @@ void RedisBundle::clear() {
   increment_count_ = 0;
   read_count_ = 0;
   weight_ = 0;
+  mark_count_ = inner_count_ = queued_count_ = 0;
 }
 
 size_t RedisBundle::put_replies(std::string_view& answers, bool resp3, std::string& out) const {
@@ -170,11 +232,19 @@ size_t RedisBundle::put_replies(std::string_view& answers, bool resp3, std::stri
         put_integer(out, count);
         break;
       }
+      case Kind::kMset:
+        for (uint32_t i = 0; i < reply.count; ++i) take_change_answer(answers);
+        put_simple(out, "OK");
+        break;
       case Kind::kKnownReply:
         error_count += known.starts_with('-');
         out += known.substr(0, reply.count);
         known.remove_prefix(reply.count);
         break;
+      case Kind::kWholeTransaction:
+        put_simple(out, "OK");
+        for (uint32_t i = 0; i < reply.count; ++i) put_simple(out, "QUEUED");
+        [[fallthrough]];
       case Kind::kTransaction: put_array(out, reply.count); break;
     }
   }

@@ -19,6 +19,9 @@ namespace tally {
 // other client's command in between.
 class RedisBundle {
  public:
+  // Returns a bundle that collects the commands of one transaction, for add_transaction().
+  static RedisBundle for_transaction();
+
   // ---- Adding commands.
   // REQUIRES: all counter names are valid (see counter_name_error()).
 
@@ -41,8 +44,13 @@ class RedisBundle {
     kSaturatedSum,  // the same, but an error if what was added does not fit into 64 bits
     kSecondsLeft,   // TTL
     kMsLeft,        // PTTL
+    kType,          // TYPE
   };
   void add_change(const Change& change, Reply reply);
+  // Adds a GETDEL command.
+  void add_get_and_delete(std::string_view name);
+  // Adds an MSET command, whose reply is OK.
+  void add_mset(std::span<const Change> changes);
   // Adds a DEL command. The client will be told how many of the counters in `names` existed.
   void add_delete(std::span<const std::string_view> names);
   // Adds a command to a transaction when its reply is already known, as with PING. Such a command
@@ -54,11 +62,18 @@ class RedisBundle {
   // same log entry. As in Redis, the client will get their replies in a single array.
   // REQUIRES: empty()
   void add_transaction(const RedisBundle& transaction);
+  // The same for a transaction whose MULTI and commands have no replies yet. It can have
+  // neighbours.
+  void add_whole_transaction(const RedisBundle& transaction);
+  // Gives the transactions the meaning that they have below feature level 3. Returns false if that
+  // changes nothing.
+  bool remove_marks();
 
   bool empty() const { return reply_specs_.empty(); }
-  // The number of commands that were added. In a transaction, EXEC is counted but MULTI is not. For
-  // example, "MULTI, INCR a, INCR b, EXEC" counts as 3.
-  size_t size() const { return reply_specs_.size(); }
+  // The number of parts that can succeed or fail alone. "INCR a, MULTI, INCR b, EXEC" has 2.
+  size_t size() const { return reply_specs_.size() - inner_count_; }
+  // The number of commands that wait for their replies. The same example has 4.
+  size_t command_count() const { return size() + queued_count_; }
   // Returns the cost of these commands, which the server uses to limit its load. A simple command
   // costs 1, and a large one costs more.
   size_t weight() const { return weight_; }
@@ -75,7 +90,9 @@ class RedisBundle {
   }
   // The encoded commands, which the state machine executes.
   const std::string& command() const { return command_; }
-  // Returns true if the bundle is a transaction with its EXEC. Nothing else may be added then.
+  // Their size without the marks of transactions.
+  size_t operation_bytes() const { return command_.size() - mark_count_; }
+  // Returns true after add_transaction(). Nothing else may be added then.
   bool has_transaction() const { return !empty() && reply_specs_[0].kind == Kind::kTransaction; }
   void clear();
 
@@ -96,19 +113,24 @@ class RedisBundle {
     kExists,
     kChange,
     kDelete,
+    kMset,
     kKnownReply,
-    kTransaction
+    kTransaction,
+    kWholeTransaction
   };
   struct ReplySpec {
     Kind kind;
     // The meaning depends on `kind`:
-    // - kMget, kExists, kDelete: the number of counters.
+    // - kMget, kExists, kDelete, kMset: the number of counters.
     // - kChange: its Reply.
     // - kKnownReply: the size of the reply in `known_replies_`, in bytes.
-    // - kTransaction: the number of its commands, which follow directly in `reply_specs_`.
+    // - kTransaction, kWholeTransaction: the number of its commands, whose specs follow directly.
     uint32_t count = 1;
   };
   void add_reads(Kind kind, std::span<const std::string_view> names);
+  void append_transaction(Kind kind, const RedisBundle& transaction);
+  void append_deletion(std::string_view name);
+  void begin_write();
 
   std::string command_;
   std::vector<ReplySpec> reply_specs_;
@@ -117,6 +139,10 @@ class RedisBundle {
   size_t increment_count_ = 0;
   size_t read_count_ = 0;
   size_t weight_ = 0;
+  uint32_t mark_count_ = 0;
+  uint32_t inner_count_ = 0;   // the commands within transactions
+  uint32_t queued_count_ = 0;  // the commands that come before the EXEC of whole transactions
+  bool is_for_transaction_ = false;
 };
 
 // Appends the reply to TTL (`unit_ms` is 1000) or PTTL (1) for a counter that has `left_ms`.

@@ -5,8 +5,10 @@
 #include <string>
 #include <utility>
 
+#include "core/check.h"
 #include "net/redis/counter_commands.h"
 #include "net/redis/errors.h"
+#include "net/redis/transactions.h"
 
 namespace tally {
 namespace {
@@ -18,10 +20,16 @@ constexpr std::string_view kUnknownOutcomeError =
 // trip. But too many reads would bloat the log. So allow only this many per increment.
 constexpr size_t kReadsPerIncrement = 8;
 
+// Returns true if the request was not executed, because a member or the leader itself is too old.
+bool is_too_new(const Client::Done& done) {
+  return done.outcome != Outcome::kUnknown &&
+         (done.reason == Reason::kNotUpdated || done.reason == Reason::kBadRequest);
+}
+
 // Returns true if the request was not executed, and a part of it might have been accepted alone.
 bool may_be_refused_for_a_part(const Client::Done& done) {
-  return done.outcome != Outcome::kUnknown &&
-         (done.reason == Reason::kRecordsFull || done.reason == Reason::kNotUpdated);
+  return is_too_new(done) ||
+         (done.outcome != Outcome::kUnknown && done.reason == Reason::kRecordsFull);
 }
 
 // Puts the commands of the bundle back, so that they are the next ones to be executed.
@@ -29,7 +37,7 @@ bool may_be_refused_for_a_part(const Client::Done& done) {
 void return_commands(RedisConnection& connection) {
   connection.in.insert(0, connection.bundle_input);
   connection.progress = {};
-  connection.returned_count += static_cast<uint32_t>(connection.bundle.size());
+  connection.returned_count += static_cast<uint32_t>(connection.bundle.command_count());
 }
 
 }  // namespace
@@ -46,28 +54,60 @@ bool BundleSender::may_take_read(const RedisCall& call, size_t input_bytes,
          input_bytes <= parts_.config.thresholds.bundle_bytes_max;
 }
 
+// REQUIRES: the connection's bundle is not empty.
+bool BundleSender::is_full(const RedisConnection& connection) const {
+  const RedisBundle& bundle = connection.bundle;
+  return bundle.has_transaction() || bundle.size() >= connection.bundle_size_max ||
+         bundle.command().size() >= parts_.config.thresholds.bundle_bytes_max ||
+         !parts_.has_room_for_pipeline(bundle.weight());
+}
+
 RedisStep BundleSender::add(const RedisCall& call) {
   RedisConnection& connection = call.connection;
   RedisBundle& bundle = connection.bundle;
   if (!connection.tally_slots.empty()) return RedisStep::kWait;
   if (bundle.empty()) {
     const std::string error = call.admission_error();
-    if (!error.empty()) return call.refuse(error);
+    if (!error.empty()) return call.refuse_admission(error);
   } else if ((bundle.only_reads() && call.command.kind != RedisCommandKind::kRead) ||
-             bundle.has_transaction() || bundle.size() >= connection.bundle_size_max ||
-             bundle.command().size() >= parts_.config.thresholds.bundle_bytes_max ||
-             !parts_.has_room_for_pipeline(bundle.weight())) {
+             is_full(connection)) {
     return RedisStep::kWait;
   }
   const std::string error = add_counter_command(call, bundle);
-  if (!error.empty()) return call.refuse(error);
+  if (!error.empty()) return call.refuse(argument_refusal(call), error);
   call.count();
   return RedisStep::kDone;
 }
 
+size_t BundleSender::add_whole_transaction(const RedisCall& multi, std::string_view input) {
+  RedisConnection& connection = multi.connection;
+  RedisBundle& bundle = connection.bundle;
+  const bool has_room = bundle.empty() ? !parts_.is_stopping() && multi.redirect_error().empty() &&
+                                             parts_.has_room_for_pipeline(0)
+                                       : !bundle.only_reads() && !is_full(connection);
+  if (!has_room || !connection.tally_slots.empty() || connection.failed_count > 0) return 0;
+  const std::optional<WholeTransaction> whole = read_whole_transaction(
+      multi, input, parts_.config.thresholds.bundle_bytes_max - bundle.command().size());
+  if (!whole) return 0;
+  if (whole->bundle.only_reads() && bundle.read_count() + whole->bundle.read_count() >
+                                        kReadsPerIncrement * bundle.increment_count()) {
+    return 0;
+  }
+  bundle.add_whole_transaction(whole->bundle);
+  if (connection.returned_count > 0) {
+    // The caller counts MULTI.
+    CHECK(connection.returned_count >= whole->bundle.size() + 2, "half a transaction has returned");
+    connection.returned_count -= static_cast<uint32_t>(whole->bundle.size() + 1);
+  } else {
+    for (size_t i = 0; i < whole->commands.size(); ++i)
+      parts_.counts.commands[i] += whole->commands[i];
+  }
+  return whole->input_bytes;
+}
+
 void BundleSender::send(RedisConnection& connection, std::string_view input) {
   const RedisBundle& bundle = connection.bundle;
-  if (bundle.size() > 1 && !bundle.has_transaction() && !bundle.only_reads()) {
+  if (bundle.command_count() > 1 && !bundle.only_reads()) {
     connection.bundle_input = input;
   }
   parts_.in_flight_count += bundle.weight();
@@ -116,6 +156,8 @@ bool BundleSender::start_request(std::span<const uint32_t> senders, std::string_
   if (!session_index) {
     for (const uint32_t index : senders) {
       parts_.counts.shed += connections_.at(index).bundle.increment_count();
+      record_refusal(parts_, connections_.at(index), RedisRefusal::kBusy, kTooManyInFlight,
+                     connections_.at(index).bundle.increment_count());
       fail(connections_.at(index), kTooManyInFlight);
     }
     return false;
@@ -151,15 +193,23 @@ void BundleSender::on_done(RedisConnection& first, const Client::Done& done) {
     } else if (done.outcome == Outcome::kUnknown) {
       parts_.counts.unknown += bundle.increment_count();
       fail(connection, kUnknownOutcomeError);
+      send_elsewhere(parts_, connection);
+    } else if (is_too_new(done) && connection.bundle.remove_marks()) {
+      // This node may be behind, so only the leader can say that the feature level is too low.
+      outgoing_.push_back(connection.index);
     } else if (may_be_refused_for_a_part(done) && is_shared) {
       connection.needs_own_request = true;
       outgoing_.push_back(connection.index);
-    } else if (may_be_refused_for_a_part(done) && !connection.bundle_input.empty()) {
+    } else if (may_be_refused_for_a_part(done) && bundle.size() > 1 &&
+               !connection.bundle_input.empty()) {
       connection.bundle_size_max = static_cast<uint32_t>(bundle.size() / 2);
       return_commands(connection);
       finish(connection);
     } else {
-      fail(connection, not_executed_text(done.reason));
+      const std::string_view error = not_executed_text(done.reason);
+      record_refusal(parts_, connection, redis_refusal_for(done.reason), error,
+                     bundle.increment_count());
+      fail(connection, error);
     }
   }
 }
@@ -167,11 +217,11 @@ void BundleSender::on_done(RedisConnection& first, const Client::Done& done) {
 // REQUIRES: `error` is a constant.
 void BundleSender::fail(RedisConnection& connection, std::string_view error) {
   if (connection.bundle_input.empty()) {
-    const size_t count = connection.bundle.has_transaction() ? 1 : connection.bundle.size();
+    const size_t count = connection.bundle.command_count();
     for (size_t i = 0; i < count; ++i) put_failure(parts_, connection, error);
   } else {
     return_commands(connection);
-    connection.failed_count = static_cast<uint32_t>(connection.bundle.size());
+    connection.failed_count = static_cast<uint32_t>(connection.bundle.command_count());
     connection.failure = error;
   }
   finish(connection);

@@ -1,8 +1,9 @@
 // BundleSender turns the writes of Redis clients into requests to the node, and the answers into
 // replies.
 //
-// Writes that a client sends together form one bundle, along with the reads between them. If many
-// clients write at the same moment, the leader combines their bundles into one request.
+// Writes and transactions that a client sends together form one bundle, along with the reads
+// between them. If many clients write at the same moment, the leader combines their bundles into
+// one request.
 //
 // The node accepts or refuses a request as a whole, but no command may suffer for its neighbours.
 // So the commands of a failed bundle go back to the front of their connection's input:
@@ -34,6 +35,9 @@ class BundleSender {
   bool may_take_read(const RedisCall& call, size_t input_bytes, bool asks_leader) const;
   // Adds a write, or a read that may_take_read() allows, to the connection's bundle.
   RedisStep add(const RedisCall& call);
+  // Tries to add the transaction that begins with the call `multi`, and goes on in `input`. Returns
+  // how many bytes of `input` it has used. 0: its commands must be queued one by one.
+  size_t add_whole_transaction(const RedisCall& multi, std::string_view input);
   // Queues the connection's bundle for submit(). `input` has its commands as they were received.
   void send(RedisConnection& connection, std::string_view input);
 
@@ -44,6 +48,7 @@ class BundleSender {
   void on_done(RedisConnection& first, const Client::Done& done);
 
  private:
+  bool is_full(const RedisConnection& connection) const;
   size_t pick_combinable();
   bool start_request(std::span<const uint32_t> senders, std::string_view command);
   void fail(RedisConnection& connection, std::string_view error);

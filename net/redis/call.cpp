@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "net/redis/connections.h"
 #include "net/redis/errors.h"
 
 namespace tally {
@@ -12,6 +13,29 @@ void put_failure(RedisParts& parts, RedisConnection& connection, std::string_vie
   ++parts.counts.errors;
   if (connection.transaction != nullptr) connection.transaction->failed = true;
   put_error(connection.out, text);
+}
+
+void record_refusal(RedisParts& parts, RedisConnection& connection, RedisRefusal why,
+                    std::string_view text, size_t count) {
+  constexpr Duration kWarningInterval = std::chrono::minutes(1);
+  if (why == RedisRefusal::kMoved || why == RedisRefusal::kLeaderless)
+    send_elsewhere(parts, connection);
+  const auto index = static_cast<size_t>(why);
+  parts.counts.refused[index] += count;
+  if (count == 0 || why == RedisRefusal::kMoved || parts.now < parts.warn_at[index]) return;
+  parts.warn_at[index] = parts.now + kWarningInterval;
+  parts.owner.on_redis_warning(fmt::format(
+      "refused a command of a Redis client, whose library may hide this reason={} total={} "
+      "address={} error=\"{}\"",
+      kRedisRefusalNames[index], parts.counts.refused[index], connection.remote_address().text(),
+      text));
+}
+
+void send_elsewhere(RedisParts& parts, RedisConnection& connection) {
+  if (!parts.sentinel_clients.contains(connection.origin())) return;
+  connection.is_sent_elsewhere = true;
+  connection.must_linger = true;
+  connection.owner.dismiss_subscribers();
 }
 
 Permission permission_of(const RedisConnection& connection) {
@@ -31,6 +55,20 @@ RedisStep RedisCall::refuse_and_log(std::string_view text) const {
   parts.owner.on_redis_event(fmt::format("redis command refused address={} error=\"{}\"",
                                          connection.remote_address().text(), text));
   return refuse(text);
+}
+
+void RedisCall::record(RedisRefusal why, std::string_view text) const {
+  const bool writes = command.is_increment() || command.verb == RedisVerb::kExec;
+  if (writes && !connection.is_busy()) record_refusal(parts, connection, why, text);
+}
+
+RedisStep RedisCall::refuse(RedisRefusal why, std::string_view text) const {
+  record(why, text);
+  return refuse(text);
+}
+
+RedisStep RedisCall::refuse_admission(std::string_view text) const {
+  return refuse(redirect_error().empty() ? RedisRefusal::kBusy : RedisRefusal::kMoved, text);
 }
 
 void RedisCall::count() const {

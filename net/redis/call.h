@@ -14,6 +14,13 @@ namespace tally {
 // Replies with the error `text`. Between MULTI and EXEC, this also makes the transaction fail.
 void put_failure(RedisParts& parts, RedisConnection& connection, std::string_view text);
 
+// Counts `count` writes as refused with the error `text`, and warns the operator now and then.
+void record_refusal(RedisParts& parts, RedisConnection& connection, RedisRefusal why,
+                    std::string_view text, size_t count = 1);
+// Call this if a command fails here that another node might execute. A client of Sentinel loses its
+// connection after that reply, so that it looks for a master again.
+void send_elsewhere(RedisParts& parts, RedisConnection& connection);
+
 // Returns the lower of the permissions of the client's user and of its certificate, if it has one.
 // REQUIRES: the client is logged in.
 Permission permission_of(const RedisConnection& connection);
@@ -37,6 +44,12 @@ struct RedisCall {
   RedisStep refuse(std::string_view text) const;
   // Like refuse(), and also tells the operator.
   RedisStep refuse_and_log(std::string_view text) const;
+  // Calls record_refusal() if the command is a write or EXEC, and need not wait.
+  void record(RedisRefusal why, std::string_view text) const;
+  // record() and refuse()
+  RedisStep refuse(RedisRefusal why, std::string_view text) const;
+  // The same for the text of admission_error().
+  RedisStep refuse_admission(std::string_view text) const;
   // Counts the command as begun, for the metrics.
   void count() const;
 

@@ -52,6 +52,12 @@ constexpr std::array kCommands{
                  "Returns the seconds that a counter has left"},
     RedisCommand{Verb::kPTtl, Kind::kRead, Needs::kRead, "pttl", 2, 1,
                  "Returns the milliseconds that a counter has left"},
+    RedisCommand{Verb::kMset, Kind::kIncrement, Needs::kCount, "mset", -3, -1,
+                 "Sets several counters at once"},
+    RedisCommand{Verb::kType, Kind::kRead, Needs::kRead, "type", 2, 1,
+                 "Returns 'string' if a counter exists, and otherwise 'none'"},
+    RedisCommand{Verb::kScan, Kind::kRead, Needs::kRead, "scan", -2, 0,
+                 "Returns some names of counters, and a cursor for the next"},
     RedisCommand{Verb::kDbSize, Kind::kRead, Needs::kRead, "dbsize", 1, 0,
                  "Returns the number of counters"},
     RedisCommand{Verb::kPing, Kind::kOther, Needs::kNone, "ping", -1, 0,
@@ -86,6 +92,18 @@ constexpr std::array kCommands{
                  "command is repeated"},
     RedisCommand{Verb::kTallyOutcome, Kind::kTally, Needs::kCount, "tally.outcome", -4, 1,
                  "name ONCE key: returns the outcome of the increment with this key"},
+    RedisCommand{Verb::kSentinel, Kind::kOther, Needs::kRead, "sentinel", -2, 0,
+                 "Finds a node that works"},
+    RedisCommand{Verb::kRole, Kind::kOther, Needs::kRead, "role", 1, 0,
+                 "Returns the role of this node"},
+    RedisCommand{Verb::kSubscribe, Kind::kOther, Needs::kRead, "subscribe", -2, 0,
+                 "Accepts only the channels of Sentinel"},
+    RedisCommand{Verb::kSubscribe, Kind::kOther, Needs::kRead, "psubscribe", -2, 0,
+                 "Accepts only patterns for the channels of Sentinel"},
+    RedisCommand{Verb::kUnsubscribe, Kind::kOther, Needs::kNone, "unsubscribe", -1, 0,
+                 "Undoes SUBSCRIBE"},
+    RedisCommand{Verb::kUnsubscribe, Kind::kOther, Needs::kNone, "punsubscribe", -1, 0,
+                 "Undoes PSUBSCRIBE"},
 };
 
 // A Redis command that Tally does not support, and what the user can do instead.
@@ -101,12 +119,9 @@ constexpr std::string_view kNoDelete =
 constexpr std::string_view kNoScripts =
     "Tally runs no scripts. For a rate limit, use INCREX name UBOUND limit EX seconds ENX, which "
     "counts, checks the limit and begins the window in one step";
-// Tally cannot support SCAN, because SCAN's cursor is a number. Tally keeps its counters sorted by
-// name, so it can continue a listing only from a name, not from a number.
-constexpr std::string_view kNoScan =
-    "use 'tallyctl counters PREFIX' to list counters. DBSIZE returns the number of counters";
+constexpr std::array kScriptCommands{"eval",   "evalsha", "eval_ro",  "evalsha_ro",
+                                     "script", "fcall",   "fcall_ro", "function"};
 constexpr std::array kUnsupportedCommands{
-    UnsupportedCommand{"mset", kNoSet},
     UnsupportedCommand{"msetnx", kNoSet},
     UnsupportedCommand{"getset", kNoSet},
     UnsupportedCommand{"append", kNoText},
@@ -115,17 +130,8 @@ constexpr std::array kUnsupportedCommands{
     UnsupportedCommand{"rename", "use GETDEL and SET"},
     UnsupportedCommand{"flushdb", kNoDelete},
     UnsupportedCommand{"flushall", kNoDelete},
-    UnsupportedCommand{"scan", kNoScan},
-    UnsupportedCommand{"keys", kNoScan},
+    UnsupportedCommand{"keys", "use 'tallyctl counters PREFIX' or SCAN to list counters"},
     UnsupportedCommand{"getex", "use GET and EXPIRE in MULTI"},
-    UnsupportedCommand{"eval", kNoScripts},
-    UnsupportedCommand{"evalsha", kNoScripts},
-    UnsupportedCommand{"eval_ro", kNoScripts},
-    UnsupportedCommand{"evalsha_ro", kNoScripts},
-    UnsupportedCommand{"script", kNoScripts},
-    UnsupportedCommand{"fcall", kNoScripts},
-    UnsupportedCommand{"fcall_ro", kNoScripts},
-    UnsupportedCommand{"function", kNoScripts},
     UnsupportedCommand{"watch",
                        "to change a counter only within limits, use TALLY.INCRBY with MIN and MAX"},
 };
@@ -149,7 +155,13 @@ const RedisCommand* find_redis_command(std::string_view name) {
   return nullptr;
 }
 
+bool is_script_command(std::string_view name) {
+  return std::ranges::any_of(
+      kScriptCommands, [&](std::string_view each) { return equals_ignoring_case(name, each); });
+}
+
 std::string_view redis_advice(std::string_view name) {
+  if (is_script_command(name)) return kNoScripts;
   for (const UnsupportedCommand& each : kUnsupportedCommands) {
     if (equals_ignoring_case(name, each.name)) return each.advice;
   }

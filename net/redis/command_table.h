@@ -36,6 +36,7 @@ enum class RedisVerb : uint8_t {
   kSetEx,
   kPSetEx,
   kSetNx,
+  kMset,
   kGetDel,
   kDel,
   kTtl,
@@ -43,6 +44,8 @@ enum class RedisVerb : uint8_t {
   kGet,
   kMget,
   kExists,
+  kType,
+  kScan,
   kDbSize,
   kPing,
   kEcho,
@@ -59,6 +62,10 @@ enum class RedisVerb : uint8_t {
   kExec,
   kDiscard,
   kUnwatch,
+  kSentinel,
+  kRole,
+  kSubscribe,
+  kUnsubscribe,
   kTallyOpen,
   kTallyIncrBy,
   kTallyOutcome,
@@ -77,6 +84,8 @@ struct RedisCommand {
   int last_key;
   std::string_view summary;
 
+  // The distance from one key to the next among the arguments.
+  size_t key_step() const { return verb == RedisVerb::kMset ? 2 : 1; }
   bool is_increment() const {
     return kind == RedisCommandKind::kIncrement || kind == RedisCommandKind::kTally;
   }
@@ -95,9 +104,11 @@ std::span<const RedisCommand> redis_commands();
 // Returns the command called `name`, ignoring upper and lower case. Returns null if Tally does not
 // support such a command.
 const RedisCommand* find_redis_command(std::string_view name);
-// If `name` is a Redis command that Tally does not support, such as SCAN, returns a text that tells
+// If `name` is a Redis command that Tally does not support, such as KEYS, returns a text that tells
 // the user what to do instead. Returns an empty string for all other names.
 std::string_view redis_advice(std::string_view name);
+// Returns true for EVAL and its relatives.
+bool is_script_command(std::string_view name);
 
 // Returns true if `text` equals `lowercase`, ignoring upper and lower case in `text`.
 // REQUIRES: `lowercase` has only lower-case letters.

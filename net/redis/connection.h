@@ -5,6 +5,7 @@
 #include <limits>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -37,11 +38,19 @@ struct TallySlot {
 
 // The commands that a client has sent since MULTI.
 struct RedisTransaction {
-  RedisBundle bundle;
+  RedisBundle bundle = RedisBundle::for_transaction();
   bool failed = false;  // a command could not be queued, so EXEC must fail
   bool writes = false;
   // As long as no command writes: all commands, encoded in RESP. They then need no log entry.
   std::string reads;
+};
+
+// The events of Sentinel for which a client listens.
+struct RedisSubscriptions {
+  std::set<std::string, std::less<>> channels;
+  std::set<std::string, std::less<>> patterns;
+
+  size_t count() const { return channels.size() + patterns.size(); }
 };
 
 // `in` has the commands that are not executed yet, and new replies go to `out`. A closed connection
@@ -56,6 +65,11 @@ struct RedisConnection final : Stream, Watcher {
   bool is_busy() const { return !bundle.empty() || !tally_slots.empty(); }
   // Returns true if the next command cannot run before the node has answered.
   bool waits_for_node() const { return is_busy() || awaits_read_index; }
+  // Returns true if no more commands are begun. Those of a failed bundle still get their error, and
+  // a transaction the reply to its EXEC.
+  bool is_ending() const {
+    return closing || (is_sent_elsewhere && failed_count == 0 && transaction == nullptr);
+  }
 
   // ---- The socket and its buffers (RedisConnections)
 
@@ -63,11 +77,12 @@ struct RedisConnection final : Stream, Watcher {
   const uint32_t index;  // other classes refer to the connection by this number
   const uint64_t id;     // never used twice
   ClientSlots::Slot slot;
-  bool input_ended = false;  // the client has closed its sending direction
-  bool closing = false;      // execute no more commands; close after sending all replies
-  bool must_linger = false;  // the client may still be sending when the connection is closed
-  bool lingers = false;      // all replies are sent, and the server waits for the client to close
-  bool dirty = false;        // in the list of connections that flush() must process
+  bool input_ended = false;        // the client has closed its sending direction
+  bool closing = false;            // execute no more commands; close after sending all replies
+  bool is_sent_elsewhere = false;  // see send_elsewhere()
+  bool must_linger = false;        // the client may still be sending when the connection is closed
+  bool lingers = false;  // all replies are sent, and the server waits for the client to close
+  bool dirty = false;    // in the list of connections that flush() must process
   bool resume_pending = false;  // in the list of connections whose commands may go on
   bool blocked = false;   // the socket's send buffer is full, because the client does not read
   Time last_active_at;    // when bytes were last received or sent
@@ -81,8 +96,9 @@ struct RedisConnection final : Stream, Watcher {
   // Tally refuses WATCH, but the client may already have sent the transaction that WATCH should
   // protect. This flag makes its EXEC fail. If MULTI failed, the commands would run without it.
   bool relies_on_watch = false;
-  std::unique_ptr<RedisTransaction> transaction;  // null unless between MULTI and EXEC
-  std::string name;                               // set by CLIENT SETNAME
+  std::unique_ptr<RedisTransaction> transaction;      // null unless between MULTI and EXEC
+  std::string name;                                   // set by CLIENT SETNAME
+  std::unique_ptr<RedisSubscriptions> subscriptions;  // null if there are none
 
   // ---- Reads that wait (ReadBarrier)
 
@@ -95,9 +111,9 @@ struct RedisConnection final : Stream, Watcher {
   // ---- Writes under way. A connection has a bundle or TALLY commands, never both.
 
   RedisBundle bundle;
-  // The commands of the bundle as they were received. Empty if it has only one, or a transaction.
+  // The commands of the bundle as they were received. Empty if it has only one, or only reads.
   std::string bundle_input;
-  // How many commands a bundle may have. It halves with each bundle that is refused because of a
+  // How many parts a bundle may have. It halves with each bundle that is refused because of a
   // part of it, and doubles with each that is executed.
   uint32_t bundle_size_max = std::numeric_limits<uint32_t>::max();
   bool needs_own_request = false;  // the bundle was refused together with those of other clients

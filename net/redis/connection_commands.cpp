@@ -8,6 +8,7 @@
 
 #include "core/check.h"
 #include "net/redis/errors.h"
+#include "net/redis/sentinel_commands.h"
 
 namespace tally {
 namespace {
@@ -40,6 +41,11 @@ bool set_name(const RedisCall& call, std::string_view name) {
 void ping(const RedisCall& call) {
   if (call.arguments.size() > 2) {
     return call.fail("ERR wrong number of arguments for 'ping' command");
+  }
+  if (call.connection.subscriptions != nullptr && !call.connection.resp3) {
+    put_array(call.out(), 2);
+    put_bulk(call.out(), "pong");
+    return put_bulk(call.out(), call.arguments.size() == 2 ? call.arguments[1] : "");
   }
   if (call.arguments.size() == 2) return put_bulk(call.out(), call.arguments[1]);
   put_simple(call.out(), "PONG");
@@ -89,7 +95,7 @@ void hello(const RedisCall& call) {
   put_bulk(out, "mode");
   put_bulk(out, "standalone");
   put_bulk(out, "role");
-  put_bulk(out, call.parts.owner.redis_is_leader() ? "master" : "replica");
+  put_bulk(out, is_master_for(call) ? "master" : "replica");
   put_bulk(out, "modules");
   put_array(out, 0);
 }
@@ -111,6 +117,7 @@ void reset(const RedisCall& call) {
   call.connection.resp3 = false;
   call.connection.transaction = nullptr;
   call.connection.relies_on_watch = false;
+  call.connection.subscriptions = nullptr;
   call.connection.name.clear();
   put_simple(call.out(), "RESET");
 }
@@ -166,6 +173,9 @@ void answer_connection_command(const RedisCall& call) {
     case RedisVerb::kReset: return reset(call);
     case RedisVerb::kSelect: return select(call);
     case RedisVerb::kClient: return client(call);
+    case RedisVerb::kRole: return answer_role(call);
+    case RedisVerb::kSubscribe:
+    case RedisVerb::kUnsubscribe: return answer_subscription(call);
     case RedisVerb::kExec: return call.fail("ERR EXEC without MULTI");
     case RedisVerb::kDiscard: return call.fail("ERR DISCARD without MULTI");
     case RedisVerb::kQuit: connection.closing = true; break;

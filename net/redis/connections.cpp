@@ -76,6 +76,14 @@ void RedisConnections::stop() {
   }
 }
 
+void RedisConnections::dismiss_subscribers() {
+  for (const uint32_t index : std::exchange(subscribers_, {})) {
+    if (at(index).subscriptions == nullptr) continue;
+    at(index).is_sent_elsewhere = true;
+    mark_dirty(at(index));
+  }
+}
+
 // ---- Reading ----
 
 void RedisConnections::on_ready(RedisConnection& connection, Events events) {
@@ -88,7 +96,7 @@ void RedisConnections::on_ready(RedisConnection& connection, Events events) {
 // Input that will never be executed must still be read. If a socket is closed with unread input,
 // TCP resets the connection, and the client can lose its last replies.
 bool RedisConnections::discards_input(const RedisConnection& connection) const {
-  return connection.closing || parts_.is_stopping();
+  return connection.is_ending() || parts_.is_stopping();
 }
 
 // Returns how many more bytes the server may read from the connection now.
@@ -327,6 +335,7 @@ void RedisConnections::close(RedisConnection& connection) {
   slots_.leave(connection.slot);
   --parts_.counts.connections;
   connection.transaction = nullptr;
+  subscribers_.erase(connection.index);
   std::string().swap(connection.bundle_input);
   held_bytes_ -= std::exchange(connection.held_bytes, 0);
   mark_dirty(connection);

@@ -9,6 +9,7 @@
 #include <deque>
 #include <functional>
 #include <memory>
+#include <set>
 #include <string_view>
 #include <vector>
 
@@ -34,6 +35,10 @@ class RedisConnections {
   void stop();
   // Returns true if no connection is left, not even a closed one with commands under way.
   bool is_empty() const { return free_indexes_.size() == connections_.size(); }
+
+  // node-redis looks for a master again only when the connection ends on which it has subscribed.
+  void add_subscriber(const RedisConnection& connection) { subscribers_.insert(connection.index); }
+  void dismiss_subscribers();
 
   void on_ready(RedisConnection& connection, Events events);
   // Call this when the node has answered the connection's writes.
@@ -75,6 +80,7 @@ class RedisConnections {
   ClientSlots slots_;  // shares the allowed connections among IP addresses
   std::vector<std::unique_ptr<RedisConnection>> connections_;  // unused elements are null
   std::vector<uint32_t> free_indexes_;
+  std::set<uint32_t> subscribers_;  // open connections that have ever subscribed
   uint64_t next_id_ = 1;
   size_t held_bytes_ = 0;          // the total size of the buffers of all connections
   std::vector<uint32_t> dirty_;    // connections that flush() must process

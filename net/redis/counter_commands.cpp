@@ -6,6 +6,7 @@
 #include "core/check.h"
 #include "net/redis/errors.h"
 #include "net/redis/lifetime_commands.h"
+#include "net/redis/scan_command.h"
 
 namespace tally {
 namespace {
@@ -13,12 +14,14 @@ namespace {
 using Names = std::span<const std::string_view>;
 
 Names names_in(const RedisCall& call) {
+  if (call.command.last_key == 0) return {};
   return call.arguments.subspan(1, call.command.last_key == 1 ? 1 : call.arguments.size() - 1);
 }
 
-std::string names_error(Names names) {
-  for (const std::string_view name : names) {
-    const std::string error = counter_name_error(name);
+std::string names_error(const RedisCall& call) {
+  const Names names = names_in(call);
+  for (size_t i = 0; i < names.size(); i += call.command.key_step()) {
+    const std::string error = counter_name_error(names[i]);
     if (!error.empty()) return "ERR " + error;
   }
   return {};
@@ -46,7 +49,7 @@ bool fits_into_log_entry(const RedisCommand& command) {
 
 std::string add_counter_command(const RedisCall& call, RedisBundle& bundle) {
   const Names names = names_in(call);
-  std::string error = names_error(names);
+  std::string error = names_error(call);
   if (!error.empty()) return error;
   const RedisVerb verb = call.command.verb;
   switch (verb) {
@@ -71,10 +74,14 @@ std::string add_counter_command(const RedisCall& call, RedisBundle& bundle) {
   return {};
 }
 
+RedisRefusal argument_refusal(const RedisCall& call) {
+  return names_error(call).empty() ? RedisRefusal::kArgument : RedisRefusal::kName;
+}
+
 void answer_read(const RedisCall& call) {
   const Counters& counters = call.parts.counters();
   const Names names = names_in(call);
-  const std::string error = names_error(names);
+  const std::string error = names_error(call);
   if (!error.empty()) return call.fail(error);
   const auto exists = [&](std::string_view name) { return counters.look_up(name).has_value(); };
   switch (call.command.verb) {
@@ -87,6 +94,8 @@ void answer_read(const RedisCall& call) {
       return put_integer(call.out(), std::count_if(names.begin(), names.end(), exists));
     case RedisVerb::kTtl: return put_time_left(call, names[0], 1000);
     case RedisVerb::kPTtl: return put_time_left(call, names[0], 1);
+    case RedisVerb::kType: return put_simple(call.out(), exists(names[0]) ? "string" : "none");
+    case RedisVerb::kScan: return answer_scan(call);
     case RedisVerb::kDbSize:
       return put_integer(call.out(), static_cast<int64_t>(counters.counter_count()));
     default: CHECK(false, "'{}' is not a read", call.command.name);

@@ -48,4 +48,23 @@ std::string_view not_executed_text(Reason reason) {
   }
 }
 
+RedisRefusal redis_refusal_for(Reason reason) {
+  switch (reason) {
+    case Reason::kOtherCommand:
+    case Reason::kNeverApplied:
+    case Reason::kExpired:
+    case Reason::kStaleSequence:
+    case Reason::kWindow: return RedisRefusal::kArgument;
+    case Reason::kKeysFull: return RedisRefusal::kKeysFull;
+    case Reason::kRecordsFull: return RedisRefusal::kCountersFull;
+    case Reason::kSessionsFull: return RedisRefusal::kSessionsFull;
+    case Reason::kDiskFull: return RedisRefusal::kDiskFull;
+    case Reason::kBusy:
+    case Reason::kStopping: return RedisRefusal::kBusy;
+    case Reason::kNotUpdated:
+    case Reason::kBadRequest: return RedisRefusal::kNotUpdated;
+    default: return RedisRefusal::kLeaderless;
+  }
+}
+
 }  // namespace tally

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "core/wire/message.h"
+#include "net/redis/refusal.h"
 
 namespace tally {
 
@@ -28,5 +29,8 @@ inline constexpr std::string_view kStopping =
 
 // Returns the error reply for a command that was not executed for `reason`. It is a constant.
 std::string_view not_executed_text(Reason reason);
+
+// Returns what not_executed_text() puts into words.
+RedisRefusal redis_refusal_for(Reason reason);
 
 }  // namespace tally

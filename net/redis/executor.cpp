@@ -10,6 +10,7 @@
 #include "net/redis/counter_commands.h"
 #include "net/redis/errors.h"
 #include "net/redis/info_commands.h"
+#include "net/redis/sentinel_commands.h"
 #include "net/redis/transactions.h"
 
 namespace tally {
@@ -43,27 +44,33 @@ void RedisExecutor::execute_all(RedisConnection& connection, std::string_view by
       connection.failed_count == 0) {
     refuse_for_unread_replies(connection);
   }
-  while (!bytes.empty() && !connection.closing && connection.out.size() < Stream::kBlockBytes &&
+  size_t covered_bytes = pass.covered_bytes;
+  while (!bytes.empty() && !connection.is_ending() && connection.out.size() < Stream::kBlockBytes &&
          parse(connection, bytes)) {
     const size_t begin = input.size() - bytes.size();
     if (connection.bundle.empty()) bundle_begin = begin;
     if (!parsed_.arguments.empty()) {
-      const bool is_covered = begin + parsed_.consumed <= pass.covered_bytes;
-      if (execute(connection, is_covered ? &pass : nullptr) == RedisStep::kWait) {
-        if (!connection.is_busy()) reads_.hold(connection, bytes.size());
+      const bool is_covered = begin + parsed_.consumed <= covered_bytes;
+      if (execute(connection, bytes.substr(parsed_.consumed), is_covered ? &pass : nullptr) ==
+          RedisStep::kWait) {
+        const Duration wait_max =
+            asks_for_master(parsed_.arguments) ? kSentinelWaitMax : Duration::max();
+        if (!connection.is_busy()) reads_.hold(connection, bytes.size(), wait_max);
         break;
       }
+      // SCAN can do much work for a short reply, so other clients come between two of them.
+      if (pass.error.empty() && equals_ignoring_case(parsed_.arguments[0], "scan"))
+        covered_bytes = 0;
       if (connection.returned_count > 0) --connection.returned_count;
       if (connection.failed_count > 0) --connection.failed_count;
     }
     bytes.remove_prefix(parsed_.consumed);
   }
-  if (connection.closing) bytes = {};
   const size_t used = input.size() - bytes.size();
   if (!connection.bundle.empty()) {
     bundles_.send(connection, input.substr(bundle_begin, used - bundle_begin));
   }
-  connection.keep_input(bytes);
+  connection.keep_input(connection.is_ending() ? std::string_view() : bytes);
   if (!connection.tally_slots.empty()) chains_.send(connection);
 }
 
@@ -79,8 +86,9 @@ bool RedisExecutor::parse(RedisConnection& connection, std::string_view bytes) {
 }
 
 // Executes the command in `parsed_`, if this is possible now. `pass` is null if a read must wait
-// for a read index.
-RedisStep RedisExecutor::execute(RedisConnection& connection, const ReadPass* pass) {
+// for a read index. MULTI may take its transaction from `rest`, and add it to `parsed_.consumed`.
+RedisStep RedisExecutor::execute(RedisConnection& connection, std::string_view rest,
+                                 const ReadPass* pass) {
   const RedisCommand* command = find_redis_command(parsed_.arguments.front());
   if (command == nullptr) {
     if (connection.is_busy()) return RedisStep::kWait;
@@ -89,6 +97,7 @@ RedisStep RedisExecutor::execute(RedisConnection& connection, const ReadPass* pa
   }
   const RedisCall call{parts_, connection, *command, parsed_.arguments};
   if (const std::string error = permission_error(call); !error.empty()) {
+    call.record(RedisRefusal::kPermission, error);
     return call.refuse_and_log(error);
   }
   const bool needs_pass = pass == nullptr && !parts_.is_too_late_to_begin();
@@ -104,7 +113,13 @@ RedisStep RedisExecutor::execute(RedisConnection& connection, const ReadPass* pa
         }
         if (needs_pass) return RedisStep::kWait;
         break;
-      default: break;
+      default:
+        if (command->verb == RedisVerb::kMulti) {
+          const size_t taken_bytes = bundles_.add_whole_transaction(call, rest);
+          parsed_.consumed += taken_bytes;
+          if (taken_bytes > 0) return RedisStep::kDone;
+        }
+        if (needs_pass && asks_for_master(call.arguments)) return RedisStep::kWait;
     }
   }
   return connection.is_busy() ? RedisStep::kWait : execute_alone(call, pass);
@@ -116,12 +131,17 @@ RedisStep RedisExecutor::execute_alone(const RedisCall& call, const ReadPass* pa
   const std::string_view read_error = pass == nullptr ? kStopping : pass->error;
   call.count();
   if (!call.command.accepts_argument_count(call.arguments.size())) {
-    call.fail(fmt::format("ERR wrong number of arguments for '{}' command", call.command.name));
+    call.refuse(RedisRefusal::kArgument,
+                fmt::format("ERR wrong number of arguments for '{}' command", call.command.name));
   } else if (call.connection.transaction != nullptr && verb != RedisVerb::kReset &&
              verb != RedisVerb::kQuit) {
+    if (executes_reads(call) && !read_error.empty()) send_elsewhere(parts_, call.connection);
     continue_transaction(call, read_error, pass != nullptr && pass->asks_leader);
   } else if (call.command.kind == RedisCommandKind::kRead) {
     read_error.empty() ? answer_read(call) : call.fail(read_error);
+    if (!read_error.empty()) send_elsewhere(parts_, call.connection);
+  } else if (verb == RedisVerb::kSentinel) {
+    answer_sentinel(call, read_error);
   } else if (verb == RedisVerb::kInfo) {
     answer_info(call);
   } else if (verb == RedisVerb::kCommand) {
@@ -148,6 +168,20 @@ void RedisExecutor::refuse_unknown_command(RedisConnection& connection) {
     connection.relies_on_watch = true;
   }
   const std::string_view advice = redis_advice(arguments[0]);
+  record_refusal(
+      parts_, connection,
+      is_script_command(arguments[0]) ? RedisRefusal::kScript : RedisRefusal::kCommand,
+      advice.empty() ? "unknown command" : fmt::format("{} is not supported", arguments[0]));
+  // After an ordinary error for EVAL, django-redis increments with GET and SET, on any connection
+  // to any node, and so loses increments. redis-py raises another class of exception for NOAUTH,
+  // which reaches the application. Of the codes that do so, only this one promises no success
+  // later.
+  if (equals_ignoring_case(arguments[0], "eval") && arguments.size() > 3 && arguments[2] != "0" &&
+      connection.transaction == nullptr) {
+    return put_failure(
+        parts_, connection,
+        fmt::format("NOAUTH {} is not supported, whatever the password: {}", arguments[0], advice));
+  }
   if (!advice.empty()) {
     return put_failure(parts_, connection,
                        fmt::format("ERR {} is not supported: {}", arguments[0], advice));

@@ -8,6 +8,8 @@
 #include <utility>
 #include <vector>
 
+#include "net/redis/sentinel_commands.h"
+
 namespace tally {
 namespace {
 
@@ -30,13 +32,31 @@ void put_command_info(const RedisCall& call, const RedisCommand& command) {
   put_simple(out, command.is_increment() ? "write" : "readonly");
   put_integer(out, command.last_key == 0 ? 0 : 1);
   put_integer(out, command.last_key);
-  put_integer(out, command.last_key == 0 ? 0 : 1);
+  put_integer(out, command.last_key == 0 ? 0 : static_cast<int64_t>(command.key_step()));
   // In the reply to COMMAND, the description of each command ends with four lists: ACL categories,
   // tips, key specifications and subcommands. Tally has none of these, so all four lists are empty.
   for (int i = 0; i < 4; ++i) put_array(out, 0);
 }
 
+// Returns a field of INFO in bytes, and once more as people read it, such as "1.50M".
+std::string memory_lines(std::string_view key, uint64_t bytes) {
+  constexpr std::string_view kUnits = "BKMGT";
+  size_t unit = 0;
+  while (unit + 1 < kUnits.size() && bytes >> (10 * unit) >= 1024) ++unit;
+  const uint64_t hundredths = 100 * bytes >> (10 * unit);
+  return fmt::format("{0}:{1}\r\n{0}_human:{2}{3}{4}\r\n", key, bytes, hundredths / 100,
+                     unit == 0 ? "" : fmt::format(".{:02}", hundredths % 100), kUnits[unit]);
+}
+
+std::string memory_section(const ProcessInfo& process) {
+  return "# Memory\r\n" + memory_lines("used_memory", process.resident_bytes) +
+         memory_lines("used_memory_rss", process.resident_bytes) +
+         memory_lines("used_memory_peak", process.resident_bytes_max) +
+         memory_lines("maxmemory", 0) + "maxmemory_policy:noeviction\r\n";
+}
+
 std::string info_text(const RedisCall& call, std::string_view section) {
+  if (section == "memory") return memory_section(call.parts.platform.process_info());
   net::Status status;
   call.parts.owner.on_status_request(status);
   std::string text;
@@ -59,12 +79,15 @@ std::string info_text(const RedisCall& call, std::string_view section) {
   } else if (section == "clients") {
     text = "# Clients\r\n";
     line("connected_clients", call.parts.counts.connections);
+    line("blocked_clients", 0);
     line("maxclients", call.parts.config.connection_count_max);
     line("increments_under_way", call.parts.in_flight_count);
   } else if (section == "persistence") {
     text = "# Persistence\r\n";
     line("loading", 0);
+    line("rdb_bgsave_in_progress", 0);
     line("aof_enabled", 1);
+    line("aof_rewrite_in_progress", 0);
     line("aof_last_write_status", status.disk_full() || status.quorum_full() ? "err" : "ok");
     line("sync_count", status.sync_count());
   } else if (section == "stats") {
@@ -77,8 +100,8 @@ std::string info_text(const RedisCall& call, std::string_view section) {
     line("total_error_replies", call.parts.counts.errors);
   } else if (section == "replication") {
     text = "# Replication\r\n";
-    line("role", call.parts.owner.redis_is_leader() ? "master" : "slave");
-    if (!call.parts.owner.redis_is_leader()) {
+    line("role", is_master_for(call) ? "master" : "slave");
+    if (!is_master_for(call)) {
       const HostAndPort leader =
           HostAndPort::parse(call.parts.owner.redis_leader_address()).value_or(HostAndPort());
       line("master_host", leader.host);
@@ -192,8 +215,8 @@ void answer_command(const RedisCall& call) {
 // Executes INFO. Replies with the sections that the client has named, or with all sections if the
 // client has named none.
 void answer_info(const RedisCall& call) {
-  constexpr std::array<std::string_view, 6> kSections{"server", "clients",     "persistence",
-                                                      "stats",  "replication", "keyspace"};
+  constexpr std::array<std::string_view, 7> kSections{
+      "server", "clients", "memory", "persistence", "stats", "replication", "keyspace"};
   std::string text;
   for (const std::string_view section : kSections) {
     const bool wanted =

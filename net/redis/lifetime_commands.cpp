@@ -6,6 +6,7 @@
 #include <array>
 #include <chrono>
 #include <optional>
+#include <vector>
 
 #include "core/check.h"
 #include "net/redis/errors.h"
@@ -18,7 +19,7 @@ using Reply = RedisBundle::Reply;
 
 constexpr std::string_view kOnlyIntegers =
     "ERR value is not an integer or out of range: Tally stores only 64-bit integers";
-// One DEL must fit into a command together with a full bundle, and so must its reply.
+// One DEL or MSET must fit into a command together with a full bundle, and so must its reply.
 constexpr size_t kDeletedNamesMax = 4096;
 constexpr size_t kDeletedBytesMax = size_t{48} << 10;
 constexpr size_t kDeletionExtraBytes = 5;
@@ -134,16 +135,35 @@ std::string add_set_with_lifetime(const RedisCall& call, const TimeUnit& unit,
   return error.empty() ? add_value(call.arguments[3], change, Reply::kOkIfApplied, bundle) : error;
 }
 
+// Returns an error if a DEL or MSET of `count` counters, which take `bytes`, is too long.
+std::string length_error(const RedisCall& call, size_t count, size_t bytes) {
+  if (count <= kDeletedNamesMax && bytes <= kDeletedBytesMax) return {};
+  return fmt::format("ERR NOT_APPLIED one '{}' may name {} counters, in {} KiB. Split it",
+                     call.command.name, kDeletedNamesMax, kDeletedBytesMax >> 10);
+}
+
 std::string add_delete(const RedisCall& call, RedisBundle& bundle) {
   const auto names = call.arguments.subspan(1);
   size_t bytes = 0;
   for (const std::string_view name : names) bytes += name.size() + kDeletionExtraBytes;
-  if (names.size() > kDeletedNamesMax || bytes > kDeletedBytesMax) {
-    return fmt::format("ERR NOT_APPLIED one '{}' may name {} counters, in {} KiB. Split it",
-                       call.command.name, kDeletedNamesMax, kDeletedBytesMax >> 10);
+  std::string error = length_error(call, names.size(), bytes);
+  if (error.empty()) bundle.add_delete(names);
+  return error;
+}
+
+// MSET name value [name value ...]
+std::string add_mset(const RedisCall& call, RedisBundle& bundle) {
+  if (call.arguments.size() % 2 == 0) return "ERR wrong number of arguments for 'mset' command";
+  std::vector<Change> changes;
+  std::string encoded;
+  for (size_t i = 1; i < call.arguments.size(); i += 2) {
+    Change& change = changes.emplace_back(deletion(call.arguments[i]));
+    if (!parse_integer(call.arguments[i + 1], change.amount)) return std::string(kOnlyIntegers);
+    append_change(change, encoded);
   }
-  bundle.add_delete(names);
-  return {};
+  std::string error = length_error(call, changes.size(), encoded.size());
+  if (error.empty()) bundle.add_mset(changes);
+  return error;
 }
 
 // The options of INCREX, each of which may be given once.
@@ -234,7 +254,9 @@ std::string add_lifetime_command(const RedisCall& call, RedisBundle& bundle) {
       return add_value(call.arguments[2], change, Reply::kOneIfApplied, bundle);
     }
     case RedisVerb::kDel: return add_delete(call, bundle);
-    case RedisVerb::kGetDel: bundle.add_change(deletion(name), Reply::kOldValue); break;
+    case RedisVerb::kGetDel: bundle.add_get_and_delete(name); break;
+    case RedisVerb::kMset: return add_mset(call, bundle);
+    case RedisVerb::kType: bundle.add_change({.name = name}, Reply::kType); break;
     case RedisVerb::kPersist:
       bundle.add_change(
           {.name = name, .lifetime = Change::Lifetime::kRemove, .conditions = Change::kIfLifetime},

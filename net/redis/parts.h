@@ -3,6 +3,7 @@
 
 #include <array>
 #include <cstdint>
+#include <map>
 #include <string>
 
 #include "core/counter/counters.h"
@@ -10,6 +11,7 @@
 #include "core/session/replicated_state.h"
 #include "core/wire/message.h"
 #include "net/redis/command_table.h"
+#include "net/redis/refusal.h"
 #include "net/redis/session_pool.h"
 #include "net/redis/users.h"
 #include "net/system/platform.h"
@@ -67,10 +69,14 @@ class RedisOwner {
   virtual bool redis_is_out_of_reach(LogIndex /*index*/) const { return false; }
   // Returns the address of the leader's Redis port, or an empty string if it is not known.
   virtual std::string redis_leader_address() const = 0;
+  // The same for any member, also for this node.
+  virtual std::string redis_address_of(NodeId /*node*/) const { return {}; }
   // Fills in `status`, from which the server creates the reply to the command INFO.
   virtual void on_status_request(net::Status& status) = 0;
   // Writes a line to the node's text log. `text` has the form "event key=value ...".
   virtual void on_redis_event(const std::string& text) = 0;
+  // The same, but the line is a warning, and is never left out.
+  virtual void on_redis_warning(const std::string& text) { on_redis_event(text); }
 };
 
 // Statistics about the Redis port, which the metrics contain.
@@ -84,6 +90,7 @@ struct RedisCounts {
   uint64_t errors = 0;   // all error replies, including those counted in `shed` and `unknown`
   uint64_t shed = 0;     // increments refused because too many were unfinished
   uint64_t unknown = 0;  // increments whose outcome could not be determined
+  std::array<uint64_t, kRedisRefusalNames.size()> refused{};  // writes, for each RedisRefusal
 };
 
 struct RedisParts {
@@ -93,6 +100,11 @@ struct RedisParts {
   SessionPool pool;
   RedisUsers users = {};
   RedisCounts counts = {};
+  // For each RedisRefusal, the earliest time for its next warning.
+  std::array<Time, kRedisRefusalNames.size()> warn_at = {};
+  // The addresses to which this node has named itself as the master, and when it last did
+  // (net/redis/sentinel_commands.h).
+  std::map<Origin, Time> sentinel_clients = {};
   Time now = {};
   // When the node was asked to stop, or kNever.
   Time stopping_since = kNever;

@@ -15,10 +15,10 @@ constexpr Duration kAnswerTimeout = std::chrono::seconds(1);
 
 }  // namespace
 
-void ReadBarrier::hold(RedisConnection& connection, size_t input_bytes) {
+void ReadBarrier::hold(RedisConnection& connection, size_t input_bytes, Duration wait_max) {
   connection.awaits_read_index = true;
   connection.covered_bytes = input_bytes;
-  connection.read_deadline = parts_.now + parts_.config.limits.request_timeout;
+  connection.read_deadline = parts_.now + std::min(wait_max, parts_.config.limits.request_timeout);
   check_at_ = std::min(check_at_, connection.read_deadline);
   next_.push_back(connection.index);
 }

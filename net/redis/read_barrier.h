@@ -37,7 +37,8 @@ class ReadBarrier {
       : parts_(parts), connections_(connections), endpoint_(endpoint) {}
 
   // Holds back a connection whose next command is a read. It has `input_bytes` bytes of commands.
-  void hold(RedisConnection& connection, size_t input_bytes);
+  // The read fails after `wait_max`, if that is less than the timeout of requests.
+  void hold(RedisConnection& connection, size_t input_bytes, Duration wait_max);
   // Handles timeouts, and asks for a read index if one is needed.
   void submit();
   void on_response(const ClientResponse& response);

@@ -244,6 +244,9 @@ std::string read_tally_command(const RedisCall& call, TallySlot& slot) {
 
 void reply_to_tally_command(RedisParts& parts, RedisConnection& connection, const TallySlot& slot) {
   const Client::Done& done = *slot.done;
+  const RedisRefusal why = redis_refusal_for(done.reason);
+  const bool has_verdict = done.outcome == Outcome::kOk || done.outcome == Outcome::kRejected;
+  if (!has_verdict && why == RedisRefusal::kLeaderless) send_elsewhere(parts, connection);
   if (slot.verb == RedisVerb::kTallyOutcome) return reply_outcome(parts, connection, slot);
   if (done.outcome == Outcome::kUnknown) {
     ++parts.counts.unknown;
@@ -271,6 +274,7 @@ void reply_to_tally_command(RedisParts& parts, RedisConnection& connection, cons
               "you get the same answer. To try again, send it with another key or SEQ");
   }
   std::string error(not_executed_text(done.reason));
+  record_refusal(parts, connection, why, error);
   // An earlier copy may wait in any node's log, so no node can speak for it.
   if (slot.verb != RedisVerb::kTallyOpen && done.outcome == Outcome::kNotApplied) {
     error += ". If you have sent this increment before, that copy may count: keep its key or SEQ";

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/redis/counter_commands.h"
 #include "net/redis/tally_commands.h"
 
 namespace tally {
@@ -35,8 +36,9 @@ RedisStep TallySender::add(const RedisCall& call) {
   }
   TallySlot slot{.verb = call.command.verb};
   std::string error = read_tally_command(call, slot);
-  if (error.empty() && count == 0) error = call.admission_error();
-  if (!error.empty()) return call.refuse(error);
+  if (!error.empty()) return call.refuse(argument_refusal(call), error);
+  if (count == 0) error = call.admission_error();
+  if (!error.empty()) return call.refuse_admission(error);
   // A command that finds no room for its key leaves no trace. If a later one in its chain took
   // effect, a retry of the chain would execute the two in the wrong order.
   if (count > 0 && key_limit_of(slot) != key_limit_of(connection.tally_slots.back())) {
@@ -45,7 +47,10 @@ RedisStep TallySender::add(const RedisCall& call) {
   const Origin origin = slot.verb == RedisVerb::kTallyOpen ? origin_for_quota(call) : Origin(0);
   if (parts_.config.sessions != nullptr && origin != Origin(0)) {
     error = parts_.config.sessions->try_reserve(origin, parts_.now);
-    if (!error.empty()) return call.refuse_and_log("TRYAGAIN NOT_APPLIED " + error);
+    if (!error.empty()) {
+      call.record(RedisRefusal::kSessionsFull, error);
+      return call.refuse_and_log("TRYAGAIN NOT_APPLIED " + error);
+    }
     slot.origin = origin;
   }
   call.count();

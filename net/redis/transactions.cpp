@@ -15,7 +15,7 @@ namespace {
 // counters. All its results come back in a single reply, which must not get too long.
 constexpr size_t kTransactionSizeMax = 4096;
 constexpr size_t kTransactionBytesMax = size_t{48} << 10;
-static_assert(kTransactionBytesMax <= kCommandBytesMax);
+static_assert(kTransactionBytesMax + kTransactionSizeMax < kCommandBytesMax, "room for the marks");
 
 // Adds PING or ECHO to a transaction. Many client libraries send PING from time to time to check
 // the connection, also between MULTI and EXEC. Returns an empty string on success, and otherwise an
@@ -50,8 +50,14 @@ void answer_reads(const RedisCall& exec, const RedisTransaction& transaction) {
 // Handles EXEC: starts to execute the queued commands.
 void execute_transaction(const RedisCall& call, std::string_view read_error, bool asks_leader) {
   const auto transaction = std::exchange(call.connection.transaction, nullptr);
+  const auto abort = [&](std::string_view error) {
+    call.refuse(RedisRefusal::kTransaction, error);
+  };
+  // It has come back from a bundle, and may have been executed.
+  if (call.connection.failed_count > 0 && transaction->writes)
+    return call.fail(call.connection.failure);
   if (std::exchange(call.connection.relies_on_watch, false)) {
-    return call.fail(
+    return abort(
         "EXECABORT NOT_APPLIED this connection sent WATCH earlier, but WATCH is not supported. The "
         "transaction was not executed, because it could have changed counters that WATCH was meant "
         "to protect. To change a counter only within limits, use TALLY.INCRBY with MIN and MAX");
@@ -60,7 +66,7 @@ void execute_transaction(const RedisCall& call, std::string_view read_error, boo
   // in part. The client cannot be relied on to cancel it: many client libraries send the final EXEC
   // before they read any errors.
   if (transaction->failed) {
-    return call.fail("EXECABORT NOT_APPLIED Transaction discarded because of previous errors.");
+    return abort("EXECABORT NOT_APPLIED Transaction discarded because of previous errors.");
   }
   if (transaction->bundle.command().empty()) {
     // A transaction such as "MULTI, PING, EXEC" neither reads nor changes a counter. It needs no
@@ -75,8 +81,8 @@ void execute_transaction(const RedisCall& call, std::string_view read_error, boo
     return read_error.empty() ? answer_reads(call, *transaction) : call.fail(read_error);
   }
   const std::string error = call.admission_error();
-  if (!error.empty()) return call.fail(error);
-  call.connection.bundle.add_transaction(transaction->bundle);
+  if (error.empty()) return call.connection.bundle.add_transaction(transaction->bundle);
+  call.refuse_admission(error);
 }
 
 void queue(const RedisCall& call) {
@@ -84,7 +90,9 @@ void queue(const RedisCall& call) {
   RedisBundle& bundle = transaction.bundle;
   const bool echoes =
       call.command.verb == RedisVerb::kPing || call.command.verb == RedisVerb::kEcho;
-  std::string error = call.arguments.size() > 1 ? call.redirect_error() : std::string();
+  const bool may_redirect = call.arguments.size() > 1 && call.connection.failed_count == 0;
+  std::string error = may_redirect ? call.redirect_error() : std::string();
+  if (!error.empty()) call.record(RedisRefusal::kMoved, error);
   if (error.empty() && !echoes && !fits_into_log_entry(call.command)) {
     error = fmt::format("ERR '{}' cannot be part of a transaction", call.command.name);
   }
@@ -95,12 +103,13 @@ void queue(const RedisCall& call) {
     const std::string failure =
         echoes ? add_echo(call.arguments, bundle) : add_counter_command(call, bundle);
     if (!failure.empty()) {
+      call.record(argument_refusal(call), failure);
       std::string reply;
       put_error(reply, failure);
       bundle.add_known_reply(reply);
     }
   }
-  if (bundle.command().size() > kTransactionBytesMax || bundle.size() > kTransactionSizeMax ||
+  if (bundle.operation_bytes() > kTransactionBytesMax || bundle.size() > kTransactionSizeMax ||
       bundle.increment_count() + bundle.read_count() > kTransactionSizeMax) {
     error = fmt::format(
         "ERR the transaction is too long: the limits are {} commands, {} counters and {} KiB. "
@@ -117,6 +126,30 @@ void queue(const RedisCall& call) {
 }
 
 }  // namespace
+
+std::optional<WholeTransaction> read_whole_transaction(const RedisCall& multi,
+                                                       std::string_view input, size_t bytes_max) {
+  if (multi.connection.relies_on_watch) return {};
+  WholeTransaction whole;
+  ++whole.commands[static_cast<size_t>(multi.command.kind)];
+  RespCommand parsed;
+  RespProgress progress;
+  while (whole.input_bytes < input.size() && whole.bundle.command().size() < bytes_max &&
+         parse_command(input.substr(whole.input_bytes), {}, parsed, progress) == RespStatus::kOk &&
+         !parsed.arguments.empty()) {
+    const RedisCommand* command = find_redis_command(parsed.arguments[0]);
+    if (command == nullptr || !command->accepts_argument_count(parsed.arguments.size())) break;
+    whole.input_bytes += parsed.consumed;
+    ++whole.commands[static_cast<size_t>(command->kind)];
+    if (command->verb == RedisVerb::kExec && !whole.bundle.empty()) return whole;
+    const RedisCall call{multi.parts, multi.connection, *command, parsed.arguments};
+    if (!fits_into_log_entry(*command) || permission_of(call.connection) < command->needs ||
+        !add_counter_command(call, whole.bundle).empty()) {
+      break;
+    }
+  }
+  return {};
+}
 
 bool executes_reads(const RedisCall& call) {
   const RedisTransaction* transaction = call.connection.transaction.get();

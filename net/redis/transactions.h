@@ -2,11 +2,25 @@
 // none of them writes, they are answered like other reads, all from the same state.
 #pragma once
 
+#include <optional>
 #include <string_view>
 
 #include "net/redis/call.h"
 
 namespace tally {
+
+// A transaction that has arrived in one piece, and so can share a log entry with its neighbours.
+struct WholeTransaction {
+  RedisBundle bundle = RedisBundle::for_transaction();
+  size_t input_bytes = 0;  // after MULTI, up to the end of EXEC
+  decltype(RedisCounts::commands) commands{};
+};
+
+// Reads the transaction that begins with the call `multi`, and goes on in `input`. Changes nothing.
+// Returns nullopt unless it is complete, has only valid commands for counters, and fits into
+// `bytes_max` bytes of the log.
+std::optional<WholeTransaction> read_whole_transaction(const RedisCall& multi,
+                                                       std::string_view input, size_t bytes_max);
 
 // Returns true if the call is the EXEC of a transaction that reads counters and changes none.
 bool executes_reads(const RedisCall& call);

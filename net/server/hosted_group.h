@@ -141,6 +141,10 @@ class HostedGroup final : private Clock,
     return node_->is_out_of_reach(index);
   }
   std::string redis_leader_address() const override;
+  std::string redis_address_of(NodeId node) const override {
+    return transport_->links().redis_address(node);
+  }
+  void on_redis_warning(const std::string& text) override { log_.line("warning", text); }
   void on_redis_event(const std::string& text) override { log_.event(text); }
 
   bool is_only_group() const { return process_.groups.size() == 1; }

@@ -78,6 +78,12 @@ void add_redis(std::vector<MetricFamily>& families, const RedisCounts& redis) {
   }
   families.push_back(std::move(commands));
   add_counter(families, "tally_redis_errors_total", "Error replies to Redis clients", redis.errors);
+  MetricFamily refused = family("tally_redis_refused_total",
+                                "Writes from Redis clients that were refused", MetricType::Counter);
+  for (size_t i = 0; i < kRedisRefusalNames.size(); ++i) {
+    add_value(refused, redis.refused[i], {{"reason", kRedisRefusalNames[i]}});
+  }
+  families.push_back(std::move(refused));
   add_counter(families, "tally_redis_shed_total",
               "Increments from Redis clients that were refused because too many were waiting",
               redis.shed);

@@ -50,6 +50,9 @@ struct OpenedDirectory {
 struct ProcessInfo {
   uint64_t id = 0;
   std::string system;  // such as "Linux 6.1.0 x86_64"
+  // The memory that the process has in RAM now, and the most that it ever had. 0: not known.
+  uint64_t resident_bytes = 0;
+  uint64_t resident_bytes_max = 0;
 };
 
 class Platform {

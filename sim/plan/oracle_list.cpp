@@ -141,6 +141,7 @@ const OracleDescription kOracles[] = {
      "the Redis port, the HTTP port and tallyctl answer as the manual says",
      {"a reply differs from that of the script",
       "no state of a counter and its lifetime explains a reply",
+      "SENTINEL names a node that is no working master",
       "tallyctl status names a leader that was never elected",
       "tallyctl reports a success that has not happened"}},
     {"recovery",

@@ -12,6 +12,7 @@
 #include "sim/server/addresses.h"
 #include "sim/server/server_options.h"
 #include "sim/server/text_search.h"
+#include "sim/tally/tally_host.h"
 #include "sim/workload/workload.h"
 
 namespace tally::sim {
@@ -93,12 +94,12 @@ QuotaCommand QuotaClient::draw_command() {
       pick_of({"SET",      "SET",       "SET",     "SETEX",  "PSETEX", "SETNX",   "INCREX",
                "INCREX",   "INCREX",    "INCRBY",  "DECRBY", "EXPIRE", "PEXPIRE", "PEXPIRE",
                "EXPIREAT", "PEXPIREAT", "PERSIST", "TTL",    "PTTL",   "PTTL",    "GET",
-               "MGET",     "EXISTS",    "GETDEL",  "DEL",    "UNLINK"});
+               "MGET",     "EXISTS",    "GETDEL",  "DEL",    "UNLINK", "MSET",    "TYPE"});
   QuotaCommand command{{verb, draw_name()}};
   const auto add = [&](const std::string& word) {
     if (!word.empty()) command.words.push_back(word);
   };
-  const auto add_value = [&] { add(pick_of({"0", "1", "1", "-1", "2", "5"})); };
+  const auto add_value = [&] { add(pick_of({"0", "0", "1", "1", "-1", "2", "5"})); };
   if (contains(verb, "EXPIRE") || verb.ends_with("SETEX")) {
     add(draw_time(command, verb[0] != 'P', verb.ends_with("AT")));
     if (verb == "PEXPIRE" && pick(8) == 0) {
@@ -120,32 +121,74 @@ QuotaCommand QuotaClient::draw_command() {
     if (command.lifetime) add(pick_of({"", "ENX"}));
   } else if (verb == "SETNX" || verb.ends_with("BY")) {
     add_value();
+  } else if (verb == "MSET") {
+    add_value();
+    add(draw_name());
+    add_value();
   } else if (verb == "MGET" || verb == "EXISTS" || verb == "DEL") {
     add(draw_name());
   }
   return command;
 }
 
+QuotaCommand QuotaClient::draw_scan() {
+  const std::string pattern = fmt::format("quota:{}:{}", generation_, pick_of({"*", "?"}));
+  return {{"SCAN", cursor_, "MATCH", pattern, "COUNT", pick_of({"1", "2", "5", "100"})}};
+}
+
+// Returns false if every leader, from now on, knows that the group has reached feature level 3.
+bool QuotaClient::may_be_below_level_3() const {
+  bool is_reached = false;
+  for (const auto& host : hosts_) {
+    if (!host->has_node()) continue;
+    const Node& node = static_cast<const TallyHost&>(*host).node();
+    const bool knows = node.feature_level() >= FeatureLevel::k3;
+    if (!knows && node.raft().is_leader()) return true;
+    is_reached = is_reached || knows;
+  }
+  return !is_reached;
+}
+
+void QuotaClient::put(const std::vector<std::string>& words) {
+  connection_->out += resp_command(words);
+  ++sent_count_;
+  if (!machine_.is_traced()) return;
+  machine_.trace(
+      fmt::format("asks n{} over Redis: {}", connection_->host() + 1, fmt::join(words, " ")));
+}
+
+void QuotaClient::send_part(Part part) {
+  if (part.is_transaction) put({"MULTI"});
+  for (const QuotaCommand& command : part.commands) put(command.words);
+  if (part.is_transaction) put({"EXEC"});
+  part.reply_index = sent_count_ - 1;
+  batch_.push_back(std::move(part));
+}
+
 void QuotaClient::send_batch() {
   replies_.clear();
   sent_count_ = 0;
-  const auto put = [&](const std::vector<std::string>& words) {
-    connection_->out += resp_command(words);
-    ++sent_count_;
-    if (!machine_.is_traced()) return;
-    machine_.trace(
-        fmt::format("asks n{} over Redis: {}", connection_->host() + 1, fmt::join(words, " ")));
-  };
+  may_drop_zeros_ = may_be_below_level_3();
+  committed_ = oracles_.committed_index();
+  sent_at_ms_ = fastest_clock_ms();
   if (!connection_) {
     connection_.emplace(machine_, static_cast<uint32_t>(pick(hosts_.size())), kRedisPort);
     if (machine_.env().params.server().passwords()) put({"AUTH", kPassword});
   }
-  is_transaction_ = pick(4) == 0;
-  if (is_transaction_) put({"MULTI"});
-  for (uint64_t count = 1 + pick(4); count > 0; --count) {
-    put(batch_.emplace_back(draw_command()).words);
+  master_index_.reset();
+  if (pick(6) == 0) {
+    master_index_ = sent_count_;
+    put({"SENTINEL", "GET-MASTER-ADDR-BY-NAME", ServerOptions().cluster});
+    put({"ROLE"});
   }
-  if (is_transaction_) put({"EXEC"});
+  if (cursor_ != "0" || pick(4) == 0) send_part({{draw_scan()}});
+  for (uint64_t count = 1 + pick(4); count > 0; --count) {
+    Part part{{draw_command()}, pick(3) == 0};
+    for (uint64_t more = part.is_transaction ? pick(4) : 0; more > 0; --more) {
+      part.commands.push_back(draw_command());
+    }
+    send_part(std::move(part));
+  }
   connection_->send();
   due_at_ = machine_.now() + ms(machine_.env().params.workload().operation_timeout_ms());
 }
@@ -154,34 +197,64 @@ void QuotaClient::send_batch() {
 
 // Returns false if a command has an unknown outcome.
 bool QuotaClient::judge_batch() {
+  if (master_index_) judge_master(replies_[*master_index_], replies_[*master_index_ + 1]);
+  const bool is_known =
+      std::ranges::all_of(batch_, [&](const Part& part) { return judge_part(part); });
+  if (std::ranges::any_of(replies_, &RespReply::is_not_applied)) connection_.reset();
+  return is_known;
+}
+
+bool QuotaClient::judge_part(const Part& part) {
   const uint32_t node = connection_->host() + 1;
-  std::vector<RespReply> replies(
-      replies_.begin() + static_cast<ptrdiff_t>(sent_count_ - batch_.size()),
-      replies_.begin() + static_cast<ptrdiff_t>(sent_count_));
-  if (is_transaction_) {
-    const RespReply all = replies.back();
-    replies = all.items.size() == batch_.size() ? all.items : std::vector(batch_.size(), all);
+  const RespReply& whole = replies_[part.reply_index];
+  const bool has_items = part.is_transaction && whole.items.size() == part.commands.size();
+  if (part.is_transaction) {
+    model_.begin_transaction(machine_.env().params.raft().feature_level() >= 3, may_drop_zeros_);
   }
-  for (size_t i = 0; i < batch_.size(); ++i) {
-    const RespReply& reply = replies[i];
-    const std::string words = fmt::to_string(fmt::join(batch_[i].words, " "));
+  for (size_t i = 0; i < part.commands.size(); ++i) {
+    const QuotaCommand& command = part.commands[i];
+    const RespReply& reply = has_items ? whole.items[i] : whole;
+    const std::string words = fmt::to_string(fmt::join(command.words, " "));
     if (machine_.is_traced()) {
       machine_.trace(fmt::format("from n{}: {} for '{}'", node, reply.describe(), words));
     }
     if (reply.is_unknown()) return false;
-    if (reply.is_not_applied()) {
-      connection_.reset();
-      continue;
+    if (reply.is_not_applied()) continue;
+    const std::string expected = model_.apply(command, reply, fastest_clock_ms());
+    if (!expected.empty()) {
+      machine_.oracles().violate("commands",
+                                 "no state of a counter and its lifetime explains a reply",
+                                 fmt::format("n{} replies '{}' to '{}', but should reply {}", node,
+                                             reply.describe(), words, expected));
+      return false;
     }
-    const std::string expected = model_.apply(batch_[i], reply, fastest_clock_ms());
-    if (expected.empty()) continue;
-    machine_.oracles().violate("commands",
-                               "no state of a counter and its lifetime explains a reply",
-                               fmt::format("n{} replies '{}' to '{}', but should reply {}", node,
-                                           reply.describe(), words, expected));
-    return false;
+    if (command.words[0] == "SCAN") cursor_ = reply.items[0].text;
   }
+  model_.end_transaction();
   return true;
+}
+
+// A node names no master, or itself. It has then applied all that was committed before the
+// question, and passes the check of its role, which it may fail only later or with redirection.
+void QuotaClient::judge_master(const RespReply& address, const RespReply& role) {
+  if (address.type == '_' || address.is_not_applied() || role.is_not_applied()) return;
+  const SocketAddress own = to_socket_address({connection_->host(), kRedisPort});
+  const bool is_own = address.items.size() == 2 && address.items[0].text == own.host() &&
+                      address.items[1].number() == own.port;
+  const bool is_master = role.items.size() == 3 && role.items[0].text == "master";
+  const bool may_be_replica =
+      role.items.size() == 5 &&
+      (machine_.env().params.server().redirect() || fastest_clock_ms() - sent_at_ms_ >= 10'000 - 1);
+  if (is_own && (is_master || may_be_replica) &&
+      role.items[is_master ? 1 : 4].number() >= static_cast<int64_t>(committed_.value())) {
+    return;
+  }
+  machine_.oracles().violate(
+      "commands", "SENTINEL names a node that is no working master",
+      fmt::format(
+          "n{} names {} as the master, and replies '{}' to ROLE; entry {} was committed before",
+          connection_->host() + 1, is_own ? "itself" : "another address", role.describe(),
+          committed_.value()));
 }
 
 void QuotaClient::end_batch(bool is_outcome_known) {
@@ -189,8 +262,12 @@ void QuotaClient::end_batch(bool is_outcome_known) {
   if (!is_outcome_known) {
     ++generation_;
     model_ = {};
+    cursor_ = "0";
   }
-  due_at_ = machine_.now() + Duration(pick(static_cast<uint64_t>(pause_max_.count())));
+  const bool scans = cursor_ != "0";
+  if (scans && pick(4) == 0) connection_.reset();
+  due_at_ =
+      machine_.now() + Duration(pick(static_cast<uint64_t>(pause_max_.count()))) / (scans ? 4 : 1);
 }
 
 }  // namespace tally::sim

@@ -28,6 +28,7 @@ class Step {
   std::vector<Result> results() {
     const std::string& verb = command_.words[0];
     if (verb.find("EXPIRE") != std::string::npos) return expire();
+    if (verb == "SCAN") return scan();
     const std::string reply = verb == "INCREX"          ? increx()
                               : verb.ends_with("TTL")   ? time_left(verb == "TTL" ? 1000 : 1)
                               : verb.ends_with("SETEX") ? set(number(3))
@@ -37,7 +38,9 @@ class Step {
   }
 
  private:
-  Counter& named(size_t word) { return state_[command_.words[word].back() == '1' ? 1 : 0]; }
+  Counter& named(size_t word) {
+    return state_.counters[command_.words[word].back() == '1' ? 1 : 0];
+  }
   int64_t number(size_t word) const { return std::stoll(command_.words[word]); }
   bool has(std::string_view word) const { return std::ranges::count(command_.words, word) > 0; }
   int64_t option(std::string_view word, int64_t otherwise) const {
@@ -52,6 +55,12 @@ class Step {
     if (verb == "GET") return value_of(own_);
     if (verb == "GETDEL") return value_of(std::exchange(own_, {}));
     if (verb == "MGET") return fmt::format("[{}, {}]", value_of(own_), value_of(named(2)));
+    if (verb == "TYPE") return own_.exists() ? "string" : "none";
+    if (verb == "MSET") {
+      for (const size_t word : {1u, 3u}) named(word) = {number(word + 1), {}, state_.holds};
+      return "OK";
+    }
+    if (verb.ends_with("BY") || (verb == "PERSIST" && own_.lifetime)) own_.is_held = state_.holds;
     if (verb == "PERSIST") return std::exchange(own_.lifetime, {}) ? "1" : "0";
     if (verb == "INCRBY") return std::to_string(own_.value += number(2));
     if (verb == "DECRBY") return std::to_string(own_.value -= number(2));
@@ -67,7 +76,7 @@ class Step {
     const bool is_setnx = command_.words[0] == "SETNX";
     const bool applies = own_.exists() ? !has("NX") && !is_setnx : !has("XX");
     const std::string old = value_of(own_);
-    if (applies) own_ = {value, has("KEEPTTL") ? own_.lifetime : command_.lifetime};
+    if (applies) own_ = {value, has("KEEPTTL") ? own_.lifetime : command_.lifetime, state_.holds};
     if (is_setnx) return applies ? "1" : "0";
     return has("GET") ? old : applies ? "OK" : "(nil)";
   }
@@ -77,6 +86,7 @@ class Step {
     const int64_t allowed =
         std::clamp(sum, option("LBOUND", INT64_MIN), option("UBOUND", INT64_MAX));
     if (allowed != sum && !has("SATURATE")) return fmt::format("[{}, 0]", own_.value);
+    own_.is_held = state_.holds;
     const int64_t added = allowed - std::exchange(own_.value, allowed);
     if (has("PERSIST") || (command_.lifetime && !(has("ENX") && own_.lifetime))) {
       own_.lifetime = command_.lifetime;
@@ -93,6 +103,26 @@ class Step {
     return std::to_string(std::clamp(reply_.number().value_or(0),
                                      rounded(own_.lifetime->left_ms_min(now_ms_)),
                                      rounded(own_.lifetime->ms)));
+  }
+
+  // SCAN cursor MATCH prefix? ...
+  std::vector<Result> scan() {
+    if (reply_.items.size() != 2 || !reply_.items[0].number())
+      return {{state_, "a cursor and names"}};
+    const std::vector<RespReply>& names = reply_.items[1].items;
+    std::string name = command_.words[3];
+    ptrdiff_t known_count = 0;
+    for (size_t i = 0; i < state_.counters.size(); ++i) {
+      name.back() = static_cast<char>('0' + i);
+      const ptrdiff_t count = std::ranges::count(names, name, &RespReply::text);
+      const bool exists = state_.counters[i].exists();
+      if (exists) known_count += count;
+      state_.is_owed[i] = exists && count == 0 && (state_.is_owed[i] || command_.words[1] == "0");
+      if (state_.is_owed[i] && reply_.items[0].text == "0")
+        return {{state_, name + " before the end"}};
+    }
+    return {{state_, known_count == std::ssize(names) ? reply_.describe()
+                                                      : "only names that match and exist"}};
   }
 
   std::vector<Result> expire() {
@@ -122,16 +152,38 @@ class Step {
 
 }  // namespace
 
+QuotaModel::QuotaModel() : states_{State()} {}
+
+void QuotaModel::begin_transaction(bool may_hold, bool may_drop) {
+  for (State state : std::exchange(states_, {})) {
+    if (may_drop) states_.insert(state);
+    state.holds = true;
+    if (may_hold) states_.insert(state);
+  }
+}
+
+void QuotaModel::end_transaction() {
+  for (State state : std::exchange(states_, {})) {
+    state.holds = false;
+    for (Counter& counter : state.counters) counter.is_held = false;
+    states_.insert(state);
+  }
+}
+
 std::string QuotaModel::apply(const QuotaCommand& command, const RespReply& reply, int64_t now_ms) {
-  for (size_t i = 0; i < State().size(); ++i) {
+  for (size_t i = 0; i < State().counters.size(); ++i) {
     for (State state : std::set(states_)) {
-      if (!state[i].lifetime || state[i].lifetime->left_ms_min(now_ms) > 0) continue;
-      state[i] = {};
+      Counter& counter = state.counters[i];
+      if (!counter.lifetime || counter.lifetime->left_ms_min(now_ms) > 0) continue;
+      counter = {};
       states_.insert(state);
     }
   }
   std::set<std::string> others;
-  for (const State& state : std::exchange(states_, {})) {
+  for (State state : std::exchange(states_, {})) {
+    for (size_t i = 0; i < state.counters.size(); ++i) {
+      if (!state.counters[i].exists()) state.is_owed[i] = false;
+    }
     for (Step::Result& result : Step(state, command, reply, now_ms).results()) {
       if (result.reply == reply.describe()) states_.insert(result.state);
       others.insert(std::move(result.reply));

@@ -36,21 +36,35 @@ struct QuotaCommand {
 
 class QuotaModel {
  public:
+  QuotaModel();
+
   struct Counter {
     int64_t value = 0;
     std::optional<QuotaLifetime> lifetime = {};
+    bool is_held = false;  // the current transaction has written it
 
-    bool exists() const { return value != 0 || lifetime; }
+    bool exists() const { return value != 0 || lifetime || is_held; }
     auto operator<=>(const Counter&) const = default;
   };
-  using State = std::array<Counter, 2>;
+  struct State {
+    std::array<Counter, 2> counters = {};
+    // For each counter: it has existed since the scan began, and the scan has not returned it.
+    std::array<bool, 2> is_owed = {};
+    bool holds = false;  // in a transaction of feature level 3
+
+    auto operator<=>(const State&) const = default;
+  };
+
+  // The arguments say whether the group may be at feature level 3, and whether it may be below.
+  void begin_transaction(bool may_hold, bool may_drop);
+  void end_transaction();
 
   // Returns an empty string if some state explains `reply`, and otherwise the replies that one
   // would explain.
   std::string apply(const QuotaCommand& command, const RespReply& reply, int64_t now_ms);
 
  private:
-  std::set<State> states_{State()};
+  std::set<State> states_;
 };
 
 }  // namespace tally::sim

@@ -217,6 +217,7 @@ void RedisClient::send_other_command(const Open& open) {
     case 6: return put({"CONFIG", "GET", "save"}, {}, "[");
     case 7: return put({"EXISTS", "never-used"}, {}, "0");
     case 8: return put({"NO-SUCH-COMMAND", mark}, {}, "ERR");
+    case 9: return put({"SENTINEL", "MASTERS"}, {}, "[");
     default: break;
   }
   if (scale(bits, 100) < 25) put({"ECHO", mark}, {}, mark);

@@ -178,6 +178,8 @@ void ServerHost::configure(size_t group, NodeConfig& node, WalConfig& wal) {
   node.raft.inflight_append_count_max = given.raft.inflight_append_count_max;
   node.raft.deferral = given.raft.deferral;
   node.raft.lease = given.raft.lease;
+  // The Redis clients need lifetimes.
+  node.raft.feature_level = std::max(given.raft.feature_level, FeatureLevel::k2);
   node.raft.seed = draw(election_seed(), group);
   node.snapshot_piece_bytes = given.snapshot_piece_bytes;
   wal = wal_config_of(env_.params, wal.known_batch);

@@ -23,7 +23,7 @@ from redis_clients_test import BIN, Client, RedisCluster, run
 HERE = pathlib.Path(__file__).resolve().parent
 NAMES = ("a", "b", "c")
 NUMBERS = ("0", "0", "1", "1", "-1", "2", "7", "9223372036854775807", "-9223372036854775808")
-# Follows each command at Redis, so that a counter at 0 without a lifetime is absent there too.
+# Follows each command or transaction at Redis, so that a counter at 0 without a lifetime is absent.
 DROP_ZEROS = ("EVAL \"for _, k in ipairs(KEYS) do if redis.call('GET', k) == '0' and "
               "redis.call('TTL', k) == -1 then redis.call('DEL', k) end end\" 3 a b c")
 
@@ -81,6 +81,7 @@ class Commands:
             f"SETEX {name} {self.time('EX')} {number}", f"PSETEX {name} {self.time('PX')} {number}",
             f"SETNX {name} {number}", f"GETDEL {name}", f"{pick(('DEL', 'UNLINK'))} {name} a",
             f"PERSIST {name}", f"TTL {name}", f"TTL {name}", f"PTTL {name}", f"GET {name}",
+            f"MSET {name} {number} b {pick(NUMBERS)}", f"TYPE {name}", f"SETNX {name} 0",
             "MGET a b c", "EXISTS a b c a", f"INCR {name}", f"DECR {name}",
             f"INCRBY {name} {number}", *[f"INCREX {name} {increx}"] * (5 * self.has_increx)))
 
@@ -123,7 +124,8 @@ def test_random_commands_get_the_answers_of_redis():
             in_transaction = commands.random.random() < 0.3
             ours = ask_all(commands.random.choice(clients), batch, in_transaction)
             padded = [line for command in batch for line in (command, DROP_ZEROS)]
-            theirs = ask_all(redis, padded, in_transaction)[::2]
+            theirs = (ask_all(redis, [*batch, DROP_ZEROS], True) if in_transaction
+                      else ask_all(redis, padded, False)[::2])
             for command, our, their in zip(batch, ours, theirs):
                 expect(agree(command, our, their),
                        f"seed {seed}: '{command}' in {batch} gets {our}, and from Redis {their}")

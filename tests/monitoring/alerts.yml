@@ -27,6 +27,8 @@ tests:
          values: "0+9000x120"}
       - {series: 'tally_certificate_expiry_timestamp_seconds{job="tally", instance="a"}',
          values: "1300000x120"}
+      - {series: 'tally_redis_refused_total{job="tally", reason="name"}', values: "7x120"}
+      - {series: 'tally_redis_refused_total{job="tally", reason="moved"}', values: "0+9x120"}
       - {series: 'tally_sessions{job="tally", instance="a"}', values: "500x120"}
       - {series: 'tally_sessions_max{job="tally", instance="a"}', values: "1000x120"}
     promql_expr_test:
@@ -65,6 +67,7 @@ tests:
          values: "0+9900x120"}
       - {series: 'tally_certificate_expiry_timestamp_seconds{job="tally", instance="a"}',
          values: "1200000x120"}
+      - {series: 'tally_redis_refused_total{job="tally", reason="name"}', values: "0x115 1x5"}
       - {series: 'tally_keys{job="tally", instance="a"}', values: "900x120"}
       - {series: 'tally_keys_max{job="tally", instance="a"}', values: "1000x120"}
     promql_expr_test:
@@ -83,5 +86,6 @@ tests:
           - {labels: '{alertname="TallyNoLeader"}', value: 1}
           - {labels: '{alertname="TallyNodeBehind"}', value: 1}
           - {labels: '{alertname="TallyNodeDown"}', value: 2}
+          - {labels: '{alertname="TallyRefusesRedisWrites"}', value: 1}
           - {labels: '{alertname="TallyRefusesRequests"}', value: 1}
           - {labels: '{alertname="TallySlow"}', value: 1}

@@ -13,14 +13,13 @@ import threading
 
 from release import expect, run
 from cluster import Cluster, run_tests, wait_for
+from expiry_test import Client, ask_all
 
 NEW = pathlib.Path(os.environ["TALLY_BIN_DIR"]).resolve()
 OLD = pathlib.Path(os.environ["TALLY_OLD_BIN_DIR"]).resolve()
 FLAGS = ("--groups", "counter=counters,metadata=records", "--segment-bytes", "1048576",
          "--kept-log-bytes", "0", "--snapshot-log-bytes", "20000")
-RAISED = "raises the group's level"
-# A release with lifetimes knows today's feature level, and raises it without waiting for an update.
-OLD_LACKS_LEVEL = "--expire" not in run(OLD / "tallyctl", "inc", "--help").stdout
+RAISED = "feature level 3: raises the group's level"
 
 
 class MixedCluster(Cluster):
@@ -28,7 +27,7 @@ class MixedCluster(Cluster):
 
     def __init__(self):
         self.releases = {}
-        super().__init__(OLD, flags=FLAGS)
+        super().__init__(OLD, flags=FLAGS, redis=True)
 
     def command(self, node, *more):
         words = super().command(node, *more)
@@ -132,7 +131,7 @@ def test_nodes_are_updated_one_at_a_time_and_can_go_back():
             cluster.lead(node)
             load.wait()
         for node in cluster.ids:
-            expect(not (OLD_LACKS_LEVEL and cluster.level_was_raised()),
+            expect(not cluster.level_was_raised(),
                    "the level was raised before all had it")
             cluster.switch(node, NEW)
             load.wait()
@@ -159,8 +158,27 @@ def test_an_old_follower_gets_a_snapshot_from_a_new_leader():
         cluster.switch(3, OLD, kills=True)
         cluster.lead(3)
         load.wait()
-        expect(not (OLD_LACKS_LEVEL and cluster.level_was_raised()),
+        expect(not cluster.level_was_raised(),
                "the level was raised although node 3 lacks it")
+
+
+def test_transactions_go_on_and_change_their_meaning_after_the_last_update():
+    with MixedCluster() as cluster:
+        def zero_exists():
+            with Client(cluster.redis_ports[1]) as client:
+                return ask_all(client, ["INCR k", "DECR k", "EXISTS k"], True)[2] == b":1\r\n"
+        cluster.wait_leader()
+        cluster.switch(1, NEW)
+        for leader in (2, 1):
+            cluster.lead(leader)
+            expect(not zero_exists(), f"the old meaning while node {leader} leads")
+        cluster.switch(2, NEW)
+        cluster.stop(3)
+        cluster.lead(2)
+        expect(not zero_exists(), "the old meaning while the last old node is down")
+        cluster.switch(3, NEW)
+        wait_for(zero_exists, "the new meaning")
+        cluster.wait_equal()
 
 
 def test_the_old_tallyctl_administers_todays_nodes():
