@@ -4,9 +4,11 @@ After each load, the counter must have grown by exactly the number of increments
 answered. Otherwise, the measurement does not count, and the benchmark fails.
 """
 
+import collections
 import csv
 import dataclasses
 import json
+import socket
 import subprocess
 import time
 
@@ -97,6 +99,35 @@ class RedisBenchmark:
         row = next(csv.DictReader(line for line in text.splitlines() if line.startswith('"')))
         return Done(count, float(row["rps"]), float(row["p50_latency_ms"]) * 1000,
                     float(row["p99_latency_ms"]) * 1000)
+
+
+def transactions(port: int, callers: int, seconds: float) -> Done:
+    """Keeps `callers` times MULTI, INCR, EXPIRE, EXEC under way on one connection, as a limiter
+    with ioredis does. redis-benchmark cannot send transactions.
+    """
+    request = (b"*1\r\n$5\r\nMULTI\r\n*2\r\n$4\r\nINCR\r\n$6\r\nwindow\r\n"
+               b"*3\r\n$6\r\nEXPIRE\r\n$6\r\nwindow\r\n$3\r\n600\r\n*1\r\n$4\r\nEXEC\r\n")
+    lines_per_reply = 6
+    sent_at: collections.deque[float] = collections.deque()
+    latencies: list[float] = []
+    line_count = 0
+    with socket.create_connection(("127.0.0.1", port), timeout=RUN_SECONDS_MAX) as connection:
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        began = now = time.monotonic()
+        while sent_at or now < began + seconds:
+            if now < began + seconds:
+                connection.sendall(request * (callers - len(sent_at)))
+                sent_at.extend([now] * (callers - len(sent_at)))
+            replies = connection.recv(1 << 16)
+            expect(replies and b"-" not in replies, "a transaction has failed")
+            now = time.monotonic()
+            count, line_count = divmod(line_count + replies.count(b"\n"), lines_per_reply)
+            latencies += [now - sent_at.popleft() for _ in range(count)]
+    count, value = len(latencies), int(ask_redis(port, "GETDEL", "window"))
+    expect(value == count, f"{count} transactions were answered, the counter says {value}")
+    latencies.sort()
+    return Done(count, count / (now - began), latencies[count // 2] * 1e6,
+                latencies[count * 99 // 100] * 1e6)
 
 
 def tallyctl_bench(cluster, clients, pipeline, seconds, *more):

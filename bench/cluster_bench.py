@@ -48,6 +48,8 @@ def incr(connections, pipeline):
 
 
 GET = f"GET, {GET_CONNECTIONS} connections"
+MULTI_CALLERS = 100
+MULTI = f"MULTI, 1 connection, {MULTI_CALLERS} each"
 
 
 def native(outstanding):
@@ -61,6 +63,7 @@ def put(outstanding):
 
 def order():
     rows = [(incr(*level), system) for level in LEVELS for system in (TALLY, REDIS)]
+    rows += [(MULTI, system) for system in (TALLY, REDIS)]
     rows += [(GET, system) for system in (TALLY, FOLLOWER, REDIS)]
     rows += [(native(outstanding), TALLY) for outstanding in NATIVE]
     return rows + [(put(outstanding), ETCD) for outstanding in NATIVE]
@@ -99,6 +102,7 @@ def goals():
         found.append(Goal(row, ratio(row, (incr(*level), REDIS)), "x redis", *bound))
         if level in most_cpu:
             found.append(cpu(row, most_cpu[level]))
+    found.append(Goal((MULTI, TALLY), ratio((MULTI, TALLY), (MULTI, REDIS)), "x redis", ">=", 1))
     for system in (TALLY, FOLLOWER):
         found.append(Goal((GET, system), ratio((GET, system), (GET, REDIS)), "x redis"))
     one, some, most = ((native(outstanding), TALLY) for outstanding in NATIVE)
@@ -157,6 +161,10 @@ class Bench:
                     for name, system in self.turned([(TALLY, tally), (REDIS, redis)]):
                         self.take_redis(incr(*level), name, system, system.redis_port(),
                                         self.redis_loads[level])
+                for name, system in self.turned([(TALLY, tally), (REDIS, redis)]):
+                    port = system.redis_port()
+                    self.take((MULTI, name), system, lambda: loads.transactions(
+                        port, MULTI_CALLERS, self.arguments.seconds))
                 reads = [(TALLY, tally, tally.redis_port()), (REDIS, redis, redis.redis_port()),
                          (FOLLOWER, tally, tally.follower_redis_port())]
                 for name, system, port in self.turned(reads):
