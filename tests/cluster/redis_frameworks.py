@@ -1,0 +1,69 @@
+#!/usr/bin/env python3
+"""Tests the Redis port with django-redis, Rails' cache and HAProxy. `./dev check --full` installs
+them, and runs this script.
+"""
+
+import json
+import re
+import subprocess
+import sys
+
+from cluster import SMALL_FILES, Cluster, expect, expect_within, free_ports, run_tests, wait_for
+from expiry_test import wait_for_lifetimes
+from redis_clients_test import BIN, HERE, RedisCluster, run
+from redis_failover_test import counting
+from bench_systems import fetch
+
+
+def test_django_redis_raises_an_error_instead_of_losing_increments():
+    with RedisCluster() as cluster:
+        port = str(cluster.redis_ports[wait_for_lifetimes(cluster)])
+        said = run("/usr/bin/python3", "-B", HERE / "clients/django_cache.py", port)
+        expect(said.split() == ["400", "0"], f"errors and value: {said}")
+
+
+def test_rails_deletes_by_pattern_and_what_it_hides_is_counted():
+    with RedisCluster() as cluster:
+        port = str(cluster.redis_ports[wait_for_lifetimes(cluster)])
+        said = run("ruby", HERE / "clients/rails_cache.rb", port)
+        expect(json.loads(said) == [2000, 1, None], said)
+        expect(cluster.metric('tally_redis_refused_total{reason="name"') == 1, "the long name")
+
+
+def test_haproxy_leads_past_a_node_that_is_cut_off_or_dead():
+    with Cluster(BIN, flags=SMALL_FILES, redis=True, proxied=True) as cluster:
+        cluster.wait_leader()
+        ports = {6380: free_ports(1)[0]}
+        for node in cluster.ids:
+            ports |= {6380 + node: cluster.redis_ports[node],
+                      9100 + node: cluster.metrics_ports[node]}
+        recipe = (HERE.parents[1] / "examples/redis/haproxy.cfg").read_text()
+        config = cluster.home / "haproxy.cfg"
+        config.write_text(re.sub(r"\b\d{4}\b", lambda port: str(ports[int(port[0])]), recipe))
+
+        def used_node():
+            used = [node for node, port in cluster.metrics_ports.items()
+                    if "\ntally_redis_connections 0" not in fetch(port, "/metrics")]
+            return len(used) == 1 and used[0]
+
+        proxy = subprocess.Popen(["/usr/sbin/haproxy", "-q", "-n", "100", "-f", config])
+        try:
+            with counting(cluster, [ports[6380]], ["ioredis-direct"]) as wait_for_progress:
+                node = wait_for(used_node, "one connection")
+                for other in set(cluster.ids) - {node}:
+                    cluster.cut(node, other)
+                print(f"after the cut: {wait_for_progress():.2f} s")
+                cluster.heal()
+                wait_for(lambda: cluster.ctl("transfer", str(node), code=None).returncode == 0,
+                         "the node is back")
+                cluster.kill(wait_for(used_node, "one connection"))
+                seconds = wait_for_progress()
+                print(f"after the kill: {seconds:.2f} s")
+                expect_within(2, seconds, "the pause after the kill")
+        finally:
+            proxy.kill()
+            proxy.wait()
+
+
+if __name__ == "__main__":
+    sys.exit(run_tests(BIN, globals()))
