@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/counter/transaction.h"
 #include "core/node/node.h"
 #include "tests/core/counter_state.h"
 
@@ -210,10 +211,45 @@ TEST_F(GroupTest, NewCommandsAndSnapshotsWaitForTheLastOldMember) {
 
   start(3);
   run(seconds(1));
-  EXPECT_EQ(nodes_[3]->feature_level(), FeatureLevel::k2);
+  EXPECT_EQ(nodes_[3]->feature_level(), FeatureLevel::k3);
   EXPECT_EQ(begin_window(1000).outcome, Outcome::kOk);
-  EXPECT_EQ(snapshot_format(), 5);
+  EXPECT_EQ(snapshot_format(), 6);
   EXPECT_EQ(note_counts_[NoteKind::feature_level_raised], 1);
+}
+
+TEST_F(GroupTest, MarksOfTransactionsAreRefusedAtOnceUntilAllKnowThem) {
+  start(1);
+  start(2, FeatureLevel::k2);
+  start(3);
+  settle();
+  std::string command;
+  append_mark(TransactionMark::kHold, command);
+  append_operation(Increment{.name = "a"}, command);
+  const auto reason = [&] { return ask(ExecuteRequest{session_, 1, 1, Bytes(command)}).reason; };
+  EXPECT_EQ(reason(), Reason::kNotUpdated);
+  nodes_[3].reset();
+  run(seconds(2));
+  start(2);
+  run(seconds(2));
+  EXPECT_EQ(reason(), Reason::kNotUpdated);
+  start(3);
+  run(seconds(2));
+  EXPECT_EQ(reason(), Reason::kNone);
+}
+
+TEST_F(GroupTest, AFollowerThatIsBehindLeavesTheLimitOnCountersToTheLeader) {
+  config_.record_count_max = 1;
+  start_all();
+  execute(Increment{.name = "old", .delta = 1});
+  run(seconds(1));
+  delay_to_third_ = milliseconds(100);
+  execute(Increment{.name = "old", .delta = -1});
+  ASSERT_EQ(counters(3).value("old"), 1);
+  const ExecuteRequest request{session_, 3, 3, increment_command({.name = "new", .delta = 1})};
+  nodes_[3]->receive(
+      {kFirstClient, Endpoint(3), ClientRequest{.request_id = 99, .operation = request}});
+  run(seconds(1));
+  EXPECT_EQ(counters(1).value("new"), 1);
 }
 
 TEST_F(GroupTest, AMemberThatIsDownMayHaveGoneBackAndHoldsTheLevel) {

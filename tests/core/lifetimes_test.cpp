@@ -136,6 +136,36 @@ TEST_F(Lifetimes, OnlyChangesNeedTheSecondFeatureLevel) {
   EXPECT_EQ(counters_.added_record_count(command, 0), 1u);
 }
 
+TEST_F(Lifetimes, AMarkBelongsToOneOperation) {
+  const std::string one(increment_command({.name = "a"}).view());
+  for (const std::string& valid : {"\x0b" + one, one + "\x0c", "\x0b" + one + "\x0c" + one}) {
+    EXPECT_EQ(counters_.command_error(valid), "");
+    EXPECT_EQ(counters_.level_of(valid), FeatureLevel::k3);
+    EXPECT_EQ(counters_.fallback_level_of(valid), FeatureLevel::k1);
+  }
+  for (const std::string& wrong :
+       {one + "\x0b", "\x0c" + one, "\x0b\x0b" + one, one + "\x0c\x0c"}) {
+    EXPECT_NE(counters_.command_error(wrong), "");
+  }
+}
+
+TEST(ScanOrder, NoPageEndsBetweenEqualHashes) {
+  std::vector<int> visits(3000);
+  ScanOrder<int> order;
+  const auto hash_of = [](uint64_t i) { return (i % 2 == 0 ? i % 10 : i) << 20; };
+  for (size_t i = 0; i < visits.size(); ++i) order.insert(hash_of(i), visits[i]);
+  for (size_t i = 1000; i < 2000; ++i) order.erase(hash_of(i), visits[i]);
+  uint64_t cursor = 0;
+  for (int page = 0; page < 1005; ++page) {
+    cursor = order.scan(cursor, [&](const int& item) {
+      ++visits[static_cast<size_t>(&item - visits.data())];
+      return false;
+    });
+  }
+  EXPECT_EQ(cursor, 0u);
+  for (size_t i = 0; i < visits.size(); ++i) ASSERT_EQ(visits[i], i / 1000 == 1 ? 0 : 1) << i;
+}
+
 TEST_F(Lifetimes, ACutOrUnknownChangeIsRefused) {
   std::string command;
   append_change(Change{.kind = Change::Kind::kAdd,
@@ -148,7 +178,7 @@ TEST_F(Lifetimes, ACutOrUnknownChangeIsRefused) {
   for (size_t size = 1; size < command.size(); ++size) {
     EXPECT_NE(counters_.command_error(command.substr(0, size)), "") << size;
   }
-  command[0] = 11;
+  command[0] = 13;
   EXPECT_NE(counters_.command_error(command), "");
 }
 

@@ -48,7 +48,11 @@ class RedisTest : public testing::Test, protected RedisOwner {
     return is_full_ && index > state_.applied_index();
   }
   std::string redis_leader_address() const override { return leader_address_; }
-  void on_status_request(net::Status& status) override { status.set_role("leader"); }
+  void on_status_request(net::Status& status) override {
+    status.set_role("leader");
+    status.set_cluster("shop");
+  }
+  std::string redis_address_of(NodeId /*node*/) const override { return "[::1]:7"; }
   void on_redis_event(const std::string& /*text*/) override {}
 
   Answer apply(const ClientRequest& request) {
@@ -231,7 +235,7 @@ TEST_F(RedisTest, ErrorMessagesMatchThoseOfRedis) {
 
 TEST_F(RedisTest, NonCounterCommandsAreRefusedAsUnsupported) {
   for (const char* line :
-       {"MSET a 1", "flushdb", "EVAL x 0", "WATCH a", "INCRBYFLOAT a 0.5", "SCAN 0", "KEYS *"}) {
+       {"MSETNX a 1", "flushdb", "EVAL x 0", "WATCH a", "INCRBYFLOAT a 0.5", "KEYS *"}) {
     const std::string answer = ask(line);
     EXPECT_EQ(answer.substr(0, 5), "-ERR ") << line;
     EXPECT_NE(answer.find("is not supported: "), std::string::npos) << answer;
@@ -271,7 +275,7 @@ TEST_F(RedisTest, CommandInfoAndPingGiveWellFormedReplies) {
        {"COMMAND", "COMMAND DOCS", "COMMAND INFO incr nothing", "COMMAND LIST"}) {
     EXPECT_EQ(ask(line).front(), '*') << line;
   }
-  EXPECT_EQ(ask("COMMAND COUNT"), ":41\r\n");
+  EXPECT_EQ(ask("COMMAND COUNT"), ":50\r\n");
   EXPECT_NE(ask("INFO").find("role:master\r\n"), std::string::npos);
   leads_ = false;
   EXPECT_NE(ask("INFO replication").find("role:slave\r\n"), std::string::npos);
@@ -337,8 +341,82 @@ TEST_F(RedisTest, ATransactionIsOneRequest) {
   serve();
   EXPECT_EQ(receive(fd),
             "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n"
-            "*5\r\n:2\r\n$1\r\n2\r\n*2\r\n$1\r\n2\r\n$-1\r\n:0\r\n:0\r\n+PONG\r\n");
+            "*5\r\n:2\r\n$1\r\n2\r\n*2\r\n$1\r\n2\r\n$-1\r\n:0\r\n:1\r\n+PONG\r\n");
   EXPECT_EQ(ask("EXEC"), "-ERR EXEC without MULTI\r\n");
+}
+
+TEST_F(RedisTest, PipelinedTransactionsShareARequestButNoZeros) {
+  ask("INCR a");
+  const LogIndex before = state_.applied_index();
+  EXPECT_EQ(ask("MULTI\nSET k 0\nGET k\nEXEC\nGET k\nMULTI\nEXPIRE k 9\nEXEC\nINCR a"),
+            "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n$1\r\n0\r\n$-1\r\n"
+            "+OK\r\n+QUEUED\r\n*1\r\n:0\r\n:2\r\n");
+  EXPECT_EQ(state_.applied_index(), before + 1);
+}
+
+TEST_F(RedisTest, ARefusedTransactionDoesNotFailItsNeighbours) {
+  counter_count_max_ = 2;
+  ask("INCR a");
+  const std::string replies =
+      ask("MULTI\nSETNX k 0\nEXPIRE k 9\nINCR k\nEXEC\n"
+          "MULTI\nINCR a\nSETNX third 0\nEXPIRE third 9\nEXEC\nMULTI\nINCR a\nEXEC");
+  EXPECT_EQ(replies,
+            fmt::format("{0}*3\r\n:1\r\n:1\r\n:1\r\n{0}-{1}\r\n+OK\r\n+QUEUED\r\n*1\r\n:2\r\n",
+                        "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n",
+                        not_executed_text(Reason::kRecordsFull)));
+  EXPECT_EQ(server_->counts().commands[static_cast<size_t>(RedisCommandKind::kIncrement)], 8u);
+}
+
+TEST_F(RedisTest, TransactionsWithUnknownOutcomeAreNotRedirected) {
+  config_.forward = false;
+  start();
+  ask("INCR a");
+  const int fd = connect_and_send(1, "MULTI\nINCR a\nEXEC\nMULTI\nINCR a\nEXEC\n").front();
+  step();
+  leads_ = false;
+  clock_offset_ += seconds(60);
+  step();
+  const std::string replies = receive(fd);
+  EXPECT_TRUE(replies.starts_with("+OK\r\n+QUEUED\r\n-UNKNOWN ")) << replies;
+  EXPECT_EQ(replies.substr(0, replies.size() / 2), replies.substr(replies.size() / 2));
+}
+
+TEST_F(RedisTest, ATransactionKeepsItsOldMeaningUntilAllMembersAreUpdated) {
+  ask("INCR a");
+  for (const Reason reason : {Reason::kNotUpdated, Reason::kBadRequest}) {
+    const int fd = connect_and_send(1, "MULTI\nSETNX k 0\nEXPIRE k 9\nEXEC\n").front();
+    step();
+    refuse_one(Outcome::kRejected, reason);
+    serve();
+    EXPECT_EQ(receive(fd), "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:0\r\n");
+  }
+}
+
+TEST_F(RedisTest, AFollowerIsMasterOnlyRightAfterNamingItself) {
+  config_.limits.request_timeout = seconds(60);
+  start();
+  leads_ = false;
+  EXPECT_EQ(ask("SENTINEL GET-MASTER-ADDR-BY-NAME other"), "*-1\r\n");
+  EXPECT_TRUE(ask("ROLE").starts_with("*5\r\n$5\r\nslave"));
+  EXPECT_EQ(ask("SENTINEL GET-MASTER-ADDR-BY-NAME shop"), "*2\r\n$3\r\n::1\r\n$1\r\n7\r\n");
+  EXPECT_TRUE(ask("ROLE").starts_with("*3\r\n$6\r\nmaster"));
+  clock_offset_ += seconds(10);
+  EXPECT_TRUE(ask("GET a\nROLE").starts_with("$-1\r\n*5\r\n$5\r\nslave"));
+}
+
+TEST_F(RedisTest, OnlyClientsOfSentinelAreDisconnectedWithoutALeader) {
+  for (const bool has_asked : {false, true}) {
+    if (has_asked) ask("SENTINEL MASTERS");
+    const int subscriber = connect_and_send(1, "PSUBSCRIBE [-+]sdown\n").front();
+    step();
+    const int fd = connect_and_send(1, "SENTINEL MASTERS\nGET a\n").front();
+    step();
+    refuse_one(Outcome::kNotApplied, Reason::kNoMajority);
+    EXPECT_EQ(receive(fd), fmt::format("*0\r\n-{}\r\n", kNoLeader));
+    receive(subscriber);
+    EXPECT_EQ(is_closed(fd), has_asked);
+    EXPECT_EQ(is_closed(subscriber), has_asked);
+  }
 }
 
 TEST_F(RedisTest, ATransactionThatOnlyReadsNeedsAReadIndexAndNoLogEntry) {
@@ -360,7 +438,7 @@ TEST_F(RedisTest, ATransactionThatOnlyReadsNeedsAReadIndexAndNoLogEntry) {
 }
 
 TEST_F(RedisTest, ACommandThatCannotBeQueuedAbortsTheTransaction) {
-  for (const char* wrong : {"MSET a 1", "INCR", "WATCH a", "TALLY.OPEN", "AUTH a b", "HELLO 3",
+  for (const char* wrong : {"SCAN 0", "INCR", "WATCH a", "TALLY.OPEN", "AUTH a b", "HELLO 3",
                             "SELECT 0", "CLIENT SETNAME a", "nonsense"}) {
     EXPECT_EQ(ask("MULTI"), "+OK\r\n");
     EXPECT_EQ(ask("INCR a"), "+QUEUED\r\n");
