@@ -114,6 +114,10 @@ class StateMachine {
   // The leader appends an entry at that time, even if no client writes.
   virtual LogTime next_expiry() const { return kEndOfLogTime; }
 
+  // For Records: the group has lost its newest commands, and clients may remember the versions that
+  // these gave out. `wall_time_us` is the time of the recovery, in microseconds since 1970.
+  virtual void skip_versions(uint64_t /*wall_time_us*/) {}
+
   // ---- Snapshots
 
   // Returns an object that reads the state as it is now, even if further commands are applied while

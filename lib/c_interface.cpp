@@ -1,10 +1,11 @@
-// Implements the C interface with the C++ functions serve() and simulate().
+// Implements the C interface with the C++ functions serve() and simulate(), and BlockingClient.
 #include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
 
 #include "core/small_state_machine.h"
+#include "lib/client.h"
 #include "lib/serve.h"
 #include "lib/simulate.h"
 #include "lib/tally.h"
@@ -12,6 +13,20 @@
 
 struct tally_bytes {
   std::string text;
+};
+
+struct tally_client {
+  tally_result keep(tally::ClientResult result) {
+    last = std::move(result);
+    const int outcome = last.outcome == tally::Outcome::kOk         ? TALLY_OK
+                        : last.outcome == tally::Outcome::kUnknown  ? TALLY_UNKNOWN
+                        : last.outcome == tally::Outcome::kRejected ? TALLY_REJECTED
+                                                                    : TALLY_NOT_APPLIED;
+    return {outcome, last.reply.c_str(), last.reply.size(), last.index.value(), last.error.c_str()};
+  }
+
+  tally::BlockingClient client;
+  tally::ClientResult last = {};
 };
 
 namespace tally {
@@ -89,3 +104,24 @@ int tally_simulate(int argc, char** argv, const tally_machine* machine,
 }
 
 void tally_enable_server_level() { tally::sim::enable_server_level(); }
+
+tally_client* tally_client_open(const tally_client_options* options) {
+  tally::ClientOptions own;
+  if (options->peers != nullptr) own.peers = options->peers;
+  if (options->identity != nullptr) own.identity = options->identity;
+  if (options->cluster != nullptr) own.cluster = options->cluster;
+  if (options->group != nullptr) own.group = options->group;
+  if (options->tls != nullptr) own.tls = options->tls;
+  if (options->timeout_ms != 0) own.timeout = std::chrono::milliseconds(options->timeout_ms);
+  return new tally_client{tally::BlockingClient(own)};
+}
+
+tally_result tally_client_execute(tally_client* client, const char* command, size_t size) {
+  return client->keep(client->client.execute({command, size}));
+}
+
+tally_result tally_client_query(tally_client* client, const char* query, size_t size) {
+  return client->keep(client->client.query({query, size}));
+}
+
+void tally_client_close(tally_client* client) { delete client; }

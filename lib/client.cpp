@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <cstdio>
 #include <optional>
 #include <utility>
 
@@ -53,10 +54,15 @@ BlockingClient::BlockingClient(const ClientOptions& options) : state_(std::make_
                    .tls = options.tls,
                    .timeout_ms = static_cast<uint64_t>(options.timeout.count()),
                    .is_impatient = false};
+  if (!options.identity.empty()) state_->flags.identity = options.identity;
   const bool is_in_range = options.timeout.count() > 0 && options.timeout <= std::chrono::hours(1);
   state_->options_error = is_in_range
                               ? parse_cluster(state_->platform, state_->flags, state_->cluster)
                               : "the timeout must be between a millisecond and an hour";
+  state_->cluster.identity_options->warn = [warn = options.warn](const std::string& text) {
+    if (warn) return warn(text);
+    std::fputs(fmt::format("tally: warning: {}\n", text).c_str(), stderr);
+  };
 }
 
 BlockingClient::~BlockingClient() = default;

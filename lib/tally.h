@@ -74,6 +74,35 @@ int tally_simulate(int argc, char** argv, const tally_machine* machine,
 // the option --level then chooses between the two.
 void tally_enable_server_level(void);
 
+// A client that waits for each answer. lib/client.h explains the options and the results. Only the
+// thread that has opened a client may use and close it.
+typedef struct tally_client tally_client;
+// NULL or 0 stands for the default. Only `peers` is required.
+typedef struct tally_client_options {
+  const char* peers;
+  const char* identity;  // the word that `tallyctl identity` prints
+  const char* cluster;
+  const char* group;
+  const char* tls;
+  uint32_t timeout_ms;
+} tally_client_options;
+// The numbers are the exit codes of tallyctl.
+enum { TALLY_OK = 0, TALLY_NOT_APPLIED = 3, TALLY_UNKNOWN = 4, TALLY_REJECTED = 5 };
+// The pointers are valid until the next call with the same client.
+typedef struct tally_result {
+  int outcome;
+  const char* reply;
+  size_t reply_size;
+  uint64_t index;
+  const char* error;
+} tally_result;
+
+// Does not connect yet. If the options are wrong, every request fails with an error that says so.
+tally_client* tally_client_open(const tally_client_options* options);
+tally_result tally_client_execute(tally_client* client, const char* command, size_t size);
+tally_result tally_client_query(tally_client* client, const char* query, size_t size);
+void tally_client_close(tally_client* client);
+
 #ifdef __cplusplus
 }
 #endif

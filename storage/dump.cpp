@@ -50,6 +50,9 @@ std::string commands_text(uint64_t index, std::string_view data) {
         text = fmt::format("session {} request {}: {}", command.session.number, command.sequence,
                            what);
         break;
+      case LogCommand::Kind::kSkipVersions:
+        text = fmt::format("versions continue at {}", command.wall_time_us);
+        break;
       case LogCommand::Kind::kTick:
         text =
             fmt::format("tick at feature level {}", static_cast<uint64_t>(command.feature_level));

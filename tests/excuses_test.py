@@ -34,6 +34,13 @@ class ExcusesTest(unittest.TestCase):
         self.assertIn("ends: fault 1", run(fault, "--trace", "text"))
         self.assertNotIn("ends: fault 1", run(f"{fault} permanent: true", "--trace", "text"))
 
+    def test_damage_to_one_of_two_voters_needs_none(self):
+        for role in ("LEADER", "FOLLOWER"):
+            said = run(f'kind: BIT_ROT target {{ role: {role} }} file: "wal-" place: 1000 '
+                       "restart: true duration_ms: 1000", "--json", "--level", "server",
+                       "--set", "nodes=2", "--set", "faults.damage_majority=1")
+            self.assertEqual(json.loads(said.splitlines()[-1])["excused"], {})
+
     def test_no_drill_is_left_out(self):
         fault = "kind: UNSAFE_RECOVER target { node: 2 } times: 5 every_ms: 300"
         self.assertIn("5 x unsafe_recover", run(fault, "--level", "server"))

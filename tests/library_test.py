@@ -390,6 +390,34 @@ class LibraryTest(unittest.TestCase):
             finally:
                 node.kill()
 
+    def test_a_state_machine_of_a_user_can_be_recovered(self):
+        with self.python_node("lost", "import", "import") as (_, tallyctl):
+            run(*tallyctl, "execute", "take door ann 600000")
+            run(*tallyctl, "snapshot")
+        (self.home / "lost" / "NODE").unlink()
+        run(*tallyctl, "unsafe-recover", self.home / "lost", "--accept-data-loss")
+        with self.python_node("lost", "import", "import") as (_, tallyctl):
+            self.assertEqual(run(*tallyctl, "query", "door"), "ann\n")
+
+    def test_a_client_in_c_keeps_to_the_identity_that_it_is_given(self):
+        source, client, libraries = self.home / "client.c", self.home / "c", self.prefix / "lib"
+        source.write_text("""#include <stdio.h>
+            int main(int argc, char** argv) {
+              tally_client_options options = {.peers = argv[1], .identity = argv[argc - 1]};
+              tally_client* client = tally_client_open(&options);
+              tally_client_execute(client, "take door ann 60000", 19);
+              tally_result result = tally_client_query(client, "door", 4);
+              printf("%s%s", result.reply, result.error);
+              tally_client_close(client);
+              return result.outcome;
+            }""")
+        run("cc", "-include", next(self.prefix.rglob("lib/tally.h")), source, "-o", client,
+            f"-L{libraries}", f"-Wl,-rpath,{libraries}", "-ltally")
+        with self.python_node("told", "import", "import") as (_, tallyctl):
+            word = run(*tallyctl, "identity")
+            self.assertIn("another cluster", run(client, tallyctl[-1], 16 * "a", code=3))
+            self.assertEqual(run(client, tallyctl[-1], word), "ann")
+
     def test_an_exception_in_python_stops_the_node(self):
         with self.python_node("raises", "states[state].save()", "1 / 0") as (node, tallyctl):
             subprocess.run([*tallyctl, "execute", "take door ann 60000"], capture_output=True,

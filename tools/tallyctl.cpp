@@ -35,6 +35,7 @@
 #include "lib/cli/terminal.h"
 #include "net/admin/admin.h"
 #include "net/admin/cluster.h"
+#include "net/admin/health.h"
 #include "net/admin/members.h"
 #include "net/admin/rebalance.h"
 #include "net/admin/unsafe_recover.h"
@@ -43,6 +44,7 @@
 #include "tools/tallyctl/backup.h"
 #include "tools/tallyctl/bench.h"
 #include "tools/tallyctl/counters.h"
+#include "tools/tallyctl/idle_flags.h"
 #include "tools/tallyctl/members_verbs.h"
 #include "tools/tallyctl/numbers.h"
 #include "tools/tallyctl/watch.h"
@@ -138,6 +140,7 @@ std::string outcome_command(const ClusterFlags& flags, const IncFlags& inc) {
   add("--cluster", flags.cluster, defaults.cluster);
   add("--group", flags.group, defaults.group);
   add("--tls", flags.tls, defaults.tls);
+  add("--identity", flags.identity.value_or(""), "");
   // The name of a counter can begin with a dash. After "--", tallyctl does not treat such a name as
   // a flag.
   return fmt::format("{} outcome --once {} {}{}", command, shell_word(inc.key),
@@ -452,14 +455,19 @@ int increment(const ClusterFlags& flags, const Cluster& cluster, const IncFlags&
 std::string restrict_to_node(uint64_t node, Cluster& cluster) {
   cluster = with_current_members(std::move(cluster));
   std::string role;
+  bool has_answer = false;
   for (const NodeAnswer& answer : ask_status(cluster, kMemberLookupTimeout)) {
+    has_answer = has_answer || answer.error.empty();
     if (answer.id == NodeId(node)) role = answer.message.status().role();
   }
   std::erase_if(cluster.nodes, [&](const PeerAddress& each) { return each.id != NodeId(node); });
   const auto error = [&](std::string_view why) {
     return fmt::format("--node {}: {}. 'tallyctl members' shows all nodes of the group", node, why);
   };
-  if (cluster.nodes.empty()) return error("there is no such node");
+  if (cluster.nodes.empty()) {
+    return error(has_answer ? "there is no such node in --peers, or among those that they reach"
+                            : "--peers does not list it, and no node that could know it answers");
+  }
   if (role == "removed") return error("this node was removed from the group");
   if (role == "waiting") return error("this node is still waiting to be added to the group");
   return {};
@@ -530,6 +538,13 @@ void add_cluster_flags(CLI::App& app, ClusterFlags& flags) {
   app.add_option("--group", flags.group, "The name of the group")
       ->type_name("NAME")
       ->capture_default_str();
+  app.add_option_function<std::string>(
+         "--identity", [&flags](const std::string& word) { flags.identity = word; },
+         "Talk only to the cluster for which 'tallyctl identity' prints this word. You can also "
+         "set "
+         "the environment variable TALLY_IDENTITY")
+      ->envname("TALLY_IDENTITY")
+      ->type_name("WORD");
   app.add_option("--tls", flags.tls,
                  "Use TLS, with tls.crt, tls.key and ca.crt from this directory. You can also set "
                  "the environment variable TALLY_TLS")
@@ -554,6 +569,7 @@ void add_key_flags(CLI::App& app, IncFlags& flags, const std::string& what) {
                  "How long the key is valid, such as 90s, 24h or 7d, and at most 30d. After this "
                  "time, a repetition can count again [24h]")
       ->type_name("TIME")
+      ->check([](const std::string& text) { return text.empty() ? "the time is empty" : ""; })
       ->needs("--once");
 }
 
@@ -694,6 +710,8 @@ int run(int argc, char** argv) {
       "  replication                   how the leader sends entries to the node\n"
       "  waiting                       how many requests wait for an answer\n"
       "  version                       the newest message format that the node supports");
+  CLI::App* identity = app.add_subcommand(
+      "identity", "Print the word that tells this cluster from all others, for --identity");
   CLI::App* watch = app.add_subcommand(
       "watch",
       "Show a live, full-screen view of all nodes and recent events. Press Ctrl-C to quit");
@@ -709,6 +727,11 @@ int run(int argc, char** argv) {
   backup->add_option("file", backup_path, "The file. It is replaced when the backup is complete")
       ->required()
       ->type_name("FILE");
+  std::vector<std::string> backup_only;
+  backup->add_option("--only", backup_only, "Save only these groups")
+      ->delimiter(',')
+      ->allow_extra_args(false)
+      ->type_name("GROUP,...");
   uint64_t transfer_to = 0;
   CLI::App* transfer = app.add_subcommand("transfer", "Hand leadership over to another node");
   add_count(*transfer, "node", transfer_to,
@@ -734,6 +757,12 @@ int run(int argc, char** argv) {
   recover->add_flag(
       "--accept-data-loss", recover_flags.accepts_loss,
       "Really form the new group. Without this flag, the command only says what would be lost");
+  recover
+      ->add_option("--assume-lost", recover_flags.assumed_lost,
+                   "Go on although these nodes cannot be asked whether they run")
+      ->delimiter(',')
+      ->allow_extra_args(false)
+      ->type_name("ID,...");
   BenchOptions bench_options;
   CLI::App* bench_verb =
       app.add_subcommand("bench", "Send many operations, and measure throughput and latency");
@@ -746,15 +775,27 @@ int run(int argc, char** argv) {
   PosixPlatform platform;
   flags.console = standard_console();
   recover_flags.written_at = written_at;
+  flags.has_peers = app.count("--peers") > 0;
+  flags.has_cluster = app.count("--cluster") > 0;
+  flags.has_group = app.count("--group") > 0;
+  flags.has_timeout = app.count("--timeout-ms") > 0;
+  warn_of_idle_flags(app, flags.console);
   if (*log) {
     size_t problem_count = 0;
-    for (std::string& path : dumped) path = find_group_directory(platform, path, flags.group);
+    for (std::string& path : dumped) {
+      path = find_group_directory(platform, path, flags.group);
+      NodeFile node;
+      if (flags.has_group && node.load(platform, path).empty() && node.group() != flags.group) {
+        flags.console.print_error("tallyctl: warning: --group has no effect on {}\n",
+                                  printable(path));
+      }
+    }
     const std::string error = dump_paths(dumped, problem_count);
     if (!error.empty()) return usage_error(error);
     return problem_count == 0 ? kExitDone : kExitViolation;
   }
   if (*recover) return unsafe_recover(platform, flags, recover_flags);
-  flags.has_peers = app.get_option("--peers")->count() > 0;
+  if (!backup_only.empty() && !flags.has_group) flags.group = backup_only.front();
   Cluster cluster;
   const std::string error = parse_cluster(platform, flags, cluster);
   if (!error.empty()) return usage_error(error);
@@ -851,11 +892,12 @@ int run(int argc, char** argv) {
   }
   if (!*bench_verb) cluster = with_current_members(std::move(cluster));
   if (*status) return status_command(flags, cluster);
+  if (*identity) return identity_command(flags, cluster);
   if (*watch) return watch_command(flags, std::move(cluster));
   if (*members && change.verb.empty()) return members_command(flags, cluster);
   if (*members) return change_members(flags, cluster, change);
   if (*snapshot) return snapshot_command(flags, cluster);
-  if (*backup) return backup_command(flags, cluster, backup_path);
+  if (*backup) return backup_command(flags, cluster, backup_path, backup_only);
   if (*transfer) return transfer_command(flags, cluster, transfer_to);
   if (*rebalance) return rebalance_command(flags, cluster);
   return bench(flags, cluster, bench_options);

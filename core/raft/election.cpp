@@ -90,7 +90,7 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
         pre_vote ? NoteKind::pre_vote_refused_stale_term : NoteKind::vote_refused_stale_term,
         request.term.value(), term().value());
   }
-  if (is_repairing()) return refuse(NoteKind::vote_refused_damaged, 0, 0);
+  if (is_repairing()) return abstain(from, request);
   if (!request.transfer && has_other_live_leader(from)) {
     return refuse(
         pre_vote ? NoteKind::pre_vote_refused_leader_alive : NoteKind::vote_refused_leader_alive, 0,
@@ -136,6 +136,18 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
   send_when_state_durable(from, VoteReply{.term = term(), .pre_vote = false, .granted = true});
 }
 
+// Answers a candidate while this node's log is damaged.
+void Raft::abstain(NodeId candidate, const VoteRequest& request) {
+  note(NoteKind::vote_refused_damaged, candidate);
+  const bool abstains = !has_other_live_leader(candidate);
+  if (abstains && !request.pre_vote && request.term > term()) {
+    if (!check_term_jump(candidate, request.term)) return;
+    become_follower(request.term, kNoNode);
+  }
+  send_when_state_durable(
+      candidate, VoteReply{.term = term(), .pre_vote = request.pre_vote, .abstains = abstains});
+}
+
 void Raft::on_vote_reply(NodeId from, const VoteReply& reply) {
   if (!reply.granted && reply.term > term()) {
     if (!check_term_jump(from, reply.term)) return;
@@ -143,6 +155,12 @@ void Raft::on_vote_reply(NodeId from, const VoteReply& reply) {
          reply.term.value(), term().value());
     become_follower(reply.term, kNoNode);
     return;
+  }
+  // Deviation: one of two voters needs no vote of the other, if that is damaged. Otherwise nobody
+  // could repair it. It commits nothing until the repair has ended.
+  if (reply.abstains && members().is_one_of_two(config_.id)) {
+    const Term asked = reply.pre_vote ? term() + 1 : reply.term;
+    return on_vote_reply(from, {.term = asked, .pre_vote = reply.pre_vote, .granted = true});
   }
   if (!members().is_voter(from)) return;
   const bool awaited = reply.pre_vote ? role_ == Role::kPreCandidate && reply.term == term() + 1

@@ -487,7 +487,7 @@ void Raft::confirm_repairs() {
     // The follower has lost entries through disk damage, and must fetch all committed ones again. A
     // newer leader that we do not know of may have committed more than we have. So wait until the
     // other nodes confirm that we still lead.
-    if (progress.repair_round > confirmed) continue;
+    if (progress.repair_round > confirmed && !members().is_one_of_two(config_.id)) continue;
     progress.repair_index = progress.unconfirmed_repair_index;
     note(NoteKind::follower_repair_index, progress.id, progress.repair_index.value());
   }
@@ -941,6 +941,13 @@ uint64_t Raft::round_confirmed_by_all_except(const Progress& progress) const {
 
 // Returns when this leader was last in contact with a quorum.
 Time Raft::quorum_contact_at() const {
+  for (const Progress& progress : leadership_->followers) {
+    // Nobody else could repair this follower, so its answers keep the leader in office.
+    if (progress.repair != 0 && members().is_one_of_two(progress.id) &&
+        members().is_voter(config_.id)) {
+      return progress.contact_at;
+    }
+  }
   // A follower's answer proves only that it was alive when we sent the question. It may have died
   // while the answer was delayed. So use our send times, and not the arrival times of the answers.
   return quorum_value(now_, now_ - config_.election_timeout_min,

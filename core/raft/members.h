@@ -115,6 +115,11 @@ class Members {
     const Value value = majority_value<Value>(members_, get);
     return is_changing() ? std::min(value, majority_value<Value>(previous_, get)) : value;
   }
+  // Returns true if `id` is one of two voters. It is then in every quorum: its log has every
+  // committed entry, and nobody is elected without its knowledge.
+  bool is_one_of_two(NodeId id) const {
+    return !is_changing() && voter_count() == 2 && is_voter(id);
+  }
   // Returns true if the nodes in `ids` contain a quorum.
   bool has_quorum(const std::vector<NodeId>& ids) const;
 

@@ -3,14 +3,6 @@
 #include <utility>
 
 namespace tally {
-namespace {
-
-// If most nodes are lost for good, a surviving node can start a new group on its own. It then
-// raises its term by this much, to avoid any term that the lost nodes may have used. Otherwise, two
-// different entries could get the same index and term.
-constexpr uint64_t kSkippedTerms = 1000;
-
-}  // namespace
 
 // Creates the log entries that make `self` the only member of the group.
 NewGroup form_new_group(Term term, const EntryMark& last, const Members& members,

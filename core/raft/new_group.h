@@ -10,6 +10,11 @@
 
 namespace tally {
 
+// A group that is founded from the remains of another raises its term by this much, to avoid any
+// term that the lost nodes may have used. Otherwise, two different entries could get the same index
+// and term.
+inline constexpr uint64_t kSkippedTerms = 1000;
+
 // The term, vote and log entries that a surviving node must save to continue as a group of one.
 struct NewGroup {
   HardState hard_state;

@@ -527,6 +527,7 @@ class Raft {
   void request_votes(bool pre_vote, bool transfer);
   void maybe_become_leader();
   void on_vote_request(NodeId from, const VoteRequest& request);
+  void abstain(NodeId candidate, const VoteRequest& request);
   void on_vote_reply(NodeId from, const VoteReply& reply);
   bool is_up_to_date(const VoteRequest& request) const;
   bool has_other_live_leader(NodeId candidate) const;

@@ -336,6 +336,15 @@ std::optional<std::vector<const Records::Subset*>> Records::find_in_index(
   return best;
 }
 
+// No group makes a million changes per second, so the clock is ahead of all lost versions, even of
+// those that an earlier restore of the same backup gave out. A fixed step would repeat them.
+void Records::skip_versions(uint64_t wall_time_us) {
+  constexpr uint64_t kStepWithWrongClock = uint64_t{1} << 32;
+  constexpr uint64_t kTimeMax = uint64_t{1} << 52;  // every reader of JSON keeps the digits
+  const bool is_plausible = wall_time_us > version_ && wall_time_us <= kTimeMax;
+  version_ = is_plausible ? wall_time_us : version_ + kStepWithWrongClock;
+}
+
 uint64_t Records::hash_of(std::string_view key, const Record& record) {
   return draw(record.version, XXH3_64bits(key.data(), key.size()),
               XXH3_64bits(record.labels.data(), record.labels.size()));

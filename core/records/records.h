@@ -32,6 +32,7 @@ class Records final : public StateMachine {
   bool apply(LogTime time, std::string_view command, std::string& reply) override;
   bool read(std::string_view query, std::string& reply) const override;
   uint64_t hash() const override;
+  void skip_versions(uint64_t wall_time_us) override;
   // Begins a snapshot. Its first item is the version number of the whole state, followed by one
   // item for each record.
   std::unique_ptr<SnapshotSource> begin_snapshot() override;
@@ -75,7 +76,7 @@ class Records final : public StateMachine {
   // An index for finding records by label. For example, the entry "hosts env=prod" holds all
   // records in the table "hosts" that have the label env=prod.
   std::map<std::string, Subset, std::less<>> index_;
-  uint64_t version_ = 0;   // the number of commands that have changed something
+  uint64_t version_ = 0;   // grows with each command that changes something
   uint64_t hash_sum_ = 0;  // the sum (mod 2^64) of the hashes of all records
   // Records can change while a snapshot is being taken, but the snapshot must not see these
   // changes. This object keeps the old values for it. Null if no snapshot is in progress.

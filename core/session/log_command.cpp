@@ -85,6 +85,7 @@ void append_log_command(const LogCommand& command, std::string& data) {
       end = put_number(command.command.size(), end);
       text = command.command;
       break;
+    case LogCommand::Kind::kSkipVersions: end = put_number(command.wall_time_us, end); break;
     case LogCommand::Kind::kTick:
       end = put_number(static_cast<uint64_t>(command.feature_level), end);
       break;
@@ -123,6 +124,7 @@ bool read_log_command(std::string_view& data, LogCommand& command) {
         reader.fail();
       }
       break;
+    case LogCommand::Kind::kSkipVersions: command.wall_time_us = reader.number(); break;
     default: reader.fail();
   }
   data = reader.rest();

@@ -39,6 +39,9 @@ struct LogCommand {
     // Raises the feature level to `feature_level`, and has no answer (core/node/ticks.h). Since
     // feature level 2.
     kTick = 5,
+    // Calls StateMachine::skip_versions(), and has no answer. No leader appends it: it is written
+    // when a group is founded from the remains of another.
+    kSkipVersions = 6,
   };
   Kind kind = Kind::kExecute;
 
@@ -82,6 +85,8 @@ struct LogCommand {
   //   was executed.
   std::string_view command = {};
 
+  // Used only by kSkipVersions: microseconds since 1970.
+  uint64_t wall_time_us = 0;
   // Used only by kTick.
   FeatureLevel feature_level = FeatureLevel::k1;
 };

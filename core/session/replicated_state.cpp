@@ -71,6 +71,10 @@ std::span<const Answer> ReplicatedState::apply(const Entry& entry) {
       feature_level_ = std::max(feature_level_, command.feature_level);
       continue;
     }
+    if (command.kind == LogCommand::Kind::kSkipVersions) {
+      machine_->skip_versions(command.wall_time_us);
+      continue;
+    }
     if (answers_.size() == count) answers_.emplace_back();
     Answer& answer = answers_[count++];
     execute(command, entry.index, answer);

@@ -52,6 +52,7 @@ const wire::VoteReply& fill(const VoteReply& from, wire::VoteReply& to) {
   to.set_term(from.term.value());
   to.set_pre_vote(from.pre_vote);
   to.set_granted(from.granted);
+  to.set_abstains(from.abstains);
   return to;
 }
 
@@ -261,6 +262,7 @@ std::string_view read(const wire::VoteReply& from, VoteReply& to) {
   to.term = Term(from.term());
   to.pre_vote = from.pre_vote();
   to.granted = from.granted();
+  to.abstains = from.abstains();
   return {};
 }
 
@@ -452,8 +454,11 @@ size_t encode_body(const Message& message, std::string& out, uint16_t version) {
   switch (static_cast<WireType>(wire_type(message))) {
     case WireType::kVoteRequest:
       return append_body<wire::VoteRequest>(std::get<VoteRequest>(message), out);
-    case WireType::kVoteReply:
-      return append_body<wire::VoteReply>(std::get<VoteReply>(message), out);
+    case WireType::kVoteReply: {
+      VoteReply reply = std::get<VoteReply>(message);
+      if (version < 14) reply.abstains = false;
+      return append_body<wire::VoteReply>(reply, out);
+    }
     case WireType::kAppendRequest:
       return append_body<wire::AppendRequest>(std::get<AppendRequest>(message), out);
     case WireType::kAppendReply:

@@ -36,6 +36,9 @@ struct VoteReply {
   Term term;
   bool pre_vote = false;
   bool granted = false;
+  // The voter's log is damaged, so it cannot judge the candidate's. Unless this is a pre-vote, it
+  // has stored the term, and so will never be elected in it.
+  bool abstains = false;
 };
 
 // The leader sends new entries to a follower (AppendEntries, thesis §3.5). Without entries, this

@@ -12,6 +12,7 @@
 
 #include "core/limits.h"
 #include "core/text.h"
+#include "net/admin/health.h"
 #include "net/admin/mixed_clusters.h"
 
 namespace tally::tools {
@@ -447,41 +448,30 @@ std::string refused_nodes_text(const std::vector<NodeAnswer>& answers) {
 }
 
 int status_command(const ClusterFlags& flags, const Cluster& cluster) {
-  const auto answers = ask_status(cluster, std::min(timeout_of(flags), kStatusTimeout));
+  const auto answers = ask_status(cluster, status_timeout(flags));
+  const std::vector<GroupHealth> groups = survey_groups(flags, cluster, answers);
+  const std::optional<std::string> word = word_for(groups);
   if (flags.json) {
     std::string nodes;
     for (const NodeAnswer& answer : answers) {
       nodes += (nodes.empty() ? "" : ",") + node_json(answer);
     }
-    flags.console.print("{{\"nodes\":[{}]}}\n", nodes);
+    std::vector<std::string> healths;
+    for (const GroupHealth& group : groups) {
+      healths.push_back(fmt::format("{{\"name\":{},\"problem\":{}}}", json_string(group.name),
+                                    group.problem.empty() ? "null" : json_string(group.problem)));
+    }
+    flags.console.print("{{\"nodes\":[{}],\"identity\":{},\"groups\":[{}]}}\n", nodes,
+                        word ? json_string(*word) : "null", fmt::join(healths, ","));
   } else {
     print_table(flags, answers);
+    if (word) flags.console.print("identity: {}\n", *word);
   }
-  if (is_peers_missing(flags, answers)) {
-    flags.console.print_error("tallyctl: {}\n", kPeersMissing);
-    return kExitUsage;
-  }
-  if (const std::string mixed = mixed_clusters_text(answers); !mixed.empty()) {
-    flags.console.print_error("tallyctl: {}", mixed);
-    return kExitViolation;
-  }
-  if (const net::Status* leader = find_leader(answers)) {
-    if (!leader->lacks_quorum()) return kExitDone;
-    flags.console.print_error("tallyctl: node {} still leads, but too few voters answer it\n",
-                              leader->id());
-    return kExitNotApplied;
-  }
-  const NoLeader why = why_no_leader(flags, answers);
-  // Explain why there is no leader, but only if at least one node has answered. If none has, the
-  // table already shows the error of each node.
-  const bool answered = std::any_of(answers.begin(), answers.end(),
-                                    [](const NodeAnswer& answer) { return answer.error.empty(); });
-  if (answered) flags.console.print_error("tallyctl: {}\n", why.text);
-  return why.exit;
+  return report_problems(flags, groups);
 }
 
 int members_command(const ClusterFlags& flags, const Cluster& cluster) {
-  const auto answers = ask_status(cluster, std::min(timeout_of(flags), kStatusTimeout));
+  const auto answers = ask_status(cluster, status_timeout(flags));
   const net::Status* leader = find_leader(answers);
   const net::Status* status = find_best_informed_node(answers);
   // Returns true if the member seems to be down, because the leader has not heard from it lately.
@@ -513,7 +503,7 @@ int members_command(const ClusterFlags& flags, const Cluster& cluster) {
                           is_running ? "" : ", not responding");
     }
   }
-  if (flags.json && status != nullptr) flags.console.print("{{\"members\":[{}]}}\n", json);
+  if (flags.json) flags.console.print("{{\"members\":[{}]}}\n", json);
   if (leader != nullptr) return kExitDone;
   const NoLeader why = why_no_leader(flags, answers);
   flags.console.print_error("tallyctl: {}\n", why.text);
@@ -536,7 +526,7 @@ int snapshot_command(const ClusterFlags& flags, const Cluster& cluster) {
     const net::CommandReply& reply = answer.message.command_reply();
     SnapshotResult& result = snapshot_result_of(results, answer.id);
     result.text = answer.error.empty() ? reply.error() : answer.error;
-    if (!result.text.empty()) result.outcome = "not_applied";
+    if (!result.text.empty()) result.outcome = answer.timed_out ? "unknown" : "not_applied";
     if (reply.forbidden()) exit = kExitUsage;
   }
   for (rest = pending_nodes(cluster, results);

@@ -1,6 +1,7 @@
 // The subcommands of tallyctl for administrators: status, members, snapshot and transfer.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <set>
 #include <string>
@@ -12,12 +13,16 @@ namespace tally::tools {
 
 // The longest time that a command waits for the status of a node.
 inline constexpr Duration kStatusTimeout = std::chrono::seconds(2);
+// The same for commands that do nothing else. They obey a longer --timeout-ms.
+inline Duration status_timeout(const ClusterFlags& flags) {
+  return flags.has_timeout ? timeout_of(flags) : std::min(timeout_of(flags), kStatusTimeout);
+}
 
 // The four commands below finish within --timeout-ms and return tallyctl's exit code. If the
 // cluster denies this client access, they return kExitUsage (2), because a command-line flag is
 // probably wrong.
 
-// Prints the state of all nodes. Returns 0 if there is a leader.
+// Prints the state of all nodes. Returns 0 if every group has exactly one working leader.
 int status_command(const ClusterFlags& flags, const Cluster& cluster);
 // Prints the members of the group, according to the leader.
 int members_command(const ClusterFlags& flags, const Cluster& cluster);

@@ -1,6 +1,7 @@
 #include "net/admin/backup.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <chrono>
@@ -90,7 +91,7 @@ class BackupRun {
         file_(file),
         progress_(progress) {}
 
-  std::optional<Failure> run();
+  std::optional<Failure> run(const std::vector<std::string>& only);
   void print_result() const;
 
  private:
@@ -114,7 +115,7 @@ class BackupRun {
   Time progress_due_at_ = Time::min();
 };
 
-std::optional<Failure> BackupRun::run() {
+std::optional<Failure> BackupRun::run(const std::vector<std::string>& only) {
   if (!file_.error().empty()) return Failure{file_.error(), kExitUsage};
   const auto answers = ask_status(cluster_, std::min(timeout_of(flags_), kStatusTimeout));
   for (const NodeAnswer& answer : answers) {
@@ -126,6 +127,18 @@ std::optional<Failure> BackupRun::run() {
     const NoLeader why = why_no_leader(flags_, answers);
     return Failure{why.text, why.exit};
   }
+  for (const std::string& name : only) {
+    if (names_.contains(name)) continue;
+    return Failure{fmt::format("--only: the nodes that answer host no group '{}', but only {}",
+                               name, fmt::join(names_, ", ")),
+                   kExitUsage};
+  }
+  if (!only.empty()) {
+    names_ = {only.begin(), only.end()};
+  } else if (flags_.has_group && names_.size() > 1) {
+    flags_.console.print_error(
+        "tallyctl: warning: a backup has all groups, whatever --group says. Choose with --only\n");
+  }
   const auto seconds = platform_.wall_time() / std::chrono::seconds(1);
   file_.append(writer_.start(cluster_.name, static_cast<uint64_t>(seconds)));
   for (const std::string& name : names_) {
@@ -135,6 +148,12 @@ std::optional<Failure> BackupRun::run() {
     show_progress(name);
     if (auto failure = save_group(with_current_members(std::move(group)))) {
       failure->text = fmt::format("group '{}': {}", name, failure->text);
+      if (names_.size() > 1 && failure->exit != kExitUsage && file_.error().empty()) {
+        std::set<std::string> rest = names_;
+        rest.erase(name);
+        failure->text +=
+            fmt::format(". To save the other groups, give --only {}", fmt::join(rest, ","));
+      }
       return failure;
     }
   }
@@ -238,9 +257,9 @@ void BackupRun::print_result() const {
 }  // namespace
 
 int take_backup(const ClusterFlags& flags, const Cluster& cluster, BackupOutput& file,
-                const ShowProgress& progress) {
+                const ShowProgress& progress, const std::vector<std::string>& only) {
   BackupRun run(flags, cluster, file, progress);
-  const std::optional<Failure> failure = run.run();
+  const std::optional<Failure> failure = run.run(only);
   if (progress) progress({});
   if (!failure) {
     run.print_result();

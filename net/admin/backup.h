@@ -5,6 +5,7 @@
 #include <functional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "net/admin/cluster.h"
 
@@ -31,7 +32,8 @@ class BackupOutput {
 using ShowProgress = std::function<void(std::string_view line)>;
 
 // Commits `file` only if the backup is complete. `progress` may be empty. Returns the exit code.
+// `only` names the groups to save; empty: all.
 int take_backup(const ClusterFlags& flags, const Cluster& cluster, BackupOutput& file,
-                const ShowProgress& progress);
+                const ShowProgress& progress, const std::vector<std::string>& only = {});
 
 }  // namespace tally::tools

@@ -13,7 +13,19 @@ namespace tally::tools {
 
 std::string parse_cluster(Platform& platform, const ClusterFlags& flags, Cluster& cluster) {
   cluster.platform = &platform;
-  cluster.are_nodes_guessed = !flags.has_peers && flags.peers == ClusterFlags().peers;
+  IdentityOptions& options = *cluster.identity_options;
+  options.has_guessed_list = !flags.has_peers && flags.peers == ClusterFlags().peers;
+  options.warn = [console = flags.console, has_warned = false](const std::string& text) mutable {
+    if (!std::exchange(has_warned, true)) console.print_error("tallyctl: warning: {}\n", text);
+  };
+  if (flags.identity) options.told = parse_identity_word(*flags.identity);
+  if (flags.identity && !options.told) {
+    return fmt::format(
+        "--identity or TALLY_IDENTITY: '{}' is no identity. Give the word that 'tallyctl identity' "
+        "prints, which has 16 hexadecimal digits for each group",
+        flags.identity->substr(0, 100));
+  }
+  cluster.choice_timeout = timeout_of(flags) / 8;
   cluster.name = flags.cluster;
   cluster.group = flags.group;
   const std::string error = parse_members(flags.peers, cluster.nodes);
@@ -214,12 +226,22 @@ bool CtlClient::has_reached_nobody() const {
                      [](const NodeState& state) { return state.unreached; });
 }
 
+bool CtlClient::has_found_listener() const {
+  return std::ranges::any_of(node_states_, [&](const NodeState& state) {
+    return network_.contact_with(state.node) == Contact::kListener;
+  });
+}
+
 std::string CtlClient::peers_error(bool has_peers) const {
   // If a connection broke after the request was sent, the node may have executed the request. Do
   // not blame the addresses in this case, because the user needs to hear that the outcome is
   // unknown.
   if (!has_reached_nobody() || has_lost_request_) return {};
-  if (!has_peers) return std::string(kPeersMissing);
+  if (!has_peers && !has_found_listener()) return std::string(kPeersMissing);
+  if (!has_peers) {
+    return "--peers is missing, and no node at the default addresses serves this client: " +
+           node_errors();
+  }
   return network_.are_all_hosts_unknown() ? "--peers: " + node_errors() : std::string();
 }
 
@@ -314,9 +336,10 @@ std::string_view explanation(Reason reason) {
 
 std::string describe_failure(const CtlClient& client, Reason reason) {
   const std::string_view why =
-      client.has_reached_nobody()
-          ? "no node can be reached. Check --peers, and whether the nodes are running"
-          : explanation(reason);
+      !client.has_reached_nobody() ? explanation(reason)
+      : client.has_found_listener()
+          ? "no node serves this client"
+          : "no node can be reached. Check --peers, and whether the nodes are running";
   const std::string node_errors = client.node_errors();
   return fmt::format("({}){}{}{}{}", to_string(reason), why.empty() ? "" : ": ", why,
                      node_errors.empty() ? "" : "; ", node_errors);
@@ -374,9 +397,8 @@ bool is_foreign(const NodeAnswer& answer, KeptIdentity& kept) {
   const net::Status& status = answer.message.status();
   // A node that is starting or joining has no identity yet.
   const bool is_new = status.has_identity() && status.identity() == 0 && status.role() != "leader";
-  net::HelloReply reply;
-  reply.set_identity(status.identity());
-  return answer.message.has_status() && !is_new && !kept.admit(reply);
+  return answer.message.has_status() && !is_new &&
+         !kept.admit({status.identity(), !status.has_identity()});
 }
 
 }  // namespace
@@ -398,8 +420,14 @@ std::vector<NodeAnswer> ask_nodes(const Cluster& cluster, const net::NetMessage&
            std::any_of(collector.answers.begin(), collector.answers.end(),
                        [&](const auto& each) { return !is_foreign(each, *kept) && enough(each); });
   };
-  while (!collector.all_done() && !is_enough() && platform.now() < until) {
-    platform.poll(until, Poll::kAll);
+  // A short lookup must not leave the choice of the cluster to the fastest node.
+  const Time latest = std::max(until, platform.now() + cluster.choice_timeout);
+  const auto deadline = [&] {
+    const bool is_choosing = enough && kept->must_choose() && network.patient_until() != kNever;
+    return is_choosing ? std::clamp(network.patient_until(), until, latest) : until;
+  };
+  while (!collector.all_done() && !is_enough() && platform.now() < deadline()) {
+    platform.poll(deadline(), Poll::kAll);
     network.flush();
   }
   network.choose_identity(/*is_patient=*/false);
@@ -410,6 +438,7 @@ std::vector<NodeAnswer> ask_nodes(const Cluster& cluster, const net::NetMessage&
       answer.message.Clear();
     }
     answer.refused = network.is_refused_by(answer.id);
+    answer.contact = network.contact_with(answer.id);
     const bool silent = answer.message.message_case() == net::NetMessage::MESSAGE_NOT_SET;
     if (!silent || !answer.error.empty()) continue;
     answer.timed_out = true;
@@ -422,7 +451,7 @@ std::vector<NodeAnswer> ask_nodes(const Cluster& cluster, const net::NetMessage&
 bool is_peers_missing(const ClusterFlags& flags, const std::vector<NodeAnswer>& answers) {
   return !flags.has_peers &&
          std::all_of(answers.begin(), answers.end(), [](const NodeAnswer& answer) {
-           return !answer.error.empty() && !answer.foreign;
+           return !answer.error.empty() && answer.contact != Contact::kListener;
          });
 }
 
@@ -515,18 +544,28 @@ std::string explain_missing_leader(const std::vector<NodeAnswer>& answers) {
         follower->id(), follower->leader(), answer.address);
   }
   const net::Status* status = find_best_informed_node(answers);
-  if (status == nullptr) return std::string(kElecting);
+  if (status == nullptr) {
+    return "the nodes that answer are still starting, or are no members of the group. Check "
+           "--peers, and whether the members are running";
+  }
+  if (follower != nullptr &&
+      std::ranges::count(answers, NodeId(follower->leader()), &NodeAnswer::id) == 0) {
+    return fmt::format("node {} follows node {}, which --peers does not list", follower->id(),
+                       follower->leader());
+  }
   size_t voters = 0;
   size_t unfit_count = 0;
+  size_t linked_count = 0;
   std::vector<uint64_t> silent;
   for (const net::Member& member : status->members()) {
     if (!member.votes()) continue;
     ++voters;
-    const bool is_silent =
-        std::any_of(answers.begin(), answers.end(), [&](const NodeAnswer& answer) {
-          return answer.id.value() == member.id() &&
-                 (!answer.error.empty() || answer.message.status().role() == "waiting");
-        });
+    const auto asked = std::ranges::find(answers, NodeId(member.id()), &NodeAnswer::id);
+    const bool is_linked = member.id() == status->id() || is_connected(*status, member.id());
+    const bool is_silent = asked == answers.end() || !asked->error.empty()
+                               ? !is_linked
+                               : asked->message.status().role() == "waiting";
+    if (is_linked) ++linked_count;
     if (is_silent) silent.push_back(member.id());
     for (const NodeAnswer& answer : answers) {
       const net::Status& own = answer.message.status();
@@ -536,6 +575,14 @@ std::string explain_missing_leader(const std::vector<NodeAnswer>& answers) {
   }
   const size_t majority = majority_of(voters);
   const size_t running = voters - silent.size();
+  if (running >= majority + unfit_count && linked_count < majority) {
+    std::vector<NodeError> errors;
+    for (const net::Status::Peer& peer : status->peers()) {
+      if (!peer.connected()) errors.push_back({nodes_text({peer.id()}), printable(peer.error())});
+    }
+    return fmt::format("there is no leader. Enough voters run, but node {} has no connection to {}",
+                       status->id(), join_errors(std::move(errors)));
+  }
   if (running >= majority + unfit_count) return std::string(kElecting);
   if (running >= majority) {
     return fmt::format(
@@ -561,7 +608,15 @@ NoLeader why_no_leader(const ClusterFlags& flags, const std::vector<NodeAnswer>&
   const bool answered = std::any_of(answers.begin(), answers.end(),
                                     [](const NodeAnswer& answer) { return answer.error.empty(); });
   if (!answered) {
-    return {"no node answers. 'tallyctl status' shows why", kExitNotApplied};
+    std::vector<NodeError> errors;
+    bool has_listener = false;
+    for (const NodeAnswer& answer : answers) {
+      errors.push_back({name_of(answer.id, answer.address), answer.error});
+      has_listener = has_listener || answer.contact == Contact::kListener;
+    }
+    return {(has_listener ? "no node serves this client: " : "no node answers: ") +
+                join_errors(std::move(errors)),
+            flags.has_peers ? kExitNotApplied : kExitUsage};
   }
   return {explain_missing_leader(answers), kExitNotApplied};
 }

@@ -40,17 +40,22 @@ struct ClusterFlags {
   // If true, a read gives up after a second when most nodes are down, and ignores the timeout.
   bool is_impatient = true;
   Console console = {};
+  std::optional<std::string> identity = {};  // the word of `tallyctl identity`
+  // The user has specified these flags.
+  bool has_cluster = false;
+  bool has_group = false;
+  bool has_timeout = false;
 };
 
 struct Cluster {
-  Platform* platform = nullptr;    // through which the nodes are reached
-  bool are_nodes_guessed = false;  // `nodes` has the default addresses
+  Platform* platform = nullptr;  // through which the nodes are reached
+  std::shared_ptr<IdentityOptions> identity_options = std::make_shared<IdentityOptions>();
   // The identity of each group that this client keeps to. All copies of this object share them.
   using Identities = std::map<std::string, std::shared_ptr<KeptIdentity>>;
   std::shared_ptr<Identities> identities = std::make_shared<Identities>();
 
   std::shared_ptr<KeptIdentity> identity() const {
-    return identities->try_emplace(group, std::make_shared<KeptIdentity>(are_nodes_guessed))
+    return identities->try_emplace(group, std::make_shared<KeptIdentity>(identity_options))
         .first->second;
   }
   std::string name;
@@ -59,6 +64,8 @@ struct Cluster {
   std::shared_ptr<const TlsCredentials> credentials;  // null: no TLS
   // The name of the state machine that the requests are meant for. Empty if any will do.
   std::string kind = {};
+  // How long a lookup of the members may take if slow nodes could change the choice of a cluster.
+  Duration choice_timeout = {};
 };
 
 // Converts the flags into a description of the cluster. Returns an empty string on success, and
@@ -135,6 +142,8 @@ class CtlClient final : private ClientNetworkOwner {
   bool is_refused_by_all() const { return network_.refusal_count() == node_states_.size(); }
   // Returns true if this client has tried to connect to every node, and all attempts have failed.
   bool has_reached_nobody() const;
+  // Returns true if some program listens at one of the addresses.
+  bool has_found_listener() const;
   // Returns an error message if no node can be reached because --peers is missing or none of its
   // host names can be resolved. Retrying does not help then. Otherwise, returns an empty string.
   std::string peers_error(bool has_peers) const;
@@ -220,6 +229,10 @@ struct NodeAnswer {
   // The status of a node that belongs to another cluster, or may do so. It has an `error` and no
   // `message`, so that nothing relies on it by accident.
   std::optional<net::Status> foreign = {};
+  Contact contact = Contact::kNobodyListens;
+
+  // What the node has said, whatever its cluster.
+  const net::Status& said() const { return foreign ? *foreign : message.status(); }
 };
 // Sends `question` to all nodes, and returns one NodeAnswer for each. Waits at most `timeout` for
 // the answers. The optional callback `enough` sees each answer, and can end the wait early by

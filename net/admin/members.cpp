@@ -617,7 +617,7 @@ std::string MembersChanger::change_members_to(const MemberMap& target) {
   while (cluster_.platform->now() < until) {
     bool waits = false;  // a node must catch up before the next step
     if (!refresh_leader_status()) {
-      why = "there is no leader at the moment";
+      why = why_no_leader(flags_, answers_).text;
       sleep_for(*cluster_.platform, kPollInterval);
       continue;
     }

@@ -9,10 +9,6 @@
 namespace tally::tools {
 namespace {
 
-const net::Status& said_by(const NodeAnswer& answer) {
-  return answer.foreign ? *answer.foreign : answer.message.status();
-}
-
 const net::Status::Peer& peer_of(const net::Status& status, uint64_t id) {
   const auto found = std::find_if(status.peers().begin(), status.peers().end(),
                                   [&](const auto& peer) { return peer.id() == id; });
@@ -20,12 +16,11 @@ const net::Status::Peer& peer_of(const net::Status& status, uint64_t id) {
 }
 
 // Returns true if `node` has data, and knew `other` with another data directory, although nothing
-// shows that they are of one cluster. Release 1d7198a1 says this only in words.
+// shows that they are of one cluster.
 bool disowns(const net::Status& node, const net::Status& other) {
   const bool are_related = node.identity() != 0 && node.identity() == other.identity();
-  const std::string& why = peer_of(node, other.id()).refused_because();
   return !are_related && node.last_index() > 0 && other.last_index() > 0 &&
-         why.find("different data directory") != std::string::npos;
+         peer_of(node, other.id()).has_other_directory();
 }
 
 // Describes the case that wiped nodes have founded a cluster while a node with the data was down:
@@ -33,8 +28,8 @@ bool disowns(const net::Status& node, const net::Status& other) {
 std::string survivor_text(const net::Status& survivor, const std::vector<NodeAnswer>& answers) {
   std::vector<uint64_t> wiped;
   for (const NodeAnswer& answer : answers) {
-    if (!disowns(survivor, said_by(answer))) continue;
-    if (disowns(said_by(answer), survivor)) return {};
+    if (!disowns(survivor, answer.said())) continue;
+    if (disowns(answer.said(), survivor)) return {};
     wiped.push_back(answer.id.value());
   }
   if (wiped.empty()) return {};
@@ -57,7 +52,7 @@ std::string mixed_clusters_text(const std::vector<NodeAnswer>& answers) {
   };
   std::map<uint64_t, Part> parts;
   for (const NodeAnswer& answer : answers) {
-    const net::Status& status = said_by(answer);
+    const net::Status& status = answer.said();
     advice += survivor_text(status, answers);
     is_mixed = is_mixed || answer.foreign.has_value();
     if (status.identity() == 0 && status.last_index() == 0) continue;
@@ -66,17 +61,24 @@ std::string mixed_clusters_text(const std::vector<NodeAnswer>& answers) {
     part.last_index = std::max(part.last_index, status.last_index());
   }
   if (!is_mixed && advice.empty()) return {};
-  std::string text = parts.size() > 1 || !advice.empty()
+  const bool are_several = parts.size() > 1 || !advice.empty();
+  std::string text = are_several
                          ? "these nodes belong to different clusters with the same name\n"
-                         : "the nodes that answer may belong to another cluster\n";
+                         : "the nodes that answer have another identity than this client expects\n";
   for (const auto& [identity, part] : parts) {
     text += fmt::format("{}: {}, log up to entry {}\n", nodes_text(part.nodes),
                         identity == 0 ? "no identity" : "identity " + identity_text(identity),
                         part.last_index);
   }
   if (!advice.empty()) return text + advice;
+  if (!are_several) {
+    return text +
+           "Check --peers. If the group was added, restored or recovered, get the new word "
+           "from 'tallyctl identity', without --identity and TALLY_IDENTITY\n";
+  }
   return text +
-         "Check --peers, and whether an address has gone to another cluster, a node has a wrong "
+         "Check --peers, and whether an address has gone to another cluster, a node "
+         "has a wrong "
          "--data, or --bootstrap was used where --join was meant\n";
 }
 

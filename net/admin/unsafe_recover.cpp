@@ -10,12 +10,14 @@
 #include <utility>
 #include <vector>
 
-#include "core/counter/counters.h"
+#include "core/packed.h"
 #include "core/raft/new_group.h"
 #include "core/raft/raft.h"
 #include "core/records/records.h"
 #include "core/session/snapshot.h"
 #include "core/text.h"
+#include "net/admin/recovery_guard.h"
+#include "net/backup/restore.h"
 #include "net/tcp/node_file.h"
 #include "storage/recovery.h"
 #include "storage/wal.h"
@@ -27,7 +29,7 @@ namespace {
 // the directory so that this node is the only member of its group.
 class Survivor final : private StorageClient {
  public:
-  explicit Survivor(Platform& platform) : platform_(platform) {}
+  Survivor(Platform& platform, const ClusterFlags& flags) : platform_(platform), flags_(flags) {}
   // Stops the disk's worker threads before the log is destroyed, because they access the log's
   // memory.
   ~Survivor() override {
@@ -43,6 +45,12 @@ class Survivor final : private StorageClient {
   std::string remove_others();
 
   const NodeFile& node_file() const { return node_file_; }
+  // Returns an error message if the group may still work.
+  std::string check_others(const std::vector<uint64_t>& assumed_lost) const;
+
+  // Returns true if open() has failed because of the command line.
+  bool has_usage_error() const { return has_usage_error_; }
+  const std::string& group() const { return flags_.group; }
   const Identity& identity() const { return identity_; }
   const Members& members() const { return members_; }
   // What is wrong with the log, or "" if it is undamaged.
@@ -60,11 +68,16 @@ class Survivor final : private StorageClient {
   void on_snapshot_written(bool /*ok*/, const std::string& /*error*/) override {}
   void on_snapshot_read(const SnapshotId& /*id*/, uint64_t /*piece*/,
                         std::string /*data*/) override {}
+  std::string read_owner();
+  std::string check_flags();
   bool keep_undamaged_beginning(Recovered& recovered);
   std::string read_members(const Recovered& recovered);
   std::string write_and_wait(const StorageWrite& write);
 
   Platform& platform_;
+  ClusterFlags flags_;
+  Cluster cluster_;
+  bool has_usage_error_ = true;
   std::string directory_;
   NodeFile node_file_;
   Identity identity_;
@@ -73,6 +86,7 @@ class Survivor final : private StorageClient {
   HardState hard_state_;
   EntryMark last_;
   Members members_;
+  bool has_first_members_ = false;  // neither the snapshot nor the log names any
   std::string damage_;
   // The write that forms the new group. It may begin by copying the entries of a damaged log.
   StorageWrite write_;
@@ -82,21 +96,75 @@ class Survivor final : private StorageClient {
   std::string error_;
 };
 
-std::string Survivor::open(const std::string& directory, uint64_t segment_bytes) {
-  directory_ = directory;
-  std::string error = node_file_.load(platform_, directory);
-  if (!error.empty()) return error;
-  if (!node_file_.exists()) {
-    return fmt::format(
-        "{} has no file named NODE, so it is not the data directory of a node. If the node hosts "
-        "several groups, name one of them with --group",
-        directory);
+// Finds out whose directory this is. If NODE is lost, each file of the log says it, too.
+std::string Survivor::read_owner() {
+  std::string error = node_file_.load(platform_, directory_);
+  if (!error.empty() && !node_file_.is_damaged()) return error;
+  const std::string no_directory = fmt::format(
+      "{} has no {}, so it is not the data directory of a node. If the node hosts "
+      "several groups, name one of them with --group",
+      directory_, node_file_.is_damaged() ? "readable NODE or log" : "file named NODE");
+  // Opening a directory would create it.
+  if (!has_node_file(platform_, directory_) &&
+      platform_.read_file(directory_).status == FileContent::Status::kNotFound) {
+    return no_directory;
   }
-  identity_ = node_file_.identity();
-  OpenedDirectory opened = platform_.open_directory(directory);
+  OpenedDirectory opened = platform_.open_directory(directory_);
   if (opened.directory == nullptr) return opened.error;
   disk_ = std::move(opened.directory);
   node_file_.store_in(*disk_);
+  if (node_file_.exists()) {
+    identity_ = node_file_.identity();
+    return {};
+  }
+  for (const std::string& file : disk_->list()) {
+    std::string bytes;
+    if (segment_number(file)) disk_->read(file, 0, kSegmentRecordBytes, bytes);
+    for_each_record(bytes, [&](size_t /*offset*/, const RecordView& record) {
+      if (SegmentHeader header; to_segment_header(record, header)) identity_ = header.identity;
+      return false;
+    });
+  }
+  return identity_.node_id == kNoNode ? no_directory : "";
+}
+
+// A flag that contradicts the directory means that the operator has another one in mind.
+std::string Survivor::check_flags() {
+  if (node_file_.exists()) {
+    if (!flags_.has_cluster) flags_.cluster = node_file_.cluster();
+    if (!flags_.has_group) flags_.group = node_file_.group();
+  }
+  if (name_id(flags_.cluster) != identity_.cluster_id ||
+      name_id(flags_.group) != identity_.group_id) {
+    return fmt::format(
+        "{} does not belong to the cluster '{}' and the group '{}'. Check --cluster and --group",
+        directory_, flags_.cluster, flags_.group);
+  }
+  std::string error = parse_cluster(platform_, flags_, cluster_);
+  if (!error.empty()) return error;
+  if (!flags_.has_peers) cluster_.nodes.clear();
+  const auto& told = cluster_.identity_options->told;
+  const uint64_t own = node_file_.group_identity();
+  if (told && own != 0 && !told->contains(own)) {
+    return fmt::format("{} has the identity {}, which --identity or TALLY_IDENTITY does not name",
+                       directory_, identity_text(own));
+  }
+  if (node_file_.exists() ||
+      std::ranges::count(cluster_.nodes, identity_.node_id, &PeerAddress::id) > 0) {
+    return {};
+  }
+  return fmt::format(
+      "{}/NODE is damaged or missing. To write it again, give the --peers with which node {} is "
+      "started",
+      directory_, identity_.node_id.value());
+}
+
+std::string Survivor::open(const std::string& directory, uint64_t segment_bytes) {
+  directory_ = directory;
+  std::string error = read_owner();
+  if (error.empty()) error = check_flags();
+  if (!error.empty()) return error;
+  has_usage_error_ = false;
   if (!disk_->lock()) {
     const DataDirectory::LockFailure why = disk_->lock_failure();
     if (!why.is_locked_elsewhere) return fmt::format("{}: {}", directory, why.error);
@@ -147,30 +215,25 @@ bool Survivor::keep_undamaged_beginning(Recovered& recovered) {
 
 // Copies the list of members from the snapshot in `pieces` into `members`, if the snapshot has such
 // a list. Returns an empty string on success, and otherwise an error message.
-std::string load_members(const std::vector<std::string>& pieces, const StateMachine& machine,
-                         Members& members) {
-  // The loader reads the snapshot into a new state machine of the same kind as `machine`. `machine`
-  // itself is not changed.
-  SnapshotLoader loader(machine);
-  for (const std::string& piece : pieces) {
-    std::string error = loader.add(piece);
-    if (!error.empty()) return error;
-  }
+// The list is in the first item. The others are left alone, because only the node's own program may
+// know its state machine.
+std::string load_members(const std::vector<std::string>& pieces, Members& members) {
+  PackedReader reader(pieces.front());
+  reader.text();
+  if (!reader.ok()) return "its first item is not valid";
+  SnapshotLoader loader{Records()};
+  std::string error =
+      loader.add(pieces.front().substr(0, pieces.front().size() - reader.rest().size()));
+  if (!error.empty()) return error;
   if (!loader.members().list().empty()) members = loader.members();
   return {};
 }
 
 // Finds out which members the group has according to this node's snapshot and log.
 std::string Survivor::read_members(const Recovered& recovered) {
-  RaftConfig first;
-  first.voters = node_file_.voters();
-  members_ = initial_members(first);
   if (recovered.snapshot) {
-    // The snapshot does not say which state machine has written it, so try both built-in ones.
-    const std::string error = load_members(recovered.pieces, Counters(), members_);
-    if (!error.empty() && !load_members(recovered.pieces, Records(), members_).empty()) {
-      return fmt::format("the snapshot cannot be loaded: {}", error);
-    }
+    const std::string error = load_members(recovered.pieces, members_);
+    if (!error.empty()) return fmt::format("the snapshot cannot be loaded: {}", error);
   }
   for (const Entry& entry : recovered.entries) {
     if (entry.type != EntryType::kMembers) continue;
@@ -180,11 +243,24 @@ std::string Survivor::read_members(const Recovered& recovered) {
     }
     members_ = *std::move(members);
   }
+  has_first_members_ = members_.list().empty();
+  RaftConfig first;
+  first.voters = node_file_.voters();
+  if (!node_file_.exists()) {
+    for (const PeerAddress& node : cluster_.nodes) first.voters.push_back(node.id);
+  }
+  if (has_first_members_) members_ = initial_members(first);
   if (members_.find(identity_.node_id) == nullptr) {
+    if (!damage_.empty()) {
+      return fmt::format(
+          "the undamaged part of the log does not name node {} as a member. Use another node. "
+          "Details: {}",
+          identity_.node_id.value(), damage_);
+    }
     return fmt::format("node {} does not belong to its group any more, so its data is outdated",
                        identity_.node_id.value());
   }
-  if (members_.all().size() == 1 && damage_.empty()) {
+  if (members_.all().size() == 1 && damage_.empty() && node_file_.exists()) {
     return fmt::format("node {} is the only member of its group, so there is nothing to recover",
                        identity_.node_id.value());
   }
@@ -195,6 +271,15 @@ std::string Survivor::remove_others() {
   const Member self{.id = identity_.node_id,
                     .directory_id = identity_.directory_id,
                     .address = members_.find(identity_.node_id)->address};
+  if (!node_file_.exists()) {
+    std::vector<uint64_t> voters;
+    for (const PeerAddress& node : cluster_.nodes) voters.push_back(node.id.value());
+    std::ranges::sort(voters);
+    // After a change, --peers need not list the founders. A node that has joined knows none either.
+    if (!has_first_members_) voters.clear();
+    node_file_.create(identity_, flags_.cluster, flags_.group, voters);
+    node_file_.record_batch_count(wal_->durable_batch());
+  }
   // Remove the other members from the file NODE first, and from the log last. The order matters,
   // because this command refuses to run once the log lists only one member. If the command is
   // interrupted between the two steps, the log is unchanged, so the operator can simply repeat it.
@@ -207,6 +292,11 @@ std::string Survivor::remove_others() {
   NewGroup group = form_new_group(std::max(hard_state_.term, last_.term), last_, members_, self);
   write_.hard_state = group.hard_state;
   for (Entry& entry : group.entries) write_.entries.push_back(std::move(entry));
+  if (node_file_.kind().empty() || node_file_.kind() == Records().name()) {
+    const Entry last = write_.entries.back();
+    write_.entries.push_back(skip_versions_entry({last.index, last.term, last.log_time}, last.term,
+                                                 platform_.wall_time()));
+  }
   error = write_and_wait(write_);
   if (!error.empty() || damage_.empty()) return error;
   // The damaged files stay until this write, so an interrupted command finds them again.
@@ -223,47 +313,26 @@ std::string Survivor::write_and_wait(const StorageWrite& write) {
   return error_;
 }
 
-// A forced recovery can lose data, so it is only for groups that have lost their majority. Returns
-// an error message if a majority of the voters, counting `survivor`, is still available. Otherwise,
-// returns an empty string.
-std::string check_majority_lost(Platform& platform, const Survivor& survivor, ClusterFlags flags) {
-  flags.cluster = survivor.node_file().cluster();
-  flags.group = survivor.node_file().group();
-  // Collect the addresses of the other voters, from the command line and from this node's log.
-  Cluster nodes;
-  // An invalid flag, such as a mistyped --peers, must not prevent the recovery. In that case,
-  // ignore the addresses from the flags, and use only those in the log.
-  if (!parse_cluster(platform, flags, nodes).empty()) nodes.nodes.clear();
-  const NodeId self = survivor.identity().node_id;
-  const Members& members = survivor.members();
-  for (const Member& member : members.all()) {
-    if (member.address.empty()) continue;
-    std::erase_if(nodes.nodes, [&](const PeerAddress& node) { return node.id == member.id; });
-    nodes.nodes.push_back({member.id, member.address});
+std::string Survivor::check_others(const std::vector<uint64_t>& assumed_lost) const {
+  StoppedNode self{.id = identity_.node_id,
+                   .is_damaged = !damage_.empty(),
+                   .can_start = node_file_.exists(),
+                   .identity = node_file_.group_identity(),
+                   .members = members_,
+                   .addresses = node_file_.addresses()};
+  for (const Member& member : members_.all()) self.addresses.push_back(member);
+  for (const PeerAddress& node : cluster_.nodes) {
+    self.addresses.push_back({.id = node.id, .address = node.address});
   }
-  std::erase_if(nodes.nodes, [&](const PeerAddress& node) {
-    return node.id == self || !members.is_voter(node.id);
-  });
-  if (nodes.nodes.empty()) return {};
-  std::vector<uint64_t> running;
-  std::vector<NodeId> with_self;
-  if (survivor.damage().empty()) with_self.push_back(self);
-  for (const NodeAnswer& answer : ask_status(nodes, std::chrono::milliseconds(1000))) {
-    const std::string& role = answer.message.status().role();
-    // Only nodes that can still vote help to form a majority. A "waiting" node has lost its data,
-    // a "removed" node has left the group, and a damaged node waits for a leader.
-    const bool is_damaged = answer.message.status().repairing();
-    if (answer.error.empty() && role != "waiting" && role != "removed" && !is_damaged) {
-      running.push_back(answer.id.value());
-      with_self.push_back(answer.id);
-    }
+  // A damaged log may have lost a change of the members.
+  const MemberList stored = node_file_.members();
+  self.addresses.insert(self.addresses.end(), stored.members.begin(), stored.members.end());
+  if (stored.index > last_.index && !stored.members.empty()) self.members = Members(stored.members);
+  for (const uint64_t id : assumed_lost) {
+    if (NodeId(id) != self.id && self.members.find(NodeId(id)) != nullptr) continue;
+    return fmt::format("--assume-lost: node {} is none of the other members", id);
   }
-  if (!members.has_quorum(with_self)) return {};
-  return fmt::format(
-      "the group has not lost its majority, because these nodes are running: {}. Start node {} as "
-      "usual, without this command. A new group would lose acknowledged increments, and the other "
-      "nodes would stop. If you still want a new group, stop the other nodes first",
-      fmt::join(running, ", "), self.value());
+  return check_majority_lost(flags_, cluster_, self, assumed_lost);
 }
 
 std::vector<uint64_t> others(const Survivor& survivor) {
@@ -278,7 +347,16 @@ void print_plan(const Console& console, const Survivor& survivor, const UnsafeRe
   const uint64_t self = survivor.identity().node_id.value();
   const std::string left = others(survivor).empty() ? "" : nodes_text(others(survivor));
   const uint64_t last = survivor.last().index.value();
-  console.print("This command affects only the group '{}'.\n", survivor.node_file().group());
+  console.print("This command affects only the group '{}'.\n", survivor.group());
+  if (!survivor.node_file().exists()) {
+    console.print("The file NODE is damaged or missing, and will be written again.\n");
+    if (left.empty() && survivor.damage().empty()) {
+      return console.print(
+          "The log is intact up to its last entry, {}, and will be kept.\nNothing was changed. To "
+          "continue, repeat the command with --accept-data-loss.\n",
+          last);
+    }
+  }
   if (survivor.damage().empty()) {
     console.print(
         "The log of node {} ends at entry {} (term {}). The node last wrote to it at {}.\n", self,
@@ -319,6 +397,9 @@ void print_done(const Console& console, const std::string& group, uint64_t self,
       "Node {} is now the only member of a new group. Start it as usual. Then start new nodes with "
       "empty data directories and --join, and add them with '{} add ID=HOST:PORT'.\n",
       self, members_command_text(group));
+  console.print(
+      "The group has a new identity. Restart its clients with the word that 'tallyctl identity' "
+      "prints.\n");
   if (left.empty()) return;
   console.print(
       "Delete the data {} of {} {}. If a former member starts with its old data and reaches node "
@@ -332,13 +413,14 @@ void print_done(const Console& console, const std::string& group, uint64_t self,
 int unsafe_recover(Platform& platform, const ClusterFlags& cluster,
                    const UnsafeRecoverFlags& flags) {
   const Console& console = cluster.console;
-  Survivor survivor(platform);
-  std::string error = survivor.open(find_group_directory(platform, flags.directory, cluster.group),
-                                    flags.segment_bytes);
-  // Choose the exit code for errors. Every data directory contains a file named NODE. If it is
-  // missing, the user has given the wrong directory, which is a usage error.
-  const int exit = survivor.node_file().exists() ? kExitNotApplied : kExitUsage;
-  if (error.empty()) error = check_majority_lost(platform, survivor, cluster);
+  Survivor survivor(platform, cluster);
+  const bool is_parent =
+      !has_node_file(platform, flags.directory) &&
+      std::ranges::count(platform.list_directories(flags.directory), cluster.group) > 0;
+  std::string error =
+      survivor.open(flags.directory + (is_parent ? "/" + cluster.group : ""), flags.segment_bytes);
+  const int exit = survivor.has_usage_error() ? kExitUsage : kExitNotApplied;
+  if (error.empty()) error = survivor.check_others(flags.assumed_lost);
   const EntryMark last = survivor.last();
   const std::vector<uint64_t> left = others(survivor);
   if (error.empty() && flags.accepts_loss) error = survivor.remove_others();

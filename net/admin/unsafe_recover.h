@@ -21,6 +21,8 @@ struct UnsafeRecoverFlags {
   uint64_t segment_bytes = WalConfig().segment_bytes;
   // Says for people when a file was last written. May be empty.
   std::function<std::string(const std::string& path)> written_at = {};
+  // Nodes that count as lost even if they cannot be asked.
+  std::vector<uint64_t> assumed_lost = {};
 };
 
 // Returns the exit code of tallyctl.

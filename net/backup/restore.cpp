@@ -5,6 +5,9 @@
 #include <utility>
 
 #include "core/node/config.h"
+#include "core/raft/new_group.h"
+#include "core/records/records.h"
+#include "core/session/log_command.h"
 #include "core/session/snapshot.h"
 #include "core/text.h"
 #include "net/backup/backup_file.h"
@@ -38,6 +41,7 @@ std::string convert(const Backup::Group& group, const StateMachine& machine,
   summary = fmt::format("{}={} keys={} index={}", machine.name(), state.machine().record_count(),
                         state.key_count(), group.last.index.value());
   restored.last = group.last;
+  restored.has_versions = group.kind == Records().name();
   SnapshotEncoder encoder(state, NodeConfig().snapshot_piece_bytes);
   while (!encoder.take_piece(restored.pieces.emplace_back())) {
   }
@@ -85,6 +89,24 @@ LoadedBackup load_backup(Platform& platform, const std::string& path,
                        backup.groups.size(), summary));
   }
   return loaded;
+}
+
+Entry skip_versions_entry(const EntryMark& last, Term term, Duration wall_time) {
+  const auto time_us = static_cast<uint64_t>(wall_time / std::chrono::microseconds(1));
+  std::string data;
+  append_log_command({.kind = LogCommand::Kind::kSkipVersions, .wall_time_us = time_us}, data);
+  return {.index = last.index + 1,
+          .term = term,
+          .log_time = last.log_time,
+          .type = EntryType::kCommand,
+          .data = Bytes(data)};
+}
+
+void begin_log(RestoredState& state, size_t rank, Duration wall_time) {
+  CHECK(rank < kSkippedTerms);
+  if (!state.has_versions) return;
+  const Term term = state.last.term + (kSkippedTerms - rank);
+  state.entries = {skip_versions_entry(state.last, term, wall_time)};
 }
 
 bool is_restored_file(const std::string& name) {
@@ -186,8 +208,9 @@ void Restorer::on_snapshot_written(bool ok, const std::string& error) {
   } else if (written_count_ == state_.pieces.size()) {
     wal_->finish_snapshot();
   } else {
-    wal_->write(
-        {.hard_state = HardState{state_.last.term, kNoNode}, .entries = {}, .reset = state_.last});
+    wal_->write({.hard_state = HardState{state_.last.term + kSkippedTerms, kNoNode},
+                 .entries = state_.entries,
+                 .reset = state_.last});
   }
 }
 

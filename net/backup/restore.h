@@ -23,7 +23,16 @@ namespace tally {
 struct RestoredState {
   EntryMark last;
   std::vector<std::string> pieces;  // a snapshot that names no members
+  bool has_versions = false;
+  std::vector<Entry> entries = {};  // the beginning of this founder's log
 };
+
+// Returns the entry after `last` that keeps records from getting a lost version again.
+Entry skip_versions_entry(const EntryMark& last, Term term, Duration wall_time);
+// Gives `state` this entry if it needs one. The clocks of the founders differ, so each writes its
+// entry in a term of its own, as if it had led briefly. Raft then keeps that of the first leader.
+// `rank` is the number of founders with a lower id.
+void begin_log(RestoredState& state, size_t rank, Duration wall_time);
 
 struct LoadedBackup {
   std::string error = {};  // empty: the rest is valid

@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "core/check.h"
+#include "net/posix/file_owner.h"
 
 namespace tally {
 namespace {
@@ -72,11 +73,11 @@ DiskStatus read_at(int fd, uint64_t offset, size_t length, std::string& out) {
   return DiskStatus::kOk;
 }
 
-// Syncs the parent directory of a new directory. Otherwise, the new directory could disappear after
-// a power failure. Returns false on failure.
-bool sync_parent(int directory_fd) {
+// Gives a new directory its owner, and syncs its parent. Otherwise, it could disappear after a
+// power failure. Returns false on failure.
+bool settle_in_parent(int directory_fd) {
   const int parent = openat(directory_fd, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  const bool synced = parent >= 0 && fsync(parent) == 0;
+  const bool synced = parent >= 0 && give_to_owner_of(parent, directory_fd) && fsync(parent) == 0;
   if (parent >= 0) close(parent);
   return synced;
 }
@@ -94,13 +95,14 @@ std::unique_ptr<PosixDisk> PosixDisk::open(Loop& loop, const std::string& direct
     }
     return nullptr;
   }
-  const int fd = ::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  const int fd =
+      ::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC | (created ? O_NOFOLLOW : 0));
   if (fd < 0 || faccessat(fd, ".", R_OK | W_OK | X_OK, AT_EACCESS) != 0) {
     error = errno_text(fmt::format("--data: cannot use the directory {}", directory));
     if (fd >= 0) close(fd);
     return nullptr;
   }
-  if (created && !sync_parent(fd)) {
+  if (created && !settle_in_parent(fd)) {
     error = errno_text(fmt::format("cannot sync the parent of the data directory {}", directory));
     close(fd);
     return nullptr;
@@ -176,18 +178,24 @@ DiskStatus PosixDisk::read(std::string_view file, uint64_t offset, size_t length
 
 bool PosixDisk::lock() {
   if (lock_fd_ >= 0) return true;
-  const std::string name(kLockFile);
-  const int fd = openat(directory_fd_, name.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+  std::string name(kLockFile);
+  int fd = openat(directory_fd_, name.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+  const bool is_new = fd >= 0;
+  if (!is_new && errno == EEXIST) fd = openat(directory_fd_, name.c_str(), O_RDWR | O_CLOEXEC);
   const auto fail = [&] {
-    lock_failure_ = {errno == EWOULDBLOCK, std::generic_category().message(errno)};
+    const int code = errno;
+    lock_failure_ = {code == EWOULDBLOCK, std::generic_category().message(code)};
+    if (code == EACCES) lock_failure_.error += fmt::format(" (check who owns {})", name);
     if (fd >= 0) close(fd);
     return false;
   };
+  if (is_new && !give_to_owner_of(directory_fd_, fd)) return fail();
   if (fd < 0 || flock(fd, LOCK_EX | LOCK_NB) != 0) return fail();
   // A process that was killed may have left data in the page cache without syncing it. Recovery
   // would read this data and treat it as durable, although it would be lost in a power failure. So
   // sync all files first.
   for (const std::string& file : list()) {
+    name = file;
     const int each = openat(directory_fd_, file.c_str(), O_RDWR | O_CLOEXEC);
     if (each < 0) return fail();
     const int code = fsync(each) == 0 ? 0 : errno;
@@ -432,6 +440,12 @@ DiskStatus PosixDisk::run(const Operation& operation) {
       const int fd = openat(directory_fd_, operation.file.c_str(),
                             O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
       if (fd < 0) return status_of(errno);
+      if (!give_to_owner_of(directory_fd_, fd)) {
+        const DiskStatus status = status_of(errno);
+        close(fd);
+        unlinkat(directory_fd_, operation.file.c_str(), 0);
+        return status;
+      }
       watch_.on_opened(operation.file, fd);
       const std::lock_guard lock(mutex_);
       descriptors_[operation.file] = fd;

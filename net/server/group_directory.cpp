@@ -97,7 +97,8 @@ std::string GroupDirectory::create() {
   if (has_log()) {
     return fmt::format(
         "{} contains a log, but the file NODE is missing. That file says which node the log "
-        "belongs to. Restore it from any copy of this directory",
+        "belongs to. Restore it from any copy of this directory. Without a copy, replace the node, "
+        "or, if its group has no majority without it, let 'tallyctl unsafe-recover' write it again",
         path_);
   }
   for (const std::string& other : platform_.list_directories(path_)) {
@@ -152,6 +153,9 @@ std::string GroupDirectory::begin_with(LoadedBackup& backup) {
   const auto state = backup.groups.find(name_);
   if (state != backup.groups.end()) {
     to_restore_ = std::move(state->second);
+    const auto rank =
+        std::ranges::count_if(node_file_.voters(), [&](NodeId id) { return id < options_.id; });
+    begin_log(*to_restore_, static_cast<size_t>(rank), platform_.wall_time());
   } else if (backup.checksum != 0) {
     log_("warning", "the backup does not have this group, so it begins empty");
   }

@@ -37,7 +37,8 @@ void Readiness::judge(const Raft& raft, Time now, net::Status& status) const {
   }
   std::vector<NodeId> answering{raft.id()};
   for (const net::Status::Peer& peer : status.peers()) {
-    if (peer.connected() && !peer.silent()) answering.emplace_back(peer.id());
+    const bool counts = peer.connected() && !peer.silent() && peer.replication() != "repair";
+    if (counts) answering.emplace_back(peer.id());
   }
   status.set_lacks_quorum(raft.is_leader() && !raft.members().has_quorum(answering));
   status.set_not_ready(problem(status));

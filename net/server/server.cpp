@@ -112,6 +112,14 @@ uint64_t Server::record_count() const {
   return count;
 }
 
+std::vector<uint64_t> Server::group_identities() const {
+  std::vector<uint64_t> identities;
+  for (const auto& group : groups_) {
+    if (const uint64_t each = group->node_file().group_identity()) identities.push_back(each);
+  }
+  return identities;
+}
+
 Time Server::deadline() {
   if (step_ == Step::kEnded) return kNever;
   if (wants_turn_) return Time::min();
@@ -240,6 +248,9 @@ void Server::describe() {
 void Server::reload_certificates() {
   if (credentials_ == nullptr) return;
   const std::string error = credentials_->load();
+  if (error.empty() && credentials_->breaks_with_previous()) {
+    log("warning", "nodes and clients with the previous ca.crt will refuse the new certificate");
+  }
   if (error.empty()) return log("info", "reloaded the certificates in " + options_.tls);
   log("warning", "could not reload the certificates, so the old ones remain in use: " + error);
 }

@@ -44,6 +44,8 @@ class Server final {
   const std::string& failure() const { return failure_; }
   // The number of counters and records in all groups.
   uint64_t record_count() const;
+  // The identities of the groups, as far as this node knows them.
+  std::vector<uint64_t> group_identities() const;
 
   void start();
   // turn() must be called at this time, or as soon as the platform has events of poll_kind().

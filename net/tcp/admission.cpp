@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <string>
 
-#include "net/tcp/identity_choice.h"
+#include "net/identity/word.h"
 #include "net/tcp/refusal_text.h"
 
 namespace tally {

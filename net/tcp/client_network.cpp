@@ -13,7 +13,12 @@ namespace {
 // connects to the same node again.
 constexpr Duration kRetryAfter = std::chrono::milliseconds(50);
 // How long a new client waits for the other nodes after the first has answered its handshake.
-constexpr Duration kPatience = std::chrono::milliseconds(100);
+constexpr Duration kPatience = std::chrono::milliseconds(500);
+
+IdentityClaim claim_in(const net::HelloReply& reply) {
+  return {reply.identity(), reply.wire_version() < kFirstVersionWithIdentities,
+          reply.all_know_identities()};
+}
 
 }  // namespace
 
@@ -82,7 +87,8 @@ std::string ClientNetwork::connection_error(NodeId node) const {
   if (link.connection->stream().is_handshaking()) return "no answer to the TLS handshake in time";
   if (!link.connected) return "the connection attempt timed out";
   if (link.reply) {
-    return link.waiting.empty() ? "" : identity_->objection(link.reply->identity());
+    return link.waiting.empty() ? ""
+                                : "it answers, but other nodes were slow to confirm its identity";
   }
   return "connected, but got no answer to the handshake: the node is paused, or the port belongs "
          "to another program";
@@ -103,12 +109,18 @@ bool ClientNetwork::are_all_hosts_unknown() const {
                      [](const Link& link) { return link.connection->is_host_unknown(); });
 }
 
+Contact ClientNetwork::contact_with(NodeId node) const {
+  const Connection& connection = *links_[index_of(node)].connection;
+  if (connection.is_host_unknown()) return Contact::kHostUnknown;
+  return connection.has_found_listener() ? Contact::kListener : Contact::kNobodyListens;
+}
+
 void ClientNetwork::send(NodeId to, ClientRequest&& request) {
   Link* link = open_link(to);
   if (link == nullptr) return;
   if (!link->is_admitted) {
     link->waiting.push_back(std::move(request));
-    if (identity_->value() == 0 && !is_choosing_) greet_all();
+    if (identity_->must_choose() && !is_choosing_) greet_all();
     return;
   }
   link->connection->queue({kFirstClient, endpoint_of(to), std::move(request)});
@@ -128,42 +140,17 @@ void ClientNetwork::greet_all() {
   }
 }
 
-std::vector<Witness> ClientNetwork::witnesses() const {
-  std::vector<Witness> all;
-  for (const Link& link : links_) {
-    const bool is_silent = !link.reply && !link.connection->is_open();
-    const bool has_other_name = link.reply && link.reply->refusal() == net::REFUSAL_CLUSTER;
-    // Nobody misses a node at a guessed address, or one of a cluster with another name.
-    if (has_other_name || (is_silent && identity_->has_guessed_list())) continue;
-    Witness& witness = all.emplace_back(Witness{link.id, link.address});
-    if (link.reply) {
-      witness.state = Witness::State::kAnswered;
-      witness.reply = *link.reply;
-    } else if (is_silent) {
-      witness.state = Witness::State::kSilent;
-    }
-  }
-  return all;
-}
-
-bool ClientNetwork::admits(const Link& link) {
-  return identity_->admit(*link.reply) &&
-         (identity_->value() != 0 || fits_without_identity(link.id, witnesses()));
-}
-
 // Unless `is_patient`, the time is up, and nodes that have not answered count as down.
 bool ClientNetwork::choose_identity(bool is_patient) {
-  if (identity_->value() != 0) return true;
-  std::vector<Witness> all = witnesses();
-  for (Witness& witness : all) {
-    if (!is_patient && witness.state == Witness::State::kPending) {
-      witness.state = Witness::State::kSilent;
-    }
+  if (!identity_->must_choose()) return true;
+  std::vector<IdentityClaim> claims;
+  bool has_pending = false;
+  for (const Link& link : links_) {
+    if (link.reply) claims.push_back(claim_in(*link.reply));
+    has_pending = has_pending || (!link.reply && link.connection->is_open());
   }
-  const std::optional<uint64_t> choice =
-      tally::choose_identity(all, platform_.now() < patient_until_);
-  if (choice) identity_->choose(*choice);
-  return choice.has_value();
+  return identity_->choose(claims, links_.size(),
+                           has_pending && is_patient && platform_.now() < patient_until_);
 }
 
 // Sends the waiting requests to the nodes of this client's cluster, and fails the others.
@@ -174,7 +161,7 @@ void ClientNetwork::admit_nodes() {
     return link.connection->is_open() && !link.waiting.empty() && link.reply &&
            link.reply->identity() != 0;
   };
-  if (identity_->value() == 0 && !is_choosing_ && std::ranges::any_of(links_, brings_identity)) {
+  if (identity_->must_choose() && !is_choosing_ && std::ranges::any_of(links_, brings_identity)) {
     greet_all();
   }
   if (is_choosing_ && !choose_identity(/*is_patient=*/true)) return;
@@ -185,7 +172,7 @@ void ClientNetwork::admit_nodes() {
       if (!has_chosen) continue;
       link.connection->close();  // it was only a witness, and would occupy a slot of its node
       link.retry_at = Time();
-    } else if (link.reply && admits(link)) {
+    } else if (link.reply && identity_->admit(claim_in(*link.reply))) {
       link.is_admitted = true;
       for (ClientRequest& request : std::exchange(link.waiting, {})) {
         link.connection->queue({kFirstClient, endpoint_of(link.id), std::move(request)});
@@ -257,23 +244,24 @@ void ClientNetwork::on_net_message(Connection& connection, const net::NetMessage
   const net::Refusal refusal = message.hello_reply().refusal();
   link.refused = refusal != net::REFUSAL_NONE && refusal != net::REFUSAL_TOO_MANY;
   if (refusal == net::REFUSAL_NONE) return on_accepted(link, message.hello_reply());
-  if (refusal == net::REFUSAL_CLUSTER) link.reply = message.hello_reply();  // for witnesses()
   reject(link, fmt::format("refused: {}", refusal_text(make_hello(link), refusal)));
 }
 
 void ClientNetwork::on_accepted(Link& link, const net::HelloReply& reply) {
-  any_node_accepted_ = true;
+  link.refused =
+      !identity_->must_choose() && !identity_->admit(claim_in(reply)) && reply.identity() != 0;
+  any_node_accepted_ = any_node_accepted_ || !link.refused;
   link.reply = reply;
   link.connection->set_version(common_version(kWireVersion, reply.wire_version()));
   if (!link.is_admitted) {
-    if (identity_->value() != 0 || patience_ != nullptr) return;
+    if (!identity_->must_choose() || patience_ != nullptr) return;
     patient_until_ = platform_.now() + kPatience;
     patience_ = platform_.call_at(patient_until_, [] {});
     return;
   }
   // The node has learned more about the identity since it was admitted.
-  if (identity_->value() == 0) identity_->choose(reply.identity());
-  if (identity_->admit(reply)) return;
+  if (identity_->must_choose()) identity_->choose({claim_in(reply)}, 1, /*may_wait=*/false);
+  if (identity_->admit(claim_in(reply))) return;
   link.connection->close();
   on_broken(*link.connection, identity_->objection(reply.identity()));
 }

@@ -11,7 +11,7 @@
 // can safely send it to another node.
 //
 // And they are sent only to nodes of one cluster, even if another has the same name
-// (net/tcp/identity_choice.h).
+// (net/identity/client_rule.h).
 //
 // If there are TLS credentials, all connections use TLS, and each node must prove its identity with
 // a certificate.
@@ -25,11 +25,14 @@
 #include <vector>
 
 #include "core/wire/message.h"
+#include "net/identity/client_rule.h"
 #include "net/tcp/connection.h"
-#include "net/tcp/identity_choice.h"
 #include "net/tcp/transport.h"
 
 namespace tally {
+
+// How far the last attempt to connect to a node has come.
+enum class Contact : uint8_t { kHostUnknown, kNobodyListens, kListener };
 
 class ClientNetworkOwner {
  public:
@@ -69,6 +72,9 @@ class ClientNetwork final : private ConnectionOwner {
   // needs more of them. Requests do this by themselves, but messages do not.
   bool choose_identity(bool is_patient);
 
+  // Until when choose_identity() waits for slow nodes. kNever if no node has answered.
+  Time patient_until() const { return patient_until_; }
+
   void send(NodeId to, ClientRequest&& request);
   void send(NodeId to, const net::NetMessage& message);
   // Sends all queued messages. Must be called once in every iteration of the event loop. Calls
@@ -90,6 +96,7 @@ class ClientNetwork final : private ConnectionOwner {
   // Returns true if, for every node, the last attempt to connect failed because its host name could
   // not be looked up.
   bool are_all_hosts_unknown() const;
+  Contact contact_with(NodeId node) const;
 
  private:
   struct Link {
@@ -114,8 +121,6 @@ class ClientNetwork final : private ConnectionOwner {
   void on_broken(Connection& connection, const std::string& why) override;
   Link* open_link(NodeId to);
   void greet_all();
-  std::vector<Witness> witnesses() const;
-  bool admits(const Link& link);
   void admit_nodes();
   void on_accepted(Link& link, const net::HelloReply& reply);
   void reject(Link& link, const std::string& why);
@@ -135,7 +140,7 @@ class ClientNetwork final : private ConnectionOwner {
   // While choosing: from when on slow nodes are not waited for, and the timer that wakes the owner.
   Time patient_until_ = kNever;
   std::unique_ptr<Pending> patience_;
-  bool any_node_accepted_ = false;  // any node has accepted a handshake since the start
+  bool any_node_accepted_ = false;  // a node that may be of this cluster has accepted a handshake
 };
 
 }  // namespace tally

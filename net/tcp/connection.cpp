@@ -29,7 +29,7 @@ std::string Connection::connect(const std::string& address, TlsTarget tls) {
       platform_, [this](Dialer::Result result) { on_dialed(std::move(result)); });
   const std::optional<Dialer::Result> failed = dialer_->start(address);
   was_refused_ = failed && failed->was_refused;
-  is_host_unknown_ = false;
+  is_host_unknown_ = has_found_listener_ = false;
   if (!failed) return {};
   dialer_ = nullptr;
   return failed->error;
@@ -41,6 +41,7 @@ void Connection::on_dialed(Dialer::Result result) {
   was_refused_ = result.was_refused;
   is_host_unknown_ = result.is_host_unknown;
   if (result.socket == nullptr) return close_with_error(result.error);
+  has_found_listener_ = true;
   stream_.open(std::move(result.socket));
   update_watched_events();
   if (tls_.credentials == nullptr) return on_established();

@@ -114,6 +114,8 @@ class Connection final : private Watcher {
   // Returns true if the last attempt to connect has failed because the host name could not be
   // looked up.
   bool is_host_unknown() const { return is_host_unknown_; }
+  // Returns true if some program has accepted the last attempt to connect.
+  bool has_found_listener() const { return has_found_listener_; }
   // Returns the address of the other side, such as "127.0.0.1:41234".
   // REQUIRES: is_open().
   std::string address() const { return stream_.remote_address().text(); }
@@ -160,6 +162,7 @@ class Connection final : private Watcher {
   TlsFailure tls_failure_ = TlsFailure::kNone;
   bool was_refused_ = false;
   bool is_host_unknown_ = false;
+  bool has_found_listener_ = false;
   bool connected_ = false;  // established, including the TLS handshake
   bool reading_ = true;
   bool of_client_ = false;

@@ -28,7 +28,8 @@ constexpr uint32_t kVersion = 4;
 constexpr std::string_view kChecksumPrefix = "# checksum ";
 constexpr std::string_view kRestoreAdvice =
     "This file says which node the data directory belongs to. Restore it from any copy of this "
-    "directory";
+    "directory. Without a copy, replace the node, or, if its group has no majority without it, "
+    "let 'tallyctl unsafe-recover' write the file again";
 
 constexpr std::string_view kFileName = "NODE";
 // After a failed write, for example to a full disk, the file is written again after this time.
@@ -95,7 +96,8 @@ std::string NodeFile::load(Platform& platform, const std::string& directory) {
         "wrote it",
         path, content.version(), kVersion);
   }
-  if (!parsed || !intact) {
+  is_damaged_ = !parsed || !intact;
+  if (is_damaged_) {
     return fmt::format("{}: the file is damaged ({}). {}", path,
                        has_checksum ? "its checksum does not match" : "its checksum is missing",
                        kRestoreAdvice);
@@ -166,6 +168,17 @@ std::vector<NodeId> NodeFile::known_peers() const {
   std::vector<NodeId> ids;
   for (const auto& peer : content_.peers()) ids.emplace_back(peer.id());
   return ids;
+}
+
+std::vector<Member> NodeFile::addresses() const {
+  std::vector<Member> nodes;
+  for (const net::Member& node : content_.addresses()) nodes.push_back(from_message(node));
+  return nodes;
+}
+
+void NodeFile::set_addresses(const std::vector<Member>& nodes) {
+  content_.clear_addresses();
+  for (const Member& node : nodes) *content_.add_addresses() = to_message(node);
 }
 
 std::vector<NodeId> NodeFile::voters() const {

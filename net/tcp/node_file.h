@@ -55,6 +55,8 @@ class NodeFile {
   // Reads the file named "NODE" in `directory`. Returns an empty string on success, and otherwise
   // an error message. A missing file is not an error: exists() then returns false.
   std::string load(Platform& platform, const std::string& directory);
+  // Returns true if load() has failed because of the file's content.
+  bool is_damaged() const { return is_damaged_; }
   // Must be called before the first change. `disk` must report nothing after this object is gone.
   void store_in(DataDirectory& disk) { disk_ = &disk; }
   // Returns true if all changes that were to be written are durable.
@@ -118,6 +120,10 @@ class NodeFile {
   bool is_founding() const { return !was_added() && (batch() == 0 || kind().empty()); }
   // Returns the ids of all nodes whose data directories are known, including former members.
   std::vector<NodeId> known_peers() const;
+  // The nodes that --peers has listed at the last start.
+  std::vector<Member> addresses() const;
+  // They are written to disk with the next change of the file.
+  void set_addresses(const std::vector<Member>& nodes);
   // Returns the voters with which the group began. The result is empty if this node joined the
   // group later.
   std::vector<NodeId> voters() const;
@@ -213,6 +219,7 @@ class NodeFile {
   uint64_t version_ = 0;         // counts the calls of save()
   uint64_t stored_version_ = 0;  // the newest version that is durable
   bool has_stored_batch_ = false;
+  bool is_damaged_ = false;
   std::map<NodeId, uint64_t> unstored_peers_;  // for each, the first version that names it
   std::string store_error_;
   std::unique_ptr<Pending> retry_;

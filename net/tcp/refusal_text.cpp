@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include "net/tcp/identity_choice.h"
+#include "net/identity/word.h"
 #include "net/tcp/transport_owner.h"
 
 namespace tally {

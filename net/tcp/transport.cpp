@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "core/raft/replaced.h"
-#include "net/tcp/identity_choice.h"
+#include "net/identity/word.h"
 
 namespace tally {
 namespace {
@@ -27,6 +27,11 @@ Transport::Transport(Port& port, const TransportConfig& config, NodeFile& node_f
       clients_(port, config_, owner),
       links_(port, config_, node_file, roster_, admission_, owner),
       announced_identity_(node_file.group_identity()) {
+  std::vector<Member> listed;
+  for (const PeerAddress& node : config_.members) {
+    listed.push_back({.id = node.id, .address = node.address});
+  }
+  node_file.set_addresses(listed);
   port_.add_group(config_.identity.group_id, *this);
   set_members({});
   admission_.expect_voters();

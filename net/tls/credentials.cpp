@@ -97,6 +97,68 @@ uint64_t first_expiry(SSL_CTX* context) {
   return first;
 }
 
+// Returns why a peer that trusts the authorities of `peer` would refuse the certificate of `own` in
+// the role `purpose`, or an empty string.
+std::string purpose_error(SSL_CTX* own, SSL_CTX* peer, int purpose) {
+  STACK_OF(X509)* intermediates = nullptr;
+  SSL_CTX_get0_chain_certs(own, &intermediates);
+  X509_STORE_CTX* check = X509_STORE_CTX_new();
+  CHECK(check != nullptr && X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(peer),
+                                                SSL_CTX_get0_certificate(own), intermediates) == 1);
+  X509_STORE_CTX_set_purpose(check, purpose);
+  X509_VERIFY_PARAM_set_auth_level(X509_STORE_CTX_get0_param(check),
+                                   SSL_CTX_get_security_level(peer));
+  std::string error;
+  if (X509_verify_cert(check) != 1) {
+    error = X509_verify_cert_error_string(X509_STORE_CTX_get_error(check));
+    if (X509_STORE_CTX_get_error_depth(check) > 0) error += ", in a certificate that signs it";
+  }
+  X509_STORE_CTX_free(check);
+  return error;
+}
+
+// Lets `context` connect to itself in memory. This finds what else peers would, such as a kind of
+// key that TLS 1.3 cannot use.
+std::string self_handshake_error(SSL_CTX* context) {
+  SSL* client = SSL_new(context);
+  SSL* server = SSL_new(context);
+  BIO* client_end = nullptr;
+  BIO* server_end = nullptr;
+  constexpr size_t kFlightBytesMax = size_t{256} << 10;
+  CHECK(client != nullptr && server != nullptr &&
+        BIO_new_bio_pair(&client_end, kFlightBytesMax, &server_end, kFlightBytesMax) == 1);
+  SSL_set_bio(client, client_end, client_end);
+  SSL_set_bio(server, server_end, server_end);
+  SSL_set_connect_state(client);
+  SSL_set_accept_state(server);
+  ERR_clear_error();
+  for (SSL* side : {client, server, client, server}) {
+    if (ERR_peek_error() == 0) SSL_do_handshake(side);
+  }
+  std::string error = SSL_is_init_finished(server) == 1 ? "" : last_error();
+  SSL_free(client);
+  SSL_free(server);
+  return error;
+}
+
+// Returns why peers would refuse the certificate of `context`, or an empty string.
+std::string peers_objection(SSL_CTX* context, bool is_node) {
+  std::string error = purpose_error(context, context, X509_PURPOSE_SSL_CLIENT);
+  if (!error.empty()) {
+    return fmt::format(
+        "nodes would refuse connections from its owner ({}). It must be valid for clientAuth",
+        error);
+  }
+  if (!is_node) return {};
+  error = purpose_error(context, context, X509_PURPOSE_SSL_SERVER);
+  if (!error.empty()) {
+    return fmt::format("nobody would connect to its owner ({}). It must be valid for serverAuth",
+                       error);
+  }
+  error = self_handshake_error(context);
+  return error.empty() ? "" : fmt::format("a handshake of TLS 1.3 fails with it ({})", error);
+}
+
 }  // namespace
 
 void TlsCredentials::FreeContext::operator()(SSL_CTX* context) const { SSL_CTX_free(context); }
@@ -162,6 +224,11 @@ std::string TlsCredentials::load() {
     return fmt::format("{}: the certificate is for {}, not for {}", certificate, uris_in(own),
                        self_ == kNoNode ? uri_prefix_ + "..." : uri_of(self_));
   }
+  const std::string objection = peers_objection(context, self_ != kNoNode);
+  if (!objection.empty()) return fmt::format("{}: {}", certificate, objection);
+  breaks_with_previous_ =
+      context_ != nullptr &&
+      !(purpose_error(context, context_.get(), X509_PURPOSE_SSL_CLIENT).empty());
   expires_at_ = first_expiry(context);
   context_ = std::move(fresh);
   return {};

@@ -52,6 +52,8 @@ class TlsCredentials {
   // Returns an empty string on success. Otherwise, returns an error message that names the file,
   // and keeps the old certificates.
   std::string load();
+  // Returns true if the authorities before the last load() do not trust the new certificate.
+  bool breaks_with_previous() const { return breaks_with_previous_; }
 
   // When the first of this program's certificate and of those that sign it expires, in seconds
   // since 1970.
@@ -102,6 +104,7 @@ class TlsCredentials {
   const std::string uri_prefix_;  // all URIs for this cluster begin with this text
   const NodeId self_;
   uint64_t expires_at_ = 0;
+  bool breaks_with_previous_ = false;
   Context context_;                   // null: load() was not successful yet
   std::vector<Origin> node_origins_;  // the IP addresses of other nodes, newest last
   // The time spent on TLS handshakes in this iteration of the event loop: [1] for other nodes, [0]

@@ -193,13 +193,6 @@ bool Administrator::take_address(const Fault& fault, const Host& host,
 
 // A cluster of one node, with the same name and node id, gets the address of the host.
 bool Administrator::start_foreign_node(const Fault& fault, ServerHost& host) {
-  const Params& params = machine_.env().params;
-  if (machine_.oracles().committed_index() == LogIndex(0) || params.nodes() - params.spares() < 2) {
-    machine_.oracles().excuse(excuse::kNoWitnessOfIdentity,
-                              "no other cluster takes the address, because no second node could "
-                              "tell a new client which cluster is meant");
-    return false;
-  }
   if (mistake_ || !take_address(fault, host, machine_.number())) return false;
   mistake_ = {&fault, &host, machine_.now(), {}};
   for (const auto& each : hosts_) static_cast<ServerHost&>(*each).expect_foreign_peer();

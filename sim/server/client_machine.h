@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "net/identity/client_rule.h"
 #include "sim/server/sim_platform.h"
 #include "sim/world/host.h"
 #include "sim/world/oracles.h"
@@ -35,6 +36,9 @@ class ClientMachine {
   bool is_traced() const { return env_.network.narrator() != nullptr; }
   // Writes a line about this client to the trace.
   void trace(std::string_view text) const;
+
+  // What the operator has told all programs on this machine about their cluster.
+  const std::shared_ptr<IdentityOptions> identity_options = std::make_shared<IdentityOptions>();
 
  private:
   friend class ByteConnection;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "sim/server/message_trace.h"
+#include "sim/server/server_host.h"
 #include "sim/server/server_options.h"
 
 namespace tally::sim {
@@ -17,10 +18,13 @@ class ServerClients::Programs final : private ClientNetworkOwner {
       : machine(env, client, oracles),
         redis(machine, clients, hosts),
         clients_(clients),
+        hosts_(hosts),
         trace_(trace),
         platform_(machine.platform_config(0)),
         network_(platform_, ServerOptions().cluster, ServerOptions().group,
-                 peers_of(env.params, omits_spares() ? 1 : env.params.nodes()), nullptr, *this) {}
+                 peers_of(env.params, env.params.nodes()), nullptr, *this) {
+    network_.share_identity(std::make_shared<KeptIdentity>(machine.identity_options));
+  }
 
   void send(NodeId to, ClientRequest&& request) { unsent_.push_back({to, std::move(request)}); }
 
@@ -29,11 +33,11 @@ class ServerClients::Programs final : private ClientNetworkOwner {
   template <class Action>
   void flush_after(Action action) {
     if (std::exchange(is_in_network_, true)) return;
+    tell_identity();
     action();
     do {
       for (Client::Send& send : std::exchange(unsent_, {})) {
         if (trace_ != nullptr) trace_->on_client_send(machine.client(), send.to, send.request);
-        if (omits_spares()) add_to_list(send.to);
         network_.send(send.to, std::move(send.request));
       }
       network_.flush();
@@ -65,20 +69,22 @@ class ServerClients::Programs final : private ClientNetworkOwner {
   std::map<uint64_t, RecordClient> records;  // by lane
 
  private:
-  // No client can tell a sole founder beside a frozen spare that it does not know from a foreign
-  // node beside a frozen member. So the test command's client then lists only spares that it asks.
-  bool omits_spares() const {
-    const Params& params = machine.env().params;
-    return machine.client() + 1 == clients_.client_count() && params.spares() > 0 &&
-           params.nodes() - params.spares() == 1;
-  }
-  void add_to_list(NodeId node) {
-    if (!std::exchange(has_excused_list_, true)) {
-      machine.oracles().excuse(
-          excuse::kNoWitnessOfIdentity,
-          "the test command's client lists only the sole founder and the spares that it asks");
+  // Half of the machines are told the identity as soon as there is one. The others take the
+  // majority, and are told only once another cluster is around, as the manual demands. Their
+  // running programs keep the choice that they have made.
+  void tell_identity() {
+    auto& told = machine.identity_options->told;
+    const auto group_count = static_cast<size_t>(machine.env().params.groups());
+    if (told && told->size() >= group_count) return;
+    bool has_foreign = false;
+    for (const auto& each : hosts_) {
+      const auto& host = static_cast<const ServerHost&>(*each);
+      has_foreign = has_foreign || host.may_meet_foreign_peer();
+      if (identities_.size() >= group_count) continue;
+      for (const uint64_t identity : host.identities()) identities_.insert(identity);
     }
-    network_.set_node(peers_of(machine.env().params, static_cast<int64_t>(node.value())).back());
+    const bool is_careful = (machine.env().seed + machine.client()) % 2 == 0;
+    if (has_foreign || (is_careful && identities_.size() >= group_count)) told = identities_;
   }
 
   void on_response(NodeId from, const ClientResponse& response) override {
@@ -95,12 +101,13 @@ class ServerClients::Programs final : private ClientNetworkOwner {
   }
 
   SimClients& clients_;
+  const Hosts& hosts_;
   MessageTrace* const trace_;
   SimPlatform platform_;
   ClientNetwork network_;
   std::vector<Client::Send> unsent_;
   bool is_in_network_ = false;
-  bool has_excused_list_ = false;
+  std::set<uint64_t> identities_;
 };
 
 ServerClients::ServerClients(const HostEnv& env, SimClients& clients, const Hosts& hosts,

@@ -63,6 +63,10 @@ class ServerHost final : public TallyHost, private GroupObserver {
   void expect_failure() { is_failure_expected_ = true; }
   // Says that another cluster has taken the address of a peer.
   void expect_foreign_peer() { may_meet_foreign_peer_ = true; }
+  bool may_meet_foreign_peer() const { return may_meet_foreign_peer_; }
+  std::vector<uint64_t> identities() const {
+    return server_ == nullptr ? std::vector<uint64_t>() : server_->group_identities();
+  }
   // The time since which the current process has run without a pause.
   VirtualTime running_since() const { return std::max(started_at_, resumed_at()); }
 

@@ -34,7 +34,7 @@ SimPlatform::Config Tallyctl::platform_config(uint64_t process) {
 
 void Tallyctl::run(const std::vector<PeerAddress>& peers, const Command& command) {
   if (is_interrupted_) return;
-  exit_code_ = run_tallyctl(platform_, peers, command, said_);
+  exit_code_ = run_tallyctl(platform_, peers, command, said_, machine_.identity_options);
   if (is_interrupted_) return;
   machine_.trace(fmt::format("'tallyctl {}' exits with {}: {}", words_, *exit_code_, first_line()));
 }
@@ -53,7 +53,8 @@ void Tallyctl::on_wake() {
 }
 
 int run_tallyctl(Platform& platform, const std::vector<PeerAddress>& peers,
-                 const Tallyctl::Command& command, std::string& said) {
+                 const Tallyctl::Command& command, std::string& said,
+                 const std::shared_ptr<IdentityOptions>& identity_options) {
   tools::ClusterFlags flags;
   flags.has_peers = true;
   flags.peers.clear();
@@ -65,6 +66,7 @@ int run_tallyctl(Platform& platform, const std::vector<PeerAddress>& peers,
   tools::Cluster cluster;
   const std::string error = tools::parse_cluster(platform, flags, cluster);
   CHECK(error.empty(), "{}", error);
+  if (identity_options != nullptr) cluster.identity_options = identity_options;
   return command(flags, tools::with_current_members(cluster));
 }
 

@@ -52,6 +52,7 @@ class Tallyctl {
 // Runs `command` as tallyctl does with `peers` in --peers. Appends both outputs to `said`, and
 // returns the exit code.
 int run_tallyctl(Platform& platform, const std::vector<PeerAddress>& peers,
-                 const Tallyctl::Command& command, std::string& said);
+                 const Tallyctl::Command& command, std::string& said,
+                 const std::shared_ptr<IdentityOptions>& identity_options = nullptr);
 
 }  // namespace tally::sim

@@ -62,6 +62,7 @@ void SessionOracle::apply_entry(const Entry& entry) {
         if (is_valid_session) session->second.used_at = now_;
         break;
       case LogCommand::Kind::kExecuteOnce: use_key(command); break;
+      case LogCommand::Kind::kSkipVersions:
       case LogCommand::Kind::kTick: break;
     }
   }

@@ -33,9 +33,6 @@ inline constexpr std::string_view kBatchAndMarkersGivenBack = "batch_and_markers
 // A server starts from an old backup, and reaches no peer that remembers a longer log. It cannot
 // know what it has forgotten, so it is stopped before it sends anything, and gets its files back.
 inline constexpr std::string_view kOldCopyWithdrawn = "old_copy_withdrawn";
-// Another cluster was to get a node's address before the first commit, or that of the only founder.
-// No second node could then tell a new client which of the two clusters is meant.
-inline constexpr std::string_view kNoWitnessOfIdentity = "no_witness_of_identity";
 
 // ---- Progress that is not demanded
 

@@ -332,15 +332,20 @@ bool LivenessPhase::can_elect_leader() const {
     if (members.list().empty()) continue;
     std::vector<NodeId> voters;
     for (const uint32_t voter : healed_) {
-      // A node cannot vote while it is down or repairing a damaged log.
-      if (!env_.hosts[voter]->has_undamaged_node()) continue;
+      // A node cannot vote while it is down or repairing a damaged log. But one of two voters needs
+      // only an answer from the other.
+      const bool abstains = !env_.hosts[voter]->has_undamaged_node();
+      const bool may_abstain = members.is_one_of_two(env_.hosts[candidate]->id());
+      if (abstains && !(may_abstain && env_.hosts[voter]->has_node())) continue;
       const NodeStatus other = env_.hosts[voter]->status();
       const bool linked = voter == candidate || (!env_.network.is_cut(candidate, voter) &&
                                                  !env_.network.is_cut(voter, candidate));
       const bool up_to_date = log.last_term != other.last_term ? log.last_term > other.last_term
                                                                : log.last_index >= other.last_index;
       const bool is_member = env_.hosts[voter]->find_in(members) != nullptr;
-      if (linked && up_to_date && is_member) voters.push_back(env_.hosts[voter]->id());
+      if (linked && (abstains || up_to_date) && is_member) {
+        voters.push_back(env_.hosts[voter]->id());
+      }
     }
     if (members.has_quorum(voters)) return true;
   }

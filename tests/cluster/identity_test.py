@@ -102,12 +102,14 @@ def test_a_foreign_node_at_the_address_of_a_stopped_node_gets_no_increment():
         expect(theirs.status()[0]["term"] == term, "the other cluster has kept its leader")
 
         ours.kill(2)
-        expect(ours.ctl("--timeout-ms", "700", "inc", "hits", code=None).returncode, "no majority")
+        expect("as many nodes" in ours.ctl("--timeout-ms", "2000", "inc", "hits", code=3).stderr,
+               "a tie")
         expect("wiped" not in ours.log(3), ours.log(3))
         ours.kill(3)
-        wait_for(lambda: "may belong to another cluster" in
-                 ours.ctl("--timeout-ms", "700", "inc", "hits", code=3).stderr, "the reason")
-        ours.ctl("status", code=1)
+        told = ("--identity", identity, "--timeout-ms", "700")
+        wait_for(lambda: "another cluster" in ours.ctl(*told, "inc", "hits", code=3).stderr,
+                 "the reason")
+        ours.ctl(*told, "status", code=1)
         expect(theirs.ctl("counters").stdout == "", "the other cluster has counted nothing")
 
 

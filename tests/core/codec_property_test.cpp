@@ -147,7 +147,8 @@ Message any_message() {
     case 1:
       return VoteReply{.term = Term(*numbers()),
                        .pre_vote = *rc::gen::arbitrary<bool>(),
-                       .granted = *rc::gen::arbitrary<bool>()};
+                       .granted = *rc::gen::arbitrary<bool>(),
+                       .abstains = *rc::gen::arbitrary<bool>()};
     case 2: return any_append();
     case 3: return any_append_reply();
     case 4: return any_request();
@@ -165,7 +166,8 @@ bool same(const VoteRequest& a, const VoteRequest& b) {
          a.last_log_term == b.last_log_term && a.transfer == b.transfer;
 }
 bool same(const VoteReply& a, const VoteReply& b) {
-  return a.term == b.term && a.pre_vote == b.pre_vote && a.granted == b.granted;
+  return a.term == b.term && a.pre_vote == b.pre_vote && a.granted == b.granted &&
+         a.abstains == b.abstains;
 }
 bool same(const AppendRequest& a, const AppendRequest& b) {
   return a.term == b.term && a.prev_log_index == b.prev_log_index &&

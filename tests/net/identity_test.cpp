@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "core/draw.h"
+#include "net/identity/client_rule.h"
 #include "net/server/identity_agreement.h"
-#include "net/tcp/identity_choice.h"
 
 namespace tally {
 namespace {
@@ -82,114 +82,43 @@ TEST(IdentityAgreement, OneValueIsSettledWhateverHappensAndAQuorumIsEnough) {
 constexpr uint64_t kOurs = 0xA;
 constexpr uint64_t kTheirs = 0xB;
 
-std::string address(const std::string& host, uint64_t id) {
-  return host + ":" + std::to_string(id);
-}
-
-Witness node(uint64_t id, Witness::State state) { return {NodeId(id), address("a", id), state}; }
-Witness down(uint64_t id) { return node(id, Witness::State::kSilent); }
-Witness slow(uint64_t id) { return node(id, Witness::State::kPending); }
-
-// A node of a group of three, whose nodes know each other by the name `host`.
-Witness up(uint64_t id, uint64_t identity, const std::string& host, bool is_connected = true) {
-  Witness witness = node(id, Witness::State::kAnswered);
-  witness.reply.set_identity(identity);
-  for (uint64_t other = 1; other <= 3 && identity != 0; ++other) {
-    if (other == id) continue;
-    net::HelloReply::Neighbour& neighbour = *witness.reply.add_neighbours();
-    neighbour.set_id(other);
-    neighbour.add_addresses(address(host, other));
-    neighbour.set_connected(is_connected);
-  }
-  return witness;
-}
-Witness ours(uint64_t id) { return up(id, kOurs, "a"); }
-Witness theirs(uint64_t id) { return up(id, kTheirs, "b"); }
-Witness old_release(uint64_t id) { return up(id, 0, ""); }
-
-TEST(IdentityChoice, AMajorityNeedsNoWaiting) {
-  EXPECT_EQ(choose_identity({slow(1), ours(2), ours(3)}, true), kOurs);
-  EXPECT_EQ(choose_identity({slow(1), old_release(2), old_release(3)}, true), 0U);
-  EXPECT_EQ(choose_identity({theirs(1)}, true), kTheirs);
-  EXPECT_EQ(choose_identity({slow(1), slow(2), ours(3)}, true), std::nullopt);
-}
-
-TEST(IdentityChoice, OneForeignNodeNeverWins) {
-  EXPECT_EQ(choose_identity({theirs(1), ours(2), ours(3)}, true), kOurs);
-  EXPECT_EQ(choose_identity({theirs(1), down(2), ours(3)}, true), kOurs);
-  EXPECT_EQ(choose_identity({theirs(1), ours(2)}, true), kOurs);
-  EXPECT_EQ(choose_identity({theirs(1), down(2), down(3)}, true), 0U);
-  EXPECT_EQ(choose_identity({theirs(1), slow(2), slow(3)}, false), std::nullopt);
-  EXPECT_EQ(choose_identity({theirs(1), old_release(2), old_release(3)}, true), 0U);
-  EXPECT_EQ(choose_identity({theirs(1), up(2, kOurs, "c"), down(3)}, true), 0U);
-}
-
-TEST(IdentityChoice, ANodeThatKnowsOnlyAnApplicantWaitsForSlowNodes) {
-  Witness alone = node(3, Witness::State::kAnswered);
-  alone.reply.set_identity(kTheirs);
-  alone.reply.add_neighbours()->set_id(4);
-  EXPECT_EQ(choose_identity({slow(1), slow(2), alone, down(4)}, false), std::nullopt);
-  EXPECT_EQ(choose_identity({ours(1), slow(2), alone, down(4)}, false), kOurs);
-  EXPECT_EQ(choose_identity({down(1), alone, down(4)}, false), 0U);
-  EXPECT_EQ(choose_identity({alone, slow(4)}, false), std::nullopt);
-  EXPECT_EQ(choose_identity({alone, down(4)}, false), kTheirs);
-}
-
-TEST(IdentityChoice, AFounderThatALoneNodeDoesNotKnowContradictsIt) {
-  Witness alone = node(1, Witness::State::kAnswered);
-  alone.reply.set_identity(kTheirs);
-  alone.reply.add_neighbours()->set_id(3);
-  Witness other = node(2, Witness::State::kAnswered);
-  other.reply.set_wire_version(kFirstVersionWithIdentities);
-  EXPECT_EQ(choose_identity({alone, other, down(3)}, false), 0U);
-  other.reply.set_was_added(true);
-  EXPECT_EQ(choose_identity({alone, other, down(3)}, false), kTheirs);
-}
-
-TEST(IdentityChoice, AFounderThatHasOnlyCalledALoneNodeContradictsItWhileItRuns) {
-  Witness alone = node(1, Witness::State::kAnswered);
-  alone.reply.set_identity(kTheirs);
-  alone.reply.add_neighbours()->set_id(2);
-  alone.reply.add_neighbours()->set_id(3);
-  Witness founder = node(2, Witness::State::kAnswered);
-  founder.reply.set_wire_version(kFirstVersionWithIdentities);
-  EXPECT_EQ(choose_identity({alone, founder, down(3)}, false), 0U);
-  EXPECT_EQ(choose_identity({alone, down(2), down(3)}, false), kTheirs);
-}
-
-TEST(IdentityChoice, OneNodeIsEnoughIfItKnowsTheOthers) {
-  EXPECT_EQ(choose_identity({down(1), down(2), ours(3)}, true), kOurs);
-  EXPECT_EQ(choose_identity({slow(1), slow(2), ours(3)}, false), kOurs);
-  EXPECT_EQ(choose_identity({down(1), up(2, kOurs, "other-name", false)}, true), kOurs);
-}
-
-TEST(IdentityChoice, ANewNodeWithoutAnIdentityMustKnowTheOthers) {
-  const auto fresh = [](Witness witness) {
-    witness.reply.set_identity(0);
-    witness.reply.set_wire_version(13);
-    return witness;
-  };
-  const std::vector<Witness> founding{fresh(theirs(1)), fresh(ours(2)), down(3)};
-  EXPECT_FALSE(fits_without_identity(NodeId(1), founding));
-  EXPECT_TRUE(fits_without_identity(NodeId(2), founding));
-  EXPECT_FALSE(fits_without_identity(NodeId(1), {fresh(theirs(1)), down(2), down(3)}));
-  EXPECT_TRUE(fits_without_identity(NodeId(1), {old_release(1), down(2), down(3)}));
+// Returns the choice of a client that lists five nodes, or nullopt if it waits.
+std::optional<uint64_t> choice_among(const std::vector<IdentityClaim>& claims,
+                                     bool may_wait = false) {
   KeptIdentity kept;
-  kept.choose(kOurs);
-  EXPECT_FALSE(kept.admit(fresh(theirs(1)).reply));
+  return kept.choose(claims, 5, may_wait) ? std::optional(kept.value()) : std::nullopt;
 }
 
-TEST(KeptIdentity, AdmitsNodesWithoutAnIdentityOnlyDuringAnUpdate) {
+TEST(ClientRule, OnlyAMajorityOfTheListNeedsNoWaiting) {
+  EXPECT_EQ(choice_among({{kOurs}, {kOurs}, {kOurs}}, true), kOurs);
+  EXPECT_EQ(choice_among({{kOurs}, {kOurs}, {kTheirs}}, true), std::nullopt);
+}
+
+TEST(ClientRule, MostAnswersWinAndATieIsRefused) {
+  EXPECT_EQ(choice_among({{kTheirs}, {kOurs}, {kOurs}}), kOurs);
+  EXPECT_EQ(choice_among({{kOurs}, {0}, {0}}), kOurs);
+  EXPECT_EQ(choice_among({{kOurs}, {kOurs}, {kTheirs}, {kTheirs}}), 0u);
+}
+
+TEST(ClientRule, NodesOfAnOldReleaseOutvoteOnlyAClusterThatCannotHaveThem) {
+  EXPECT_EQ(choice_among({{kOurs}, {0, true}, {0, true}}), kOurs);
+  EXPECT_EQ(choice_among({{kTheirs, false, true}, {0, true}, {0, true}}), 0u);
+}
+
+TEST(ClientRule, AChoiceAdmitsNodesWithoutAnIdentityOnlyDuringAnUpdate) {
   KeptIdentity kept;
-  EXPECT_FALSE(kept.admit(ours(1).reply));
-  kept.choose(kOurs);
-  net::HelloReply reply = ours(1).reply;
-  EXPECT_TRUE(kept.admit(reply));
-  EXPECT_FALSE(kept.admit(theirs(2).reply));
-  EXPECT_TRUE(kept.admit(old_release(3).reply));
-  reply.set_all_know_identities(true);
-  EXPECT_TRUE(kept.admit(reply));
-  EXPECT_FALSE(kept.admit(old_release(3).reply));
+  kept.choose({{kOurs}}, 1, false);
+  EXPECT_FALSE(kept.admit({kTheirs}) || kept.admit({0}));
+  EXPECT_TRUE(kept.admit({0, true}));
+  EXPECT_TRUE(kept.admit({kOurs, false, true}));
+  EXPECT_FALSE(kept.admit({0, true}));
+}
+
+TEST(ClientRule, AToldClientAdmitsNobodyElse) {
+  const IdentityOptions options{.told = parse_identity_word(identity_word({kOurs, 77}))};
+  KeptIdentity kept(std::make_shared<IdentityOptions>(options));
+  EXPECT_FALSE(kept.must_choose() || kept.admit({kTheirs}) || kept.admit({0, true}));
+  EXPECT_TRUE(kept.admit({kOurs}));
 }
 
 }  // namespace

@@ -11,12 +11,14 @@
 
 namespace tally::tools {
 
-int backup_command(const ClusterFlags& flags, const Cluster& cluster, const std::string& path) {
+int backup_command(const ClusterFlags& flags, const Cluster& cluster, const std::string& path,
+                   const std::vector<std::string>& only) {
   const ShowProgress on_terminal = [](std::string_view line) {
     fmt::print(stderr, "\r\x1b[K{}", line.substr(0, terminal_size(STDERR_FILENO).columns - 1));
   };
   NewFile file(path);
-  return take_backup(flags, cluster, file, is_ansi_terminal(STDERR_FILENO) ? on_terminal : nullptr);
+  return take_backup(flags, cluster, file, is_ansi_terminal(STDERR_FILENO) ? on_terminal : nullptr,
+                     only);
 }
 
 }  // namespace tally::tools

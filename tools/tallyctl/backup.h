@@ -8,6 +8,7 @@
 namespace tally::tools {
 
 // Replaces the file at `path` only if the backup is complete and durable. Returns the exit code.
-int backup_command(const ClusterFlags& flags, const Cluster& cluster, const std::string& path);
+int backup_command(const ClusterFlags& flags, const Cluster& cluster, const std::string& path,
+                   const std::vector<std::string>& only);
 
 }  // namespace tally::tools

@@ -10,6 +10,8 @@
 #include <filesystem>
 #include <system_error>
 
+#include "net/posix/file_owner.h"
+
 namespace tally::tools {
 
 NewFile::NewFile(const std::string& path) : name_(path), path_(path) {
@@ -70,7 +72,7 @@ void NewFile::commit() {
   if (!check(std::rename(temporary_.c_str(), path_.c_str()) == 0)) return;
   temporary_.clear();
   const int directory = open(directory_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  check(directory >= 0 && fsync(directory) == 0);
+  check(directory >= 0 && give_to_owner_of(directory, fd_) && fsync(directory) == 0);
   if (directory >= 0) close(directory);
 }
 

@@ -1,0 +1,131 @@
+#include "net/admin/health.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+
+#include "net/admin/admin.h"
+#include "net/admin/mixed_clusters.h"
+
+namespace tally::tools {
+namespace {
+
+// Returns the leaders that can still commit. A deposed leader may not know yet that it is one, but
+// its voters do.
+std::vector<uint64_t> working_leaders(const std::vector<NodeAnswer>& answers) {
+  std::vector<uint64_t> leaders;
+  for (const NodeAnswer& answer : answers) {
+    const net::Status& leader = answer.message.status();
+    if (leader.role() != "leader" || leader.lacks_quorum()) continue;
+    const auto is_loyal = [&](const net::Member& member) {
+      const auto own = std::ranges::find(answers, NodeId(member.id()), &NodeAnswer::id);
+      return member.votes() &&
+             (own == answers.end() || own->message.status().term() <= leader.term());
+    };
+    if (2 * std::ranges::count_if(leader.members(), is_loyal) >
+        std::ranges::count_if(leader.members(), &net::Member::votes)) {
+      leaders.push_back(leader.id());
+    }
+  }
+  return leaders;
+}
+
+GroupHealth judge_group(const ClusterFlags& flags, const Cluster& group,
+                        const std::vector<NodeAnswer>& answers) {
+  const auto result = [&](int exit, const std::string& problem) {
+    return GroupHealth{group.group, group.identity()->value(), exit, problem};
+  };
+  if (const std::string mixed = mixed_clusters_text(answers); !mixed.empty()) {
+    return result(kExitViolation, mixed.substr(0, mixed.size() - 1));
+  }
+  // The answers are not of one moment, so a handover between them can look like two leaders.
+  const std::vector<uint64_t> leaders = working_leaders(answers);
+  if (leaders.size() > 1 && working_leaders(ask_status(group, status_timeout(flags))) == leaders) {
+    return result(
+        kExitViolation,
+        fmt::format("{} lead at the same time, so the group has split. Stop the nodes that run on "
+                    "an old copy of their data, or that 'unsafe-recover' has left behind",
+                    nodes_text(leaders)));
+  }
+  const net::Status* leader = find_leader(answers);
+  if (leader == nullptr) {
+    const NoLeader why = why_no_leader(flags, answers);
+    return result(why.exit, why.text);
+  }
+  if (!leader->lacks_quorum()) return result(kExitDone, {});
+  return result(
+      kExitNotApplied,
+      fmt::format("node {} still leads, but too few voters answer it with an undamaged log",
+                  leader->id()));
+}
+
+}  // namespace
+
+std::vector<GroupHealth> survey_groups(const ClusterFlags& flags, const Cluster& cluster,
+                                       const std::vector<NodeAnswer>& answers) {
+  std::vector<GroupHealth> groups{judge_group(flags, cluster, answers)};
+  std::set<std::string> names;
+  Cluster other = cluster;
+  for (const NodeAnswer& answer : answers) {
+    const net::Status& status = answer.message.status();
+    if (status.role() != "waiting") names.insert(status.groups().begin(), status.groups().end());
+    // A node that hangs would cost a timeout for each group.
+    if (answer.timed_out) std::erase(other.nodes, PeerAddress{answer.id, answer.address});
+  }
+  for (const std::string& name : names) {
+    if (name == cluster.group || !cluster_or_group_name_error("", name).empty()) continue;
+    Cluster group = other;
+    group.group = name;
+    std::vector<NodeAnswer> own = ask_status(group, status_timeout(flags));
+    if (find_leader(own) == nullptr && find_follower(own) != nullptr) {
+      group = with_current_members(std::move(group));
+      own = ask_status(group, status_timeout(flags));
+    }
+    groups.push_back(judge_group(flags, group, own));
+  }
+  return groups;
+}
+
+std::optional<std::string> word_for(const std::vector<GroupHealth>& groups) {
+  std::set<uint64_t> identities;
+  for (const GroupHealth& group : groups) identities.insert(group.identity);
+  return identities.contains(0) ? std::nullopt : std::optional(identity_word(identities));
+}
+
+int report_problems(const ClusterFlags& flags, const std::vector<GroupHealth>& groups) {
+  int exit = kExitDone;
+  for (const GroupHealth& group : groups) {
+    if (group.exit == kExitDone) continue;
+    const std::string name = fmt::format("group '{}': ", printable(group.name));
+    flags.console.print_error("tallyctl: {}{}\n", groups.size() > 1 ? name : "", group.problem);
+    if (exit == kExitDone || group.exit == kExitViolation) exit = group.exit;
+  }
+  return exit;
+}
+
+int identity_command(const ClusterFlags& flags, const Cluster& cluster) {
+  const Time until = cluster.platform->now() + timeout_of(flags);
+  for (;; sleep_for(*cluster.platform, std::chrono::milliseconds(100))) {
+    const auto answers = ask_status(cluster, status_timeout(flags));
+    const std::vector<GroupHealth> groups = survey_groups(flags, cluster, answers);
+    const bool is_hopeless = std::ranges::any_of(groups, [](const GroupHealth& group) {
+      return group.exit == kExitViolation || group.exit == kExitUsage;
+    });
+    const std::optional<std::string> word = is_hopeless ? std::nullopt : word_for(groups);
+    if (!word && !is_hopeless && cluster.platform->now() < until) continue;
+    if (flags.json) {
+      flags.console.print("{{\"identity\":{}}}\n", word ? json_string(*word) : "null");
+    } else if (word) {
+      flags.console.print("{}\n", *word);
+    }
+    if (word) return kExitDone;
+    if (const int exit = report_problems(flags, groups); exit != kExitDone) return exit;
+    flags.console.print_error(
+        "tallyctl: the cluster has no identity yet. It gets one when a majority, including the "
+        "leader, runs release 0.3.0 or later, and can write the file NODE\n");
+    return kExitNotApplied;
+  }
+}
+
+}  // namespace tally::tools

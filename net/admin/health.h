@@ -1,0 +1,31 @@
+// What `tallyctl status` and `tallyctl identity` find out about all groups of a cluster.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "net/admin/cluster.h"
+
+namespace tally::tools {
+
+struct GroupHealth {
+  std::string name;
+  uint64_t identity = 0;  // 0: not known
+  int exit = kExitDone;
+  std::string problem = {};  // empty: the group has exactly one working leader
+};
+
+// Judges every group that the nodes host. `answers` are those for cluster.group, which comes first.
+std::vector<GroupHealth> survey_groups(const ClusterFlags& flags, const Cluster& cluster,
+                                       const std::vector<NodeAnswer>& answers);
+// Returns the word for --identity, or nullopt if the identity of a group is not known.
+std::optional<std::string> word_for(const std::vector<GroupHealth>& groups);
+// Prints the problems, and returns the exit code.
+int report_problems(const ClusterFlags& flags, const std::vector<GroupHealth>& groups);
+
+// Prints the word. Waits for a new cluster to agree on it, and refuses to choose between clusters.
+int identity_command(const ClusterFlags& flags, const Cluster& cluster);
+
+}  // namespace tally::tools
