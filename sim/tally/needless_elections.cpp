@@ -94,6 +94,10 @@ void NeedlessElections::on_answer(ObservedNode& leader, NodeId from, Term term, 
 
 void NeedlessElections::on_send(const TallyHost& host, const Envelope& envelope, Oracles& oracles) {
   if (const auto* reply = std::get_if<VoteReply>(&envelope.message)) {
+    // An abstention does not name the term that it answers, so it is kept under term 0.
+    if (reply->pre_vote && reply->abstains && host.is_damaged()) {
+      pre_votes_[{node_of(envelope.to), Term(0)}] |= uint32_t{1} << host.id().value();
+    }
     if (!reply->pre_vote || !reply->granted) return;
     pre_votes_[{node_of(envelope.to), reply->term}] |= uint32_t{1} << host.id().value();
   } else if (const auto* timeout_now = std::get_if<TimeoutNow>(&envelope.message)) {
@@ -117,6 +121,9 @@ void NeedlessElections::on_send(const TallyHost& host, const Envelope& envelope,
     const auto asked = electorates_.find(candidacy);
     const Members& members =
         asked != electorates_.end() ? asked->second : host.node().raft().members();
+    for (uint64_t id = 1; id <= nodes_.size() && members.is_one_of_two(host.id()); ++id) {
+      if ((pre_votes_[{host.id(), Term(0)}] >> id & 1) != 0) voters.emplace_back(id);
+    }
     if (!members.list().empty() && members.has_quorum(voters)) return;
     oracles.violate(
         "leadership", "an election without the pre-votes of a quorum",

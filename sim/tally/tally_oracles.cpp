@@ -382,6 +382,9 @@ void TallyOracles::on_send(const TallyHost& host, const Envelope& envelope) {
     if (!reply->pre_vote && reply->granted) {
       check_sent_vote(host, observed, reply->term, node_of(envelope.to));
     }
+    if (!reply->pre_vote && reply->abstains && observed.repairing) {
+      observed.abstained_terms.push_back(reply->term);
+    }
     if (!reply->pre_vote || !reply->granted) sent_term = reply->term;
   } else if (const auto* append = std::get_if<AppendRequest>(&envelope.message)) {
     sent_term = append->term;
@@ -741,7 +744,11 @@ void TallyOracles::check_elected(const TallyHost& host, const ObservedNode& obse
     const std::map<Term, NodeId>& votes = observed_node_of(member).votes;
     const auto vote = votes.find(raft.term());
     const bool has_voted = vote != votes.end() && vote->second == host.id();
-    if (has_voted && member.id != host.id()) voters.push_back(member.id);
+    // One of two voters is in every quorum, so it needs no vote of a damaged partner.
+    const bool has_abstained =
+        raft.members().is_one_of_two(host.id()) &&
+        std::ranges::count(observed_node_of(member).abstained_terms, raft.term()) > 0;
+    if ((has_voted || has_abstained) && member.id != host.id()) voters.push_back(member.id);
   }
   if (raft.members().has_quorum(voters)) return;
   violate(

@@ -189,6 +189,7 @@ class TallyOracles final : public Oracles {
     std::map<Term, NodeId> votes;
     // True while the node is under repair.
     bool repairing = false;
+    std::vector<Term> abstained_terms;  // in which it has answered a candidate during a repair
     // How many entries were committed when the node began to repair its damaged log. The node must
     // have all of them when the repair ends.
     uint64_t committed_at_repair_start = 0;
