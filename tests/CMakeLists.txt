@@ -134,5 +134,5 @@ foreach(script IN LISTS scripts)
 endforeach()
 # The tests with real nodes would disturb each other, so they run one after the other.
 set_tests_properties(real_cluster redis_clients ports records groups strangers tls monitoring watch
-  log_end releases expiry system identity backup redis_failover redis_tools tools
+  log_end releases expiry system identity history backup redis_failover redis_tools tools
   PROPERTIES RESOURCE_LOCK cluster)

@@ -201,7 +201,8 @@ class Checker:
         """Reports each include that leads from a subfolder back to itself through others."""
         edges = [(source, line, name.rpartition("/")[0])
                  for source in self.sources.values() if source.folder in WITHOUT_CIRCLES
-                 for line, name, quoted in source.includes if quoted]
+                 for line, name, quoted in source.includes
+                 if quoted and name != "net/tcp/net.pb.h"]  # a library of its own, below all net/
         edges = [edge for edge in edges if edge[2] != edge[0].directory]
         reaches = {}
         for source, _, target in edges:

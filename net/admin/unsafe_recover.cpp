@@ -18,7 +18,7 @@
 #include "core/text.h"
 #include "net/admin/recovery_guard.h"
 #include "net/backup/restore.h"
-#include "net/tcp/node_file.h"
+#include "net/identity/node_file.h"
 #include "storage/recovery.h"
 #include "storage/wal.h"
 

@@ -8,7 +8,8 @@
 #include <vector>
 
 #include "core/next_multiple.h"
-#include "net/tcp/refusal_text.h"
+#include "core/text.h"
+#include "net/identity/refusal_text.h"
 #include "storage/log_format.h"
 #include "storage/migration/migration.h"
 
@@ -61,10 +62,42 @@ std::string GroupDirectory::load_identity() {
   // A founder that was told to use --join can do so, unless it has begun a log.
   const bool gives_up_founding = options_.join && node_file_.exists() && is_unused() &&
                                  !has_log() && node_file_.identity().node_id == options_.id;
-  if (!gives_up_founding) return node_file_.exists() ? adopt() : create();
+  if (!gives_up_founding) {
+    error = node_file_.exists() ? adopt() : create();
+    return error.empty() ? recall_objection() : error;
+  }
   node_file_.remove();
   node_file_.create(identity_, options_.cluster, name_, {});
   return {};
+}
+
+std::string GroupDirectory::recall_objection() {
+  const std::string file = fmt::format("{}/{}", path_, kObjectionFile);
+  const Objection objection = Objection::decode(platform_.read_file(file).bytes, node_file_);
+  if (objection.from == kNoNode) return {};
+  const std::string text = fmt::format("{} remembers: {}", file, printable(objection.text));
+  if (objection.refusal == net::REFUSAL_LEFT_BEHIND) return text;
+  objector_ = objection.from;
+  log_("warning",
+       fmt::format("this node waits until node {} accepts it. If that was a node of "
+                   "another cluster, delete the following file, and restart this node. {}",
+                   objector_.value(), text));
+  return {};
+}
+
+void GroupDirectory::remember(const Objection& objection) {
+  if (disk_->is_changing(kObjectionFile)) return;
+  disk_->replace_file(kObjectionFile, objection.encode(), [this](DiskStatus status) {
+    if (status == DiskStatus::kOk) return;
+    log_("warning",
+         fmt::format("{}/{} cannot be written: {}", path_, kObjectionFile, to_string(status)));
+  });
+}
+
+void GroupDirectory::on_node_started() {
+  has_files_ = true;
+  if (std::ranges::count(disk_->list(), kObjectionFile) == 0) return;
+  disk_->remove_file(kObjectionFile, [](DiskStatus) {});
 }
 
 bool GroupDirectory::has_log() const {
@@ -74,7 +107,7 @@ bool GroupDirectory::has_log() const {
 
 // Checks that an existing directory fits the options.
 std::string GroupDirectory::adopt() {
-  std::string error = node_file_.check(identity_, voters_of(options_));
+  std::string error = node_file_.check(identity_);
   if (!error.empty()) return error;
   if (!node_file_.kind().empty() && node_file_.kind() != machine_.name()) {
     return fmt::format(
@@ -83,6 +116,13 @@ std::string GroupDirectory::adopt() {
         path_, node_file_.kind(), machine_.name(), name_);
   }
   identity_.directory_id = node_file_.directory_id();
+  const bool has_first_members = !node_file_.was_added() && node_file_.members().members.empty();
+  const auto is_same = [](NodeId own, uint64_t given) { return own.value() == given; };
+  if (has_first_members && !std::ranges::equal(node_file_.voters(), voters_of(options_), is_same)) {
+    log_("warning", fmt::format("--peers lists other nodes than the data directory, so only its "
+                                "addresses are used. To change the members, use '{}'",
+                                members_command_text(name_)));
+  }
   if (options_.bootstrap || options_.join) {
     log_("info", fmt::format("{} ignored: this node has used its data directory before",
                              options_.join ? "join" : "bootstrap"));
@@ -94,6 +134,7 @@ std::string GroupDirectory::create() {
   std::vector<std::string> files = disk_->list();
   // A first start that was interrupted may have left its temporary file.
   std::erase(files, "NODE.new");
+  std::erase_if(files, [](const std::string& file) { return file.starts_with(kObjectionFile); });
   if (has_log()) {
     return fmt::format(
         "{} contains a log, but the file NODE is missing. That file says which node the log "
@@ -134,8 +175,7 @@ std::string GroupDirectory::create() {
 
 bool GroupDirectory::is_unused() const {
   // A restore that was interrupted may have left a log.
-  return !node_file_.was_added() && node_file_.batch() == 0 &&
-         (node_file_.restored_from() != 0 || !has_log());
+  return node_file_.is_new() && (node_file_.restored_from() != 0 || !has_log());
 }
 
 std::string GroupDirectory::begin_with(LoadedBackup& backup) {
@@ -190,6 +230,7 @@ std::optional<std::string> GroupDirectory::restore(const WalConfig& config) {
   // If a peer remembers a log of this node, NODE is an early copy, and the log must be repaired.
   if (to_restore_ && config.known_batch == 0) {
     has_files_ = true;
+    first_term_ = to_restore_->last.term;
     restorer_ = std::make_unique<Restorer>(*disk_, config, identity_, std::move(*to_restore_));
   }
   to_restore_.reset();

@@ -12,8 +12,9 @@
 #include <string_view>
 
 #include "net/backup/restore.h"
+#include "net/identity/node_file.h"
+#include "net/identity/refusal_policy.h"
 #include "net/server/config.h"
-#include "net/tcp/node_file.h"
 
 namespace tally {
 
@@ -36,7 +37,13 @@ class GroupDirectory {
   std::string begin_with(LoadedBackup& backup);
   // Writes this state. Returns nullopt until that has ended; call it again after the next poll.
   std::optional<std::string> restore(const WalConfig& config);
-  void on_node_started() { has_files_ = true; }
+  // The term with which the restored log begins, or 0.
+  Term first_term() const { return first_term_; }
+  void on_node_started();
+  bool is_first_start() const { return !had_node_file_; }
+  // The member that has turned this founder away before, and must accept it first, or kNoNode.
+  NodeId objector() const { return objector_; }
+  void remember(const Objection& objection);
   // Deletes NODE if this start has created it, and has written nothing else.
   // REQUIRES: no peer knows the directory's id.
   void undo_first_start();
@@ -54,6 +61,7 @@ class GroupDirectory {
  private:
   std::string adopt();
   std::string create();
+  std::string recall_objection();
   bool has_log() const;
 
   Platform& platform_;
@@ -67,6 +75,8 @@ class GroupDirectory {
   std::unique_ptr<DataDirectory> disk_;
   NodeFile node_file_;
   Identity identity_;
+  NodeId objector_;
+  Term first_term_;
   std::optional<RestoredState> to_restore_;  // until restorer_ takes it
   std::unique_ptr<Restorer> restorer_;
   Time check_files_at_;             // when to look for deleted files again

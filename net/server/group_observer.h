@@ -18,6 +18,8 @@ class GroupObserver {
   virtual void on_start(size_t group, const Node& node) = 0;
   // Called before Node::receive().
   virtual void on_receive(size_t group, const Envelope& envelope) = 0;
+  // Called when `peer` has accepted a handshake, even before on_start().
+  virtual void on_reached(size_t /*group*/, NodeId /*peer*/) {}
   // Called before Node::report_gone().
   virtual void on_gone(size_t group, NodeId peer) = 0;
   // Called for each message that the node sends.

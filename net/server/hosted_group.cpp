@@ -13,11 +13,17 @@
 #include "net/server/group_observer.h"
 #include "net/server/node_commands.h"
 #include "net/server/node_status.h"
-#include "net/server/refusal_policy.h"
 
 namespace tally {
 namespace {
 
+// A starting node waits up to this long for answers from its peers. The answers reveal whether the
+// node's disk was wiped or restored from an old backup.
+constexpr Duration kPeerCheckTimeout = std::chrono::seconds(2);
+// Every running member calls within this time (kRetryMax in net/tcp/peer_links.cpp).
+constexpr Duration kSoleVoterWait = std::chrono::seconds(1);
+// More batches than a log can have under way.
+constexpr uint64_t kSkippedBatches = 1'000'000;
 // Further messages that would have to wait for the file NODE are dropped, as if they were lost.
 constexpr size_t kWithheldMax = 4096;
 // How long the leader may hold back new entries from a follower that is not needed for a quorum.
@@ -137,7 +143,16 @@ void HostedGroup::start_transport(bool serves_redis) {
   if (!has_counters_) config.client_frame_bytes_max = kSmallFrameBytesMax + kCommandBytesMax;
   TransportOwner& owner = *this;
   transport_ = std::make_unique<Transport>(process_.port, config, node_file_, owner);
-  progress_.start(*transport_);
+  listening_since_ = now();
+}
+
+Time HostedGroup::listens_until() const {
+  const PeerLinks& links = transport_->links();
+  const NodeId objector = directory_.objector();
+  if (objector != kNoNode && !links.is_accepted_by(objector)) return kNever;
+  if (!links.has_tried_all()) return listening_since_ + kPeerCheckTimeout;
+  const bool may_miss_members = node_file_.is_sole_voter() && !directory_.is_first_start();
+  return listening_since_ + (may_miss_members ? kSoleVoterWait : Duration(0));
 }
 
 WalConfig HostedGroup::wal_config() const {
@@ -147,7 +162,7 @@ WalConfig HostedGroup::wal_config() const {
   config.segment_bytes = std::max(options_.segment_bytes / process_.groups.size(),
                                   std::min(options_.segment_bytes, kDividedSegmentBytesMin));
   config.confirms_syncs = options_.confirms_syncs;
-  config.known_batch = std::max(node_file_.batch(), transport_->links().known_batch());
+  config.known_batch = std::max(node_file_.batch(), transport_->receipts().known_batch());
   return config;
 }
 
@@ -180,7 +195,9 @@ std::string HostedGroup::start_node() {
   directory_.on_node_started();
   backup_source_.emplace(*node_,
                          [this](Endpoint client) { return process_.port.is_connected(client); });
-  progress_.on_node_started(config.raft);
+  transport_->receipts().on_start(node_->raft(), wal_->durable_batch());
+  has_doubtful_snapshot_ =
+      node_file_.is_sole_voter() && node_->raft().votes_lost() && node_->raft().snapshot();
   if (node_->raft().members().list().empty()) {
     // Other computers cannot connect to an address such as 0.0.0.0.
     const ListenAddress& listen = process_.port.config().listen;
@@ -192,9 +209,6 @@ std::string HostedGroup::start_node() {
                           "or '{0} replace' if it takes the place of another node",
                           members_command_text(name_), options_.id.value(), address));
   }
-  for (const auto& [refusal, error] : std::exchange(early_refusals_, {}))
-    on_refused(refusal, error);
-  if (!failure_.empty()) return failure_;
   disk().hold_short_operations();
   return after_step();
 }
@@ -230,6 +244,7 @@ Time HostedGroup::deadline(bool polls_clients) const {
 
 void HostedGroup::begin_turn(Time at, bool had_events) {
   if (failure_.empty()) failure_ = directory_.check_files(at);
+  if (failure_.empty()) failure_ = check_history();
   if (!failure_.empty()) return;
   if (may_send_withheld()) {
     for (Envelope& envelope : std::exchange(withheld_, {})) route(std::move(envelope));
@@ -308,21 +323,47 @@ std::string HostedGroup::after_step() {
           note.peer.value(), note.a);
     }
   }
-  if (!progress_.after_step(at, *node_, wal_->durable_batch(), *transport_)) {
-    // This node has lost log entries: it once told a peer that it had written more than its log now
-    // contains. The log can be repaired only at startup, so stop and ask the operator to restart
-    // the node.
-    return fmt::format(
-        "the data directory {} is an older copy, or the end of its log is damaged or missing: "
-        "another node remembers that more was written to it. Start this node again, and the others "
-        "will repair it",
-        directory_.path());
-  }
+  if (std::string error = check_history(); !error.empty()) return error;
+  progress_.after_step(at, *node_, binding_batch(), *transport_);
   backup_source_->on_time(at);
   return {};
 }
 
-void HostedGroup::on_peer_reached() {
+// Returns the number of the log's durable writes, or 0 if nobody can rely on any of them.
+uint64_t HostedGroup::binding_batch() const {
+  const Raft& raft = node_->raft();
+  const bool is_bound =
+      node_file_.batch() > 0 || raft.term() > directory_.first_term() || raft.is_repairing();
+  return is_bound ? wal_->durable_batch() : 0;
+}
+
+// Returns an error message if the node must stop, because its data directory is an old copy.
+std::string HostedGroup::check_history() {
+  const Raft& raft = node_->raft();
+  if (has_doubtful_snapshot_ && raft.leader() != kNoNode) {
+    return fmt::format(
+        "the data directory {} is an older copy from when this node was the only voter, so its "
+        "snapshots may contain changes that the group never had. Move the files wal-* and "
+        "snapshot-* elsewhere, keep NODE, and start this node again. The others will repair it",
+        directory_.path());
+  }
+  const Receipts& receipts = transport_->receipts();
+  if (!receipts.expose(raft, wal_->durable_batch())) return {};
+  // A repair begins only at a start, which must find the log too short even if no peer answers.
+  node_file_.record_batch_count(std::max(receipts.known_batch(), wal_->durable_batch()) +
+                                kSkippedBatches);
+  node_file_.store_batch_counts();
+  stores_failure_ = true;
+  return fmt::format(
+      "the data directory {} is an older copy, or the end of its log is damaged or missing: "
+      "another node remembers that more was written to it. Start this node again, and the others "
+      "will repair it{}",
+      directory_.path(),
+      node_file_.is_sole_voter() ? ". That drops what it has counted on its own" : "");
+}
+
+void HostedGroup::on_peer_reached(NodeId peer) {
+  if (options_.observer != nullptr) options_.observer->on_reached(position_, peer);
   progress_.on_peer_reached();
   has_new_input_ = true;
 }
@@ -340,8 +381,7 @@ void HostedGroup::receive(Envelope&& envelope) {
 
 void HostedGroup::send(Envelope&& envelope) {
   if (options_.observer != nullptr) options_.observer->on_send(position_, envelope);
-  if (node_file_.has_stored_batch() || wal_->durable_batch() == 0)
-    return route(std::move(envelope));
+  if (node_file_.has_stored_batch() || binding_batch() == 0) return route(std::move(envelope));
   const auto* answer = std::get_if<ClientResponse>(&envelope.message);
   if (answer != nullptr && answer->outcome == Outcome::kNotApplied)
     return route(std::move(envelope));
@@ -369,6 +409,7 @@ void HostedGroup::route(Envelope&& envelope) {
       ++forwarded_answer_count_;
     }
   }
+  transport_->receipts().sign(node_->raft(), wal_->durable_batch());
   transport_->send(std::move(envelope));
 }
 
@@ -456,17 +497,17 @@ std::string HostedGroup::on_members_command(const net::MembersCommand& command) 
                   : "the node is not the leader";
 }
 
-void HostedGroup::on_refused(net::Refusal refusal, const std::string& error) {
-  if (!failure_.empty()) return;
-  if (!started_) early_refusals_[refusal] = error;
-  const auto term = started_ ? std::optional(node_->raft().term()) : std::nullopt;
-  failure_ = failure_after_refusal({.options = options_,
-                                    .file = node_file_,
-                                    .group = name_,
-                                    .is_only_group = is_only_group(),
-                                    .refusing_count = transport_->links().refusing_count(),
-                                    .term = term},
-                                   refusal, error);
+void HostedGroup::on_refused(Objection said) {
+  // A new group is added to one node after the other.
+  if (!failure_.empty() || (said.refusal == net::REFUSAL_GROUP && !is_only_group())) return;
+  if (is_objection(said.refusal, node_file_)) {
+    failure_ = said.text += advice_for_founder(said.refusal, node_file_);
+    directory_.remember(said);
+    stores_failure_ = true;
+  } else if (transport_->links().is_refused_by_most() &&
+             stops_if_most_refuse(said.refusal, node_file_, !started_)) {
+    failure_ = said.text;
+  }
 }
 
 void HostedGroup::on_peer_gone(NodeId peer) {

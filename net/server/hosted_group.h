@@ -6,7 +6,6 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -14,6 +13,7 @@
 
 #include "core/node/node.h"
 #include "net/backup/backup_source.h"
+#include "net/identity/node_file.h"
 #include "net/server/batching.h"
 #include "net/server/config.h"
 #include "net/server/front_ends.h"
@@ -25,7 +25,6 @@
 #include "net/system/logger.h"
 #include "net/system/platform.h"
 #include "net/tcp/held_sessions.h"
-#include "net/tcp/node_file.h"
 #include "net/tcp/transport.h"
 #include "storage/wal.h"
 
@@ -63,6 +62,8 @@ class HostedGroup final : private Clock,
   // success, and otherwise an error message.
   // REQUIRES: node_file().is_stored().
   void start_transport(bool serves_redis);
+  // Returns the time until which the peers must get the chance to speak, before the log is read.
+  Time listens_until() const;
   std::string start_redis(const ListenAddress& address);
   std::string start_records(const ListenAddress& address);
   // Writes the state from the backup. Call this until it returns true, and then check failure().
@@ -89,6 +90,8 @@ class HostedGroup final : private Clock,
   // Returns an error message if the group cannot continue, and otherwise an empty string. After an
   // error, the caller must stop without sending the messages that the group has queued.
   const std::string& failure() const { return failure_; }
+  // Returns true if the next start must know of the failure, so that the disk may finish its work.
+  bool stores_failure() const { return stores_failure_; }
   uint64_t record_count() const { return node_ ? node_->state().machine().record_count() : 0; }
   GroupDirectory& directory() { return directory_; }
   DataDirectory& disk() const { return directory_.disk(); }
@@ -127,9 +130,9 @@ class HostedGroup final : private Clock,
   std::string on_transfer_command(NodeId to) override;
   std::string on_members_command(const net::MembersCommand& command) override;
   net::BackupPart on_backup_request(Endpoint client, const net::BackupRequest& request) override;
-  void on_peer_reached() override;
+  void on_peer_reached(NodeId peer) override;
   void on_progress(NodeId peer, const net::LogProgress& progress) override;
-  void on_refused(net::Refusal refusal, const std::string& error) override;
+  void on_refused(Objection said) override;
   void on_peer_gone(NodeId peer) override;
   void on_transport_event(const std::string& text) override { log_.event(text); }
   void on_redis_request(Envelope&& envelope) override;
@@ -150,6 +153,8 @@ class HostedGroup final : private Clock,
   bool is_only_group() const { return process_.groups.size() == 1; }
   std::string step(Time at);
   std::string after_step();
+  std::string check_history();
+  uint64_t binding_batch() const;
   WalConfig wal_config() const;
   void disconnect();
   void receive(Envelope&& envelope);
@@ -170,7 +175,10 @@ class HostedGroup final : private Clock,
   bool handing_over_ = false;
   size_t unanswered_count_ = 0;  // the requests of clients at Tally's own port
   std::string failure_;
-  std::map<net::Refusal, std::string> early_refusals_;  // from before the log was read
+  bool stores_failure_ = false;
+  Time listening_since_;
+  // The node has started as an exposed copy, with a snapshot that it may have made on its own.
+  bool has_doubtful_snapshot_ = false;
   // True if the node has received a message or command that it has not processed yet. This lets the
   // event loop skip idle Raft groups.
   bool has_new_input_ = false;

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "core/node/node.h"
-#include "net/tcp/node_file.h"
+#include "net/identity/node_file.h"
 #include "net/tcp/peer_address.h"
 
 namespace tally {

@@ -3,7 +3,7 @@
 #include <chrono>
 #include <string>
 
-#include "net/tcp/node_file.h"
+#include "net/identity/node_file.h"
 
 namespace tally {
 namespace {

@@ -10,33 +10,26 @@
 namespace tally {
 namespace {
 
-// How often a node tells its peers how far its log has grown. If the node later loses the end of
-// its log, it finds this out from its peers at its next start.
 constexpr Duration kProgressReportInterval = std::chrono::seconds(1);
-// When a peer connects or disconnects, this node saves the latest count of log writes that each
-// peer has reported. It first waits this long, so that a peer that has just connected can report
-// its count.
-constexpr Duration kStoreBatchCountsDelay = 2 * kProgressReportInterval;
+// A receipt without a message costs a system call, and wakes the peer.
+constexpr Duration kReceiptInterval = std::chrono::milliseconds(10);
+// When a leader has gone, the election gets the disk first.
+constexpr Duration kStoreBatchCountsDelay = std::chrono::milliseconds(100);
 
 }  // namespace
 
-void ProgressKeeper::start(Transport& transport) {
-  // This node has not read its log yet. Until it has, it uses the list of members that is saved in
-  // the data directory's file "NODE".
-  members_.members = node_file_.members().members;
-  if (!members_.members.empty() || node_file_.was_added()) transport.set_members(members_);
-}
-
-void ProgressKeeper::on_node_started(const RaftConfig& config) {
-  if (members_.members.empty()) members_.members = initial_members(config).list();
-}
-
-bool ProgressKeeper::after_step(Time at, const Node& node, uint64_t batch, Transport& transport) {
-  update_members(node.raft(), transport);
-  if (transport.links().known_batch() > batch) return false;
-  report_progress(at, node, batch, transport);
+void ProgressKeeper::after_step(Time at, const Node& node, uint64_t batch, Transport& transport) {
+  const Raft& raft = node.raft();
+  update_members(raft, transport);
+  transport.set_needs(/*leader=*/raft.leader() == kNoNode, /*repair=*/raft.is_repairing());
+  transport.receipts().sign(raft, batch);
+  if (batch != receipt_batch_ && at >= receipt_due_at_) {
+    receipt_batch_ = batch;
+    receipt_due_at_ = at + kReceiptInterval;
+    transport.broadcast_receipt();
+  }
   store_batch_counts(at, node, batch, transport);
-  return true;
+  report_progress(at, node, node_file_.has_stored_batch() ? batch : 0, transport);
 }
 
 // If the group's members have changed, passes the new list to the transport, and saves it in the
@@ -71,22 +64,16 @@ void ProgressKeeper::store_batch_counts(Time at, const Node& node, uint64_t batc
   // last reported to us, which reveals the loss. The reported counts must survive our own restart
   // too. So save them to disk soon after any peer stops or starts.
   if (transport.take_peer_change()) {
-    peers_settled_at_ = at + kStoreBatchCountsDelay;
-    store_batch_counts_at_ = std::min(store_batch_counts_at_, peers_settled_at_);
+    store_batch_counts_at_ = std::min(store_batch_counts_at_, at + kStoreBatchCountsDelay);
   }
+  node_file_.record_batch_count(batch);
   // Record the name of the state machine only when there is a leader, which shows that the group
   // agrees with it. Until then, the operator can still correct a wrong --groups.
   if (node_file_.kind().empty() && node.raft().leader() != kNoNode) {
     node_file_.set_kind(node.state().machine().name());
-    store_batch_counts_at_ = at;
   }
-  node_file_.record_batch_count(batch);
   if (at < store_batch_counts_at_) return;
   store_batch_counts_at_ = at + thresholds_.store_batch_counts_interval;
-  // This write may come too early for the report of a peer that has only just connected.
-  if (at < peers_settled_at_) {
-    store_batch_counts_at_ = std::min(store_batch_counts_at_, at + kStoreBatchCountsDelay);
-  }
   node_file_.store_batch_counts();
 }
 

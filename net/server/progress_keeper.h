@@ -6,7 +6,7 @@
 #include <cstdint>
 
 #include "core/node/node.h"
-#include "net/server/identity_keeper.h"
+#include "net/identity/identity_keeper.h"
 #include "net/system/thresholds.h"
 #include "net/tcp/transport.h"
 
@@ -18,12 +18,9 @@ class ProgressKeeper {
   ProgressKeeper(NodeFile& node_file, const Thresholds& thresholds)
       : node_file_(node_file), thresholds_(thresholds), identity_keeper_(node_file) {}
 
-  // Call this for a new transport, before the log is read.
-  void start(Transport& transport);
-  void on_node_started(const RaftConfig& config);
-  // Call this after each step. `batch` counts the durable writes of the log. Returns false if a
-  // peer remembers more of them.
-  bool after_step(Time at, const Node& node, uint64_t batch, Transport& transport);
+  // Call this after each step. `batch` counts the durable writes of the log, and is 0 while the
+  // node is new.
+  void after_step(Time at, const Node& node, uint64_t batch, Transport& transport);
   // Returns true if after_step() has waited for the file NODE, and can go on.
   bool can_continue() const { return identity_keeper_.can_continue(); }
   void on_peer_reached() { progress_due_at_ = Time::min(); }
@@ -42,7 +39,8 @@ class ProgressKeeper {
   MemberList members_;          // what the transport has been told
   Time progress_due_at_;        // when to report the size of the log to the peers again
   Time store_batch_counts_at_;  // when to write the file NODE again
-  Time peers_settled_at_;       // when the peer that connected last will have reported
+  Time receipt_due_at_;         // when a receipt may go without a message again
+  uint64_t receipt_batch_ = 0;  // of the last such receipt
 };
 
 }  // namespace tally

@@ -67,7 +67,8 @@ void Server::continue_close() {
     DataDirectory& disk = groups_[i]->disk();
     while (disk.held() != DataDirectory::Held::kNothing) disk.release_held();
     const NodeFile& file = groups_[i]->node_file();
-    waits = waits || (!file.is_stored() && file.store_error().empty());
+    waits = waits || disk.is_changing(kObjectionFile) ||
+            (!file.is_stored() && file.store_error().empty());
   }
   if (waits && platform_.now() < step_timeout_) return;
   for (const auto& group : groups_) {
@@ -140,7 +141,8 @@ bool Server::turn(Time wait_until) {
   const Poll kind = poll_kind();
   if (platform_.poll(wait_until, kind)) wants_turn_ = true;
   if (step_ == Step::kServing) {
-    if (!write() || !serve(kind == Poll::kAll)) return false;
+    if (!write()) return false;
+    if (!serve(kind == Poll::kAll)) return step_ != Step::kEnded;
     if (is_stopped()) close();
     // Keep these last, because this thread may lose the event loop in them.
     return step_ != Step::kServing || (write() && sync() && write());
@@ -161,7 +163,7 @@ bool Server::serve(bool polled_clients) {
     group->begin_turn(at, had_events);
     if (group->failure().empty()) continue;
     failure_ = failure_of_groups();
-    enter(Step::kEnded, kNever);
+    group->stores_failure() ? close() : enter(Step::kEnded, kNever);
     return false;
   }
   // Send the messages of all groups together.

@@ -12,9 +12,6 @@
 namespace tally {
 namespace {
 
-// A starting node waits up to this long for answers from its peers. The answers reveal whether the
-// node's disk was wiped or restored from an old backup.
-constexpr Duration kPeerCheckTimeout = std::chrono::seconds(2);
 // How long a starting node waits for another process to release the lock on a data directory, and
 // how often it tries.
 constexpr Duration kLockWaitMax = std::chrono::seconds(1);
@@ -295,7 +292,7 @@ std::string Server::listen() {
     error = monitoring_->start(metrics_port_.address);
     if (!error.empty()) return "--metrics-listen: " + error;
   }
-  enter(Step::kAskingPeers, platform_.now() + kPeerCheckTimeout);
+  enter(Step::kAskingPeers, kNever);
   return {};
 }
 
@@ -306,11 +303,10 @@ std::string Server::ask_peers() {
   port_->on_time(now);
   for (const auto& group : groups_) group->transport().on_time(now);
   port_->flush();
-  const bool has_tried_all = std::all_of(groups_.begin(), groups_.end(), [](const auto& group) {
-    return group->transport().links().has_tried_all();
-  });
+  step_timeout_ = now;
+  for (const auto& group : groups_) step_timeout_ = std::max(step_timeout_, group->listens_until());
   std::string error = failure_of_groups();
-  if (!error.empty() || (!has_tried_all && now < step_timeout_)) return error;
+  if (!error.empty() || now < step_timeout_) return error;
   enter(Step::kRestoring, kNever);
   return {};
 }

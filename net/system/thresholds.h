@@ -77,7 +77,7 @@ struct Thresholds {
   // ---- The file NODE
 
   // A node saves how far every node's log has grown at least this often, to detect an old backup.
-  Duration store_batch_counts_interval = std::chrono::minutes(10);
+  Duration store_batch_counts_interval = std::chrono::seconds(10);
 };
 
 }  // namespace tally

@@ -87,6 +87,4 @@ FrameStatus decode_net_frame(std::string_view bytes, net::NetMessage& out, size_
   return FrameStatus::kOk;
 }
 
-uint64_t name_id(std::string_view name) { return XXH3_64bits(name.data(), name.size()); }
-
 }  // namespace tally

@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "core/wire/codec.h"
+#include "net/identity/name_id.h"
 #include "net/tcp/net.pb.h"
 
 namespace tally {
@@ -34,8 +35,5 @@ bool is_net_frame(std::string_view bytes);
 //   frame cannot be found.
 FrameStatus decode_net_frame(std::string_view bytes, net::NetMessage& out, size_t& consumed,
                              std::string& error);
-
-// Returns a hash of `name`, which serves as the id of the cluster or group with this name.
-uint64_t name_id(std::string_view name);
 
 }  // namespace tally

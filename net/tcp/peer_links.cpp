@@ -7,7 +7,7 @@
 
 #include "core/draw.h"
 #include "core/next_multiple.h"
-#include "net/tcp/refusal_text.h"
+#include "net/identity/refusal_text.h"
 
 namespace tally {
 namespace {
@@ -40,13 +40,15 @@ bool is_replication(const Message& message) {
 }  // namespace
 
 PeerLinks::PeerLinks(Port& port, const TransportConfig& config, const NodeFile& node_file,
-                     Roster& roster, Admission& admission, TransportOwner& owner)
+                     Roster& roster, Admission& admission, Receipts& receipts,
+                     TransportOwner& owner)
     : port_(port),
       config_(config),
       group_id_(config.identity.group_id),
       node_file_(node_file),
       roster_(roster),
       admission_(admission),
+      receipts_(receipts),
       owner_(owner) {}
 
 // Adds a node to peers_. Does nothing if the node is already there, or if it is this node itself.
@@ -127,17 +129,37 @@ void PeerLinks::send(const Envelope& envelope) {
   const bool is_for_lost_member =
       is_replication(envelope.message) &&
       !roster_.lists().is_listed(peer->id, link.directory_id, link.was_added);
-  if (!ready || is_for_lost_member ||
-      link.outbound->connection->queued_bytes() > port_.config().thresholds.peer_queue_bytes_max) {
+  if (!ready || is_for_lost_member || !has_room(link)) {
     ++peer->dropped_count;
     return;
   }
+  send_receipt(link);
   port_.send_to_peer(group_id_, *link.outbound, envelope);
 }
 
+bool PeerLinks::has_room(const Link& link) const {
+  const size_t limit = port_.config().thresholds.peer_queue_bytes_max;
+  return link.ready && link.outbound->connection->queued_bytes() <= limit;
+}
+
+void PeerLinks::send_receipt(Link& link) {
+  const net::Receipt& receipt = receipts_.own();
+  if (!link.takes_receipts || link.receipt_batch == receipt.batch() || !has_room(link)) return;
+  link.receipt_batch = receipt.batch();
+  net::NetMessage message;
+  *message.mutable_receipt() = receipt;
+  port_.send_to_peer(group_id_, *link.outbound, std::move(message));
+}
+
+void PeerLinks::broadcast_receipt() {
+  for (Peer& peer : peers_) send_receipt(peer.lanes[kControl]);
+}
+
 void PeerLinks::broadcast(const net::NetMessage& message) {
-  for (const Peer& peer : peers_) {
-    const Link& link = peer.lanes[kControl];
+  for (Peer& peer : peers_) {
+    Link& link = peer.lanes[kControl];
+    link.receipt_batch = 0;  // a peer drops receipts until it has stored this node as a member
+    send_receipt(link);
     if (link.ready) port_.send_to_peer(group_id_, *link.outbound, message);
   }
 }
@@ -266,10 +288,18 @@ void PeerLinks::report_if_gone(NodeId id) {
 
 // ---- Handshakes ----
 
+net::Hello PeerLinks::make_hello(NodeId peer) const {
+  net::Hello hello = admission_.make_hello(peer);
+  hello.set_wire_version(std::min(kWireVersionMin, port_.config().wire_version));
+  hello.set_newest_wire_version(port_.config().wire_version);
+  hello.set_redis_address(config_.redis_address);
+  return hello;
+}
+
 void PeerLinks::on_connected(Outbound& outbound) {
   Peer& peer = *find_peer(outbound.route.peer);
   net::NetMessage message;
-  *message.mutable_hello() = admission_.make_hello(peer.id, port_.config());
+  *message.mutable_hello() = make_hello(peer.id);
   port_.send_to_peer(group_id_, outbound, std::move(message));
   peer.lanes[outbound.route.lane].hello_sent = true;
 }
@@ -322,25 +352,25 @@ void PeerLinks::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
     peer.refusal = refusal == net::REFUSAL_TOO_MANY ? net::REFUSAL_NONE : refusal;
     const std::string error =
         fmt::format("node {} at {} refuses the connection: {}", peer.id.value(), link.address,
-                    refusal_text(admission_.make_hello(peer.id, port_.config()), refusal));
+                    refusal_text(make_hello(peer.id), refusal));
     fail_link(peer, link, error);
     // on_refused() may conclude that this node is misconfigured, and shut it down. An outsider
     // could abuse that. So call it only if the peer is a member of our group.
-    if (peer.is_member) owner_.on_refused(refusal, error);
+    if (peer.is_member) owner_.on_refused({peer.id, refusal, error});
     return;
   }
   may_be_known_to_peers_ = true;
-  const std::string error = admission_.check_reply(peer.id, reply);
-  if (!error.empty()) {
-    fail_link(peer, link, error);
-    return;
+  if (reply.node_id() != peer.id.value()) {
+    return fail_link(peer, link,
+                     fmt::format("the node at this address is node {}", reply.node_id()));
   }
-  // The peer tells us how many log writes we once reported to it. We signed that report, so check
-  // the signature in case the peer is lying.
-  if (node_file_.is_valid_proof(reply.known_batch(), reply.known_batch_proof())) {
-    // Keep the highest count of our log writes that any peer remembers. If our own count is lower,
-    // we have lost data.
-    known_batch_ = std::max(known_batch_, reply.known_batch());
+  receipts_.take(reply.known_batch(), reply.known_batch_proof());
+  if (!admission_.check_reply(peer.id, reply)) {
+    return fail_link(peer, link,
+                     fmt::format("it has a data directory that the group does not know: it was "
+                                 "wiped, or it is a new node "
+                                 "that has not been added yet. Use '{0} replace' or '{0} add'",
+                                 members_command_text(config_.group)));
   }
   Connection& connection = *link.outbound->connection;
   const bool could_use_tls =
@@ -358,6 +388,8 @@ void PeerLinks::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
   link.ready = true;
   link.directory_id = reply.directory_id();
   link.was_added = reply.was_added();
+  link.takes_receipts = reply.takes_receipts();
+  link.receipt_batch = 0;
   link.outbound->handshake_accepted = true;
   link.failure_count = 0;
   port_.remember_peer_origin(connection);
@@ -369,7 +401,7 @@ void PeerLinks::on_hello_reply(Peer& peer, Link& link, const net::HelloReply& re
     const bool without_tls = port_.lacks_tls(connection);
     owner_.on_transport_event(fmt::format("peer reached id={} address={}{}", peer.id.value(),
                                           link.address, without_tls ? " without TLS" : ""));
-    owner_.on_peer_reached();
+    owner_.on_peer_reached(peer.id);
   }
   roster_.add_report(peer.id, reply.members_index(), reply.members());
   update_peers();
@@ -383,11 +415,16 @@ void PeerLinks::on_handshake_checked(NodeId id, const PortUser::Verdict& verdict
   }
   Peer* peer = find_peer(id);
   if (peer == nullptr) return;
-  peer->refused_because = verdict.error;
+  peer->verdict = verdict;
   if (verdict.refusal == net::REFUSAL_TOO_MANY) connect_soon(*peer);
 }
 
 // ---- What is known of the peers ----
+
+bool PeerLinks::is_accepted_by(NodeId id) const {
+  return std::ranges::any_of(
+      peers_, [&](const Peer& peer) { return peer.id == id && peer.lanes[kControl].ready; });
+}
 
 size_t PeerLinks::refusing_count() const {
   return static_cast<size_t>(std::count_if(peers_.begin(), peers_.end(), [](const Peer& peer) {
@@ -464,7 +501,11 @@ void PeerLinks::add_status(net::Status& status) const {
     // Anyone can try to connect under this peer's id, and be refused. If the real peer is
     // connected, reporting that refusal would be misleading. So report it only while the peer is
     // not connected.
-    if (!out.connected()) out.set_refused_because(peer.refused_because);
+    if (!out.connected()) {
+      out.set_refused_because(peer.verdict.error);
+      out.set_refused_as(peer.verdict.refusal);
+      out.set_has_other_directory(peer.verdict.has_other_directory);
+    }
     out.set_dropped_messages(peer.dropped_count);
     for (const Link& link : peer.lanes) {
       if (link.outbound == nullptr) continue;

@@ -16,7 +16,8 @@
 #include <vector>
 
 #include "core/wire/message.h"
-#include "net/tcp/admission.h"
+#include "net/identity/admission.h"
+#include "net/identity/receipts.h"
 #include "net/tcp/port.h"
 #include "net/tcp/roster.h"
 
@@ -28,7 +29,7 @@ class PeerLinks {
 
   // All arguments must outlive this object.
   PeerLinks(Port& port, const TransportConfig& config, const NodeFile& node_file, Roster& roster,
-            Admission& admission, TransportOwner& owner);
+            Admission& admission, Receipts& receipts, TransportOwner& owner);
 
   // Call this when the roster has a new own list. `before` is the old one.
   void follow_members(const std::vector<Member>& before);
@@ -38,6 +39,8 @@ class PeerLinks {
   void send(const Envelope& envelope);
   // Sends `message` to each peer that is connected.
   void broadcast(const net::NetMessage& message);
+  // Each message brings the newest receipt with it. This sends it without a message.
+  void broadcast_receipt();
 
   // See Transport and PortUser.
   void on_time(Time now);
@@ -48,16 +51,16 @@ class PeerLinks {
   void on_handshake_checked(NodeId id, const PortUser::Verdict& verdict);
   void report_if_gone(NodeId id);
 
-  // Each node tells its peers how many times it has written to its log. This function returns the
-  // highest count that any peer remembers for this node, or 0 if unknown. If this node's own count
-  // is lower, the node has lost data.
-  uint64_t known_batch() const { return known_batch_; }
+  bool is_accepted_by(NodeId id) const;
   // Returns true if this node has tried to connect to every peer, and each attempt has succeeded or
   // failed.
   bool has_tried_all() const;
   // Returns how many peers refuse to talk to this node, for example because of a wrong cluster
   // name. Peers that are merely busy do not count.
   size_t refusing_count() const;
+  bool is_refused_by_most() const {
+    return 2 * refusing_count() >= roster_.lists().own().members.size();
+  }
   // Returns true if a peer may already have stored the random id of this node's data directory. If
   // so, do not delete and recreate the directory: the peer would see a new id, and refuse us.
   bool may_be_known_to_peers() const;
@@ -88,6 +91,8 @@ class PeerLinks {
     // Which node has accepted it (see is_listed_node()).
     uint64_t directory_id = 0;
     bool was_added = false;
+    bool takes_receipts = false;
+    uint64_t receipt_batch = 0;  // of the last receipt on this connection
     // If true, the next connection attempt falls back to plain TCP. Set after a TLS failure, but
     // only if this node allows connections without TLS.
     bool retry_without_tls = false;
@@ -115,12 +120,13 @@ class PeerLinks {
     // An error message that says why there is no connection to the peer. Empty if there is a
     // connection, or if this node has not tried to connect yet.
     std::string error;
-    // The reason why this node refused the peer's most recent handshake. Empty if that handshake
-    // was accepted.
-    std::string refused_because;
+    PortUser::Verdict verdict;   // what this node has said to the last handshake of the peer
     uint64_t dropped_count = 0;  // dropped messages to this peer
   };
 
+  net::Hello make_hello(NodeId peer) const;
+  bool has_room(const Link& link) const;
+  void send_receipt(Link& link);
   void add_peer(NodeId id);
   void drop_peer(Peer& peer);
   Peer* find_peer(NodeId id);
@@ -137,13 +143,13 @@ class PeerLinks {
   const NodeFile& node_file_;
   Roster& roster_;
   Admission& admission_;
+  Receipts& receipts_;
   TransportOwner& owner_;
   Time now_;  // the time when the clock was last read
   // The peers with which this node talks. This is a deque and not a vector, so that the existing
   // elements do not move in memory when a peer is added.
   std::deque<Peer> peers_;
   bool may_be_known_to_peers_ = false;
-  uint64_t known_batch_ = 0;
 };
 
 }  // namespace tally

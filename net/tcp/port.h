@@ -102,7 +102,8 @@ class PortUser {
   struct Verdict {
     net::Refusal refusal = net::REFUSAL_NONE;
     std::string error;
-    uint64_t directory_id = 0;  // sent only with REFUSAL_LEFT_BEHIND (see net/tcp/net.proto)
+    uint64_t directory_id = 0;         // sent only with REFUSAL_LEFT_BEHIND (see net/tcp/net.proto)
+    bool has_other_directory = false;  // see Status.Peer
   };
 
   virtual ~PortUser() = default;

@@ -16,11 +16,22 @@ bool is_valid(const Member& member) {
 
 void Roster::set_own(MemberList list) {
   if (list.members.empty()) {
+    for (const NodeId id : node_file_.voters()) list.members.push_back({.id = id});
+  }
+  if (list.members.empty()) {
     for (const PeerAddress& node : config_.members) list.members.push_back({.id = node.id});
   }
   fill_in_addresses(list.members, config_.members);
+  std::erase_if(guides_, [&](const auto& each) { return each.second.index <= list.index; });
   lists_.add_report(kNoNode, members_outside_log(list));
   lists_.set_own(std::move(list));
+}
+
+void Roster::add_guide(const net::Hello& hello) {
+  const Member guide{NodeId(hello.node_id()), true, hello.directory_id(), hello.address()};
+  if (!is_valid(guide) || guides_.size() == kMembersMax) return;
+  guides_[guide.id] = {LogIndex(hello.members_index()), {guide}};
+  lists_.add_report(kNoNode, members_outside_log(lists_.own()));
 }
 
 // Returns the nodes that this node must accept as peers, in addition to the members that its log
@@ -36,6 +47,10 @@ MemberList Roster::members_outside_log(const MemberList& in_log) const {
       is_waiting_to_join(in_log.members, self.node_id, self.directory_id)) {
     list.index = std::max(list.index, in_log.index + 1);  // older lists would be ignored
     for (const PeerAddress& node : config_.members) list.members.push_back({.id = node.id});
+  }
+  for (const auto& [id, guide] : guides_) {
+    list.index = std::max(list.index, guide.index);
+    list.members.insert(list.members.begin(), guide.members.front());
   }
   fill_in_addresses(list.members, config_.members);
   return list;
@@ -84,7 +99,7 @@ std::vector<std::string> Roster::addresses_of(NodeId id) const {
   };
   for (const Member* member : lists_.find(id)) {
     add(member->address);
-    if (!can_authenticate && is_member(id)) break;
+    if (!can_authenticate && is_member(id) && !member->address.empty()) break;
   }
   for (const PeerAddress& node : config_.members) {
     if (node.id == id && !addresses.empty()) add(node.address);

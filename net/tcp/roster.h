@@ -3,11 +3,12 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <vector>
 
 #include "core/raft/member_lists.h"
-#include "net/tcp/node_file.h"
+#include "net/identity/node_file.h"
 #include "net/tcp/transport_owner.h"
 
 namespace tally {
@@ -22,6 +23,8 @@ class Roster {
 
   // See Transport::set_members().
   void set_own(MemberList list);
+  // Takes the caller for a member, until this node's own list is as new as the caller's.
+  void add_guide(const net::Hello& hello);
   // Remembers who the node `from` thinks the members are, as of the log entry `index`.
   void add_report(NodeId from, uint64_t index, const Listed& members);
   // Writes the members into a HelloReply or LogProgress message. The list is left out if the group
@@ -47,6 +50,7 @@ class Roster {
   const PortConfig& port_config_;
   const NodeFile& node_file_;
   MemberLists lists_;
+  std::map<NodeId, MemberList> guides_;  // each list has only the guide itself
 };
 
 }  // namespace tally

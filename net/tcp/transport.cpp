@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <map>
 #include <utility>
 
@@ -23,9 +24,10 @@ Transport::Transport(Port& port, const TransportConfig& config, NodeFile& node_f
       node_file_(node_file),
       owner_(owner),
       roster_(config_, port.config(), node_file),
-      admission_(config_, node_file, roster_.lists()),
+      admission_(config_.kind, node_file, roster_.lists()),
+      receipts_(node_file, port.platform().random_word()),
       clients_(port, config_, owner),
-      links_(port, config_, node_file, roster_, admission_, owner),
+      links_(port, config_, node_file, roster_, admission_, receipts_, owner),
       announced_identity_(node_file.group_identity()) {
   std::vector<Member> listed;
   for (const PeerAddress& node : config_.members) {
@@ -33,12 +35,11 @@ Transport::Transport(Port& port, const TransportConfig& config, NodeFile& node_f
   }
   node_file.set_addresses(listed);
   port_.add_group(config_.identity.group_id, *this);
-  set_members({});
-  admission_.expect_voters();
+  // The log has not been read yet.
+  set_members({.index = {}, .members = node_file.members().members});
 }
 
 void Transport::set_members(MemberList list) {
-  admission_.forget_voters();
   const std::vector<Member> before = roster_.lists().own().members;
   roster_.set_own(std::move(list));
   for (const Member& member : roster_.lists().own().members) {
@@ -126,6 +127,7 @@ net::HelloReply Transport::make_hello_reply(const Sender& sender) const {
     reply.set_directory_id(config_.identity.directory_id);
     reply.set_known_batch(batch.number);
     reply.set_known_batch_proof(batch.proof);
+    reply.set_takes_receipts(true);
     reply.set_has_tls(port_.config().credentials != nullptr);
     roster_.fill_in(reply);
   } else {
@@ -143,7 +145,7 @@ void Transport::fill_in_neighbours(net::HelloReply& reply) const {
   for (const PeerAddress& node : config_.members) neighbours[node.id].add_addresses(node.address);
   links_.add_neighbours(neighbours);
   for (const NodeId id : node_file_.known_peers()) neighbours.try_emplace(id);
-  for (const NodeId id : admission_.applicants()) neighbours.try_emplace(id);
+  for (const NodeId id : applicants_) neighbours.try_emplace(id);
   neighbours.erase(config_.identity.node_id);
   for (auto& [id, neighbour] : neighbours) {
     if (reply.neighbours_size() == static_cast<int>(2 * kMembersMax)) break;
@@ -153,16 +155,37 @@ void Transport::fill_in_neighbours(net::HelloReply& reply) const {
 }
 
 Transport::Verdict Transport::check_handshake(const net::Hello& hello) {
-  return admission_.check(hello);
+  const NodeId id(hello.node_id());
+  const net::Receipt& receipt = hello.receipt();
+  const bool is_witness = id != kNoNode && NodeFile::has_context(receipt.proof()) &&
+                          receipts_.take(receipt.batch(), receipt.proof());
+  // The operator vouches for the nodes in --peers, but a removed node may still be among them.
+  const bool is_vouched = std::ranges::count(config_.members, id, &PeerAddress::id) > 0 &&
+                          node_file_.peer_directory_id(id) == 0 && !roster_.is_member(id) &&
+                          hello.identity() != 0 && hello.identity() == node_file_.group_identity();
+  const bool may_guide = (is_witness && needs_repair_) || (is_vouched && needs_leader_);
+  if (may_guide && admission_.is_ahead(hello)) roster_.add_guide(hello);
+  const net::Refusal refusal = admission_.check(hello);
+  if (refusal == net::REFUSAL_NONE) return {};
+  const bool applies = refusal == net::REFUSAL_UNKNOWN_NODE && hello.identity() == 0 &&
+                       hello.newest_wire_version() >= kFirstVersionWithIdentities;
+  if (applies && applicants_.size() < kMembersMax) applicants_.insert(id);
+  return {refusal, refusal_text(hello, refusal, node_file_, config_.kind),
+          refusal == net::REFUSAL_LEFT_BEHIND ? config_.identity.directory_id : 0,
+          admission_.has_other_directory(hello)};
 }
 
 void Transport::on_handshake_checked(NodeId id, const Verdict& verdict) {
-  if (verdict.refusal == net::REFUSAL_NONE) has_peer_change_ = true;
   links_.on_handshake_checked(id, verdict);
 }
 
 bool Transport::on_net_message(const Sender& sender, const net::NetMessage& message,
                                net::NetMessage& reply) {
+  if (message.has_receipt() && sender.peer != kNoNode) {
+    const NodeFile::PeerBatchCount receipt{message.receipt().batch(), message.receipt().proof()};
+    has_peer_change_ |= node_file_.record_peer_batch_count(sender.directory_id, receipt);
+    return true;
+  }
   if (message.has_log_progress() && sender.peer != kNoNode) {
     const net::LogProgress& progress = message.log_progress();
     node_file_.record_peer_batch_count(sender.directory_id,

@@ -3,6 +3,7 @@
 //
 //     Roster       who the peers are, and where
 //     Admission    which peers and clients are accepted
+//     Receipts     what the peers can prove about the past of this node
 //     PeerLinks    the connections that this node opens, and sends on
 //     ClientGate   the requests of clients
 //
@@ -26,6 +27,7 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -35,12 +37,12 @@
 #include "core/node/storage.h"
 #include "core/raft/member_lists.h"
 #include "core/wire/message.h"
-#include "net/tcp/admission.h"
+#include "net/identity/admission.h"
+#include "net/identity/node_file.h"
+#include "net/identity/refusal_text.h"
 #include "net/tcp/client_gate.h"
-#include "net/tcp/node_file.h"
 #include "net/tcp/peer_links.h"
 #include "net/tcp/port.h"
-#include "net/tcp/refusal_text.h"
 #include "net/tcp/roster.h"
 
 namespace tally {
@@ -78,7 +80,14 @@ class Transport final : public Network, private PortUser {
   // Tells the clients if the group's identity, or `all_know_identities` (see HelloReply in
   // net/tcp/net.proto), has changed since the last call.
   void announce_identity(bool all_know_identities);
-  // Returns true if a peer has connected to this node or has lost its connection since the last
+  void broadcast_receipt() { links_.broadcast_receipt(); }
+  Receipts& receipts() { return receipts_; }
+  // Says whether this node needs the help of members that it does not know.
+  void set_needs(bool leader, bool repair) {
+    needs_leader_ = leader;
+    needs_repair_ = repair;
+  }
+  // Returns true if a peer has started, lost its connection, or got other members since the last
   // call.
   bool take_peer_change() { return std::exchange(has_peer_change_, false); }
   // Adds information about the connections and the peers to `status`.
@@ -117,11 +126,15 @@ class Transport final : public Network, private PortUser {
 
   Roster roster_;
   Admission admission_;
+  Receipts receipts_;
   ClientGate clients_;
   PeerLinks links_;
   // Messages from peers whose data directories the file NODE does not name durably yet. If this
   // node relied on such a peer and crashed, it would not notice when the peer's disk is wiped.
   std::vector<Envelope> deferred_;
+  std::set<NodeId> applicants_;  // callers without a cluster; only clients of 0.3.0 ask for them
+  bool needs_leader_ = true;
+  bool needs_repair_ = false;
   uint64_t announced_identity_;
   bool all_know_identities_ = false;
   bool has_peer_change_ = false;

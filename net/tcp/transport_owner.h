@@ -7,6 +7,7 @@
 
 #include "core/node/storage.h"
 #include "core/wire/message.h"
+#include "net/identity/refusal_policy.h"
 #include "net/tcp/held_sessions.h"
 #include "net/tcp/peer_address.h"
 #include "net/tcp/port.h"
@@ -52,11 +53,10 @@ class TransportOwner {
   // Called when `client` asks for a part of a backup.
   virtual net::BackupPart on_backup_request(Endpoint client, const net::BackupRequest& request) = 0;
   // Called when this node can send to a peer for the first time, or again.
-  virtual void on_peer_reached() = 0;
+  virtual void on_peer_reached(NodeId peer) = 0;
   virtual void on_progress(NodeId peer, const net::LogProgress& progress) = 0;
-  // Called when a peer has refused this node's handshake. `error` explains the refusal to the user.
-  // net/tcp/net.proto describes the values of `refusal`.
-  virtual void on_refused(net::Refusal refusal, const std::string& error) = 0;
+  // Called when a member has refused this node's handshake.
+  virtual void on_refused(Objection said) = 0;
   // Called when the process of a peer seems to have ended: all connections to and from the peer are
   // broken, and its address refuses new ones. This function can be called several times for the
   // same failure.

@@ -9,7 +9,9 @@
 #include "core/check.h"
 #include "net/admin/admin.h"
 #include "sim/server/addresses.h"
+#include "sim/server/history_drill.h"
 #include "sim/server/server_options.h"
+#include "sim/workload/workload.h"
 
 namespace tally::sim {
 
@@ -206,6 +208,7 @@ bool Administrator::start_foreign_node(const Fault& fault, ServerHost& host) {
 bool Administrator::bootstrap_again(const Fault& fault, ServerHost& host) {
   const bool has_cluster = host.has_node() && host.status().commit_index != LogIndex(0);
   if (mistake_ || !has_cluster) return false;
+  if (machine_.env().workload.has_counters()) run_history_drill(machine_, ~++process_count_);
   mistake_ = {&fault, &host, machine_.now(), {}};
   std::vector<PeerAddress> peers{{host.id(), peer_address(machine_.env().params, host.number())}};
   const auto port_of = [](uint64_t id) { return static_cast<uint16_t>(kMainPort + id); };

@@ -22,8 +22,8 @@ constexpr Duration kStepTimeMax = ms(8000);
 // Only a command that never returns takes this long.
 constexpr Duration kDrillTimeMax = ms(300'000);
 
-Params drill_params(Params params) {
-  params.set_nodes(std::max<int64_t>(3, params.nodes()));
+Params drill_params(Params params, int64_t computers_min) {
+  params.set_nodes(std::max(computers_min, params.nodes()));
   *params.mutable_network() = calm_params().network();
   // With less, former members can elect a leader before a refusal has reached them.
   params.mutable_tcp()->set_buffer_bytes(std::max<int64_t>(4096, params.tcp().buffer_bytes()));
@@ -32,10 +32,10 @@ Params drill_params(Params params) {
 
 }  // namespace
 
-Drill::Drill(ClientMachine& machine, uint64_t number)
+Drill::Drill(ClientMachine& machine, uint64_t number, int64_t computers_min)
     : machine_(machine),
       seed_(draw(machine.env().seed, static_cast<uint64_t>(Stream::kDrill), number)),
-      params_(drill_params(machine.env().params)),
+      params_(drill_params(machine.env().params, computers_min)),
       network_(seed_, params_.network(), /*steady_ms=*/0, static_cast<uint32_t>(params_.nodes()),
                /*client_count=*/1, {.cluster_id = 1, .group_id = 1}, queue_),
       tcp_(seed_, params_, queue_, network_) {

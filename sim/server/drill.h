@@ -30,9 +30,9 @@ class Drill {
     std::string text;
   };
 
-  // The drill has a computer for each host of the run, and at least three. It writes its trace and
-  // its violations through `machine`. `number` tells the drills of a run apart.
-  Drill(ClientMachine& machine, uint64_t number);
+  // The drill has a computer for each host of the run, and at least `computers_min`. It writes its
+  // trace and its violations through `machine`. `number` tells the drills of a run apart.
+  Drill(ClientMachine& machine, uint64_t number, int64_t computers_min = 3);
   // Adds what has happened to the digest of the run.
   ~Drill();
 
@@ -45,6 +45,9 @@ class Drill {
   bool violate(std::string_view oracle, std::string_view clause, std::string message) const;
   bool has_failed() const { return machine_.oracles().violation().has_value(); }
 
+  void wait(Duration time) {
+    advance(queue_.now() + time, [] { return false; });
+  }
   // Lets time pass until `is_done` returns true. Returns false if that takes many elections.
   bool run_until(const std::function<bool()>& is_done);
   // Like run_until(), but a violation if it fails. `what` is a clause such as "n1 leads".

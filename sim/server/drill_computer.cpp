@@ -18,6 +18,7 @@ namespace {
 
 constexpr const char* kConfigFile = "/etc/tally.conf";
 constexpr Duration kTurnTime = us(5);
+constexpr Duration kSupervisorDelay = ms(300);
 
 }  // namespace
 
@@ -81,13 +82,20 @@ void DrillComputer::start(const std::vector<PeerAddress>& peers, const Flags& fl
   turn();
 }
 
+void DrillComputer::start_supervised(const std::vector<PeerAddress>& peers, const Flags& flags) {
+  restart_ = [this, peers, flags] { start(peers, flags); };
+  start(peers, flags);
+}
+
 void DrillComputer::stop() {
+  restart_ = nullptr;
   if (!has_process()) return;
   server_->stop();
   turn();
 }
 
 void DrillComputer::lose_power() {
+  restart_ = nullptr;
   if (has_process()) trace_(fmt::format("n{} loses its power", id().value()));
   env_.tcp->power_off(number_);
   end_process();
@@ -103,6 +111,9 @@ void DrillComputer::end_process() {
   node_ = nullptr;
   server_.reset();
   platform_.reset();
+  if (!restart_) return;
+  timer_at_ = env_.queue.now() + kSupervisorDelay;
+  env_.queue.push(timer_at_, EventKind::kTimer, number_);
 }
 
 void DrillComputer::on_event(const Event& event) {
@@ -110,6 +121,7 @@ void DrillComputer::on_event(const Event& event) {
   if (event.kind == EventKind::kTimer) {
     if (event.at != timer_at_) return;
     timer_at_ = VirtualTime::max();
+    if (!has_process() && restart_) return restart_();
   }
   if (has_process()) turn();
 }

@@ -33,6 +33,8 @@ class DrillComputer final : private GroupObserver, private SimDiskHost {
 
   // REQUIRES: !has_process()
   void start(const std::vector<PeerAddress>& peers, const Flags& flags = {});
+  // The same, and starts the server again whenever it exits, until stop() or lose_power().
+  void start_supervised(const std::vector<PeerAddress>& peers, const Flags& flags);
   // Sends SIGTERM.
   void stop();
   void lose_power();
@@ -80,6 +82,7 @@ class DrillComputer final : private GroupObserver, private SimDiskHost {
   std::unique_ptr<Server> server_;
   const Node* node_ = nullptr;
   std::string failure_;
+  std::function<void()> restart_;  // empty: there is no supervisor
   uint64_t process_count_ = 0;
   VirtualTime timer_at_ = VirtualTime::max();  // the earliest timer event in the queue
 };

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "net/admin/unsafe_recover.h"
-#include "net/tcp/node_file.h"
+#include "net/identity/node_file.h"
 #include "sim/server/growth_drill.h"
 #include "sim/server/server_options.h"
 #include "sim/server/text_search.h"

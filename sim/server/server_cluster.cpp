@@ -106,7 +106,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
     if (trace_) trace_->on_node_receive(host, envelope);
     if (is_client(envelope.from)) return;
     auto& sender = static_cast<ServerHost&>(host_at(node_of(envelope.from).value() - 1));
-    sender.on_heard(envelope);
+    sender.on_heard(host, envelope);
     // The servers decide whom they accept. The model only follows, to tell who is stranded.
     if (sender.has_node()) directories_.try_connect(sender, env_.queue.now(), host);
   }

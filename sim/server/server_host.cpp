@@ -47,6 +47,8 @@ void ServerHost::create_node() {
   options_ = server_options_of(env_, number(), is_founder());
   options_.priority = priority();
   options_.observer = this;
+  follow_advice();
+  witnesses_.on_new_process();
   SimPlatform::Config config{
       .tcp = *env_.tcp,
       .machine = number(),
@@ -54,7 +56,7 @@ void ServerHost::create_node() {
       .clock = [this] { return clock(); },
       .disk = &disk_,
       .main_directory = main_directory_of(env_.params),
-      .files = &server_files(),
+      .files = &files_,
       .has_dead_addresses = env_.params.server().names() == 2};
   if (env_.network.narrator() != nullptr) {
     config.on_log = [this](std::string_view lines) { on_log(lines); };
@@ -68,6 +70,22 @@ void ServerHost::create_node() {
   is_failure_expected_ = env_.tcp->is_out_of_descriptors(number());
   server_->start();
   after_turn();
+}
+
+// Does what the messages of the last process have asked of the operator.
+void ServerHost::follow_advice() {
+  files_ = server_files();
+  // This founder is right, even if a foreign or removed node has turned it away.
+  if (env_.params.spares() > 0 || may_meet_foreign_peer_) {
+    for (const GroupOption& group : groups_of(options_)) {
+      const std::string below = env_.params.groups() > 1 ? group.name + "/" : "";
+      files_[fmt::format("{}/{}{}", options_.data_directory, below, kObjectionFile)] = "";
+    }
+  }
+  if (std::exchange(exit_text_, {}).find("keep NODE") == std::string::npos) return;
+  Fault wipe;
+  wipe.set_kind(WIPE);
+  damage(wipe);
 }
 
 void ServerHost::destroy_node() {
@@ -192,6 +210,13 @@ void ServerHost::on_start(size_t group, const Node& node) {
   if (group != 0) other_nodes_[group] = &node;
   if (!is_watched(group)) return;
   if (files_before_loss_ && node.running() && !node.raft().votes_lost()) {
+    const NodeId witness = node.raft().is_repairing() ? kNoNode : witnesses_.find(node.raft());
+    if (witness != kNoNode) {
+      oracles_.violate("identity", "an old copy is not exposed",
+                       fmt::format("n{} starts from an old copy, and notices nothing, although it "
+                                   "has reached n{}, which has heard from it after a later write",
+                                   id().value(), witness.value()));
+    }
     is_withdrawn_ = true;
     oracles_.excuse(excuse::kOldCopyWithdrawn, fmt::format("n{} is stopped", id().value()));
     disk_.freeze();
@@ -202,12 +227,17 @@ void ServerHost::on_start(size_t group, const Node& node) {
   check_start();
   refusal_.clear();  // the server reports it, and ends
   if (!node.running()) return;
+  if (node.raft().is_repairing()) witnesses_.forget();
   has_stepped_ = true;
   owner_.on_node_step(*this);
 }
 
 void ServerHost::on_receive(size_t group, const Envelope& envelope) {
   if (is_watched(group)) owner_.on_node_receive(*this, envelope);
+}
+
+void ServerHost::on_reached(size_t group, NodeId peer) {
+  if (group == 0) witnesses_.on_reached(peer);
 }
 
 void ServerHost::on_gone(size_t group, NodeId peer) {
@@ -221,10 +251,12 @@ void ServerHost::on_gone(size_t group, NodeId peer) {
 void ServerHost::on_send(size_t group, const Envelope& envelope) {
   if (!is_watched(group)) return;
   check_sent(envelope);
+  if (has_node()) witnesses_.on_sent(node().raft(), envelope.message);
   owner_.on_node_send(*this, envelope);
 }
 
-void ServerHost::on_heard(const Envelope& envelope) {
+void ServerHost::on_heard(const Host& peer, const Envelope& envelope) {
+  witnesses_.on_heard(peer, envelope.message);
   const auto* vote = std::get_if<VoteReply>(&envelope.message);
   has_promised_ |= (vote != nullptr && !vote->pre_vote && vote->granted) ||
                    std::holds_alternative<AppendRequest>(envelope.message);
@@ -305,6 +337,7 @@ std::string ServerHost::damage(const Fault& fault) {
     has_promised_ = false;
   }
   if (fault.kind() != WIPE && fault.kind() != OLD_COPY) {
+    witnesses_.forget();
     Fault aimed = fault;
     if (!fault.has_file()) aimed.set_file(fault.place() % 4 == 3 ? "snapshot-" : "wal-");
     return TallyHost::damage(aimed);

@@ -16,6 +16,7 @@
 #include "net/server/group_observer.h"
 #include "net/server/server.h"
 #include "sim/server/sim_platform.h"
+#include "sim/server/witnesses.h"
 #include "sim/tally/tally_host.h"
 
 namespace tally::sim {
@@ -57,8 +58,8 @@ class ServerHost final : public TallyHost, private GroupObserver {
   VirtualTime able_at() const { return able_at_; }
   // Returns true while a fault limits the room on the disk.
   bool is_disk_limited() { return disk_.free_bytes() < UINT64_MAX / 2; }
-  // Says that another node has received this message from this host's node.
-  void on_heard(const Envelope& envelope);
+  // Says that `peer` has received this message from this host's node.
+  void on_heard(const Host& peer, const Envelope& envelope);
   // Says that a fault may make the current process end with an error.
   void expect_failure() { is_failure_expected_ = true; }
   // Says that another cluster has taken the address of a peer.
@@ -97,6 +98,7 @@ class ServerHost final : public TallyHost, private GroupObserver {
   void configure(size_t group, NodeConfig& node, WalConfig& wal) override;
   void on_start(size_t group, const Node& node) override;
   void on_receive(size_t group, const Envelope& envelope) override;
+  void on_reached(size_t group, NodeId peer) override;
   void on_gone(size_t group, NodeId peer) override;
   void on_send(size_t group, const Envelope& envelope) override;
   void on_step(size_t group) override;
@@ -106,12 +108,14 @@ class ServerHost final : public TallyHost, private GroupObserver {
   void after_turn();
   void note_if_able();
   void on_log(std::string_view lines);
+  void follow_advice();
   void judge_exit();
   void replace_main_directory(const SimDisk::Files& from, const SimDisk::Files& others);
 
   ServerHostOwner& owner_;
   const std::unique_ptr<StateMachine> machine_;
-  ServerOptions options_;  // what a reload would read now
+  ServerOptions options_;                     // what a reload would read now
+  std::map<std::string, std::string> files_;  // what the operator has written
   std::unique_ptr<SimPlatform> platform_;
   std::unique_ptr<Server> server_;
   std::map<size_t, const Node*> other_nodes_;  // by group, without the first
@@ -131,6 +135,7 @@ class ServerHost final : public TallyHost, private GroupObserver {
   // Tally promises nothing, so the simulator ends the process before it has sent anything, and puts
   // these newer files back. Empty once the node has noticed the loss for good.
   std::optional<SimDisk::Files> files_before_loss_;
+  Witnesses witnesses_;
   bool is_withdrawn_ = false;
   bool has_promised_ = false;  // a peer has got a vote or an acknowledgement from the node
 };

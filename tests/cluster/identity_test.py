@@ -154,8 +154,7 @@ def test_a_second_bootstrap_stops_after_a_restart_with_a_log():
         cluster.stop(1)
         cluster.starts = 3
         cluster.start(2)
-        file = cluster.data(2) / "NODE"
-        wait_for(lambda: file.exists() and "\nbatch: " in file.read_text(), "node 2 has a log")
+        wait_for(lambda: any(cluster.data(2).glob("wal-*")), "node 2 has a log")
         cluster.stop(2)
         cluster.starts = 1
         cluster.start(1)

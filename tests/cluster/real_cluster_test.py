@@ -28,6 +28,7 @@ import urllib.request
 from cluster import (FAST, SHORT_TIMEOUTS, SMALL_FILES, Cluster, Failure, TooSlow, expect,
                      expect_within, free_ports, run_tests, wait_for)
 from isolation import SmallDisk
+from native_client import checksum
 
 BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
 # Options for tests that need the same leader throughout. With the short election timeout of FAST, a
@@ -1328,6 +1329,10 @@ def test_the_leader_reports_a_follower_that_lost_entries():
             cluster.kill(node)
             shutil.rmtree(data)
             shutil.copytree(copy, data)
+            # With another key, the node believes none of its peers' receipts.
+            text = (data / "NODE").read_text().rpartition("# checksum")[0]
+            text = re.sub(r"(?m)^key: .*", f'key: "{os.urandom(8).hex()}"', text)
+            (data / "NODE").write_text(f"{text}# checksum {checksum(text.encode()):016x}\n")
             cluster.start(node)
             cluster.wait_equal()
             return f"n{node} lacks entry" in cluster.log(leader)

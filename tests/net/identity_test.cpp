@@ -9,7 +9,7 @@
 
 #include "core/draw.h"
 #include "net/identity/client_rule.h"
-#include "net/server/identity_agreement.h"
+#include "net/identity/identity_agreement.h"
 
 namespace tally {
 namespace {

@@ -1,7 +1,7 @@
 // Tests the file NODE, which says to which node a data directory belongs. The saved data must be
 // read back unchanged, every changed byte must be noticed, and a node must refuse the file of
 // another node.
-#include "net/tcp/node_file.h"
+#include "net/identity/node_file.h"
 
 #include <gtest/gtest.h>
 
@@ -13,6 +13,8 @@
 #include <vector>
 
 #include "core/check.h"
+#include "net/identity/receipts.h"
+#include "net/identity/refusal_policy.h"
 #include "net/tcp/frame.h"
 #include "tests/net/test_node_file.h"
 
@@ -75,15 +77,40 @@ TEST_F(NodeFileTest, SavedFieldsAreLoadedUnchanged) {
   EXPECT_EQ(file.peer_directory_id(NodeId(2)), 0u);
 }
 
-TEST_F(NodeFileTest, RejectsADifferentNodeClusterOrPeerList) {
+TEST_F(NodeFileTest, AReceiptCountsOnlyUnchangedAndForALaterProcess) {
   TestNodeFile file(platform_);
   ASSERT_EQ(file.open(directory_), "");
-  EXPECT_EQ(file.check(identity(), {1, 2, 3}), "");
-  EXPECT_TRUE(contains(file.check(identity("tally", 2), {1, 2, 3}), "belongs to node 1"));
-  EXPECT_TRUE(contains(file.check(identity("tally", 2), {1, 2, 3}), "but --id is 2"));
-  EXPECT_TRUE(contains(file.check(identity("other"), {1, 2, 3}), "cluster 'tally'"));
-  EXPECT_TRUE(contains(file.check(identity(), {1, 2}),
-                       "the nodes 1, 2, 3, but --peers lists the nodes 1, 2"));
+  const std::string proof = file.sign_batch_count(9, std::string(NodeFile::kContextBytes, '\0'));
+  Receipts signer(file, 0);
+  EXPECT_TRUE(signer.take(9, proof));
+  EXPECT_FALSE(signer.take(9, "x" + proof.substr(1)));
+  EXPECT_FALSE(signer.take(9, proof.substr(NodeFile::kContextBytes)));
+  EXPECT_EQ(signer.known_batch(), 0u);
+  Receipts later(file, 1);
+  EXPECT_FALSE(later.take(10, proof));
+  EXPECT_TRUE(later.take(9, proof));
+  EXPECT_EQ(later.known_batch(), 9u);
+}
+
+TEST_F(NodeFileTest, ARefusalBindsOnlyWhileItsRuleApplies) {
+  TestNodeFile file(platform_);
+  ASSERT_EQ(file.open(directory_), "");
+  const std::string abandoned = Objection{NodeId(2), net::REFUSAL_LEFT_BEHIND, "go away"}.encode();
+  EXPECT_EQ(Objection::decode(abandoned, file).text, "go away");
+  EXPECT_EQ(Objection::decode("2 REFUSAL_UNKNOWN_NODE\nx\n", file).from, kNoNode) << "not new";
+  EXPECT_EQ(Objection::decode("2 nonsense", file).from, kNoNode);
+  file.become_sole_member({.id = NodeId(1)}, {});
+  ASSERT_EQ(file.wait_until_stored(), "");
+  EXPECT_EQ(Objection::decode(abandoned, file).from, kNoNode);
+}
+
+TEST_F(NodeFileTest, RejectsADifferentNodeOrCluster) {
+  TestNodeFile file(platform_);
+  ASSERT_EQ(file.open(directory_), "");
+  EXPECT_EQ(file.check(identity()), "");
+  EXPECT_TRUE(contains(file.check(identity("tally", 2)), "belongs to node 1"));
+  EXPECT_TRUE(contains(file.check(identity("tally", 2)), "but --id is 2"));
+  EXPECT_TRUE(contains(file.check(identity("other")), "cluster 'tally'"));
 }
 
 TEST_F(NodeFileTest, AnyChangedByteOrTruncationIsDetected) {

@@ -5,8 +5,8 @@
 #include <string>
 
 #include "core/check.h"
+#include "net/identity/node_file.h"
 #include "net/posix/posix_platform.h"
-#include "net/tcp/node_file.h"
 
 namespace tally {
 

@@ -96,10 +96,10 @@ class TestGroup final : private TransportOwner {
   std::string on_transfer_command(NodeId) override { return {}; }
   std::string on_members_command(const net::MembersCommand&) override { return {}; }
   net::BackupPart on_backup_request(Endpoint, const net::BackupRequest&) override { return {}; }
-  void on_peer_reached() override {}
+  void on_peer_reached(NodeId) override {}
   void on_progress(NodeId, const net::LogProgress&) override {}
   void on_peer_gone(NodeId) override {}
-  void on_refused(net::Refusal, const std::string&) override {}
+  void on_refused(Objection) override {}
   void on_transport_event(const std::string& text) override { events.push_back(text); }
 
   std::string directory_;
@@ -411,7 +411,7 @@ TEST_F(TransportTest, APeerCannotInventABatchNumber) {
     lie.set_known_batch_proof(std::string(proof_bytes, 'x'));
     MaliciousNode liar(platform_, lie);
     run({&one}, [&] { return one.peer(1).connected(); });
-    EXPECT_EQ(one.transport().links().known_batch(), 0u);
+    EXPECT_EQ(one.transport().receipts().known_batch(), 0u);
   }
 }
 
@@ -429,7 +429,7 @@ TEST_F(TransportTest, AnOlderCopyOfADataDirectoryIsNoticed) {
   run({&one, &two}, [&] { return one.peer().connected(); });
   // Node 2 remembers that node 1 had written 70 batches to its log. It must tell the restarted node
   // 1 this number, so that node 1 notices that it has lost data.
-  EXPECT_EQ(one.transport().links().known_batch(), 70u);
+  EXPECT_EQ(one.transport().receipts().known_batch(), 70u);
 }
 
 // Fills `message` with a random, bogus list of group members. Works for both HelloReply and
@@ -471,7 +471,7 @@ TEST_F(TransportTest, RandomLiesDoNotSeparateHonestNodes) {
     run_until_received(one, calling);
     TestNode two(platform_, 2, {}, kWireVersion, 3);
     run({&one, &two}, [&] { return one.peer().connected() && two.peer().connected(); });
-    EXPECT_EQ(one.transport().links().known_batch(), 0u);
+    EXPECT_EQ(one.transport().receipts().known_batch(), 0u);
   }
 }
 
@@ -498,7 +498,7 @@ TEST_F(TransportTest, ANodeWithoutAnIdentityDoesNotCallANodeWithOneWiped) {
   file.record_batch_count(1);
   file.set_kind("counters");
   ASSERT_EQ(file.wait_until_stored(), "");
-  ASSERT_FALSE(file.is_founding());
+  ASSERT_FALSE(file.is_new());
   FakeCaller foreign(platform_, "", 2);
   foreign.add_hello("other").set_identity(7);
   run({&one}, [&] { return foreign.answers.size() == 3; });

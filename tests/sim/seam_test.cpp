@@ -20,11 +20,11 @@
 #include <vector>
 
 #include "core/check.h"
+#include "net/identity/node_file.h"
 #include "net/posix/loop.h"
 #include "net/posix/loop_threads.h"
 #include "net/posix/posix_disk.h"
 #include "net/posix/posix_platform.h"
-#include "net/tcp/node_file.h"
 #include "net/tcp/transport.h"
 #include "storage/wal.h"
 #include "tests/net/test_node_file.h"
@@ -520,11 +520,11 @@ class Owner final : public TransportOwner {
   std::string on_transfer_command(NodeId) override { return {}; }
   std::string on_members_command(const net::MembersCommand&) override { return {}; }
   net::BackupPart on_backup_request(Endpoint, const net::BackupRequest&) override { return {}; }
-  void on_peer_reached() override {}
+  void on_peer_reached(NodeId) override {}
   void on_progress(NodeId, const net::LogProgress&) override {}
   void on_peer_gone(NodeId) override {}
-  void on_refused(net::Refusal refusal, const std::string& error) override {
-    if (refusal == net::REFUSAL_OTHER_DIRECTORY) wiped = error;
+  void on_refused(Objection said) override {
+    if (said.refusal == net::REFUSAL_OTHER_DIRECTORY) wiped = said.text;
   }
   void on_transport_event(const std::string& text) override { events.push_back(text); }
 

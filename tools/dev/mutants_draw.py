@@ -21,7 +21,7 @@ LEFT_OUT = (
     "net/server/config.cpp", "core/node/config.cpp", "core/proto_text.cpp", "core/user_text.cpp",
     # These only check, or make text for people.
     "core/check.cpp", "core/counter/history.cpp", "core/note.cpp", "core/text.cpp",
-    "net/system/logger.cpp", "net/tcp/refusal_text.cpp", "storage/dump.cpp")
+    "net/system/logger.cpp", "net/identity/refusal_text.cpp", "storage/dump.cpp")
 # Calls that only check or tell. Their arguments, and an `if` around nothing else, get no mutants.
 TELLS = re.compile(r"(?<![\w.>])(?:[\w.]|->|\(\))*?\b(?:CHECK|static_assert|fmt::format|note|log|"
                    r"log_event|print|print_error|logger_?(?:\(\))?(?:\.|->)\w+)\((?!\))")

@@ -2,19 +2,7 @@
 // node to which the directory belongs, and information with which the nodes can detect that a disk
 // was wiped or that a data directory is an old copy.
 //
-// If a disk was wiped, or its data was replaced by an old copy, the node has forgotten votes and
-// log entries. If it continued to vote, committed entries could be lost. Two kinds of information
-// reveal such a disk:
-// - The random id of the data directory. When two nodes first meet, each stores the id of the
-//   other. The id is durable before the node sends any message that depends on it.
-// - How many batches the log contained. Each node stores this number for its own log and for the
-//   logs of its peers. The file is updated every few minutes, and soon after a peer has started
-//   or stopped. It cannot reveal a copy that was made after the last update.
-//
-// An attacker who has taken over the computer of a peer could return a false number, to make this
-// node believe that its log is damaged. So the node adds a proof to each number that it tells its
-// peers. It can create this proof only with a secret key in its file NODE, and believes a returned
-// number only together with the right proof.
+// docs/identity.md has the rules, and docs/storage.md says when each part is written.
 //
 // The file has a checksum. Without it, a single wrong digit in the stored id of a peer would make
 // the node believe that the peer's disk was wiped.
@@ -84,10 +72,8 @@ class NodeFile {
   // REQUIRES: no peer has seen the old id, because a peer refuses a node whose directory id has
   // changed.
   void remove();
-  // Checks that this data directory belongs to the node `identity`. If the group still has its
-  // original members, also checks that `voters` (from --peers) matches the stored voters. Returns
-  // an error message, or an empty string on success.
-  std::string check(const Identity& identity, const std::vector<uint64_t>& voters) const;
+  // Returns an error message unless this data directory belongs to the node `identity`.
+  std::string check(const Identity& identity) const;
   // Returns the identity of the node that owns the data directory. It consists of the node's
   // cluster, group and id, and the directory's id.
   // REQUIRES: exists().
@@ -100,9 +86,8 @@ class NodeFile {
   // Returns the name of the state machine whose data the directory contains, or an empty string if
   // none was recorded yet.
   const std::string& kind() const { return content_.kind(); }
-  // Records the name of the state machine. It is written to disk with the next change of the file.
-  void set_kind(const std::string& kind) { content_.set_kind(kind); }
-  // What this node has stored about its group's identity (net/server/identity_agreement.h).
+  void set_kind(const std::string& kind);
+  // What this node has stored about its group's identity (net/identity/identity_agreement.h).
   const net::IdentityRecord& identity_record() const { return content_.identity(); }
   void store_identity_record(const net::IdentityRecord& record);
   // Returns the identity of the group, or 0 if it is not settled.
@@ -116,8 +101,10 @@ class NodeFile {
   // The checksum of the backup from which this node was founded, or 0.
   uint64_t restored_from() const { return content_.restored_from(); }
   void store_restored_from(uint64_t checksum);
-  // Returns true if this node has founded its group, but has never seen it work.
-  bool is_founding() const { return !was_added() && (batch() == 0 || kind().empty()); }
+  // Returns true for a founder that has taken part in no election, and so has promised nothing.
+  bool is_new() const { return !was_added() && batch() == 0; }
+  // Returns true if this node needs no other for a quorum, as far as this file knows.
+  bool is_sole_voter() const;
   // Returns the ids of all nodes whose data directories are known, including former members.
   std::vector<NodeId> known_peers() const;
   // The nodes that --peers has listed at the last start.
@@ -156,9 +143,9 @@ class NodeFile {
   // Returns how many batches of log entries a peer has written, according to its latest report (0
   // if there is none). `directory_id` identifies the peer's disk.
   PeerBatchCount peer_batch_count(uint64_t directory_id) const;
-  // Peers regularly report the number of the last batch that they wrote to their log. This function
-  // remembers such a report for the peer with this `directory_id`. It ignores unknown peers.
-  void record_peer_batch_count(uint64_t directory_id, const PeerBatchCount& batch);
+  // Remembers a receipt of a known peer, unless there is a newer one. Returns true if it has
+  // another context than the one before.
+  bool record_peer_batch_count(uint64_t directory_id, const PeerBatchCount& batch);
   // Saves how many log writes this node and each of its peers have made. After a restart, these
   // counts reveal if a log has lost data.
   void store_batch_counts();
@@ -166,8 +153,11 @@ class NodeFile {
   // Returns a signature for `batch`, the number of writes to our log. We send both to our peers.
   // After a restart, they send both back, and we compare the number with our log to detect lost
   // writes. The signature proves that a peer has not made the number up.
-  // REQUIRES: exists()
-  std::string sign_batch_count(uint64_t batch) const;
+  // The result begins with `context`, which is signed too.
+  // REQUIRES: exists(), and `context` is empty or has kContextBytes.
+  std::string sign_batch_count(uint64_t batch, std::string_view context = {}) const;
+  static constexpr size_t kContextBytes = 16;
+  static bool has_context(std::string_view proof);
   // Returns true if `proof` is what sign_batch_count(batch) returns. Use this when a peer claims
   // that we had once made `batch` log writes.
   //
@@ -193,9 +183,8 @@ class NodeFile {
   // REQUIRES: the peer's handshake was accepted.
   void remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added);
 
-  // Makes this node, `self`, the only member of its group. From now on, it refuses connections from
-  // all former members. `members` is the old list of members, from the Raft log. Used by `tallyctl
-  // unsafe-recover`.
+  // Makes this node, `self`, the only member of a group with a new identity, which refuses all
+  // former members. `members` is the old list, from the log. Used by `tallyctl unsafe-recover`.
   void become_sole_member(const Member& self, const std::vector<Member>& members);
   // Returns true if the node with this data directory was removed from the group by `tallyctl
   // unsafe-recover`.
@@ -218,6 +207,7 @@ class NodeFile {
   std::string new_key_;
   uint64_t version_ = 0;         // counts the calls of save()
   uint64_t stored_version_ = 0;  // the newest version that is durable
+  bool has_new_counts_ = false;  // since the last save()
   bool has_stored_batch_ = false;
   bool is_damaged_ = false;
   std::map<NodeId, uint64_t> unstored_peers_;  // for each, the first version that names it

@@ -1,6 +1,6 @@
-#include "net/tcp/node_file.h"
+#include "net/identity/node_file.h"
 
-#include <fmt/ranges.h>
+#include <fmt/format.h>
 #include <google/protobuf/text_format.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
@@ -17,7 +17,7 @@
 #include "core/check.h"
 #include "core/little_endian.h"
 #include "core/proto_errors.h"
-#include "net/tcp/frame.h"
+#include "net/identity/name_id.h"
 
 namespace tally {
 namespace {
@@ -56,6 +56,8 @@ std::string checksum_line(std::string_view text) {
 }
 
 }  // namespace
+
+uint64_t name_id(std::string_view name) { return XXH3_64bits(name.data(), name.size()); }
 
 bool has_node_file(Platform& platform, const std::string& directory) {
   return platform.read_file(directory + "/NODE").status != FileContent::Status::kNotFound;
@@ -159,6 +161,11 @@ uint64_t NodeFile::fingerprint(const std::vector<Member>& members) const {
   return std::max<uint64_t>(get_little_endian<uint64_t>(hash), 1);
 }
 
+void NodeFile::set_kind(const std::string& kind) {
+  content_.set_kind(kind);
+  save(content_);
+}
+
 void NodeFile::store_restored_from(uint64_t checksum) {
   content_.set_restored_from(checksum);
   save(content_);
@@ -183,6 +190,13 @@ void NodeFile::set_addresses(const std::vector<Member>& nodes) {
 
 std::vector<NodeId> NodeFile::voters() const {
   return {content_.voters().begin(), content_.voters().end()};
+}
+
+bool NodeFile::is_sole_voter() const {
+  if (content_.members().empty()) return content_.voters_size() == 1;
+  return std::ranges::all_of(content_.members(), [&](const net::Member& member) {
+    return member.votes() == (member.id() == content_.node_id());
+  });
 }
 
 MemberList NodeFile::members() const {
@@ -222,24 +236,12 @@ Identity NodeFile::identity() const {
           content_.directory_id()};
 }
 
-std::string NodeFile::check(const Identity& identity, const std::vector<uint64_t>& voters) const {
+std::string NodeFile::check(const Identity& identity) const {
   const Identity stored = this->identity();
   const bool same = identity.node_id == stored.node_id &&
                     identity.cluster_id == stored.cluster_id &&
                     identity.group_id == stored.group_id;
-  // The voters must be the same as at the first start, because nodes that disagree about them could
-  // elect two leaders.
-  const std::vector<uint64_t> own(content_.voters().begin(), content_.voters().end());
-  // Normally, --peers must list the voters with which the group was founded. Skip this check if
-  // this node joined the group later, or if the membership has changed since the founding.
-  const bool skip_voter_check = own.empty() || content_.members_size() > 0;
-  if (same && (skip_voter_check || own == voters)) return {};
-  if (same) {
-    return fmt::format(
-        "the data directory {} belongs to a group with the nodes {}, but --peers lists the nodes "
-        "{}. To change the members of a running group, use 'tallyctl members'",
-        directory_, fmt::join(own, ", "), fmt::join(voters, ", "));
-  }
+  if (same) return {};
   const std::string given_id = identity.node_id == stored.node_id
                                    ? ""
                                    : fmt::format(", but --id is {}", identity.node_id.value());
@@ -252,14 +254,11 @@ std::string NodeFile::check(const Identity& identity, const std::vector<uint64_t
 void NodeFile::record_batch_count(uint64_t batch) {
   // After the first log write, record on disk right away that a log exists. Otherwise, a node that
   // lost its log would look like one that never had a log.
-  const bool first = content_.batch() == 0 && batch > 0;
-  if (!first) {
-    content_.set_batch(std::max(content_.batch(), batch));
-    return;
-  }
-  net::NodeFile content = content_;
-  content.set_batch(batch);
-  save(content);
+  if (batch <= content_.batch()) return;
+  const bool first = content_.batch() == 0;
+  content_.set_batch(batch);
+  has_new_counts_ = true;
+  if (first) save(content_);
 }
 
 const net::NodeFile::Peer* NodeFile::find_peer(NodeId peer) const {
@@ -291,39 +290,56 @@ NodeFile::PeerBatchCount NodeFile::peer_batch_count(uint64_t directory_id) const
   return {};
 }
 
-void NodeFile::record_peer_batch_count(uint64_t directory_id, const PeerBatchCount& batch) {
-  if (batch.proof.size() > kProofBytes) return;  // a long proof would only fill this node's memory
+bool NodeFile::record_peer_batch_count(uint64_t directory_id, const PeerBatchCount& batch) {
+  // A long proof would only fill this node's memory.
+  if (batch.proof.size() > kContextBytes + kProofBytes) return false;
   for (auto& peer : *content_.mutable_peers()) {
-    if (peer.directory_id() != directory_id) continue;
+    const std::string& old = peer.batch_proof();
+    const bool is_better =
+        std::pair(batch.number, batch.proof.size()) > std::pair(peer.batch(), old.size());
+    if (peer.directory_id() != directory_id || !is_better) continue;
+    const bool is_news = has_context(batch.proof) &&
+                         old.compare(0, kContextBytes, batch.proof, 0, kContextBytes) != 0;
     peer.set_batch(batch.number);
     peer.set_batch_proof(batch.proof);
+    has_new_counts_ = true;
+    return is_news;
   }
+  return false;
 }
 
 void NodeFile::store_batch_counts() {
+  if (!has_new_counts_ && !content_.key().empty()) return;
   if (!new_key_.empty()) content_.set_key(new_key_);
   save(content_);
 }
 
-std::string NodeFile::sign_batch_count(uint64_t batch) const {
+bool NodeFile::has_context(std::string_view proof) {
+  return proof.size() == kContextBytes + kProofBytes;
+}
+
+std::string NodeFile::sign_batch_count(uint64_t batch, std::string_view context) const {
+  CHECK(context.empty() || context.size() == kContextBytes);
   const std::string& key = new_key_.empty() ? content_.key() : new_key_;
   CHECK(!key.empty());
-  unsigned char text[2 * sizeof(uint64_t)];
+  unsigned char text[2 * sizeof(uint64_t) + kContextBytes];
   put_little_endian(uint64_t{content_.directory_id()}, reinterpret_cast<char*>(text));
   put_little_endian(batch, reinterpret_cast<char*>(text) + sizeof(uint64_t));
+  std::ranges::copy(context, reinterpret_cast<char*>(text) + 2 * sizeof(uint64_t));
   unsigned char code[EVP_MAX_MD_SIZE];
-  CHECK(HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()), text, sizeof(text), code,
-             nullptr) != nullptr);
-  return {reinterpret_cast<const char*>(code), kProofBytes};
+  CHECK(HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()), text,
+             2 * sizeof(uint64_t) + context.size(), code, nullptr) != nullptr);
+  return std::string(context).append(reinterpret_cast<const char*>(code), kProofBytes);
 }
 
 bool NodeFile::is_valid_proof(uint64_t batch, std::string_view proof) const {
   // Older releases did not sign the count of log writes that they reported to their peers. So in
   // the first run after an upgrade, when the signing key is new, accept an unsigned count unless it
   // is implausibly high.
-  if (!new_key_.empty()) return batch <= content_.batch() + kUnprovenBatchesMax;
-  return proof.size() == kProofBytes &&
-         CRYPTO_memcmp(sign_batch_count(batch).data(), proof.data(), kProofBytes) == 0;
+  const std::string_view context = proof.substr(0, has_context(proof) ? kContextBytes : 0);
+  if (!new_key_.empty() && context.empty()) return batch <= content_.batch() + kUnprovenBatchesMax;
+  return proof.size() == context.size() + kProofBytes &&
+         CRYPTO_memcmp(sign_batch_count(batch, context).data(), proof.data(), proof.size()) == 0;
 }
 
 void NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added) {
@@ -348,6 +364,9 @@ void NodeFile::become_sole_member(const Member& self, const std::vector<Member>&
   content.clear_peers();
   content.clear_members();
   *content.add_members() = to_message(self);
+  content.mutable_identity()->set_value(platform_->random_word() | 1);
+  content.mutable_identity()->set_settled(true);
+  content.set_key(random_key(*platform_));  // the receipts of the old history are void
   save(content);
 }
 
@@ -360,6 +379,7 @@ bool NodeFile::was_left_behind(uint64_t directory_id) const {
 void NodeFile::save(const net::NodeFile& content) {
   content_ = content;
   ++version_;
+  has_new_counts_ = false;
   write();
 }
 

@@ -1,4 +1,4 @@
-#include "net/server/identity_agreement.h"
+#include "net/identity/identity_agreement.h"
 
 #include <vector>
 

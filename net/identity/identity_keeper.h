@@ -1,12 +1,12 @@
-// IdentityKeeper: runs the agreement on a group's identity (net/server/identity_agreement.h) on one
-// node. It keeps the node's record in the file NODE, and reports it in LogProgress messages.
+// IdentityKeeper: runs the agreement on a group's identity (net/identity/identity_agreement.h) on
+// one node. It keeps the node's record in the file NODE, and reports it in LogProgress messages.
 #pragma once
 
 #include <optional>
 
 #include "core/raft/raft.h"
-#include "net/server/identity_agreement.h"
-#include "net/tcp/node_file.h"
+#include "net/identity/identity_agreement.h"
+#include "net/identity/node_file.h"
 
 namespace tally {
 

@@ -1,15 +1,25 @@
-#include "net/tcp/refusal_text.h"
+#include "net/identity/refusal_text.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
 #include "net/identity/word.h"
-#include "net/tcp/transport_owner.h"
 
 namespace tally {
+namespace {
+
+std::string advice_for_lost_data(uint64_t id, std::string_view group) {
+  return fmt::format(
+      "Restore the old directory (at least its file NODE) from any copy, and the other nodes will "
+      "repair the rest. If there is no copy, empty the directory {1}, start the node with --join, "
+      "and run '{2} replace {0} {0}=HOST:PORT'",
+      id, group_subdirectory_hint(group), members_command_text(group));
+}
+
+}  // namespace
 
 std::string members_command_text(std::string_view group) {
-  if (group == TransportConfig().group) return "tallyctl members";
+  if (group == "counter") return "tallyctl members";
   return fmt::format("tallyctl --group {} members", group);
 }
 
@@ -48,11 +58,8 @@ std::string refusal_text(const net::Hello& hello, net::Refusal refusal) {
     case net::REFUSAL_OTHER_DIRECTORY:
       return fmt::format(
           "it remembers a different data directory for node {0}: the disk of node {0} was wiped or "
-          "replaced. Restore the old directory (at least its file NODE) from any copy, and the "
-          "other nodes will repair the rest. If there is no copy, empty the directory {1}, start "
-          "the node with --join, and run '{2} replace {0} {0}=HOST:PORT'",
-          hello.node_id(), group_subdirectory_hint(hello.group()),
-          members_command_text(hello.group()));
+          "replaced. {1}",
+          hello.node_id(), advice_for_lost_data(hello.node_id(), hello.group()));
     case net::REFUSAL_LEFT_BEHIND:
       return fmt::format(
           "most nodes of the group were lost, and the group has continued without node {0} "
@@ -79,6 +86,57 @@ std::string refusal_text(const net::Hello& hello, net::Refusal refusal) {
     default:
       return "it gives a reason that this release does not know; run the same release everywhere";
   }
+}
+
+std::string refusal_text(const net::Hello& hello, net::Refusal refusal, const NodeFile& own,
+                         std::string_view kind) {
+  const uint64_t id = hello.node_id();
+  switch (refusal) {
+    case net::REFUSAL_NONE: return {};
+    case net::REFUSAL_OTHER_KIND:
+      return fmt::format("it asks for {}, but the group stores {} on this node",
+                         hello.kind().substr(0, 100), kind);
+    case net::REFUSAL_OTHER_IDENTITY:
+      // tallyctl 0.3.0 searches this text and the next for "different data directory".
+      return fmt::format(
+          "{} to the cluster with the identity {}, but this node has the identity {}{}",
+          id == 0 ? "the client keeps" : fmt::format("node {} belongs", id),
+          identity_text(hello.identity()), identity_text(own.group_identity()),
+          own.peer_directory_id(NodeId(id)) == 0 ? "" : ", and knew a different data directory");
+    case net::REFUSAL_OTHER_DIRECTORY:
+      return fmt::format(
+          "node {} has a different data directory than before: its disk was wiped or replaced, or "
+          "its option --data is wrong. {}",
+          id, advice_for_lost_data(id, own.group()));
+    case net::REFUSAL_UNKNOWN_NODE:
+      return fmt::format("it is node {}, which does not belong to the group", id);
+    case net::REFUSAL_OTHER_VOTERS:
+      return fmt::format(
+          "node {} and this node list different nodes in --peers. Give all nodes the same --peers",
+          id);
+    case net::REFUSAL_TOO_MANY:
+      return fmt::format("node {} already has a cluster, and must first accept this node", id);
+    case net::REFUSAL_OTHER_BACKUP:
+      return fmt::format("node {} and this node were not founded with the same --restore", id);
+    default: {
+      net::Hello checked;  // the names in `hello` may be anything
+      checked.set_node_id(id);
+      checked.set_group(own.group());
+      return refusal_text(checked, refusal);
+    }
+  }
+}
+
+std::string advice_for_founder(net::Refusal refusal, const NodeFile& own) {
+  if (refusal != net::REFUSAL_UNKNOWN_NODE && refusal != net::REFUSAL_OTHER_VOTERS &&
+      refusal != net::REFUSAL_WRONG_NODE) {
+    return {};
+  }
+  return fmt::format(
+      ". This node stops, because --bootstrap would found a second cluster beside that node. To "
+      "enlarge a running cluster, start this node with --join and an empty data directory, and run "
+      "'{} add {}=HOST:PORT'",
+      members_command_text(own.group()), own.identity().node_id.value());
 }
 
 }  // namespace tally

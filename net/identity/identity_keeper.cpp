@@ -1,4 +1,4 @@
-#include "net/server/identity_keeper.h"
+#include "net/identity/identity_keeper.h"
 
 #include <utility>
 
