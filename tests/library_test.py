@@ -411,7 +411,7 @@ class LibraryTest(unittest.TestCase):
               tally_client_close(client);
               return result.outcome;
             }""")
-        run("cc", "-include", next(self.prefix.rglob("lib/tally.h")), source, "-o", client,
+        run("cc", "-include", self.prefix / "include/tally/tally.h", source, "-o", client,
             f"-L{libraries}", f"-Wl,-rpath,{libraries}", "-ltally")
         with self.python_node("told", "import", "import") as (_, tallyctl):
             word = run(*tallyctl, "identity")

@@ -177,7 +177,7 @@ def test_the_checks_can_fail():
 
 def main():
     os.environ["PATH"] = os.environ["TALLY_BIN_DIR"] + os.pathsep + os.environ["PATH"]
-    for name in "TALLY_PEERS", "TALLY_TLS":
+    for name in "TALLY_PEERS", "TALLY_TLS", "TALLY_IDENTITY":
         os.environ.pop(name, None)
     test_the_checks_can_fail()
     assert not (dead := list(dead_references_of_alerts())), f"alerts.yml refers in vain to {dead}"

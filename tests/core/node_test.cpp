@@ -707,10 +707,11 @@ TEST_F(NodeTest, ADamagedNodeRefusesVotesUntilItsRepairIsDurable) {
                          .last_log_term = Term(4)});
   sync_all();
   EXPECT_FALSE(last_sent_to<VoteReply>(2)->granted);
-  EXPECT_EQ(node_->raft().term(), Term(4));
+  EXPECT_TRUE(last_sent_to<VoteReply>(2)->abstains);
+  EXPECT_EQ(node_->raft().term(), Term(5)) << "it must never be elected in that term";
 
   AppendRequest append;
-  append.term = Term(4);
+  append.term = Term(5);
   append.entries = {Entry{LogIndex(1), Term(4), LogTime(1), EntryType::kNoop, Bytes()}};
   receive(3, append);
   sync_all();
