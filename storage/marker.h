@@ -74,4 +74,10 @@ bool has_blank_sector(std::string_view bytes, uint64_t offset, int bits_max = 0)
 // because a header has far more bits.
 bool is_blank_header(std::string_view bytes);
 
+// Returns true if `state` has a higher term than `other`, or the first vote of the same term.
+constexpr bool is_later_vote(const HardState& state, const HardState& other) {
+  return state.term > other.term ||
+         (state.term == other.term && other.voted_for == kNoNode && state.voted_for != kNoNode);
+}
+
 }  // namespace tally

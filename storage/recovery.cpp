@@ -179,6 +179,7 @@ class LogRecovery {
   // repeats both. So we track the newest valid header: its position, and its term and vote.
   LogPosition newest_header_position_;
   HardState newest_hard_state_;
+  Marker newest_marker_;
   // The offset at which the batch of that header ends.
   uint64_t newest_end_offset_ = 0;
   // The highest batch number in any valid header.
@@ -206,6 +207,7 @@ Recovered LogRecovery::run(LogTail& tail) {
     prepare_repair(tail);
   } else if (!repairing_) {
     result_.outcome = chain_.empty() ? Recovered::Outcome::kEmpty : Recovered::Outcome::kIntact;
+    if (newest_marker_.end() == end_) tail.marked_vote = newest_marker_.hard_state;
   } else {
     result_.outcome = Recovered::Outcome::kDamaged;
     result_.message = fmt::format(
@@ -755,6 +757,11 @@ void LogRecovery::scan_sync_claims(SegmentFile& file, uint64_t from) {
       track_newest_header({file.number, marker.end_offset - 1}, marker.end_offset,
                           marker.hard_state, marker.batch);
       file.has_marker = true;
+      if (marker.end() > newest_marker_.end() ||
+          (marker.end() == newest_marker_.end() &&
+           is_later_vote(marker.hard_state, newest_marker_.hard_state))) {
+        newest_marker_ = marker;
+      }
       synced_up_to = marker.end();
     }
     if (synced_up_to > sync_claim_.synced_up_to) sync_claim_ = {synced_up_to, file.name, at};

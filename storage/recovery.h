@@ -30,6 +30,9 @@ namespace tally {
 // After recovery has read the log, the node must continue writing where the log ends. This struct
 // tells it how. Do not use it if the outcome of recovery is kRefused.
 struct LogTail {
+  // The latest term and vote in the markers that name the last batch of an intact log. They are
+  // later than the log's own if only the markers of a vote have survived.
+  HardState marked_vote;
   // The position just after the last complete and valid write to the log. {0, 0} if the log has no
   // file yet.
   LogPosition end;

@@ -52,6 +52,9 @@ Recovered Wal::recover(const Identity& expected, StorageClient* client) {
   LogTail tail;
   result = recover_log(disk_, expected, file_bytes_, config_.known_batch, tail);
   if (result.outcome == Recovered::Outcome::kRefused) return result;
+  const HardState logged = result.hard_state;
+  const bool has_marked_vote = is_later_vote(tail.marked_vote, logged);
+  if (has_marked_vote) result.hard_state = unlogged_vote_.emplace(tail.marked_vote);
   const std::string damage = snapshots_.recover(expected, result);
   if (result.outcome == Recovered::Outcome::kRefused) return result;
   reconcile_with_snapshot(expected, damage, tail, result);
@@ -61,7 +64,8 @@ Recovered Wal::recover(const Identity& expected, StorageClient* client) {
   needs_new_log_ = tail.needs_new_log;
 
   identity_ = expected;
-  hard_state_ = result.hard_state;
+  if (needs_new_log_) unlogged_vote_.reset();
+  hard_state_ = unlogged_vote_ ? logged : result.hard_state;
   last_batch_ = tail.last_batch;
   // The number of a torn batch is not used again, but the log does not reach it.
   durable_batch_ = needs_new_log_ ? tail.last_batch : tail.end_batch;
@@ -94,7 +98,14 @@ void Wal::write(const StorageWrite& write) {
     disk_.sync_directory(kReportFailure);
     return;
   }
-  encode(write);
+  const std::optional<HardState> vote = std::exchange(unlogged_vote_, {});
+  if (vote && !write.hard_state) {
+    StorageWrite with_vote = write;
+    with_vote.hard_state = vote;
+    encode(with_vote);
+  } else {
+    encode(write);
+  }
   part_index_ = 0;
   write_part();
 }
@@ -154,6 +165,9 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   header.directory_id = identity_.directory_id;
   header.synced_up_to = synced_up_to;
   header.body_bytes = body_bytes;
+  const bool is_lone_vote = with_hard_state && body_bytes == kHardStateRecordBytes &&
+                            has_written_ && !repairing_ &&
+                            is_later_vote(*write.hard_state, hard_state_);
   if (with_hard_state) hard_state_ = *write.hard_state;
   header.hard_state = hard_state_;
   header.number = ++last_batch_;
@@ -180,14 +194,15 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   CHECK(part.at.offset + part.bytes == end_.offset + kBatchRecordBytes + body_bytes);
   end_.offset += kBatchRecordBytes + body_bytes;
   // A marker gets a sync of its own where the next sync would come too late:
-  // - A term or vote must survive any damage to its batch.
+  // - A term or vote must survive any damage to its batch. Alone, it has a quicker way.
   // - The first batch of a segment shares its block with the only proof of the previous segment's
   //   end, whose last marker no sync covers.
   // - Damage to a batch with a sector that is blank, or one bit away from it, looks like a tear.
   part.is_confirmed =
-      config_.confirms_syncs || with_hard_state || !fits ||
+      config_.confirms_syncs || (with_hard_state && !is_lone_vote) || !fits ||
       has_blank_sector(std::string_view(buffer_).substr(part.begin), part.at.offset, 1);
   encode_marker(part);
+  if (is_lone_vote && !part.is_confirmed) encode_vote_markers(part);
   parts_.push_back(part);
   return last;
 }
@@ -211,6 +226,23 @@ void Wal::encode_marker(Part& part) {
     append_marker_record(marker, buffer_);
   }
   part.marker_bytes = buffer_.size() - begin;
+}
+
+// Appends markers for both slots that have the new term and vote, but name the batch before. They
+// claim no sync that is yet to come, so they can share the sync of the vote's batch.
+void Wal::encode_vote_markers(Part& part) {
+  const size_t begin = buffer_.size();
+  for (uint64_t slot = 0; slot < 2; ++slot) {
+    const uint64_t offset = layout_.marker_offset(end_.offset, slot);
+    buffer_.resize(begin + (offset - layout_.marker_offset(end_.offset, 0)));
+    append_marker_record({.position = {end_.segment, offset},
+                          .directory_id = identity_.directory_id,
+                          .end_offset = part.at.offset,
+                          .hard_state = hard_state_,
+                          .batch = last_batch_ - 1},
+                         buffer_);
+  }
+  part.vote_marker_bytes = buffer_.size() - begin;
 }
 
 // Returns the snapshot's last entry if this write replaces the whole log with a snapshot. Returns
@@ -264,12 +296,21 @@ void Wal::write_marker() {
   disk_.write(segments_.current_name(), part.marker_offset, std::as_bytes(marker), kMarkerWrite);
 }
 
+void Wal::write_vote_markers() {
+  CHECK(parts_.size() == 1);
+  disk_.write(segments_.current_name(), layout_.marker_offset(end_.offset, 0),
+              std::as_bytes(std::span(buffer_).last(parts_[0].vote_marker_bytes)), kVoteWrite);
+}
+
 void Wal::on_log_done(Token token) {
   CHECK(busy_ && part_index_ < parts_.size());
   const Part& part = parts_[part_index_];
+  if (token == kLogWrite && part.vote_marker_bytes > 0) return write_vote_markers();
+  if (token == kVoteWrite) return disk_.sync(segments_.current_name(), kLogSync);
   if (token == kLogWrite) return disk_.sync(segments_.current_name(), kLogSync);
   if (token == kLogSync) return write_marker();
   if (token == kMarkerWrite && part.is_confirmed) {
+    client_->on_storage_progress();
     return disk_.sync(segments_.current_name(), kMarkerSync);
   }
   if (part.first_index) segments_.on_replaced(*part.first_index);
@@ -330,7 +371,7 @@ void Wal::on_disk_done(DiskToken disk_token, DiskStatus status) {
     return;
   }
   const Token token = static_cast<Token>(disk_token);
-  const bool is_write = token == kLogWrite || token == kMarkerWrite;
+  const bool is_write = token == kLogWrite || token == kMarkerWrite || token == kVoteWrite;
   if (is_write && status == DiskStatus::kNoSpace) {
     // The disk is full, so wait until retry_if_room() repeats the write. Waiting is safe, because
     // the node has not told anybody yet that the data is stored.
@@ -350,6 +391,7 @@ void Wal::on_disk_done(DiskToken disk_token, DiskStatus status) {
 // Handles the completion of background work on the log's files, such as preallocating the next file
 // or deleting an old one.
 void Wal::on_segment_done(DiskToken token, DiskStatus status) {
+  if (status == DiskStatus::kOk && waits_for_segment()) client_->on_storage_progress();
   switch (segments_.on_disk_done(token, status, end_)) {
     case SegmentFiles::Result::kNothing: return;
     case SegmentFiles::Result::kReady:
@@ -380,7 +422,7 @@ void Wal::retry_if_room() {
     // The last write failed because the disk was full, and now there is room. Write the same bytes
     // to the same position again. This is safe even if the failed write stored some of them,
     // because they were never synced.
-    std::exchange(waits_for_room_, {}) == kLogWrite ? write_part() : write_marker();
+    std::exchange(waits_for_room_, {}) == kMarkerWrite ? write_marker() : write_part();
   }
   if (segments_.lacks_room() && free_bytes >= segments_.room_for_spare()) segments_.retry_if_room();
 }
@@ -402,6 +444,7 @@ void Wal::finish(bool durable) {
   CHECK(!durable || (last_batch_ > durable_batch_ && !waits_for_room_));
   CHECK(!durable || (part_index_ == parts_.size() && end_.segment == segments_.current_number()));
   CHECK(durable == failure_.empty());
+  has_written_ = durable;
   if (durable) durable_batch_ = last_batch_;
   if (durable) maybe_remove_segment();
   client_->on_storage_done(durable, failure_);

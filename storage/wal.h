@@ -114,7 +114,14 @@ class Wal final : public Storage, private DiskClient {
  private:
   // Identifies a disk call, so that Wal knows which call has completed. Only one of these calls is
   // in flight at a time.
-  enum Token : DiskToken { kLogWrite = 1, kLogSync, kMarkerWrite, kMarkerSync, kReportFailure };
+  enum Token : DiskToken {
+    kLogWrite = 1,
+    kLogSync,
+    kMarkerWrite,
+    kMarkerSync,
+    kReportFailure,
+    kVoteWrite
+  };
   // One disk write. It contains one batch of log records, preceded by the file header if it starts
   // a new file.
   struct Part {
@@ -126,6 +133,8 @@ class Wal final : public Storage, private DiskClient {
     size_t marker_bytes = 0;
     // True if the marker gets a sync of its own.
     bool is_confirmed = false;
+    // The size of the markers that share the sync of a new vote, or 0 (see encode_vote_markers()).
+    size_t vote_marker_bytes = 0;
     // The index of the batch's reset or first entry, if it has one.
     std::optional<LogIndex> first_index;
   };
@@ -137,6 +146,8 @@ class Wal final : public Storage, private DiskClient {
   size_t encode_batch(const StorageWrite& write, size_t first);
   void encode_segment_header();
   void encode_marker(Part& part);
+  void encode_vote_markers(Part& part);
+  void write_vote_markers();
   std::optional<EntryMark> take_reset(const StorageWrite& write);
   void write_part();
   void write_marker();
@@ -164,6 +175,8 @@ class Wal final : public Storage, private DiskClient {
   bool repairing_ = false;
   // True if the next write must start a new log, because the old log is damaged.
   bool needs_new_log_ = false;
+  // True once a write is durable. Its marker proves all that recovery has found.
+  bool has_written_ = false;
   // True while a write is in flight.
   bool busy_ = false;
   // The error message of the failure that has stopped the log. Since then, the log refuses all
@@ -174,6 +187,8 @@ class Wal final : public Storage, private DiskClient {
   // may include data that is not durable yet.
   Identity identity_;
   HardState hard_state_;
+  // A vote that recovery has found only in markers. The first write puts it into the log.
+  std::optional<HardState> unlogged_vote_;
   uint64_t last_batch_ = 0;  // the number of the newest batch
   EntryMark last_entry_;     // the newest entry
   // Set only if the log did not contain the snapshot's last entry at startup. For example, the

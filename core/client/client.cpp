@@ -12,6 +12,12 @@ namespace {
 
 constexpr uint64_t kBackoffDoublingsMax = 4;
 
+// All attempts from this one on share a bit, which is never cleared.
+constexpr uint64_t kFirstUntrackedAttempt = 63;
+constexpr uint64_t attempt_bit(uint64_t attempt) {
+  return uint64_t{1} << std::min(attempt, kFirstUntrackedAttempt);
+}
+
 // The length of a command or a query, and the largest length that the nodes accept for it.
 struct RequestSize {
   size_t bytes = 0;
@@ -143,6 +149,11 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
         on_rejection(now, request, response);
         break;
       }
+      if (response.outcome == Outcome::kNotApplied && attempt < kFirstUntrackedAttempt) {
+        // A late refusal removes the doubt that the timeout of its attempt has raised.
+        request.unrefused_attempts &= ~attempt_bit(attempt);
+        if (request.unrefused_attempts == 0) request.maybe_applied = false;
+      }
       // Only a failure of the newest attempt matters. The client has already handled the earlier
       // attempts, for example when they timed out.
       if (!newest) return;
@@ -153,7 +164,9 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
       } else if (config_.nodes[target_index_] == from) {
         target_index_ = (target_index_ + 1) % config_.nodes.size();
       }
-      if (request.operation && should_give_up(request, response)) {
+      if (request.operation &&
+          (should_give_up(request, response) ||
+           (response.reason == Reason::kBusy && is_too_late_to_queue(now, request)))) {
         request.in_flight = false;
         give_up(request, response.reason, response);
         break;
@@ -199,6 +212,13 @@ bool Client::should_give_up(const Request& request, const ClientResponse& respon
   // Only the leader's answers have a nonzero index. Do not rely on a follower's answer, because its
   // data may be out of date.
   return response.index != LogIndex(0);
+}
+
+// A busy leader has refused the write. Returns true if another attempt might be accepted so late
+// that its answer misses the deadline, which would turn a certain outcome into an unknown one.
+bool Client::is_too_late_to_queue(Time now, const Request& request) const {
+  const Duration needed = std::max(config_.operation_timeout / 3, 3 * (now - request.attempted_at));
+  return is_write(request) && !request.maybe_applied && request.times_out_at - now < needed;
 }
 
 // Handles an answer that refuses the request for good.
@@ -432,6 +452,8 @@ void Client::send(Time now, Request& request, bool follows_previous) {
   }
   request.in_flight = true;
   request.target = out.to;
+  request.unrefused_attempts |= attempt_bit(request.attempt_count);
+  request.attempted_at = now;
   request.wake_at = now + config_.attempt_timeout;
   schedule_wake(request.wake_at);
   if (!request.first_sent_at) request.first_sent_at = now;

@@ -255,6 +255,9 @@ class Client {
     Time wake_at;
     // True if an earlier attempt may have been applied, or may still be applied.
     bool maybe_applied = false;
+    // One bit for each attempt that no node has refused with kNotApplied (see attempt_bit()).
+    uint64_t unrefused_attempts = 0;
+    Time attempted_at;  // when the newest attempt was sent
     // True if the request has its final outcome and is only waiting to be removed from the list of
     // requests.
     bool finished = false;
@@ -288,6 +291,7 @@ class Client {
   void schedule_retry(Time now, Request& request, bool at_once);
   void set_target(NodeId node);
   bool should_give_up(const Request& request, const ClientResponse& response) const;
+  bool is_too_late_to_queue(Time now, const Request& request) const;
   void on_rejection(Time now, Request& request, const ClientResponse& response);
   void drop_expired_session();
   void finish(Request& request, Outcome outcome, Reason reason,

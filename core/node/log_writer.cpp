@@ -16,6 +16,7 @@ void LogWriter::on_storage_done(bool durable, const std::string& error) {
     return;
   }
   phase_ = Phase::kSynced;
+  on_storage_progress();
   durable_persist_number_ = started_persist_number_;
 }
 

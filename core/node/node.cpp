@@ -143,7 +143,9 @@ void Node::wake() {
   gone_peers_.clear();
   const bool synced = log_writer_.report_synced(now);
   snapshots_.make_room(now);
+  requests_.admit_queued();
   if (!inbox_.empty()) process_inbox();
+  requests_.propose_commands();
   requests_.ask_for_read_index();
   ticks_.propose_if_due();
   snapshots_.advance(now);
@@ -166,7 +168,7 @@ void Node::wake() {
   log_writer_.persist(output_, now);
   ticks_.handle_raft_output(output_);
   const bool has_requests = requests_.has_waiting();
-  if (has_requests) requests_.handle_raft_output(output_);
+  requests_.handle_raft_output(output_);
   if (!should_postpone_apply(now, synced)) apply_committed();
   if (has_requests) requests_.serve_reads();
   if (!output_.snapshot_sends.empty() || !output_.snapshot_pieces.empty()) {
@@ -193,7 +195,6 @@ void Node::process_inbox() {
     }
   }
   inbox_.clear();
-  requests_.propose_commands();
 }
 
 // Returns false if the message contains a log entry that this node cannot apply, such as one from a

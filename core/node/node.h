@@ -160,10 +160,11 @@ class Node final : public StorageClient {
   // Raft numbers its write requests (see Output::persist_number). Returns the number of the newest
   // request that is on disk. All earlier requests are on disk too.
   uint64_t durable_persist_number() const { return log_writer_.durable_persist_number(); }
-  // Returns how often the storage has reported progress in the middle of a write.
+  // Returns how often the storage has finished a write, or a part of one.
   uint64_t synced_part_count() const { return log_writer_.synced_part_count(); }
   // Returns the number of client requests that wait for an answer.
   size_t waiting_count() const { return requests_.waiting_count(); }
+  Requests::Load load() const { return requests_.load(); }
   // These two functions count commands since the start of this node. proposed_count() returns how
   // many commands this node has added to the log as the leader. applied_count() returns how many
   // commands its state machine has executed.

@@ -34,17 +34,6 @@ auto find_by_context(std::deque<Waiting>& waiting, uint64_t context) {
   return std::equal_range(waiting.begin(), waiting.end(), context, ByContext());
 }
 
-// Returns true if an entry has waited for its commit for a whole request timeout. A write that
-// times out stays in the log, and its retry joins the queue. So a leader that took more writes now
-// would soon commit only those that nobody waits for. REQUIRES: the node leads.
-bool has_backlog(const NodeParts& node) {
-  const Raft& raft = *node.raft;
-  if (raft.commit_index() == raft.log().last_index()) return false;
-  const Entry& oldest = raft.log().at(raft.commit_index() + 1);
-  return oldest.term == raft.term() &&
-         node.now - raft.time_at(oldest.log_time) >= node.config.request_timeout;
-}
-
 }  // namespace
 
 Requests::Requests(NodeParts& node)
@@ -97,6 +86,8 @@ void Requests::admit(Envelope&& envelope, bool quorum_disk_full) {
   }
   if (waiting_count() >= node_.config.waiting_count_max) {
     node_.note(NoteKind::request_refused_busy, kNoNode, waiting_count());
+    ++shed_count_;
+    shed_at_ = node_.now;
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kBusy);
     return;
   }
@@ -117,24 +108,25 @@ void Requests::admit(Envelope&& envelope, bool quorum_disk_full) {
     }
     return;
   }
-  // No snapshot can replace uncommitted entries, so they must not fill the followers' disks.
-  const bool has_long_tail = node_.storage.scarce_files_between(node_.raft->commit_index(),
-                                                                node_.raft->log().last_index()) > 1;
-  const bool lacks_room = node_.storage.is_full() || has_long_tail;
+  if (try_join_original(client, request)) return;
+  const bool lacks_room = lacks_disk_room();
   if (lacks_room || quorum_disk_full) {
     node_.note(lacks_room ? NoteKind::request_refused_disk_full
                           : NoteKind::request_refused_followers_full);
     answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kDiskFull);
     return;
   }
-  if (has_backlog(node_)) {
-    answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kBusy,
-                   "earlier writes have timed out (request_timeout_ms), and are not committed yet");
-    return;
-  }
   if (refuse_unknown_to_members(client, request)) return;
   if (refuse_without_room_for_reply(client, request)) return;
-  if (keeps_order(client, request)) add_write(client, request, added_record_count);
+  if (keeps_order(client, request))
+    add_or_queue_write(client, std::move(request), added_record_count);
+}
+
+bool Requests::lacks_disk_room() const {
+  // No snapshot can replace uncommitted entries, so they must not fill the followers' disks.
+  const bool has_long_tail = node_.storage.scarce_files_between(node_.raft->commit_index(),
+                                                                node_.raft->log().last_index()) > 1;
+  return node_.storage.is_full() || has_long_tail;
 }
 
 // Returns true if the write may be passed on now. Otherwise refuses it.
@@ -276,8 +268,8 @@ void Requests::add_write(Endpoint client, const ClientRequest& request,
   if (opens) propose_commands();
   if (command_count_ == 0) commands_context_ = next_context_++;
   writes_.push_back({commands_context_, client, request.request_id,
-                     node_.now + node_.config.request_timeout, LogIndex(0), added_record_count});
-  pending_record_count_ += added_record_count;
+                     node_.now + node_.config.request_timeout, LogIndex(0), added_record_count,
+                     print_of(request)});
   append_log_command(log_command_of(request, node_.config), commands_);
   const bool full = ++command_count_ >= node_.config.entry_command_count_max ||
                     commands_.size() >= kEntryFullBytes;
@@ -288,6 +280,7 @@ void Requests::propose_commands() {
   if (command_count_ == 0) return;
   if (command_count_ > 1) node_.note(NoteKind::commands_share_entry, kNoNode, command_count_);
   node_.inputs.emplace_back(Propose{commands_context_, Bytes(commands_)});
+  window_.on_proposed(commands_.size());
   commands_.clear();
   command_count_ = 0;
 }
@@ -389,6 +382,13 @@ void Requests::fail_old_leader_requests() {
 }
 
 void Requests::handle_raft_output(const Output& output) {
+  const Raft& raft = *node_.raft;
+  window_.after_step(node_.now, raft.is_leader() ? raft.term() : Term(0), raft.log(),
+                     raft.commit_index());
+  if (!has_waiting()) return;
+  if (output.lost_leadership || !output.refused.empty()) {
+    refuse_queued(kNever, output.lost_leadership ? Reason::kNotLeader : Reason::kTransfer);
+  }
   for (const Output::Accepted& accepted : output.accepted) {
     const auto [first, end] = find_by_context(writes_, accepted.context);
     for (auto write = first; write != end; ++write) write->index = accepted.index;
@@ -399,6 +399,9 @@ void Requests::handle_raft_output(const Output& output) {
     const auto [first, end] = find_by_context(writes_, context);
     for (auto write = first; write != end; ++write) {
       answer_refused(write->client, write->request_id);
+      for (const Repeats::Copy& copy : take_copies(write->print)) {
+        answer_refused(copy.client, copy.request_id);
+      }
       pending_record_count_ -= write->added_record_count;
     }
     writes_.erase(first, end);
@@ -418,11 +421,15 @@ void Requests::handle_raft_output(const Output& output) {
   // This node no longer leads. The next leader may still commit the entries of the waiting writes,
   // or drop them. So their outcome is unknown.
   node_.note(NoteKind::request_lost_leadership, kNoNode, writes_.size());
-  for (const WaitingWrite& write : writes_) {
+  for (; !writes_.empty(); pop_oldest_write()) {
+    const WaitingWrite& write = writes_.front();
+    for (const Repeats::Copy& copy : take_copies(write.print)) {
+      answer_failure(copy.client, copy.request_id, Outcome::kUnknown, Reason::kLeadershipLost);
+    }
+    if (timed_out_count_ > 0) continue;
     answer_failure(write.client, write.request_id, Outcome::kUnknown, Reason::kLeadershipLost);
   }
-  writes_.clear();
-  pending_record_count_ = 0;
+  CHECK(pending_record_count_ == 0 && repeats_.empty() && repeats_.copy_count() == 0);
 }
 
 void Requests::on_applied(LogIndex index, std::span<const Answer> answers) {
@@ -430,22 +437,28 @@ void Requests::on_applied(LogIndex index, std::span<const Answer> answers) {
     note_answer(each);
     if (writes_.empty() || writes_.front().index != index) continue;
     const WaitingWrite& write = writes_.front();
-    if (each.reply.size() <= kReplyBytesMax) {
-      answer(write.client, write.request_id, each);
-    } else {
-      answer_failure(write.client, write.request_id, Outcome::kUnknown, Reason::kBadRequest,
-                     fmt::format("the state machine has replied with {} bytes, and at most {} can "
-                                 "be sent",
-                                 each.reply.size(), kReplyBytesMax));
+    if (timed_out_count_ == 0) answer_write(write.client, write.request_id, each);
+    for (const Repeats::Copy& copy : take_copies(write.print)) {
+      answer_write(copy.client, copy.request_id, each);
     }
     pop_oldest_write();
   }
+}
+
+void Requests::answer_write(Endpoint client, uint64_t request_id, const Answer& result) {
+  if (result.reply.size() <= kReplyBytesMax) return answer(client, request_id, result);
+  answer_failure(
+      client, request_id, Outcome::kUnknown, Reason::kBadRequest,
+      fmt::format("the state machine has replied with {} bytes, and at most {} can be sent",
+                  result.reply.size(), kReplyBytesMax));
 }
 
 // Removes the oldest write from writes_, because its client was answered.
 void Requests::pop_oldest_write() {
   pending_record_count_ -= writes_.front().added_record_count;
   writes_.pop_front();
+  if (timed_out_count_ > 0) --timed_out_count_;
+  if (tracked_count_ > 0) --tracked_count_;
 }
 
 // Most answers need no trace event. This function records one for the unusual cases: duplicate
@@ -556,11 +569,16 @@ void Requests::fail_stuck_requests() {
   const Time now = node_.now;
   fail_old_leader_requests();
   if (!has_waiting()) return;
-  while (!writes_.empty() && writes_.front().deadline <= now) {
+  refuse_queued(now - queue_time_max(), Reason::kBusy);
+  while (timed_out_count_ < writes_.size() && writes_[timed_out_count_].deadline <= now) {
+    const WaitingWrite& write = writes_[timed_out_count_++];
     node_.note(NoteKind::request_timed_out);
-    answer_failure(writes_.front().client, writes_.front().request_id, Outcome::kUnknown,
-                   Reason::kTimedOut);
-    pop_oldest_write();
+    answer_failure(write.client, write.request_id, Outcome::kUnknown, Reason::kTimedOut);
+  }
+  while (repeats_.deadline() <= now) {
+    const Repeats::Copy copy = repeats_.take_oldest();
+    node_.note(NoteKind::request_timed_out);
+    answer_failure(copy.client, copy.request_id, Outcome::kUnknown, Reason::kTimedOut);
   }
   while (!reads_.empty() && reads_.front().deadline <= now) {
     const WaitingRead& read = reads_.front();
@@ -582,8 +600,14 @@ void Requests::fail_stuck_requests() {
 }
 
 Time Requests::deadline() const {
-  Time deadline = kNever;
-  if (!writes_.empty()) deadline = std::min(deadline, writes_.front().deadline);
+  Time deadline = repeats_.deadline();
+  if (!queue_.empty()) {
+    if (window_.has_room(node_.now)) return node_.now;
+    deadline = std::min(deadline, queue_.oldest_arrived_at() + queue_time_max());
+  }
+  if (timed_out_count_ < writes_.size()) {
+    deadline = std::min(deadline, writes_[timed_out_count_].deadline);
+  }
   if (!reads_.empty()) deadline = std::min(deadline, reads_.front().deadline);
   if (!forwards_.empty()) deadline = std::min(deadline, forwards_.front().deadline);
   return deadline;

@@ -22,9 +22,13 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
+#include "core/node/commit_window.h"
 #include "core/node/parts.h"
+#include "core/node/repeats.h"
 #include "core/node/write_order.h"
+#include "core/node/write_queue.h"
 #include "core/session/answer.h"
 
 namespace tally {
@@ -36,6 +40,8 @@ class Requests {
 
   // ---- Before a Raft step
 
+  // Accepts as many of the queued writes as the log has room for. Call this before admit().
+  void admit_queued();
   // Handles a new request from a client: accepts it, forwards it to the leader, or refuses it.
   // `quorum_disk_full` is true if too few nodes have free disk space to commit a new command (see
   // Raft::is_quorum_disk_full()).
@@ -71,13 +77,27 @@ class Requests {
   // must be called at that time. Returns kNever if no request is waiting.
   Time deadline() const;
   // Returns the number of client requests that wait for an answer.
-  size_t waiting_count() const { return writes_.size() + reads_.size() + forwards_.size(); }
-  bool has_waiting() const { return !writes_.empty() || !reads_.empty() || !forwards_.empty(); }
+  size_t waiting_count() const {
+    return writes_.size() - timed_out_count_ + queue_.size() + repeats_.copy_count() +
+           reads_.size() + forwards_.size();
+  }
+  bool has_waiting() const {
+    return !writes_.empty() || !reads_.empty() || !forwards_.empty() || !queue_.empty();
+  }
   // Returns true if at least one read is waiting for this node to apply more log entries.
   bool waits_for_apply() const { return highest_read_index_ > node_.state.applied_index(); }
   // Returns how many commands of clients this node has appended to the log since it was started.
   // Only a leader appends commands.
   uint64_t proposed_count() const { return proposed_count_; }
+  // How well this node keeps up with its clients, for the operator.
+  struct Load {
+    Duration commit_time;  // of a recent commit
+    Duration queue_time;   // for how long the oldest queued write has waited
+    uint64_t queued_count;
+    uint64_t shed_count;  // requests refused for overload since the start
+    bool is_overloaded;   // writes wait long, or requests were refused lately
+  };
+  Load load() const;
 
  private:
   // A client's write that is waiting for our answer. Writes that go into the same log entry have
@@ -93,6 +113,7 @@ class Requests {
     // An upper bound on how many records, such as counters, this write will add to the state
     // machine.
     uint64_t added_record_count;
+    std::optional<CommandPrint> print;
   };
   // The address that means "no client". If a read has this address, the node sends no answer.
   static constexpr Endpoint kNoClient{0};
@@ -141,6 +162,8 @@ class Requests {
   bool keeps_order(Endpoint client, const ClientRequest& request);
   void add_write(Endpoint client, const ClientRequest& request, uint64_t added_record_count);
   void pop_oldest_write();
+  void answer_write(Endpoint client, uint64_t request_id, const Answer& result);
+  bool lacks_disk_room() const;
   void forward(Endpoint client, ClientRequest&& request);
   void fail_old_leader_requests();
   void note_answer(const Answer& answer);
@@ -151,8 +174,20 @@ class Requests {
   void answer_refused(Endpoint client, uint64_t request_id);
   Term term_of(LogIndex index) const;
 
+  // ---- Defined in requests_overload.cpp
+  Duration queue_time_max() const;
+  bool try_join_original(Endpoint client, const ClientRequest& request);
+  std::vector<Repeats::Copy> take_copies(const std::optional<CommandPrint>& print);
+  void add_or_queue_write(Endpoint client, ClientRequest&& request, uint64_t added_record_count);
+  void refuse_queued(Time until, Reason reason);
+
   NodeParts& node_;
   WriteOrder order_;
+  CommitWindow window_{node_.config};
+  WriteQueue queue_;
+  Repeats repeats_;
+  uint64_t shed_count_ = 0;
+  Time shed_at_ = Time::min();
 
   // Several commands can share one log entry. We append each new command to this buffer. Later, we
   // propose the whole buffer to Raft as one entry.
@@ -167,6 +202,10 @@ class Requests {
   // The writes that wait for an answer, oldest first. Ids only increase, so this queue is sorted by
   // id, as are the other request queues.
   std::deque<WaitingWrite> writes_;
+  // So many of the first writes have got the answer kUnknown. They stay for their retries.
+  size_t timed_out_count_ = 0;
+  // So many of the first writes are known to `repeats_`, as are all that were queued.
+  size_t tracked_count_ = 0;
   // An upper bound on how many records the pending writes will add to the state machine. Used to
   // enforce the limit on the number of records.
   uint64_t pending_record_count_ = 0;

@@ -22,10 +22,23 @@ void Raft::start_pre_vote() {
   }
 }
 
+// Starts the time that an election gets, once this node's vote has left. The other voters' disks
+// are probably as slow as its own. Of slow links, it learns only by failure: from the third
+// election in a row, each gets twice the time of the one before, until a leader is known.
+void Raft::wait_for_winner() {
+  constexpr int kDoublingsMax = 10;
+  const int doublings = std::min(leaderless_vote_count_ - 2, kDoublingsMax);
+  const Duration grown =
+      doublings > 0 ? config_.election_timeout_min * (1 << doublings) : Duration(0);
+  const Duration least = std::max(grown, disk_patience_.needed());
+  if (election_deadline_ < now_ + least) reset_election_deadline(least);
+}
+
 void Raft::start_election(bool transfer) {
   role_ = Role::kCandidate;
   leader_ = kNoNode;
   set_hard_state(term() + 1, config_.id);
+  ++leaderless_vote_count_;
   // The candidate's own vote is not durable yet, so it does not count. maybe_become_leader() adds
   // it as soon as it is durable.
   votes_.clear();
@@ -128,6 +141,7 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
   } else {
     note(NoteKind::vote_granted, from, term().value());
     set_hard_state(term(), from);
+    ++leaderless_vote_count_;
   }
   // This node has just voted for another candidate. If it was asking for pre-votes itself, it
   // stops, because it could otherwise become a rival of that candidate.
@@ -228,6 +242,9 @@ void Raft::become_leader() {
   leadership_->no_commit_before = leases_end_at_;
   update_followers(/*loss_known_at=*/Time::min());
   leadership_->heartbeat_due_at = now_;
+  leadership_->answers = Patience(config_.election_timeout_min, now_ - voted_at_);
+  leadership_->measured_contact_at = now_;
+  leaderless_vote_count_ = 0;
   leadership_->log_time_base = log_.last_log_time();
   leadership_->elected_at = now_;
   note(NoteKind::became_leader, kNoNode, term().value(), log_.last_index().value());

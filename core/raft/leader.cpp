@@ -62,7 +62,7 @@ void Raft::on_transfer(const Transfer& transfer) {
     return;
   }
   leadership_->transfer_to = chosen->id;
-  leadership_->transfer_deadline = now_ + config_.election_timeout_min;
+  leadership_->transfer_deadline = now_ + round_timeout();
   leadership_->transfer_sent = false;
   note(NoteKind::transfer_begun, chosen->id, log_.last_index().value());
 }
@@ -155,7 +155,7 @@ void Raft::advance_transfer() {
 // the function returns false again.
 bool Raft::is_silent(const Progress& progress) const {
   return progress.gone_at >= progress.contact_at ||
-         now_ - progress.contact_at >= config_.election_timeout_min;
+         now_ - progress.contact_at >= leadership_->answers.limit();
 }
 
 std::string Raft::members_change_error(const std::vector<Member>& next) const {
@@ -388,11 +388,17 @@ Raft::Progress* Raft::record_reply(NodeId from, Term reply_term, uint64_t round,
     note(NoteKind::impossible_reply, from, round);
     return nullptr;
   }
+  const bool is_news = sent_at > std::max(progress->contact_at, leadership_->measured_contact_at);
   // Any answer from the current term, even a refusal, proves that the follower still accepts this
   // leader.
   progress->contact_at = std::max(progress->contact_at, sent_at);
   progress->has_answered = true;
   progress->round_acknowledged = std::max(progress->round_acknowledged, round);
+  // Only the answer that completes a quorum counts, so one slow follower changes nothing.
+  if (is_news && now_ - sent_at < leadership_->answers.limit() && sent_at == quorum_contact_at()) {
+    leadership_->measured_contact_at = sent_at;
+    leadership_->answers.record(now_, now_ - sent_at);
+  }
   return progress;
 }
 
@@ -606,7 +612,7 @@ bool Raft::is_sending_snapshot() const {
 bool Raft::is_catching_up(const Progress& progress) const {
   return progress.needed_snapshot && progress.has_answered &&
          progress.gone_at < progress.contact_at &&
-         now_ - progress.contact_at < kCatchUpPatienceTimeouts * config_.election_timeout_min;
+         now_ - progress.contact_at < kCatchUpPatienceTimeouts * leadership_->answers.limit();
 }
 
 LogIndex Raft::catch_up_index() const {
@@ -737,15 +743,15 @@ bool Raft::should_defer_entries(Progress& progress, bool heartbeat_due) {
 
 // Sends the next piece of the snapshot, once the follower has answered the previous piece. Sending
 // one piece at a time keeps the snapshot from delaying other messages. A piece is sent again if it
-// gets no answer within election_timeout_min.
+// gets no answer in time.
 void Raft::send_snapshot_piece(Progress& progress) {
   if (progress.snapshot_id != *snapshot_) {
     progress.snapshot_id = *snapshot_;
     progress.next_piece = 0;
     progress.piece_sent_at = kNever;
   }
-  const bool awaits_piece_reply = progress.piece_sent_at != kNever &&
-                                  now_ - progress.piece_sent_at < config_.election_timeout_min;
+  const bool awaits_piece_reply =
+      progress.piece_sent_at != kNever && now_ - progress.piece_sent_at < round_timeout();
   if (awaits_piece_reply) return;
   progress.piece_sent_at = now_;
   note(NoteKind::snapshot_piece_sent, progress.id, progress.next_piece + 1,
@@ -769,7 +775,7 @@ bool Raft::is_quorum_disk_full() const {
       std::none_of(leadership_->followers.begin(), leadership_->followers.end(), is_full)) {
     return false;
   }
-  const Time silent_since = now_ - config_.election_timeout_min;
+  const Time silent_since = now_ - leadership_->answers.limit();
   const Time quorum_with_room_at = quorum_value(
       disk_full_ ? silent_since : now_, silent_since,
       [&](const Progress& progress) { return progress.full ? silent_since : progress.contact_at; });
@@ -950,14 +956,14 @@ Time Raft::quorum_contact_at() const {
   }
   // A follower's answer proves only that it was alive when we sent the question. It may have died
   // while the answer was delayed. So use our send times, and not the arrival times of the answers.
-  return quorum_value(now_, now_ - config_.election_timeout_min,
+  return quorum_value(now_, now_ - leadership_->answers.limit(),
                       [](const Progress& progress) { return progress.contact_at; });
 }
 
-// Makes the leader step down if it has had no contact with a quorum for election_timeout_min
+// Makes the leader step down if it has had no contact with a quorum for too long
 // (thesis §6.2). Its clients then look for another leader.
 void Raft::check_quorum_contact() {
-  if (now_ - quorum_contact_at() < config_.election_timeout_min) return;
+  if (now_ - quorum_contact_at() < leadership_->answers.limit()) return;
   note(NoteKind::stepped_down_no_quorum, kNoNode, term().value());
   become_follower(term(), kNoNode);
 }

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "core/feature_level.h"
+#include "core/raft/patience.h"
 #include "core/types.h"
 #include "core/wire/entry.h"
 
@@ -138,6 +139,14 @@ struct Leadership {
   }
 
   std::vector<Progress> followers;
+  // How long this leader waits for answers. It measures how long those of a quorum take.
+  Patience answers;
+  // The send time of the newest message whose answers `answers` has measured.
+  Time measured_contact_at;
+  // The followers have committed `outrun_index` at the time `outrun_at`, without the leader's disk.
+  // Without meaning once that entry is durable on the leader.
+  LogIndex outrun_index;
+  Time outrun_at;
   // When the next heartbeat must be sent to all followers.
   Time heartbeat_due_at;
   // The index of the no-op entry that this leader appended at the beginning of its term. Until this

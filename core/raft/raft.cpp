@@ -21,9 +21,9 @@ constexpr uint64_t kTermJumpMax = uint64_t{1} << 32;
 // leader that steps down because of a slow disk could get leadership straight back. To prevent
 // this, it lowers its priority to 0 for this many election timeouts.
 constexpr int kZeroPriorityTimeouts = 60;
-// How many election timeouts a leader waits for a write that makes progress. Followers can commit
-// without the leader's disk, so without a limit, its backlog could grow forever.
-constexpr int kLongWriteTimeouts = 5;
+// By how many timeouts a leader's disk may lag behind the commits. Followers can commit without
+// that disk, so without a limit, its backlog could grow forever.
+constexpr int kOutrunTimeouts = 5;
 
 }  // namespace
 
@@ -155,7 +155,7 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
     } else if (auto* gone = std::get_if<PeerGone>(&input)) {
       on_peer_gone(gone->node);
     } else if (std::holds_alternative<PartlySynced>(input)) {
-      partly_synced_at_ = now_;
+      on_disk_progress();
     }
   }
   // Do whatever is due by now, such as starting an election, or stepping down after losing contact
@@ -204,6 +204,8 @@ void Raft::on_received(Received& received) {
 // Called when all write requests up to the number `persist_number` are on disk (see
 // Output::persist).
 void Raft::on_synced(uint64_t persist_number) {
+  on_disk_progress();
+  const HardState durable_before = durable_hard_state_;
   while (!pending_writes_.empty() && pending_writes_.front().number <= persist_number) {
     durable_index_ = pending_writes_.front().last_index;
     durable_hard_state_ = pending_writes_.front().hard_state;
@@ -213,6 +215,11 @@ void Raft::on_synced(uint64_t persist_number) {
       reset_election_deadline();
     }
     pending_writes_.pop_front();
+  }
+  if (durable_before != hard_state_ && durable_hard_state_ == hard_state_ &&
+      leaderless_vote_count_ > 0 && hard_state_.voted_for != kNoNode) {
+    voted_at_ = now_;
+    wait_for_winner();
   }
   maybe_complete_repair();
   maybe_acknowledge_synced();
@@ -242,13 +249,23 @@ void Raft::on_storage_full(bool full) {
   become_follower(term(), kNoNode);
 }
 
-// Returns when a leader gives up on its disk. A write that is slow only because it is large gets
-// more time, since it would take just as long at the next leader.
+void Raft::on_disk_progress() {
+  if (pending_writes_.empty() || now_ == disk_busy_since_) return;
+  disk_patience_.record(now_, now_ - std::exchange(disk_busy_since_, now_));
+}
+
+// Returns when a leader gives up on its disk: if it hangs, or if the followers' disks are much
+// faster. A write that is as slow everywhere may take any time, since no other leader would help.
 Time Raft::disk_deadline() const {
   if (pending_writes_.empty()) return kNever;
-  const Time requested_at = pending_writes_.front().requested_at;
-  const Time hangs_at = std::max(requested_at, partly_synced_at_) + config_.election_timeout_min;
-  return std::min(hangs_at, requested_at + kLongWriteTimeouts * config_.election_timeout_min);
+  const Time hangs_at = disk_busy_since_ + disk_patience_.limit();
+  if (leadership_->outrun_index <= durable_index_) return hangs_at;
+  return std::min(hangs_at, leadership_->outrun_at + kOutrunTimeouts * disk_patience_.limit());
+}
+
+// Returns how long a leader waits for an answer that needs the follower's disk.
+Duration Raft::round_timeout() const {
+  return std::max(leadership_->answers.limit(), disk_patience_.limit());
 }
 
 // Does everything that is due because time has passed.
@@ -261,10 +278,17 @@ void Raft::handle_timeouts() {
       leader_ = kNoNode;
       note(is_repairing() ? NoteKind::repair_waits : NoteKind::waits_without_vote);
       reset_election_deadline();
+    } else if (leaderless_vote_count_ > 0 && durable_hard_state_ != hard_state_) {
+      // The election has not failed: this node's vote has not even left.
+      reset_election_deadline();
     } else {
       start_pre_vote();
     }
     return;
+  }
+  if (leadership_->outrun_index <= durable_index_) {
+    leadership_->outrun_index = commit_index_;
+    leadership_->outrun_at = now_;
   }
   check_quorum_contact();
   if (is_leader() && now_ >= disk_deadline()) {
@@ -288,7 +312,8 @@ void Raft::finish_step() {
   if (!next_persist_.empty()) {
     out_->persist = std::exchange(next_persist_, {});
     ++persist_number_;
-    pending_writes_.push_back({persist_number_, log_.last_index(), hard_state_, now_,
+    if (pending_writes_.empty()) disk_busy_since_ = now_;
+    pending_writes_.push_back({persist_number_, log_.last_index(), hard_state_,
                                out_->persist.completes_repair, out_->persist.reset});
   }
   out_->persist_number = persist_number_;
@@ -306,7 +331,7 @@ Time Raft::next_deadline() const {
     deadline = std::min(deadline, leadership_->no_commit_before);
   }
   if (!leadership_->followers.empty()) {
-    deadline = std::min(deadline, quorum_contact_at() + config_.election_timeout_min);
+    deadline = std::min(deadline, quorum_contact_at() + leadership_->answers.limit());
   }
   return std::min(deadline, disk_deadline());
 }
@@ -431,11 +456,11 @@ void Raft::set_hard_state(Term term, NodeId voted_for) {
 
 // Every election timeout is a new random number (thesis §3.4). Otherwise, two candidates that have
 // split the votes once could do so again and again.
-void Raft::reset_election_deadline() {
+void Raft::reset_election_deadline(Duration least) {
   const bool quick = quick_elections_left_ > 0;
   if (quick) --quick_elections_left_;
   const Duration timeout_min =
-      quick ? config_.heartbeat_interval / 2 : config_.election_timeout_min;
+      std::max(least, quick ? config_.heartbeat_interval / 2 : config_.election_timeout_min);
   const uint64_t bits =
       draw(config_.seed, config_.id.value(), hard_state_.term.value(), ++election_attempt_);
   const uint64_t jitter_ns = scale(bits, static_cast<uint64_t>(timeout_min.count()));

@@ -70,7 +70,8 @@ struct RaftConfig {
   uint64_t directory_id = 0;
   // Each election timeout is a random time from election_timeout_min to twice that. A node with a
   // full disk waits 2 * election_timeout_min longer, so that nodes with free disk space are elected
-  // first.
+  // first. On slow disks and links, the waits for votes, answers and syncs grow beyond this time
+  // (see wait_for_winner() and Patience).
   Duration election_timeout_min = std::chrono::milliseconds(1000);
   Duration heartbeat_interval = std::chrono::milliseconds(100);
   // If true, the leader sends heartbeats whenever the clock reaches a multiple of
@@ -179,7 +180,8 @@ struct StorageFull {
 // Asks this leader to hand leadership over to a follower (thesis §3.10). Ignored if this node does
 // not lead, or if another transfer is under way.
 //
-// During the transfer, the leader refuses proposals. It gives up after election_timeout_min.
+// During the transfer, the leader refuses proposals. It gives up after election_timeout_min, or
+// later if disks or links are slow.
 struct Transfer {
   // The node to which the leader should hand over its leadership. It must be a voter with an
   // undamaged log, or nothing happens. Pass kNoNode to let the leader choose its own successor.
@@ -458,6 +460,8 @@ class Raft {
   // Returns the index up to which the log is durable on this node. The index decreases when entries
   // that conflict with the leader's log are removed.
   LogIndex durable_index() const { return durable_index_; }
+  // Returns how long the disk took for the last step of a write, which is usually one sync.
+  Duration disk_time() const { return disk_patience_.newest(); }
 
  private:
   using Progress = Leadership::Progress;
@@ -474,8 +478,6 @@ class Raft {
     // the meantime, this index is lowered to match.
     LogIndex last_index;
     HardState hard_state;
-    // The time at which Raft asked the storage for this write (see disk_deadline()).
-    Time requested_at;
     // True if this storage request completes the repair of the node's damaged log.
     bool completes_repair;
     // True if this write deletes the whole log on disk, because a snapshot from the leader replaces
@@ -498,7 +500,9 @@ class Raft {
   // ---- Functions for all roles, defined in raft.cpp
   void on_received(Received& received);
   void on_synced(uint64_t persist_number);
+  void on_disk_progress();
   Time disk_deadline() const;
+  Duration round_timeout() const;
   void on_snapshot_saved(const SnapshotSaved& saved);
   void on_storage_full(bool full);
   void handle_timeouts();
@@ -507,7 +511,8 @@ class Raft {
   bool check_term_jump(NodeId from, Term term);
   bool contradicts_committed(LogIndex index, Term term) const;
   void set_hard_state(Term term, NodeId voted_for);
-  void reset_election_deadline();
+  // The timeout is at least `least`, and at least the usual one.
+  void reset_election_deadline(Duration least = {});
   Time next_deadline() const;
   // Sends `message` at once.
   void send(NodeId to, Message&& message);
@@ -523,6 +528,7 @@ class Raft {
 
   // ---- Elections, defined in election.cpp
   void start_pre_vote();
+  void wait_for_winner();
   void start_election(bool transfer);
   void request_votes(bool pre_vote, bool transfer);
   void maybe_become_leader();
@@ -641,6 +647,10 @@ class Raft {
   // timeout. So its next few election attempts use a much shorter timeout. This counts the
   // remaining attempts.
   int quick_elections_left_ = 0;
+  // In how many terms this node has voted since it last knew a leader.
+  int leaderless_vote_count_ = 0;
+  // When this node's newest vote became durable, and so was sent.
+  Time voted_at_;
   // True: the storage has no room for new entries (see StorageFull).
   bool disk_full_ = false;
   uint64_t priority_;
@@ -656,7 +666,9 @@ class Raft {
   uint64_t persist_number_ = 0;
   // The disk writes that are still in progress, oldest first.
   std::deque<PendingWrite> pending_writes_;
-  Time partly_synced_at_ = Time::min();
+  // Since when the pending writes have made no progress, and how long that may last.
+  Time disk_busy_since_;
+  Patience disk_patience_{config_.election_timeout_min};
   // Disk writes take time, so the disk can be behind the state in memory. These fields say what is
   // safely on disk: the last log index, and the term and vote.
   LogIndex durable_index_;

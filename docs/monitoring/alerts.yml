@@ -141,6 +141,30 @@ groups:
             What to do: look for the cause in the dashboard. If the network is always slow, for example
             between two continents, give all nodes a longer --election-timeout-ms.
 
+      - alert: TallyDiskSlow
+        expr: quantile_over_time(0.5, tally_sync_seconds{job=~"tally.*"}[5m]) > 0.25
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "a write and its sync take {{ $value | humanizeDuration }} on {{ $labels.instance }}"
+          description: >-
+            What it means: the disk is slow, or at the limit of its throughput. If most nodes have such
+            disks, writes and elections take longer.
+            What to do: check whether the disk has run out of credits, and what else uses it.
+
+      - alert: TallyOverloaded
+        expr: >-
+          avg_over_time(tally_commit_seconds{job=~"tally.*"}[5m])
+          and avg_over_time(tally_overloaded{job=~"tally.*"}[5m]) > 0.5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded; a commit takes {{ $value | humanizeDuration }}"
+          description: >-
+            What it means: clients send more than the group can commit. The excess waits, or is refused
+            as NOT_APPLIED.
+            What to do: send less, or use faster disks. 'tallyctl status' names the slow ones.
+
       - alert: TallySlow
         expr: >-
           histogram_quantile(0.99, sum by (job, le) (

@@ -79,6 +79,8 @@ std::string node_json(const NodeAnswer& answer) {
       "\"repair_index\":{},\"damage\":{},\"syncs\":{},\"uptime_ms\":{},"
       "\"state_hash\":\"{:016x}\",\"commit\":{},\"version\":{},\"group_version\":{},\"priority\":{}"
       ",\"identity\":{},\"not_ready\":{},\"certificate_expires_at\":{},"
+      "\"sync_us\":{},\"disk_slow\":{},\"commit_us\":{},\"queued_writes\":{},\"queue_us\":{},"
+      "\"shed_requests\":{},\"overloaded\":{},"
       "\"peers\":{}}}",
       status.id(), json_string(status.role()), json_string(answer.address), status.term(),
       status.leader(), status.first_index(), status.last_index(), status.durable_index(),
@@ -95,7 +97,8 @@ std::string node_json(const NodeAnswer& answer) {
       status.not_ready().empty() ? "null" : json_string(status.not_ready()),
       status.certificate_expires_at() == 0 ? "null"
                                            : std::to_string(status.certificate_expires_at()),
-      peers_json(status));
+      status.sync_us(), status.disk_slow(), status.commit_us(), status.queued_writes(),
+      status.queue_us(), status.shed_requests(), status.overloaded(), peers_json(status));
 }
 
 // If a node does not belong to the group, returns a line that says so, and what the user can do.
@@ -307,6 +310,19 @@ std::string warnings_text(const net::Status& status) {
         "node {}: its disk has not finished a write for {} seconds, so it does not count towards a "
         "majority. Check the disk, and stop no other node\n",
         status.id(), status.disk_stalled_seconds());
+  }
+  if (status.disk_slow() && status.disk_stalled_seconds() == 0) {
+    text += fmt::format(
+        "node {}: slow disk: its last write and sync took {} ms. Writes and elections take longer. "
+        "Check the disk's limits, and what else uses it\n",
+        status.id(), status.sync_us() / 1000);
+  }
+  if (status.overloaded()) {
+    text += fmt::format(
+        "node {}: overloaded: a commit takes {} ms, the queue of {} is {} ms long, and it has "
+        "refused {} since its start. Send less, or use faster disks\n",
+        status.id(), status.commit_us() / 1000, counted(status.queued_writes(), "write"),
+        status.queue_us() / 1000, counted(status.shed_requests(), "request"));
   }
   if (status.quorum_full()) {
     text += fmt::format(

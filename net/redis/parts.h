@@ -1,6 +1,7 @@
 // What the classes of the Redis port (net/redis/redis_server.h) share.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <map>
@@ -111,6 +112,8 @@ struct RedisParts {
   // The number of commands that are waiting for an answer from the node. It is limited by
   // waiting_count_max. A large command counts as several (see RedisBundle::weight()).
   size_t in_flight_count = 0;
+  // Pipelines may fill `in_flight_count` only up to this. The rest of them waits unread.
+  size_t pipeline_room = SIZE_MAX / 2;
 
   const Counters& counters() const {
     return static_cast<const Counters&>(owner.redis_state().machine());
@@ -124,7 +127,15 @@ struct RedisParts {
   // of the room, so that a few long ones cannot make the node refuse the commands of everybody
   // else.
   bool has_room_for_pipeline(size_t weight) const {
-    return 2 * (in_flight_count + weight) < config.limits.waiting_count_max;
+    return 2 * (in_flight_count + weight) < config.limits.waiting_count_max &&
+           in_flight_count + weight < pipeline_room;
+  }
+  // The room for pipelines shrinks quickly when the leader is overloaded, and grows back slowly.
+  void adapt_pipeline_room(const ClientResponse& response) {
+    constexpr size_t kRoomMin = 256;
+    if (response.outcome == Outcome::kOk) ++pipeline_room;
+    if (response.reason != Reason::kBusy || in_flight_count <= kRoomMin) return;
+    pipeline_room = std::clamp(in_flight_count / 2, kRoomMin, pipeline_room);
   }
 };
 

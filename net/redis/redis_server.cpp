@@ -93,6 +93,7 @@ size_t RedisServer::reply(Time now) {
       reads_.on_response(response);
     } else {
       const auto session_index = static_cast<uint32_t>(to.value() - kFirstSessionEndpoint);
+      parts_.adapt_pipeline_room(response);
       parts_.pool.on_response(now, session_index, response);
     }
   }

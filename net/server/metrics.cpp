@@ -43,6 +43,24 @@ void add_counter(std::vector<MetricFamily>& out, std::string name, std::string h
   add_value(out.back(), value);
 }
 
+void add_speed(std::vector<MetricFamily>& out, const net::Status& status) {
+  const auto add_time = [&](std::string name, std::string help, uint64_t time_us) {
+    add_gauge(out, std::move(name), std::move(help), time_us);
+    out.back().metric.back().gauge.value /= 1e6;
+  };
+  add_time("tally_sync_seconds", "How long the last write and sync of the log took",
+           status.sync_us());
+  add_time("tally_commit_seconds", "Only on the leader: how long a recent commit took",
+           status.commit_us());
+  add_time("tally_queue_seconds",
+           "For how long the oldest write has waited for room in the leader's log",
+           status.queue_us());
+  add_gauge(out, "tally_overloaded",
+            "1 while writes wait long for room in the log, or requests are refused for overload",
+            status.overloaded());
+  add_counter(out, "tally_shed_total", "Requests refused for overload", status.shed_requests());
+}
+
 void add_histogram(MetricFamily& out, const LatencyHistogram& latency, std::string stage) {
   ClientMetric metric;
   metric.label = {{"stage", std::move(stage)}};
@@ -186,6 +204,7 @@ std::vector<MetricFamily> Metrics::collect(const net::Status& status) const {
   add_gauge(families, "tally_disk_stalled_seconds",
             "For how long the disk has finished none of the log's writes. 0 below three seconds",
             status.disk_stalled_seconds());
+  add_speed(families, status);
   add_gauge(families, "tally_quorum_full",
             "1 while this leader refuses increments because too many voters have a full disk, or "
             "some have a full disk and others do not answer",

@@ -17,6 +17,21 @@ const char* role_text(const Raft& raft) {
   return raft.members().is_voter(raft.id()) ? "follower" : "learner";
 }
 
+void describe_speed(const Node& node, net::Status& status) {
+  const auto in_us = [](Duration time) {
+    return static_cast<uint64_t>(time / std::chrono::microseconds(1));
+  };
+  const Duration sync_time = node.raft().disk_time();
+  status.set_sync_us(in_us(sync_time));
+  status.set_disk_slow(4 * sync_time >= node.config().raft.election_timeout_min);
+  const Requests::Load load = node.load();
+  status.set_commit_us(in_us(load.commit_time));
+  status.set_queued_writes(load.queued_count);
+  status.set_queue_us(in_us(load.queue_time));
+  status.set_shed_requests(load.shed_count);
+  status.set_overloaded(load.is_overloaded);
+}
+
 }  // namespace
 
 void describe_node(const Node& node, const Wal& wal, const ServerOptions& options, Time now,
@@ -48,6 +63,7 @@ void describe_node(const Node& node, const Wal& wal, const ServerOptions& option
   status.set_counters_max(options.record_count_max);
   status.set_state_hash(node.state().state_hash());
   status.set_waiting(node.waiting_count());
+  describe_speed(node, status);
   for (const Raft::Follower& follower : raft.followers()) {
     for (net::Status::Peer& peer : *status.mutable_peers()) {
       if (peer.id() != follower.id.value()) continue;

@@ -8,9 +8,9 @@
 
 #include "core/note.h"
 #include "sim/plan/fault_kinds.h"
-#include "sim/plan/levels.h"
 #include "sim/plan/param_drawer.h"
 #include "sim/plan/plan.h"
+#include "sim/plan/progress.h"
 
 namespace tally::sim {
 namespace {
@@ -72,25 +72,6 @@ void wait_for_note(NoteKind note, int64_t end_ms, Fault& fault) {
   trigger.set_deadline_ms(std::max(from_ms, end_ms - fault.duration_ms()));
   trigger.mutable_when()->mutable_note()->set_name(
       std::string(kNoteNames[static_cast<size_t>(note)]));
-}
-
-// With the limits of has_bounded_files(), doubled by raft.limits_ms.
-constexpr int64_t kSnapshotBytesMax = 8000;
-
-// Returns true if only a full disk makes the nodes take snapshots, and if their files then have a
-// bound. A repair has none, because it keeps the damaged log.
-bool has_bounded_files(const Params& params) {
-  for (int number = FaultKind_MIN; number <= kLastRandomFaultKind; ++number) {
-    const auto kind = static_cast<FaultKind>(number);
-    if (traits_of(kind).damages_disk && weight_of(params.faults(), kind) > 0) return false;
-  }
-  const Params::Raft& raft = params.raft();
-  return !is_server_level(params) && params.spares() == 0 &&
-         raft.snapshot_bytes() >= 1'000'000'000 && raft.snapshot_piece_bytes() >= 65536 &&
-         raft.snapshot_interval_ms() > params.duration_ms() &&
-         params.disk().segment_bytes() > 2 * kSnapshotBytesMax &&
-         params.workload().keys_max() <= 10 && params.workload().names() <= 8 &&
-         params.workload().sessions_max() <= 16;
 }
 
 }  // namespace

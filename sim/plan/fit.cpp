@@ -9,6 +9,7 @@
 #include "sim/plan/param_drawer.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
+#include "sim/plan/strain.h"
 
 namespace tally::sim {
 namespace {
@@ -32,6 +33,9 @@ constexpr std::string_view kWorldParameters[] = {"nodes",
                                                  "disk.write_us_max",
                                                  "disk.sync_us_min",
                                                  "disk.sync_us_max",
+                                                 "workload.burst_ms",
+                                                 "workload.burst_think_us_max",
+                                                 "workload.open_loop_percent",
                                                  "workload.clients",
                                                  "workload.names",
                                                  "workload.pipeline",
@@ -53,6 +57,7 @@ bool matters_to(const Subject& subject, const std::string& group,
     return subject.faults.contains(static_cast<FaultKind>(field.number() - 2));
   }
   if (path == "disk.harsh") return subject.is_emulated;
+  if (path == "disk.bytes_per_ms") return !subject.is_emulated;
   if (path == "spares") return subject.faults.contains(CHANGE_MEMBERS);
   const auto is_listed = [&](const std::string& name) {
     return subject.parameters.contains(name) || std::ranges::count(kWorldParameters, name) > 0;
@@ -223,7 +228,7 @@ Params calm_params_for(const Subject& subject) {
 Params draw_params_for(const Subject& subject, uint64_t seed, Params::Level level, int64_t groups) {
   Params params =
       draw_params(seed, level, groups, {subject.node_count, subject.election_timeout_ms});
-  if (subject.is_native) return params;
+  if (subject.is_native) return with_strain(seed, params);
   remove_unused(subject, params);
   params = with_defaults(params);
   // Costly runs cannot afford Tally's themes, or a mix with only a slow disk.

@@ -12,6 +12,7 @@
 #include "sim/plan/levels.h"
 #include "sim/plan/param_drawer.h"
 #include "sim/plan/plan.h"
+#include "sim/plan/progress.h"
 #include "sim/plan/text_format.h"
 
 namespace tally::sim {
@@ -54,8 +55,7 @@ void draw_raft(const ParamDrawer& drawer, Params::Level level, int64_t given_ms,
 }
 
 void draw_network(const ParamDrawer& drawer, int64_t election_ms, Params::Network& network) {
-  // Even the slowest normal message must take much less than an election timeout. Otherwise no node
-  // could ever become leader.
+  // Slower links are for sim/plan/strain.h.
   const int64_t worst_us = election_ms * 1000 / drawer.one_of("network.latency", {10, 20, 50, 200});
   network.set_latency_us_max(worst_us);
   network.set_latency_us_min(
@@ -79,19 +79,18 @@ void draw_disk(const ParamDrawer& drawer, int64_t election_ms, Params::Disk& dis
   // A large write can span many log files (segments), and each file needs its own sync.
   const int64_t syncs_per_large_write = kLargeWriteBytes / disk.segment_bytes();
   disk.set_confirm_syncs(drawer.chance("disk.confirm_syncs", 25));
-  // Make the disk fast enough to sync a large write within one election timeout. Otherwise, the
-  // leader would step down. A confirmed sync is two.
+  // Make the disk fast enough to sync a large write within one election timeout. Slower disks
+  // are for sim/plan/strain.h. A confirmed sync is two.
   const int64_t worst_us =
       election_ms * 1000 / (disk.confirm_syncs() ? 2 : 1) /
       std::max(syncs_per_large_write, drawer.one_of("disk.latency", {10, 30, 100, 1000}));
   disk.set_sync_us_max(worst_us);
   disk.set_sync_us_min(worst_us / drawer.one_of("disk.sync_us_min", {1, 3, 20}));
-  // The same holds for a write that must wait for a new segment: nine writes and four syncs.
-  disk.set_write_us_max(std::min(election_ms * 1000 / 25,
-                                 worst_us / drawer.one_of("disk.write_us_max", {1, 10, 50})));
+  disk.set_write_us_max(worst_us / drawer.one_of("disk.write_us_max", {1, 10, 50}));
   disk.set_write_us_min(0);
   disk.set_batch_bytes(drawer.one_of("disk.batch_bytes", {512, 4096, 1048576}));
   disk.set_harsh(false);
+  disk.set_bytes_per_ms(0);
   disk.set_crash_copies(drawer.one_of("disk.crash_copies", {0, 0, 0, 0, 1, 3}));
 }
 
@@ -144,21 +143,13 @@ void draw_workload(const ParamDrawer& drawer, int64_t election_ms, Params::Workl
   workload.set_one_node_percent(drawer.one_of("workload.one_node_percent", {0, 0, 50}));
   workload.set_no_retry_percent(drawer.one_of("workload.no_retry_percent", {0, 0, 50}));
   workload.set_unreached_percent(drawer.one_of("workload.unreached_percent", {0, 50}));
+  workload.set_burst_ms(0);
+  workload.set_burst_think_us_max(Params::Workload().burst_think_us_max());
+  workload.set_open_loop_percent(0);
   workload.set_map(false);
   workload.set_records(false);
   workload.set_rare_branch_percent(0);  // see foreign_subject()
   workload.set_lifetime_percent(drawer.one_of("workload.lifetime_percent", {0, 0, 30}));
-}
-
-// Estimates how many log entries the cluster can commit in a run without faults. We use this to
-// avoid overloading the cluster with client requests.
-int64_t entry_capacity(const Params& params) {
-  const auto& raft = params.raft();
-  const int64_t per_append = raft.append_bytes() == 1 ? 1 : raft.append_entries();
-  const int64_t at_once = std::min<int64_t>(64, per_append * raft.inflight_appends());
-  const int64_t round_us = 2 * params.network().latency_us_max() + raft.grouping_us() +
-                           2 * (params.disk().write_us_max() + params.disk().sync_us_max());
-  return params.duration_ms() * 1000 * at_once / std::max<int64_t>(1, round_us);
 }
 
 void draw_faults(const ParamDrawer& drawer, int64_t election_ms, int64_t nodes,
@@ -401,14 +392,16 @@ Params draw_params(uint64_t seed, Params::Level level, int64_t groups, GivenPara
   auto& workload = *params.mutable_workload();
   const int64_t operations_max =
       drawer.one_of("workload.think_us_max", {400, 1000, 2500}) / (level == Params::SERVER ? 2 : 1);
-  const int64_t operations = std::clamp<int64_t>(entry_capacity(params) / 3, 20, operations_max);
+  const int64_t capacity = params.duration_ms() * 1000 * entries_per_round(params) /
+                           std::max<int64_t>(1, round_us(params));
+  const int64_t operations = std::clamp<int64_t>(capacity / 3, 20, operations_max);
   const int64_t lanes = workload.clients() * workload.pipeline();
   workload.set_think_us_max(2 * params.duration_ms() * 1000 * lanes / operations);
-  // Frequent retries could keep a slow cluster overloaded forever. So raise the clients' timeout
-  // until their retries use at most a third of the cluster's capacity.
+  // Frequent retries could keep another system overloaded forever. So they get at most a third of
+  // the capacity. Runs with strain have no such limit.
   workload.set_attempt_timeout_ms(
       std::max(workload.attempt_timeout_ms(),
-               3 * params.duration_ms() * lanes / std::max<int64_t>(1, entry_capacity(params))));
+               3 * params.duration_ms() * lanes / std::max<int64_t>(1, capacity)));
   draw_faults(drawer, election_ms, params.nodes(), *params.mutable_faults());
   if (level == Params::SERVER) draw_server_faults(drawer, params);
   draw_theme(drawer, election_ms, params);

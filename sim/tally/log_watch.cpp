@@ -60,6 +60,7 @@ uint64_t LogWatch::on_synced(std::string_view bytes) {
                      fmt::format("{} has synced batch {}, but no marker names the batch before it",
                                  name(), batch.number));
   }
+  synced_batch_ = batch;
   if (needs_marker || !unconfirmed_.empty()) {
     unconfirmed_ += bytes;
   } else {
@@ -72,6 +73,8 @@ void LogWatch::on_marker_synced(const Marker& marker) {
   marked_end_ = std::max(marked_end_, marker.end());
   marked_batch_ = std::max(marked_batch_, marker.batch);
   has_unmarked_start_ = false;
+  if (unconfirmed_.empty() || marker.hard_state != synced_batch_.hard_state) return;
+  marked_vote_batch_ = synced_batch_.number;
   oracles_.on_disk_synced(host_, unconfirmed_);
   unconfirmed_.clear();
 }
@@ -91,6 +94,7 @@ void LogWatch::on_send(const Message& message) {
 
 void LogWatch::on_new_disk() {
   marked_batch_ = 0;
+  marked_vote_batch_ = 0;
   lost_index_ = LogIndex(0);
 }
 
@@ -148,7 +152,12 @@ bool LogWatch::settle_unnoticeable_damage() {
   const uint64_t number = batch.header.number;
   const std::string what = fmt::format("batch {} of {}, in {} at offset {},", number, name(),
                                        end.file, batch.header.position.offset);
-  if (number <= marked_batch_ || batches.size() > 1) {
+  const auto has_vote = [&](const Marker& marker) {
+    return marker.hard_state == batch.header.hard_state;
+  };
+  const bool is_vote_erased =
+      number == marked_vote_batch_ && std::ranges::none_of(end.segment.markers, has_vote);
+  if (number <= marked_batch_ || is_vote_erased || batches.size() > 1) {
     oracles_.excuse(excuse::kBatchAndMarkersGivenBack,
                     what + " is erased, and so are its markers: the simulator undoes this");
   } else if (was_never_acknowledged(batch, written)) {
@@ -172,7 +181,7 @@ bool LogWatch::settle_unnoticeable_damage() {
 }
 
 // Returns true if losing `batch` breaks no promise, because it is empty, or because a correct node
-// would have waited for its marker.
+// would have waited for its marker. A vote has markers of its own, from which the node recovers it.
 // REQUIRES: no marker of the batch was ever durable.
 bool LogWatch::was_never_acknowledged(const ScannedBatch& batch, std::string_view written) const {
   return confirms_syncs_ || batch.has_hard_state || batch.begins_segment() ||

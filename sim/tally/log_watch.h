@@ -67,6 +67,9 @@ class LogWatch {
   // How far a durable marker has ever covered the log, and the number of that batch.
   LogPosition marked_end_;
   uint64_t marked_batch_ = 0;
+  // The last synced batch, and the last one whose term and vote a durable marker has ever had.
+  BatchHeader synced_batch_;
+  uint64_t marked_vote_batch_ = 0;
   // A batch that is synced, but does not count as durable before its marker is.
   std::string unconfirmed_;
   // True from a start without a marker for the last batch, until a marker is durable.

@@ -32,6 +32,7 @@ void NeedlessElections::on_start(const TallyHost& host) {
   ObservedNode& node = nodes_[host.number()];
   node = ObservedNode();
   node.hard_state = host.node().raft().hard_state();
+  track_disk_writes(host, node);
 }
 
 void NeedlessElections::on_receive(const TallyHost& host, const Envelope& envelope) {
@@ -82,6 +83,7 @@ void NeedlessElections::on_answer(ObservedNode& leader, NodeId from, Term term, 
   leader.received_term_max = std::max(leader.received_term_max, term);
   if (term != leader.leading_term || leader.answered_sent_at.empty()) return;
   Time& answered_sent_at = leader.answered_sent_at[from.value() - 1];
+  if (sent_at > answered_sent_at) leader.new_answers.push_back(sent_at);
   answered_sent_at = std::max(answered_sent_at, sent_at);
   const uint32_t bit = uint32_t{1} << (from.value() - 1);
   const bool is_newest_reply = sent_at == answered_sent_at;
@@ -151,6 +153,12 @@ void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
     electorates_.insert_or_assign({host.id(), raft.term() + 1}, raft.members());
   }
   track_disk_writes(host, node);
+  if (raft.hard_state() != node.hard_state) node.asked_at = host.clock();
+  for (const Time sent_at : node.new_answers) {
+    if (sent_at <= host.clock() - patience_after(node.slowest_answer)) continue;
+    node.slowest_answer = std::max(node.slowest_answer, host.clock() - sent_at);
+  }
+  node.new_answers.clear();
   if (node.leading_term != Term(0) && !raft.is_leader() && raft.term() == node.leading_term) {
     check_step_down(host, node, oracles);
   }
@@ -162,6 +170,7 @@ void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
   if (raft.is_leader() && node.leading_term != raft.term()) {
     node.answered_sent_at.assign(nodes_.size(), host.clock());
     node.damaged_mask = 0;
+    node.slowest_answer = host.clock() - node.asked_at;
     node.full = 0;
     node.full_before = node.full;
     // For a new leader, all members count as new.
@@ -238,10 +247,10 @@ void NeedlessElections::check_vote(const TallyHost& host, const ObservedNode& no
 // Returns true if the leader is still in contact with a quorum. The followers in the bit mask
 // `ignored` do not count.
 bool NeedlessElections::has_quorum_contact(const TallyHost& host, const ObservedNode& node,
-                                           uint32_t ignored) const {
+                                           uint32_t ignored, Duration within) const {
   // A follower counts towards the quorum if it has answered a recent message from the leader.
-  // "Recent" means sent within the last election timeout.
-  const Time since = host.clock() - timeout_;
+  // "Recent" means sent within the time `within`.
+  const Time since = host.clock() - within;
   return host.node().raft().members().quorum_value<bool>([&](NodeId id) {
     const uint64_t number = id.value() - 1;
     return id == host.id() ||
@@ -266,6 +275,19 @@ void NeedlessElections::track_new_members(const TallyHost& host, ObservedNode& n
 // Tracks the node's unfinished disk writes and when each one began, so that we can detect a disk
 // that hangs.
 void NeedlessElections::track_disk_writes(const TallyHost& host, ObservedNode& node) {
+  const Raft& raft = host.node().raft();
+  if (node.pending_writes.empty()) {
+    node.disk_busy_since = host.clock();
+  } else if (host.clock() > node.disk_busy_since &&
+             (host.node().synced_part_count() != node.synced_part_count ||
+              node.pending_writes.front().first <= host.node().durable_persist_number())) {
+    node.last_disk_step = host.clock() - std::exchange(node.disk_busy_since, host.clock());
+    node.slowest_disk_step = std::max(node.slowest_disk_step, node.last_disk_step);
+  }
+  if (!raft.is_leader() || node.outrun_index <= raft.durable_index()) {
+    node.outrun_index = raft.is_leader() ? raft.commit_index() : LogIndex(0);
+    node.outrun_at = host.clock();
+  }
   const uint64_t number = host.node().last_output().persist_number;
   if (number > node.persist_number) {
     node.persist_number = number;
@@ -275,19 +297,30 @@ void NeedlessElections::track_disk_writes(const TallyHost& host, ObservedNode& n
          node.pending_writes.front().first <= host.node().durable_persist_number()) {
     node.pending_writes.pop_front();
   }
-  if (host.node().synced_part_count() != node.synced_part_count) {
-    node.synced_part_count = host.node().synced_part_count();
-    node.partly_synced_at = host.clock();
-  }
+  node.synced_part_count = host.node().synced_part_count();
 }
 
-// Returns true if a write has made no progress for an election timeout, or has taken five. A large
-// write can take more than one timeout on a healthy disk, whose leader must stay.
-bool NeedlessElections::is_disk_too_slow(const TallyHost& host, const ObservedNode& node) const {
+// Returns how long a leader waits for something that has taken the time `took` before.
+Duration NeedlessElections::patience_after(Duration took) const {
+  return std::max(timeout_, 4 * took);
+}
+
+// Returns true if the disk takes much longer than the last time, or if the followers have committed
+// what it has been writing for five timeouts. A disk that is merely slow is no reason to step down.
+bool NeedlessElections::may_give_up_disk(const TallyHost& host, const ObservedNode& node) const {
   if (node.pending_writes.empty()) return false;
-  const Duration busy = host.clock() - node.pending_writes.front().second;
-  const bool makes_progress = node.partly_synced_at > host.clock() - timeout_;
-  return busy >= (makes_progress ? 5 : 1) * timeout_;
+  const Raft& raft = host.node().raft();
+  return host.clock() - node.disk_busy_since >=
+             patience_after(std::min(node.last_disk_step, timeout_)) ||
+         (raft.commit_index() > raft.durable_index() &&
+          host.clock() - node.pending_writes.front().second >= 5 * timeout_);
+}
+
+// Returns true if the disk takes much longer than it ever has, or is far behind the followers'.
+bool NeedlessElections::must_give_up_disk(const TallyHost& host, const ObservedNode& node) const {
+  const Duration patience = patience_after(node.slowest_disk_step);
+  return !node.pending_writes.empty() && (host.clock() - node.disk_busy_since >= patience ||
+                                          host.clock() - node.outrun_at >= 10 * patience);
 }
 
 // The leader has stepped down, although it has not seen a newer term. This function checks that it
@@ -297,10 +330,10 @@ void NeedlessElections::check_step_down(const TallyHost& host, const ObservedNod
   // A follower with a damaged log does not count towards the leader's quorum. This oracle cannot
   // tell when the leader learns that the repair is over, so it ignores that follower for the rest
   // of the term.
-  const bool has_quorum = has_quorum_contact(host, node, /*ignored=*/node.damaged_mask);
+  const bool has_quorum = has_quorum_contact(host, node, /*ignored=*/node.damaged_mask, timeout_);
   // Losing contact with a quorum is a valid reason for a leader to step down.
   if (!has_quorum) return;
-  if (is_disk_too_slow(host, node) ||
+  if (may_give_up_disk(host, node) ||
       has_any_note(host, {NoteKind::stepped_down_full_disk, NoteKind::stepped_down_removed})) {
     return;
   }
@@ -329,22 +362,22 @@ void NeedlessElections::check_quorum_has_space(const TallyHost& host, const Obse
 }
 
 // A leader cannot serve clients if it has lost contact with a quorum, or if its disk hangs. This
-// function checks that the leader steps down once either problem has lasted for an election
-// timeout.
+// function checks that the leader steps down once either problem has lasted too long.
 void NeedlessElections::check_may_stay_leader(const TallyHost& host, const ObservedNode& node,
                                               Oracles& oracles) const {
   // Count replies from every follower. Even one that once reported a damaged log may have repaired
   // it by now.
-  const bool hears_quorum = has_quorum_contact(host, node, /*ignored=*/0);
-  // A leader must step down if no quorum has answered it within the last election timeout.
+  const Duration patience = patience_after(node.slowest_answer);
+  const bool hears_quorum = has_quorum_contact(host, node, /*ignored=*/0, patience);
+  // A leader must step down if no quorum has answered it in time.
   if (!hears_quorum) {
     oracles.violate("leadership", "a leader does not step down although no quorum answers it",
                     fmt::format("{} remains the leader of term {}, although no quorum has answered "
                                 "the messages that it sent within the last {} ms",
-                                name_of(host), node.leading_term.value(), in_ms(timeout_)));
+                                name_of(host), node.leading_term.value(), in_ms(patience)));
   }
   // A leader must also step down if its disk hangs, so that a healthy node can take over.
-  if (!is_disk_too_slow(host, node)) return;
+  if (!must_give_up_disk(host, node)) return;
   const Duration busy = host.clock() - node.pending_writes.front().second;
   oracles.violate("leadership", "a leader does not step down although its disk hangs",
                   fmt::format("{} remains the leader of term {}, although its disk has been busy "

@@ -118,9 +118,20 @@ class NeedlessElections {
     // A leader must step down if a disk write takes too long. So we keep a queue of its unfinished
     // writes. Each pair is a write's sequence number and its start time by the node's clock.
     std::deque<std::pair<uint64_t, Time>> pending_writes;
-    // How often, and when for the last time, the disk has finished a part of a long write.
+    // How often the disk has finished a part of a long write, and since when it has done nothing.
     uint64_t synced_part_count = 0;
-    Time partly_synced_at = Time::min();
+    Time disk_busy_since;
+    // How long the disk took from one progress to the next: the last time, and at worst.
+    Duration last_disk_step{};
+    Duration slowest_disk_step{};
+    // An entry that was committed at `outrun_at`, before it was durable on this leader.
+    LogIndex outrun_index;
+    Time outrun_at;
+    // When the node last asked for votes. For a leader: the longest time that its election, or an
+    // answer that came in time, has taken.
+    Time asked_at;
+    Duration slowest_answer{};
+    std::vector<Time> new_answers;  // the send times that were answered since the last step
     // The number of the node's latest disk write. Writes are numbered 1, 2, 3 and so on, so a
     // higher number means a new write.
     uint64_t persist_number = 0;
@@ -134,8 +145,11 @@ class NeedlessElections {
                               Oracles& oracles) const;
   void check_may_stay_leader(const TallyHost& host, const ObservedNode& node,
                              Oracles& oracles) const;
-  bool is_disk_too_slow(const TallyHost& host, const ObservedNode& node) const;
-  bool has_quorum_contact(const TallyHost& host, const ObservedNode& node, uint32_t ignored) const;
+  Duration patience_after(Duration took) const;
+  bool may_give_up_disk(const TallyHost& host, const ObservedNode& node) const;
+  bool must_give_up_disk(const TallyHost& host, const ObservedNode& node) const;
+  bool has_quorum_contact(const TallyHost& host, const ObservedNode& node, uint32_t ignored,
+                          Duration within) const;
   static void track_new_members(const TallyHost& host, ObservedNode& node);
   static void track_disk_writes(const TallyHost& host, ObservedNode& node);
   static void on_answer(ObservedNode& leader, NodeId from, Term term, Time sent_at, uint64_t repair,

@@ -49,7 +49,7 @@ inline constexpr std::string_view kBacklog = "backlog";
 // A transfer that was ordered before the faults ended has replaced the leader after them.
 inline constexpr std::string_view kLateTransfer = "late_transfer";
 // Many operations failed between the faults, but the network or the disks of this run are so slow
-// or lossy that operations run out of time. service_oracle.cpp has the bounds.
+// or lossy that operations run out of time. sim/plan/progress.h has the condition.
 inline constexpr std::string_view kNoTimeToServe = "no_time_to_serve";
 // Many operations failed between the faults, but after a change of the members. It can leave nodes
 // behind that the simulated clients, which never learn the members, keep asking.

@@ -22,7 +22,8 @@ Host::Host(const HostEnv& env, uint32_t number)
   disk_.set_latency({.write_min = us(disk.write_us_min()),
                      .write_max = us(disk.write_us_max()),
                      .sync_min = us(disk.sync_us_min()),
-                     .sync_max = us(disk.sync_us_max())});
+                     .sync_max = us(disk.sync_us_max()),
+                     .bytes_per_ms = static_cast<uint64_t>(disk.bytes_per_ms())});
 }
 
 uint64_t Host::election_seed() const {
@@ -64,6 +65,7 @@ void Host::crash() {
   cut_power_of_sockets();
   drop_node();
   disk_.crash();
+  disk_free_at_ = {};
   state_ = State::kDown;
 }
 
@@ -220,7 +222,9 @@ void Host::rearm_timer() {
 }
 
 void Host::disk_schedule(uint64_t op_id, Duration delay) {
-  env_.queue.push(env_.queue.now() + delay, EventKind::kDisk, number_, op_id);
+  const VirtualTime done_at = std::max(env_.queue.now(), disk_free_at_) + delay;
+  if (env_.params.disk().bytes_per_ms() > 0) disk_free_at_ = done_at;
+  env_.queue.push(done_at, EventKind::kDisk, number_, op_id);
 }
 
 uint64_t Host::disk_draw(uint64_t file_key, uint64_t ordinal, uint64_t aspect, uint64_t key) {

@@ -269,6 +269,8 @@ class Host : public tally::Clock, private SimDiskHost {
 
   const HostEnv env_;
   SimDisk disk_;
+  // With disk.bytes_per_ms: when the disk has done all calls that it has begun, on any file.
+  VirtualTime disk_free_at_;
   std::string refusal_;
   // The node first sees the damage to its disk when it starts for the Nth time, and this field is
   // N. For example, N is 4 if the node had started three times before the damage. The field is 0 if

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "sim/plan/levels.h"
+#include "sim/plan/progress.h"
 
 namespace tally::sim {
 namespace {
@@ -145,8 +146,8 @@ bool LivenessPhase::heal_until_quorum() {
 // its own clock, and waits longer if that clock is slow. The result therefore assumes the slowest
 // clock that the parameters allow.
 Duration LivenessPhase::election_timeout_max() const {
-  const int64_t timeout_ms = 2 * env_.params.raft().election_timeout_ms() * kMillion /
-                             (kMillion - env_.params.clock().rate_ppm_max());
+  const int64_t timeout_ms =
+      2 * pace_ms(env_.params) * kMillion / (kMillion - env_.params.clock().rate_ppm_max());
   return ms(timeout_ms + 1);
 }
 
@@ -399,6 +400,20 @@ void LivenessPhase::on_deadline() {
                              "the leader appends no entry by itself; clients can reach it again");
     env_.network.set_clients_cut_off(false);
     return set_goal(Goal::kCommitTestCommand);
+  }
+  // A leader whose entries keep the time appends one in each election timeout. A slow group is then
+  // never at rest, so its nodes must have applied the whole log as it was, and more.
+  const auto follows_ticks = [&](uint32_t number) {
+    const Host& host = *env_.hosts[number];
+    const Lag lag = lag_of(host, *leader());
+    const bool is_behind = lag == Lag::kLog || lag == Lag::kDurable || lag == Lag::kApplied;
+    return lag == Lag::kNone || (is_behind && host.status().applied_index > progress_index_max_);
+  };
+  if ((goal_ == Goal::kConverge || goal_ == Goal::kConvergeWithoutClients) &&
+      2 * round_us(env_.params) > 1000 * env_.params.raft().election_timeout_ms() &&
+      leader() != nullptr && !leader()->status().is_changing_members &&
+      std::ranges::all_of(healed_, follows_ticks)) {
+    return next_goal();
   }
   if (goal_ != Goal::kKeepLeader && record_gaps()) {
     deadline_ = env_.queue.now() + progress_time_max();

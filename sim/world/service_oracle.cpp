@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "sim/plan/progress.h"
 #include "sim/world/excuses.h"
 
 namespace tally::sim {
@@ -13,31 +14,25 @@ namespace {
 constexpr int64_t kSettleTimeouts = 8;
 // A run fails if it has this many failed reads or writes, and they are more than a third of all.
 constexpr uint64_t kFailedCountMin = 20;
-
-// Returns true if the network and the disks are so good that no operation should run out of time.
-bool leaves_time_to_serve(const Params& params) {
-  const auto& network = params.network();
-  const auto& disk = params.disk();
-  const int64_t lost_ppm =
-      network.loss_ppm() + network.codec_ppm() * network.corrupt_ppm() / kMillion;
-  const int64_t round_us = 2 * network.latency_us_max() + params.raft().grouping_us() +
-                           2 * (disk.write_us_max() + disk.sync_us_max());
-  const int64_t patience_ms = std::min(
-      {params.raft().election_timeout_ms(), params.raft().request_timeout_ms(),
-       params.workload().attempt_timeout_ms(), params.workload().operation_timeout_ms() / 4});
-  // In a queue, a late message holds up all others. Two voters have no other link to keep a leader.
-  const bool stalls_only_link =
-      network.fifo() && network.heavy_tail_ppm() > 0 && params.nodes() - params.spares() == 2 &&
-      20 * network.latency_us_max() > 1000 * params.raft().election_timeout_ms();
-  return !stalls_only_link && lost_ppm <= 10'000 && network.heavy_tail_ppm() <= 20'000 &&
-         network.bandwidth_bytes_per_ms() == 0 && 3 * round_us <= 1000 * patience_ms;
-}
+// A client starves if so many of its writes are refused as an excess, and none is ever served.
+constexpr uint64_t kStarvedCountMin = 48;
 
 }  // namespace
 
 ServiceOracle::ServiceOracle(const Params& params)
     : is_enabled_(leaves_time_to_serve(params)),
-      settle_time_(kSettleTimeouts * ms(params.raft().election_timeout_ms())) {}
+      settle_time_(kSettleTimeouts * ms(pace_ms(params))),
+      round_(us(round_us(params))),
+      writes_per_round_(std::min(entries_per_round(params), params.raft().waiting_requests())),
+      promises_turns_(params.raft().waiting_requests() >=
+                      4 * params.workload().clients() * params.workload().pipeline()) {}
+
+bool ServiceOracle::is_excess(const Finished& operation) const {
+  return operation.outcome == Outcome::kNotApplied &&
+         operation.in_flight_count > writes_per_round_ &&
+         (operation.reason == Reason::kBusy || operation.reason == Reason::kTimedOut) &&
+         4 * operation.served_write_count * round_ >= writes_per_round_ * operation.took;
+}
 
 void ServiceOracle::on_finished(const Finished& operation, VirtualTime undisturbed_since,
                                 std::string_view excuse) {
@@ -48,12 +43,20 @@ void ServiceOracle::on_finished(const Finished& operation, VirtualTime undisturb
     if (is_judged && operation.outcome != Outcome::kOk) ++counts.failed[excuse];
     return;
   }
+  if (!operation.is_read &&
+      (operation.outcome == Outcome::kOk || operation.outcome == Outcome::kRejected)) {
+    ++writes_by_client_[operation.client].served;
+  }
   if (!is_judged) return;
   // A full table of sessions, or their expiry, is a limit that the run has asked for.
   if (operation.reason == Reason::kSessionsFull || operation.reason == Reason::kExpired) return;
   if (operation.reason == Reason::kRecordsFull) return;  // and so is server.counters_max
   // No group may accept a new command while a member that has never been seen could be older.
   if (operation.reason == Reason::kNotUpdated) return;
+  if (is_excess(operation)) {
+    if (!operation.is_read && excuse.empty()) ++writes_by_client_[operation.client].excess;
+    return;
+  }
   Counts& counts = counts_[{excuse, operation.is_read}];
   ++counts.judged;
   // A query that the state machine refuses, or whose reply is too long, has got its answer.
@@ -77,6 +80,12 @@ void ServiceOracle::judge(Oracles& oracles) const {
           fmt::format("{} of the {} {} that ordinary clients made while a quorum was "
                       "undisturbed have failed or ended as unknown",
                       counts.failed, counts.judged, kind.second ? "reads" : "writes"));
+  }
+  for (const auto& [client, writes] : writes_by_client_) {
+    if (!promises_turns_ || writes.served > 0 || writes.excess < kStarvedCountMin) continue;
+    blame({}, "an overloaded cluster starves a client",
+          fmt::format("all {} writes of client {} were refused while other clients were served",
+                      writes.excess, client));
   }
   for (const auto& [kind, counts] : ports_) {
     for (const auto& [excuse, failed] : counts.failed) {

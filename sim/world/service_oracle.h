@@ -5,6 +5,10 @@
 // changed for some election timeouts. Single operations may fail even then, because messages are
 // lost at random, and limits are reached. So the oracle judges the share of failures.
 //
+// Refusing an excess is no failure. An operation is such an excess if it was certainly not applied,
+// more were under way than one round carries, and meanwhile the cluster did useful work with at
+// least a quarter of its capacity (sim/plan/progress.h). But no client may get only refusals.
+//
 // Clients of the Redis port and the HTTP port do not retry, and cannot tell a limit or a conflict
 // from a fault. So such a port fails only if it serves no read, or no write, in the whole run.
 #pragma once
@@ -31,6 +35,12 @@ class ServiceOracle {
     Outcome outcome = Outcome::kOk;
     Reason reason = Reason::kNone;
     std::optional<ClientOperation::Via> port = {};  // empty for Tally's own protocol
+    uint32_t client = 0;
+    // What all clients did during this operation: how many operations were under way at its
+    // beginning or end, and how many writes were served.
+    Duration took{};
+    int64_t in_flight_count = 0;
+    int64_t served_write_count = 0;
   };
 
   explicit ServiceOracle(const Params& params);
@@ -52,9 +62,20 @@ class ServiceOracle {
     std::map<std::string_view, uint64_t> failed;  // while the cluster was undisturbed, by excuse
   };
 
+  struct ClientCounts {
+    uint64_t served = 0;
+    uint64_t excess = 0;
+  };
+  bool is_excess(const Finished& operation) const;
+
   // False if the parameters alone can keep clients from being served.
   const bool is_enabled_;
   const Duration settle_time_;
+  const Duration round_;
+  const int64_t writes_per_round_;
+  // False if requests can exceed raft.waiting_requests, where chance decides who is refused.
+  const bool promises_turns_;
+  std::map<uint32_t, ClientCounts> writes_by_client_;
   std::map<std::pair<std::string_view, bool>, Counts> counts_;         // by excuse and is_read
   std::map<std::pair<ClientOperation::Via, bool>, PortCounts> ports_;  // by port and is_read
 };

@@ -8,6 +8,7 @@
 
 #include "core/check.h"
 #include "core/draw.h"
+#include "sim/plan/progress.h"
 #include "sim/plan/streams.h"
 #include "sim/world/oracles.h"
 
@@ -40,6 +41,7 @@ enum Aspect : uint64_t {
   kRedisKey,
   kRedisManner,
   kOwnCounter,
+  kOpenLoop,
 };
 
 // Returns true if `request` is newer than `other`: it belongs to a later session, or has a higher
@@ -105,6 +107,31 @@ uint64_t SimClients::bits(uint64_t client, uint64_t operation, uint64_t aspect) 
   return draw(seed_, static_cast<uint64_t>(Stream::kWorkload), client, operation, aspect);
 }
 
+int64_t SimClients::in_flight_count() const {
+  return std::ssize(started_operations_) - static_cast<int64_t>(counts_.total());
+}
+
+// Returns how long the lane waits from now on, before it begins its next operation.
+Duration SimClients::think_time(const Lane& lane) const {
+  const auto& workload = params_.workload();
+  const auto up_to = [&](int64_t limit_us) {
+    return Duration(static_cast<int64_t>(scale(bits(lane.id.lane, lane.id.sequence + 1, kThinkTime),
+                                               static_cast<uint64_t>(limit_us) * 1000)));
+  };
+  Duration pause = up_to(workload.think_us_max());
+  if (const Duration burst = ms(workload.burst_ms()); burst > Duration(0)) {
+    const Duration until_burst = burst - queue_.now().time_since_epoch() % (2 * burst);
+    pause =
+        std::min(pause, std::max(until_burst, Duration(0)) + up_to(workload.burst_think_us_max()));
+  }
+  // Slow answers do not make such a client send less, until all its lanes are busy.
+  if (percent_chance(bits(client_of_lane(lane.id.lane), 0, kOpenLoop),
+                     workload.open_loop_percent())) {
+    pause -= std::min(pause, queue_.now() - lane.began_at);
+  }
+  return pause;
+}
+
 void SimClients::start() {
   if (kind() == ClientConnections::Kind::kFree) return;
   for (uint32_t client = 0; client + 1 < clients_.size(); ++client) {
@@ -125,9 +152,7 @@ void SimClients::schedule_next(uint32_t client, uint64_t lane_number) {
     queue_.push(std::max(at, queue_.now()), EventKind::kClientOperation, client, lane_number);
     return;
   }
-  Duration pause(
-      static_cast<int64_t>(scale(bits(lane.id.lane, operation, kThinkTime),
-                                 static_cast<uint64_t>(workload.think_us_max()) * 1000)));
+  Duration pause = think_time(lane);
   if (percent_chance(bits(lane.id.lane, operation, kIdle), workload.idle_percent())) {
     pause += ms(2 * workload.session_timeout_ms());
   }
@@ -249,6 +274,8 @@ void SimClients::on_operation(uint32_t number, uint64_t lane_number) {
   lane.is_in_flight = true;
   lane.numbered = {};
   lane.began_at = queue_.now();
+  lane.in_flight_at_begin = in_flight_count();
+  lane.served_at_begin = served_write_count_;
   started_operations_.push_back({queue_.now(), lane.id});
   if (lane.operation.via() != ClientOperation::TALLY || kind() != ClientConnections::Kind::kTally) {
     connections_->begin(number, lane_number, lane.id, lane.operation);
@@ -423,6 +450,7 @@ void SimClients::end_operation(uint32_t client, uint64_t lane, std::optional<Vir
         result.status == Operation::Status::kOk || result.status == Operation::Status::kRejected;
     // An operation that was never sent has waited for a connection until its timeout.
     const Duration timeout = ms(params_.workload().operation_timeout_ms());
+    if (is_served && !ended.operation.get()) ++served_write_count_;
     listener_({.is_read = ended.operation.get(),
                .began_at = sent_at.value_or(queue_.now() - timeout),
                .outcome = is_served ? Outcome::kOk : Outcome::kUnknown,
@@ -449,7 +477,7 @@ void SimClients::probe(Duration limit, std::vector<NodeId> nodes) {
   ClientConfig config;
   config.nodes = std::move(nodes);
   config.seed = bits(number, 1, kSeed);
-  config.attempt_timeout = 2 * ms(params_.raft().election_timeout_ms());
+  config.attempt_timeout = 2 * ms(pace_ms(params_));
   config.operation_timeout = limit;
   config.backoff = ms(std::max<int64_t>(1, params_.raft().election_timeout_ms() / 10));
   config.retry_if_maybe_applied = has_sessions_;
@@ -593,8 +621,17 @@ void SimClients::flush(uint32_t number) {
         done.outcome = Outcome::kNotApplied;
       }
       if (ask_outcome(done, client, lane)) continue;
+      const bool is_served = done.outcome == Outcome::kOk || done.outcome == Outcome::kRejected;
+      if (is_served && !lane.operation.get()) ++served_write_count_;
       if (listener_ && client.is_ordinary && lane.operation.manner() == ClientOperation::NUMBERED) {
-        listener_({lane.operation.get(), lane.began_at, done.outcome, done.reason});
+        listener_({.is_read = lane.operation.get(),
+                   .began_at = lane.began_at,
+                   .outcome = done.outcome,
+                   .reason = done.reason,
+                   .client = number,
+                   .took = queue_.now() - lane.began_at,
+                   .in_flight_count = std::max(lane.in_flight_at_begin, in_flight_count()),
+                   .served_write_count = served_write_count_ - lane.served_at_begin});
       }
       record(done, lane);
       if (number + 1 < clients_.size()) {

@@ -177,6 +177,9 @@ class SimClients {
     bool is_in_flight = false;
     ClientOperation operation;
     VirtualTime began_at;
+    // in_flight_count() and served_write_count_ at that time.
+    int64_t in_flight_at_begin = 0;
+    int64_t served_at_begin = 0;
     // The current command's idempotency key, if it has one. A retry carries the same key, so that
     // the nodes do not execute the command twice.
     Client::Execute::Keyed key;
@@ -237,6 +240,8 @@ class SimClients {
   void send(uint32_t client, NodeId to, ClientRequest&& request);
   void flush(uint32_t client);
   void begin_probe();
+  int64_t in_flight_count() const;
+  Duration think_time(const Lane& lane) const;
   void begin_command(uint32_t client, uint64_t lane);
   Bytes command_of(const Lane& lane) const;
   Client::Execute build_request(SimClient& client, Lane& lane);
@@ -274,6 +279,7 @@ class SimClients {
   // operations.
   const bool has_random_operations_;
   Counts counts_;
+  int64_t served_write_count_ = 0;
   std::function<void(const ServiceOracle::Finished&)> listener_;
   std::vector<StartedOperation> started_operations_;
 };

@@ -254,10 +254,9 @@ void SimDisk::start_read(std::string_view name, uint64_t offset, size_t length, 
   } else {
     ++files_[slot].ordinal;
   }
-  Op& op = ops_[enqueue(DiskCall::kRead, slot, token, status, 0)];
+  Op& op = ops_[enqueue(DiskCall::kRead, slot, token, status, 0, length)];
   op.out = out;
   op.offset = offset;
-  op.length = length;
 }
 
 void SimDisk::create(std::string_view name, DiskToken token) {
@@ -321,7 +320,7 @@ void SimDisk::write(std::string_view name, uint64_t offset, std::span<const std:
     file.dirty_data.append(reinterpret_cast<const char*>(data.data()), bytes);
     add_dirty(file, offset, bytes, std::max(file.size, offset + bytes), true);
   }
-  enqueue(DiskCall::kWrite, slot, token, status, 0);
+  enqueue(DiskCall::kWrite, slot, token, status, 0, bytes);
 }
 
 void SimDisk::truncate(std::string_view name, uint64_t size, DiskToken token) {
@@ -380,7 +379,7 @@ void SimDisk::add_dirty(File& file, uint64_t offset, uint64_t bytes, uint64_t si
 // ---- Completion of asynchronous calls ----
 
 uint32_t SimDisk::enqueue(DiskCall call, uint32_t file, DiskToken token, DiskStatus status,
-                          uint64_t covered) {
+                          uint64_t covered, uint64_t length) {
   uint32_t slot = free_op_;
   if (slot == kNone) {
     slot = static_cast<uint32_t>(ops_.size());
@@ -398,6 +397,7 @@ uint32_t SimDisk::enqueue(DiskCall call, uint32_t file, DiskToken token, DiskSta
   op.token = token;
   op.ordinal = (file == kNone ? directory_ordinal_ : files_[file].ordinal) - 1;
   op.covered = covered;
+  op.length = length;
 
   uint32_t& first = file == kNone ? first_directory_op_ : files_[file].first_op;
   uint32_t& last = file == kNone ? last_directory_op_ : files_[file].last_op;
@@ -427,6 +427,10 @@ void SimDisk::schedule(uint32_t slot) {
         host_.disk_draw(key, op.ordinal, static_cast<uint64_t>(DiskAspect::kLatency), 0);
     delay_ns +=
         static_cast<int64_t>(scale(bits, static_cast<uint64_t>((most - least).count()) + 1));
+  }
+  if (latency_.bytes_per_ms > 0 && op.file != kNone) {
+    const uint64_t bytes = std::min(op.length, files_[op.file].size);
+    delay_ns += static_cast<int64_t>(bytes * 1'000'000 / latency_.bytes_per_ms);
   }
   host_.disk_schedule(op.id, Duration(delay_ns * slowdown_));
 }

@@ -161,6 +161,8 @@ struct SimDiskLatency {
   // The latency of sync and sync_directory.
   Duration sync_min{0};
   Duration sync_max{0};
+  // A write or read also takes the time of its bytes. 0: they take none.
+  uint64_t bytes_per_ms = 0;
 };
 
 // A file system that keeps its data by itself, and takes only delays and faults from a SimDisk. It
@@ -425,7 +427,7 @@ class SimDisk final : public Disk {
   bool begin_call(DiskCall call, std::string_view name, uint32_t slot, DiskStatus& status);
   DiskStatus read_file(uint32_t slot, uint64_t offset, size_t length, std::string& out) const;
   uint32_t enqueue(DiskCall call, uint32_t file, DiskToken token, DiskStatus status,
-                   uint64_t covered);
+                   uint64_t covered, uint64_t length = 0);
   void schedule(uint32_t slot);
   // The position of the byte that a fault will damage. `file` is kNone if no suitable byte exists,
   // for example because the disk is empty.

@@ -5,6 +5,7 @@
 #include "core/check.h"
 #include "core/draw.h"
 #include "sim/plan/plan.h"
+#include "sim/plan/progress.h"
 
 namespace tally::sim {
 namespace {
@@ -338,8 +339,7 @@ bool World::extend_safety_phase() {
   if (!has_calm || !has_random_clients || has_answers || is_extended) return false;
   oracles_.excuse(excuse::kSafetyPhaseExtended,
                   "the clients have received almost no answers, so the safety phase is extended");
-  queue_.push(queue_.now() + kExtraTimeouts * ms(params.raft().election_timeout_ms()),
-              EventKind::kPhase, 0);
+  queue_.push(queue_.now() + kExtraTimeouts * ms(pace_ms(params)), EventKind::kPhase, 0);
   return true;
 }
 

@@ -672,5 +672,23 @@ TEST_F(ClientTest, SessionExpiryEndsOtherPendingCommandsAsUnknown) {
   EXPECT_TRUE(has_sent_nothing());
 }
 
+TEST_F(ClientTest, AWriteThatABusyLeaderRefusesLateEndsAsNotApplied) {
+  const Client::Send first = execute_and_take_send();
+  advance_time(milliseconds(700));
+  const Client::Send second = take_send();
+  answer(first, Outcome::kNotApplied, Reason::kBusy);
+  expect_no_result();
+  answer(second, Outcome::kNotApplied, Reason::kBusy);
+  expect_done(1, Outcome::kNotApplied, Reason::kBusy);
+}
+
+TEST_F(ClientTest, OneUnansweredAttemptKeepsTheOutcomeUnknown) {
+  execute_and_take_send();
+  advance_time(milliseconds(700));
+  answer(take_send(), Outcome::kNotApplied, Reason::kBusy);
+  advance_time(milliseconds(300));
+  expect_done(1, Outcome::kUnknown, Reason::kTimedOut);
+}
+
 }  // namespace
 }  // namespace tally

@@ -1005,19 +1005,49 @@ TEST_F(NodeTest, ATimeoutEndsWritesAsUnknownAndReadsAsNotApplied) {
   expect_answer(1, Outcome::kUnknown, Reason::kTimedOut);
 }
 
-TEST_F(NodeTest, WritesAreRefusedWhileOneThatHasTimedOutIsUncommitted) {
+TEST_F(NodeTest, WritesStayOutOfTheLogWhileACommitIsLate) {
   lead_with_session();
   increment(1, 1, 1);
-  advance_time(config_.request_timeout - milliseconds(1));
+  advance_time(config_.request_timeout / 2);
   increment(2, 1, 2);
-  advance_time(milliseconds(1));
-  increment(3, 1, 1);
+  increment(3, 1, 2);
+  advance_time(config_.request_timeout / 6);
+  expect_answer(2, Outcome::kNotApplied, Reason::kBusy);
   expect_answer(3, Outcome::kNotApplied, Reason::kBusy);
-  EXPECT_EQ(node_->raft().log().last_index(), LogIndex(4));
+  EXPECT_TRUE(node_->load().is_overloaded);
+  increment(4, 1, 2);
+  EXPECT_EQ(node_->raft().log().last_index(), LogIndex(3));
   sync_all();
   acknowledge(3);
-  increment(4, 1, 1);
-  EXPECT_EQ(node_->raft().log().last_index(), LogIndex(5));
+  EXPECT_EQ(clock_.deadline_, clock_.now_);
+  node_->wake();
+  EXPECT_EQ(node_->raft().log().last_index(), LogIndex(4));
+}
+
+TEST_F(NodeTest, QueuedWritesAreNotAppliedIfTheLeaderStepsDown) {
+  lead_with_session();
+  increment(1, 1, 1);
+  advance_time(config_.request_timeout / 2);
+  increment(2, 1, 1);
+  increment(3, 1, 2);
+  receive(2, VoteReply{.term = Term(2)});
+  expect_answer(2, Outcome::kUnknown, Reason::kLeadershipLost);
+  expect_answer(3, Outcome::kNotApplied, Reason::kNotLeader);
+  EXPECT_EQ(node_->waiting_count(), 0u);
+}
+
+TEST_F(NodeTest, ARetryWaitsForItsOriginalEvenAfterThatHasTimedOut) {
+  lead_with_session();
+  increment(1, 5);
+  advance_time(config_.request_timeout);
+  increment(2, 5);
+  increment(3, 6);  // another command with the same number
+  sync_all();
+  acknowledge(3);
+  expect_answer(1, Outcome::kUnknown, Reason::kTimedOut);
+  EXPECT_EQ(value(2), 5);
+  EXPECT_EQ(answer(3), nullptr);
+  EXPECT_EQ(node_->raft().log().last_index(), LogIndex(3));
 }
 
 TEST_F(NodeTest, SteppingDownEndsWritesAsUnknownAndReadsAsNotApplied) {
@@ -1733,12 +1763,12 @@ TEST_F(NodeTest, AllIncrementsOfAnEntryTimeOutTogether) {
   queue_increment(2, 7);
   node_->wake();
   sync_all();
-  advance_time(milliseconds(200));
+  advance_time(milliseconds(100));
   acknowledge(2);
   queue_increment(3, 11);
   node_->wake();
   sync_all();
-  advance_time(milliseconds(100));
+  advance_time(milliseconds(200));
   expect_answer(1, Outcome::kUnknown, Reason::kTimedOut);
   expect_answer(2, Outcome::kUnknown, Reason::kTimedOut);
   acknowledge(4);

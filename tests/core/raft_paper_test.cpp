@@ -914,7 +914,7 @@ TEST_F(RaftPaper, ALeaderStepsDownATimeoutAfterTheLastProgressOfItsDisk) {
   three.elect(1);
   three.hold_syncs(1);
   three.propose(1, "a");
-  three.run(930ms);
+  three.run(230ms);
   three.step(1, {PartlySynced{}});
   three.run(999ms);
   EXPECT_EQ(three.role(1), Role::kLeader);
@@ -926,11 +926,26 @@ TEST_F(RaftPaper, ALeaderWhoseDiskIsFiveTimeoutsBehindStepsDown) {
   three.elect(1);
   three.hold_syncs(1);
   three.propose(1, "a");
-  for (int part = 0; part < 5; ++part) {
-    three.run(900ms);
+  three.deliver_all();
+  for (int part = 0; part < 18; ++part) {
+    three.run(250ms);
     three.step(1, {PartlySynced{}});
   }
   three.run(499ms);
+  EXPECT_EQ(three.role(1), Role::kLeader);
+  three.run(1ms);
+  EXPECT_EQ(three.role(1), Role::kFollower);
+}
+
+TEST_F(RaftPaper, ALeaderStaysDuringAWriteThatIsSlowEverywhereUntilItsDiskHangs) {
+  three.elect(1);
+  for (NodeNumber i = 1; i <= 3; ++i) three.hold_syncs(i);
+  three.propose(1, "a");
+  for (const Duration part : {900ms, 2000ms, 2000ms, 2000ms}) {
+    three.run(part);
+    three.step(1, {PartlySynced{}});
+  }
+  three.run(7999ms);
   EXPECT_EQ(three.role(1), Role::kLeader);
   three.run(1ms);
   EXPECT_EQ(three.role(1), Role::kFollower);

@@ -14,6 +14,9 @@ tests:
       - {series: 'tally_quorum_full{job="tally", instance="a"}', values: "0x120"}
       - {series: 'tally_disk_full{job="tally", instance="a"}', values: "0x120"}
       - {series: 'tally_disk_stalled_seconds{job="tally", instance="a"}', values: "0x120"}
+      - {series: 'tally_sync_seconds{job="tally", instance="a"}', values: "0.01x120"}
+      - {series: 'tally_commit_seconds{job="tally", instance="a"}', values: "0.02x120"}
+      - {series: 'tally_overloaded{job="tally", instance="a"}', values: "0x120"}
       - {series: 'tally_disk_free_bytes{job="tally", instance="a"}', values: "10000000-100x120"}
       - {series: 'tally_repairing{job="tally", instance="a"}', values: "0x120"}
       - {series: 'tally_index{job="tally", instance="a", what="commit"}', values: "0+9000x120"}
@@ -53,6 +56,9 @@ tests:
       - {series: 'tally_quorum_full{job="tally", instance="a"}', values: "1x120"}
       - {series: 'tally_disk_full{job="tally", instance="a"}', values: "1x120"}
       - {series: 'tally_disk_stalled_seconds{job="tally", instance="a"}', values: "3+60x120"}
+      - {series: 'tally_sync_seconds{job="tally", instance="a"}', values: "0.6x120"}
+      - {series: 'tally_commit_seconds{job="tally", instance="a"}', values: "1x120"}
+      - {series: 'tally_overloaded{job="tally", instance="a"}', values: "1x120"}
       - {series: 'tally_disk_free_bytes{job="tally", instance="a"}', values: "1000000-5000x120"}
       - {series: 'tally_repairing{job="tally", instance="a"}', values: "1x120"}
       - {series: 'tally_index{job="tally", instance="a", what="commit"}', values: "200000+9000x120"}
@@ -80,6 +86,7 @@ tests:
           - {labels: '{alertname="TallyDiskFillsUp"}', value: 1}
           - {labels: '{alertname="TallyDiskFull"}', value: 1}
           - {labels: '{alertname="TallyDiskHangs"}', value: 1}
+          - {labels: '{alertname="TallyDiskSlow"}', value: 1}
           - {labels: '{alertname="TallyLimitNear"}', value: 1}
           - {labels: '{alertname="TallyMajorityDown"}', value: 1}
           - {labels: '{alertname="TallyManyElections"}', value: 1}
@@ -87,5 +94,6 @@ tests:
           - {labels: '{alertname="TallyNodeBehind"}', value: 1}
           - {labels: '{alertname="TallyNodeDown"}', value: 2}
           - {labels: '{alertname="TallyRefusesRedisWrites"}', value: 1}
+          - {labels: '{alertname="TallyOverloaded"}', value: 1}
           - {labels: '{alertname="TallyRefusesRequests"}', value: 1}
           - {labels: '{alertname="TallySlow"}', value: 1}

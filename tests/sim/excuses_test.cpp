@@ -138,6 +138,44 @@ TEST(ServiceOracle, JudgesTheShareOfFailuresOnceTheClusterHasSettled) {
   EXPECT_FALSE(fails_service(0, 100, VirtualTime::max()));
 }
 
+TEST(ServiceOracle, AcceptsRefusalsOnlyOfAnExcessAndOnlyBesideUsefulWork) {
+  const auto fails = [](int count, Outcome outcome, int64_t in_flight, int64_t served) {
+    ServiceOracle oracle(calm_params());
+    for (int i = 0; i < count; ++i) {
+      oracle.on_finished({.began_at = VirtualTime(ms(5000)),
+                          .outcome = outcome,
+                          .reason = Reason::kBusy,
+                          .took = ms(100),
+                          .in_flight_count = in_flight,
+                          .served_write_count = served},
+                         {});
+    }
+    NoNodes oracles;
+    oracle.judge(oracles);
+    return oracles.violation().has_value();
+  };
+  EXPECT_FALSE(fails(30, Outcome::kNotApplied, 256, 1000));
+  EXPECT_TRUE(fails(30, Outcome::kNotApplied, 256, 100)) << "little useful work";
+  EXPECT_TRUE(fails(30, Outcome::kNotApplied, 10, 1000)) << "no excess";
+  EXPECT_TRUE(fails(30, Outcome::kUnknown, 256, 1000));
+  EXPECT_TRUE(fails(100, Outcome::kNotApplied, 256, 1000)) << "the client starves";
+}
+
+TEST(ServiceOracle, TallyServesAtAnySteadySpeedWithoutAnExcuse) {
+  for (const std::string slow :
+       {"disk { sync_us_min: 2000000 sync_us_max: 2000000 }",
+        "disk { sync_us_min: 400000 sync_us_max: 400000 bytes_per_ms: 40 }",
+        "network { latency_us_min: 2000000 latency_us_max: 2000000 }"}) {
+    const RunResult result = run(
+        spec_of("params { duration_ms: 200000 raft { heartbeat_ms: 60 request_timeout_ms: 20000 } "
+                "workload { operation_timeout_ms: 80000 } " +
+                slow + " }"));
+    EXPECT_EQ(result.verdict, RunResult::Verdict::kOk) << slow;
+    EXPECT_EQ(result.excuses, ExcuseCounts()) << slow;
+    EXPECT_GT(result.committed_count, 30u) << slow;
+  }
+}
+
 TEST(ServiceOracle, CountsTheExcuseOfDisksThatStaySmall) {
   const RunResult result = run(spec_of(
       "params { duration_ms: 8000 } fault { kind: DISK_FULL permanent: true room_bytes: 3000 "

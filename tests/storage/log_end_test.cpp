@@ -151,8 +151,23 @@ TEST_F(LogEnd, AVoteSurvivesTheLossOfItsBatchAndOfEitherSlot) {
     lose_power();
     fill(last_begin_, end - last_begin_, '\0');
     fill(slot_at, kBlockBytes, 'g');
-    expect_damage(kNewVote);
+    EXPECT_EQ(start().hard_state, kNewVote);
   }
+  // The next write puts the vote into the log again, before any marker replaces it.
+  write({});
+  fill(kSlotsAt, 2 * kBlockBytes, '\0');
+  const Recovered recovered = start();
+  EXPECT_EQ(recovered.outcome, Outcome::kIntact) << recovered.message;
+  EXPECT_EQ(recovered.hard_state, kNewVote);
+}
+
+TEST_F(LogEnd, AVoteNeedsNoSecondSync) {
+  constexpr HardState kNewVote{Term(8), NodeId(1)};
+  write({kNewVote, {}});
+  EXPECT_EQ(world_.disk.unsynced_files_text().find(segment_name(1)), 0u);
+  lose_power();
+  fill_last_batch('g');
+  expect_damage(kNewVote);
 }
 
 TEST_F(LogEnd, AGarbledEndWithoutAnyMarkerLosesTheVote) {

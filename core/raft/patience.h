@@ -1,0 +1,52 @@
+// Patience says how long to wait for something that happens again and again, such as a sync or an
+// answer, before it counts as failed: four times as long as it has lately taken at worst. So a
+// steady speed never looks like a failure, however low it is.
+#pragma once
+
+#include <algorithm>
+#include <utility>
+
+#include "core/types.h"
+
+namespace tally {
+
+class Patience {
+ public:
+  // The limit never falls below `least`. `expected` is a first guess of how long one wait takes.
+  explicit Patience(Duration least = {}, Duration expected = {})
+      : least_(least), slowest_(expected) {}
+
+  // Records that a wait has ended after `took`. One wait raises the limit at most fourfold, because
+  // a single hang says little about the speed.
+  void record(Time now, Duration took) {
+    newest_ = took;
+    if (count_ == 0) period_began_at_ = now;
+    count_ = std::min(count_ + 1, kPeriod);
+    slowest_in_period_ = std::max(slowest_in_period_, std::min(took, limit()));
+    slowest_ = std::max(slowest_, slowest_in_period_);
+    if (count_ < kPeriod || now - period_began_at_ < kPeriod * slowest_) return;
+    slowest_ = std::exchange(slowest_in_period_, {});
+    count_ = 0;
+  }
+
+  // How long the measurements alone ask to wait.
+  Duration needed() const { return kFactor * slowest_; }
+  Duration limit() const { return std::max(least_, needed()); }
+  // How long the last wait took.
+  Duration newest() const { return newest_; }
+
+ private:
+  static constexpr int kFactor = 4;
+  // A slow wait is forgotten after a period without one. A period has at least this many waits, so
+  // an idle node forgets nothing. It also lasts this many times as long as the slow wait.
+  static constexpr int kPeriod = 8;
+
+  Duration least_;
+  Duration slowest_;  // in this period and the one before
+  Duration slowest_in_period_{};
+  Duration newest_{};
+  Time period_began_at_;
+  int count_ = 0;
+};
+
+}  // namespace tally

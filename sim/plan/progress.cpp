@@ -1,0 +1,79 @@
+#include "sim/plan/progress.h"
+
+#include <algorithm>
+
+#include "sim/plan/fault_kinds.h"
+#include "sim/plan/levels.h"
+#include "sim/plan/plan.h"
+
+namespace tally::sim {
+namespace {
+
+// About what an increment takes in a log entry.
+constexpr int64_t kIncrementBytes = 64;
+
+int64_t log_write_us(const Params& params) {
+  const auto& disk = params.disk();
+  const int64_t call_us = disk.write_us_max() + disk.sync_us_max();
+  if (disk.bytes_per_ms() == 0) return (disk.confirm_syncs() ? 2 : 1) * call_us;
+  // The batch, its sync and its marker each wait in the queue: behind the next segment, a snapshot,
+  // and the other groups.
+  const int64_t bytes = disk.segment_bytes() / 4 + entries_per_round(params) * kIncrementBytes;
+  return params.groups() *
+         ((disk.confirm_syncs() ? 4 : 3) * call_us + 1000 * bytes / disk.bytes_per_ms());
+}
+
+bool has_steady_links(const Params& params) {
+  const auto& network = params.network();
+  const int64_t lost_ppm =
+      network.loss_ppm() + network.codec_ppm() * network.corrupt_ppm() / 1'000'000;
+  // In a queue, a late message holds up all others. Two voters have no other link to keep a leader,
+  // and on slow links, the silence is long enough for any election.
+  const int64_t election_us = 1000 * params.raft().election_timeout_ms();
+  const bool stalls =
+      network.fifo() && network.heavy_tail_ppm() > 0 &&
+      (params.nodes() - params.spares() == 2 ? 20 : 10) * network.latency_us_max() > election_us;
+  return !stalls && lost_ppm <= 10'000 && network.heavy_tail_ppm() <= 20'000 &&
+         network.bandwidth_bytes_per_ms() == 0;
+}
+
+}  // namespace
+
+int64_t round_us(const Params& params) {
+  return 2 * params.network().latency_us_max() + params.raft().grouping_us() +
+         2 * log_write_us(params);
+}
+
+int64_t entries_per_round(const Params& params) {
+  const auto& raft = params.raft();
+  const int64_t per_append =
+      std::clamp<int64_t>(raft.append_bytes() / kIncrementBytes, 1, raft.append_entries());
+  return std::min<int64_t>(64, per_append * raft.inflight_appends());
+}
+
+int64_t pace_ms(const Params& params) {
+  return std::max(params.raft().election_timeout_ms(), round_us(params) / 1000);
+}
+
+bool leaves_time_to_serve(const Params& params) {
+  // An operation may have to find the leader, open a session, and try again.
+  const int64_t patience_ms =
+      std::min(params.raft().request_timeout_ms(), params.workload().operation_timeout_ms() / 4);
+  return 3 * round_us(params) <= 1000 * patience_ms && has_steady_links(params);
+}
+
+bool has_bounded_files(const Params& params) {
+  for (int number = FaultKind_MIN; number <= kLastRandomFaultKind; ++number) {
+    const auto kind = static_cast<FaultKind>(number);
+    if (traits_of(kind).damages_disk && weight_of(params.faults(), kind) > 0) return false;
+  }
+  const Params::Raft& raft = params.raft();
+  return !is_server_level(params) && params.spares() == 0 &&
+         raft.snapshot_bytes() >= 1'000'000'000 && raft.snapshot_piece_bytes() >= 65536 &&
+         raft.snapshot_interval_ms() > params.duration_ms() &&
+         params.disk().segment_bytes() > 2 * kSnapshotBytesMax &&
+         params.workload().keys_max() <= 10 && params.workload().names() <= 8 &&
+         params.workload().sessions_max() <= 16;
+}
+
+}  // namespace tally::sim

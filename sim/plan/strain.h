@@ -1,0 +1,15 @@
+// Strain is what makes a day bad although nothing is broken: slow disks, slow links, and more load
+// than a cluster can bear. Unlike a fault, it lasts for the whole run, and excuses nothing as long
+// as the condition for progress holds (sim/plan/progress.h).
+#pragma once
+
+#include <cstdint>
+
+#include "sim/plan/scenario.pb.h"
+
+namespace tally::sim {
+
+// Returns the drawn parameters of a run of Tally, with strain for about one seed in five.
+Params with_strain(uint64_t seed, Params params);
+
+}  // namespace tally::sim

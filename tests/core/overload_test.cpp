@@ -1,0 +1,126 @@
+// Tests the parts that adapt a node to the speed of its group: Patience, CommitWindow and
+// WriteQueue.
+#include <gtest/gtest.h>
+
+#include <string>
+#include <vector>
+
+#include "core/node/commit_window.h"
+#include "core/node/write_queue.h"
+#include "core/raft/patience.h"
+
+namespace tally {
+namespace {
+
+using namespace std::chrono_literals;
+
+TEST(Patience, GrowsStepByStepAndShrinksWhenWaitsAreShortAgain) {
+  Patience patience(1s);
+  Time now;
+  patience.record(now += 250ms, 250ms);
+  EXPECT_EQ(patience.limit(), 1s);
+  patience.record(now += 1h, 1h);
+  EXPECT_EQ(patience.limit(), 4s);
+  for (int i = 0; i < 100; ++i) patience.record(now += 10s, 10s);
+  EXPECT_EQ(patience.limit(), 40s);
+  for (int i = 0; i < 1000; ++i) patience.record(now += 1ms, 1ms);
+  EXPECT_EQ(patience.limit(), 40s);
+  for (int i = 0; i < 170; ++i) patience.record(now += 1s, 1ms);
+  EXPECT_EQ(patience.limit(), 1s);
+}
+
+class CommitWindowTest : public testing::Test {
+ protected:
+  void append(Term term) {
+    log_.append({log_.last_index() + 1, term, {}, EntryType::kCommand, data_});
+  }
+  void step() { window_.after_step(now_, Term(2), log_, committed_); }
+  // Fills the window with entries of 1 KiB, commits them, and returns how long that took.
+  Duration commit(Duration fixed, Duration per_entry) {
+    Duration took = fixed;
+    for (step(); window_.has_room(now_); took += per_entry) {
+      window_.on_proposed(data_.size());
+      append(Term(2));
+    }
+    step();
+    now_ += took;
+    committed_ = log_.last_index();
+    return took;
+  }
+  Duration settle(Duration fixed, Duration per_entry) {
+    for (int i = 0; i < 20; ++i) commit(fixed, per_entry);
+    return commit(fixed, per_entry);
+  }
+
+  const Bytes data_{std::string(1024, 'x')};
+  NodeConfig config_;
+  CommitWindow window_{config_};
+  Log log_;
+  LogIndex committed_;
+  Time now_;
+};
+
+TEST_F(CommitWindowTest, ACommitTakesHalfAnElectionTimeoutAtAnyThroughput) {
+  for (const Duration per_entry : {250us, 4000us, 100us}) {
+    const Duration took = settle(2ms, per_entry);
+    EXPECT_TRUE(took > 490ms && took < 510ms) << took.count();
+  }
+}
+
+TEST_F(CommitWindowTest, SlowSyncsGetLargeBatchesWithinTheRequestTimeout) {
+  const Duration took = settle(600ms, 1ms);
+  EXPECT_TRUE(took > 1500ms && took < 1700ms) << took.count();
+}
+
+TEST_F(CommitWindowTest, ANarrowPipelineMakesEntriesHeavy) {
+  config_.raft.append_bytes_max = config_.raft.inflight_append_count_max = 1;
+  EXPECT_EQ(commit(0s, 1s), 2s);
+}
+
+TEST_F(CommitWindowTest, EntriesOfOlderTermsCount) {
+  for (int i = 0; i < 100; ++i) append(Term(1));
+  step();
+  EXPECT_FALSE(window_.has_room(now_));
+}
+
+class WriteQueueTest : public testing::Test {
+ protected:
+  void push(uint64_t id, uint64_t session, bool follows = false) {
+    ExecuteRequest execute;
+    execute.session = SessionId(session);
+    queue_.push({endpoint_of(NodeId(2)), {id, true, true, execute, follows}, 0, {}});
+  }
+  void expect_order(const std::vector<uint64_t>& expected) {
+    std::vector<uint64_t> ids;
+    while (!queue_.empty()) ids.push_back(queue_.take_next().request.request_id);
+    EXPECT_EQ(ids, expected);
+  }
+
+  WriteQueue queue_;
+};
+
+TEST_F(WriteQueueTest, SessionsTakeTurns) {
+  for (uint64_t id = 1; id <= 3; ++id) push(id, 7);
+  push(4, 8);
+  expect_order({1, 4, 2, 3});
+}
+
+TEST_F(WriteQueueTest, ARefusedClientKeepsItsPlace) {
+  push(1, 7);
+  push(2, 8);
+  queue_.take_oldest();
+  push(3, 7);
+  expect_order({3, 2});
+}
+
+TEST_F(WriteQueueTest, AChainKeepsItsOrderAndIsRefusedAsAWhole) {
+  for (uint64_t id = 1; id <= 6; id += 2) {
+    push(id, 7);
+    push(id + 1, 8, /*follows=*/true);
+  }
+  EXPECT_EQ(queue_.take_oldest().size(), 2u);
+  expect_order({3, 4, 5, 6});
+}
+
+}  // namespace
+}  // namespace tally
