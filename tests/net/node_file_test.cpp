@@ -95,7 +95,7 @@ TEST_F(NodeFileTest, AReceiptCountsOnlyUnchangedAndForALaterProcess) {
 TEST_F(NodeFileTest, ARefusalBindsOnlyWhileItsRuleApplies) {
   TestNodeFile file(platform_);
   ASSERT_EQ(file.open(directory_), "");
-  const std::string abandoned = Objection{NodeId(2), net::REFUSAL_LEFT_BEHIND, "go away"}.encode();
+  const std::string abandoned = Objection{NodeId(3), net::REFUSAL_LEFT_BEHIND, "go away"}.encode();
   EXPECT_EQ(Objection::decode(abandoned, file).text, "go away");
   EXPECT_EQ(Objection::decode("2 REFUSAL_UNKNOWN_NODE\nx\n", file).from, kNoNode) << "not new";
   EXPECT_EQ(Objection::decode("2 nonsense", file).from, kNoNode);
