@@ -75,7 +75,7 @@ std::string GroupDirectory::recall_objection() {
   const std::string file = fmt::format("{}/{}", path_, kObjectionFile);
   const Objection objection = Objection::decode(platform_.read_file(file).bytes, node_file_);
   if (objection.from == kNoNode) return {};
-  const std::string text = fmt::format("{} remembers: {}", file, printable(objection.text));
+  std::string text = fmt::format("{} remembers: {}", file, printable(objection.text));
   if (objection.refusal == net::REFUSAL_LEFT_BEHIND) return text;
   objector_ = objection.from;
   log_("warning",
