@@ -60,8 +60,10 @@ void CommitWindow::resize() {
     return static_cast<uint64_t>(time / std::chrono::microseconds(1)) + 1;
   };
   uint64_t size = std::min(timed_load_, kSizeMax) * in_us(target) / in_us(commit_time_);
-  // A small commit that is in time says little about how much more would have been.
-  if (commit_time_ < target) size = std::max(size, size_ / 2);
+  // A small commit that is in time says little about a large one, for which a disk may have no
+  // credits. So the window then moves only step by step.
+  constexpr uint64_t kGrowthMax = 4;
+  if (commit_time_ < target) size = std::max(std::min(size, kGrowthMax * timed_load_), size_ / 2);
   size_ = std::clamp(size, kSizeMin, kSizeMax);
 }
 

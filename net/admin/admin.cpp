@@ -317,7 +317,10 @@ std::string warnings_text(const net::Status& status) {
         "Check the disk's limits, and what else uses it\n",
         status.id(), status.sync_us() / 1000);
   }
-  if (status.overloaded()) {
+  if (status.overloaded() && status.role() != "leader") {
+    text += fmt::format("node {}: overloaded: it has refused {} since its start, some just now\n",
+                        status.id(), counted(status.shed_requests(), "request"));
+  } else if (status.overloaded()) {
     text += fmt::format(
         "node {}: overloaded: a commit takes {} ms, the queue of {} is {} ms long, and it has "
         "refused {} since its start. Send less, or use faster disks\n",

@@ -8,6 +8,7 @@
 #include "core/raft/members.h"
 #include "sim/plan/companions.h"
 #include "sim/plan/fault_kinds.h"
+#include "sim/plan/progress.h"
 #include "sim/plan/streams.h"
 
 namespace tally::sim {
@@ -190,6 +191,12 @@ void draw_fault_fields(const FaultDrawer& drawer, uint64_t fault_id, const Param
     case SLOW_DISK:
       drawer.add_one_target(fault_id, fault);
       fault.set_factor(int64_t{1} << drawer.between(fault_id, Aspect::kAmount, 1, 8));
+      // A slowed call outlasts its fault, but must end before the nodes have to have recovered. In
+      // a shared queue, several such calls add up.
+      while (fault.factor() * params.disk().sync_us_max() >
+             (params.disk().bytes_per_ms() > 0 ? 4'000 : 26'000) * pace_ms(params)) {
+        fault.set_factor(fault.factor() / 2);
+      }
       break;
     case SLOW_LINK:
       drawer.add_one_target(fault_id, fault);

@@ -38,6 +38,11 @@ void slow_links_down(const ParamDrawer& drawer, Params& params) {
   if (is_server_level(params)) added_us = std::min(added_us, 200'000 - network.latency_us_max());
   network.set_latency_us_min(network.latency_us_min() + added_us);
   network.set_latency_us_max(network.latency_us_max() + added_us);
+  if (!is_server_level(params)) return;
+  // A client gives up a handshake together with its attempt.
+  Params::Workload& workload = *params.mutable_workload();
+  workload.set_attempt_timeout_ms(
+      std::max(workload.attempt_timeout_ms(), 3 * round_us(params) / 1000));
 }
 
 // Gives a slower cluster a longer run, and clients that wait longer. They wait long enough for the

@@ -28,9 +28,11 @@ ServiceOracle::ServiceOracle(const Params& params)
                       4 * params.workload().clients() * params.workload().pipeline()) {}
 
 bool ServiceOracle::is_excess(const Finished& operation) const {
-  return operation.outcome == Outcome::kNotApplied &&
-         operation.in_flight_count > writes_per_round_ &&
-         (operation.reason == Reason::kBusy || operation.reason == Reason::kTimedOut) &&
+  if (operation.outcome != Outcome::kNotApplied || operation.in_flight_count <= writes_per_round_)
+    return false;
+  // The client has run too far ahead of a command that keeps being refused. That one is judged.
+  if (operation.reason == Reason::kWindow) return true;
+  return (operation.reason == Reason::kBusy || operation.reason == Reason::kTimedOut) &&
          4 * operation.served_write_count * round_ >= writes_per_round_ * operation.took;
 }
 
