@@ -1,8 +1,8 @@
 // CommitWindow limits a leader's uncommitted entries to what the group can commit in time. A write
 // in the log cannot be refused any more, so all others wait outside (core/node/write_queue.h).
 //
-// The leader times one commit after the other. If a load has taken 100 ms, and the target is 500
-// ms, the window becomes five times that load. That errs on the safe side, because a part of the
+// The leader times one commit after the other. If a load has taken 250 ms, and the target is 500
+// ms, the window becomes twice that load. That errs on the safe side, because a part of the
 // time does not grow with the load. It does not matter whether disks, links or processors are the
 // limit.
 #pragma once

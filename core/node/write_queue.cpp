@@ -8,56 +8,64 @@ namespace {
 // So many lines may keep their places without a write.
 constexpr size_t kEmptyLinesMax = 100'000;
 
-uint64_t session_number_in(const ClientRequest& request) {
+// Returns a number for the session that the request opens, uses or closes, or 0. It depends on the
+// secret, so that nobody can fill the line of another.
+uint64_t session_tag_of(const ClientRequest& request) {
+  if (const auto* open = std::get_if<OpenSessionRequest>(&request.operation))
+    return open->secret.low;
   if (const auto* execute = std::get_if<ExecuteRequest>(&request.operation)) {
-    return execute->session.number;
+    return execute->session.secret.low + execute->session.number;
   }
   const auto* close = std::get_if<CloseSessionRequest>(&request.operation);
-  return close == nullptr ? 0 : close->session.number;
+  return close == nullptr ? 0 : close->session.secret.low + close->session.number;
 }
 
 }  // namespace
 
 void WriteQueue::push(Write&& write) {
   if (lines_.size() > writes_.size() + kEmptyLinesMax) {
-    std::erase_if(lines_, [](const auto& line) { return line.second.empty(); });
-    std::erase_if(turns_, [&](const LineId& id) { return !lines_.contains(id); });
+    std::erase_if(lines_, [](const auto& line) { return line.second.writes.empty(); });
   }
-  uint64_t& session = last_sessions_[is_client(write.client) ? Endpoint(0) : write.client];
-  if (!write.request.follows_previous) session = session_number_in(write.request);
-  const LineId id(write.client, session);
+  // A client's address may change from one attempt to the next, but its session does not.
+  const Endpoint sender = is_client(write.client) ? Endpoint(0) : write.client;
+  uint64_t& session = last_sessions_[sender];
+  if (!write.request.follows_previous) session = session_tag_of(write.request);
+  const LineId id(session == 0 ? write.client : sender, session);
   const auto [line, is_new] = lines_.try_emplace(id);
-  if (is_new) turns_.push_back(id);
-  line->second.push_back(writes_.insert(writes_.end(), {std::move(write), id}));
+  if (is_new) line->second.ticket = next_ticket_++;
+  turns_.try_emplace(line->second.ticket, id);
+  line->second.writes.push_back(writes_.insert(writes_.end(), {std::move(write), id}));
 }
 
 WriteQueue::Write WriteQueue::take_next() {
-  CHECK(!empty() && turns_.size() == lines_.size());
-  for (;;) {
-    const auto line = lines_.find(turns_.front());
-    turns_.pop_front();
-    if (!line->second.empty()) {
-      turns_.push_back(line->first);
-      return take_first_of(line->second);
-    }
-    lines_.erase(line);
+  CHECK(!turns_.empty());
+  const LineId id = turns_.extract(turns_.begin()).mapped();
+  Line& line = lines_.at(id);
+  Write write = take_first_of(line);
+  if (line.writes.empty()) {
+    lines_.erase(id);
+  } else {
+    line.ticket = next_ticket_++;
+    turns_.emplace(line.ticket, id);
   }
+  return write;
 }
 
 std::vector<WriteQueue::Write> WriteQueue::take_oldest() {
   Line& line = lines_.at(writes_.front().line);
-  CHECK(line.front() == writes_.begin());
+  CHECK(line.writes.front() == writes_.begin());
   std::vector<Write> chain;
   do {
     chain.push_back(take_first_of(line));
-  } while (!line.empty() && line.front()->write.request.follows_previous);
+  } while (!line.writes.empty() && line.writes.front()->write.request.follows_previous);
+  if (line.writes.empty()) turns_.erase(line.ticket);
   return chain;
 }
 
 WriteQueue::Write WriteQueue::take_first_of(Line& line) {
-  Write write = std::move(line.front()->write);
-  writes_.erase(line.front());
-  line.pop_front();
+  Write write = std::move(line.writes.front()->write);
+  writes_.erase(line.writes.front());
+  line.writes.pop_front();
   return write;
 }
 

@@ -7,7 +7,6 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <list>
 #include <map>
 #include <utility>
@@ -44,13 +43,17 @@ class WriteQueue {
     Write write;
     LineId line;
   };
-  using Line = std::list<std::list<Queued>::iterator>;
+  struct Line {
+    uint64_t ticket = 0;  // its place: drawn when it begins, and after each of its turns
+    std::list<std::list<Queued>::iterator> writes;
+  };
 
   Write take_first_of(Line& line);
 
   std::list<Queued> writes_;  // oldest first
   std::map<LineId, Line> lines_;
-  std::deque<LineId> turns_;  // each line once
+  std::map<uint64_t, LineId> turns_;  // the lines that have writes, by their tickets
+  uint64_t next_ticket_ = 0;
   // The session of the last write of each node, and of all clients. A chain stays in one line.
   std::map<Endpoint, uint64_t> last_sessions_;
 };

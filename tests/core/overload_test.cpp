@@ -113,6 +113,24 @@ TEST_F(WriteQueueTest, ARefusedClientKeepsItsPlace) {
   expect_order({3, 2});
 }
 
+TEST_F(WriteQueueTest, ARefusedClientThatHasMissedItsTurnComesFirst) {
+  for (uint64_t id = 1; id <= 3; ++id) push(id, id);
+  queue_.take_oldest();
+  queue_.take_next();
+  push(4, 2);
+  push(5, 1);
+  expect_order({5, 3, 4});
+}
+
+TEST_F(WriteQueueTest, AClientThatOpensASessionKeepsItsPlaceAtANewAddress) {
+  const OpenSessionRequest open{.secret = {1, 2}};
+  queue_.push({kFirstClient, {1, true, false, open}, 0, {}});
+  push(2, 8);
+  queue_.take_oldest();
+  queue_.push({kFirstClient + 1, {3, true, false, open}, 0, {}});
+  expect_order({3, 2});
+}
+
 TEST_F(WriteQueueTest, AChainKeepsItsOrderAndIsRefusedAsAWhole) {
   for (uint64_t id = 1; id <= 6; id += 2) {
     push(id, 7);
