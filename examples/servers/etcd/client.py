@@ -33,10 +33,9 @@ def execute(ip: str, function: str, *words: str) -> str:
 
 
 ips = sys.argv[2].split(",")
-turn = int(sys.argv[1])
-for line in sys.stdin:
+# Like etcd's own library, it sends each request to the next node.
+for turn, line in enumerate(sys.stdin, start=int(sys.argv[1])):
     try:
         print(execute(ips[turn % len(ips)], *line.split()))
     except (OSError, ValueError) as error:
         print("failed" if isinstance(error, ConnectionRefusedError) else "unknown", repr(error))
-        turn += 1
