@@ -12,7 +12,8 @@ import subprocess
 import sys
 import time
 
-from cluster import FAST, SMALL_FILES, Cluster, TooSlow, expect, expect_within, run_tests, wait_for
+from cluster import (FAST, SMALL_FILES, Cluster, Failure, TooSlow, expect, expect_within, run_tests,
+                     wait_for)
 from redis_clients_test import BIN, HERE, NODE_MODULES, PATIENCE, Client
 from bench_systems import fetch
 from tls_test import certificates
@@ -53,7 +54,10 @@ def counting(cluster, ports, libraries=LIBRARIES, **options):
                     pauses.append(seconds())
                     del waiting[library]
             return not waiting
-        wait_for(all_count, "all libraries count", PATIENCE)
+        try:
+            wait_for(all_count, "all libraries count", PATIENCE)
+        except Failure as failure:
+            raise Failure(f"{failure}; stuck: {list(waiting)}") from None
         return max(pauses)
 
     try:
@@ -126,7 +130,7 @@ def test_clients_leave_a_node_that_is_cut_off():
 def test_with_redirection_clients_follow_the_leader():
     with Cluster(BIN, flags=(*FAST, "--redis-redirect"), redis=True) as cluster:
         follower = cluster.wait_leader() % 3 + 1
-        with counting(cluster, ports_from(cluster, follower)) as wait_for_progress:
+        with counting(cluster, ports_from(cluster, follower), locked=True) as wait_for_progress:
             wait_for(lambda: cluster.ctl("transfer", str(follower), code=None).returncode == 0,
                      "a new leader")
             wait_for_progress()

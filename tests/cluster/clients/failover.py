@@ -9,12 +9,23 @@ import time
 
 import redis
 
+
+class LockedSentinel(redis.Sentinel):
+    """Threads that reorder the list of Sentinels at the same time can lose an entry."""
+    lock = threading.Lock()
+
+    def discover_master(self, service_name):
+        with self.lock:
+            return super().discover_master(service_name)
+
+
 given = json.loads(sys.argv[1])
 options = {"password": given.get("password")}
 if "ca" in given:
     options.update(ssl=True, ssl_ca_certs=given["ca"])
 nodes = [("127.0.0.1", port) for port in given["ports"]]
-client = redis.Sentinel(nodes, sentinel_kwargs=options, **options).master_for("tally")
+sentinel = LockedSentinel if given.get("locked") else redis.Sentinel
+client = sentinel(nodes, sentinel_kwargs=options, **options).master_for("tally")
 stopping = threading.Event()
 
 
