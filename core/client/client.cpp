@@ -164,9 +164,7 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
       } else if (config_.nodes[target_index_] == from) {
         target_index_ = (target_index_ + 1) % config_.nodes.size();
       }
-      if (request.operation &&
-          (should_give_up(request, response) ||
-           (response.reason == Reason::kBusy && is_too_late_to_queue(now, request)))) {
+      if (request.operation && should_give_up(request, response)) {
         request.in_flight = false;
         give_up(request, response.reason, response);
         break;
@@ -176,6 +174,10 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
       }
       request.found_disks_full = response.reason == Reason::kDiskFull;
       schedule_retry(now, request, /*at_once=*/false);
+      if (response.reason == Reason::kBusy && request.operation && !request.finished &&
+          is_too_late_to_queue(now, request)) {
+        give_up(request, response.reason, response);
+      }
       break;
   }
   if (finished_count_ == 1 && request.finished) {
@@ -218,7 +220,8 @@ bool Client::should_give_up(const Request& request, const ClientResponse& respon
 // that its answer misses the deadline, which would turn a certain outcome into an unknown one.
 bool Client::is_too_late_to_queue(Time now, const Request& request) const {
   const Duration needed = std::max(config_.operation_timeout / 3, 3 * (now - request.attempted_at));
-  return is_write(request) && !request.maybe_applied && request.times_out_at - now < needed;
+  return is_write(request) && !request.maybe_applied &&
+         request.times_out_at - request.wake_at < needed;
 }
 
 // Handles an answer that refuses the request for good.

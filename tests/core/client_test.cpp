@@ -682,6 +682,20 @@ TEST_F(ClientTest, AWriteThatABusyLeaderRefusesLateEndsAsNotApplied) {
   expect_done(1, Outcome::kNotApplied, Reason::kBusy);
 }
 
+TEST_F(ClientTest, NoPauseDelaysARefusedWriteUntilShortlyBeforeItsDeadline) {
+  for (config_.seed = 0; config_.seed < 20; ++config_.seed) {
+    client_.emplace(config_);
+    const Time began_at = now_;
+    answer(execute_and_take_send(), Outcome::kNotApplied, Reason::kBusy);
+    while (client_->results().empty()) {
+      advance_to_deadline(config_.operation_timeout);
+      ASSERT_LT(now_ - began_at, milliseconds(700));
+      if (!has_sent_nothing()) answer(take_send(), Outcome::kNotApplied, Reason::kBusy);
+    }
+    expect_done(1, Outcome::kNotApplied, Reason::kBusy);
+  }
+}
+
 TEST_F(ClientTest, OneUnansweredAttemptKeepsTheOutcomeUnknown) {
   execute_and_take_send();
   advance_time(milliseconds(700));
