@@ -330,15 +330,14 @@ TEST(Explain, FindsTheTimeAtWhichAViolationBecomesVisible) {
 
 TEST(Explain, ALivenessFailureIsShownWithRepeatedLinesCollapsed) {
   RunSpec spec = spec_with_explain("seed: 1 params { duration_ms: 300 workload { clients: 0 } }");
-  // Messages take three seconds, so each candidate starts a new election before it gets an answer.
-  // No node can become leader.
+  // Messages take three seconds, so many elections fail, and then every request times out.
   spec.params.mutable_network()->set_latency_us_min(3'000'000);
   spec.params.mutable_network()->set_latency_us_max(3'000'000);
   World world(spec);
   const RunResult result = world.run();
   ASSERT_TRUE(result.violation.has_value());
   EXPECT_EQ(result.violation->oracle, "liveness");
-  const std::string text = explain_text(spec, result, world.story(), 60);
+  const std::string text = explain_text(spec, result, world.story(), 200);
   expect_contains_all(text, {"the liveness phase begins", "asks for pre-votes for term 1",
                              "pre-vote for n", "more like those above"});
   EXPECT_EQ(text.find("lines in between"), std::string::npos) << "few enough lines\n" << text;

@@ -460,13 +460,15 @@ TEST(Liveness, ANodeThatHasForgottenItsVoteMayWaitForALostVoter) {
 }
 
 TEST(Liveness, HealedNodesThatElectNobodyAreAViolation) {
-  // Make the network so slow that every candidate gives up before the votes arrive.
-  const RunResult result =
-      run(short_spec("params { network { latency_us_min: 900000 "
-                     "latency_us_max: 1000000 } }"));
-  // The simulator must report a liveness violation, because the network is too slow to ever elect a
-  // leader. The network does not recover when the faults end, because its latency is a setting and
-  // not a fault.
+  // Unknown to the liveness phase, the nodes wait for an hour before they campaign.
+  RunSpec spec = short_spec("");
+  Params lazy = spec.params;
+  lazy.mutable_raft()->set_election_timeout_ms(3'600'000);
+  spec.subject.make_cluster = [&, make = spec.subject.make_cluster](
+                                  const HostEnv& env, Workload& workload, Tracing tracing) {
+    return make({env.seed, lazy, env.queue, env.network, env.workload, env.tcp}, workload, tracing);
+  };
+  const RunResult result = run(spec);
   ASSERT_EQ(result.verdict, RunVerdict::kViolation);
   EXPECT_EQ(result.violation->oracle, "liveness");
   EXPECT_EQ(result.violation->clause, "the healed nodes do not elect a leader");
