@@ -22,23 +22,31 @@ void Raft::start_pre_vote() {
   }
 }
 
-// Starts the time that an election gets, once this node's vote has left. The other voters' disks
-// are probably as slow as its own. Of slow links, it learns only by failure: from the third
-// election in a row, each gets twice the time of the one before, until a leader is known.
+// Returns how long an election gets once this node's vote has left, if that is more than an
+// election timeout. The other voters' disks are probably as slow as its own.
+Duration Raft::election_patience() const {
+  return std::max(Patience::kFactor * election_time_, disk_patience_.needed());
+}
+
+// Gives the running election the time that the measurements ask for.
 void Raft::wait_for_winner() {
-  constexpr int kDoublingsMax = 10;
-  const int doublings = std::min(leaderless_vote_count_ - 2, kDoublingsMax);
-  const Duration grown =
-      doublings > 0 ? config_.election_timeout_min * (1 << doublings) : Duration(0);
-  const Duration least = std::max(grown, disk_patience_.needed());
+  const Duration least = election_patience();
   if (election_deadline_ < now_ + least) reset_election_deadline(least);
+}
+
+// Call this for news of the election in which this node has voted, even if it has given up. A late
+// message counts only as the time that the election had, because it may be a single delay.
+void Raft::time_election() {
+  const bool has_voted = hard_state_.voted_for != kNoNode && durable_hard_state_ == hard_state_;
+  if (!awaits_winner_ || !has_voted) return;
+  election_time_ = std::min(now_ - voted_at_, election_time_max_);
 }
 
 void Raft::start_election(bool transfer) {
   role_ = Role::kCandidate;
   leader_ = kNoNode;
   set_hard_state(term() + 1, config_.id);
-  ++leaderless_vote_count_;
+  awaits_winner_ = true;
   // The candidate's own vote is not durable yet, so it does not count. maybe_become_leader() adds
   // it as soon as it is durable.
   votes_.clear();
@@ -141,7 +149,7 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
   } else {
     note(NoteKind::vote_granted, from, term().value());
     set_hard_state(term(), from);
-    ++leaderless_vote_count_;
+    awaits_winner_ = true;
   }
   // This node has just voted for another candidate. If it was asking for pre-votes itself, it
   // stops, because it could otherwise become a rival of that candidate.
@@ -177,6 +185,10 @@ void Raft::on_vote_reply(NodeId from, const VoteReply& reply) {
     return on_vote_reply(from, {.term = asked, .pre_vote = reply.pre_vote, .granted = true});
   }
   if (!members().is_voter(from)) return;
+  if (!reply.pre_vote && reply.term == term()) {
+    time_election();
+    if (role_ == Role::kCandidate) wait_for_winner();
+  }
   const bool awaited = reply.pre_vote ? role_ == Role::kPreCandidate && reply.term == term() + 1
                                       : role_ == Role::kCandidate && reply.term == term();
   if (!reply.granted) return;
@@ -244,7 +256,7 @@ void Raft::become_leader() {
   leadership_->heartbeat_due_at = now_;
   leadership_->answers = Patience(config_.election_timeout_min, now_ - voted_at_);
   leadership_->measured_contact_at = now_;
-  leaderless_vote_count_ = 0;
+  awaits_winner_ = false;
   leadership_->log_time_base = log_.last_log_time();
   leadership_->elected_at = now_;
   note(NoteKind::became_leader, kNoNode, term().value(), log_.last_index().value());

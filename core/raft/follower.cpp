@@ -155,7 +155,8 @@ bool Raft::has_valid_member_changes(const AppendRequest& request) const {
 // Accepts `leader` as the leader of `term`. Called when a message from this leader has arrived.
 // REQUIRES: can_accept_leader(leader, term)
 void Raft::follow(NodeId leader, Term term) {
-  leaderless_vote_count_ = 0;
+  if (term == hard_state_.term) time_election();
+  awaits_winner_ = false;
   if (term > hard_state_.term || leader_ != leader) {
     const bool campaigns = role_ == Role::kPreCandidate || role_ == Role::kCandidate;
     if (is_leader()) {

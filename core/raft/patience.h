@@ -12,6 +12,8 @@ namespace tally {
 
 class Patience {
  public:
+  static constexpr int kFactor = 4;
+
   // The limit never falls below `least`. `expected` is a first guess of how long one wait takes.
   explicit Patience(Duration least = {}, Duration expected = {})
       : least_(least), slowest_(expected) {}
@@ -36,7 +38,6 @@ class Patience {
   Duration newest() const { return newest_; }
 
  private:
-  static constexpr int kFactor = 4;
   // A slow wait is forgotten after a period without one. A period has at least this many waits, so
   // an idle node forgets nothing. It also lasts this many times as long as the slow wait.
   static constexpr int kPeriod = 8;

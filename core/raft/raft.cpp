@@ -216,9 +216,10 @@ void Raft::on_synced(uint64_t persist_number) {
     }
     pending_writes_.pop_front();
   }
-  if (durable_before != hard_state_ && durable_hard_state_ == hard_state_ &&
-      leaderless_vote_count_ > 0 && hard_state_.voted_for != kNoNode) {
+  if (durable_before != hard_state_ && durable_hard_state_ == hard_state_ && awaits_winner_ &&
+      hard_state_.voted_for != kNoNode) {
     voted_at_ = now_;
+    election_time_max_ = std::max(config_.election_timeout_min, election_patience());
     wait_for_winner();
   }
   maybe_complete_repair();
@@ -278,7 +279,7 @@ void Raft::handle_timeouts() {
       leader_ = kNoNode;
       note(is_repairing() ? NoteKind::repair_waits : NoteKind::waits_without_vote);
       reset_election_deadline();
-    } else if (leaderless_vote_count_ > 0 && durable_hard_state_ != hard_state_) {
+    } else if (awaits_winner_ && durable_hard_state_ != hard_state_) {
       // The election has not failed: this node's vote has not even left.
       reset_election_deadline();
     } else {

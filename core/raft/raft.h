@@ -528,7 +528,9 @@ class Raft {
 
   // ---- Elections, defined in election.cpp
   void start_pre_vote();
+  Duration election_patience() const;
   void wait_for_winner();
+  void time_election();
   void start_election(bool transfer);
   void request_votes(bool pre_vote, bool transfer);
   void maybe_become_leader();
@@ -647,10 +649,14 @@ class Raft {
   // timeout. So its next few election attempts use a much shorter timeout. This counts the
   // remaining attempts.
   int quick_elections_left_ = 0;
-  // In how many terms this node has voted since it last knew a leader.
-  int leaderless_vote_count_ = 0;
+  // True if this node has voted since it last knew a leader.
+  bool awaits_winner_ = false;
   // When this node's newest vote became durable, and so was sent.
   Time voted_at_;
+  // How long after its vote this node last heard of an election, and the most that the running
+  // election can make of that.
+  Duration election_time_{};
+  Duration election_time_max_{};
   // True: the storage has no room for new entries (see StorageFull).
   bool disk_full_ = false;
   uint64_t priority_;
