@@ -8,19 +8,33 @@
 #include "core/wire/record.h"
 
 namespace tally {
+namespace {
+
+constexpr uint64_t kUsualEntryBytes = 64;
+
+uint64_t entries_per_append(const RaftConfig& raft, uint64_t entry_bytes) {
+  return std::clamp<uint64_t>(raft.append_bytes_max / std::max<uint64_t>(entry_bytes, 1), 1,
+                              raft.append_entry_count_max);
+}
+
+}  // namespace
 
 uint64_t CommitWindow::load_of(uint64_t entry_bytes) const {
   const RaftConfig& raft = config_.raft;
-  const uint64_t per_append = std::clamp<uint64_t>(
-      raft.append_bytes_max / std::max<uint64_t>(entry_bytes, 1), 1, raft.append_entry_count_max);
-  return std::max<uint64_t>(record_bytes(entry_bytes),
-                            kRoundLoad / raft.inflight_append_count_max / per_append);
+  return std::max<uint64_t>(record_bytes(entry_bytes), kRoundLoad / raft.inflight_append_count_max /
+                                                           entries_per_append(raft, entry_bytes));
+}
+
+// On a network that reorders messages, a round may carry a single append instead of a pipeline.
+uint64_t CommitWindow::first_size() const {
+  return std::min(kSizeMin,
+                  entries_per_append(config_.raft, kUsualEntryBytes) * load_of(kUsualEntryBytes));
 }
 
 void CommitWindow::after_step(Time now, Term term, const Log& log, LogIndex commit_index) {
   proposed_load_ = 0;
   if (std::exchange(term_, term) != term) {
-    size_ = kSizeMin;
+    size_ = first_size();
     committed_ = commit_index;
     loads_.clear();
     load_ = timed_load_ = 0;
@@ -49,7 +63,7 @@ void CommitWindow::after_step(Time now, Term term, const Log& log, LogIndex comm
 }
 
 void CommitWindow::resize() {
-  const bool was_unloaded = size_ == kSizeMin || timed_load_ <= kSizeMin;
+  const bool was_unloaded = size_ <= kSizeMin || timed_load_ <= kSizeMin;
   unloaded_time_ = was_unloaded ? commit_time_ : std::min(unloaded_time_, commit_time_);
   // Within half an election timeout, no write looks like a hang. But if even a small commit is
   // slow, only large batches make use of the disks.
@@ -64,7 +78,8 @@ void CommitWindow::resize() {
   // credits. So the window then moves only step by step.
   constexpr uint64_t kGrowthMax = 4;
   if (commit_time_ < target) size = std::max(std::min(size, kGrowthMax * timed_load_), size_ / 2);
-  size_ = std::clamp(size, kSizeMin, kSizeMax);
+  const uint64_t least = commit_time_ < target ? std::min(kSizeMin, size_) : first_size();
+  size_ = std::clamp(size, least, kSizeMax);
 }
 
 }  // namespace tally

@@ -19,6 +19,7 @@ class CommitWindow {
   // The load that one round of replication carries: this many bytes, or fewer if they fill the
   // pipeline to a follower (RaftConfig::inflight_append_count_max).
   static constexpr uint64_t kRoundLoad = 16 << 10;
+  // Only a window whose appends are small begins below this, or shrinks below it.
   static constexpr uint64_t kSizeMin = 2 * kRoundLoad;
   static constexpr uint64_t kSizeMax = 16 << 20;
 
@@ -40,6 +41,7 @@ class CommitWindow {
 
  private:
   uint64_t load_of(uint64_t entry_bytes) const;
+  uint64_t first_size() const;
   void resize();
 
   const NodeConfig& config_;

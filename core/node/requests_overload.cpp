@@ -59,11 +59,14 @@ void Requests::refuse_queued(Time until, Reason reason) {
   if (queue_.empty() || queue_.oldest_arrived_at() > until) return;
   order_.on_refused();
   const size_t count_before = queue_.size();
-  const std::string error =
-      reason != Reason::kBusy
-          ? ""
-          : fmt::format("the group gets more writes than it can commit; its last commit took {} ms",
-                        window_.commit_time() / std::chrono::milliseconds(1));
+  std::string error;
+  if (reason == Reason::kBusy) {
+    error = window_.commit_time() == Duration(0)
+                ? "the new leader is still waiting for its first commit"
+                : fmt::format(
+                      "the group gets more writes than it can commit; its last commit took {} ms",
+                      window_.commit_time() / std::chrono::milliseconds(1));
+  }
   while (!queue_.empty() && queue_.oldest_arrived_at() <= until) {
     for (const WriteQueue::Write& write : queue_.take_oldest()) {
       pending_record_count_ -= write.added_record_count;
@@ -81,12 +84,14 @@ void Requests::refuse_queued(Time until, Reason reason) {
 
 Requests::Load Requests::load() const {
   const Duration waited = queue_.empty() ? Duration(0) : node_.now - queue_.oldest_arrived_at();
+  const bool holds_back = waited >= node_.config.raft.heartbeat_interval ||
+                          shed_at_ > node_.now - node_.config.request_timeout;
+  // Before the first commit of a term, writes wait whatever their number.
   return {.commit_time = window_.commit_time(),
           .queue_time = waited,
           .queued_count = queue_.size(),
           .shed_count = shed_count_,
-          .is_overloaded = waited >= node_.config.raft.heartbeat_interval ||
-                           shed_at_ > node_.now - node_.config.request_timeout};
+          .is_overloaded = holds_back && window_.commit_time() > Duration(0)};
 }
 
 }  // namespace tally

@@ -74,7 +74,14 @@ TEST_F(CommitWindowTest, SlowSyncsGetLargeBatchesWithinTheRequestTimeout) {
 
 TEST_F(CommitWindowTest, ANarrowPipelineMakesEntriesHeavy) {
   config_.raft.append_bytes_max = config_.raft.inflight_append_count_max = 1;
-  EXPECT_EQ(commit(0s, 1s), 2s);
+  EXPECT_EQ(commit(0s, 1s), 1s);
+}
+
+TEST_F(CommitWindowTest, ShrinksBelowOnePipelineIfEachRoundCarriesOneAppend) {
+  config_.raft.append_entry_count_max = 1;
+  EXPECT_GT(settle(0s, 1ms), 400ms);
+  EXPECT_LE(settle(0s, 1s), 2s);
+  EXPECT_GT(settle(0s, 1ms), 400ms) << "it grows again";
 }
 
 TEST_F(CommitWindowTest, EntriesOfOlderTermsCount) {
