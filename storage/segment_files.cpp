@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <span>
+#include <utility>
 
 #include "core/check.h"
 #include "storage/marker.h"
@@ -11,13 +12,16 @@
 namespace tally {
 namespace {
 
-// Returns how many bytes to write at a time when a new segment file is filled with zeros.
-constexpr uint64_t fill_chunk_bytes(uint64_t segment_bytes) {
+// Returns how many bytes to write at a time when a new segment file is filled with zeros. The log
+// has grown by `grown_bytes` since the chunk before.
+constexpr uint64_t fill_chunk_bytes(uint64_t segment_bytes, uint64_t grown_bytes) {
   // While the node appends to one log file, it prepares the next one by filling it with zeros. Both
   // files are on the same disk, so one large write of zeros would hold up the syncs of the log.
-  // That is why the zeros are written in small chunks.
-  constexpr uint64_t kBytesMax = uint64_t{128} << 10;
-  return std::min(kBytesMax, segment_bytes / 4);
+  // That is why the zeros are written in small chunks. But a busy disk takes only one chunk for
+  // each batch, so beside large batches, the chunks must be large to keep up.
+  constexpr uint64_t kBytesMin = uint64_t{128} << 10;
+  constexpr uint64_t kBytesMax = uint64_t{4} << 20;
+  return std::min(std::clamp(2 * grown_bytes, kBytesMin, kBytesMax), segment_bytes / 4);
 }
 
 }  // namespace
@@ -66,7 +70,7 @@ void SegmentFiles::prepare_spare(const LogPosition& log_end) {
     create_spare();
   } else if (spare_state_ == SpareState::kPaused && should_fill_spare(log_end)) {
     spare_state_ = SpareState::kPreparing;
-    fill_spare();
+    fill_spare(log_end);
   }
 }
 
@@ -94,10 +98,13 @@ void SegmentFiles::create_spare() {
   disk_.create(spare_name_, kCreate);
 }
 
-void SegmentFiles::fill_spare() {
+void SegmentFiles::fill_spare(const LogPosition& log_end) {
   CHECK(spare_state_ == SpareState::kPreparing && spare_filled_bytes_ < spare_bytes_);
-  if (zeros_.empty()) zeros_.assign(fill_chunk_bytes(segment_bytes_), '\0');
-  const uint64_t bytes = std::min<uint64_t>(zeros_.size(), spare_bytes_ - spare_filled_bytes_);
+  const LogPosition before = std::exchange(log_end_at_fill_, log_end);
+  const uint64_t grown = before.segment == log_end.segment ? log_end.offset - before.offset : 0;
+  const uint64_t bytes =
+      std::min(fill_chunk_bytes(segment_bytes_, grown), spare_bytes_ - spare_filled_bytes_);
+  if (zeros_.size() < bytes) zeros_.assign(bytes, '\0');
   disk_.write(spare_name_, spare_filled_bytes_, std::as_bytes(std::span(zeros_.data(), bytes)),
               kFill);
   spare_filled_bytes_ += bytes;
@@ -170,7 +177,7 @@ SegmentFiles::Result SegmentFiles::on_disk_done(DiskToken token, DiskStatus stat
       if (leaves_room() && disk_.free_bytes() < room_for_spare()) {
         spare_state_ = SpareState::kNoRoom;
       } else {
-        fill_spare();
+        fill_spare(log_end);
       }
       break;
     case kFill:

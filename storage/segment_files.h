@@ -126,7 +126,7 @@ class SegmentFiles {
     return spare_bytes_ == segment_bytes_ && first_segment_ < current_number_;
   }
   void create_spare();
-  void fill_spare();
+  void fill_spare(const LogPosition& log_end);
   std::string removing_name() const {
     return segment_name(removing_ == Removing::kObsolete ? obsolete_.front() : first_segment_);
   }
@@ -148,6 +148,7 @@ class SegmentFiles {
   // The next log file is prepared in advance by filling it with zeros. This is how many bytes of
   // zeros have been written to it so far.
   uint64_t spare_filled_bytes_ = 0;
+  LogPosition log_end_at_fill_;  // when the newest chunk of zeros was begun
   // The temporary name of the next log file while it is being filled with zeros.
   std::string spare_name_;
   // A block of zeros. It is written again and again to fill the next log file before that file is

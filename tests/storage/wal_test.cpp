@@ -482,6 +482,17 @@ TEST(Wal, TheNextSegmentIsPreparedAsTheLogGrows) {
   EXPECT_EQ(node.restart().entries.size(), index);
 }
 
+TEST(Wal, TheNextSegmentKeepsUpWithLargeBatchesThatLeaveNoPause) {
+  constexpr uint64_t kSegmentBytes = 16 << 20;
+  Node node(1, {kSegmentBytes, 4 << 20});
+  node.start();
+  for (uint64_t index = 1; index <= 12; ++index) {
+    ASSERT_TRUE(node.write({std::nullopt, {entry(index, 1, std::string(1 << 20, 'x'))}},
+                           /*wait_for_background=*/false));
+  }
+  EXPECT_EQ(node.world.disk.size(segment_name(2)), kSegmentBytes);
+}
+
 // Crashes and restarts the same node many times. The crashes leave behind half-finished writes and
 // unused segment files. Recovery must still put the segments in the right order each time.
 TEST(WalCrash, AcknowledgedWritesSurviveManyCrashesInARow) {
