@@ -15,6 +15,8 @@ constexpr Duration kProgressReportInterval = std::chrono::seconds(1);
 constexpr Duration kReceiptInterval = std::chrono::milliseconds(10);
 // When a leader has gone, the election gets the disk first.
 constexpr Duration kStoreBatchCountsDelay = std::chrono::milliseconds(100);
+// Writing the file NODE takes two syncs, and must leave nearly all of a slow disk to the log.
+constexpr int kSyncsPerStoreMin = 40;
 
 }  // namespace
 
@@ -36,9 +38,12 @@ void ProgressKeeper::after_step(Time at, const Node& node, uint64_t batch, Trans
 // data directory's file "NODE". A restarting node needs this copy to find its peers, because it
 // connects to them before it reads its log.
 void ProgressKeeper::update_members(const Raft& raft, Transport& transport) {
-  std::vector<Member> members = raft.reachable_members();
-  if (members != members_.members || raft.members_index() != members_.index) {
-    members_ = {.index = raft.members_index(), .members = std::move(members)};
+  // Outside a change, the list can be compared without a copy.
+  const bool is_known = raft.members_index() == members_.index &&
+                        (raft.is_changing_members() ? raft.reachable_members() == members_.members
+                                                    : raft.members().list() == members_.members);
+  if (!is_known) {
+    members_ = {.index = raft.members_index(), .members = raft.reachable_members()};
     transport.set_members(members_);
   }
   // An uncommitted change of the members can still be undone, so store only committed ones.
@@ -73,7 +78,8 @@ void ProgressKeeper::store_batch_counts(Time at, const Node& node, uint64_t batc
     node_file_.set_kind(node.state().machine().name());
   }
   if (at < store_batch_counts_at_) return;
-  store_batch_counts_at_ = at + thresholds_.store_batch_counts_interval;
+  store_batch_counts_at_ = at + std::max(thresholds_.store_batch_counts_interval,
+                                         kSyncsPerStoreMin * node.raft().disk_time());
   node_file_.store_batch_counts();
 }
 

@@ -6,6 +6,7 @@
 #include <chrono>
 #include <vector>
 
+#include "core/raft/patience.h"
 #include "core/text.h"
 
 namespace tally {
@@ -32,7 +33,9 @@ void Readiness::on_writes(uint64_t count, uint64_t durable_count, Time now) {
 
 void Readiness::judge(const Raft& raft, Time now, net::Status& status) const {
   const auto waited = std::chrono::floor<std::chrono::seconds>(now - writing_since_);
-  if (write_count_ > durable_write_count_ && !status.disk_full() && waited >= kStallMin) {
+  // A disk that is always slow does not hang.
+  const bool is_late = waited >= kStallMin && waited >= Patience::kFactor * raft.disk_time();
+  if (write_count_ > durable_write_count_ && !status.disk_full() && is_late) {
     status.set_disk_stalled_seconds(static_cast<uint64_t>(waited.count()));
   }
   std::vector<NodeId> answering{raft.id()};
