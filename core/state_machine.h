@@ -78,9 +78,8 @@ class StateMachine {
   // number to limit how much memory clients can fill (see NodeConfig::record_count_max). A state
   // machine that does not override this function has no such limit.
   virtual uint64_t record_count() const { return 0; }
-  // Returns how many records `command` would add. `room` is how many more records fit, and the node
-  // refuses a command that needs more. If the command clearly fits, a quick upper bound of at most
-  // `room` is good enough.
+  // Returns how many records `command` would add. At least `room` more records fit. If the command
+  // clearly needs no more than that, a quick upper bound of at most `room` is good enough.
   // REQUIRES: `command` is valid (see command_error()).
   virtual uint64_t added_record_count(std::string_view command, uint64_t room) const {
     static_cast<void>(command), static_cast<void>(room);

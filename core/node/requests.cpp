@@ -55,11 +55,15 @@ void Requests::admit(Envelope&& envelope, bool quorum_disk_full) {
       answer_failure(client, request.request_id, Outcome::kRejected, Reason::kBadRequest, error);
       return;
     }
-    const uint64_t room = room_for_records();
-    added_record_count = node_.state.machine().added_record_count(command->view(), room);
-    // Only a leader that has applied an entry of its term knows of all records that were removed.
+    // Commands in progress may take some of the room. A quick guess must leave half of the rest.
+    const uint64_t free_count = free_record_count();
+    const uint64_t room = free_count - std::min(free_count, pending_record_count_);
+    added_record_count = node_.state.machine().added_record_count(command->view(), room / 2);
     if (added_record_count > room && node_.raft->is_leader()) {
-      if (term_of(node_.state.applied_index()) != node_.raft->term()) {
+      // The commands in progress may add fewer records than they have reserved. And only a leader
+      // that has applied an entry of its term knows of all records that were removed.
+      if (added_record_count <= free_count ||
+          term_of(node_.state.applied_index()) != node_.raft->term()) {
         return answer_failure(client, request.request_id, Outcome::kNotApplied, Reason::kBusy);
       }
       answer_failure(client, request.request_id, Outcome::kRejected, Reason::kRecordsFull);
@@ -187,10 +191,8 @@ std::string Requests::command_error(std::string_view command) const {
 
 // Returns how many more records, such as counters, the state machine may create. On a follower,
 // this is only an estimate, because its state may be out of date.
-uint64_t Requests::room_for_records() const {
-  // Count the existing records, plus those that commands in progress may add. Otherwise, many
-  // commands that arrive at once could each pass the check, and together exceed the limit.
-  const uint64_t used = node_.state.machine().record_count() + pending_record_count_;
+uint64_t Requests::free_record_count() const {
+  const uint64_t used = node_.state.machine().record_count();
   return node_.config.record_count_max - std::min(node_.config.record_count_max, used);
 }
 

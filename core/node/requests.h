@@ -147,7 +147,7 @@ class Requests {
   };
 
   std::string command_error(std::string_view command) const;
-  uint64_t room_for_records() const;
+  uint64_t free_record_count() const;
   bool refuse_unknown_to_members(Endpoint client, const ClientRequest& request);
   bool refuse_without_room_for_reply(Endpoint client, const ClientRequest& request);
   bool try_answer_read_index(Endpoint from, const ClientRequest& request);

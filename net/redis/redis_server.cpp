@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <optional>
 
+#include "core/check.h"
+
 namespace tally {
 namespace {
 
@@ -73,6 +75,9 @@ size_t RedisServer::submit(Time now) {
   handle_results();
   connections_.handle_timeouts();
   const size_t saved_count = bundles_.submit();
+  CHECK(
+      parts_.pool.open_count() > 0 || !parts_.pool.results().empty() || parts_.in_flight_count == 0,
+      "commands of the weight {} count as under way, but no request is", parts_.in_flight_count);
   parts_.pool.take_sends([&](uint32_t session_index, ClientRequest&& request) {
     parts_.owner.on_redis_request({Endpoint(kFirstSessionEndpoint + session_index),
                                    endpoint_of(parts_.config.node), std::move(request)});

@@ -23,7 +23,7 @@ constexpr Duration kAttemptTimeout = std::chrono::seconds(1);
 SessionPool::SessionPool(const SessionPoolConfig& config) : config_(config) {}
 
 size_t SessionPool::session_count_max() const {
-  return std::max<size_t>(1, config_.operations_max / kOperationsPerSession);
+  return 1 + (std::max<size_t>(1, config_.operations_max) - 1) / kOperationsPerSession;
 }
 
 void SessionPool::set_limits(Duration operation_timeout, size_t operations_max) {

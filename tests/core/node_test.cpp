@@ -575,8 +575,8 @@ TEST_F(NodeTest, LimitsMayChangeWhileTheNodeRuns) {
 }
 
 // record_count_max limits how many counters can exist, here to two. Three commands arrive together,
-// and each creates a counter. The third must be rejected, although the first two have not been
-// applied yet.
+// and each creates a counter. The third must wait until the first two are applied, and is
+// rejected then.
 TEST_F(NodeTest, NewCountersAreRejectedAtTheRecordLimit) {
   config_.record_count_max = 2;
   lead_with_session();
@@ -584,7 +584,7 @@ TEST_F(NodeTest, NewCountersAreRejectedAtTheRecordLimit) {
   queue_request(2, increment_request(1, 2, "b"));
   queue_request(3, increment_request(1, 3, "c"));
   node_->wake();
-  expect_answer(3, Outcome::kRejected, Reason::kRecordsFull);
+  expect_answer(3, Outcome::kNotApplied, Reason::kBusy);
   sync_all();
   acknowledge(3);
   EXPECT_EQ(value(1), 1);

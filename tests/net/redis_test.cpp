@@ -617,7 +617,7 @@ TEST_F(RedisTest, ARefusedNewCounterDoesNotAffectOtherClients) {
 }
 
 TEST_F(RedisTest, AFollowerDoesNotMergeRequestsAndShedsTheExcess) {
-  config_.limits.waiting_count_max = 120;  // enough for one session with 63 requests
+  config_.limits.waiting_count_max = 63;  // enough for one session with 63 requests
   leads_ = false;
   start();
   ask("INCR a");
