@@ -75,9 +75,10 @@ Recovered::Outcome Node::start() {
       recovered.snapshot, now, damaged ? parts_.config.incarnation | 1 : 0, parts_.state.members());
   if (damaged && raft.members().all().size() == 1) {
     parts_.message +=
-        ". But this group has no other nodes. Either restore a backup of the whole data directory, "
+        ". But this group has no other nodes that vote. If it has a learner, run 'tallyctl "
+        "unsafe-recover' there. Otherwise, either restore a backup of the whole data directory, "
         "which loses all changes since that backup, or keep the undamaged beginning of the log "
-        "with 'tallyctl unsafe-recover'";
+        "with that command";
   }
   wake();
   parts_.note(NoteKind::recovered, kNoNode, raft.term().value(), raft.log().last_index().value());

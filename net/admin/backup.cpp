@@ -151,8 +151,7 @@ std::optional<Failure> BackupRun::run(const std::vector<std::string>& only) {
       if (names_.size() > 1 && failure->exit != kExitUsage && file_.error().empty()) {
         std::set<std::string> rest = names_;
         rest.erase(name);
-        failure->text +=
-            fmt::format(". To save the other groups, give --only {}", fmt::join(rest, ","));
+        failure->text += fmt::format(". To try without it, give --only {}", fmt::join(rest, ","));
       }
       return failure;
     }

@@ -557,6 +557,7 @@ std::string explain_missing_leader(const std::vector<NodeAnswer>& answers) {
   size_t unfit_count = 0;
   size_t linked_count = 0;
   std::vector<uint64_t> silent;
+  std::vector<NodeError> refusals;
   for (const net::Member& member : status->members()) {
     if (!member.votes()) continue;
     ++voters;
@@ -567,6 +568,10 @@ std::string explain_missing_leader(const std::vector<NodeAnswer>& answers) {
                                : asked->message.status().role() == "waiting";
     if (is_linked) ++linked_count;
     if (is_silent) silent.push_back(member.id());
+    if (is_silent && asked != answers.end() && !asked->error.empty() && !asked->timed_out &&
+        asked->contact == Contact::kListener) {
+      refusals.push_back({nodes_text({member.id()}), asked->error});
+    }
     for (const NodeAnswer& answer : answers) {
       const net::Status& own = answer.message.status();
       const bool is_unfit = own.repairing() || own.disk_stalled_seconds() > 0;
@@ -587,9 +592,17 @@ std::string explain_missing_leader(const std::vector<NodeAnswer>& answers) {
   if (running >= majority) {
     return fmt::format(
         "there is no leader, because only {} of {} voters can vote, and a majority is {}. "
-        "'tallyctl status' shows whose disk is damaged or hangs{}{}",
+        "'tallyctl status' shows whose disk is damaged or hangs{}{}. If too many logs are damaged, "
+        "see "
+        "'When a majority is lost for good' in docs/troubleshooting.md",
         running - unfit_count, voters, majority,
         silent.empty() ? "" : ". Start these nodes: ", fmt::join(silent, ", "));
+  }
+  if (!refusals.empty()) {
+    return fmt::format(
+        "there is no leader, because voters that run do not take part. Compare their --groups, "
+        "--cluster and --peers: {}",
+        join_errors(std::move(refusals)));
   }
   return fmt::format(
       "there is no leader, because only {} of {} voters {}, and a majority is {}. Restart {} of "

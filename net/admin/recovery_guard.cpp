@@ -14,9 +14,10 @@ namespace {
 
 struct Sighting {
   // Of the results at several addresses, the later kind counts.
-  enum Kind : uint8_t { kSilent, kNotAsked, kCannotVote, kCanVote, kHasLeader };
+  enum Kind : uint8_t { kSilent, kNotAsked, kForeign, kCannotVote, kCanVote, kHasLeader };
   Kind kind = kSilent;
   std::string text;
+  LogIndex last_index = {};  // if it runs with an undamaged log
 };
 
 Sighting sighting_in(const NodeAnswer& answer, uint64_t identity) {
@@ -29,7 +30,7 @@ Sighting sighting_in(const NodeAnswer& answer, uint64_t identity) {
   }
   const net::Status& status = answer.said();
   if (identity != 0 && status.identity() != 0 && status.identity() != identity) {
-    return {Sighting::kNotAsked,
+    return {Sighting::kForeign,
             fmt::format("could not be asked at {}: the node there has the identity {}, so it is of "
                         "another cluster, or was recovered already",
                         at, identity_text(status.identity()))};
@@ -41,7 +42,8 @@ Sighting sighting_in(const NodeAnswer& answer, uint64_t identity) {
   // The members may have changed since the stopped node has last heard of them.
   const bool has_leader =
       status.role() == "leader" ? !status.lacks_quorum() : is_connected(status, status.leader());
-  return {has_leader ? Sighting::kHasLeader : Sighting::kCanVote, "runs at " + at};
+  return {has_leader ? Sighting::kHasLeader : Sighting::kCanVote, "runs at " + at,
+          LogIndex(status.last_index())};
 }
 
 std::map<NodeId, Sighting> look_for_members(Cluster cluster, const StoppedNode& self,
@@ -77,13 +79,19 @@ std::string check_majority_lost(const ClusterFlags& flags, Cluster cluster, cons
                                 const std::vector<uint64_t>& assumed_lost) {
   std::vector<uint64_t> running;
   std::vector<uint64_t> not_asked;
+  std::vector<uint64_t> ahead;
   bool has_leader = false;
+  bool may_be_recovered = false;
   for (const auto& [id, seen] : look_for_members(std::move(cluster), self, status_timeout(flags))) {
-    if (self.members.find(id) == nullptr && seen.kind < Sighting::kHasLeader) continue;
+    const bool is_ahead = self.is_damaged && seen.last_index > self.last_index;
+    if (is_ahead) ahead.push_back(id.value());
+    if (self.members.find(id) == nullptr && seen.kind < Sighting::kHasLeader && !is_ahead) continue;
     flags.console.print_error("node {} {}\n", id.value(), printable(seen.text));
     has_leader = has_leader || seen.kind == Sighting::kHasLeader;
     if (seen.kind >= Sighting::kCanVote) running.push_back(id.value());
-    if (seen.kind == Sighting::kNotAsked && std::ranges::count(assumed_lost, id.value()) == 0) {
+    if (std::ranges::count(assumed_lost, id.value()) > 0) continue;
+    may_be_recovered = may_be_recovered || seen.kind == Sighting::kForeign;
+    if (seen.kind == Sighting::kNotAsked || seen.kind == Sighting::kForeign) {
       not_asked.push_back(id.value());
     }
   }
@@ -99,11 +107,18 @@ std::string check_majority_lost(const ClusterFlags& flags, Cluster cluster, cons
         "nodes would stop. If you still want a new group, stop the other nodes first",
         fmt::join(running, ", "), self.can_start ? "Start" : "Replace", self.id.value());
   }
+  if (!ahead.empty()) {
+    return fmt::format(
+        "the damage has cost node {} entries that {} still has. Stop all nodes, and run this "
+        "command there",
+        self.id.value(), nodes_text({ahead.front()}));
+  }
   for (const uint64_t id : not_asked) able.emplace_back(id);
-  if (not_asked.empty() || !self.members.has_quorum(able)) return {};
+  if (!may_be_recovered && (not_asked.empty() || !self.members.has_quorum(able))) return {};
   return fmt::format(
-      "the group may still have its majority, because {} could not be asked. Check --peers and "
-      "--tls. If you have made sure that this is no running member, add --assume-lost {}",
+      "the group may {}, because {} could not be asked. Check --peers and --tls. If you have made "
+      "sure that this is no running member, add --assume-lost {}",
+      may_be_recovered ? "have been recovered already" : "still have its majority",
       nodes_text(not_asked), fmt::join(not_asked, ","));
 }
 

@@ -72,6 +72,7 @@ class Survivor final : private StorageClient {
   std::string check_flags();
   bool keep_undamaged_beginning(Recovered& recovered);
   std::string read_members(const Recovered& recovered);
+  std::string check_founders() const;
   std::string write_and_wait(const StorageWrite& write);
 
   Platform& platform_;
@@ -229,6 +230,24 @@ std::string load_members(const std::vector<std::string>& pieces, Members& member
   return {};
 }
 
+// Only NODE names the founders, so without it, --peers must. A list that is too short would pass
+// the guard, and split a healthy group. What is left of the file, and the last vote, may expose it.
+std::string Survivor::check_founders() const {
+  const std::string remains = platform_.read_file(directory_ + "/NODE").bytes;
+  constexpr std::string_view kVoterLine = "\nvoters: ";
+  size_t count = 0;
+  for (size_t at = 0; (at = remains.find(kVoterLine, at)) != std::string::npos; ++at) ++count;
+  const NodeId vote = hard_state_.voted_for;
+  const bool has_voted = vote != kNoNode && vote != kForgottenVote;
+  if (count > members_.list().size() || (has_voted && members_.find(vote) == nullptr)) {
+    return "the group has members that --peers does not list. Give the whole list";
+  }
+  flags_.console.print_error(
+      "tallyctl: warning: without NODE, only --peers says who the members are. If it leaves one "
+      "out, this command can split a group that still works\n");
+  return {};
+}
+
 // Finds out which members the group has according to this node's snapshot and log.
 std::string Survivor::read_members(const Recovered& recovered) {
   if (recovered.snapshot) {
@@ -250,6 +269,9 @@ std::string Survivor::read_members(const Recovered& recovered) {
     for (const PeerAddress& node : cluster_.nodes) first.voters.push_back(node.id);
   }
   if (has_first_members_) members_ = initial_members(first);
+  if (has_first_members_ && !node_file_.exists()) {
+    if (std::string error = check_founders(); !error.empty()) return error;
+  }
   if (members_.find(identity_.node_id) == nullptr) {
     if (!damage_.empty()) {
       return fmt::format(
@@ -316,6 +338,7 @@ std::string Survivor::write_and_wait(const StorageWrite& write) {
 std::string Survivor::check_others(const std::vector<uint64_t>& assumed_lost) const {
   StoppedNode self{.id = identity_.node_id,
                    .is_damaged = !damage_.empty(),
+                   .last_index = last_.index,
                    .can_start = node_file_.exists(),
                    .identity = node_file_.group_identity(),
                    .members = members_,

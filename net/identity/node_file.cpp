@@ -28,7 +28,8 @@ constexpr uint32_t kVersion = 4;
 constexpr std::string_view kChecksumPrefix = "# checksum ";
 constexpr std::string_view kRestoreAdvice =
     "This file says which node the data directory belongs to. Restore it from any copy of this "
-    "directory. Without a copy, replace the node, or, if its group has no majority without it, "
+    "directory, unless 'unsafe-recover' has run since. Without a copy, replace the node, or, if "
+    "its group has no majority without it, "
     "let 'tallyctl unsafe-recover' write the file again";
 
 constexpr std::string_view kFileName = "NODE";

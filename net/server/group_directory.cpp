@@ -138,7 +138,8 @@ std::string GroupDirectory::create() {
   if (has_log()) {
     return fmt::format(
         "{} contains a log, but the file NODE is missing. That file says which node the log "
-        "belongs to. Restore it from any copy of this directory. Without a copy, replace the node, "
+        "belongs to. Restore it from any copy of this directory, unless 'unsafe-recover' has run "
+        "since. Without a copy, replace the node, "
         "or, if its group has no majority without it, let 'tallyctl unsafe-recover' write it again",
         path_);
   }

@@ -186,6 +186,15 @@ std::string Server::create_groups() {
     }
     if (wants_http && is_chosen(options_.http_group) && group->has_records()) http_group_ = group;
   }
+  const ServerOptions defaults;
+  const auto warn_if = [&](bool is_idle, std::string_view flag, std::string_view needed) {
+    if (is_idle) log("warning", fmt::format("{} has no effect without {}", flag, needed));
+  };
+  warn_if(!wants_redis && !options_.redis_forward, "--redis-redirect", "--redis-listen");
+  warn_if(!wants_redis && options_.redis_group != defaults.redis_group, "--redis-group",
+          "--redis-listen");
+  warn_if(!wants_http && options_.http_group != defaults.http_group, "--http-group",
+          "--http-listen");
   if (wants_redis && redis_group_ == nullptr) {
     return fmt::format(
         "--redis-listen: Redis clients can only use counters, and this node has no group '{}' that "

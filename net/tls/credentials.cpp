@@ -202,7 +202,11 @@ std::string TlsCredentials::load() {
     return fmt::format("{}: no certificates in PEM format ({})", authorities, last_error());
   }
   if (SSL_CTX_use_certificate_chain_file(context, certificate.c_str()) != 1) {
-    return fmt::format("{}: no certificate in PEM format ({})", certificate, last_error());
+    const bool is_refused = ERR_GET_LIB(ERR_peek_error()) == ERR_LIB_SSL;
+    return fmt::format("{}: {} ({})", certificate,
+                       is_refused ? "the certificate's key or signature is too weak"
+                                  : "no certificate in PEM format",
+                       last_error());
   }
   if (SSL_CTX_use_PrivateKey_file(context, key.c_str(), SSL_FILETYPE_PEM) != 1) {
     return fmt::format(

@@ -175,6 +175,51 @@ def test_unsafe_recover_refuses_if_it_cannot_ask_the_others():
         expect_in(tallyctl(*command), "node 3 does not answer", "Nothing was changed")
 
 
+def test_unsafe_recover_does_not_take_a_short_list_for_the_founders():
+    with Cluster(BIN, flags=FAST) as cluster:
+        cluster.ctl("inc", "hits")
+        cluster.wait_equal()
+        cluster.stop(1)
+        overwrite(cluster.data(1) / "NODE", 30, lambda old: bytes([old[0] ^ 1]), 1)
+        said = tallyctl("--peers", f"1={cluster.address(1)}", "unsafe-recover", cluster.data(1),
+                        "--accept-data-loss", code=3)
+        expect_in(said, "members that --peers does not list")
+
+
+def test_unsafe_recover_points_to_a_learner_that_has_more():
+    with Cluster(BIN, starts=1, flags=FAST) as cluster:
+        cluster.ctl("inc", "hits")
+        cluster.join(2)
+        cluster.ctl("members", "add", f"2={cluster.address(2)}", "--learner")
+        cluster.ctl("inc", "the-last-counter")
+        cluster.ctl("get", "the-last-counter", "--node", "2")
+        cluster.stop(1)
+        log = next(cluster.data(1).glob("wal-*1"))
+        overwrite(log, log.read_bytes().index(b"the-last-counter"), lambda _: b"?", 1)
+        expect_in(tallyctl("unsafe-recover", cluster.data(1), code=3), "that node 2 still has")
+        cluster.stop(2)
+        tallyctl("unsafe-recover", cluster.data(2), "--accept-data-loss")
+        cluster.start(2)
+        value = cluster.ctl("get", "the-last-counter", peers=f"2={cluster.address(2)}").stdout
+        expect(value == "1\n", f"the learner counts {value}")
+
+
+def test_unsafe_recover_refuses_beside_an_earlier_survivor():
+    with Cluster(BIN, nodes=5, flags=FAST) as cluster:
+        cluster.ctl("inc", "hits")
+        identity_of(cluster)
+        cluster.wait_equal()
+        wait_for(lambda: "settled" in (cluster.data(3) / "NODE").read_text(), "an identity")
+        for node in range(1, 6):
+            cluster.kill(node)
+        recover(cluster)
+        cluster.start(1)
+        cluster.ctl("inc", "hits", peers=f"1={cluster.address(1)}")
+        command = ("unsafe-recover", cluster.data(3))
+        expect_in(tallyctl(*command, code=3), "may have been recovered already")
+        expect_in(tallyctl(*command, "--assume-lost", "1"), "Nothing was changed")
+
+
 def test_a_single_node_outlives_its_file_node():
     with Cluster(BIN, nodes=1, flags=FAST) as cluster:
         file = cluster.data(1) / "NODE"
