@@ -3,5 +3,5 @@
 module.exports = (redis, limit, seconds) => (request, response, next) => {
   const name = `requests:${request.ip ?? request.socket.remoteAddress}`;
   redis.call("INCREX", name, "UBOUND", limit, "EX", seconds, "ENX").then(
-    ([, added]) => (added ? next() : response.writeHead(429).end()), next);
+    ([, added]) => (Number(added) ? next() : response.writeHead(429).end()), next);
 };
