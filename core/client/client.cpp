@@ -483,6 +483,14 @@ void Client::add_node(NodeId node) {
   if (found == config_.nodes.end()) config_.nodes.push_back(node);
 }
 
+void Client::set_nodes(std::vector<NodeId> nodes) {
+  CHECK(!nodes.empty());
+  const NodeId target = config_.nodes[target_index_];
+  config_.nodes = std::move(nodes);
+  target_index_ %= config_.nodes.size();
+  set_target(target);
+}
+
 void Client::set_target(NodeId node) {
   const auto found = std::find(config_.nodes.begin(), config_.nodes.end(), node);
   if (found != config_.nodes.end()) {

@@ -197,6 +197,9 @@ class Client {
   // Adds a node to ClientConfig::nodes, unless it is already there. This is useful if the group has
   // got new members.
   void add_node(NodeId node);
+  // Replaces ClientConfig::nodes. Attempts that are under way go on.
+  // REQUIRES: `nodes` is not empty.
+  void set_nodes(std::vector<NodeId> nodes);
 
   // Closes the client's session, if one is open, so that other clients have room for their
   // sessions. The client does not wait for an answer. If the request is lost, the session expires

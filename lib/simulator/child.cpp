@@ -75,6 +75,8 @@ SeedReport to_report(const RunResult& result) {
     reached.set_count(static_cast<int64_t>(count));
   }
   report.set_operations(static_cast<int64_t>(result.ops.total()));
+  report.set_answers(result.answers.all);
+  report.set_answers_judged(result.answers.judged);
   report.set_committed(static_cast<int64_t>(result.committed_count));
   report.set_frames_corrupted(static_cast<int64_t>(result.frames_corrupted));
   report.set_changes_committed(static_cast<int64_t>(result.member_changes.committed));

@@ -261,6 +261,8 @@ class Sweep {
     event_count_ += static_cast<uint64_t>(report.events());
     events_.push_back(static_cast<uint64_t>(report.events()));
     cpu_ns_ += static_cast<uint64_t>(report.cpu_ns());
+    answers_.all += report.answers();
+    answers_.judged += report.answers_judged();
     for (const auto& excuse : report.excuses()) excuses_[excuse.reason()] += excuse.count();
     for (const auto& remark : report.remarks()) remarks_[remark.reason()] += remark.count();
     sim_ms_ += static_cast<uint64_t>(report.sim_ns()) / 1'000'000;
@@ -401,12 +403,13 @@ class Sweep {
         R"({{"swept":{{"flags":{},"range":[{},{}],"shard":{}}},)"
         R"("seeds":{},"ok":{},"violations":{},"vacuous":{},"undecided":{},"events":{},)"
         R"("events_median":{},"wall_ns":{},"cpu_ns":{},"seen":{{{}}},"never_seen":[{}],)"
-        R"("coincided":{{{}}},"excused":{},"unsupported":{},"remarks":{}}})"
+        R"("coincided":{{{}}},"excused":{},"unsupported":{},"remarks":{},)"
+        R"("answers":{},"answers_judged":{}}})"
         "\n",
         json_string(flags_), options_.first_seed, options_.last_seed, shard, seed_count_, ok_count_,
         violation_count_, vacuous_count_, undecided_count_, event_count_, median, elapsed_ns(),
         cpu_ns_, seen_json, never_json, coincided_json, counts_json(excuses_), unsupported_count_,
-        counts_json(remarks_)));
+        counts_json(remarks_), answers_.all, answers_.judged));
     // A shard that a scheduler has ended must not look finished.
     const bool is_cancelled = interrupted == SIGTERM && !options_.shard.empty();
     if (!options_.out_directory.empty() && !is_cancelled) {
@@ -435,6 +438,11 @@ class Sweep {
       fmt::print("{}, first with seed {}: {}\n", counted(seeds.size(), "time"),
                  *std::min_element(seeds.begin(), seeds.end()), kind);
     }
+    if (answers_.all > 0) {
+      const uint64_t permille = 1000 * answers_.judged / answers_.all;
+      fmt::print("{}.{} % of {} were judged\n", permille / 10, permille % 10,
+                 counted(answers_.all, "answer"));
+    }
     fmt::print("{}{}", excuses_text(excuses_), remarks_text(remarks_));
     // After an early stop, the list would be long, and would only distract from the violation.
     const bool stopped_early = options_.stop_at_first && violation_count_ > 0;
@@ -456,6 +464,7 @@ class Sweep {
   WallClock::time_point next_progress_ = began_;
   bool progress_shown_ = false;
   sim::ExcuseCounts excuses_;
+  sim::AnswerCounts answers_;
   uint64_t seed_count_ = 0;
   uint64_t ok_count_ = 0;
   uint64_t violation_count_ = 0;

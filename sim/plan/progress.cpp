@@ -12,6 +12,12 @@ namespace {
 // About what an increment takes in a log entry.
 constexpr int64_t kIncrementBytes = 64;
 
+int64_t entries_in(int64_t append_count, const Params::Raft& raft) {
+  const int64_t per_append =
+      std::clamp<int64_t>(raft.append_bytes() / kIncrementBytes, 1, raft.append_entries());
+  return std::min<int64_t>(64, per_append * append_count);
+}
+
 int64_t log_write_us(const Params& params) {
   const auto& disk = params.disk();
   const int64_t call_us = disk.write_us_max() + disk.sync_us_max();
@@ -23,6 +29,17 @@ int64_t log_write_us(const Params& params) {
          ((disk.confirm_syncs() ? 4 : 3) * call_us + 1000 * bytes / disk.bytes_per_ms());
 }
 
+// An operation may have to find the leader, open a session, and try again.
+int64_t patience_us(const Params& params) {
+  return 1000 *
+         std::min(params.raft().request_timeout_ms(), params.workload().operation_timeout_ms() / 4);
+}
+
+// TCP keeps the order, and so does the queue of a link.
+bool keeps_order(const Params& params) {
+  return params.network().fifo() || is_server_level(params);
+}
+
 bool has_steady_links(const Params& params) {
   const auto& network = params.network();
   const int64_t lost_ppm =
@@ -30,9 +47,11 @@ bool has_steady_links(const Params& params) {
   // In a queue, a late message holds up all others. Two voters have no other link to keep a leader,
   // and on slow links, the silence is long enough for any election.
   const int64_t election_us = 1000 * params.raft().election_timeout_ms();
-  const bool stalls =
-      network.fifo() && network.heavy_tail_ppm() > 0 &&
-      (params.nodes() - params.spares() == 2 ? 20 : 10) * network.latency_us_max() > election_us;
+  const int64_t late_us = 20 * network.latency_us_max();
+  const bool costs_leader =
+      (params.nodes() - params.spares() == 2 ? late_us : late_us / 2) > election_us;
+  const bool stalls = keeps_order(params) && network.heavy_tail_ppm() > 0 &&
+                      (costs_leader || 3 * late_us > patience_us(params));
   return !stalls && lost_ppm <= 10'000 && network.heavy_tail_ppm() <= 20'000 &&
          network.bandwidth_bytes_per_ms() == 0;
 }
@@ -40,26 +59,30 @@ bool has_steady_links(const Params& params) {
 }  // namespace
 
 int64_t round_us(const Params& params) {
-  return 2 * params.network().latency_us_max() + params.raft().grouping_us() +
+  const int64_t trips = params.raft().inflight_appends() == 1 ? 2 : 1;
+  return trips * 2 * params.network().latency_us_max() + params.raft().grouping_us() +
          2 * log_write_us(params);
 }
 
 int64_t entries_per_round(const Params& params) {
-  const auto& raft = params.raft();
-  const int64_t per_append =
-      std::clamp<int64_t>(raft.append_bytes() / kIncrementBytes, 1, raft.append_entries());
-  return std::min<int64_t>(64, per_append * raft.inflight_appends());
+  return entries_in(params.raft().inflight_appends(), params.raft());
+}
+
+int64_t sure_entries_per_round(const Params& params) {
+  // A follower refuses an append that has overtaken another (thesis §10.2.2).
+  return keeps_order(params) ? entries_per_round(params) : entries_in(1, params.raft());
 }
 
 int64_t pace_ms(const Params& params) {
   return std::max(params.raft().election_timeout_ms(), round_us(params) / 1000);
 }
 
+bool rounds_fit_requests(const Params& params) {
+  return 3 * round_us(params) <= patience_us(params);
+}
+
 bool leaves_time_to_serve(const Params& params) {
-  // An operation may have to find the leader, open a session, and try again.
-  const int64_t patience_ms =
-      std::min(params.raft().request_timeout_ms(), params.workload().operation_timeout_ms() / 4);
-  return 3 * round_us(params) <= 1000 * patience_ms && has_steady_links(params);
+  return rounds_fit_requests(params) && has_steady_links(params);
 }
 
 bool has_bounded_files(const Params& params) {

@@ -15,13 +15,18 @@
 
 namespace tally::sim {
 
-// A message to a follower and back, the write that the follower is busy with, and its own.
+// A message to a follower and back, the write that the follower is busy with, and its own. Without
+// a pipeline, the message first waits for the answer to the one before.
 int64_t round_us(const Params& params);
-// The capacity: how many entries one round commits at least, if so many are waiting.
+// The capacity: how many entries one round commits, if so many are waiting.
 int64_t entries_per_round(const Params& params);
+// The same, if messages overtake each other as far as the links allow.
+int64_t sure_entries_per_round(const Params& params);
 // The unit in which oracles give a cluster time: an election timeout, or a round if that is longer.
 int64_t pace_ms(const Params& params);
 
+// The first part of the condition.
+bool rounds_fit_requests(const Params& params);
 // The first two parts of the condition.
 bool leaves_time_to_serve(const Params& params);
 

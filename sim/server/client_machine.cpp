@@ -1,15 +1,18 @@
 #include "sim/server/client_machine.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "core/draw.h"
 #include "sim/plan/streams.h"
+#include "sim/server/port_oracle.h"
 #include "sim/world/narrator.h"
 
 namespace tally::sim {
 
-ClientMachine::ClientMachine(const HostEnv& env, uint32_t client, Oracles& oracles)
-    : env_(env), client_(client), oracles_(oracles), poller_(*env.tcp) {}
+ClientMachine::ClientMachine(const HostEnv& env, uint32_t client, Oracles& oracles,
+                             PortOracle& ports)
+    : env_(env), client_(client), oracles_(oracles), ports_(ports), poller_(*env.tcp) {}
 
 SimPlatform::Config ClientMachine::platform_config(uint64_t process) const {
   return {.tcp = *env_.tcp,
@@ -43,9 +46,19 @@ void ClientMachine::trace(std::string_view text) const {
 
 ByteConnection::ByteConnection(ClientMachine& machine, uint32_t host, uint16_t port)
     : tcp_(*machine.env().tcp),
+      ports_(machine.ports()),
       host_(host),
       socket_(tcp_.connect(machine.number(), {host, port}).socket) {
   machine.poller_.watch(socket_, kTcpReadable | kTcpWritable | kTcpEdge);
+}
+
+ByteConnection::~ByteConnection() {
+  ports_.on_abandoned(host_, waiting_count_);
+  tcp_.close(socket_);
+}
+
+void ByteConnection::set_waiting_count(size_t count) {
+  ports_.on_waiting(host_, std::exchange(waiting_count_, count), count);
 }
 
 void ByteConnection::send() {

@@ -14,15 +14,18 @@
 
 namespace tally::sim {
 
+class PortOracle;
+
 class ClientMachine {
  public:
-  ClientMachine(const HostEnv& env, uint32_t client, Oracles& oracles);
+  ClientMachine(const HostEnv& env, uint32_t client, Oracles& oracles, PortOracle& ports);
 
   const HostEnv& env() const { return env_; }
   uint32_t client() const { return client_; }
   uint32_t number() const { return static_cast<uint32_t>(env_.params.nodes()) + client_; }
   VirtualTime now() const { return env_.queue.now(); }
   Oracles& oracles() const { return oracles_; }
+  PortOracle& ports() const { return ports_; }
   // The configuration for a process on this machine. `process` tells the processes apart.
   SimPlatform::Config platform_config(uint64_t process) const;
 
@@ -46,6 +49,7 @@ class ClientMachine {
   const HostEnv env_;
   const uint32_t client_;
   Oracles& oracles_;
+  PortOracle& ports_;
   VirtualTime wake_at_ = VirtualTime::max();
   TcpPoller poller_;  // only wakes the machine; each program then looks at its own connections
   std::vector<TcpPoller::Ready> ready_;
@@ -56,13 +60,15 @@ class ByteConnection {
   // Begins to connect to `port` of the host.
   ByteConnection(ClientMachine& machine, uint32_t host, uint16_t port);
   ByteConnection(const ByteConnection&) = delete;
-  ~ByteConnection() { tcp_.close(socket_); }
+  ~ByteConnection();
 
   uint32_t host() const { return host_; }
   TcpSocket socket() const { return socket_; }
   bool has_sent() const { return has_sent_; }
   bool is_established() const { return (tcp_.readiness(socket_) & kTcpWritable) != 0 || has_sent_; }
 
+  // Says how many Redis commands wait for their replies.
+  void set_waiting_count(size_t count);
   // Sends as much of `out` as the socket takes, and removes it.
   void send();
   // Appends what has arrived to `in`. Returns false if nothing more will ever arrive.
@@ -75,9 +81,11 @@ class ByteConnection {
 
  private:
   SimTcp& tcp_;
+  PortOracle& ports_;
   const uint32_t host_;
   const TcpSocket socket_;
   bool has_sent_ = false;
+  size_t waiting_count_ = 0;
 };
 
 }  // namespace tally::sim

@@ -146,9 +146,9 @@ void DrillComputer::configure(size_t /*group*/, NodeConfig& /*node*/, WalConfig&
 }
 
 void DrillComputer::on_start(size_t group, const Node& node) {
-  if (group != 0 || !node.running()) return;
-  node_ = &node;
-  if (on_node_start) on_node_start(node);
+  if (!node.running()) return;
+  if (group == 0) node_ = &node;
+  if (on_node_start) on_node_start(group, node);
 }
 
 void DrillComputer::on_receive(size_t group, const Envelope& envelope) {

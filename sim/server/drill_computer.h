@@ -48,8 +48,8 @@ class DrillComputer final : private GroupObserver, private SimDiskHost {
 
   // Files outside the data directory, by their paths.
   std::map<std::string, std::string> files;
-  // The following may be empty. The first three watch the node of the first group.
-  std::function<void(const Node&)> on_node_start;
+  // The following may be empty. The first sees every group, and the next two only the first one.
+  std::function<void(size_t group, const Node&)> on_node_start;
   std::function<void(const Node&)> on_node_step;
   std::function<void(const Envelope&)> on_node_receive;
   // Called before and after each write and sync. The power fails if it returns true.

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "sim/server/addresses.h"
+#include "sim/server/port_oracle.h"
 #include "sim/server/redis_client.h"
 #include "sim/server/text_search.h"
 
@@ -20,6 +21,11 @@ std::optional<HttpConnection::Response> HttpConnection::poll() {
   const bool is_open = bytes_.receive();
   std::optional<Response> response = take_response(bytes_.in);
   return response || is_open ? response : Response();
+}
+
+bool is_at_limit(const HttpConnection::Response& response) {
+  return response.code == 409 &&
+         (contains(response.body, "--counters-max") || contains(response.body, "sessions_full"));
 }
 
 std::optional<HttpConnection::Response> take_response(std::string& in) {
@@ -61,6 +67,7 @@ void RecordClient::on_wake() {
   const VirtualTime gives_up_at =
       begun_at_ + ms(machine_.env().params.workload().operation_timeout_ms());
   std::optional<HttpConnection::Response> response = connection_->poll();
+  if (response && step_ != Step::kIdle) judge(*response);
   if (!response && step_ != Step::kIdle && machine_.now() >= gives_up_at) response.emplace();
   if (response && step_ != Step::kIdle && machine_.is_traced()) {
     machine_.trace(response->code == 0 ? "gets no HTTP response"
@@ -74,6 +81,17 @@ void RecordClient::on_wake() {
     on_written(*response);
   }
   if (step_ != Step::kIdle) machine_.wake_at(gives_up_at);
+}
+
+// The checker judges values. A condition fails if another client was faster, which is not judged.
+void RecordClient::judge(const HttpConnection::Response& response) const {
+  const int code = response.code;
+  if (code == 0 && machine_.env().tcp->was_disturbed(connection_->socket())) return;
+  const bool is_value = code == 200 || (code == 404 && step_ == Step::kReading);
+  const bool is_conflict =
+      (code == 409 || code == 412) && step_ == Step::kWriting && !is_at_limit(response);
+  if (is_value || is_conflict) return machine_.oracles().count_answer(is_value);
+  machine_.ports().judge_http_error({connection_->host(), begun_at_, path()}, code, response.body);
 }
 
 void RecordClient::on_read(const HttpConnection::Response& response) {

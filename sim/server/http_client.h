@@ -25,6 +25,7 @@ class HttpConnection {
       : bytes_(machine, host, port) {}
 
   uint32_t host() const { return bytes_.host(); }
+  TcpSocket socket() const { return bytes_.socket(); }
   // `line` is a request line without the version, such as "GET /readyz". `rest` has the further
   // headers, the empty line and the body.
   void send(std::string_view line, std::string_view rest = "\r\n");
@@ -34,6 +35,9 @@ class HttpConnection {
  private:
   ByteConnection bytes_;
 };
+
+// Returns true if the response says that the records or the sessions have reached their limit.
+bool is_at_limit(const HttpConnection::Response& response);
 
 // Removes the first response from `in`, and returns it. Returns nullopt if it is incomplete.
 std::optional<HttpConnection::Response> take_response(std::string& in);
@@ -51,6 +55,7 @@ class RecordClient {
   enum class Step : uint8_t { kIdle, kReading, kWriting };
 
   std::string path() const { return "/v1/tables/counters/records/" + operation_.counter(); }
+  void judge(const HttpConnection::Response& response) const;
   void on_read(const HttpConnection::Response& response);
   void write(int64_t version);
   void on_written(const HttpConnection::Response& response);

@@ -35,7 +35,12 @@ void Inspector::stop() {
 void Inspector::on_node_step(const ServerHost& host) {
   const Node& node = host.node();
   if (node.raft().is_leader()) leaders_.emplace(host.id(), node.raft().term());
-  if (backup_ != nullptr) states_.try_emplace(node.state().applied_index(), node.state());
+  on_state(0, node);
+}
+
+void Inspector::on_state(size_t group, const Node& node) {
+  if (backup_ == nullptr) return;
+  states_[group].after.try_emplace(node.state().applied_index(), node.state());
 }
 
 std::unique_ptr<Tallyctl> Inspector::run(std::string words, uint32_t first_peer,
@@ -57,12 +62,19 @@ bool Inspector::begin_fault(const Fault& fault, const ServerHost& host) {
   }
   if (backup_ != nullptr) return false;
   file_ = {};
-  committed_at_backup_ = machine_.oracles().committed_index();
+  states_.assign(static_cast<size_t>(machine_.env().params.groups()), {});
+  states_[0].committed = machine_.oracles().committed_index();
   backup_ = run("backup", host.number(), [this](const auto& flags, const auto& cluster) {
     return tools::take_backup(flags, cluster, file_, nullptr);
   });
   for (const auto& each : hosts_) {
-    if (each->has_node()) on_node_step(static_cast<const ServerHost&>(*each));
+    const auto& server = static_cast<const ServerHost&>(*each);
+    if (server.has_node()) on_node_step(server);
+    for (const auto& [group, node] : server.other_nodes()) {
+      if (!node->running()) continue;
+      on_state(group, *node);
+      states_[group].committed = std::max(states_[group].committed, node->raft().commit_index());
+    }
   }
   return true;
 }
@@ -73,7 +85,7 @@ void Inspector::on_wake() {
     backup_.reset();
     if (file_.is_committed) {
       Drill drill(machine_, ++drill_count_);
-      run_restore_drill(drill, file_.bytes, committed_at_backup_, states_);
+      run_restore_drill(drill, file_.bytes, states_);
     }
     states_.clear();
   }

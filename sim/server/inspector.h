@@ -4,7 +4,6 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <set>
 #include <string>
@@ -25,6 +24,8 @@ class Inspector {
 
   void on_wake();
   void on_node_step(const ServerHost& host);
+  // Call this after each step of a node in any other group.
+  void on_state(size_t group, const Node& node);
   // `fault` is an UNSAFE_RECOVER or a BACKUP. Returns false if it has no effect.
   bool begin_fault(const Fault& fault, const ServerHost& host);
   // From now on, another cluster may answer in place of this one. Its answers are not judged.
@@ -57,9 +58,8 @@ class Inspector {
   uint64_t drill_count_ = 0;
   bool may_meet_foreign_node_ = false;
   std::set<std::pair<NodeId, Term>> leaders_;
-  std::map<LogIndex, SavedState> states_;  // those that a node had while a backup was running
+  std::vector<GroupStates> states_;  // by group, while a backup runs
   BackupFile file_;
-  LogIndex committed_at_backup_;
   std::unique_ptr<Tallyctl> status_;
   std::unique_ptr<Tallyctl> backup_;
 };

@@ -7,6 +7,7 @@
 
 #include "core/text.h"
 #include "sim/server/addresses.h"
+#include "sim/server/port_oracle.h"
 #include "sim/world/narrator.h"
 
 namespace tally::sim {
@@ -46,7 +47,11 @@ void Monitor::ask(uint32_t number) {
 
 void Monitor::check_answer(uint32_t number, const HttpConnection::Response& response) {
   const Question& question = questions_[number];
-  if (!question.is_about_readiness) return;
+  if (!question.is_about_readiness) return machine_.oracles().count_answer(/*is_judged=*/false);
+  if (response.code == 200) machine_.oracles().count_answer(/*is_judged=*/true);
+  if (response.code > 200) {
+    machine_.ports().judge_unreadiness({number, question.asked_at, "/readyz"}, response.body);
+  }
   const ServerHost& server = host(number);
   Answers& answers = answers_[server.has_node() && server.node().raft().is_leader() ? 1 : 0];
   if (response.code != 200) {
@@ -62,7 +67,7 @@ void Monitor::check_answer(uint32_t number, const HttpConnection::Response& resp
   machine_.oracles().violate(
       "readiness", "a server says that it is ready, but cannot answer",
       fmt::format("n{} answers /readyz with 200, but since the question at {} ms it has been "
-                  "starting or stopping, or has had no leader or no data",
+                  "starting or stopping, or has had no leader, no data or a full disk",
                   number + 1, ms_text(question.asked_at.time_since_epoch().count())));
 }
 

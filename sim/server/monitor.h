@@ -2,7 +2,7 @@
 // their sockets. It checks three rules:
 //
 // - Ready means able to answer. A server that says "ready" runs its node, is not stopping, knows a
-//   leader and has applied an entry.
+//   leader, has applied an entry, and has room on its disk.
 // - Servers are ready at times. One that has all committed entries may have a passing reason to say
 //   no, so the leaders fail only if none of them ever says yes, and so do the followers.
 // - No socket leaks. Once a client or peer has gone, the server closes its end as soon as the

@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "sim/tally/tally_host.h"
+#include "sim/server/server_host.h"
 
 namespace tally::sim {
 namespace {
@@ -36,6 +36,23 @@ void OtherGroups::after_step(const Host& host, size_t group, const Node& node) {
     oracles_.violate(found->oracle, found->clause,
                      fmt::format("in group {}: {}", group + 1, found->message));
   }
+}
+
+std::string OtherGroups::lag() const {
+  std::map<size_t, Term> terms;  // by group
+  for (const auto& host : hosts_) {
+    if (host->state() != Host::State::kUp || !host->has_node()) continue;
+    for (const auto& [group, node] : static_cast<const ServerHost&>(*host).other_nodes()) {
+      const Raft& raft = node->raft();
+      const LogIndex applied = node->state().applied_index();
+      const bool follows = raft.leader() != kNoNode && applied >= raft.log().base_index() &&
+                           raft.log().term_at(applied) == raft.term();
+      if (follows && terms.try_emplace(group, raft.term()).first->second == raft.term()) continue;
+      return fmt::format(". In group {}, n{} has applied no entry of the others' leader", group + 1,
+                         host->id().value());
+    }
+  }
+  return {};
 }
 
 }  // namespace tally::sim

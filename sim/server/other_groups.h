@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <map>
+#include <string>
 
 #include "core/node/node.h"
 #include "sim/foreign/general_oracles.h"
@@ -17,6 +18,8 @@ class OtherGroups {
 
   // Call this after each step of a running node. `group` counts from 0.
   void after_step(const Host& host, size_t group, const Node& node);
+  // See Cluster::other_groups_lag().
+  std::string lag() const;
 
  private:
   const Hosts& hosts_;

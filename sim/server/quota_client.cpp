@@ -10,6 +10,7 @@
 #include "core/draw.h"
 #include "sim/plan/streams.h"
 #include "sim/server/addresses.h"
+#include "sim/server/port_oracle.h"
 #include "sim/server/server_options.h"
 #include "sim/server/text_search.h"
 #include "sim/tally/tally_host.h"
@@ -39,6 +40,7 @@ void QuotaClient::on_wake() {
     while (std::optional<RespReply> reply = take_reply(bytes))
       replies_.push_back(std::move(*reply));
     connection_->in.erase(0, connection_->in.size() - bytes.size());
+    connection_->set_waiting_count(sent_count_ - std::min(sent_count_, replies_.size()));
     if (!batch_.empty() && replies_.size() >= sent_count_) {
       end_batch(judge_batch());
     } else if (!batch_.empty() && (!is_open || machine_.now() >= due_at_)) {
@@ -171,6 +173,7 @@ void QuotaClient::send_batch() {
   may_drop_zeros_ = may_be_below_level_3();
   committed_ = oracles_.committed_index();
   sent_at_ms_ = fastest_clock_ms();
+  sent_at_ = machine_.now();
   if (!connection_) {
     connection_.emplace(machine_, static_cast<uint32_t>(pick(hosts_.size())), kRedisPort);
     if (machine_.env().params.server().passwords()) put({"AUTH", kPassword});
@@ -189,14 +192,28 @@ void QuotaClient::send_batch() {
     }
     send_part(std::move(part));
   }
+  connection_->set_waiting_count(sent_count_);
   connection_->send();
   due_at_ = machine_.now() + ms(machine_.env().params.workload().operation_timeout_ms());
 }
 
 // ---- Judging
 
+// The model does not know when a command may fail, so the first failure must have a cause.
+void QuotaClient::judge_errors() {
+  const auto failure = std::ranges::find_if(
+      replies_, [](const RespReply& each) { return each.is_unknown() || each.is_not_applied(); });
+  for (auto each = replies_.begin(); each != replies_.end(); ++each) {
+    if (each != failure) machine_.oracles().count_answer(/*is_judged=*/each < failure);
+  }
+  if (failure == replies_.end()) return;
+  const std::string text = fmt::format("command {} of a batch", failure - replies_.begin() + 1);
+  machine_.ports().judge_redis_error({connection_->host(), sent_at_, text}, failure->text);
+}
+
 // Returns false if a command has an unknown outcome.
 bool QuotaClient::judge_batch() {
+  judge_errors();
   if (master_index_) judge_master(replies_[*master_index_], replies_[*master_index_ + 1]);
   const bool is_known =
       std::ranges::all_of(batch_, [&](const Part& part) { return judge_part(part); });

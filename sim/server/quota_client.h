@@ -42,6 +42,7 @@ class QuotaClient {
   void put(const std::vector<std::string>& words);
   void send_part(Part part);
   void send_batch();
+  void judge_errors();
   bool judge_batch();
   bool judge_part(const Part& part);
   void judge_master(const RespReply& address, const RespReply& role);
@@ -62,6 +63,7 @@ class QuotaClient {
   bool may_drop_zeros_ = true;
   LogIndex committed_;
   int64_t sent_at_ms_ = 0;
+  VirtualTime sent_at_{};
   std::string cursor_ = "0";
   size_t sent_count_ = 0;  // also counts AUTH, MULTI and EXEC
   std::vector<RespReply> replies_;

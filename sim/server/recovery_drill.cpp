@@ -248,7 +248,9 @@ class RecoveryDrill {
   }
 
   bool start_survivor() {
-    own_.on_node_start = [this](const Node& node) { check_start(node.raft()); };
+    own_.on_node_start = [this](size_t group, const Node& node) {
+      if (group == 0) check_start(node.raft());
+    };
     own_.on_node_receive = [this](const Envelope& envelope) {
       if (!is_client(envelope.from))
         report_former(node_of(envelope.from), "is heard by the survivor");

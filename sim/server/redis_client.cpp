@@ -9,6 +9,7 @@
 #include "core/draw.h"
 #include "sim/plan/streams.h"
 #include "sim/server/addresses.h"
+#include "sim/server/port_oracle.h"
 #include "sim/server/server_host.h"
 #include "sim/server/server_options.h"
 #include "sim/server/text_search.h"
@@ -92,7 +93,7 @@ void RedisClient::connect() {
   connection_.emplace(machine_, next_host_, kRedisPort);
   connect_at_ = machine_.now();
   next_host_ = (next_host_ + 1) % static_cast<uint32_t>(hosts_.size());
-  wants_other_host_ = false;
+  wants_other_host_ = has_had_error_ = false;
   if (machine_.env().params.server().passwords()) put({"AUTH", kPassword}, {}, "OK");
 }
 
@@ -104,6 +105,10 @@ void RedisClient::disconnect(std::string_view why, bool has_server_ended_it) {
   if (machine_.is_traced()) {
     machine_.trace(fmt::format("its Redis connection to n{} {}; commands without a reply: {}",
                                host.id().value(), why, sent_.size()));
+  }
+  if (has_server_ended_it && !has_had_error_ && !sent_.empty() &&
+      !tcp.was_disturbed(connection_->socket())) {
+    machine_.ports().judge_redis_end({connection_->host(), sent_.front().at, sent_.front().text});
   }
   connection_.reset();
   connect_at_ = machine_.now() + backoff_;
@@ -226,7 +231,9 @@ void RedisClient::send_other_command(const Open& open) {
 void RedisClient::put(const std::vector<std::string>& words, std::optional<uint64_t> lane,
                       std::string expected) {
   connection_->out += resp_command(words);
-  sent_.push_back({fmt::to_string(fmt::join(words, " ")), lane, std::move(expected)});
+  sent_.push_back(
+      {fmt::to_string(fmt::join(words, " ")), lane, std::move(expected), machine_.now()});
+  connection_->set_waiting_count(sent_.size());
   if (lane && machine_.is_traced()) {
     machine_.trace(
         fmt::format("asks n{} over Redis: {}", connection_->host() + 1, sent_.back().text));
@@ -244,7 +251,8 @@ void RedisClient::on_reply(const RespReply& reply) {
     sent = std::move(sent_.front());
     sent_.pop_front();
   }
-  answered_ = std::move(sent.text);
+  connection_->set_waiting_count(sent_.size());
+  answered_ = sent.text;
   if (sent.lane && machine_.is_traced()) {
     machine_.trace(fmt::format("from n{}: {} for '{}'", node, reply.describe(), answered_));
   }
@@ -252,6 +260,10 @@ void RedisClient::on_reply(const RespReply& reply) {
     session_ = reply.text;
     numbered_count_ = 0;
   }
+  // Of the replies to other commands, only the beginning is compared.
+  reply.type == '-'
+      ? judge_error(sent, reply.text)
+      : machine_.oracles().count_answer(sent.lane || reply.describe() == sent.expected);
   const bool fits = sent.lane ? on_result(*sent.lane, reply)
                               : reply.type == '-' || reply.describe().starts_with(sent.expected);
   if (fits) return;
@@ -259,6 +271,16 @@ void RedisClient::on_reply(const RespReply& reply) {
                              fmt::format("n{} replies '{}' to '{}' from client {}", node,
                                          reply.describe(), answered_, machine_.client()));
   if (sent.lane) on_unknown(*sent.lane);
+}
+
+void RedisClient::judge_error(const Sent& sent, const std::string& error) {
+  const bool follows_error = std::exchange(has_had_error_, true);
+  // The checker judges the first two.
+  const bool is_explained = error.starts_with("BOUNDS") || contains(error, "overflow") ||
+                            (sent.expected == "ERR" && error.starts_with("ERR unknown")) ||
+                            (follows_error && error.starts_with("EXECABORT"));
+  if (is_explained) return machine_.oracles().count_answer(/*is_judged=*/true);
+  machine_.ports().judge_redis_error({connection_->host(), sent.at, sent.text}, error);
 }
 
 // Returns false if the operation cannot have this reply.

@@ -59,6 +59,7 @@ class RedisClient {
     std::string text;
     std::optional<uint64_t> lane;  // empty: the reply is not the result of an operation
     std::string expected;          // then: how the reply must begin, unless it is an error
+    VirtualTime at = {};
   };
 
   bool has_key(const Open& open) const;
@@ -71,6 +72,7 @@ class RedisClient {
   void put(const std::vector<std::string>& words, std::optional<uint64_t> lane,
            std::string expected = {});
   void on_reply(const RespReply& reply);
+  void judge_error(const Sent& sent, const std::string& error);
   bool on_result(uint64_t lane, const RespReply& reply);
   void on_error(uint64_t lane, const std::string& error);
   void on_value(uint64_t lane, int64_t value);
@@ -91,6 +93,7 @@ class RedisClient {
   VirtualTime connect_at_{};  // the next attempt to connect, or when the current one began
   uint32_t next_host_;
   bool wants_other_host_ = false;
+  bool has_had_error_ = false;  // on this connection
   std::deque<Sent> sent_;
   // For each counter: the command on this connection that has last seen it, and the value.
   std::map<std::string, std::pair<std::string, int64_t>> last_seen_;

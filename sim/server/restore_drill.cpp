@@ -3,10 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 #include <vector>
 
 #include "net/backup/backup_file.h"
 #include "sim/server/growth_drill.h"
+#include "sim/server/server_options.h"
 #include "sim/server/text_search.h"
 
 namespace tally::sim {
@@ -17,8 +19,11 @@ constexpr const char* kPath = "/tally.backup";
 
 class RestoreDrill {
  public:
-  RestoreDrill(Drill& drill, const std::string& file, LogIndex index, const SavedState& state)
-      : drill_(drill), file_(file), index_(index), state_(state) {}
+  // For each group: the last entry in the file, and the state after it.
+  using Saved = std::vector<std::pair<LogIndex, SavedState>>;
+
+  RestoreDrill(Drill& drill, const std::string& file, Saved saved)
+      : drill_(drill), file_(file), saved_(std::move(saved)) {}
 
   void run() {
     if (drill_.pick(2) == 0) founders_ = {0, 1, 2};
@@ -43,17 +48,21 @@ class RestoreDrill {
   void start(uint32_t number, const std::string& file) {
     DrillComputer& computer = drill_.computer(number);
     computer.files[kPath] = file;
-    computer.on_node_start = [this, number](const Node& node) { check_start(number, node); };
+    computer.on_node_start = [this, number](size_t group, const Node& node) {
+      check_start(number, group, node);
+    };
     computer.start(drill_.peers_on(founders_), {{"bootstrap", "true"}, {"restore", kPath}});
   }
 
-  void check_start(uint32_t number, const Node& node) const {
+  void check_start(uint32_t number, size_t group, const Node& node) const {
+    const auto& [index, saved] = saved_[group];
     const ReplicatedState& state = node.state();
-    if (state.applied_index() == index_ && SavedState(state) == state_) return;
-    drill_.violate("backup", "a restored node has another state than the backup",
-                   fmt::format("n{} begins after entry {}, and not with the state that the old "
-                               "cluster had after entry {}",
-                               number + 1, state.applied_index().value(), index_.value()));
+    if (state.applied_index() == index && SavedState(state) == saved) return;
+    drill_.violate(
+        "backup", "a restored node has another state than the backup",
+        fmt::format("n{} begins group {} after entry {}, and not with the state that the "
+                    "old cluster had after entry {}",
+                    number + 1, group + 1, state.applied_index().value(), index.value()));
   }
 
   bool expect_refusal(uint32_t number, std::string_view what) {
@@ -88,27 +97,35 @@ class RestoreDrill {
 
   Drill& drill_;
   const std::string& file_;
-  const LogIndex index_;
-  const SavedState& state_;
+  const Saved saved_;
   std::vector<uint32_t> founders_{0};
 };
 
 }  // namespace
 
-void run_restore_drill(Drill& drill, const std::string& file, LogIndex committed,
-                       const std::map<LogIndex, SavedState>& states) {
+void run_restore_drill(Drill& drill, const std::string& file,
+                       const std::vector<GroupStates>& groups) {
   const Backup backup = read_backup(file);
-  const auto group = std::ranges::find(backup.groups, ServerOptions().group, &Backup::Group::name);
-  const LogIndex index = group == backup.groups.end() ? LogIndex(0) : group->last.index;
-  const auto state = states.find(index);
-  if (index >= committed && state != states.end()) {
-    return RestoreDrill(drill, file, index, state->second).run();
+  RestoreDrill::Saved saved;
+  for (const GroupStates& states : groups) {
+    const std::string name = group_name(saved.size());
+    const auto group = std::ranges::find(backup.groups, name, &Backup::Group::name);
+    const LogIndex index = group == backup.groups.end() ? LogIndex(0) : group->last.index;
+    const auto state = states.after.find(index);
+    if (group != backup.groups.end() && index >= states.committed && state != states.after.end()) {
+      saved.emplace_back(*state);
+      continue;
+    }
+    drill.violate(
+        "backup", "a backup lacks committed entries",
+        fmt::format(
+            "entry {} of the group '{}' was committed when the backup began, but the file {}",
+            states.committed.value(), name,
+            backup.error.empty() ? fmt::format("ends at entry {}", index.value())
+                                 : "is not valid: " + backup.error));
+    return;
   }
-  drill.violate("backup", "a backup lacks committed entries",
-                fmt::format("entry {} was committed when the backup began, but the file {}",
-                            committed.value(),
-                            backup.error.empty() ? fmt::format("ends at entry {}", index.value())
-                                                 : "is not valid: " + backup.error));
+  RestoreDrill(drill, file, std::move(saved)).run();
 }
 
 }  // namespace tally::sim

@@ -1,5 +1,5 @@
 // The drill for "Restore it" (docs/backup.md): a backup founds a new cluster of one or three nodes.
-// Each node must begin with the state that the run had at the backup's entry, also if its power
+// Each group must begin with the state that the run had at the backup's entry, also if the power
 // fails while it restores. A damaged file, or a founder without the file, must be refused.
 #pragma once
 
@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <vector>
 
 #include "core/session/replicated_state.h"
 #include "sim/server/drill.h"
@@ -28,9 +29,13 @@ struct SavedState {
   LogTime log_time;
 };
 
-// `committed` is the last entry that was committed when the backup began. `states` has the state
-// after each entry at which a node of the run has paused.
-void run_restore_drill(Drill& drill, const std::string& file, LogIndex committed,
-                       const std::map<LogIndex, SavedState>& states);
+// What one group of the run has gone through during a backup.
+struct GroupStates {
+  LogIndex committed;                    // when the backup began
+  std::map<LogIndex, SavedState> after;  // each entry at which a node has paused
+};
+
+void run_restore_drill(Drill& drill, const std::string& file,
+                       const std::vector<GroupStates>& groups);
 
 }  // namespace tally::sim

@@ -1,5 +1,8 @@
 #include "sim/server/scripts.h"
 
+#include "sim/world/host.h"
+#include "sim/world/workload.h"
+
 namespace tally::sim {
 
 namespace {
@@ -223,6 +226,30 @@ std::vector<Script> record_scripts() {
 }
 
 }  // namespace
+
+bool Script::fits(const HostEnv& env) const {
+  if (is_http()) return kind == kMonitor || env.params.groups() > 1;
+  return env.workload.has_counters() && (kind == kRedis || env.params.server().passwords());
+}
+
+std::span<const Script> ordinary_scripts() {
+  static const std::vector<Script> scripts = {
+      {kRedis,
+       {{"GET ~", "(nil)"},
+        {"INCRBY ~ 2", "2"},
+        {"MULTI", "OK"},
+        {"INCR ~", "QUEUED"},
+        {"EXEC", "[3]"},
+        {"GET ~", "3"},
+        {"TALLY.INCRBY ~ -3 ONCE a", "0"}}},
+      {kHttp,
+       {{"GET T/a", "404 *"},
+        {"PUT T/a\n{\"labels\":{}}", R"(200 {"count":1,*)"},
+        {"GET T/a", R"(200 {"records":[{"id":"a",*)"}}},
+      {kMonitor, {{"GET /readyz", "200 *"}}},
+  };
+  return scripts;
+}
 
 std::span<const Script> all_scripts() {
   static const std::vector<Script> scripts = [] {

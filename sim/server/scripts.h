@@ -9,11 +9,14 @@
 
 namespace tally::sim {
 
+struct HostEnv;
+
 struct Script {
   enum class Kind : uint8_t {
     kRedis,  // after a login, if one is needed
     kLogin,  // at a Redis port that needs passwords, without a login
     kHttp,
+    kMonitor,  // HTTP at the port for metrics
   };
   // In both texts, '~' stands for a name that only this conversation uses.
   struct Step {
@@ -25,10 +28,16 @@ struct Script {
     std::string_view reply;
   };
 
+  bool is_http() const { return kind == Kind::kHttp || kind == Kind::kMonitor; }
+  // Returns true if the servers of this run have the port for it.
+  bool fits(const HostEnv& env) const;
+
   Kind kind;
   std::vector<Step> steps;
 };
 
 std::span<const Script> all_scripts();
+// What ordinary clients ask at each port.
+std::span<const Script> ordinary_scripts();
 
 }  // namespace tally::sim

@@ -14,8 +14,8 @@ namespace tally::sim {
 class ServerClients::Programs final : private ClientNetworkOwner {
  public:
   Programs(const HostEnv& env, uint32_t client, SimClients& clients, const Hosts& hosts,
-           Oracles& oracles, MessageTrace* trace)
-      : machine(env, client, oracles),
+           Oracles& oracles, PortOracle& ports, MessageTrace* trace)
+      : machine(env, client, oracles, ports),
         redis(machine, clients, hosts),
         clients_(clients),
         hosts_(hosts),
@@ -111,9 +111,10 @@ class ServerClients::Programs final : private ClientNetworkOwner {
 };
 
 ServerClients::ServerClients(const HostEnv& env, SimClients& clients, const Hosts& hosts,
-                             Oracles& oracles, MessageTrace* trace) {
+                             Oracles& oracles, PortOracle& ports, MessageTrace* trace) {
   for (uint32_t client = 0; client < clients.client_count(); ++client) {
-    programs_.push_back(std::make_unique<Programs>(env, client, clients, hosts, oracles, trace));
+    programs_.push_back(
+        std::make_unique<Programs>(env, client, clients, hosts, oracles, ports, trace));
   }
 }
 

@@ -22,7 +22,7 @@ class ServerClients final : public ClientConnections {
  public:
   // `trace` is null if the run has no trace.
   ServerClients(const HostEnv& env, SimClients& clients, const Hosts& hosts, Oracles& oracles,
-                MessageTrace* trace);
+                PortOracle& ports, MessageTrace* trace);
   ~ServerClients() override;
 
   // The machine of the last client. It is also that of the administrator and of the monitoring.

@@ -6,9 +6,11 @@
 #include "sim/server/administrator.h"
 #include "sim/server/careless_client.h"
 #include "sim/server/inspector.h"
+#include "sim/server/last_round.h"
 #include "sim/server/message_trace.h"
 #include "sim/server/monitor.h"
 #include "sim/server/other_groups.h"
+#include "sim/server/port_oracle.h"
 #include "sim/server/quota_client.h"
 #include "sim/server/scripted_client.h"
 #include "sim/server/server_clients.h"
@@ -55,7 +57,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
 
   ClientConnections* connect_clients(SimClients& clients) override {
     if (env_.network.narrator() != nullptr) trace_.emplace(env_);
-    clients_.emplace(env_, clients, hosts_, oracles_, trace_ ? &*trace_ : nullptr);
+    clients_.emplace(env_, clients, hosts_, oracles_, ports_, trace_ ? &*trace_ : nullptr);
     administrator_ = std::make_unique<Administrator>(clients_->own_machine(), hosts_);
     monitor_.emplace(clients_->own_machine(), hosts_);
     careless_client_.emplace(clients_->own_machine());
@@ -74,7 +76,18 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
     quota_client_->on_wake();
     scripted_client_->on_wake();
     inspector_->on_wake();
+    if (last_round_) last_round_->on_wake();
   }
+
+  std::string other_groups_lag() const override { return other_groups_.lag(); }
+  void begin_last_round(const std::vector<NodeId>& nodes) override {
+    for (const NodeId node : nodes) {
+      static_cast<ServerHost&>(host_at(node.value() - 1)).check_node_file();
+    }
+    last_round_.emplace(clients_->own_machine(), nodes);
+  }
+  size_t open_question_count() const override { return last_round_->open_count(); }
+  std::string open_question() const override { return last_round_->open_question(); }
 
   bool begin_fault(const Fault& fault, Host& host) override {
     if (fault.kind() == UNSAFE_RECOVER || fault.kind() == BACKUP) {
@@ -99,6 +112,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
 
   void on_other_node_step(ServerHost& host, size_t group, const Node& node) override {
     other_groups_.after_step(host, group, node);
+    inspector_->on_state(group, node);
   }
 
   void on_node_receive(ServerHost& host, const Envelope& envelope) override {
@@ -119,6 +133,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
   void ask_for_snapshot(NodeId node) override { administrator_->take_snapshot(node); }
 
   OtherGroups other_groups_{hosts_, oracles_};
+  PortOracle ports_{env_.params, hosts_, oracles_};
   std::optional<MessageTrace> trace_;
   std::optional<ServerClients> clients_;
   std::unique_ptr<Administrator> administrator_;
@@ -127,6 +142,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
   std::optional<QuotaClient> quota_client_;
   std::optional<ScriptedClient> scripted_client_;
   std::optional<Inspector> inspector_;
+  std::optional<LastRound> last_round_;
 };
 
 }  // namespace

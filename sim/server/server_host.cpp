@@ -5,6 +5,8 @@
 
 #include "core/check.h"
 #include "core/draw.h"
+#include "net/identity/node_file.h"
+#include "net/redis/redis_server.h"
 #include "sim/plan/streams.h"
 #include "sim/server/server_options.h"
 #include "sim/tally/tally_oracles.h"
@@ -121,6 +123,9 @@ void ServerHost::after_turn() {
   if (is_crashing()) return;
   if (!has_process()) return judge_exit();
   note_if_able();
+  if (env_.tcp->sockets_of(number()).size() >= options_.connection_count_max) {
+    crowded_at_ = env_.queue.now();
+  }
   const Time deadline = std::min(server_->deadline(), platform_->deadline(server_->poll_kind()));
   set_deadline(std::max(deadline, clock() + kTurnTime));
 }
@@ -128,8 +133,21 @@ void ServerHost::after_turn() {
 void ServerHost::note_if_able() {
   const bool is_able = has_node() && server_->phase() == Server::Phase::kRunning &&
                        node().raft().leader() != kNoNode &&
-                       node().state().applied_index() != LogIndex(0);
+                       node().state().applied_index() != LogIndex(0) && !node().is_disk_full();
   if (is_able) able_at_ = env_.queue.now();
+}
+
+void ServerHost::check_node_file() {
+  if (node().raft().members_index() == LogIndex(0)) return;
+  NodeFile file;
+  const std::string error = file.load(*platform_, main_directory_of(env_.params));
+  const std::vector<Member> stored = file.members().members;
+  for (const Member& member : members().list()) {
+    if (std::ranges::count(stored, member) > 0) continue;
+    oracles_.violate("members", "the file NODE lacks a committed member",
+                     fmt::format("the file NODE of n{} does not have n{} as its log does{}",
+                                 id().value(), member.id.value(), error));
+  }
 }
 
 void ServerHost::judge_exit() {
@@ -208,6 +226,7 @@ void ServerHost::configure(size_t group, NodeConfig& node, WalConfig& wal) {
 
 void ServerHost::on_start(size_t group, const Node& node) {
   if (group != 0) other_nodes_[group] = &node;
+  if (group != 0 && node.running()) oracles_.answers(group).on_start(*this, node);
   if (!is_watched(group)) return;
   if (files_before_loss_ && node.running() && !node.raft().votes_lost()) {
     const NodeId witness = node.raft().is_repairing() ? kNoNode : witnesses_.find(node.raft());
@@ -233,6 +252,7 @@ void ServerHost::on_start(size_t group, const Node& node) {
 }
 
 void ServerHost::on_receive(size_t group, const Envelope& envelope) {
+  if (is_watched(0)) oracles_.answers(group).on_receive(*this, envelope);
   if (is_watched(group)) owner_.on_node_receive(*this, envelope);
 }
 
@@ -249,10 +269,14 @@ void ServerHost::on_gone(size_t group, NodeId peer) {
 }
 
 void ServerHost::on_send(size_t group, const Envelope& envelope) {
-  if (!is_watched(group)) return;
-  check_sent(envelope);
-  if (has_node()) witnesses_.on_sent(node().raft(), envelope.message);
-  owner_.on_node_send(*this, envelope);
+  if (is_watched(group)) {
+    check_sent(envelope);
+    if (has_node()) witnesses_.on_sent(node().raft(), envelope.message);
+    owner_.on_node_send(*this, envelope);
+  }
+  if (!is_watched(0) || !std::holds_alternative<ClientResponse>(envelope.message)) return;
+  oracles_.answers(group).on_send(*this, group == 0 ? node() : *other_nodes_.at(group), envelope,
+                                  /*is_final=*/envelope.to < RedisServer::kFirstEndpoint);
 }
 
 void ServerHost::on_heard(const Host& peer, const Envelope& envelope) {
@@ -267,6 +291,7 @@ void ServerHost::on_heard(const Host& peer, const Envelope& envelope) {
 void ServerHost::on_step(size_t group) {
   if (group != 0 && is_watched(0) && other_nodes_.at(group)->running()) {
     owner_.on_other_node_step(*this, group, *other_nodes_.at(group));
+    oracles_.answers(group).after_step(*this, *other_nodes_.at(group));
   }
   if (!is_watched(group) || !node().running()) return;
   has_stepped_ = true;

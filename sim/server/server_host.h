@@ -56,6 +56,13 @@ class ServerHost final : public TallyHost, private GroupObserver {
   bool owes_answers(TcpSocket socket) const { return stopped_sockets_.contains(socket); }
   // The last time at which the server ran, and was able to serve clients.
   VirtualTime able_at() const { return able_at_; }
+  // The last time at which the server had as many sockets as one port may have connections.
+  VirtualTime crowded_at() const { return crowded_at_; }
+  // The nodes of the groups after the first that have started, by group.
+  const std::map<size_t, const Node*>& other_nodes() const { return other_nodes_; }
+  // Checks that the file NODE has the members of the node's log.
+  // REQUIRES: has_node(), and the members have long been the same.
+  void check_node_file();
   // Returns true while a fault limits the room on the disk.
   bool is_disk_limited() { return disk_.free_bytes() < UINT64_MAX / 2; }
   // Says that `peer` has received this message from this host's node.
@@ -122,6 +129,7 @@ class ServerHost final : public TallyHost, private GroupObserver {
   std::vector<Signal> signals_;
   VirtualTime started_at_{};
   VirtualTime able_at_ = VirtualTime::min();
+  VirtualTime crowded_at_ = VirtualTime::min();
   bool has_stepped_ = false;  // the node has started or stepped in the last turn
   bool is_asked_to_stop_ = false;
   bool is_failure_expected_ = false;

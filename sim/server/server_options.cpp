@@ -54,6 +54,10 @@ std::vector<PeerAddress> peers_of(const Params& params, int64_t count) {
   return peers;
 }
 
+std::string group_name(size_t group) {
+  return group == 0 ? "counter" : group == 1 ? "metadata" : fmt::format("group{}", group + 1);
+}
+
 std::string main_directory_of(const Params& params) {
   return fmt::format("{}{}", kDataDirectory, params.groups() > 1 ? "/counter" : "");
 }
@@ -80,8 +84,8 @@ ServerOptions server_options_of(const HostEnv& env, uint32_t host, bool is_found
   }
   if (params.groups() > 1) {
     options.groups = "counter=counters,metadata=records";
-    for (int64_t group = 3; group <= params.groups(); ++group) {
-      options.groups += fmt::format(",group{}=counters", group);
+    for (size_t group = 2; group < static_cast<size_t>(params.groups()); ++group) {
+      options.groups += fmt::format(",{}=counters", group_name(group));
     }
     options.http_listen = any_address(kHttpPort);
   }

@@ -27,5 +27,7 @@ std::string main_directory_of(const Params& params);
 
 // Returns the first `count` hosts as a list for --peers.
 std::vector<PeerAddress> peers_of(const Params& params, int64_t count);
+// The name of the group at this position of --groups.
+std::string group_name(size_t group);
 
 }  // namespace tally::sim

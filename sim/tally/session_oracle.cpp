@@ -1,26 +1,56 @@
 #include "sim/tally/session_oracle.h"
 
+#define XXH_INLINE_ALL
 #include <fmt/format.h>
+#include <xxhash.h>
 
 #include <algorithm>
 #include <string_view>
 
+#include "core/draw.h"
 #include "core/session/log_command.h"
-#include "sim/tally/tally_host.h"
 #include "sim/world/oracles.h"
 
 namespace tally::sim {
+namespace {
 
-void SessionOracle::after_apply(const TallyHost& host, Oracles& oracles) {
-  const ReplicatedState& state = host.node().state();
-  const Log& log = host.node().raft().log();
+std::optional<uint64_t> use_by(const LogCommand& command) {
+  if (command.command.empty()) return std::nullopt;
+  return XXH3_64bits(command.command.data(), command.command.size());
+}
+
+// Decides a command whose number or key has had the use `first`, perhaps by the command itself.
+Reason decide_by_first_use(const LogCommand& command, std::optional<uint64_t> first) {
+  if (!first) return Reason::kNeverApplied;
+  return use_by(command).value_or(*first) == *first ? Reason::kNone : Reason::kOtherCommand;
+}
+
+}  // namespace
+
+uint64_t SessionOracle::print_of(const LogCommand& command) {
+  return draw(static_cast<uint64_t>(command.kind), command.session.number,
+              command.session.secret.low, command.sequence, command.key.low,
+              use_by(command).value_or(0));
+}
+
+bool SessionOracle::decides(LogIndex after, LogIndex last, uint64_t print, Reason reason) const {
+  return std::any_of(
+      std::ranges::upper_bound(decisions_, after, {}, &Decision::index),
+      std::ranges::upper_bound(decisions_, last, {}, &Decision::index),
+      [&](const Decision& one) { return one.print == print && one.reason == reason; });
+}
+
+void SessionOracle::after_apply(const Node& node, Oracles& oracles) {
+  const ReplicatedState& state = node.state();
+  const Log& log = node.raft().log();
+  const uint64_t id = node.raft().id().value();
   if (state.applied_index() <= index_ || log.base_index() > index_) return;
   while (index_ < state.applied_index()) apply_entry(log.at(index_ + 1));
   if (state.key_count() != keys_.size()) {
     oracles.violate(
         "sessions", "a key is remembered for too long, or not long enough",
         fmt::format("after entry {}, the number of idempotency keys on n{} is {}, but should be {}",
-                    index_.value(), host.id().value(), state.key_count(), keys_.size()));
+                    index_.value(), id, state.key_count(), keys_.size()));
   }
   if (state.session_count() == sessions_.size()) return;
   oracles.violate(
@@ -28,7 +58,7 @@ void SessionOracle::after_apply(const TallyHost& host, Oracles& oracles) {
       state.session_count() < sessions_.size() ? "a session ended although it was used in time"
                                                : "a session stays open although it has expired",
       fmt::format("after entry {}, the number of open sessions on n{} is {}, but should be {}",
-                  index_.value(), host.id().value(), state.session_count(), sessions_.size()));
+                  index_.value(), id, state.session_count(), sessions_.size()));
 }
 
 bool SessionOracle::is_open(const SessionId& id, LogIndex index) const {
@@ -44,28 +74,43 @@ void SessionOracle::apply_entry(const Entry& entry) {
   if (now_ > next_expiry_at_) remove_expired();
   if (entry.type != EntryType::kCommand) return;
   std::string_view data = entry.data.view();
-  LogCommand command;
-  while (!data.empty() && read_log_command(data, command)) {
-    const auto session = sessions_.find(command.session.number);
-    const bool is_valid_session =
-        session != sessions_.end() && session->second.secret == command.session.secret;
-    switch (command.kind) {
-      case LogCommand::Kind::kOpenSession:
-        if (sessions_.size() >= command.session_count_max) break;
-        sessions_[entry.index.value()] = {command.session.secret, now_, command.timeout_ns};
-        next_expiry_at_ = std::min(next_expiry_at_, saturating_add(now_, command.timeout_ns));
-        break;
-      case LogCommand::Kind::kCloseSession:
-        if (is_valid_session) sessions_.erase(session);
-        break;
-      case LogCommand::Kind::kExecute:
-        if (is_valid_session) session->second.used_at = now_;
-        break;
-      case LogCommand::Kind::kExecuteOnce: use_key(command); break;
-      case LogCommand::Kind::kSkipVersions:
-      case LogCommand::Kind::kTick: break;
-    }
+  for (LogCommand command; !data.empty() && read_log_command(data, command); command = {}) {
+    decisions_.push_back({entry.index, print_of(command), decide(command)});
   }
+}
+
+Reason SessionOracle::decide(const LogCommand& command) {
+  const auto session = sessions_.find(command.session.number);
+  const bool is_valid_session =
+      session != sessions_.end() && session->second.secret == command.session.secret;
+  switch (command.kind) {
+    case LogCommand::Kind::kOpenSession:
+      if (sessions_.size() >= command.session_count_max) return Reason::kSessionsFull;
+      sessions_[index_.value()] = {command.session.secret, now_, command.timeout_ns};
+      next_expiry_at_ = std::min(next_expiry_at_, saturating_add(now_, command.timeout_ns));
+      break;
+    case LogCommand::Kind::kCloseSession:
+      if (is_valid_session) sessions_.erase(session);
+      break;
+    case LogCommand::Kind::kExecute:
+      if (!is_valid_session) return Reason::kExpired;
+      session->second.used_at = now_;
+      return use_number(command, session->second);
+    case LogCommand::Kind::kExecuteOnce: return use_key(command);
+    case LogCommand::Kind::kSkipVersions:
+    case LogCommand::Kind::kTick: break;
+  }
+  return Reason::kNone;
+}
+
+// A sequence number may be up to 63 above the highest FIRST of its session (docs/redis.md).
+Reason SessionOracle::use_number(const LogCommand& command, Session& session) {
+  session.first_outstanding = std::max(session.first_outstanding, command.first_outstanding);
+  session.uses.erase(session.uses.begin(), session.uses.lower_bound(session.first_outstanding));
+  if (command.sequence < session.first_outstanding) return Reason::kStaleSequence;
+  if (command.sequence - session.first_outstanding > 63) return Reason::kWindow;
+  return decide_by_first_use(
+      command, session.uses.try_emplace(command.sequence, use_by(command)).first->second);
 }
 
 // Removes all sessions and idempotency keys that have expired. Sets `next_expiry_at_` to the
@@ -102,19 +147,21 @@ bool SessionOracle::has_room_for(const LogCommand& command) const {
 
 // Updates keys_ for a command that carries an idempotency key. The nodes remember such a key for
 // some time, so that they do not execute the command again if the client repeats it.
-void SessionOracle::use_key(const LogCommand& command) {
+Reason SessionOracle::use_key(const LogCommand& command) {
   const auto key = keys_.find(command.key);
   if (key != keys_.end()) {
     const bool is_expired = key->second.expires_at < now_;
-    if (!is_expired || command.command.empty()) return;
+    if (!is_expired) return decide_by_first_use(command, key->second.use);
+    if (command.command.empty()) return Reason::kExpired;
     keys_.erase(key);
   } else if (!has_room_for(command)) {
-    return;
+    return Reason::kKeysFull;
   }
   const LogTime expires_at = saturating_add(now_, command.key_lifetime_ns);
   keys_[command.key] = {expires_at, saturating_add(expires_at, command.key_lifetime_ns),
-                        command.origin, command.command.empty()};
+                        command.origin, command.command.empty(), use_by(command)};
   next_expiry_at_ = std::min(next_expiry_at_, keys_[command.key].delete_at);
+  return decide_by_first_use(command, use_by(command));
 }
 
 }  // namespace tally::sim

@@ -18,31 +18,49 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
+#include <vector>
 
+#include "core/node/node.h"
 #include "core/session/log_command.h"
 #include "core/types.h"
 #include "core/wire/entry.h"
 
 namespace tally::sim {
 
-class TallyHost;
 class Oracles;
 
 class SessionOracle {
  public:
-  // Call this when the host's node has applied entries or installed a snapshot. Violations are
-  // reported to `oracles`.
-  void after_apply(const TallyHost& host, Oracles& oracles);
+  // Call this when `node` has applied entries or installed a snapshot. Violations are reported to
+  // `oracles`.
+  void after_apply(const Node& node, Oracles& oracles);
+
+  // Returns a hash of all by which a repetition of `command` is recognised.
+  static uint64_t print_of(const LogCommand& command);
+  // Returns true if an entry after `after`, and up to `last`, decides a command with this print
+  // for `reason`. Reason::kNone stands for all that the state machine answers.
+  bool decides(LogIndex after, LogIndex last, uint64_t print, Reason reason) const;
 
   // Returns true if the session was definitely open after log entry `index`. Returns false if it
   // was closed, or if we cannot tell.
   bool is_open(const SessionId& id, LogIndex index) const;
 
  private:
+  // The hash of the command that has used a number or key. Empty: a question came first.
+  using Use = std::optional<uint64_t>;
+  struct Decision {
+    LogIndex index;
+    uint64_t print;
+    Reason reason;
+  };
+
   struct Session {
     Bits128 secret;
     LogTime used_at;
     uint64_t timeout_ns;
+    uint64_t first_outstanding = 1;
+    std::map<uint64_t, Use> uses = {};  // by sequence number
   };
 
   struct Key {
@@ -50,12 +68,15 @@ class SessionOracle {
     LogTime delete_at;       // until then, the nodes remember the key
     Origin origin;           // the address of the client that has sent the key
     bool is_outcome_lookup;  // the client has only asked for the outcome of a command
+    Use use;
   };
 
   void apply_entry(const Entry& entry);
   void remove_expired();
   bool has_room_for(const LogCommand& command) const;
-  void use_key(const LogCommand& command);
+  Reason decide(const LogCommand& command);
+  static Reason use_number(const LogCommand& command, Session& session);
+  Reason use_key(const LogCommand& command);
 
   // The index of the last log entry that this class has read.
   LogIndex index_;
@@ -68,6 +89,7 @@ class SessionOracle {
   std::map<uint64_t, Session> sessions_;
   // The idempotency keys that we expect the nodes to store, based on the log entries read so far.
   std::map<Bits128, Key> keys_;
+  std::vector<Decision> decisions_;  // in the order of the log
 };
 
 }  // namespace tally::sim

@@ -300,6 +300,11 @@ std::optional<NodeLimits> TallyHost::take_new_limits() {
   return limits;
 }
 
+void TallyHost::receive(Packet&& packet) {
+  oracles_.answers().on_receive(*this, packet);
+  own_node_->receive(std::move(packet));
+}
+
 void TallyHost::run_node() {
   if (const std::optional<NodeLimits> limits = take_new_limits()) own_node_->set_limits(*limits);
   own_node_->set_priority(priority());
@@ -310,9 +315,10 @@ void TallyHost::run_node() {
 
 void TallyHost::send(Envelope&& envelope) {
   if (is_crashing()) return;
-  if (local_reads_ != nullptr && local_reads_->take_answer(number(), envelope)) return;
-  check_sent(envelope);
-  env_.network.send({std::move(envelope)});
+  const bool is_local = local_reads_ != nullptr && local_reads_->take_answer(number(), envelope);
+  if (!is_local) check_sent(envelope);
+  oracles_.answers().on_send(*this, *node_, envelope);
+  if (!is_local) env_.network.send({std::move(envelope)});
 }
 
 void TallyHost::check_sent(const Envelope& envelope) {

@@ -92,7 +92,7 @@ class TallyHost : public Host, private tally::Network {
  private:
   void create_node() override;
   void destroy_node() override;
-  void receive(Packet&& packet) override { own_node_->receive(std::move(packet)); }
+  void receive(Packet&& packet) override;
   void run_node() override;
   void send(Envelope&& envelope) override;
   void after_disk_change(std::string_view file) override;

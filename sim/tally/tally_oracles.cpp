@@ -51,6 +51,9 @@ TallyOracles::TallyOracles(const Params& params)
                           ms(params.raft().election_timeout_ms())),
       reads_(static_cast<size_t>(params.nodes())),
       nodes_(static_cast<size_t>(params.nodes())) {
+  const auto group_count = static_cast<size_t>(params.groups());
+  answers_.reserve(group_count);
+  for (size_t group = 0; group < group_count; ++group) answers_.emplace_back(params, group, *this);
   const auto voter_count = static_cast<size_t>(params.nodes() - params.spares());
   std::vector<Member> voters;
   for (uint64_t id = 1; id <= voter_count; ++id) voters.push_back({.id = NodeId(id)});
@@ -65,7 +68,7 @@ std::string TallyOracles::name_of(const TallyHost& host) {
 }
 
 void TallyOracles::on_session_expired(const SessionId& session, LogIndex index) {
-  if (!sessions_.is_open(session, index)) return;
+  if (!answers().sessions().is_open(session, index)) return;
   violate("sessions", "an open session is refused as expired",
           fmt::format(
               "a client was told that its session {} has expired, but the session is still open",
@@ -140,6 +143,7 @@ void TallyOracles::on_start(const TallyHost& host) {
   observed.leading_term = Term(0);
   needless_elections_.on_start(host);
   reads_.on_start(host);
+  answers().on_start(host, host.node());
   reset_log_to_snapshot(host, observed);
   if (raft.log().last_index() > raft.log().base_index()) {
     check_log(host, observed, raft.log().base_index() + 1);
@@ -548,6 +552,7 @@ void TallyOracles::after_step(const TallyHost& host) {
   if (observed.repairing) check_repair(host, observed);
   needless_elections_.after_step(host, *this);
   reads_.after_step(host);
+  answers().after_step(host, node);
   // The oracles explain a violation better, so they come first.
   if (!violation()) node.check_invariants();
   idle_time_.after_step(node, *this);
@@ -649,6 +654,13 @@ TallyOracles::Change* TallyOracles::find_change(LogIndex index, Term term) {
     return change.index == index && change.term == term;
   });
   return found == changes_.end() ? nullptr : &*found;
+}
+
+std::vector<NodeId> TallyOracles::changed_members() const {
+  std::vector<NodeId> ids;
+  if (committed_members_.empty()) return ids;
+  for (const Member& member : committed_members_.back().members.list()) ids.push_back(member.id);
+  return ids;
 }
 
 MemberChanges TallyOracles::member_changes() const {
@@ -905,7 +917,7 @@ void TallyOracles::check_applied(const TallyHost& host, ObservedNode& observed) 
     return;
   }
   const LogIndex before = std::exchange(observed.applied_index, applied);
-  sessions_.after_apply(host, *this);
+  answers().sessions().after_apply(host.node(), *this);
   // A broken table stays broken, so it is enough to visit all of it now and then.
   constexpr uint64_t kEntriesPerVisit = 64;
   const bool visits = before.value() / kEntriesPerVisit != applied.value() / kEntriesPerVisit;

@@ -35,6 +35,7 @@
 // - log time: The leader writes a time into each log entry, which is called log time. From one
 //   entry to the next, it advances by as much as the leader's clock. Client sessions expire by log
 //   time.
+// - answers: see sim/tally/answer_oracle.h.
 // - sessions: see sim/tally/session_oracle.h.
 // - leadership: see sim/tally/needless_elections.h.
 // - reads: see sim/tally/local_reads.h and read_oracle.h. A leader can have a lease, which is a
@@ -61,11 +62,11 @@
 #include "core/wire/entry.h"
 #include "core/wire/message.h"
 #include "sim/plan/scenario.pb.h"
+#include "sim/tally/answer_oracle.h"
 #include "sim/tally/catch_up_oracle.h"
 #include "sim/tally/idle_time_oracle.h"
 #include "sim/tally/needless_elections.h"
 #include "sim/tally/read_oracle.h"
-#include "sim/tally/session_oracle.h"
 #include "sim/world/oracles.h"
 
 namespace tally::sim {
@@ -108,6 +109,8 @@ class TallyOracles final : public Oracles {
   // Call this each time that the host's node has handled an event, such as a message or a timer.
   void after_step(const TallyHost& host);
 
+  // Hosts tell it what their nodes receive and send. The steps of the first group reach it here.
+  AnswerOracle& answers(size_t group = 0) { return answers_[group]; }
   // The sum of all jumps of all clocks so far.
   Duration clock_jump_total() const { return clock_jump_total_; }
 
@@ -115,6 +118,7 @@ class TallyOracles final : public Oracles {
   LogIndex committed_index() const override { return LogIndex(committed_entries_.size()); }
   bool is_quorum(const std::vector<NodeId>& ids) const override;
   MemberChanges member_changes() const override;
+  std::vector<NodeId> changed_members() const override;
   void on_clock_jump(Duration by) override { clock_jump_total_ += by; }
   void on_session_expired(const SessionId& session, LogIndex index) override;
 
@@ -244,7 +248,7 @@ class TallyOracles final : public Oracles {
   // How much faster or slower than virtual time a host's clock may run, in parts per million.
   int64_t clock_rate_ppm_max_;
   NeedlessElections needless_elections_;
-  SessionOracle sessions_;
+  std::vector<AnswerOracle> answers_;  // by group
   ReadOracle reads_;
   IdleTimeOracle idle_time_;
   CatchUpOracle catch_up_;

@@ -87,6 +87,15 @@ class Cluster {
 
   // ---- The server level
 
+  // Returns an empty string if the running servers agree in all groups but the first, and otherwise
+  // a sentence about a node that does not.
+  virtual std::string other_groups_lag() const { return {}; }
+  // Asks the ports and further groups of `nodes` what ordinary clients ask (see liveness.h).
+  virtual void begin_last_round(const std::vector<NodeId>& /*nodes*/) {}
+  // The questions of that round that still have no answer: their number, and one of them.
+  virtual size_t open_question_count() const { return 0; }
+  virtual std::string open_question() const { return {}; }
+
   // Returns what carries the requests of the clients, or null if SimNetwork does. Called once.
   virtual ClientConnections* connect_clients(SimClients& /*clients*/) { return nullptr; }
   // Called when the client's machine has sockets that are ready, and for events kClientWake.

@@ -51,9 +51,6 @@ inline constexpr std::string_view kLateTransfer = "late_transfer";
 // Many operations failed between the faults, but the network or the disks of this run are so slow
 // or lossy that operations run out of time. sim/plan/progress.h has the condition.
 inline constexpr std::string_view kNoTimeToServe = "no_time_to_serve";
-// Many operations failed between the faults, but after a change of the members. It can leave nodes
-// behind that the simulated clients, which never learn the members, keep asking.
-inline constexpr std::string_view kServiceAfterChange = "service_after_change";
 // Many operations failed between the faults, but on disks that stay small. Writes must be refused
 // until a snapshot has made room.
 inline constexpr std::string_view kServiceOnSmallDisks = "service_on_small_disks";

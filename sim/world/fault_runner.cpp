@@ -243,19 +243,19 @@ VirtualTime FaultRunner::undisturbed_since() const {
     if (state.begun && !is_over && !takes_down(fault)) return VirtualTime::max();
   }
   std::vector<NodeId> running;
+  VirtualTime since = changed_at_;
   for (const auto& host : env_.hosts) {
+    since = std::max(since, host->disk_slowed_until());
     if (host->has_node() && host->status().is_repairing) return VirtualTime::max();
-    if (host->has_node()) running.push_back(host->id());
+    if (host->has_node() && !host->is_pending_replacement()) running.push_back(host->id());
   }
-  return !stopped_ && env_.oracles.is_quorum(running) ? changed_at_ : VirtualTime::max();
+  return !stopped_ && env_.oracles.is_quorum(running) ? since : VirtualTime::max();
 }
 
 std::string_view FaultRunner::service_excuse() const {
   for (size_t position = 0; position < fault_states_.size(); ++position) {
     if (!fault_states_[position].begun) continue;
-    const Fault& fault = env_.plan[position];
-    if (traits_of(fault.kind()).group == FaultGroup::kMembers) return excuse::kServiceAfterChange;
-    if (keeps_disks_small(fault)) return excuse::kServiceOnSmallDisks;
+    if (keeps_disks_small(env_.plan[position])) return excuse::kServiceOnSmallDisks;
   }
   return {};
 }

@@ -66,6 +66,7 @@ void Host::crash() {
   drop_node();
   disk_.crash();
   disk_free_at_ = {};
+  disk_slowed_until_ = std::min(disk_slowed_until_, env_.queue.now());
   state_ = State::kDown;
 }
 
@@ -224,6 +225,7 @@ void Host::rearm_timer() {
 void Host::disk_schedule(uint64_t op_id, Duration delay) {
   const VirtualTime done_at = std::max(env_.queue.now(), disk_free_at_) + delay;
   if (env_.params.disk().bytes_per_ms() > 0) disk_free_at_ = done_at;
+  if (is_disk_slowed_) disk_slowed_until_ = std::max(disk_slowed_until_, done_at);
   env_.queue.push(done_at, EventKind::kDisk, number_, op_id);
 }
 

@@ -100,8 +100,11 @@ class Host : public tally::Clock, private SimDiskHost {
     uint64_t capacity = UINT64_MAX;
     bool is_copy_on_write = false;  // see SimDisk::set_copy_on_write()
   };
+  // A call that has begun on a slowed disk stays slow after the fault. Returns when the last ends.
+  VirtualTime disk_slowed_until() const { return disk_slowed_until_; }
   void set_disk_faults(const DiskFaults& faults) {
     disk_.set_slowdown(faults.slowdown);
+    is_disk_slowed_ = faults.slowdown > 1;
     if (disk_stalled_ != faults.stalled) disk_.set_stalled(faults.stalled);
     disk_stalled_ = faults.stalled;
     disk_.fail_next_sync(faults.sync_fails);
@@ -271,6 +274,8 @@ class Host : public tally::Clock, private SimDiskHost {
   SimDisk disk_;
   // With disk.bytes_per_ms: when the disk has done all calls that it has begun, on any file.
   VirtualTime disk_free_at_;
+  bool is_disk_slowed_ = false;
+  VirtualTime disk_slowed_until_;
   std::string refusal_;
   // The node first sees the damage to its disk when it starts for the Nth time, and this field is
   // N. For example, N is 4 if the node had started three times before the damage. The field is 0 if

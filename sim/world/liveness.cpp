@@ -211,8 +211,9 @@ void LivenessPhase::next_goal() {
     case Goal::kConverge:
       say("the healed nodes have the same state; they must now keep their leader");
       return set_goal(Goal::kKeepLeader);
+    case Goal::kKeepLeader: return begin_last_round();
     case Goal::kStart:
-    case Goal::kKeepLeader:
+    case Goal::kServeClients:
     case Goal::kNone: return set_goal(Goal::kNone);
   }
 }
@@ -268,6 +269,7 @@ uint64_t LivenessPhase::measure_progress() const {
 void LivenessPhase::after_event() {
   if (goal_ == Goal::kNone || goal_ == Goal::kKeepLeader) return;
   if (goal_ == Goal::kStart) return continue_healing();
+  if (goal_ == Goal::kServeClients) return continue_last_round();
   const bool reached =
       goal_ == Goal::kCommitTestCommand ? env_.clients.probe_done() : have_converged();
   if (reached) return next_goal();
@@ -317,9 +319,10 @@ bool LivenessPhase::have_converged() const {
   if (leader_host == nullptr) return false;
   const NodeStatus leader = leader_host->status();
   if (leader.is_changing_members) return false;
-  return std::all_of(healed_.begin(), healed_.end(), [&](uint32_t number) {
+  const auto is_level = [&](uint32_t number) {
     return lag_of(*env_.hosts[number], *leader_host) == Lag::kNone;
-  });
+  };
+  return std::ranges::all_of(healed_, is_level) && env_.cluster.other_groups_lag().empty();
 }
 
 // Returns true if some running node could win an election. Only then do we expect the cluster to
@@ -389,6 +392,7 @@ void LivenessPhase::on_deadline() {
     env_.queue.push(deadline_, EventKind::kPhase, 0);
     return;
   }
+  if (goal_ == Goal::kServeClients) return fail_last_round();
   if (goal_ == Goal::kStart) {
     return env_.oracles.violate(
         "liveness", "a healed server does not start",
@@ -510,7 +514,7 @@ void LivenessPhase::report_failure() {
     env_.oracles.violate("liveness", "the healed nodes do not execute commands", within + who);
   } else {
     env_.oracles.violate("convergence", "the healed nodes do not reach the same state",
-                         within + lag_text());
+                         within + lag_text() + env_.cluster.other_groups_lag());
   }
 }
 

@@ -62,6 +62,12 @@ struct MemberChanges {
   uint64_t abandoned = 0;
 };
 
+// How many answers the clients have got, and how many of them an oracle could have refused.
+struct AnswerCounts {
+  uint64_t all = 0;
+  uint64_t judged = 0;
+};
+
 // The interface for checking that the simulated nodes behave correctly. Implemented in
 // sim/tally/tally_oracles.h for Tally, and in sim/foreign/general_oracles.h for other systems.
 class Oracles {
@@ -86,6 +92,15 @@ class Oracles {
   void set_excuse_reader(std::function<void(const std::string&)> reader) {
     excuse_reader_ = std::move(reader);
   }
+  void count_answer(bool is_judged) {
+    ++answers_.all;
+    answers_.judged += is_judged ? 1 : 0;
+  }
+  const AnswerCounts& answer_counts() const { return answers_; }
+  // Returns the time from which nothing that the simulator has done can make a request fail, or
+  // VirtualTime::max() if something can now.
+  VirtualTime calm_since() const { return calm_source_ ? calm_source_() : VirtualTime::max(); }
+  void set_calm_source(std::function<VirtualTime()> source) { calm_source_ = std::move(source); }
   // Call this at the beginning of each simulated event. It remembers the event's `number`, so that
   // a violation can say in which event it was found.
   void begin_event(uint64_t number, VirtualTime at) {
@@ -99,6 +114,8 @@ class Oracles {
   // true only if `ids` is a quorum according to all of these lists. Empty lists are ignored.
   virtual bool is_quorum(const std::vector<NodeId>& ids) const = 0;
   virtual MemberChanges member_changes() const { return {}; }
+  // Returns the members after the last committed change. Empty: there was none.
+  virtual std::vector<NodeId> changed_members() const { return {}; }
   // Call this when the simulator sets a host's clock forward, so that the resulting jump in the
   // log's timestamps is not reported as a bug.
   virtual void on_clock_jump(Duration /*by*/) {}
@@ -107,15 +124,18 @@ class Oracles {
   // (ClientResponse::index).
   virtual void on_session_expired(const SessionId& /*session*/, LogIndex /*index*/) {}
 
+  VirtualTime event_time() const { return now_; }
+
  protected:
   uint64_t event_number() const { return event_; }
-  VirtualTime event_time() const { return now_; }
 
  private:
   std::optional<Violation> violation_;
   std::optional<std::string> limit_;
   ExcuseCounts excuses_;
   std::function<void(const std::string&)> excuse_reader_;
+  AnswerCounts answers_;
+  std::function<VirtualTime()> calm_source_;
   uint64_t event_ = 0;
   VirtualTime now_{};
 };

@@ -128,6 +128,8 @@ struct RunResult {
   uint64_t faults_without_effect = 0;
   // How often the simulator has declined a fault or let the nodes off, by reason.
   ExcuseCounts excuses;
+  // Only Tally's nodes count their answers.
+  AnswerCounts answers;
   // See Cluster::reached().
   std::map<std::string, uint64_t> reached;
   // What the user should know although it changes no verdict, and how often it has happened.

@@ -6,6 +6,7 @@
 
 #include "sim/plan/progress.h"
 #include "sim/world/excuses.h"
+#include "sim/world/narrator.h"
 
 namespace tally::sim {
 namespace {
@@ -23,9 +24,14 @@ ServiceOracle::ServiceOracle(const Params& params)
     : is_enabled_(leaves_time_to_serve(params)),
       settle_time_(kSettleTimeouts * ms(pace_ms(params))),
       round_(us(round_us(params))),
-      writes_per_round_(std::min(entries_per_round(params), params.raft().waiting_requests())),
+      writes_per_round_(std::min(sure_entries_per_round(params), params.raft().waiting_requests())),
       promises_turns_(params.raft().waiting_requests() >=
                       4 * params.workload().clients() * params.workload().pipeline()) {}
+
+VirtualTime ServiceOracle::calm_after(VirtualTime disturbed_until) const {
+  const bool has_end = is_enabled_ && disturbed_until != VirtualTime::max();
+  return has_end ? disturbed_until + settle_time_ : VirtualTime::max();
+}
 
 bool ServiceOracle::is_excess(const Finished& operation) const {
   if (operation.outcome != Outcome::kNotApplied || operation.in_flight_count <= writes_per_round_)
@@ -66,7 +72,9 @@ void ServiceOracle::on_finished(const Finished& operation, VirtualTime undisturb
   const bool is_served = operation.outcome == Outcome::kOk || is_refused_query ||
                          operation.reason == Reason::kRefused ||
                          operation.outcome == Outcome::kRejected;
-  if (!is_served) ++counts.failed;
+  if (is_served) return;
+  ++counts.failed;
+  ++counts.failures[{operation.outcome, operation.reason}];
 }
 
 void ServiceOracle::judge(Oracles& oracles) const {
@@ -78,10 +86,15 @@ void ServiceOracle::judge(Oracles& oracles) const {
   };
   for (const auto& [kind, counts] : counts_) {
     if (counts.failed < kFailedCountMin || 3 * counts.failed <= counts.judged) continue;
+    std::string ways;
+    for (const auto& [way, count] : counts.failures) {
+      add_to_list(ways, ", ",
+                  fmt::format("{} {} ({})", count, to_string(way.first), to_string(way.second)));
+    }
     blame(kind.first, "an undisturbed cluster does not serve its clients",
           fmt::format("{} of the {} {} that ordinary clients made while a quorum was "
-                      "undisturbed have failed or ended as unknown",
-                      counts.failed, counts.judged, kind.second ? "reads" : "writes"));
+                      "undisturbed have failed: {}",
+                      counts.failed, counts.judged, kind.second ? "reads" : "writes", ways));
   }
   for (const auto& [client, writes] : writes_by_client_) {
     if (!promises_turns_ || writes.served > 0 || writes.excess < kStarvedCountMin) continue;

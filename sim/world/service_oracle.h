@@ -45,6 +45,9 @@ class ServiceOracle {
 
   explicit ServiceOracle(const Params& params);
 
+  // Returns from when no request may fail for a disturbance that ended at `disturbed_until`.
+  VirtualTime calm_after(VirtualTime disturbed_until) const;
+
   // `undisturbed_since` is VirtualTime::max() if the cluster is disturbed now. Operations with an
   // `excuse` from excuses.h are judged apart, and use it instead of failing the run.
   void on_finished(const Finished& operation, VirtualTime undisturbed_since,
@@ -56,6 +59,7 @@ class ServiceOracle {
   struct Counts {
     uint64_t judged = 0;
     uint64_t failed = 0;
+    std::map<std::pair<Outcome, Reason>, uint64_t> failures;
   };
   struct PortCounts {
     bool has_served = false;

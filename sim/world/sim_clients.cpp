@@ -91,7 +91,7 @@ SimClients::SimClients(uint64_t seed, const Params& params,
     client.is_ordinary = !prober && config.retry && !config.is_in_node;
     client.client.emplace(config);
     client.links.resize(static_cast<size_t>(params_.nodes()));
-    const auto lanes = prober ? 1 : static_cast<uint64_t>(workload.pipeline());
+    const auto lanes = prober ? kLastRoundLane + 1 : static_cast<uint64_t>(workload.pipeline());
     for (uint64_t lane = 0; lane < lanes; ++lane) {
       client.lanes.emplace_back().id.lane = number * kLanesPerClient + lane + 1;
     }
@@ -268,6 +268,11 @@ void SimClients::on_operation(uint32_t number, uint64_t lane_number) {
         percent_chance(bits(lane.id.lane, lane.id.sequence, kHalveTimeout), 25) ? 1 : 2;
     client.client->set_timeouts(ms(params_.workload().attempt_timeout_ms()),
                                 ms(params_.workload().operation_timeout_ms()) * halves / 2);
+  }
+  // Any running node tells a real client the members.
+  if (std::vector<NodeId> members = oracles_.changed_members();
+      client.is_ordinary && !members.empty()) {
+    client.client->set_nodes(std::move(members));
   }
   ++lane.id.sequence;
   choose(lane.id, lane.operation);
@@ -496,6 +501,41 @@ void SimClients::begin_probe() {
   client.client->start(now(), 0, build_request(client, lane));
 }
 
+void SimClients::begin_last_round(std::vector<NodeId> nodes) {
+  for (; !nodes.empty(); nodes.pop_back()) {
+    last_round_.insert(last_round_.end(), {{nodes.back(), true}, {nodes.back(), false}});
+  }
+  ask_in_last_round();
+  flush(client_count() - 1);
+}
+
+void SimClients::ask_in_last_round() {
+  if (last_round_.empty()) return;
+  SimClient& client = clients_.back();
+  Lane& lane = client.lanes[kLastRoundLane];
+  client.client->set_nodes({last_round_.back().node});
+  ++lane.id.sequence;
+  lane.operation.Clear();
+  lane.is_in_flight = true;
+  if (last_round_.back().is_read) {
+    workload_.draw_query(bits(lane.id.lane, lane.id.sequence, kQuery), lane.operation);
+    return client.client->start(now(), kLastRoundLane,
+                                Client::Query{workload_.request(lane.id, lane.operation)});
+  }
+  workload_.choose_probe(lane.operation);
+  // A client waits for a session while the table is full, but it gives up on a key.
+  if (command_of(lane).size() <= kKeyedCommandBytesMax) {
+    lane.operation.set_manner(ClientOperation::KEYED);
+  }
+  client.client->start(now(), kLastRoundLane, build_request(client, lane));
+}
+
+std::string SimClients::open_question() const {
+  return fmt::format("n{} has not served a {} in Tally's own protocol",
+                     last_round_.back().node.value(),
+                     last_round_.back().is_read ? "read" : "write");
+}
+
 void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   SimClient& client = clients_[number];
   const auto& response = std::get<ClientResponse>(envelope.message);
@@ -528,6 +568,8 @@ void SimClients::check_expired(SimClient& client, const SessionId& own_session, 
   // A node has told the client that its session has expired. Report a bug if the session is in fact
   // still open.
   if (was_told_expired) oracles_.on_session_expired(own_session, index);
+  // The run has asked for this expiry, and it costs two writes: the refused one, and a new session.
+  if (was_told_expired) served_write_count_ += 2;
   // The client may also have a second session, which it keeps when it restarts. Make the same check
   // for that session: if a node has called it expired, it must really have expired.
   for (const Client::Done& done : client.client->results()) {
@@ -633,7 +675,14 @@ void SimClients::flush(uint32_t number) {
                    .in_flight_count = std::max(lane.in_flight_at_begin, in_flight_count()),
                    .served_write_count = served_write_count_ - lane.served_at_begin});
       }
-      record(done, lane);
+      const Operation::Status status = record(done, lane);
+      if (number + 1 == clients_.size() && done.operation_id == kLastRoundLane) {
+        // These answers do not count, because they say nothing about the faults.
+        last_round_.pop_back();
+        ask_in_last_round();
+        continue;
+      }
+      count(status);
       if (number + 1 < clients_.size()) {
         schedule_next(number, done.operation_id);
       } else if (done.outcome == Outcome::kOk || done.reason == Reason::kBadRequest) {
@@ -699,24 +748,24 @@ void SimClients::count(Operation::Status status) {
   }
 }
 
-void SimClients::record(Client::Done& done, Lane& lane) {
+Operation::Status SimClients::record(Client::Done& done, Lane& lane) {
   lane.is_in_flight = false;
   const std::optional<Time> originally_sent_at = std::exchange(lane.originally_sent_at, {});
   const std::optional<Time> first_sent_at =
       originally_sent_at ? originally_sent_at : done.first_sent_at;
   // An operation that was never sent cannot have had any effect. Count it as failed, and leave it
   // out of the history.
-  if (!first_sent_at) return count(Operation::Status::kFailed);
+  if (!first_sent_at) return Operation::Status::kFailed;
   // A failed retry does not prove that the command was never executed, because the original request
   // may have succeeded. So the outcome is unknown.
   const bool undecided = originally_sent_at &&
                          (done.outcome == Outcome::kNotApplied || done.reason == Reason::kExpired);
-  count(workload_.record(lane.id, lane.operation,
-                         {.status = undecided ? Operation::Status::kUnknown : status_of(done),
-                          .invoke_ns = first_sent_at->time_since_epoch().count(),
-                          .return_ns = queue_.now().time_since_epoch().count(),
-                          .index = done.index,
-                          .reply = std::move(done.reply)}));
+  return workload_.record(lane.id, lane.operation,
+                          {.status = undecided ? Operation::Status::kUnknown : status_of(done),
+                           .invoke_ns = first_sent_at->time_since_epoch().count(),
+                           .return_ns = queue_.now().time_since_epoch().count(),
+                           .index = done.index,
+                           .reply = std::move(done.reply)});
 }
 
 void SimClients::finish() {

@@ -114,6 +114,13 @@ class SimClients {
   // The answer does not matter: even a rejection or "all sessions are in use" counts.
   bool probe_done() const { return probe_done_; }
 
+  // Lets the prober write and then read at each of `nodes`, one after the other.
+  // REQUIRES: probe() was called.
+  void begin_last_round(std::vector<NodeId> nodes);
+  // The operations of that round that have not ended: their number, and the current one.
+  size_t open_question_count() const { return last_round_.size(); }
+  std::string open_question() const;
+
   // `connections` must outlive all calls of this object. Null: the clients use SimNetwork.
   void set_connections(ClientConnections* connections) { connections_ = connections; }
   ClientConnections::Kind kind() const {
@@ -240,6 +247,7 @@ class SimClients {
   void send(uint32_t client, NodeId to, ClientRequest&& request);
   void flush(uint32_t client);
   void begin_probe();
+  void ask_in_last_round();
   int64_t in_flight_count() const;
   Duration think_time(const Lane& lane) const;
   void begin_command(uint32_t client, uint64_t lane);
@@ -260,7 +268,7 @@ class SimClients {
   bool ask_outcome(const Client::Done& done, SimClient& client, Lane& lane);
   static Operation::Status status_of(const Client::Done& done);
   void count(Operation::Status status);
-  void record(Client::Done& done, Lane& lane);
+  Operation::Status record(Client::Done& done, Lane& lane);
   void schedule_next(uint32_t client, uint64_t lane);
   Endpoint endpoint(uint32_t client) const { return kFirstClient + client; }
 
@@ -275,6 +283,13 @@ class SimClients {
   std::vector<SimClient> clients_;
   bool stopped_ = false;
   bool probe_done_ = false;
+  // The prober asks these in a lane of their own, from the back.
+  struct Question {
+    NodeId node;
+    bool is_read = false;
+  };
+  static constexpr uint64_t kLastRoundLane = 1;
+  std::vector<Question> last_round_;
   // True if the clients choose their operations at random. False if the run was given a list of
   // operations.
   const bool has_random_operations_;

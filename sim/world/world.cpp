@@ -1,5 +1,6 @@
 #include "sim/world/world.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "core/check.h"
@@ -86,6 +87,7 @@ World::World(const RunSpec& spec)
     clients_.set_listener([this](const ServiceOracle::Finished& operation) {
       service_.on_finished(operation, faults_.undisturbed_since(), faults_.service_excuse());
     });
+    oracles_.set_calm_source([this] { return calm_since(); });
   }
   network_.force_noise(spec.noise);
   if (narrator_.is_enabled()) network_.set_narrator(&narrator_);
@@ -361,6 +363,13 @@ void World::begin_liveness() {
   liveness_.begin(nodes_to_heal(spec_, *cluster_));
 }
 
+VirtualTime World::calm_since() const {
+  if (phase_ != Phase::kSafety) return liveness_.last_round_since();
+  if (!faults_.service_excuse().empty()) return VirtualTime::max();
+  const VirtualTime noise_at(us(network_.noise().empty() ? 0 : network_.noise().back().at_us));
+  return service_.calm_after(std::max(faults_.undisturbed_since(), noise_at));
+}
+
 // Adds the event to the digest, which is a hash of everything that happens in the run. The hash
 // covers the event's number, time and kind, its host or client, and the message that it delivers.
 void World::fold(const Event& event) {
@@ -414,6 +423,7 @@ void World::fill_counts() {
   result_.faults_coincided = faults_.coincided();
   result_.faults_without_effect = faults_.no_effect_count();
   result_.excuses = oracles_.excuses();
+  result_.answers = oracles_.answer_counts();
   result_.liveness_excused = liveness_.is_excused();
   if (phase_ == Phase::kSafety) {
     result_.committed_count = oracles_.committed_index().value();

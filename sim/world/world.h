@@ -69,6 +69,7 @@ class World {
   void after_step(Host& host);
   bool extend_safety_phase();
   void begin_liveness();
+  VirtualTime calm_since() const;
   void fold(const Event& event);
   RunResult result();
   void fill_counts();

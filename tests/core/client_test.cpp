@@ -704,5 +704,14 @@ TEST_F(ClientTest, OneUnansweredAttemptKeepsTheOutcomeUnknown) {
   expect_done(1, Outcome::kUnknown, Reason::kTimedOut);
 }
 
+TEST_F(ClientTest, AsksOnlyTheNewNodesOnceItHasLearnedThem) {
+  client_->set_nodes({NodeId(4), NodeId(5)});
+  query(1);
+  for (int attempt = 0; attempt < 4; ++attempt) {
+    EXPECT_GE(take_send().to, NodeId(4));
+    while (client_->sends().empty()) ASSERT_NO_FATAL_FAILURE(advance_to_deadline());
+  }
+}
+
 }  // namespace
 }  // namespace tally

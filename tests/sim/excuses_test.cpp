@@ -9,6 +9,7 @@
 
 #include "lib/simulator/watchdog.h"
 #include "sim/plan/params.h"
+#include "sim/plan/progress.h"
 #include "sim/replay/scenario.h"
 #include "sim/world/service_oracle.h"
 #include "sim/world/world.h"
@@ -161,6 +162,41 @@ TEST(ServiceOracle, AcceptsRefusalsOnlyOfAnExcessAndOnlyBesideUsefulWork) {
   EXPECT_TRUE(fails(100, Outcome::kNotApplied, 256, 1000)) << "the client starves";
 }
 
+TEST(ServiceOracle, DemandsAPipelineOnlyOfLinksThatKeepTheOrder) {
+  const auto fails = [](bool keeps_order, int64_t served) {
+    Params params = calm_params();
+    params.mutable_raft()->set_append_entries(1);
+    params.mutable_raft()->set_inflight_appends(16);
+    params.mutable_network()->set_fifo(keeps_order);
+    ServiceOracle oracle(params);
+    for (int i = 0; i < 30; ++i) {
+      oracle.on_finished({.began_at = VirtualTime(ms(5000)),
+                          .outcome = Outcome::kNotApplied,
+                          .reason = Reason::kBusy,
+                          .took = 40 * us(round_us(params)),
+                          .in_flight_count = 256,
+                          .served_write_count = served},
+                         {});
+    }
+    NoNodes oracles;
+    oracle.judge(oracles);
+    return oracles.violation().has_value();
+  };
+  EXPECT_FALSE(fails(false, 40));
+  EXPECT_TRUE(fails(false, 9));
+  EXPECT_TRUE(fails(true, 40));
+}
+
+TEST(AnswerOracle, JudgesEveryAnswerOfAnOrdinaryRunAtBothLevels) {
+  for (const std::string level : {"NODE", "SERVER"}) {
+    const RunResult result = run_text("params { duration_ms: 3000 level: " + level + " } " +
+                                      "fault { kind: CRASH target { role: LEADER } "
+                                      "trigger { at_ms: 1500 } duration_ms: 500 }");
+    EXPECT_GT(result.answers.all, result.committed_count) << level;
+    EXPECT_EQ(result.answers.judged, result.answers.all) << level;
+  }
+}
+
 TEST(ServiceOracle, TallyServesAtAnySteadySpeedWithoutAnExcuse) {
   for (const std::string slow :
        {"disk { sync_us_min: 2000000 sync_us_max: 2000000 }",
@@ -187,7 +223,7 @@ TEST(ServiceOracle, AnExcuseCoversOnlyItsOwnOperations) {
   ServiceOracle oracle(calm_params());
   const ServiceOracle::Finished failed{false, VirtualTime(ms(5000)), Outcome::kUnknown};
   NoNodes oracles;
-  for (int i = 0; i < 20; ++i) oracle.on_finished(failed, {}, excuse::kServiceAfterChange);
+  for (int i = 0; i < 20; ++i) oracle.on_finished(failed, {}, excuse::kServiceOnSmallDisks);
   oracle.judge(oracles);
   EXPECT_FALSE(oracles.violation());
   for (int i = 0; i < 20; ++i) oracle.on_finished(failed, {});

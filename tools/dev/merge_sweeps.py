@@ -21,6 +21,7 @@ import sys
 from typing import Any
 
 SUMMED = ("seeds", "ok", "violations", "vacuous", "undecided", "unsupported", "events", "cpu_ns")
+SUMMED_IF_PRESENT = ("answers", "answers_judged")
 
 
 class BadInput(Exception):
@@ -80,12 +81,12 @@ def missing_shards(summaries):
 
 
 def merge(sweeps):
-    total = dict.fromkeys(SUMMED, 0)
+    total = dict.fromkeys(SUMMED + SUMMED_IF_PRESENT, 0)
     seen, coincided, excused, remarks, kinds = {}, {}, {}, {}, {}
     names = set()
     for summary, failures in sweeps:
-        for name in SUMMED:
-            total[name] += summary[name]
+        for name in SUMMED + SUMMED_IF_PRESENT:
+            total[name] += summary.get(name, 0)
         for name, count in summary.get("seen", {}).items():
             seen[name] = seen.get(name, 0) + count
         for pair, count in summary.get("coincided", {}).items():

@@ -1,0 +1,201 @@
+#include "sim/tally/answer_oracle.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "sim/plan/levels.h"
+#include "sim/plan/progress.h"
+#include "sim/world/narrator.h"
+
+namespace tally::sim {
+namespace {
+
+uint32_t bit_of(Reason reason) { return uint32_t{1} << static_cast<int>(reason); }
+
+// Returns the outcome that goes with `reason` if the log decides so, and nullopt if it cannot.
+std::optional<Outcome> outcome_in_log(Reason reason) {
+  switch (reason) {
+    case Reason::kNone: return Outcome::kOk;
+    case Reason::kKeysFull: return Outcome::kNotApplied;
+    case Reason::kRefused:
+    case Reason::kOtherCommand:
+    case Reason::kNeverApplied:
+    case Reason::kExpired:
+    case Reason::kSessionsFull:
+    case Reason::kStaleSequence:
+    case Reason::kWindow: return Outcome::kRejected;
+    default: return std::nullopt;
+  }
+}
+
+std::string asker_text(Endpoint endpoint) {
+  return is_client(endpoint) ? "a client" : endpoint_text(endpoint);
+}
+
+}  // namespace
+
+AnswerOracle::AnswerOracle(const Params& params, size_t group, Oracles& oracles)
+    : params_(params),
+      group_(group),
+      oracles_(oracles),
+      timeout_(ms(params.raft().request_timeout_ms())),
+      // If appends can overtake each other, one commit may need many rounds.
+      judges_timeouts_(leaves_time_to_serve(params) &&
+                       sure_entries_per_round(params) == entries_per_round(params)),
+      calm_(params, oracles, group == 0),
+      nodes_(static_cast<size_t>(params.nodes())) {}
+
+void AnswerOracle::violate(std::string_view clause, const std::string& message) {
+  oracles_.violate("answers", clause,
+                   group_ == 0 ? message : fmt::format("in group {}: {}", group_ + 1, message));
+}
+
+VirtualTime AnswerOracle::had_write_at(const Host& host) const {
+  const Books& books = nodes_[host.number()];
+  return std::ranges::all_of(books.open, &Request::is_read) ? books.answered_write_at
+                                                            : oracles_.event_time();
+}
+
+void AnswerOracle::on_start(const Host& host, const Node& node) {
+  Books& books = nodes_[host.number()];
+  // A reply of the last process may still be on its way.
+  books = {.applied = node.state().applied_index(),
+           .failed_at = books.failed_at,
+           .rejected_at = books.rejected_at};
+}
+
+void AnswerOracle::on_receive(const Host& host, const Envelope& envelope) {
+  Books& books = nodes_[host.number()];
+  if (const auto* response = std::get_if<ClientResponse>(&envelope.message)) {
+    books.relayable_reasons |= bit_of(response->reason);
+  }
+  const auto* request = std::get_if<ClientRequest>(&envelope.message);
+  if (request == nullptr) return;
+  books.has_arrivals = true;
+  ++books.copy_count;
+  const auto earlier = std::ranges::find_if(books.open, [&](const Request& each) {
+    return each.id == request->request_id && each.from == envelope.from && each.id != 0;
+  });
+  if (earlier != books.open.end()) {
+    ++earlier->copy_count;
+    earlier->waits_since = kNever;
+    earlier->is_late = false;
+    return;
+  }
+  Request& open = books.open.emplace_back();
+  open.from = envelope.from;
+  open.id = request->request_id;
+  open.is_read = is_read(*request);
+  open.wants_index = std::holds_alternative<ReadIndexRequest>(request->operation);
+  const auto* query = std::get_if<QueryRequest>(&request->operation);
+  open.is_empty_query = query != nullptr && query->query.empty();
+  open.may_be_forwarded = request->forward && !request->forwarded;
+  open.follows_previous = request->follows_previous;
+  open.arrived_at = host.clock();
+  open.arrived_virtually = oracles_.event_time();
+  if (open.is_read) return;
+  if (const Bytes* command = command_in(*request)) open.command = *command;
+  const LogCommand command = log_command_of(*request, NodeLimits());
+  open.origin = command.origin;
+  open.print = SessionOracle::print_of(command);
+}
+
+void AnswerOracle::on_send(const Host& host, const Node& node, const Envelope& envelope,
+                           bool is_final) {
+  const auto* response = std::get_if<ClientResponse>(&envelope.message);
+  if (response == nullptr) return;
+  Books& books = nodes_[host.number()];
+  const auto is_it = [&](const Request& each) {
+    return each.id == response->request_id && each.from == envelope.to;
+  };
+  const auto request = std::ranges::find_if(books.open, is_it);
+  if (request == books.open.end()) {
+    return violate("an answer contradicts the log",
+                   fmt::format("n{} answers {}, which waits for no such answer", host.id().value(),
+                               asker_text(envelope.to)));
+  }
+  // Nobody waits for the answer to a request without an id, and several may be open.
+  if (request->id != 0) judge({host, node, books, *request, *response}, is_final);
+  const VirtualTime now = oracles_.event_time();
+  if (!request->is_read) books.answered_write_at = now;
+  if (response->outcome != Outcome::kOk) {
+    if (!request->is_read) books.failed_write_at = now;
+    if (!is_final) books.failed_at = now;
+    if (!is_final && response->outcome == Outcome::kRejected) books.rejected_at = now;
+  } else if (request->wants_index && response->index > node.state().applied_index()) {
+    ++books.given_index_count;
+    books.index_given_max = std::max(books.index_given_max, response->index);
+  }
+  --books.copy_count;
+  if (--request->copy_count == 0) books.open.erase(request);
+}
+
+void AnswerOracle::judge(const Failure& answer, bool is_final) {
+  const auto& [host, node, books, request, response] = answer;
+  if (is_final && is_client(request.from)) {
+    oracles_.count_answer(judges_timeouts_ || response.reason != Reason::kTimedOut);
+  }
+  // Where the network makes copies, a refusal of one says nothing about the others.
+  const bool keeps_certainty = response.outcome != Outcome::kUnknown || !is_server_level(params_) ||
+                               response.reason == Reason::kTimedOut ||
+                               response.reason == Reason::kLeadershipLost ||
+                               response.reason == Reason::kBadRequest;
+  if ((books.relayable_reasons & bit_of(response.reason)) != 0 && keeps_certainty) return;
+  if (request.is_read && response.outcome == Outcome::kOk) return;
+  if (!request.is_read && response.index != LogIndex(0) &&
+      outcome_in_log(response.reason) == response.outcome) {
+    const Reason reason = response.reason == Reason::kRefused ? Reason::kNone : response.reason;
+    return books.claims.push_back({request.print, reason, request.from});
+  }
+  const std::string_view objection = objection_to(answer);
+  if (objection.empty()) return;
+  violate("a failure has no cause",
+          fmt::format("n{} answers a {} of {} with {} ({}) after {} ms, but {}", host.id().value(),
+                      request.is_read ? "read" : "write", asker_text(request.from),
+                      to_string(response.outcome), to_string(response.reason),
+                      (host.clock() - request.arrived_at) / ms(1), objection));
+}
+
+void AnswerOracle::after_step(const Host& host, const Node& node) {
+  Books& books = nodes_[host.number()];
+  const LogIndex applied = node.state().applied_index();
+  if (applied != books.applied) sessions_.after_apply(node, oracles_);
+  for (const Claim& claim : books.claims) {
+    if (sessions_.decides(books.applied, applied, claim.print, claim.reason)) continue;
+    violate("an answer contradicts the log",
+            fmt::format("n{} tells {} that its write is {}, but no entry that it has just applied, "
+                        "up to {}, decides the write in this way",
+                        host.id().value(), asker_text(claim.to),
+                        claim.reason == Reason::kNone ? "executed" : to_string(claim.reason),
+                        applied.value()));
+  }
+  books.claims.clear();
+  books.relayable_reasons = 0;
+  books.has_shed = false;
+  books.applied = applied;
+  books.has_uncommitted = node.raft().commit_index() < node.raft().log().last_index();
+  books.is_handing_over = node.raft().transfer_to() != kNoNode;
+  if (applied >= books.index_given_max) books.given_index_count = 0;
+  if (!books.open.empty()) check_waiting(host, books);
+  calm_.after_step(host, node);
+}
+
+// A request may wait twice: in a queue and in the log, or here and at the leader.
+void AnswerOracle::check_waiting(const Host& host, Books& books) {
+  const Time now = host.clock();
+  if (std::exchange(books.has_arrivals, false)) {
+    for (Request& each : books.open) each.waits_since = std::min(each.waits_since, now);
+  }
+  Request& oldest = books.open.front();
+  if (now - oldest.waits_since < timeout_) return;
+  oldest.waits_since = now;
+  if (!std::exchange(oldest.is_late, true)) return;
+  violate("a request is never answered",
+          fmt::format("n{} has had a {} of {} for {} ms, and its timeout is {} ms",
+                      host.id().value(), oldest.is_read ? "read" : "write", asker_text(oldest.from),
+                      (now - oldest.arrived_at) / ms(1), timeout_ / ms(1)));
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,64 @@
+// The part of LivenessPhase in which every healed member must serve ordinary clients.
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "sim/plan/progress.h"
+#include "sim/world/liveness.h"
+
+namespace tally::sim {
+namespace {
+
+// Returns how long no question of the last round may be answered. A port that meets a limit tries
+// again until its time is over, by a clock that may be slow.
+Duration answer_time_max(const Params& params, Duration election_timeout_max) {
+  return 3 * election_timeout_max + 2 * ms(params.raft().request_timeout_ms());
+}
+
+// Returns true if a leader's ticks can take every round, so that a follower never catches up.
+bool ticks_use_capacity(const Params& params) {
+  return sure_entries_per_round(params) == 1 &&
+         2 * round_us(params) > 1000 * params.raft().election_timeout_ms();
+}
+
+}  // namespace
+
+void LivenessPhase::begin_last_round() {
+  // Healed links are steady, so only these parts of the condition for progress are left.
+  const bool must_serve = env_.cluster.promises_service() && rounds_fit_requests(env_.params) &&
+                          env_.faults.service_excuse().empty();
+  if (!must_serve) return set_goal(Goal::kNone);
+  env_.narrator.write_line(env_.queue.now(), "phase",
+                           "the leader has stayed; every healed member must now serve clients");
+  std::vector<NodeId> nodes;
+  for (const uint32_t number : healed_) {
+    const Host& host = *env_.hosts[number];
+    if (!host.has_node() || host.find_in(leader()->members()) == nullptr) continue;
+    const bool is_behind = host.status().applied_index + 2 < leader()->status().commit_index;
+    if (!is_behind || !ticks_use_capacity(env_.params)) nodes.push_back(host.id());
+  }
+  goal_ = Goal::kServeClients;
+  last_round_since_ = env_.queue.now();
+  env_.cluster.begin_last_round(nodes);
+  env_.clients.begin_last_round(std::move(nodes));
+  continue_last_round();
+  env_.queue.push(deadline_, EventKind::kPhase, 0);
+}
+
+void LivenessPhase::continue_last_round() {
+  const size_t count = env_.clients.open_question_count() + env_.cluster.open_question_count();
+  if (count == 0) return set_goal(Goal::kNone);
+  if (std::exchange(open_question_count_, count) == count) return;
+  deadline_ = env_.queue.now() + answer_time_max(env_.params, election_timeout_max());
+}
+
+void LivenessPhase::fail_last_round() {
+  env_.oracles.violate(
+      "service", "a healed member does not serve its clients",
+      fmt::format("all faults were over, and the nodes had the same state, but for {} ms {}",
+                  answer_time_max(env_.params, election_timeout_max()) / ms(1),
+                  env_.clients.open_question_count() > 0 ? env_.clients.open_question()
+                                                         : env_.cluster.open_question()));
+}
+
+}  // namespace tally::sim
