@@ -60,6 +60,7 @@ SWEEP_FIELDS = {
     "seeds": NUMBER, "ok": NUMBER, "violations": NUMBER, "vacuous": NUMBER, "undecided": NUMBER,
     "events": NUMBER, "wall_ns": NUMBER, "cpu_ns": NUMBER, "seen": OBJECT, "never_seen": LIST,
     "events_median": NUMBER, "swept": OBJECT, "coincided": OBJECT, "excused": OBJECT,
+    "answers": NUMBER, "answers_judged": NUMBER,
     "unsupported": NUMBER, "remarks": OBJECT,
 }
 REPLAY_FIELDS = {
@@ -487,7 +488,8 @@ class CliTest(unittest.TestCase):
         self.assertEqual(lines[0], "6 seeds: 6 ok, 0 violations, 0 vacuous, 0 undecided")
         self.assertRegex(lines[1], r"^[\d,]+ events \(median [\d,]+ per seed\)")
         for line in lines[2:]:
-            self.assertRegex(line, "^(declined or excused|not tested, because it happened in no)")
+            self.assertRegex(line, "^(declined or excused|not tested, because it happened in no)"
+                                   "|^[0-9.]+ % of [0-9,]+ answers were judged$")
 
     def test_sweep_json(self):
         ran = Ran("sweep", "--seeds", "1..6", "--jobs", "2", "--json", *SMALL)

@@ -7,6 +7,13 @@
 #include "core/node/requests.h"
 
 namespace tally {
+namespace {
+
+bool awaits_first_commit(const Raft& raft) {
+  return raft.is_leader() && raft.log().term_at(raft.commit_index()) != raft.term();
+}
+
+}  // namespace
 
 // A write waits for room in the log for at most this long. That leaves its client the time to try
 // again, and still to learn the outcome.
@@ -61,7 +68,7 @@ void Requests::refuse_queued(Time until, Reason reason) {
   const size_t count_before = queue_.size();
   std::string error;
   if (reason == Reason::kBusy) {
-    error = window_.commit_time() == Duration(0)
+    error = awaits_first_commit(*node_.raft)
                 ? "the new leader is still waiting for its first commit"
                 : fmt::format(
                       "the group gets more writes than it can commit; its last commit took {} ms",
@@ -91,7 +98,7 @@ Requests::Load Requests::load() const {
           .queue_time = waited,
           .queued_count = queue_.size(),
           .shed_count = shed_count_,
-          .is_overloaded = holds_back && window_.commit_time() > Duration(0)};
+          .is_overloaded = holds_back && !awaits_first_commit(*node_.raft)};
 }
 
 }  // namespace tally

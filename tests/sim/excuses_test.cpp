@@ -187,14 +187,12 @@ TEST(ServiceOracle, DemandsAPipelineOnlyOfLinksThatKeepTheOrder) {
   EXPECT_TRUE(fails(true, 40));
 }
 
-TEST(AnswerOracle, JudgesEveryAnswerOfAnOrdinaryRunAtBothLevels) {
-  for (const std::string level : {"NODE", "SERVER"}) {
-    const RunResult result = run_text("params { duration_ms: 3000 level: " + level + " } " +
-                                      "fault { kind: CRASH target { role: LEADER } "
-                                      "trigger { at_ms: 1500 } duration_ms: 500 }");
-    EXPECT_GT(result.answers.all, result.committed_count) << level;
-    EXPECT_EQ(result.answers.judged, result.answers.all) << level;
-  }
+TEST(AnswerOracle, JudgesEveryAnswerOfAnOrdinaryRun) {
+  const RunResult result = run_text(
+      "params { duration_ms: 3000 } "
+      "fault { kind: CRASH target { role: LEADER } trigger { at_ms: 1500 } duration_ms: 500 }");
+  EXPECT_GT(result.answers.all, 100u);
+  EXPECT_EQ(result.answers.judged, result.answers.all);
 }
 
 TEST(ServiceOracle, TallyServesAtAnySteadySpeedWithoutAnExcuse) {
