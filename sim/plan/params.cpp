@@ -432,10 +432,6 @@ Params draw_params(uint64_t seed, Params::Level level, int64_t groups, GivenPara
   if (params.raft().snapshot_piece_bytes() == 1) {
     params.set_event_count_max(2 * params.event_count_max());
   }
-  // Slow disks make a run long, but its heartbeats and attempts to connect keep their pace.
-  constexpr int64_t kIdleEventsPerMs = 5;
-  params.set_event_count_max(
-      std::max(params.event_count_max(), kIdleEventsPerMs * params.duration_ms()));
   return params;
 }
 
