@@ -85,6 +85,11 @@ bool leaves_time_to_serve(const Params& params) {
   return rounds_fit_requests(params) && has_steady_links(params);
 }
 
+bool has_time_to_spare(const Params& params) {
+  return leaves_time_to_serve(params) && 6 * round_us(params) <= patience_us(params) &&
+         sure_entries_per_round(params) == entries_per_round(params);
+}
+
 bool has_bounded_files(const Params& params) {
   for (int number = FaultKind_MIN; number <= kLastRandomFaultKind; ++number) {
     const auto kind = static_cast<FaultKind>(number);

@@ -29,6 +29,9 @@ int64_t pace_ms(const Params& params);
 bool rounds_fit_requests(const Params& params);
 // The first two parts of the condition.
 bool leaves_time_to_serve(const Params& params);
+// Returns true if not even a single request may time out: there is time for twice as many rounds,
+// which cover its wait under load, and no append can overtake another that the same round needs.
+bool has_time_to_spare(const Params& params);
 
 // Returns true if the third part can hold on disks that stay small: only a full disk makes the
 // nodes take snapshots, and their files have a bound. A repair has none, because it keeps the

@@ -51,8 +51,10 @@ bool PortOracle::was_calm(const PortRequest& request, size_t group) const {
 }
 
 void PortOracle::demand(bool has_cause, const PortRequest& request, std::string_view reply) {
-  oracles_.count_answer(/*is_judged=*/true);
-  if (has_cause) return;
+  const bool may_be_timeout = oracles_.event_time() >= half_time(params_, request);
+  const bool is_judged = !may_be_timeout || has_time_to_spare(params_);
+  oracles_.count_answer(is_judged);
+  if (has_cause || !is_judged) return;
   oracles_.violate("answers", "a port fails without a cause",
                    fmt::format("n{} answers '{}' with {}, but no fault, no limit and no refusal of "
                                "its node explains that",

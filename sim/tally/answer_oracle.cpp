@@ -41,9 +41,7 @@ AnswerOracle::AnswerOracle(const Params& params, size_t group, Oracles& oracles)
       group_(group),
       oracles_(oracles),
       timeout_(ms(params.raft().request_timeout_ms())),
-      // If appends can overtake each other, one commit may need many rounds.
-      judges_timeouts_(leaves_time_to_serve(params) &&
-                       sure_entries_per_round(params) == entries_per_round(params)),
+      judges_timeouts_(has_time_to_spare(params)),
       calm_(params, oracles, group == 0),
       nodes_(static_cast<size_t>(params.nodes())) {}
 

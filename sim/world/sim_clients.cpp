@@ -546,6 +546,8 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   // "all sessions are in use" proves this too, because the nodes decide it only when they apply the
   // committed request.
   if (prober && response.outcome == Outcome::kRejected) probe_done_ = true;
+  // What the log decides about sessions takes capacity too, and the run has chosen their timeouts.
+  if (response.index != LogIndex(0) && response.reply.empty()) ++served_write_count_;
   // Copy the session id first, because on_response() clears it if the session has expired.
   const SessionId session = client.client->session();
   client.client->on_response(now(), node_of(envelope.from), response);
@@ -568,8 +570,6 @@ void SimClients::check_expired(SimClient& client, const SessionId& own_session, 
   // A node has told the client that its session has expired. Report a bug if the session is in fact
   // still open.
   if (was_told_expired) oracles_.on_session_expired(own_session, index);
-  // The run has asked for this expiry, and it costs two writes: the refused one, and a new session.
-  if (was_told_expired) served_write_count_ += 2;
   // The client may also have a second session, which it keeps when it restarts. Make the same check
   // for that session: if a node has called it expired, it must really have expired.
   for (const Client::Done& done : client.client->results()) {
