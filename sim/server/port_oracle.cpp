@@ -100,6 +100,8 @@ void PortOracle::judge_redis_end(const PortRequest& request) {
 
 void PortOracle::judge_http_error(const PortRequest& request, int status, std::string_view body) {
   const AnswerOracle& node = oracles_.answers(kRecordsGroup);
+  if (status == 0 && server(request).crowded_at() > VirtualTime::min())
+    return demand(true, request, {});
   const bool is_transient = status == 0 || status == 503 || status == 504;
   const bool has_cause =
       is_transient ? node.failed_port_at(server(request)) >= request.sent_at ||

@@ -96,6 +96,7 @@ std::unique_ptr<DataDirectory> SimDirectories::open(const std::string& path) {
 
 FileContent SimDirectories::read_file(const std::string& path) {
   const size_t slash = path.rfind('/');
+  if (slash == 0) return {FileContent::Status::kFailed, {}, "Is a directory"};
   const std::string name = prefix_of(path.substr(0, slash)) + path.substr(slash + 1);
   const std::optional<uint64_t> size = disk_->size(name);
   if (!size) return {FileContent::Status::kNotFound, {}, "No such file or directory"};

@@ -15,10 +15,11 @@ Duration answer_time_max(const Params& params, Duration election_timeout_max) {
   return 3 * election_timeout_max + 2 * ms(params.raft().request_timeout_ms());
 }
 
-// Returns true if a leader's ticks can take every round, so that a follower never catches up.
+// Returns true if a leader's ticks can fill every round, so that a follower never catches up.
 bool ticks_use_capacity(const Params& params) {
-  return sure_entries_per_round(params) == 1 &&
-         2 * round_us(params) > 1000 * params.raft().election_timeout_ms();
+  const int64_t ticks_per_round =
+      2 * round_us(params) / (1000 * params.raft().election_timeout_ms());
+  return ticks_per_round >= sure_entries_per_round(params);
 }
 
 }  // namespace
