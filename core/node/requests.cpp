@@ -493,6 +493,8 @@ void Requests::serve_reads() {
       return;
     } else if (read.query) {
       forward(read.client, {.request_id = read.request_id, .operation = *std::move(read.query)});
+    } else {
+      answer_read(read);  // it has asked only for the index
     }
     reads_.pop_front();
   }
