@@ -26,9 +26,10 @@ uint64_t CommitWindow::load_of(uint64_t entry_bytes) const {
 }
 
 // On a network that reorders messages, a round may carry a single append instead of a pipeline.
+// But with room for only one, ticks could keep all writes out.
 uint64_t CommitWindow::first_size() const {
-  return std::min(kSizeMin,
-                  entries_per_append(config_.raft, kUsualEntryBytes) * load_of(kUsualEntryBytes));
+  return std::min(
+      kSizeMin, 2 * entries_per_append(config_.raft, kUsualEntryBytes) * load_of(kUsualEntryBytes));
 }
 
 void CommitWindow::after_step(Time now, Term term, const Log& log, LogIndex commit_index) {

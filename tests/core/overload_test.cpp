@@ -52,7 +52,7 @@ class CommitWindowTest : public testing::Test {
     return commit(fixed, per_entry);
   }
 
-  const Bytes data_{std::string(1024, 'x')};
+  Bytes data_{std::string(1024, 'x')};
   NodeConfig config_;
   CommitWindow window_{config_};
   Log log_;
@@ -74,13 +74,20 @@ TEST_F(CommitWindowTest, SlowSyncsGetLargeBatchesWithinTheRequestTimeout) {
 
 TEST_F(CommitWindowTest, ANarrowPipelineMakesEntriesHeavy) {
   config_.raft.append_bytes_max = config_.raft.inflight_append_count_max = 1;
-  EXPECT_EQ(commit(0s, 1s), 1s);
+  EXPECT_EQ(commit(0s, 1s), 2s);
 }
 
 TEST_F(CommitWindowTest, ShrinksBelowOnePipelineIfEachRoundCarriesOneAppend) {
   config_.raft.append_entry_count_max = 1;
+  data_ = Bytes(std::string(64, 'x'));
   EXPECT_GT(settle(0s, 1ms), 400ms);
-  EXPECT_LE(settle(0s, 1s), 2s);
+  EXPECT_LE(settle(0s, 1s), 3s);
+  settle(10s, 0s);
+  step();
+  append(Term(2));
+  step();
+  EXPECT_TRUE(window_.has_room(now_)) << "one entry, such as a tick, must not keep writes out";
+  committed_ = log_.last_index();
   EXPECT_GT(settle(0s, 1ms), 400ms) << "it grows again";
 }
 
