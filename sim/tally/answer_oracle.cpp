@@ -115,7 +115,13 @@ void AnswerOracle::on_send(const Host& host, const Node& node, const Envelope& e
                                asker_text(envelope.to)));
   }
   // Nobody waits for the answer to a request without an id, and several may be open.
-  if (request->id != 0) judge({host, node, books, *request, *response}, is_final);
+  // But its repetitions are refused with it.
+  const Failure answer{host, node, books, *request, *response};
+  if (request->id != 0) {
+    judge(answer, is_final);
+  } else if (response->reason == Reason::kBusy) {
+    books.has_shed |= is_busy(answer);
+  }
   const VirtualTime now = oracles_.event_time();
   if (!request->is_read) books.answered_write_at = now;
   if (response->outcome != Outcome::kOk) {
