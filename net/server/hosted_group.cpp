@@ -340,7 +340,12 @@ uint64_t HostedGroup::binding_batch() const {
 // Returns an error message if the node must stop, because its data directory is an old copy.
 std::string HostedGroup::check_history() {
   const Raft& raft = node_->raft();
-  if (has_doubtful_snapshot_ && raft.leader() != kNoNode) {
+  // A node does not follow a leader whose log contradicts its snapshot.
+  const auto is_contradiction = [](const Note& note) {
+    return note.kind == NoteKind::impossible_append || note.kind == NoteKind::impossible_snapshot;
+  };
+  if (has_doubtful_snapshot_ &&
+      (raft.leader() != kNoNode || std::ranges::any_of(node_->last_notes(), is_contradiction))) {
     return fmt::format(
         "the data directory {} is an older copy from when this node was the only voter, so its "
         "snapshots may contain changes that the group never had. Move the files wal-* and "
