@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "core/text.h"
+#include "net/redis/errors.h"
 #include "sim/plan/progress.h"
 
 namespace tally::sim {
@@ -69,6 +70,10 @@ bool PortOracle::has_redis_cause(const PortRequest& request, std::string_view er
   if (code == "UNKNOWN" || code == "CLUSTERDOWN") {
     return has_node_failed || node.had_write_at(host) >= half_time(params_, request) ||
            !was_calm(request, 0);
+  }
+  if (error == kBehindLeader && host.has_node() &&
+      host.status().applied_index < oracles_.committed_index()) {
+    return true;
   }
   if (code == "TRYAGAIN") {
     return has_node_failed || loads_[request.host].full_at >= request.sent_at ||
