@@ -154,6 +154,11 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
         request.unrefused_attempts &= ~attempt_bit(attempt);
         if (request.unrefused_attempts == 0) request.maybe_applied = false;
       }
+      // A leader that refuses an earlier attempt is slow, not gone. Wait for its next answer, or
+      // every attempt might be replaced just before its refusal, and the last would stay unknown.
+      if (!newest && request.in_flight && response.reason == Reason::kBusy) {
+        request.wake_at = std::min(request.times_out_at, now + 2 * config_.attempt_timeout);
+      }
       // Only a failure of the newest attempt matters. The client has already handled the earlier
       // attempts, for example when they timed out.
       if (!newest) return;

@@ -704,6 +704,17 @@ TEST_F(ClientTest, OneUnansweredAttemptKeepsTheOutcomeUnknown) {
   expect_done(1, Outcome::kUnknown, Reason::kTimedOut);
 }
 
+TEST_F(ClientTest, WaitsForALeaderWhoseRefusalsComeJustTooLate) {
+  const Client::Send first = execute_and_take_send();
+  advance_time(config_.attempt_timeout);
+  while (client_->sends().empty()) ASSERT_NO_FATAL_FAILURE(advance_to_deadline());
+  take_send();
+  answer(first, Outcome::kNotApplied, Reason::kBusy);
+  advance_time(config_.attempt_timeout + config_.backoff);
+  advance_time(2 * config_.backoff);
+  EXPECT_TRUE(client_->sends().empty());
+}
+
 TEST_F(ClientTest, AsksOnlyTheNewNodesOnceItHasLearnedThem) {
   client_->set_nodes({NodeId(4), NodeId(5)});
   query(1);
