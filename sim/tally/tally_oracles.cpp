@@ -105,7 +105,9 @@ void TallyOracles::on_start(const TallyHost& host) {
                         hard_state_text(raft.hard_state()), hard_state_text(expected)));
   }
   if (raft.is_repairing()) {
-    if (!host.is_damaged()) report_false_damage(host, host.node().message());
+    // A peer may expose a lost write long after the start that has missed it.
+    const bool is_exposed = host.has_lost_write() && raft.votes_lost();
+    if (!host.is_damaged() && !is_exposed) report_false_damage(host, host.node().message());
     if (raft.votes_lost() && !observed.votes_lost) {
       check_vote_really_lost(host);
       forget_candidacy(host, observed);
