@@ -120,7 +120,9 @@ void PortOracle::judge_http_error(const PortRequest& request, int status, std::s
 void PortOracle::judge_unreadiness(const PortRequest& request, std::string_view body) {
   // A follower is not ready if it is a second behind, and a slow round can put it there.
   if (round_us(params_) > 450'000) return oracles_.count_answer(/*is_judged=*/false);
-  bool has_cause = false;
+  const ServerHost& host = server(request);
+  bool has_cause = host.has_node() && !host.status().is_leader() &&
+                   host.status().applied_index < oracles_.committed_index();
   for (size_t group = 0; group < static_cast<size_t>(params_.groups()); ++group) {
     has_cause = has_cause || !was_calm(request, group);
   }
