@@ -100,12 +100,6 @@ bool Raft::has_other_live_leader(NodeId candidate) const {
 
 void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
   const bool pre_vote = request.pre_vote;
-  if (pre_vote && awaits_winner_ && durable_hard_state_ == hard_state_ && !is_up_to_date(request)) {
-    // The others wait for this node's log, so it needs no random delay on top of a long wait.
-    const Time over_at =
-        std::max(voted_at_ + election_patience(), now_ + 4 * config_.election_timeout_min);
-    election_deadline_ = std::min(election_deadline_, over_at);
-  }
   const auto refuse = [&](NoteKind why, uint64_t a, uint64_t b) {
     note(why, from, a, b);
     send_when_state_durable(from,
