@@ -32,9 +32,18 @@ void WriteQueue::push(Write&& write) {
   if (!write.request.follows_previous) session = session_tag_of(write.request);
   const LineId id(session == 0 ? write.client : sender, session);
   const auto [line, is_new] = lines_.try_emplace(id);
-  if (is_new) line->second.ticket = next_ticket_++;
+  if (is_new) line->second.ticket = take_place(sender, write.request);
   turns_.try_emplace(line->second.ticket, id);
   line->second.writes.push_back(writes_.insert(writes_.end(), {std::move(write), id}));
+}
+
+// Returns the ticket for a new line. A session inherits that of the request which has opened it.
+uint64_t WriteQueue::take_place(Endpoint sender, const ClientRequest& request) {
+  const auto* execute = std::get_if<ExecuteRequest>(&request.operation);
+  if (execute == nullptr || execute->session.number == 0) return next_ticket_++;
+  const auto opener = lines_.find({sender, execute->session.secret.low});
+  if (opener == lines_.end() || !opener->second.writes.empty()) return next_ticket_++;
+  return lines_.extract(opener).mapped().ticket;
 }
 
 WriteQueue::Write WriteQueue::take_next() {
@@ -43,7 +52,7 @@ WriteQueue::Write WriteQueue::take_next() {
   Line& line = lines_.at(id);
   Write write = take_first_of(line);
   if (line.writes.empty()) {
-    lines_.erase(id);
+    if (!std::holds_alternative<OpenSessionRequest>(write.request.operation)) lines_.erase(id);
   } else {
     line.ticket = next_ticket_++;
     turns_.emplace(line.ticket, id);

@@ -3,7 +3,8 @@
 //
 // The writes of one sender and session form a line, and the lines take turns. So a client that
 // sends much delays only itself. A line keeps its place when its writes are refused, so a client
-// that keeps trying gets its turn.
+// that keeps trying gets its turn. Opening a session does not use up a turn either. Otherwise, with
+// enough clients, every session would expire before its first command.
 #pragma once
 
 #include <cstdint>
@@ -48,6 +49,7 @@ class WriteQueue {
     std::list<std::list<Queued>::iterator> writes;
   };
 
+  uint64_t take_place(Endpoint sender, const ClientRequest& request);
   Write take_first_of(Line& line);
 
   std::list<Queued> writes_;  // oldest first

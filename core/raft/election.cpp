@@ -9,13 +9,16 @@ namespace tally {
 
 // Asks the other nodes whether they would vote for this node (a pre-vote, thesis §9.6). Asking
 // first keeps a node that cannot win from raising the term and disturbing the leader.
+//
+// A candidate goes on counting votes while it asks. Each voter's vote leaves before its pre-vote,
+// so no speed of disks or links makes a candidate give up an election that it is about to win.
 void Raft::start_pre_vote() {
-  role_ = Role::kPreCandidate;
+  if (role_ != Role::kCandidate) role_ = Role::kPreCandidate;
   leader_ = kNoNode;
-  votes_.assign(1, config_.id);
+  pre_votes_.assign(1, config_.id);
   reset_election_deadline();
   note(NoteKind::election_timeout, kNoNode, term().value() + 1);
-  if (members().has_quorum(votes_)) {
+  if (members().has_quorum(pre_votes_)) {
     start_election(/*transfer=*/false);
   } else {
     request_votes(/*pre_vote=*/true, /*transfer=*/false);
@@ -23,9 +26,10 @@ void Raft::start_pre_vote() {
 }
 
 // Returns how long an election gets once this node's vote has left, if that is more than an
-// election timeout. The other voters' disks are probably as slow as its own.
+// election timeout. Slow disks need no more, because voters refuse pre-votes while they write.
 Duration Raft::election_patience() const {
-  return std::max(Patience::kFactor * election_time_, disk_patience_.needed());
+  return std::max(Patience::kFactor * election_time_,
+                  std::min(disk_patience_.needed(), config_.election_timeout_min));
 }
 
 // Gives the running election the time that the measurements ask for.
@@ -50,6 +54,7 @@ void Raft::start_election(bool transfer) {
   // The candidate's own vote is not durable yet, so it does not count. maybe_become_leader() adds
   // it as soon as it is durable.
   votes_.clear();
+  pre_votes_.clear();
   reset_election_deadline();
   note(NoteKind::became_candidate, kNoNode, term().value());
   request_votes(/*pre_vote=*/false, transfer);
@@ -133,6 +138,7 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
         request.last_log_index.value(), log_.last_index().value());
   }
   if (pre_vote) {
+    if (is_writing_vote()) return refuse(NoteKind::pre_vote_refused_voting, term().value(), 0);
     // A granted pre-vote promises nothing: this node's term, vote and timers do not change. The
     // reply repeats the term of the request, so that the candidate knows which election it is for.
     note(NoteKind::pre_vote_granted, from, request.term.value());
@@ -189,17 +195,18 @@ void Raft::on_vote_reply(NodeId from, const VoteReply& reply) {
     time_election();
     if (role_ == Role::kCandidate) wait_for_winner();
   }
-  const bool awaited = reply.pre_vote ? role_ == Role::kPreCandidate && reply.term == term() + 1
+  const bool awaited = reply.pre_vote ? asks_for_pre_votes() && reply.term == term() + 1
                                       : role_ == Role::kCandidate && reply.term == term();
   if (!reply.granted) return;
   if (!awaited) {
     note(NoteKind::vote_reply_ignored, from, reply.term.value(), term().value());
     return;
   }
-  if (std::find(votes_.begin(), votes_.end(), from) == votes_.end()) votes_.push_back(from);
+  std::vector<NodeId>& granted = reply.pre_vote ? pre_votes_ : votes_;
+  if (std::find(granted.begin(), granted.end(), from) == granted.end()) granted.push_back(from);
   if (!reply.pre_vote) {
     maybe_become_leader();
-  } else if (members().has_quorum(votes_)) {
+  } else if (members().has_quorum(pre_votes_)) {
     start_election(/*transfer=*/false);
   }
 }
@@ -250,11 +257,13 @@ void Raft::become_leader() {
   role_ = Role::kLeader;
   leader_ = config_.id;
   votes_.clear();
+  pre_votes_.clear();
   leadership_.emplace();
   leadership_->no_commit_before = leases_end_at_;
   update_followers(/*loss_known_at=*/Time::min());
   leadership_->heartbeat_due_at = now_;
-  leadership_->answers = Patience(config_.election_timeout_min, now_ - voted_at_);
+  leadership_->answers =
+      Patience(config_.election_timeout_min, std::min(now_ - voted_at_, election_patience()));
   leadership_->measured_contact_at = now_;
   awaits_winner_ = false;
   leadership_->log_time_base = log_.last_log_time();

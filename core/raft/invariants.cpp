@@ -72,6 +72,7 @@ void Raft::check_invariants() const {
   CHECK(leadership_.has_value() == (role_ == Role::kLeader));
   CHECK((leader_ == config_.id) == (role_ == Role::kLeader));
   CHECK(role_ == Role::kFollower || !is_repairing());
+  CHECK(role_ == Role::kCandidate || asks_for_pre_votes() == (role_ == Role::kPreCandidate));
   if (role_ == Role::kCandidate || role_ == Role::kLeader)
     CHECK(hard_state_.voted_for == config_.id);
   if (!leadership_) return;

@@ -279,7 +279,7 @@ void Raft::handle_timeouts() {
       leader_ = kNoNode;
       note(is_repairing() ? NoteKind::repair_waits : NoteKind::waits_without_vote);
       reset_election_deadline();
-    } else if (awaits_winner_ && durable_hard_state_ != hard_state_) {
+    } else if (is_writing_vote()) {
       // The election has not failed: this node's vote has not even left.
       reset_election_deadline();
     } else {
@@ -439,6 +439,7 @@ void Raft::become_follower(Term term, NodeId leader) {
   role_ = Role::kFollower;
   leader_ = leader;
   votes_.clear();
+  pre_votes_.clear();
 }
 
 void Raft::set_hard_state(Term term, NodeId voted_for) {

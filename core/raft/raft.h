@@ -349,6 +349,8 @@ class Raft {
 
   NodeId id() const { return config_.id; }
   Role role() const { return role_; }
+  // True for a pre-candidate, and for a candidate whose election has outlasted its timeout.
+  bool asks_for_pre_votes() const { return !pre_votes_.empty(); }
   bool is_leader() const { return role_ == Role::kLeader; }
   Term term() const { return hard_state_.term; }
   const HardState& hard_state() const { return hard_state_; }
@@ -528,6 +530,7 @@ class Raft {
 
   // ---- Elections, defined in election.cpp
   void start_pre_vote();
+  bool is_writing_vote() const { return awaits_winner_ && durable_hard_state_ != hard_state_; }
   Duration election_patience() const;
   void wait_for_winner();
   void time_election();
@@ -706,9 +709,11 @@ class Raft {
   // repeat them, so we keep them until the snapshot is installed.
   RequestStamp snapshot_stamp_;
 
-  // For candidates and pre-candidates: the nodes that have granted their vote. A candidate adds
-  // itself as soon as its own vote is durable.
+  // For candidates: the nodes that have granted their vote. A candidate adds itself as soon as its
+  // own vote is durable.
   std::vector<NodeId> votes_;
+  // The nodes that would vote for this node in the next term. Empty unless it is asking them.
+  std::vector<NodeId> pre_votes_;
 
   // ---- State of a leader
 

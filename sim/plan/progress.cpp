@@ -47,11 +47,9 @@ bool has_steady_links(const Params& params) {
   // In a queue, a late message holds up all others. Two voters have no other link to keep a leader,
   // and on slow links, the silence is long enough for any election.
   const int64_t election_us = 1000 * params.raft().election_timeout_ms();
-  const int64_t late_us = 20 * network.latency_us_max();
-  const bool costs_leader =
-      (params.nodes() - params.spares() == 2 ? late_us : late_us / 2) > election_us;
-  const bool stalls = keeps_order(params) && network.heavy_tail_ppm() > 0 &&
-                      (costs_leader || 3 * late_us > patience_us(params));
+  const bool stalls =
+      network.fifo() && network.heavy_tail_ppm() > 0 &&
+      (params.nodes() - params.spares() == 2 ? 20 : 10) * network.latency_us_max() > election_us;
   return !stalls && lost_ppm <= 10'000 && network.heavy_tail_ppm() <= 20'000 &&
          network.bandwidth_bytes_per_ms() == 0;
 }

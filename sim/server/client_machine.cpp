@@ -48,8 +48,13 @@ ByteConnection::ByteConnection(ClientMachine& machine, uint32_t host, uint16_t p
     : tcp_(*machine.env().tcp),
       ports_(machine.ports()),
       host_(host),
-      socket_(tcp_.connect(machine.number(), {host, port}).socket) {
+      socket_(tcp_.connect(machine.number(), {host, port}).socket),
+      opened_at_(machine.now()) {
   machine.poller_.watch(socket_, kTcpReadable | kTcpWritable | kTcpEdge);
+}
+
+PortRequest ByteConnection::request(VirtualTime sent_at, std::string_view text) const {
+  return {host_, sent_at, text, opened_at_};
 }
 
 ByteConnection::~ByteConnection() {

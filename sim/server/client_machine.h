@@ -15,6 +15,7 @@
 namespace tally::sim {
 
 class PortOracle;
+struct PortRequest;
 
 class ClientMachine {
  public:
@@ -67,6 +68,9 @@ class ByteConnection {
   bool has_sent() const { return has_sent_; }
   bool is_established() const { return (tcp_.readiness(socket_) & kTcpWritable) != 0 || has_sent_; }
 
+  // Describes a request on this connection.
+  PortRequest request(VirtualTime sent_at, std::string_view text) const;
+
   // Says how many Redis commands wait for their replies.
   void set_waiting_count(size_t count);
   // Sends as much of `out` as the socket takes, and removes it.
@@ -84,6 +88,7 @@ class ByteConnection {
   PortOracle& ports_;
   const uint32_t host_;
   const TcpSocket socket_;
+  const VirtualTime opened_at_;
   bool has_sent_ = false;
   size_t waiting_count_ = 0;
 };

@@ -128,7 +128,7 @@ bool Conversation::judge(const Reply& reply) {
 
 void Conversation::judge_failure(const Reply& reply) {
   const std::string text = request();
-  const PortRequest asked{connection_->host(), sent_at_, text};
+  const PortRequest asked = connection_->request(sent_at_, text);
   if (script_.kind == Script::Kind::kMonitor) {
     machine_.ports().judge_unreadiness(asked, reply.detail);
   } else if (script_.is_http()) {
@@ -142,7 +142,7 @@ void Conversation::judge_end() {
   if (machine_.env().tcp->was_disturbed(connection_->socket())) return;
   if (script_.is_http()) return judge_failure({});
   const std::string text = request();
-  machine_.ports().judge_redis_end({connection_->host(), sent_at_, text});
+  machine_.ports().judge_redis_end(connection_->request(sent_at_, text));
 }
 
 }  // namespace tally::sim

@@ -91,7 +91,8 @@ void RecordClient::judge(const HttpConnection::Response& response) const {
   const bool is_conflict =
       (code == 409 || code == 412) && step_ == Step::kWriting && !is_at_limit(response);
   if (is_value || is_conflict) return machine_.oracles().count_answer(is_value);
-  machine_.ports().judge_http_error({connection_->host(), begun_at_, path()}, code, response.body);
+  machine_.ports().judge_http_error(connection_->bytes().request(begun_at_, path()), code,
+                                    response.body);
 }
 
 void RecordClient::on_read(const HttpConnection::Response& response) {

@@ -24,6 +24,7 @@ class HttpConnection {
   HttpConnection(ClientMachine& machine, uint32_t host, uint16_t port)
       : bytes_(machine, host, port) {}
 
+  const ByteConnection& bytes() const { return bytes_; }
   uint32_t host() const { return bytes_.host(); }
   TcpSocket socket() const { return bytes_.socket(); }
   // `line` is a request line without the version, such as "GET /readyz". `rest` has the further

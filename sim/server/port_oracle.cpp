@@ -82,7 +82,7 @@ bool PortOracle::has_redis_cause(const PortRequest& request, std::string_view er
   if (code == "MOVED") {
     return params_.server().redirect() && !node.calm().has_led_since(host, request.sent_at);
   }
-  if (error.starts_with("ERR max number of clients")) return host.crowded_at() > VirtualTime::min();
+  if (error.starts_with("ERR max number of clients")) return was_crowded(request);
   const bool is_final_refusal = error.starts_with("ERR NOT_APPLIED") || code == "EXPIRED" ||
                                 code == "STALE" || code == "WINDOW" || code == "ABANDONED";
   return is_final_refusal && node.rejected_port_at(host) >= request.sent_at;
@@ -97,16 +97,14 @@ void PortOracle::judge_redis_end(const PortRequest& request) {
   // the clients of Sentinel away if it cannot serve one of them.
   const Params::Server& limits = params_.server();
   const ServerHost& host = server(request);
-  demand(!was_calm(request, 0) || host.crowded_at() > VirtualTime::min() ||
-             limits.unread_bytes() > 0 || limits.redirect() ||
-             oracles_.answers().failed_port_at(host) >= request.sent_at,
+  demand(!was_calm(request, 0) || was_crowded(request) || limits.unread_bytes() > 0 ||
+             limits.redirect() || oracles_.answers().failed_port_at(host) >= request.sent_at,
          request, "the end of the connection");
 }
 
 void PortOracle::judge_http_error(const PortRequest& request, int status, std::string_view body) {
   const AnswerOracle& node = oracles_.answers(kRecordsGroup);
-  if (status == 0 && server(request).crowded_at() > VirtualTime::min())
-    return demand(true, request, {});
+  if (status == 0 && was_crowded(request)) return demand(true, request, {});
   const bool is_transient = status == 0 || status == 503 || status == 504;
   const bool has_cause =
       is_transient ? node.failed_port_at(server(request)) >= request.sent_at ||

@@ -19,6 +19,7 @@ struct PortRequest {
   uint32_t host = 0;
   VirtualTime sent_at;
   std::string_view text;
+  VirtualTime connected_at = sent_at;
 };
 
 class PortOracle {
@@ -52,6 +53,9 @@ class PortOracle {
     return static_cast<const ServerHost&>(*hosts_[request.host]);
   }
   bool was_calm(const PortRequest& request, size_t group) const;
+  bool was_crowded(const PortRequest& request) const {
+    return server(request).crowded_at() >= request.connected_at;
+  }
   bool has_redis_cause(const PortRequest& request, std::string_view error) const;
   void demand(bool has_cause, const PortRequest& request, std::string_view reply);
 

@@ -208,7 +208,7 @@ void QuotaClient::judge_errors() {
   }
   if (failure == replies_.end()) return;
   const std::string text = fmt::format("command {} of a batch", failure - replies_.begin() + 1);
-  machine_.ports().judge_redis_error({connection_->host(), sent_at_, text}, failure->text);
+  machine_.ports().judge_redis_error(connection_->request(sent_at_, text), failure->text);
 }
 
 // Returns false if a command has an unknown outcome.

@@ -108,7 +108,7 @@ void RedisClient::disconnect(std::string_view why, bool has_server_ended_it) {
   }
   if (has_server_ended_it && !has_had_error_ && !sent_.empty() &&
       !tcp.was_disturbed(connection_->socket())) {
-    machine_.ports().judge_redis_end({connection_->host(), sent_.front().at, sent_.front().text});
+    machine_.ports().judge_redis_end(connection_->request(sent_.front().at, sent_.front().text));
   }
   connection_.reset();
   connect_at_ = machine_.now() + backoff_;
@@ -280,7 +280,7 @@ void RedisClient::judge_error(const Sent& sent, const std::string& error) {
                             (sent.expected == "ERR" && error.starts_with("ERR unknown")) ||
                             (follows_error && error.starts_with("EXECABORT"));
   if (is_explained) return machine_.oracles().count_answer(/*is_judged=*/true);
-  machine_.ports().judge_redis_error({connection_->host(), sent.at, sent.text}, error);
+  machine_.ports().judge_redis_error(connection_->request(sent.at, sent.text), error);
 }
 
 // Returns false if the operation cannot have this reply.

@@ -149,7 +149,7 @@ void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
   if (raft.hard_state() != node.hard_state || !host.node().last_notes().empty()) {
     check_votes(host, node, oracles);
   }
-  if (raft.role() == Raft::Role::kPreCandidate) {
+  if (raft.asks_for_pre_votes()) {
     electorates_.insert_or_assign({host.id(), raft.term() + 1}, raft.members());
   }
   track_disk_writes(host, node);

@@ -15,13 +15,6 @@ Duration answer_time_max(const Params& params, Duration election_timeout_max) {
   return 3 * election_timeout_max + 2 * ms(params.raft().request_timeout_ms());
 }
 
-// Returns true if a leader's ticks can fill every round, so that a follower never catches up.
-bool ticks_use_capacity(const Params& params) {
-  const int64_t ticks_per_round =
-      2 * round_us(params) / (1000 * params.raft().election_timeout_ms());
-  return ticks_per_round >= sure_entries_per_round(params);
-}
-
 }  // namespace
 
 void LivenessPhase::begin_last_round() {
@@ -35,8 +28,7 @@ void LivenessPhase::begin_last_round() {
   for (const uint32_t number : healed_) {
     const Host& host = *env_.hosts[number];
     if (!host.has_node() || host.find_in(leader()->members()) == nullptr) continue;
-    const bool is_behind = host.status().applied_index + 2 < leader()->status().commit_index;
-    if (!is_behind || !ticks_use_capacity(env_.params)) nodes.push_back(host.id());
+    nodes.push_back(host.id());
   }
   goal_ = Goal::kServeClients;
   last_round_since_ = env_.queue.now();

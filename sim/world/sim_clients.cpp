@@ -546,8 +546,6 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
   // "all sessions are in use" proves this too, because the nodes decide it only when they apply the
   // committed request.
   if (prober && response.outcome == Outcome::kRejected) probe_done_ = true;
-  // What the log decides about sessions takes capacity too, and the run has chosen their timeouts.
-  if (response.index != LogIndex(0) && response.reply.empty()) ++served_write_count_;
   // Copy the session id first, because on_response() clears it if the session has expired.
   const SessionId session = client.client->session();
   client.client->on_response(now(), node_of(envelope.from), response);

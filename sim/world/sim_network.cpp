@@ -432,14 +432,18 @@ void SimNetwork::add_latency(uint32_t from, uint32_t to, Duration change) {
 
 void SimNetwork::reset(uint32_t from, uint32_t to) { ++link(from, to).epoch; }
 
-void SimNetwork::heal() {
-  healed_ = true;
-  filters_.clear();
+void SimNetwork::end_noise() {
   params_.set_heavy_tail_ppm(0);
   params_.set_loss_ppm(0);
   params_.set_duplicate_ppm(0);
   params_.set_replay_ppm(0);
   params_.set_corrupt_ppm(0);
+}
+
+void SimNetwork::heal() {
+  healed_ = true;
+  filters_.clear();
+  end_noise();
   params_.set_bandwidth_bytes_per_ms(0);
   for (Link& link_state : links_) {
     link_state.cuts = 0;

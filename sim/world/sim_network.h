@@ -191,6 +191,8 @@ class SimNetwork {
     return std::exchange(affected_messages_, {});
   }
 
+  // Stops losing, delaying, duplicating and corrupting messages at random.
+  void end_noise();
   // Makes the network reliable for the rest of the run: ends all faults, and stops losing,
   // delaying, duplicating and corrupting messages at random. The messages that are in flight at
   // this moment are lost.

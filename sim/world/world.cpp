@@ -326,7 +326,8 @@ void World::after_step(Host& host) {
 }
 
 // A run proves nothing if its clients got almost no answers. This function gives such a run more
-// time, and returns true if it has done so. Call it just before fault injection ends.
+// time, without random losses and delays, and returns true if it has done so. Call it just before
+// fault injection ends.
 bool World::extend_safety_phase() {
   constexpr int64_t kExtraTimeouts = 100;
   if (clients_.kind() != ClientConnections::Kind::kTally) return false;  // too costly
@@ -341,6 +342,7 @@ bool World::extend_safety_phase() {
   if (!has_calm || !has_random_clients || has_answers || is_extended) return false;
   oracles_.excuse(excuse::kSafetyPhaseExtended,
                   "the clients have received almost no answers, so the safety phase is extended");
+  network_.end_noise();
   queue_.push(queue_.now() + kExtraTimeouts * ms(pace_ms(params)), EventKind::kPhase, 0);
   return true;
 }

@@ -145,6 +145,18 @@ TEST_F(WriteQueueTest, AClientThatOpensASessionKeepsItsPlaceAtANewAddress) {
   expect_order({3, 2});
 }
 
+TEST_F(WriteQueueTest, OnlyTheFirstCommandOfASessionInheritsThePlaceOfItsOpening) {
+  const OpenSessionRequest open{.secret = {1, 2}};
+  queue_.push({kFirstClient, {1, true, false, open}, 0, {}});
+  push(2, 8);
+  queue_.take_next();
+  ExecuteRequest execute;
+  execute.session = SessionId(5, open.secret);
+  for (uint64_t id = 3; id <= 4; ++id)
+    queue_.push({kFirstClient, {id, true, false, execute}, 0, {}});
+  expect_order({3, 2, 4});
+}
+
 TEST_F(WriteQueueTest, AChainKeepsItsOrderAndIsRefusedAsAWhole) {
   for (uint64_t id = 1; id <= 6; id += 2) {
     push(id, 7);

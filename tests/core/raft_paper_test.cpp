@@ -225,6 +225,33 @@ TEST_F(RaftPaper, ASplitVoteIsResolvedByAnotherElection) {
   EXPECT_NE(three.leader(), 0u);
 }
 
+TEST_F(RaftPaper, ACandidateWinsItsFirstTermHoweverLongTheVotesAreBeingWritten) {
+  five.crash(5);
+  five.crash(4);
+  five.hold_syncs(3);
+  campaign(five, 1);
+  five.run(1min);
+  five.sync_at_once(3);
+  five.deliver_all();
+  EXPECT_EQ(five.leader(), 1u);
+  five.run(5s);
+  EXPECT_EQ(five.leader(), 1u);
+  EXPECT_EQ(five.term(1), 1u);
+}
+
+TEST_F(RaftPaper, AVoterWhoseDiskWasSlowSoonReplacesALostCandidate) {
+  three.hold_syncs(2);
+  campaign(three, 1);
+  three.deliver(1, 2);
+  three.crash(1);
+  three.isolate(3);
+  three.run(1min);
+  three.sync_at_once(2);
+  const uint64_t timeout_count = three.note_count(2, NoteKind::election_timeout);
+  three.run(2s);
+  EXPECT_GT(three.note_count(2, NoteKind::election_timeout), timeout_count);
+}
+
 // ---- §3.5: log replication
 
 TEST_F(RaftPaper, ALeaderReplicatesAndCommitsWhatItIsGiven) {
