@@ -27,14 +27,13 @@ bool authenticate(const RedisCall& call, std::string_view name, std::string_view
   return false;
 }
 
-bool set_name(const RedisCall& call, std::string_view name) {
+bool check_name(const RedisCall& call, std::string_view name) {
   const bool plain =
       std::all_of(name.begin(), name.end(), [](char c) { return c > ' ' && c <= '~'; });
   if (!plain || name.size() > 255) {
     call.fail("ERR Client names cannot contain spaces, newlines or special characters.");
     return false;
   }
-  call.connection.name = name;
   return true;
 }
 
@@ -62,25 +61,28 @@ void hello(const RedisCall& call) {
     }
   }
   std::optional<std::string_view> name;
+  std::span<const std::string_view> login;
   for (size_t i = 2; i < call.arguments.size(); ++i) {
     if (equals_ignoring_case(call.arguments[i], "auth") && i + 2 < call.arguments.size()) {
-      if (!authenticate(call, call.arguments[i + 1], call.arguments[i + 2])) return;
+      login = call.arguments.subspan(i + 1, 2);
       i += 2;
     } else if (equals_ignoring_case(call.arguments[i], "setname") &&
                i + 1 < call.arguments.size()) {
       name = call.arguments[++i];
+      if (!check_name(call, *name)) return;
     } else {
       return call.fail(
           fmt::format("ERR Syntax error in HELLO option '{}'", truncated(call.arguments[i])));
     }
   }
+  if (!login.empty() && !authenticate(call, login[0], login[1])) return;
   if (call.connection.user == nullptr) {
     return call.fail(
         "NOAUTH HELLO must be called with the client already authenticated, otherwise the "
         "HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client "
         "and select the RESP protocol version at the same time");
   }
-  if (name && !set_name(call, *name)) return;
+  if (name) call.connection.name = *name;
   call.connection.resp3 = version == 3;
   std::string& out = call.out();
   put_map(out, 7, call.connection.resp3);
@@ -141,8 +143,9 @@ void client(const RedisCall& call) {
     return put_bulk(out, call.connection.name);
   }
   if (equals_ignoring_case(what, "setname") && count == 3) {
-    if (set_name(call, call.arguments[2])) put_simple(out, "OK");
-    return;
+    if (!check_name(call, call.arguments[2])) return;
+    call.connection.name = call.arguments[2];
+    return put_simple(out, "OK");
   }
   if (equals_ignoring_case(what, "setinfo") && count == 4) {
     if (equals_ignoring_case(call.arguments[2], "lib-name") ||
