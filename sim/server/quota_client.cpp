@@ -4,19 +4,40 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
-#include "core/draw.h"
-#include "sim/plan/streams.h"
+#include "core/text.h"
 #include "sim/server/addresses.h"
 #include "sim/server/port_oracle.h"
 #include "sim/server/server_options.h"
-#include "sim/server/text_search.h"
 #include "sim/tally/tally_host.h"
 #include "sim/workload/workload.h"
 
 namespace tally::sim {
+
+namespace {
+
+// The model's keys never expire, and the real ones live for a day or longer.
+constexpr int64_t kNamesLifetimeMs = int64_t{23} * 3600 * 1000;
+
+// Long names have their number at the end.
+std::string shortened(const std::string& text) {
+  constexpr size_t kEndBytes = 100;
+  if (text.size() <= 2 * kEndBytes) return printable(text);
+  return printable(text.substr(0, kEndBytes)) + "..." +
+         printable(text.substr(text.size() - kEndBytes));
+}
+
+std::string text_of(const RedisRequest& request) {
+  std::vector<std::string> words;
+  for (const std::string& word : request.words) {
+    const bool is_plain = !word.empty() && word.find(' ') == std::string::npos;
+    words.push_back(is_plain ? word : '"' + word + '"');
+  }
+  return shortened(fmt::to_string(fmt::join(words, " ")));
+}
+
+}  // namespace
 
 QuotaClient::QuotaClient(ClientMachine& machine, const Hosts& hosts, const TallyOracles& oracles)
     : machine_(machine),
@@ -24,7 +45,8 @@ QuotaClient::QuotaClient(ClientMachine& machine, const Hosts& hosts, const Tally
       oracles_(oracles),
       pause_max_(machine.env().workload.has_counters()
                      ? ms(machine.env().params.server().quota_ms())
-                     : Duration(0)) {}
+                     : Duration(0)),
+      generator_(machine.env().seed, pause_max_ / ms(1)) {}
 
 void QuotaClient::stop() {
   pause_max_ = Duration(0);
@@ -40,8 +62,8 @@ void QuotaClient::on_wake() {
     while (std::optional<RespReply> reply = take_reply(bytes))
       replies_.push_back(std::move(*reply));
     connection_->in.erase(0, connection_->in.size() - bytes.size());
-    connection_->set_waiting_count(sent_count_ - std::min(sent_count_, replies_.size()));
-    if (!batch_.empty() && replies_.size() >= sent_count_) {
+    connection_->set_waiting_count(batch_.size() - std::min(batch_.size(), replies_.size()));
+    if (!batch_.empty() && replies_.size() >= batch_.size()) {
       end_batch(judge_batch());
     } else if (!batch_.empty() && (!is_open || machine_.now() >= due_at_)) {
       end_batch(/*is_outcome_known=*/!connection_->has_sent());
@@ -55,87 +77,14 @@ void QuotaClient::on_wake() {
 
 // ---- Sending
 
-uint64_t QuotaClient::pick(uint64_t count) {
-  return scale(draw(machine_.env().seed, static_cast<uint64_t>(Stream::kQuotas), ++pick_count_),
-               count);
-}
-
-std::string QuotaClient::pick_of(std::initializer_list<const char*> words) {
-  return words.begin()[pick(words.size())];
-}
-
 int64_t QuotaClient::fastest_clock_ms() const {
   const int64_t rate_ppm = kMillion + machine_.env().params.clock().rate_ppm_max();
   const int64_t now_us = machine_.now().time_since_epoch() / us(1);
   return (us(now_us * rate_ppm / kMillion) + oracles_.clock_jump_total()) / ms(1);
 }
 
-std::string QuotaClient::draw_name() { return fmt::format("quota:{}:{}", generation_, pick(2)); }
-
-// Gives the command a lifetime, and returns the word for it. A date is on the node's clock.
-std::string QuotaClient::draw_time(QuotaCommand& command, bool is_seconds, bool is_date) {
-  const int64_t pause_ms = pause_max_ / ms(1);
-  const std::array<int64_t, 4> lengths_ms{2, 1 + pause_ms, 10 * pause_ms, 10'000 * pause_ms};
-  const int64_t length_ms = lengths_ms[pick(lengths_ms.size())];
-  const int64_t unit_ms = is_seconds ? 1000 : 1;
-  const int64_t from_ms =
-      is_date ? hosts_[connection_->host()]->clock().time_since_epoch() / ms(1) : 0;
-  const int64_t count = (from_ms + length_ms + unit_ms - 1) / unit_ms;
-  command.lifetime = {count * unit_ms - from_ms, fastest_clock_ms()};
-  return std::to_string(count);
-}
-
-void QuotaClient::add_time_option(QuotaCommand& command) {
-  const std::string unit = pick_of({"EX", "PX", "PX", "EXAT", "PXAT"});
-  const std::string time = draw_time(command, unit[0] == 'E', unit.ends_with("AT"));
-  command.words.insert(command.words.end(), {unit, time});
-}
-
-QuotaCommand QuotaClient::draw_command() {
-  const std::string verb =
-      pick_of({"SET",      "SET",       "SET",     "SETEX",  "PSETEX", "SETNX",   "INCREX",
-               "INCREX",   "INCREX",    "INCRBY",  "DECRBY", "EXPIRE", "PEXPIRE", "PEXPIRE",
-               "EXPIREAT", "PEXPIREAT", "PERSIST", "TTL",    "PTTL",   "PTTL",    "GET",
-               "MGET",     "EXISTS",    "GETDEL",  "DEL",    "UNLINK", "MSET",    "TYPE"});
-  QuotaCommand command{{verb, draw_name()}};
-  const auto add = [&](const std::string& word) {
-    if (!word.empty()) command.words.push_back(word);
-  };
-  const auto add_value = [&] { add(pick_of({"0", "0", "1", "1", "-1", "2", "5"})); };
-  if (contains(verb, "EXPIRE") || verb.ends_with("SETEX")) {
-    add(draw_time(command, verb[0] != 'P', verb.ends_with("AT")));
-    if (verb == "PEXPIRE" && pick(8) == 0) {
-      command.lifetime->ms = 0;
-      command.words.back() = pick_of({"0", "-1"});
-    }
-    verb.ends_with("SETEX") ? add_value() : add(pick_of({"", "", "NX", "XX", "GT", "LT"}));
-  } else if (verb == "SET") {
-    add_value();
-    add(pick_of({"", "", "NX", "XX"}));
-    add(pick_of({"", "", "GET"}));
-    pick(2) == 0 ? add_time_option(command) : add(pick_of({"", "KEEPTTL"}));
-  } else if (verb == "INCREX") {
-    if (pick(2) == 0) add("BYINT"), add_value();
-    if (pick(2) == 0) add("UBOUND"), add("3");
-    if (pick(4) == 0) add("LBOUND"), add("0");
-    add(pick_of({"", "", "SATURATE"}));
-    pick(3) == 0 ? add(pick_of({"", "PERSIST"})) : add_time_option(command);
-    if (command.lifetime) add(pick_of({"", "ENX"}));
-  } else if (verb == "SETNX" || verb.ends_with("BY")) {
-    add_value();
-  } else if (verb == "MSET") {
-    add_value();
-    add(draw_name());
-    add_value();
-  } else if (verb == "MGET" || verb == "EXISTS" || verb == "DEL") {
-    add(draw_name());
-  }
-  return command;
-}
-
-QuotaCommand QuotaClient::draw_scan() {
-  const std::string pattern = fmt::format("quota:{}:{}", generation_, pick_of({"*", "?"}));
-  return {{"SCAN", cursor_, "MATCH", pattern, "COUNT", pick_of({"1", "2", "5", "100"})}};
+int64_t QuotaClient::date_ms() const {
+  return hosts_[connection_->host()]->clock().time_since_epoch() / ms(1);
 }
 
 // Returns false if every leader, from now on, knows that the group has reached feature level 3.
@@ -151,117 +100,146 @@ bool QuotaClient::may_be_below_level_3() const {
   return !is_reached;
 }
 
-void QuotaClient::put(const std::vector<std::string>& words) {
-  connection_->out += resp_command(words);
-  ++sent_count_;
-  if (!machine_.is_traced()) return;
-  machine_.trace(
-      fmt::format("asks n{} over Redis: {}", connection_->host() + 1, fmt::join(words, " ")));
+bool QuotaClient::has_quit() const {
+  return !batch_.empty() && upper_case(batch_.back().words[0]) == "QUIT";
 }
 
-void QuotaClient::send_part(Part part) {
-  if (part.is_transaction) put({"MULTI"});
-  for (const QuotaCommand& command : part.commands) put(command.words);
-  if (part.is_transaction) put({"EXEC"});
-  part.reply_index = sent_count_ - 1;
-  batch_.push_back(std::move(part));
+void QuotaClient::take_new_names() {
+  generator_.take_new_names();
+  model_.emplace(generator_.prefix(), machine_.env().params.server().passwords());
+  named_at_ms_ = fastest_clock_ms();
+  cursor_ = "0";
+  connection_.reset();
+}
+
+void QuotaClient::put(std::vector<std::string> words) {
+  if (has_quit()) return;
+  connection_->out += resp_command(words);
+  batch_.push_back({std::move(words), fastest_clock_ms(), date_ms()});
+  if (!machine_.is_traced()) return;
+  machine_.trace(
+      fmt::format("asks n{} over Redis: {}", connection_->host() + 1, text_of(batch_.back())));
+}
+
+void QuotaClient::put_transaction() {
+  put({"MULTI"});
+  for (uint64_t count = generator_.pick(5); count > 0; --count) {
+    put(generator_.pick(16) == 0 ? generator_.draw_any(date_ms())
+                                 : generator_.draw_for_counters(date_ms()));
+  }
+  put({generator_.pick(16) == 0 ? "DISCARD" : "EXEC"});
+}
+
+void QuotaClient::put_too_many_names() {
+  // With tiny buffers, this would take too many events.
+  const Params& params = machine_.env().params;
+  if (params.tcp().client_buffer_bytes() < 16384 || params.server().read_bytes() != 0) return;
+  std::vector<std::string> words(kDeletedCountMax + 2, "-");
+  words[0] = "DEL";
+  words[1] = generator_.prefix() + "0";
+  put(std::move(words));
 }
 
 void QuotaClient::send_batch() {
+  if (!model_) take_new_names();
   replies_.clear();
-  sent_count_ = 0;
   may_drop_zeros_ = may_be_below_level_3();
   committed_ = oracles_.committed_index();
-  sent_at_ms_ = fastest_clock_ms();
   sent_at_ = machine_.now();
   if (!connection_) {
-    connection_.emplace(machine_, static_cast<uint32_t>(pick(hosts_.size())), kRedisPort);
-    if (machine_.env().params.server().passwords()) put({"AUTH", kPassword});
+    connection_.emplace(machine_, static_cast<uint32_t>(generator_.pick(hosts_.size())),
+                        kRedisPort);
+    model_->on_new_connection();
+    if (!model_->may_write()) put({"AUTH", kPassword});
   }
+  if (model_->may_write() && generator_.pick(200) == 0) put_too_many_names();
   master_index_.reset();
-  if (pick(6) == 0) {
-    master_index_ = sent_count_;
+  if (generator_.pick(6) == 0) {
+    master_index_ = batch_.size();
     put({"SENTINEL", "GET-MASTER-ADDR-BY-NAME", ServerOptions().cluster});
     put({"ROLE"});
   }
-  if (cursor_ != "0" || pick(4) == 0) send_part({{draw_scan()}});
-  for (uint64_t count = 1 + pick(4); count > 0; --count) {
-    Part part{{draw_command()}, pick(3) == 0};
-    for (uint64_t more = part.is_transaction ? pick(4) : 0; more > 0; --more) {
-      part.commands.push_back(draw_command());
-    }
-    send_part(std::move(part));
+  if (cursor_ != "0" || generator_.pick(4) == 0) {
+    put({"SCAN", cursor_, "MATCH", generator_.prefix() + generator_.pick_of({"*", "?", "[0-1]"}),
+         "COUNT", generator_.pick_of({"1", "2", "5", "100"})});
+    batch_.back().is_own_scan = true;
   }
-  connection_->set_waiting_count(sent_count_);
+  for (uint64_t count = 1 + generator_.pick(6); count > 0; --count) {
+    switch (generator_.pick(8)) {
+      case 0:
+      case 1: put_transaction(); break;
+      case 2:
+      case 3: put(generator_.draw_any(date_ms())); break;
+      case 4:
+        put(generator_.draw(
+            *find_redis_rule(generator_.pick(4) == 0 ? "TALLY.OUTCOME" : "TALLY.INCRBY"),
+            date_ms()));
+        break;
+      default: put(generator_.draw_for_counters(date_ms()));
+    }
+  }
+  connection_->set_waiting_count(batch_.size());
   connection_->send();
   due_at_ = machine_.now() + ms(machine_.env().params.workload().operation_timeout_ms());
 }
 
 // ---- Judging
 
-// The model does not know when a command may fail, so the first failure must have a cause.
-void QuotaClient::judge_errors() {
-  const auto failure = std::ranges::find_if(
-      replies_, [](const RespReply& each) { return each.is_unknown() || each.is_not_applied(); });
-  for (auto each = replies_.begin(); each != replies_.end(); ++each) {
-    if (each != failure) machine_.oracles().count_answer(/*is_judged=*/each < failure);
-  }
-  if (failure == replies_.end()) return;
-  const std::string text = fmt::format("command {} of a batch", failure - replies_.begin() + 1);
-  machine_.ports().judge_redis_error(connection_->request(sent_at_, text), failure->text);
-}
-
-// Returns false if a command has an unknown outcome.
+// Returns false if the state of the counters is no longer known.
 bool QuotaClient::judge_batch() {
-  judge_errors();
-  if (master_index_) judge_master(replies_[*master_index_], replies_[*master_index_ + 1]);
-  const bool is_known =
-      std::ranges::all_of(batch_, [&](const Part& part) { return judge_part(part); });
-  if (std::ranges::any_of(replies_, &RespReply::is_not_applied)) connection_.reset();
-  return is_known;
-}
-
-bool QuotaClient::judge_part(const Part& part) {
   const uint32_t node = connection_->host() + 1;
-  const RespReply& whole = replies_[part.reply_index];
-  const bool has_items = part.is_transaction && whole.items.size() == part.commands.size();
-  if (part.is_transaction) {
-    model_.begin_transaction(machine_.env().params.raft().feature_level() >= 3, may_drop_zeros_);
-  }
-  for (size_t i = 0; i < part.commands.size(); ++i) {
-    const QuotaCommand& command = part.commands[i];
-    const RespReply& reply = has_items ? whole.items[i] : whole;
-    const std::string words = fmt::to_string(fmt::join(command.words, " "));
+  const RedisModel::Facts facts{.now_ms = fastest_clock_ms(),
+                                .may_hold = machine_.env().params.raft().feature_level() >= 3,
+                                .may_drop = may_drop_zeros_};
+  bool is_known = facts.now_ms - named_at_ms_ < kNamesLifetimeMs;
+  bool has_failed = false;
+  for (size_t i = 0; i < batch_.size(); ++i) {
+    const RedisRequest& request = batch_[i];
+    const RespReply& reply = replies_[i];
     if (machine_.is_traced()) {
-      machine_.trace(fmt::format("from n{}: {} for '{}'", node, reply.describe(), words));
+      machine_.trace(fmt::format("from n{}: {} for '{}'", node, shortened(reply.describe()),
+                                 text_of(request)));
     }
-    if (reply.is_unknown()) return false;
-    if (reply.is_not_applied()) continue;
-    const std::string expected = model_.apply(command, reply, fastest_clock_ms());
-    if (!expected.empty()) {
-      machine_.oracles().violate("commands",
-                                 "no state of a counter and its lifetime explains a reply",
-                                 fmt::format("n{} replies '{}' to '{}', but should reply {}", node,
-                                             reply.describe(), words, expected));
+    const std::string allowed = is_known ? model_->apply(request, reply, facts) : "";
+    if (allowed.empty()) {
+      machine_.oracles().count_answer(is_known);
+      if (request.is_own_scan && reply.items.size() == 2) cursor_ = reply.items[0].text;
+    } else if (reply.is_unknown() ||
+               (reply.is_not_applied() && !reply.text.starts_with("EXECABORT"))) {
+      // The model does not know when a command may fail, so the first failure must have a cause.
+      if (std::exchange(has_failed, true)) {
+        machine_.oracles().count_answer(/*is_judged=*/false);
+      } else {
+        machine_.ports().judge_redis_error(connection_->request(sent_at_, text_of(request)),
+                                           reply.text);
+      }
+      model_->on_not_applied(request);
+      is_known = !reply.is_unknown();
+    } else {
+      machine_.oracles().violate(
+          "commands", "no state of a counter and its lifetime explains a reply",
+          fmt::format("n{} replies '{}' to '{}', but the specification allows only {}", node,
+                      shortened(reply.type == '-' ? reply.describe() : reply.notation()),
+                      text_of(request), shortened(allowed)));
       return false;
     }
-    if (command.words[0] == "SCAN") cursor_ = reply.items[0].text;
   }
-  model_.end_transaction();
-  return true;
+  if (master_index_) judge_master(replies_[*master_index_], replies_[*master_index_ + 1]);
+  if (has_failed || has_quit() || !model_->may_write()) connection_.reset();
+  return is_known;
 }
 
 // A node names no master, or itself. It has then applied all that was committed before the
 // question, and passes the check of its role, which it may fail only later or with redirection.
 void QuotaClient::judge_master(const RespReply& address, const RespReply& role) {
-  if (address.type == '_' || address.is_not_applied() || role.is_not_applied()) return;
+  if (address.type != '*' || role.type != '*') return;
   const SocketAddress own = to_socket_address({connection_->host(), kRedisPort});
   const bool is_own = address.items.size() == 2 && address.items[0].text == own.host() &&
                       address.items[1].number() == own.port;
   const bool is_master = role.items.size() == 3 && role.items[0].text == "master";
   const bool may_be_replica =
-      role.items.size() == 5 &&
-      (machine_.env().params.server().redirect() || fastest_clock_ms() - sent_at_ms_ >= 10'000 - 1);
+      role.items.size() == 5 && (machine_.env().params.server().redirect() ||
+                                 fastest_clock_ms() - batch_.front().sent_at_ms >= 10'000 - 1);
   if (is_own && (is_master || may_be_replica) &&
       role.items[is_master ? 1 : 4].number() >= static_cast<int64_t>(committed_.value())) {
     return;
@@ -276,15 +254,11 @@ void QuotaClient::judge_master(const RespReply& address, const RespReply& role) 
 
 void QuotaClient::end_batch(bool is_outcome_known) {
   batch_.clear();
-  if (!is_outcome_known) {
-    ++generation_;
-    model_ = {};
-    cursor_ = "0";
-  }
+  if (!is_outcome_known) take_new_names();
   const bool scans = cursor_ != "0";
-  if (scans && pick(4) == 0) connection_.reset();
-  due_at_ =
-      machine_.now() + Duration(pick(static_cast<uint64_t>(pause_max_.count()))) / (scans ? 4 : 1);
+  if (scans && generator_.pick(4) == 0) connection_.reset();
+  const Duration pause(generator_.pick(static_cast<uint64_t>(pause_max_.count())));
+  due_at_ = machine_.now() + pause / (scans ? 4 : 1);
 }
 
 }  // namespace tally::sim

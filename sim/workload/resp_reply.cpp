@@ -29,16 +29,28 @@ std::string RespReply::describe() const {
   return "[" + list + "]";
 }
 
+std::string RespReply::notation() const {
+  if (type == '_') return "nil";
+  if (type == '-') {
+    const std::string code = text.substr(0, text.find(' '));
+    return "-" + code + (text.starts_with(code + " NOT_APPLIED") ? " NOT_APPLIED" : "");
+  }
+  if (type != '*') return type + text;
+  std::string list;
+  for (const RespReply& item : items) add_to_list(list, ", ", item.notation());
+  return "[" + list + "]";
+}
+
 std::optional<RespReply> take_reply(std::string_view& bytes) {
   const size_t end = bytes.find("\r\n");
   if (end == std::string_view::npos) return std::nullopt;
   std::string_view rest = bytes.substr(end + 2);
   RespReply reply;
-  if (end > 0 && std::string_view("+-:$*%_").find(bytes[0]) != std::string_view::npos) {
+  if (end > 0 && std::string_view("+-:$*%>_").find(bytes[0]) != std::string_view::npos) {
     reply = {bytes[0], std::string(bytes.substr(1, end - 1)), {}};
   }
   const bool is_map = reply.type == '%';
-  if (is_map) reply.type = '*';
+  if (is_map || reply.type == '>') reply.type = '*';
   if (reply.type == '$' || reply.type == '*') {
     const int64_t count = reply.number().value_or(-2) * (is_map ? 2 : 1);
     if (count < 0) reply.type = count == -1 ? '_' : '?';

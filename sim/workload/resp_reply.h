@@ -10,8 +10,8 @@
 namespace tally::sim {
 
 struct RespReply {
-  // The first byte: '+', '-', ':', '$' or '*', which also stands for a map. '_' stands for a
-  // null, and '?' for bytes that are no reply.
+  // The first byte: '+', '-', ':', '$' or '*', which also stands for a map and a push. '_' stands
+  // for a null, and '?' for bytes that are no reply.
   char type = '?';
   std::string text;
   std::vector<RespReply> items;
@@ -22,6 +22,9 @@ struct RespReply {
   bool is_not_applied() const;
   // Such as "5", "(nil)" or "[5, 5]".
   std::string describe() const;
+  // With all types, such as "+OK", ":5", "nil" or "[$5, -ERR]". Of an error, only its code and
+  // NOT_APPLIED are left.
+  std::string notation() const;
 };
 
 // Removes the first reply from `bytes`, and returns it. Returns nullopt if it is incomplete.
