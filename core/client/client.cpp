@@ -159,9 +159,14 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
       if (!newest && request.in_flight && response.reason == Reason::kBusy) {
         request.wake_at = std::min(request.times_out_at, now + 2 * config_.attempt_timeout);
       }
+      request.found_leader_busy |= response.reason == Reason::kBusy;
       // Only a failure of the newest attempt matters. The client has already handled the earlier
       // attempts, for example when they timed out.
-      if (!newest) return;
+      if (!newest && !is_too_late_to_queue(now, request)) return;
+      if (!newest) {
+        give_up(request, Reason::kBusy);
+        break;
+      }
       if (!request.operation) sessions_full_ = false;
       if (response.outcome == Outcome::kUnknown) request.maybe_applied = true;
       if (response.leader_hint != kNoNode) {
@@ -179,9 +184,9 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
       }
       request.found_disks_full = response.reason == Reason::kDiskFull;
       schedule_retry(now, request, /*at_once=*/false);
-      if (response.reason == Reason::kBusy && request.operation && !request.finished &&
-          is_too_late_to_queue(now, request)) {
-        give_up(request, response.reason, response);
+      if (is_too_late_to_queue(now, request)) {
+        give_up(request, Reason::kBusy,
+                response.reason == Reason::kBusy ? response : ClientResponse());
       }
       break;
   }
@@ -221,12 +226,12 @@ bool Client::should_give_up(const Request& request, const ClientResponse& respon
   return response.index != LogIndex(0);
 }
 
-// A busy leader has refused the write. Returns true if another attempt might be accepted so late
+// Returns true if a busy leader has refused the write, and might accept another attempt so late
 // that its answer misses the deadline, which would turn a certain outcome into an unknown one.
 bool Client::is_too_late_to_queue(Time now, const Request& request) const {
   const Duration needed = std::max(config_.operation_timeout / 3, 3 * (now - request.attempted_at));
-  return is_write(request) && !request.maybe_applied &&
-         request.times_out_at - request.wake_at < needed;
+  return request.found_leader_busy && is_write(request) && !request.in_flight &&
+         !request.maybe_applied && request.times_out_at - request.wake_at < needed;
 }
 
 // Handles an answer that refuses the request for good.

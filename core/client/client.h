@@ -267,6 +267,8 @@ class Client {
     std::optional<Time> first_sent_at;
     // True if the last answer said that the disks are full.
     bool found_disks_full = false;
+    // True if any attempt was refused with kBusy.
+    bool found_leader_busy = false;
     // The same number for all requests of a chain; 0 if the request is not part of one.
     uint64_t chain = 0;
   };

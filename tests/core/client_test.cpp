@@ -411,6 +411,23 @@ TEST_F(ClientTest, ALateFailureOfAnEarlierAttemptIsIgnored) {
   expect_done(1, Outcome::kOk);
 }
 
+TEST_F(ClientTest, AWriteThatABusyLeaderAlwaysRefusesTooLateEndsAsNotApplied) {
+  config_.operation_timeout = 20 * config_.attempt_timeout;
+  client_.emplace(config_);
+  Client::Send at_leader = execute_and_take_send();
+  for (;;) {
+    advance_to_deadline();
+    ASSERT_TRUE(client_->results().empty());
+    const Client::Send at_follower = take_send();
+    answer(at_follower, Outcome::kNotApplied, Reason::kNotLeader);
+    answer(at_leader, Outcome::kNotApplied, Reason::kBusy);
+    if (!client_->results().empty()) break;
+    advance_to_deadline(config_.operation_timeout);
+    at_leader = take_send();
+  }
+  expect_done(1, Outcome::kNotApplied, Reason::kBusy);
+}
+
 TEST_F(ClientTest, ARefusedAttemptIsRepeatedAfterAPause) {
   answer(execute_and_take_send(), Outcome::kNotApplied, Reason::kBusy);
   EXPECT_TRUE(has_sent_nothing());
