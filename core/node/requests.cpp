@@ -355,6 +355,7 @@ void Requests::on_read_index(const ClientResponse& response) {
   }
   highest_read_index_ = std::max(highest_read_index_, response.index);
   node_.inputs.emplace_back(Committed{response.index, response.term});
+  serve_reads();  // so that they make room for the requests that arrive in the same step
 }
 
 // Returns the first waiting read that has not yet got its read index from the leader.
