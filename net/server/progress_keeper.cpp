@@ -30,8 +30,9 @@ void ProgressKeeper::after_step(Time at, const Node& node, uint64_t batch, Trans
     receipt_due_at_ = at + kReceiptInterval;
     transport.broadcast_receipt();
   }
-  store_batch_counts(at, node, batch, transport);
+  // The identity needs a moment in which the file NODE is at rest, so it comes first.
   report_progress(at, node, node_file_.has_stored_batch() ? batch : 0, transport);
+  store_batch_counts(at, node, batch, transport);
 }
 
 // If the group's members have changed, passes the new list to the transport, and saves it in the
@@ -77,7 +78,8 @@ void ProgressKeeper::store_batch_counts(Time at, const Node& node, uint64_t batc
   if (node_file_.kind().empty() && node.raft().leader() != kNoNode) {
     node_file_.set_kind(node.state().machine().name());
   }
-  if (at < store_batch_counts_at_) return;
+  // Peers that come and go must not keep one write of the file waiting behind another for ever.
+  if (at < store_batch_counts_at_ || !node_file_.is_stored()) return;
   store_batch_counts_at_ = at + std::max(thresholds_.store_batch_counts_interval,
                                          kSyncsPerStoreMin * node.raft().disk_time());
   node_file_.store_batch_counts();
