@@ -47,9 +47,13 @@ bool has_steady_links(const Params& params) {
   // In a queue, a late message holds up all others. Two voters have no other link to keep a leader,
   // and on slow links, the silence is long enough for any election.
   const int64_t election_us = 1000 * params.raft().election_timeout_ms();
+  const int64_t late_us = 20 * network.latency_us_max();
+  const bool costs_leader =
+      (params.nodes() - params.spares() == 2 ? late_us : late_us / 2) > election_us;
+  // And no request is served while a message that is later than its timeout holds up its link.
   const bool stalls =
-      network.fifo() && network.heavy_tail_ppm() > 0 &&
-      (params.nodes() - params.spares() == 2 ? 20 : 10) * network.latency_us_max() > election_us;
+      network.heavy_tail_ppm() > 0 && ((network.fifo() && costs_leader) ||
+                                       (keeps_order(params) && late_us > 2 * patience_us(params)));
   return !stalls && lost_ppm <= 10'000 && network.heavy_tail_ppm() <= 20'000 &&
          network.bandwidth_bytes_per_ms() == 0;
 }
@@ -73,6 +77,13 @@ int64_t sure_entries_per_round(const Params& params) {
 
 int64_t pace_ms(const Params& params) {
   return std::max(params.raft().election_timeout_ms(), round_us(params) / 1000);
+}
+
+bool ticks_fill_rounds(const Params& params) {
+  // A tick comes in each election timeout, and sooner if a lifetime is about to end.
+  const int64_t ticks_per_round =
+      2 * round_us(params) / (1000 * params.raft().election_timeout_ms());
+  return ticks_per_round >= sure_entries_per_round(params);
 }
 
 bool rounds_fit_requests(const Params& params) {

@@ -25,6 +25,10 @@ int64_t sure_entries_per_round(const Params& params);
 // The unit in which oracles give a cluster time: an election timeout, or a round if that is longer.
 int64_t pace_ms(const Params& params);
 
+// Returns true if the ticks that lifetimes need can use all capacity, so that no follower catches
+// up. That takes rounds about as long as an election timeout, which carry only an entry or two.
+bool ticks_fill_rounds(const Params& params);
+
 // The first part of the condition.
 bool rounds_fit_requests(const Params& params);
 // The first two parts of the condition.

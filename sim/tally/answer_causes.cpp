@@ -120,6 +120,7 @@ bool AnswerOracle::is_busy(const Failure& failure) const {
     return true;
   }
   if (!raft.is_leader()) return false;
+  if (request.follows_previous && has_waiting_repetition(books)) return true;
   const LogIndex applied = node.state().applied_index();
   const bool is_new_leader =
       applied < raft.log().base_index() || raft.log().term_at(applied) != raft.term();
@@ -127,6 +128,15 @@ bool AnswerOracle::is_busy(const Failure& failure) const {
       !request.command.empty() &&
       node.state().machine().level_of(request.command.view()) > node.feature_level();
   return books.has_shed || is_new_leader || awaits_level || may_fill_table(failure);
+}
+
+// A repetition waits for the answer to its original instead of entering the log. So the write after
+// it in a chain has nothing to follow.
+bool AnswerOracle::has_waiting_repetition(const Books& books) {
+  std::set<uint64_t> prints;
+  return std::ranges::any_of(books.open, [&](const Request& each) {
+    return !each.command.empty() && !prints.insert(each.print).second;
+  });
 }
 
 // Returns true if the writes under way could take the room that the request needs.

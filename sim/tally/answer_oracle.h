@@ -105,6 +105,7 @@ class AnswerOracle {
   // Returns an empty text if the failure has a true cause, and otherwise why it has none.
   std::string_view objection_to(const Failure& failure) const;
   bool is_busy(const Failure& failure) const;
+  static bool has_waiting_repetition(const Books& books);
   bool may_fill_table(const Failure& failure) const;
   bool has_no_leader(const Failure& failure) const;
   bool has_new_leader(const Failure& failure) const;

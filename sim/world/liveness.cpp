@@ -7,6 +7,7 @@
 
 #include "sim/plan/levels.h"
 #include "sim/plan/progress.h"
+#include "sim/world/tick_lag.h"
 
 namespace tally::sim {
 namespace {
@@ -320,7 +321,11 @@ bool LivenessPhase::have_converged() const {
   const NodeStatus leader = leader_host->status();
   if (leader.is_changing_members) return false;
   const auto is_level = [&](uint32_t number) {
-    return lag_of(*env_.hosts[number], *leader_host) == Lag::kNone;
+    const Host& host = *env_.hosts[number];
+    // A snapshot makes a log count as durable, even while such a write holds up the next ones.
+    const bool is_slowed =
+        env_.cluster.promises_service() && host.disk_slowed_until() > env_.queue.now();
+    return !is_slowed && lag_of(host, *leader_host) == Lag::kNone;
   };
   return std::ranges::all_of(healed_, is_level) && env_.cluster.other_groups_lag().empty();
 }
@@ -357,10 +362,15 @@ bool LivenessPhase::can_elect_leader() const {
 }
 
 // Returns true if the leader is busy rather than stuck: it has committed new entries during the
-// wait, and still has more to commit.
+// wait, and still has more to commit, or has just made way for another.
 bool LivenessPhase::has_backlog() const {
   const Host* leader_host = leader();
-  if (leader_host == nullptr) return false;
+  if (leader_host == nullptr) {
+    return std::ranges::any_of(healed_, [&](uint32_t number) {
+      const Host& host = *env_.hosts[number];
+      return host.has_node() && host.status().commit_index > progress_index_max_;
+    });
+  }
   const NodeStatus status = leader_host->status();
   return status.commit_index > progress_index_max_ && status.commit_index < status.last_index;
 }
@@ -451,6 +461,10 @@ void LivenessPhase::on_deadline() {
       // Same leader as before: go on checking that it stays in office (kKeepLeader). New leader: go
       // back to waiting until all nodes have equal logs (kConverge).
       return set_goal(has_stayed ? Goal::kKeepLeader : Goal::kConverge);
+    }
+    if (excuse_if_ticks_keep_member_behind(env_.params, env_.hosts, healed_, leader_host,
+                                           env_.oracles)) {
+      return set_goal(Goal::kNone);
     }
     env_.oracles.violate(
         "leadership", "a voter with a higher priority does not take over",

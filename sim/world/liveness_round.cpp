@@ -5,6 +5,7 @@
 
 #include "sim/plan/progress.h"
 #include "sim/world/liveness.h"
+#include "sim/world/tick_lag.h"
 
 namespace tally::sim {
 namespace {
@@ -27,8 +28,7 @@ void LivenessPhase::begin_last_round() {
   std::vector<NodeId> nodes;
   for (const uint32_t number : healed_) {
     const Host& host = *env_.hosts[number];
-    if (!host.has_node() || host.find_in(leader()->members()) == nullptr) continue;
-    nodes.push_back(host.id());
+    if (host.has_node() && host.find_in(leader()->members()) != nullptr) nodes.push_back(host.id());
   }
   goal_ = Goal::kServeClients;
   last_round_since_ = env_.queue.now();
@@ -46,6 +46,10 @@ void LivenessPhase::continue_last_round() {
 }
 
 void LivenessPhase::fail_last_round() {
+  if (excuse_if_ticks_keep_member_behind(env_.params, env_.hosts, healed_, leader(),
+                                         env_.oracles)) {
+    return set_goal(Goal::kNone);
+  }
   env_.oracles.violate(
       "service", "a healed member does not serve its clients",
       fmt::format("all faults were over, and the nodes had the same state, but for {} ms {}",

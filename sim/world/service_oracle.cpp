@@ -18,10 +18,15 @@ constexpr uint64_t kFailedCountMin = 20;
 // A client starves if so many of its writes are refused as an excess, and none is ever served.
 constexpr uint64_t kStarvedCountMin = 48;
 
+bool is_too_many(uint64_t failed_count, uint64_t count) {
+  return failed_count >= kFailedCountMin && 3 * failed_count > count;
+}
+
 }  // namespace
 
 ServiceOracle::ServiceOracle(const Params& params)
     : is_enabled_(leaves_time_to_serve(params)),
+      has_noise_(params.network().heavy_tail_ppm() > 0 || params.network().loss_ppm() > 0),
       settle_time_(kSettleTimeouts * ms(pace_ms(params))),
       round_(us(round_us(params))),
       writes_per_round_(std::min(sure_entries_per_round(params), params.raft().waiting_requests())),
@@ -33,13 +38,17 @@ VirtualTime ServiceOracle::calm_after(VirtualTime disturbed_until) const {
   return has_end ? disturbed_until + settle_time_ : VirtualTime::max();
 }
 
-bool ServiceOracle::is_excess(const Finished& operation) const {
-  if (operation.outcome != Outcome::kNotApplied || operation.in_flight_count <= writes_per_round_)
-    return false;
+bool ServiceOracle::is_shed(const Finished& operation) const {
+  return operation.outcome == Outcome::kNotApplied &&
+         operation.in_flight_count > writes_per_round_ &&
+         (operation.reason == Reason::kBusy || operation.reason == Reason::kTimedOut ||
+          operation.reason == Reason::kWindow);
+}
+
+bool ServiceOracle::is_beside_useful_work(const Finished& operation) const {
   // The client has run too far ahead of a command that keeps being refused. That one is judged.
   if (operation.reason == Reason::kWindow) return true;
-  return (operation.reason == Reason::kBusy || operation.reason == Reason::kTimedOut) &&
-         4 * operation.served_write_count * round_ >= writes_per_round_ * operation.took;
+  return 4 * operation.served_write_count * round_ >= writes_per_round_ * operation.took;
 }
 
 void ServiceOracle::on_finished(const Finished& operation, VirtualTime undisturbed_since,
@@ -61,12 +70,16 @@ void ServiceOracle::on_finished(const Finished& operation, VirtualTime undisturb
   if (operation.reason == Reason::kRecordsFull) return;  // and so is server.counters_max
   // No group may accept a new command while a member that has never been seen could be older.
   if (operation.reason == Reason::kNotUpdated) return;
-  if (is_excess(operation)) {
-    if (!operation.is_read && excuse.empty()) ++writes_by_client_[operation.client].excess;
-    return;
-  }
   Counts& counts = counts_[{excuse, operation.is_read}];
   ++counts.judged;
+  if (is_shed(operation)) {
+    ++counts.shed;
+    if (is_beside_useful_work(operation)) {
+      if (!operation.is_read && excuse.empty()) ++writes_by_client_[operation.client].excess;
+      return;
+    }
+    ++counts.shed_failed;
+  }
   // A query that the state machine refuses, or whose reply is too long, has got its answer.
   const bool is_refused_query = operation.is_read && operation.reason == Reason::kBadRequest;
   const bool is_served = operation.outcome == Outcome::kOk || is_refused_query ||
@@ -85,7 +98,9 @@ void ServiceOracle::judge(Oracles& oracles) const {
     oracles.violate("service", clause, text);
   };
   for (const auto& [kind, counts] : counts_) {
-    if (counts.failed < kFailedCountMin || 3 * counts.failed <= counts.judged) continue;
+    const bool fails_admitted =
+        !has_noise_ && is_too_many(counts.failed - counts.shed_failed, counts.judged - counts.shed);
+    if (!fails_admitted && !is_too_many(counts.failed, counts.judged)) continue;
     std::string ways;
     for (const auto& [way, count] : counts.failures) {
       add_to_list(ways, ", ",

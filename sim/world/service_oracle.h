@@ -7,7 +7,10 @@
 //
 // Refusing an excess is no failure. An operation is such an excess if it was certainly not applied,
 // more were under way than one round carries, and meanwhile the cluster did useful work with at
-// least a quarter of its capacity (sim/plan/progress.h). But no client may get only refusals.
+// least a quarter of its capacity (sim/plan/progress.h). But no client may get only refusals. A
+// refusal beside less work is a failure, and its share is taken of all operations, because any
+// short time may have few commits. If links neither lose nor delay messages, no number of refusals
+// makes up for other failures.
 //
 // Clients of the Redis port and the HTTP port do not retry, and cannot tell a limit or a conflict
 // from a fault. So such a port fails only if it serves no read, or no write, in the whole run.
@@ -59,6 +62,9 @@ class ServiceOracle {
   struct Counts {
     uint64_t judged = 0;
     uint64_t failed = 0;
+    // How many of each were refusals under overload.
+    uint64_t shed = 0;
+    uint64_t shed_failed = 0;
     std::map<std::pair<Outcome, Reason>, uint64_t> failures;
   };
   struct PortCounts {
@@ -70,10 +76,12 @@ class ServiceOracle {
     uint64_t served = 0;
     uint64_t excess = 0;
   };
-  bool is_excess(const Finished& operation) const;
+  bool is_shed(const Finished& operation) const;
+  bool is_beside_useful_work(const Finished& operation) const;
 
   // False if the parameters alone can keep clients from being served.
   const bool is_enabled_;
+  const bool has_noise_;
   const Duration settle_time_;
   const Duration round_;
   const int64_t writes_per_round_;

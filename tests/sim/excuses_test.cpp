@@ -162,6 +162,64 @@ TEST(ServiceOracle, AcceptsRefusalsOnlyOfAnExcessAndOnlyBesideUsefulWork) {
   EXPECT_TRUE(fails(100, Outcome::kNotApplied, 256, 1000)) << "the client starves";
 }
 
+TEST(ServiceOracle, TakesSharesOfAllOperationsButLetsNoRefusalHideWhatLoadAloneHasCaused) {
+  // Besides `count` such operations, 300 are refused beside useful work.
+  const auto fails = [](int count, Outcome outcome, int64_t heavy_tail_ppm) {
+    Params params = calm_params();
+    params.mutable_network()->set_heavy_tail_ppm(heavy_tail_ppm);
+    ServiceOracle oracle(params);
+    for (int i = 0; i < 300 + count; ++i) {
+      oracle.on_finished({.began_at = VirtualTime(ms(5000)),
+                          .outcome = i < count ? outcome : Outcome::kNotApplied,
+                          .reason = Reason::kBusy,
+                          .client = static_cast<uint32_t>(i),
+                          .took = ms(100),
+                          .in_flight_count = 256,
+                          .served_write_count = i < count ? 0 : 1000},
+                         {});
+    }
+    NoNodes oracles;
+    oracle.judge(oracles);
+    return oracles.violation().has_value();
+  };
+  EXPECT_FALSE(fails(150, Outcome::kNotApplied, 0));
+  EXPECT_TRUE(fails(151, Outcome::kNotApplied, 0));
+  EXPECT_TRUE(fails(20, Outcome::kUnknown, 0));
+  EXPECT_FALSE(fails(150, Outcome::kUnknown, 1000));
+  EXPECT_TRUE(fails(151, Outcome::kUnknown, 1000));
+}
+
+TEST(ServiceOracle, DemandsNoServiceIfOneLateMessageOutlastsTwoRequestsBehindIt) {
+  const auto is_demanded = [](bool keeps_order, int64_t request_timeout_ms) {
+    Params params = calm_params();
+    params.mutable_network()->set_latency_us_max(20'000);  // so a late message takes 400 ms
+    params.mutable_network()->set_heavy_tail_ppm(20'000);
+    params.mutable_network()->set_fifo(keeps_order);
+    params.mutable_raft()->set_request_timeout_ms(request_timeout_ms);
+    return leaves_time_to_serve(params);
+  };
+  EXPECT_FALSE(is_demanded(true, 199));
+  EXPECT_TRUE(is_demanded(true, 200));
+  EXPECT_TRUE(is_demanded(false, 199));
+}
+
+TEST(LastRound, SparesAMemberThatLagsOnlyIfTicksLeaveItNoRoom) {
+  const auto spared_count = [](int append_entries) {
+    const RunResult result = run(spec_of(fmt::format(
+        "params {{ duration_ms: 60000 raft {{ heartbeat_ms: 60 request_timeout_ms: 20000 "
+        "append_entries: {} inflight_appends: 1 feature_level: 3 }} "
+        "disk {{ sync_us_min: 400000 sync_us_max: 400000 }} "
+        "workload {{ operation_timeout_ms: 80000 keyed_percent: 50 }} }} "
+        "fault {{ kind: CRASH target {{ role: RANDOM_FOLLOWER }} trigger {{ at_ms: 10000 }} "
+        "duration_ms: 40000 }} healed: [1, 2, 3]",
+        append_entries)));
+    EXPECT_EQ(result.verdict, RunResult::Verdict::kOk);
+    return count_of(result, excuse::kTicksFillRounds);
+  };
+  EXPECT_EQ(spared_count(1), 1u);
+  EXPECT_EQ(spared_count(64), 0u);
+}
+
 TEST(ServiceOracle, DemandsAPipelineOnlyOfLinksThatKeepTheOrder) {
   const auto fails = [](bool keeps_order, int64_t served) {
     Params params = calm_params();
