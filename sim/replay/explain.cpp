@@ -168,6 +168,20 @@ bool is_key_event(const std::vector<RequestMatcher>& matchers, const Story::Line
          mentions_request(matchers, line);
 }
 
+// A fault may matter only through what it has kept from happening, so that no event follows from
+// it. If a run has few faults, and none is among the `causes`, adds them all.
+void add_silent_faults(const Story& story, std::vector<Story::Line>& causes) {
+  constexpr ptrdiff_t kFaultCountMax = 3;
+  if (std::ranges::any_of(causes, &Story::Line::is_fault) ||
+      std::ranges::count_if(story.lines(), &Story::Line::is_fault) > kFaultCountMax) {
+    return;
+  }
+  for (const Story::Line& line : story.lines()) {
+    if (!line.is_fault) continue;
+    causes.insert(std::ranges::upper_bound(causes, line.event, {}, &Story::Line::event), line);
+  }
+}
+
 // Shortens the explanation of a failed run: returns only the lines from the first fault onwards.
 // Two kinds of earlier lines are also kept: the last election before the fault, and the requests
 // that are involved in the violation.
@@ -387,6 +401,7 @@ Outline outline_of(const Subject& subject, const RunResult& result, const Story&
   // Messages without an effect explain only why nothing happens.
   if (!is_stall)
     std::erase_if(causal_lines, [](const Story::Line& line) { return line.is_idle(); });
+  add_silent_faults(story, causal_lines);
   std::vector<RequestMatcher> matchers = request_matchers(result, causal_lines);
   for (const Story::Line& side : sides) {
     matchers.push_back({"", 0, 0, side.event});
