@@ -66,10 +66,11 @@ void CommitWindow::after_step(Time now, Term term, const Log& log, LogIndex comm
 void CommitWindow::resize() {
   const bool was_unloaded = size_ <= kSizeMin || timed_load_ <= kSizeMin;
   unloaded_time_ = was_unloaded ? commit_time_ : std::min(unloaded_time_, commit_time_);
-  // Within half an election timeout, no write looks like a hang. But if even a small commit is
-  // slow, only large batches make use of the disks.
+  // A write can wait behind twice as many zeros for the next log file. Within a quarter of an
+  // election timeout, it still does not look like a hang. But if even a small commit is slow, only
+  // large batches make use of the disks.
   const Duration target =
-      std::min(std::max(config_.raft.election_timeout_min / 2, 3 * unloaded_time_),
+      std::min(std::max(config_.raft.election_timeout_min / 4, 3 * unloaded_time_),
                config_.request_timeout / 3);
   const auto in_us = [](Duration time) {
     return static_cast<uint64_t>(time / std::chrono::microseconds(1)) + 1;

@@ -60,10 +60,10 @@ class CommitWindowTest : public testing::Test {
   Time now_;
 };
 
-TEST_F(CommitWindowTest, ACommitTakesHalfAnElectionTimeoutAtAnyThroughput) {
-  for (const Duration per_entry : {250us, 4000us, 100us}) {
+TEST_F(CommitWindowTest, ACommitTakesAQuarterOfAnElectionTimeoutAtAnyThroughput) {
+  for (const Duration per_entry : {250us, 2000us, 100us}) {
     const Duration took = settle(2ms, per_entry);
-    EXPECT_TRUE(took > 490ms && took < 510ms) << took.count();
+    EXPECT_TRUE(took > 245ms && took < 255ms) << took.count();
   }
 }
 
@@ -80,7 +80,7 @@ TEST_F(CommitWindowTest, ANarrowPipelineMakesEntriesHeavy) {
 TEST_F(CommitWindowTest, ShrinksBelowOnePipelineIfEachRoundCarriesOneAppend) {
   config_.raft.append_entry_count_max = 1;
   data_ = Bytes(std::string(64, 'x'));
-  EXPECT_GT(settle(0s, 1ms), 400ms);
+  EXPECT_GT(settle(0s, 1ms), 200ms);
   EXPECT_LE(settle(0s, 1s), 3s);
   settle(10s, 0s);
   step();
@@ -88,7 +88,7 @@ TEST_F(CommitWindowTest, ShrinksBelowOnePipelineIfEachRoundCarriesOneAppend) {
   step();
   EXPECT_TRUE(window_.has_room(now_)) << "one entry, such as a tick, must not keep writes out";
   committed_ = log_.last_index();
-  EXPECT_GT(settle(0s, 1ms), 400ms) << "it grows again";
+  EXPECT_GT(settle(0s, 1ms), 200ms) << "it grows again";
 }
 
 TEST_F(CommitWindowTest, EntriesOfOlderTermsCount) {
