@@ -596,8 +596,12 @@ void Raft::on_snapshot_reply(NodeId from, const SnapshotReply& reply) {
   // would make the leader send the next piece, and all remaining pieces would be sent twice.
   const uint64_t next_piece = std::min(reply.next_piece, reply.id.piece_count - 1);
   const bool answers_newest = reply.sent_at == progress->piece_sent_at;
-  if (next_piece <= progress->next_piece && !answers_newest) return;
+  // A slow follower that has lost its pieces may never answer before the piece is sent again.
+  const bool goes_back =
+      next_piece < progress->next_piece && reply.sent_at >= progress->piece_begun_at;
+  if (next_piece <= progress->next_piece && !answers_newest && !goes_back) return;
   progress->next_piece = next_piece;
+  progress->piece_begun_at = now_;
   progress->piece_sent_at = kNever;
 }
 
@@ -748,6 +752,7 @@ void Raft::send_snapshot_piece(Progress& progress) {
   if (progress.snapshot_id != *snapshot_) {
     progress.snapshot_id = *snapshot_;
     progress.next_piece = 0;
+    progress.piece_begun_at = now_;
     progress.piece_sent_at = kNever;
   }
   const bool awaits_piece_reply =

@@ -64,6 +64,8 @@ struct Leadership {
     // When the leader most recently sent a piece of its snapshot to this follower, or kNever if no
     // piece is waiting for an answer. Used only in the state kSnapshot.
     Time piece_sent_at = kNever;
+    // When the leader began to send the piece `next_piece`.
+    Time piece_begun_at;
     // True once this follower has needed a snapshot from this leader.
     bool needed_snapshot = false;
     // Before it serves a read, the leader checks that it still leads by sending a numbered
