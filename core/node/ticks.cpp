@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <string>
+#include <utility>
 
 namespace tally {
 namespace {
@@ -14,6 +15,9 @@ constexpr Duration kPauseMin = std::chrono::milliseconds(5);
 // A change of leader loses the time since the last entry. So the pause between ticks is at most
 // this fraction of the lifetime that is left, from one heartbeat interval to one election timeout.
 constexpr uint64_t kTicksPerLifetime = 16;
+// But it is at least this many times as long as a tick needs to be replicated, up to the timeout of
+// a request.
+constexpr int kRoundsPerPause = 3;
 
 uint64_t nanoseconds(Duration duration) { return static_cast<uint64_t>(duration.count()); }
 
@@ -32,8 +36,28 @@ void Ticks::propose_if_due() {
 
 void Ticks::handle_raft_output(const Output& output) {
   for (const Output::Accepted& accepted : output.accepted) {
-    if (accepted.context == kTickContext) newest_ = accepted.index;
+    if (accepted.context != kTickContext) continue;
+    newest_ = accepted.index;
+    if (timed_since_ != kNever) continue;
+    timed_ = newest_;
+    timed_since_ = node_.now;
   }
+  if (!node_.raft->is_leader()) {
+    timed_since_ = kNever;
+    round_times_ = {};
+  } else if (timed_since_ != kNever && is_replicated(timed_)) {
+    round_times_ = {round_times_[1], node_.now - std::exchange(timed_since_, kNever)};
+  }
+}
+
+// The commit of a sole voter says nothing about the time that its learners need.
+bool Ticks::is_replicated(LogIndex index) const {
+  const Raft& raft = *node_.raft;
+  if (raft.commit_index() < index) return false;
+  if (raft.members().voter_count() > 1 || raft.members().list().size() == 1) return true;
+  return std::ranges::any_of(raft.followers(), [&](const Raft::Follower& follower) {
+    return follower.match_index >= index;
+  });
 }
 
 Time Ticks::deadline() const {
@@ -59,9 +83,14 @@ LogTime Ticks::next_lifetime_tick() const {
   const RaftConfig& config = node_.config.raft;
   const LogTime last = node_.raft->log().last_log_time();
   const uint64_t left = std::max(horizon, last) - last;
+  const Duration timeout = node_.config.request_timeout;
+  const bool is_under_way = timed_since_ != kNever && node_.now - timed_since_ < timeout;
+  const Duration rest =
+      is_under_way ? timeout : std::min(kRoundsPerPause * std::ranges::min(round_times_), timeout);
   const uint64_t pause =
-      std::clamp(left / kTicksPerLifetime, nanoseconds(config.heartbeat_interval),
-                 nanoseconds(config.election_timeout_min));
+      std::max(std::clamp(left / kTicksPerLifetime, nanoseconds(config.heartbeat_interval),
+                          nanoseconds(config.election_timeout_min)),
+               nanoseconds(rest));
   return std::min(saturating_add(last, pause),
                   std::max(expiry, saturating_add(last, nanoseconds(kPauseMin))));
 }

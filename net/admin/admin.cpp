@@ -20,7 +20,6 @@ namespace {
 
 using std::chrono::milliseconds;
 
-constexpr Duration kPollTimeout = milliseconds(500);
 constexpr uint64_t kCertificateWarningSeconds = uint64_t{14} * 24 * 3600;
 constexpr Duration kPollInterval = milliseconds(20);
 
@@ -548,11 +547,13 @@ int snapshot_command(const ClusterFlags& flags, const Cluster& cluster) {
     if (!result.text.empty()) result.outcome = answer.timed_out ? "unknown" : "not_applied";
     if (reply.forbidden()) exit = kExitUsage;
   }
+  Duration poll_timeout = kFirstPollTimeout;
   for (rest = pending_nodes(cluster, results);
        !rest.nodes.empty() && cluster.platform->now() < until;
        rest = pending_nodes(cluster, results)) {
     for (const NodeAnswer& answer :
-         ask_status(rest, std::min(left_until(cluster, until), kPollTimeout))) {
+         ask_status(rest, std::min(left_until(cluster, until), poll_timeout))) {
+      if (answer.timed_out) poll_timeout = longer_poll_timeout(poll_timeout);
       SnapshotResult& result = snapshot_result_of(results, answer.id);
       if (answer.message.status().snapshot_index() <= result.snapshot_index) continue;
       result.snapshot_index = answer.message.status().snapshot_index();
@@ -601,10 +602,12 @@ Handover hand_over(const ClusterFlags& flags, const Cluster& cluster, uint64_t t
             .error = fmt::format("node {}: {}", leader->id(), error)};
   }
   bool is_known_to_lead = true;
+  Duration poll_timeout = kFirstPollTimeout;
   while (cluster.platform->now() < until) {
-    const auto answers = ask_status(cluster, kPollTimeout);
+    const auto answers = ask_status(cluster, poll_timeout);
     const net::Status* now = find_leader(answers);
     const net::Status* witness = now != nullptr ? now : find_follower(answers);
+    if (witness == nullptr) poll_timeout = longer_poll_timeout(poll_timeout);
     if (witness != nullptr && witness->leader() != leader->id() &&
         witness->term() > leader->term()) {
       // A new leader was elected. This is a success if it is the node that the user has asked for,

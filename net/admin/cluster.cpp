@@ -33,8 +33,8 @@ std::string parse_cluster(Platform& platform, const ClusterFlags& flags, Cluster
   std::string wrong = cluster_or_group_name_error("--cluster", flags.cluster);
   if (wrong.empty()) wrong = cluster_or_group_name_error("--group", flags.group);
   if (!wrong.empty() || flags.tls.empty()) return wrong;
-  const auto credentials =
-      std::make_shared<TlsCredentials>(platform, flags.tls, flags.cluster, kNoNode);
+  const std::shared_ptr<TlsCredentials> credentials =
+      platform.make_credentials(flags.tls, flags.cluster, kNoNode);
   wrong = credentials->load();
   cluster.credentials = credentials;
   return wrong.empty() ? "" : "--tls: " + wrong;
@@ -105,7 +105,9 @@ CtlClient::CtlClient(const Cluster& cluster, const ClientConfig& config, OnDone 
       client_(config),
       network_(platform_, cluster.name, cluster.group, cluster.nodes, cluster.credentials.get(),
                static_cast<ClientNetworkOwner&>(*this)),
-      on_done_(std::move(on_done)) {
+      on_done_(std::move(on_done)),
+      attempt_timeout_(config.attempt_timeout),
+      operation_timeout_(config.operation_timeout) {
   network_.require_kind(cluster.kind);
   network_.share_identity(cluster.identity());
   for (const PeerAddress& node : cluster.nodes) {
@@ -148,12 +150,21 @@ void CtlClient::close_session() {
   network_.flush();
 }
 
+// If that leaves no node that was reached, they may all be too far away for one attempt.
+void CtlClient::give_up_handshakes() {
+  const bool has_begun = std::ranges::any_of(node_states_, &NodeState::waiting);
+  network_.give_up_handshakes();
+  if (!has_begun || !std::ranges::all_of(node_states_, &NodeState::unreached)) return;
+  attempt_timeout_ = std::max(attempt_timeout_, longer_poll_timeout(attempt_timeout_));
+  client_.set_timeouts(attempt_timeout_, operation_timeout_);
+}
+
 void CtlClient::process_pending() {
   const Time now = platform_.now();
   if (now >= client_.next_wake_at()) {
     // On a timeout, close connections that are still in their handshake. Their requests were never
     // sent, so we can report them as definitely not executed.
-    if (now >= client_.deadline()) network_.give_up_handshakes();
+    if (now >= client_.deadline()) give_up_handshakes();
     client_.wake(now);
   }
   collect();

@@ -155,6 +155,7 @@ class CtlClient final : private ClientNetworkOwner {
   void on_response(NodeId from, const ClientResponse& response) override;
   void on_node_broken(NodeId node, const std::string& why, bool maybe_arrived) override;
   Time cached_now();
+  void give_up_handshakes();
   void collect();
 
   // The last problem with one node.
@@ -172,6 +173,8 @@ class CtlClient final : private ClientNetworkOwner {
   Client client_;
   ClientNetwork network_;
   OnDone on_done_;
+  Duration attempt_timeout_;
+  const Duration operation_timeout_;
   // The arrival time of the first message in this iteration of the event loop, or empty if none has
   // arrived yet. Later messages reuse this time, which saves reading the clock.
   std::optional<Time> cached_now_;
@@ -265,6 +268,13 @@ Cluster with_current_members(Cluster cluster);
 // Asks all nodes for their status. A node that the leader no longer lists as a member gets the role
 // "removed" in the result, even if that node reports another role.
 std::vector<NodeAnswer> ask_status(const Cluster& cluster, Duration timeout);
+// A command that asks again and again waits only this long for each answer, so that a dead node
+// does not hold it up. If the answers that it needs are missing, the nodes may be far away, and it
+// waits longer the next time.
+inline constexpr Duration kFirstPollTimeout = std::chrono::milliseconds(500);
+inline Duration longer_poll_timeout(Duration timeout) {
+  return std::min(2 * timeout, 4 * kFirstPollTimeout);
+}
 // Returns true if the leader is connected to the member `node`. A running member is not always
 // connected: if its data directory was replaced, the leader no longer recognises it and refuses the
 // connection.

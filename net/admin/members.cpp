@@ -17,7 +17,6 @@ namespace {
 
 using std::chrono::milliseconds;
 
-constexpr Duration kStatusTimeout = milliseconds(500);
 // If there is no leader, the nodes may be electing one. So wait this long before giving up.
 constexpr Duration kLeaderWaitTimeout = milliseconds(5000);
 constexpr Duration kPollInterval = milliseconds(100);
@@ -185,16 +184,18 @@ class MembersChanger {
   std::string last_progress_line_;
   // True if the leader has refused a change because this client has no permission for it.
   bool is_forbidden_ = false;
+  Duration poll_timeout_ = kFirstPollTimeout;
 };
 
 // Asks all nodes for their status. Returns false if there is no leader.
 bool MembersChanger::refresh_leader_status() {
-  answers_ = ask_status(cluster_, std::min(timeout_of(flags_), kStatusTimeout));
+  answers_ = ask_status(cluster_, std::min(timeout_of(flags_), poll_timeout_));
   const net::Status* leader = find_leader(answers_);
   if (leader == nullptr) {
     // The leader may be a new member that we do not know yet. Update our list of nodes for the next
     // attempt.
     cluster_ = with_current_members(cluster_);
+    poll_timeout_ = longer_poll_timeout(poll_timeout_);
     return false;
   }
   leader_ = *leader;
@@ -215,11 +216,11 @@ Problem MembersChanger::ask_node(const std::string& text, std::string_view advic
   member.set_address(node.address);
   // Keep trying for a while, because the node may still be starting.
   const Time until = cluster_.platform->now() + std::min(timeout_of(flags_), kNodeStartTimeout);
-  NodeAnswer answer = ask_status(only, kStatusTimeout).front();
+  NodeAnswer answer = ask_status(only, poll_timeout_).front();
   while ((!answer.error.empty() || answer.message.status().role() == "starting") &&
          !answer.refused && cluster_.platform->now() < until) {
     sleep_for(*cluster_.platform, kPollInterval);
-    answer = ask_status(only, kStatusTimeout).front();
+    answer = ask_status(only, longer_poll_timeout(poll_timeout_)).front();
   }
   if (answer.refused) {
     return {fmt::format("node {} was not found at {}: {}", node.id.value(), node.address,
@@ -592,7 +593,7 @@ std::string MembersChanger::send(const MemberMap& from, const MemberMap& to) {
   Cluster only = cluster_;
   std::erase_if(only.nodes,
                 [&](const PeerAddress& node) { return node.id.value() != leader_.id(); });
-  const NodeAnswer answer = ask_nodes(only, question, kStatusTimeout).front();
+  const NodeAnswer answer = ask_nodes(only, question, poll_timeout_).front();
   is_forbidden_ = answer.message.command_reply().forbidden();
   return answer.error.empty() ? answer.message.command_reply().error() : answer.error;
 }

@@ -4,7 +4,7 @@
 #include <google/protobuf/text_format.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
-#include <openssl/hmac.h>
+#include <openssl/params.h>
 
 #include <algorithm>
 #include <string_view>
@@ -50,6 +50,23 @@ std::string random_key(Platform& platform) {
   put_little_endian(bits.high, key.data());
   put_little_endian(bits.low, key.data() + sizeof(bits.high));
   return key;
+}
+
+// Looking the algorithm up costs several times as much as a signature, which every sync needs.
+EVP_MAC_CTX* hmac_context() {
+  using Context = std::unique_ptr<EVP_MAC_CTX, decltype(&EVP_MAC_CTX_free)>;
+  static thread_local const Context context = [] {
+    EVP_MAC* hmac = EVP_MAC_fetch(nullptr, "HMAC", nullptr);
+    CHECK(hmac != nullptr);
+    Context made(EVP_MAC_CTX_new(hmac), &EVP_MAC_CTX_free);
+    EVP_MAC_free(hmac);
+    char digest[] = "SHA256";
+    const OSSL_PARAM params[] = {OSSL_PARAM_construct_utf8_string("digest", digest, 0),
+                                 OSSL_PARAM_construct_end()};
+    CHECK(made != nullptr && EVP_MAC_CTX_set_params(made.get(), params) == 1);
+    return made;
+  }();
+  return context.get();
 }
 
 std::string checksum_line(std::string_view text) {
@@ -328,8 +345,11 @@ std::string NodeFile::sign_batch_count(uint64_t batch, std::string_view context)
   put_little_endian(batch, reinterpret_cast<char*>(text) + sizeof(uint64_t));
   std::ranges::copy(context, reinterpret_cast<char*>(text) + 2 * sizeof(uint64_t));
   unsigned char code[EVP_MAX_MD_SIZE];
-  CHECK(HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()), text,
-             2 * sizeof(uint64_t) + context.size(), code, nullptr) != nullptr);
+  EVP_MAC_CTX* hmac = hmac_context();
+  CHECK(EVP_MAC_init(hmac, reinterpret_cast<const unsigned char*>(key.data()), key.size(),
+                     nullptr) == 1);
+  CHECK(EVP_MAC_update(hmac, text, 2 * sizeof(uint64_t) + context.size()) == 1);
+  CHECK(EVP_MAC_final(hmac, code, nullptr, sizeof(code)) == 1);
   return std::string(context).append(reinterpret_cast<const char*>(code), kProofBytes);
 }
 

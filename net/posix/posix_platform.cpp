@@ -17,6 +17,7 @@
 
 #include "core/check.h"
 #include "net/posix/posix_disk.h"
+#include "net/tls/openssl_credentials.h"
 
 namespace tally {
 namespace {
@@ -134,6 +135,12 @@ std::unique_ptr<Pending> PosixPlatform::resolve(const HostAndPort& name,
     return call_at(Time::min(), [callback, error = error_text(errno)] { callback({{}, error}); });
   }
   return std::make_unique<Lookup>(sockets_.loop, ends, name, std::move(callback));
+}
+
+std::unique_ptr<TlsCredentials> PosixPlatform::make_credentials(const std::string& directory,
+                                                                const std::string& cluster,
+                                                                NodeId self) {
+  return std::make_unique<OpenSslCredentials>(*this, directory, cluster, self);
 }
 
 FileContent PosixPlatform::read_file(const std::string& path) {

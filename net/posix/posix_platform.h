@@ -39,6 +39,9 @@ class PosixPlatform final : public Platform {
   Opened<Socket> connect(const SocketAddress& address) override {
     return connect_socket(sockets_, address);
   }
+  std::unique_ptr<TlsCredentials> make_credentials(const std::string& directory,
+                                                   const std::string& cluster,
+                                                   NodeId self) override;
 
   FileContent read_file(const std::string& path) override;
   FileContent read_file_part(const std::string& path, uint64_t offset, size_t length) override;

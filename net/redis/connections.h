@@ -53,6 +53,8 @@ class RedisConnections {
   void handle_timeouts();
   Time deadline() const;
 
+  void check_invariants() const;
+
  private:
   // A connection that is closed at the time `until`, if it still waits for the same thing.
   struct Timeout {

@@ -61,6 +61,9 @@ class RedisServer final : public FrontEnd {
 
   const RedisCounts& counts() const { return parts_.counts; }
 
+  // REQUIRES: reply() was the last call.
+  void check_invariants() const;
+
  private:
   void handle_results();
   bool release_reader();

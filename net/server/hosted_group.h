@@ -115,6 +115,7 @@ class HostedGroup final : private Clock,
   // Writes the status of the node to the file DESCRIPTION in the data directory.
   void write_status_file();
   Metrics::Source metrics();
+  void check_invariants() const;
 
  private:
   // Implements the interface Clock.

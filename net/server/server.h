@@ -44,6 +44,8 @@ class Server final {
   const std::string& failure() const { return failure_; }
   // The number of counters and records in all groups.
   uint64_t record_count() const;
+  // Fails a CHECK if the counts of the ports do not add up. Call it only right after turn().
+  void check_invariants() const;
   // The identities of the groups, as far as this node knows them.
   std::vector<uint64_t> group_identities() const;
 

@@ -114,8 +114,7 @@ std::string Server::prepare() {
 // certificates, and returns an error message on failure.
 std::string Server::secure_ports() {
   if (!options_.tls.empty()) {
-    credentials_ =
-        std::make_unique<TlsCredentials>(platform_, options_.tls, options_.cluster, options_.id);
+    credentials_ = platform_.make_credentials(options_.tls, options_.cluster, options_.id);
     const std::string error = credentials_->load();
     if (!error.empty()) return "--tls: " + error;
     if (!options_.insecure) return {};

@@ -21,6 +21,8 @@
 
 namespace tally {
 
+class TlsCredentials;
+
 // A callback that was requested. The destructor cancels it. The callback may destroy this object.
 class Pending {
  public:
@@ -92,6 +94,10 @@ class Platform {
   virtual Opened<ListeningSocket> listen(const SocketAddress& address) = 0;
   // Starts to connect. Socket::connect_status() has the result later.
   virtual Opened<Socket> connect(const SocketAddress& address) = 0;
+  // Returns credentials that are not loaded yet. net/tls/credentials.h explains the arguments.
+  virtual std::unique_ptr<TlsCredentials> make_credentials(const std::string& directory,
+                                                           const std::string& cluster,
+                                                           NodeId self) = 0;
 
   // ---- Files. These calls wait for the disk, so they are for starting and for reloading.
 

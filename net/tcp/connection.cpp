@@ -110,6 +110,17 @@ bool Connection::flush() {
   return true;
 }
 
+void Connection::keep_alive() {
+  if (keep_alive_count_++ == kSilentIntervalsMax) {
+    return close_with_error(fmt::format("nothing has arrived for {} seconds",
+                                        kSilentIntervalsMax * kKeepAliveInterval.count()));
+  }
+  net::NetMessage message;
+  message.mutable_keep_alive();
+  queue(message);
+  flush();
+}
+
 void Connection::on_ready(Events events) {
   if ((events & kWritable) != 0 && !flush()) return;
   if ((events & (kReadable | kBroken)) != 0) read_some();
@@ -129,6 +140,7 @@ void Connection::read_some() {
   // because the other side waits for our first message.
   if (!connected_ && !stream_.is_handshaking()) return on_established();
   if (arrived.bytes.empty()) return;
+  keep_alive_count_ = 0;
   std::string_view rest = stream_.input_with(arrived.bytes);
   std::string error;
   if (!dispatch_frames(rest, error)) return close_with_error(error);
@@ -159,10 +171,10 @@ bool Connection::dispatch_frames(std::string_view& bytes, std::string& error) {
                           frame_bytes_max_);
       return false;
     }
-    if (net) {
-      owner_.on_net_message(*this, message_);
-    } else {
+    if (!net) {
       owner_.on_frame(*this, envelope_);
+    } else if (!message_.has_keep_alive()) {
+      owner_.on_net_message(*this, message_);
     }
   }
   return true;

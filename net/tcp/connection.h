@@ -28,6 +28,10 @@ namespace tally {
 
 class Connection;
 
+// See Connection::keep_alive().
+inline constexpr std::chrono::seconds kKeepAliveInterval{2};
+inline constexpr int kSilentIntervalsMax = 3;
+
 // The object that uses a connection. It is notified of all events on the connection.
 class ConnectionOwner {
  public:
@@ -92,6 +96,15 @@ class Connection final : private Watcher {
   // Ignores everything that the other side sends from now on. This includes frames that have
   // already been received, but were not passed to the owner yet.
   void stop_reading() { reading_ = false; }
+
+  // Says that the other side sends KeepAlive, and expects it.
+  void expect_keep_alive() { is_kept_alive_ = true; }
+  bool is_kept_alive() const { return is_kept_alive_ && is_connected(); }
+  // Call this in each kKeepAliveInterval. Sends KeepAlive, or breaks the connection if nothing has
+  // arrived for kSilentIntervalsMax calls. So a pause of this process counts only once. The owner
+  // may have destroyed this object afterwards.
+  // REQUIRES: is_kept_alive().
+  void keep_alive();
 
   bool is_open() const { return stream_.is_open() || dialer_ != nullptr; }
   bool is_connected() const { return is_open() && connected_; }
@@ -166,6 +179,8 @@ class Connection final : private Watcher {
   bool connected_ = false;  // established, including the TLS handshake
   bool reading_ = true;
   bool of_client_ = false;
+  bool is_kept_alive_ = false;
+  int keep_alive_count_ = 0;  // how many were sent since the last byte arrived
   uint16_t version_ = kWireVersion;
   size_t frame_bytes_max_ = kFrameBytesMax;
   const size_t* read_bytes_max_ = nullptr;  // see limit_reads(); null: no limit

@@ -293,6 +293,7 @@ net::Hello PeerLinks::make_hello(NodeId peer) const {
   hello.set_wire_version(std::min(kWireVersionMin, port_.config().wire_version));
   hello.set_newest_wire_version(port_.config().wire_version);
   hello.set_redis_address(config_.redis_address);
+  hello.set_keeps_alive(true);
   return hello;
 }
 

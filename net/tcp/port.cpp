@@ -49,6 +49,7 @@ void Port::add_group(uint64_t group_id, PortUser& user) {
 }
 
 void Port::on_time(Time now) {
+  if (now >= keep_alive_at_) keep_peers_alive();
   for (const uint64_t endpoint : pending_handshakes_) {
     Inbound& inbound = inbound_.at(endpoint);
     if (now < inbound.handshake_deadline) break;
@@ -57,8 +58,32 @@ void Port::on_time(Time now) {
 }
 
 Time Port::deadline() const {
-  return pending_handshakes_.empty() ? kNever
-                                     : inbound_.at(*pending_handshakes_.begin()).handshake_deadline;
+  if (pending_handshakes_.empty()) return keep_alive_at_;
+  return std::min(keep_alive_at_, inbound_.at(*pending_handshakes_.begin()).handshake_deadline);
+}
+
+void Port::expect_keep_alive(Connection& connection) {
+  connection.expect_keep_alive();
+  keep_alive_at_ = std::min(keep_alive_at_, platform_.now() + kKeepAliveInterval);
+}
+
+void Port::keep_peers_alive() {
+  std::vector<uint64_t> tags;
+  for (const auto& [tag, outbound] : outbound_) {
+    if (outbound.connection->is_kept_alive()) tags.push_back(tag);
+  }
+  // allow(unordered-iteration): the result is sorted
+  for (const auto& [tag, inbound] : inbound_) {
+    if (inbound.connection->is_kept_alive()) tags.push_back(tag);
+  }
+  std::ranges::sort(tags);
+  keep_alive_at_ = tags.empty() ? kNever : platform_.now() + kKeepAliveInterval;
+  for (const uint64_t tag : tags) {
+    // One connection may take another with it.
+    Connection& connection =
+        (tag & kOutboundTag) != 0 ? *outbound_.at(tag).connection : *inbound_.at(tag).connection;
+    if (connection.is_kept_alive()) connection.keep_alive();
+  }
 }
 
 void Port::remember_peer_origin(const Connection& connection) {
@@ -436,6 +461,7 @@ void Port::on_hello(Inbound& inbound, const net::Hello& hello) {
     connection.set_of_client();
   } else {
     remember_peer_origin(connection);
+    if (hello.keeps_alive()) expect_keep_alive(connection);
     connection.set_frame_bytes_max(kFrameBytesMax);
     limit_peer_connections(peer, group_id);
   }
@@ -446,6 +472,7 @@ void Port::accept_handshake(Inbound& inbound, uint64_t group_id) {
   net::NetMessage message;
   *message.mutable_hello_reply() =
       users_.at(group_id)->make_hello_reply(inbound.senders.at(group_id));
+  if (inbound.peer != kNoNode) message.mutable_hello_reply()->set_keeps_alive(true);
   answer(inbound, group_id, message);
 }
 
@@ -527,6 +554,7 @@ void Port::on_net_message(Connection& connection, const net::NetMessage& message
   if (is_outbound(connection)) {
     Outbound& outbound = outbound_.at(connection.tag());
     const uint64_t group_id = users_.size() > 1 ? message.group_id() : users_.begin()->first;
+    if (message.hello_reply().keeps_alive()) expect_keep_alive(connection);
     if (!outbound.groups.contains(group_id)) return;
     return users_.at(group_id)->on_outbound_message(outbound, message);
   }
@@ -603,7 +631,10 @@ void Port::on_broken(Connection& connection, const std::string& why) {
   const bool is_normal_end =
       why == "closed by the other end" || (peer == kNoNode && why.ends_with("reset by peer"));
   // A new client greets all nodes, and leaves those that it does not need, even in the handshake.
-  if (!is_normal_end) on_event_(fmt::format("connection lost error=\"{}\"", why));
+  if (!is_normal_end) {
+    const std::string id = peer == kNoNode ? "" : fmt::format(" id={}", peer.value());
+    on_event_(fmt::format("connection lost{} error=\"{}\"", id, why));
+  }
   erase_inbound(connection.tag());
   if (peer == kNoNode) return;
   for (const auto& [group_id, user] : users_) user->on_inbound_broken(peer);

@@ -152,8 +152,8 @@ class Port final : private ConnectionOwner {
   // Starts listening. Returns an empty string on success, and otherwise an error message.
   std::string start() { return listener_.start(config_.listen); }
 
-  // Closes accepted connections whose handshake takes too long. Must be called at the time that
-  // deadline() returns, or soon after.
+  // Closes accepted connections whose handshake takes too long, and those of peers that have become
+  // silent. Must be called at the time that deadline() returns, or soon after.
   void on_time(Time now);
   Time deadline() const;
   // The event loop must call this once per iteration to send all queued messages. Returns how many
@@ -197,6 +197,9 @@ class Port final : private ConnectionOwner {
   }
   // Adds the numbers of connections to `status`.
   void add_status(net::Status& status) const;
+  // REQUIRES: flush() was the last call.
+  void check_invariants() const;
+
   Platform& platform() const { return platform_; }
   const PortConfig& config() const { return config_; }
   const PortCounts& counts() const { return counts_; }
@@ -230,6 +233,8 @@ class Port final : private ConnectionOwner {
   void on_net_message(Connection& connection, const net::NetMessage& message) override;
   void on_broken(Connection& connection, const std::string& why) override;
 
+  void expect_keep_alive(Connection& connection);
+  void keep_peers_alive();
   void accept(std::unique_ptr<Socket> socket);
   void limit_peer_connections(NodeId member, uint64_t group_id);
   void erase_closed_inbound();
@@ -277,6 +282,7 @@ class Port final : private ConnectionOwner {
   std::vector<uint64_t> dirty_;  // the keys of connections in inbound_ that have something to send
   // The keys of closed connections that must be removed from inbound_.
   std::vector<uint64_t> closed_inbound_;
+  Time keep_alive_at_ = kNever;  // while no connection needs it: kNever
   PortCounts counts_;
 };
 

@@ -68,7 +68,7 @@ Arrived Stream::receive_first(std::string_view bytes) {
     std::exchange(credentials_, nullptr)->record_plain_connection(begun);
     return {SocketStatus::kOk, bytes};
   }
-  if (!has_tls()) tls_ = std::make_unique<TlsSession>(*credentials_, *socket_, needs_certificate_);
+  if (!has_tls()) tls_ = credentials_->new_session(*socket_, needs_certificate_);
   const Arrived arrived = tls_->decrypt(bytes);
   credentials_->spend_handshake_time(origin(), credentials_->now() - begun);
   if (tls_->is_handshake_done()) credentials_ = nullptr;
@@ -143,7 +143,7 @@ void Stream::accept_tls(TlsCredentials& credentials, bool needs_certificate) {
 }
 
 void Stream::begin_tls(const TlsCredentials& credentials, NodeId node) {
-  tls_ = std::make_unique<TlsSession>(credentials, *socket_, /*needs_certificate=*/true);
+  tls_ = credentials.new_session(*socket_, /*needs_certificate=*/true);
   tls_->begin(node);
 }
 

@@ -18,8 +18,6 @@
 // Session tickets are disabled, so that the certificates are checked for every connection.
 #pragma once
 
-#include <openssl/types.h>
-
 #include <array>
 #include <memory>
 #include <optional>
@@ -40,18 +38,24 @@ struct TlsIdentity {
   Permission permission = Permission::kNone;
 };
 
+class TlsSession;
+
+// Platform::make_credentials() returns the implementation.
 class TlsCredentials {
  public:
+  using Uris = std::vector<std::string>;  // those of one certificate
+
   // `directory` must contain the files tls.crt, tls.key and ca.crt. The certificate in tls.crt must
   // be valid for `cluster`. A node passes its own id as `self`, and the certificate must name that
   // id. A client passes kNoNode.
   TlsCredentials(Platform& platform, std::string directory, std::string cluster, NodeId self);
+  virtual ~TlsCredentials() = default;
 
   // Loads or reloads the files. Only later connections use the new certificates.
   //
   // Returns an empty string on success. Otherwise, returns an error message that names the file,
   // and keeps the old certificates.
-  std::string load();
+  virtual std::string load() = 0;
   // Returns true if the authorities before the last load() do not trust the new certificate.
   bool breaks_with_previous() const { return breaks_with_previous_; }
 
@@ -60,15 +64,16 @@ class TlsCredentials {
   uint64_t expires_at() const { return expires_at_; }
   // Returns the URI that a certificate for `node` must contain.
   std::string uri_of(NodeId node) const;
-  // Returns the node or client to which `certificate` belongs. Does not check that a trusted
-  // authority has signed the certificate, because OpenSSL does that during the handshake.
-  TlsIdentity identity_of(const X509* certificate) const;
-  // Returns the URIs in `certificate` as text for error messages.
-  static std::string uris_in(const X509* certificate);
+  // Returns the node or client to which a certificate belongs. Does not check that a trusted
+  // authority has signed the certificate, because the handshake does that.
+  TlsIdentity identity_of(const Uris& uris) const;
+  // Returns the URIs as text for error messages.
+  static std::string uris_text(const Uris& uris);
 
-  // Creates the OpenSSL object for a new connection.
+  // The session waits for the other side's handshake, unless its begin() is called. This object and
+  // `socket` must outlive it.
   // REQUIRES: load() was successful.
-  SSL* new_session() const;
+  virtual std::unique_ptr<TlsSession> new_session(Socket& socket, bool needs_certificate) const = 0;
 
   // A TLS handshake needs much more processor time than any other request of an unknown client. An
   // attacker could use this to overload a node. So in each iteration of the event loop, only a few
@@ -91,21 +96,20 @@ class TlsCredentials {
   void record_plain_connection(Time now) { last_plain_at_ = now; }
   std::optional<Time> last_plain_at() const { return last_plain_at_; }
 
- private:
-  struct FreeContext {
-    void operator()(SSL_CTX* context) const;
-  };
-  using Context = std::unique_ptr<SSL_CTX, FreeContext>;
-
-  bool is_node_origin(Origin origin) const;
+ protected:
+  // Returns an error message unless a certificate with these URIs fits this program.
+  std::string owner_error(const Uris& own) const;
 
   Platform& platform_;
   const std::string directory_;
-  const std::string uri_prefix_;  // all URIs for this cluster begin with this text
   const NodeId self_;
   uint64_t expires_at_ = 0;
   bool breaks_with_previous_ = false;
-  Context context_;                   // null: load() was not successful yet
+
+ private:
+  bool is_node_origin(Origin origin) const;
+
+  const std::string uri_prefix_;      // all URIs for this cluster begin with this text
   std::vector<Origin> node_origins_;  // the IP addresses of other nodes, newest last
   // The time spent on TLS handshakes in this iteration of the event loop: [1] for other nodes, [0]
   // for everybody else. Each has its own limit.

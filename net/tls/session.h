@@ -1,5 +1,4 @@
-// TlsSession: the TLS state of one connection. OpenSSL never touches the socket. It reads from and
-// writes to buffers, so that one call of the socket can transfer many TLS records.
+// TlsSession: the TLS state of one connection. TlsCredentials::new_session() returns one.
 #pragma once
 
 #include <cstddef>
@@ -10,8 +9,6 @@
 
 #include "net/system/socket.h"
 #include "net/tls/credentials.h"
-
-struct bio_method_st;
 
 namespace tally {
 
@@ -30,55 +27,50 @@ enum class TlsFailure : uint8_t {
 
 class TlsSession {
  public:
-  // The session waits for the other side's handshake, unless begin() is called. `credentials` and
-  // `socket` must outlive it.
-  TlsSession(const TlsCredentials& credentials, Socket& socket, bool needs_certificate);
-  ~TlsSession();
+  explicit TlsSession(const TlsCredentials& credentials) : credentials_(credentials) {}
+  virtual ~TlsSession() = default;
   TlsSession(const TlsSession&) = delete;
   TlsSession& operator=(const TlsSession&) = delete;
 
   // Starts the handshake on a connection that this program has opened to `node`.
-  void begin(NodeId node);
+  void begin(NodeId node) {
+    wanted_node_ = node;
+    send_greeting();
+  }
+
   // Decrypts `bytes`, which the socket has received. The result is valid until the next call for
   // any session of this thread. With kFailed, error() has the reason.
-  Arrived decrypt(std::string_view bytes);
+  virtual Arrived decrypt(std::string_view bytes) = 0;
   // Like Socket::send(). After kWouldBlock, the next call must begin with the same bytes.
-  Sent send(std::string_view bytes);
+  virtual Sent send(std::string_view bytes) = 0;
   // Announces that no more data will follow.
-  void end();
+  virtual void end() = 0;
 
   bool is_handshake_done() const { return handshake_done_; }
   const TlsIdentity* identity() const { return identity_ ? &*identity_ : nullptr; }
-  std::string certificate_uris() const;
+  std::string certificate_uris() const { return TlsCredentials::uris_text(peer_uris()); }
   const std::string& error() const { return error_; }
   TlsFailure tls_failure() const {
     if (has_received_) return TlsFailure::kNone;
     return certificate_refused_ ? TlsFailure::kCertificate : TlsFailure::kNoHandshake;
   }
 
+ protected:
+  // Call this when the handshake is complete. Sets `error_` if the wrong node has answered.
+  void finish_handshake(bool has_certificate);
+
+  bool has_received_ = false;
+  bool certificate_refused_ = false;  // one side has rejected the certificate of the other
+  std::string error_;                 // why the connection has failed; empty: it has not
+
  private:
-  static TlsSession& of(BIO* bio);
-  static bio_method_st* make_method();
-  void finish_handshake();
-  void set_error();
-  SocketStatus send_output();
+  virtual void send_greeting() = 0;
+  virtual TlsCredentials::Uris peer_uris() const = 0;
 
   const TlsCredentials& credentials_;
-  Socket& socket_;
-  SSL* const ssl_;
-  NodeId wanted_node_;       // the node whose certificate is expected; kNoNode: any
-  std::string_view input_;   // received bytes that OpenSSL has not read yet; empty between calls
-  std::string output_;       // encrypted bytes that are waiting to be sent
-  size_t output_begin_ = 0;  // how many bytes of output_ were already sent
-  // How many bytes of the caller's plain text were encrypted into output_. send() returns this
-  // number once all of output_ has been sent.
-  size_t encrypted_bytes_ = 0;
-  uint64_t bytes_since_rekey_ = 0;  // how many bytes were encrypted with the current key
-  bool handshake_done_ = false;     // the handshake is complete
-  bool has_received_ = false;
-  bool certificate_refused_ = false;     // one side has rejected the certificate of the other
+  NodeId wanted_node_;  // the node whose certificate is expected; kNoNode: any
+  bool handshake_done_ = false;
   std::optional<TlsIdentity> identity_;  // the owner of the other side's certificate
-  std::string error_;                    // why the connection has failed; empty: it has not
 };
 
 }  // namespace tally

@@ -228,7 +228,7 @@ Params calm_params_for(const Subject& subject) {
 Params draw_params_for(const Subject& subject, uint64_t seed, Params::Level level, int64_t groups) {
   Params params =
       draw_params(seed, level, groups, {subject.node_count, subject.election_timeout_ms});
-  if (subject.is_native) return with_strain(seed, params);
+  if (subject.is_native) return with_strain(seed, with_drawn_length(seed, params));
   remove_unused(subject, params);
   params = with_defaults(params);
   // Costly runs cannot afford Tally's themes, or a mix with only a slow disk.

@@ -29,10 +29,7 @@ std::string set_level(Params& params, std::string_view name) {
 void draw_server(const ParamDrawer& drawer, Params& params) {
   const int64_t election_ms = params.raft().election_timeout_ms();
   params.set_level(Params::SERVER);
-  // A change of the members is made only in the first group.
-  if (params.spares() == 0 && params.groups() == 1) {
-    params.set_groups(drawer.one_of("groups", {1, 1, 1, 1, 2, 2, 3}));
-  }
+  if (params.groups() == 1) params.set_groups(drawer.one_of("groups", {1, 1, 1, 1, 2, 2, 3}));
 
   Params::Tcp& tcp = *params.mutable_tcp();
   tcp.set_buffer_bytes(drawer.one_of("tcp.buffer_bytes", {4096, 65536, 1048576}));
@@ -63,9 +60,13 @@ void draw_server(const ParamDrawer& drawer, Params& params) {
   server.set_redirect(drawer.chance("server.redirect", 20));
   server.set_session_percent(drawer.one_of("server.session_percent", {0, 50}));
   server.set_passwords(drawer.chance("server.passwords", 25));
-  server.set_quota_ms(election_ms * drawer.one_of("server.quota_ms", {0, 0, 1, 4}));
-  server.set_script_ms(election_ms * drawer.one_of("server.script_ms", {0, 10}));
-  server.set_status_ms(election_ms * drawer.one_of("server.status_ms", {0, 0, 20}));
+  server.set_quota_ms(election_ms / 2 * drawer.one_of("server.quota_ms", {0, 1, 4}));
+  server.set_script_ms(election_ms * drawer.one_of("server.script_ms", {0, 5}));
+  server.set_status_ms(election_ms * drawer.one_of("server.status_ms", {0, 0, 10}));
+  server.set_table_ms(election_ms / 4 * drawer.one_of("server.table_ms", {0, 1, 1, 4}));
+  server.set_tallyctl_ms(election_ms / 2 * drawer.one_of("server.tallyctl_ms", {0, 1}));
+  server.set_tls(drawer.one_of("server.tls", {0, 0, 0, 1, 2, 2}));
+  server.set_ipv6(drawer.chance("server.ipv6", 25));
 
   Params::Raft& raft = *params.mutable_raft();
   raft.set_feature_level(drawer.one_of("raft.feature_level", {2, 3, 3, 3}));
@@ -86,20 +87,23 @@ void draw_server_faults(const ParamDrawer& drawer, Params& params) {
     const auto kind = static_cast<FaultKind>(number);
     const FaultTraits& traits = traits_of(kind);
     if (traits.group != FaultGroup::kServer) continue;
-    const bool fits = params.nodes() - params.spares() >= traits.nodes_min &&
-                      (kind != MOVE_ADDRESS || params.groups() == 1);
+    const bool fits = params.nodes() - params.spares() >= traits.nodes_min;
     const int64_t weight = drawer.one_of("faults." + fault_name(kind), {0, 0, 1, 4});
     set_weight(*params.mutable_faults(), kind, fits ? weight : 0);
   }
 }
 
-// A run at the server level takes about 2.5 times as long as one at the node level. So with three
-// seeds in ten, a sweep spends about half of its time on each.
+// A run at the server level takes about four times as long as one at the node level. So with three
+// seeds in ten, it gets nearly two thirds of a sweep's time, and it alone runs half of the code.
 Params::Level draw_level(uint64_t seed) {
   return seed % 10 == 0 || seed % 10 >= 8 ? Params::SERVER : Params::NODE;
 }
 
 std::string level_error(const Fault& fault, const Params& params) {
+  if (!is_server_level(params) && (fault.has_silence() || fault.group() > 1)) {
+    return fmt::format("has the field {}, which only the server level can simulate",
+                       fault.has_silence() ? "silence" : "group");
+  }
   const bool fits = is_server_level(params) ? fault.kind() != MESSAGES
                                             : traits_of(fault.kind()).group != FaultGroup::kServer;
   if (fits) return {};

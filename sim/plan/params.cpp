@@ -50,6 +50,8 @@ void draw_raft(const ParamDrawer& drawer, Params::Level level, int64_t given_ms,
   raft.set_priority_ms(election_ms * drawer.one_of("raft.priority_ms", {0, 0, 0, 0, 5, 40}));
   raft.set_limits_ms(election_ms * drawer.one_of("raft.limits_ms", {0, 0, 0, 10}));
   raft.set_feature_level(drawer.one_of("raft.feature_level", {1, 2, 3}));
+  raft.set_old_nodes(drawer.one_of("raft.old_nodes", {0, 0, 0, 0, 0, 1, 2, 9}));
+  raft.set_old_feature_level(drawer.between("raft.old_feature_level", 1, 2));
   raft.set_lease_ms(election_ms * drawer.one_of("raft.lease_ms", {0, 0, 0, 0, 0, 0, 40, 100}) /
                     100);
 }
@@ -362,7 +364,7 @@ Params draw_params(uint64_t seed, Params::Level level, int64_t groups, GivenPara
   Params params;
   // Spares are nodes that do not belong to the group when the run begins. In one of four runs,
   // there are one or two spares, and a simulated administrator can add them to the group.
-  params.set_spares(groups > 1 ? 0 : drawer.one_of("spares", {0, 0, 0, 0, 0, 0, 1, 2}));
+  params.set_spares(drawer.one_of("spares", {0, 0, 0, 0, 0, 0, 1, 2}));
   params.set_nodes(drawer.one_of("nodes", {3, 3, 3, 5, 5, 4, 2, 7, 1}) + params.spares());
   if (given.nodes > 0) {
     params.set_nodes(given.nodes);
@@ -432,6 +434,17 @@ Params draw_params(uint64_t seed, Params::Level level, int64_t groups, GivenPara
   if (params.raft().snapshot_piece_bytes() == 1) {
     params.set_event_count_max(2 * params.event_count_max());
   }
+  return params;
+}
+
+Params with_drawn_length(uint64_t seed, Params params) {
+  if (ParamDrawer(seed).between("long", 1, 8) == 1) return params;
+  Params::Faults& faults = *params.mutable_faults();
+  const int64_t calm_ms = faults.calm_start_ms() + faults.calm_end_ms();
+  const int64_t window_ms =
+      std::max((params.duration_ms() - calm_ms) / 5, 10 * params.raft().election_timeout_ms());
+  params.set_duration_ms(calm_ms + window_ms);
+  faults.set_interval_ms(std::min(faults.interval_ms(), window_ms / 6));
   return params;
 }
 

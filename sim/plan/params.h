@@ -25,6 +25,10 @@ struct GivenParams {
 Params draw_params(uint64_t seed, Params::Level level = Params::NODE, int64_t groups = 1,
                    GivenParams given = {});
 
+// Shortens seven runs in eight to about a third, with the same load. Most bugs need no more, and
+// the long runs still get a third of the time.
+Params with_drawn_length(uint64_t seed, Params params);
+
 // Makes the nodes take snapshots less often, if sending large snapshots would slow down the
 // simulation too much. Call this for every state machine except the default one, which stores
 // counters. The others have larger snapshots.

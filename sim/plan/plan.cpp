@@ -8,6 +8,7 @@
 #include "core/raft/members.h"
 #include "sim/plan/companions.h"
 #include "sim/plan/fault_kinds.h"
+#include "sim/plan/levels.h"
 #include "sim/plan/progress.h"
 #include "sim/plan/streams.h"
 
@@ -44,6 +45,7 @@ enum class Aspect : uint64_t {
   kFullManner,
   kQuickRestart,
   kAccompanied,
+  kFiles,
 };
 
 // We hash this key with the seed to decide at random whether to restart all nodes or only a
@@ -117,8 +119,16 @@ class FaultDrawer {
   const Params& params_;
 };
 
+// Returns true if it has aimed the fault at another group than the first.
+bool draw_group(const FaultDrawer& drawer, uint64_t fault_id, const Params& params, Fault& fault) {
+  const int64_t group = drawer.between(fault_id, Aspect::kSide, 1, params.groups());
+  if (group > 1) fault.set_group(group);
+  return group > 1;
+}
+
 // Chooses where a fault damages the disk, and how.
 void draw_damage(const FaultDrawer& drawer, uint64_t fault_id, const Params& params, Fault& fault) {
+  if (fault.kind() == BIT_ROT && draw_group(drawer, fault_id, params, fault)) return;
   constexpr Fault::Aim kAims[] = {Fault::DATA,
                                   Fault::DATA,
                                   Fault::DATA,
@@ -128,12 +138,18 @@ void draw_damage(const FaultDrawer& drawer, uint64_t fault_id, const Params& par
                                   Fault::INTERRUPTED_WRITE};
   const int64_t last = std::ssize(kAims) - (fault.restart() ? 1 : 2);
   const Fault::Aim aim = kAims[drawer.between(fault_id, Aspect::kDamageAim, 0, last)];
-  if (aim != Fault::DATA) fault.set_aim(aim);
+  if (is_server_level(params) && fault.kind() != MISDIRECTED_WRITE &&
+      drawer.between(fault_id, Aspect::kFiles, 1, 4) == 1) {
+    fault.set_file("NODE");
+  } else if (aim != Fault::DATA) {
+    fault.set_aim(aim);
+  }
   if (fault.kind() != BIT_ROT) return;
   const auto damage = static_cast<Fault::Damage>(
       drawer.between(fault_id, Aspect::kDamage, Fault::Damage_MIN, Fault::Damage_MAX));
-  if (damage == Fault::BIT) return;
+  if (damage == Fault::BIT || (damage == Fault::CUT && !fault.restart())) return;
   fault.set_damage(damage);
+  if (damage == Fault::CUT) return;
   // Smaller segments are miniatures, in which a sector stands for a block.
   const bool has_blocks = params.disk().segment_bytes() >= 16384;
   if (has_blocks && drawer.between(fault_id, Aspect::kBlockBytes, 0, 1) == 1) {
@@ -203,13 +219,23 @@ void draw_fault_fields(const FaultDrawer& drawer, uint64_t fault_id, const Param
       fault.set_by_ms(
           drawer.between(fault_id, Aspect::kAmount, 1, 2 * params.raft().election_timeout_ms()));
       break;
+    case RESET_LINKS: {
+      drawer.add_one_target(fault_id, fault);
+      const auto silence = static_cast<int>(drawer.between(fault_id, Aspect::kAmount, 0, 2));
+      if (is_server_level(params) && Fault::Silence_IsValid(silence)) {
+        fault.set_silence(static_cast<Fault::Silence>(silence));
+      }
+      break;
+    }
+    case WIPE:
+      drawer.add_one_target(fault_id, fault);
+      draw_group(drawer, fault_id, params, fault);
+      break;
     case CRASH:
     case KILL:
     case PAUSE:
-    case RESET_LINKS:
     case DISK_STALL:
     case SYNC_FAILS:
-    case WIPE:
     case LOST_WRITE:
     case OLD_COPY:
     case STOP:

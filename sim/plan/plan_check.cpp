@@ -172,6 +172,9 @@ bool has_empty_other_side(const Fault& fault, const std::set<int64_t>& nodes,
 }
 
 PlanError targets_error(const Fault& fault, const Params& params) {
+  if (fault.group() < 1 || fault.group() > params.groups()) {
+    return {fmt::format("needs a group within 1 .. {}", params.groups()), "group"};
+  }
   std::set<int64_t> nodes;
   std::set<Role> roles;
   for (const char* side : {"target", "peer"}) {
@@ -254,6 +257,13 @@ PlanError amount_error(const Fault& fault) {
   }
   if (fault.block_bytes() < 1 || fault.block_bytes() > (1 << 24)) {
     return {"needs block_bytes within 1 .. 16777216", "block_bytes"};
+  }
+  if (fault.damage() == Fault::CUT && !fault.restart()) {
+    return {"can cut a file only with restart: true", "damage"};
+  }
+  if (fault.group() > 1 &&
+      (fault.damage() != Fault::BIT || fault.aim() != Fault::DATA || fault.has_file())) {
+    return {"can have the fields damage, aim and file only in group 1", "group"};
   }
   return fault.place() < 0 ? PlanError{"has a negative place", "place"} : PlanError();
 }

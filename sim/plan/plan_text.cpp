@@ -14,7 +14,13 @@
 namespace tally::sim {
 namespace {
 
+std::string files_text(const Fault& fault) {
+  if (fault.group() > 1) return fmt::format(" in group {}", fault.group());
+  return fault.file() == "NODE" ? " in the file NODE" : "";
+}
+
 std::string rot_text(const Fault& fault) {
+  if (fault.damage() == Fault::CUT) return "cut a file short";
   const std::string what =
       fault.damage() == Fault::BIT
           ? "flip a bit"
@@ -207,7 +213,12 @@ std::string action_text(const Fault& fault) {
     case SLOW_LINK:
       return fmt::format("add a delay of {} ms to messages from {} to {}{}", fault.by_ms(), target,
                          peer, duration);
-    case RESET_LINKS: return "drop all messages in flight to or from " + target;
+    case RESET_LINKS:
+      if (fault.has_silence()) {
+        return fmt::format("let most connections to or from {} stay {} for good", target,
+                           fault.silence() == Fault::DEAD ? "dead" : "mute");
+      }
+      return "drop all messages in flight to or from " + target;
     case DISK_STALL: return "hang the disk of " + target + duration;
     case SYNC_FAILS: return fmt::format("fail the next sync on {}{}", target, duration);
     case DISK_FULL:
@@ -215,12 +226,15 @@ std::string action_text(const Fault& fault) {
                          counted(static_cast<uint64_t>(fault.room_bytes()), "byte"), target,
                          fault.permanent() ? " for good" : duration,
                          fault.copy_on_write() ? "; overwriting needs room, too" : "");
-    case BIT_ROT: return fmt::format("{} on the disk of {}{}", rot_text(fault), target, and_crash);
+    case BIT_ROT:
+      return fmt::format("{}{} on the disk of {}{}", rot_text(fault), files_text(fault), target,
+                         and_crash);
     case MISDIRECTED_WRITE:
       return fmt::format("move a sector to the wrong place on the disk of {}{}", target, and_crash);
     case READ_ERROR:
       return fmt::format("make a sector unreadable on the disk of {}{}", target, and_crash);
-    case WIPE: return fmt::format("crash {}{} and wipe its disk", target, duration);
+    case WIPE:
+      return fmt::format("crash {}{} and wipe its disk{}", target, duration, files_text(fault));
     case LOST_WRITE: return fmt::format("crash {}{} and lose its newest write", target, duration);
     case OLD_COPY: return "copy the disk of " + target + duration;
     case CHANGE_MEMBERS:

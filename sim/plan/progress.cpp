@@ -79,11 +79,9 @@ int64_t pace_ms(const Params& params) {
   return std::max(params.raft().election_timeout_ms(), round_us(params) / 1000);
 }
 
-bool ticks_fill_rounds(const Params& params) {
-  // A tick comes in each election timeout, and sooner if a lifetime is about to end.
-  const int64_t ticks_per_round =
-      2 * round_us(params) / (1000 * params.raft().election_timeout_ms());
-  return ticks_per_round >= sure_entries_per_round(params);
+int64_t attempt_us_min(const Params& params) {
+  // The handshake of TLS leaves no time to spare for a name whose first address is dead.
+  return (params.server().tls() > 0 ? 5 : 3) * round_us(params);
 }
 
 bool rounds_fit_requests(const Params& params) {

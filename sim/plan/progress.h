@@ -25,9 +25,8 @@ int64_t sure_entries_per_round(const Params& params);
 // The unit in which oracles give a cluster time: an election timeout, or a round if that is longer.
 int64_t pace_ms(const Params& params);
 
-// Returns true if the ticks that lifetimes need can use all capacity, so that no follower catches
-// up. That takes rounds about as long as an election timeout, which carry only an entry or two.
-bool ticks_fill_rounds(const Params& params);
+// The time that a client must give one attempt, because it gives up its handshake with it.
+int64_t attempt_us_min(const Params& params);
 
 // The first part of the condition.
 bool rounds_fit_requests(const Params& params);

@@ -34,15 +34,18 @@ void slow_links_down(const ParamDrawer& drawer, Params& params) {
   Params::Network& network = *params.mutable_network();
   int64_t added_us =
       10 * params.raft().election_timeout_ms() * drawer.one_of("strain.latency", {30, 60, 150});
-  // Servers and their clients give the two round trips of a new connection one second.
-  if (is_server_level(params)) added_us = std::min(added_us, 200'000 - network.latency_us_max());
+  // Servers and their clients give the two round trips of a new connection one second. TLS needs a
+  // third.
+  const int64_t latency_us_max = 400'000 / (params.server().tls() > 0 ? 3 : 2);
+  if (is_server_level(params)) {
+    added_us = std::min(added_us, latency_us_max - network.latency_us_max());
+  }
   network.set_latency_us_min(network.latency_us_min() + added_us);
   network.set_latency_us_max(network.latency_us_max() + added_us);
   if (!is_server_level(params)) return;
-  // A client gives up a handshake together with its attempt.
   Params::Workload& workload = *params.mutable_workload();
   workload.set_attempt_timeout_ms(
-      std::max(workload.attempt_timeout_ms(), 3 * round_us(params) / 1000));
+      std::max(workload.attempt_timeout_ms(), attempt_us_min(params) / 1000));
 }
 
 // Gives a slower cluster a longer run, and clients that wait longer. They wait long enough for the
@@ -63,6 +66,7 @@ void stretch_times(const ParamDrawer& drawer, Params& params) {
     server.set_monitor_ms(longer * server.monitor_ms());
     server.set_careless_ms(longer * server.careless_ms());
     server.set_quota_ms(longer * server.quota_ms());
+    server.set_table_ms(longer * server.table_ms());
     server.set_script_ms(longer * server.script_ms());
   }
   raft.set_priority_ms(longer * raft.priority_ms());

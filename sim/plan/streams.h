@@ -68,6 +68,9 @@ enum class Stream : uint64_t {
   kQuotas = 30,
   kScripts = 31,
   kDrill = 32,
+  // The choices of the client with a table, and the generated commands of tallyctl.
+  kTables = 33,
+  kTallyctl = 34,
   // For unchanged programs: the order of threads, random bytes, and what a power loss takes.
   kThreadOrder = 50,
   kRandomBytes = 51,

@@ -8,6 +8,7 @@
 #include <set>
 
 #include "sim/plan/fit.h"
+#include "sim/plan/levels.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "sim/replay/capsule.h"
@@ -83,6 +84,8 @@ constexpr int64_t kEndingSearchEventsMax = 5'000'000;
 // The search for a short failing run has a budget, measured in simulated events. Each trial run is
 // charged this many extra events, to account for the time that it takes to start.
 constexpr int64_t kRunStartCostEvents = 2000;
+// All budgets count events of the node level. One of the server level costs this many.
+constexpr int64_t kServerEventCost = 4;
 constexpr int kRoundsMax = 8;
 constexpr int kCoarseRounds = 2;  // the first rounds only remove large parts of lists
 
@@ -151,7 +154,9 @@ class Shrinker {
 
  private:
   void shrink_thoroughly(const RunRecord& record) {
-    replace_random_with_recorded(find_smaller_run() ? record_best_run() : record);
+    if (is_server_level(best_.params)) cut_server_run(record);
+    const bool has_changed = find_smaller_run() || is_server_level(best_.params);
+    replace_random_with_recorded(has_changed ? record_best_run() : record);
     reduce_nodes(kReseedCount);
     trim_start_and_end();
     try_ending_variants(kEndingSearchEventsMax / 2);
@@ -162,6 +167,31 @@ class Shrinker {
       try_ending_variants(kEndingSearchEventsMax);
       if (round >= kCoarseRounds && best_text() == before) break;
     }
+  }
+
+  // Runs of servers cost too much to search for others at once. These cuts need no luck, and make
+  // all later steps cheaper.
+  void cut_server_run(const RunRecord& record) {
+    step_ = "trim the run";
+    accept_change([&](RunSpec& spec) { keep_begun_faults(spec, record, failed_at_ms()); });
+    const int64_t end_ms = std::min(failed_at_ms(), best_.params.duration_ms());
+    accept_change([&](RunSpec& spec) { spec.params.set_duration_ms(end_ms); });
+    // Most failures need neither the ordinary clients, nor those beside them.
+    step_ = "remove clients";
+    if (best_.operations.empty()) accept_change(leave_out_clients);
+    using Server = Params::Server;
+    for (const auto clear :
+         {&Server::clear_quota_ms, &Server::clear_table_ms, &Server::clear_careless_ms,
+          &Server::clear_monitor_ms, &Server::clear_script_ms, &Server::clear_status_ms,
+          &Server::clear_tallyctl_ms}) {
+      accept_change([&](RunSpec& spec) { (spec.params.mutable_server()->*clear)(); });
+    }
+    reduce_faults(Thoroughness::kCoarse);
+  }
+
+  int64_t cost_of(const SeedReport& report) const {
+    return std::max<int64_t>(1, report.events()) *
+           (is_server_level(best_.params) ? kServerEventCost : 1);
   }
 
   // ---- Runs of real programs, which take seconds. Big cuts come first, and make the rest cheaper.
@@ -256,7 +286,7 @@ class Shrinker {
     ++run_count_;
     hooks_.progress(step_, best_, run_count_);
     SeedReport report = hooks_.run(limited);
-    event_count_ += report.events();
+    event_count_ += cost_of(report);
     // Clear the large fields that we do not need, to keep the cache of reports small. We fork()
     // often (after every failing run), and fork() gets slower the more memory we use.
     report.clear_record();
@@ -283,6 +313,10 @@ class Shrinker {
   bool accept_with_any_seed(const RunSpec& candidate, uint64_t seeds) {
     if (accept(candidate)) return true;
     if (is_costly()) seeds = std::min(seeds, kCostlyReseedCountMax);
+    if (is_server_level(best_.params)) {
+      const auto affordable = static_cast<uint64_t>(4 * kReseedEventsMax / cost_of(best_report_));
+      seeds = std::min(seeds, std::max(kCostlyReseedCountMax, affordable));
+    }
     for (uint64_t other = 1; other <= seeds && !is_out_of_time_; ++other) {
       RunSpec reseeded = candidate;
       reseeded.seed = other;

@@ -3,10 +3,12 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <algorithm>
 #include <set>
 #include <utility>
 
 #include "core/check.h"
+#include "core/draw.h"
 #include "net/admin/admin.h"
 #include "sim/server/addresses.h"
 #include "sim/server/history_drill.h"
@@ -43,19 +45,24 @@ void Administrator::on_wake() {
 
 // ---- Commands
 
-void Administrator::run_tallyctl(const std::string& words, Goal goal, Tallyctl::Command command) {
+void Administrator::run_tallyctl(const std::string& command_words, Goal goal,
+                                 Tallyctl::Command command, size_t group) {
+  const std::string words =
+      group == 0 ? command_words : fmt::format("--group {} {}", group_name(group), command_words);
   if (commands_.contains(words) || commands_.size() == kCommandCountMax) return;
   commands_[words] = {
-      std::make_unique<Tallyctl>(machine_, ++process_count_, words, peers_, std::move(command)),
-      std::move(goal)};
+      std::make_unique<Tallyctl>(machine_, ++process_count_, words, peers_, std::move(command),
+                                 Access{.group = group_name(group)}),
+      std::move(goal), group};
   for (const auto& host : hosts_) {
-    if (host->has_node()) on_node_step(static_cast<const ServerHost&>(*host));
+    if (const Node* node = static_cast<const ServerHost&>(*host).node_in(group))
+      on_node_step(group, *node);
   }
 }
 
-void Administrator::on_node_step(const ServerHost& host) {
+void Administrator::on_node_step(size_t group, const Node& node) {
   for (auto& [words, job] : commands_) {
-    if (job.goal && job.goal(host)) job.goal = nullptr;
+    if (job.group == group && job.goal && job.goal(node)) job.goal = nullptr;
   }
 }
 
@@ -68,12 +75,14 @@ void Administrator::check(const std::string& words, const Job& job) const {
                   words, job.process->first_line()));
 }
 
-void Administrator::run_members(const std::string& words, Goal goal,
+void Administrator::run_members(size_t group, const std::string& words, Goal goal,
                                 const tools::MembersChange& change) {
-  run_tallyctl(fmt::format("members {} {}", change.verb, words), std::move(goal),
-               [change](const auto& flags, const auto& cluster) {
-                 return tools::change_members(flags, cluster, change);
-               });
+  run_tallyctl(
+      fmt::format("members {} {}", change.verb, words), std::move(goal),
+      [change](const auto& flags, const auto& cluster) {
+        return tools::change_members(flags, cluster, change);
+      },
+      group);
 }
 
 void Administrator::transfer(NodeId to) {
@@ -91,21 +100,38 @@ void Administrator::take_snapshot(NodeId node) {
                });
 }
 
-void Administrator::change_members(const Fault& fault, const Members& now,
+void Administrator::change_other_groups(const Fault& fault, const std::vector<uint32_t>& targets) {
+  for (size_t group = 1; group < static_cast<size_t>(machine_.env().params.groups()); ++group) {
+    const Node* leader = leader_in(hosts_, group);
+    if (leader == nullptr) continue;
+    const Members& now = leader->raft().members();
+    const bool do_all_vote = std::ranges::all_of(targets, [&](uint32_t number) {
+      const Member* member =
+          static_cast<const ServerHost&>(*hosts_[number]).find_in_group(group, now);
+      return member != nullptr && member->votes;
+    });
+    const bool has_others = fault.kind() == CHANGE_MEMBERS && now.list().size() > targets.size();
+    if (!do_all_vote || has_others) change_members(fault, group, now, targets);
+  }
+}
+
+void Administrator::change_members(const Fault& fault, size_t group, const Members& now,
                                    const std::vector<uint32_t>& targets) {
   std::vector<std::string> voters;
   std::set<NodeId> ids;
   for (const uint32_t number : targets) {
-    const Host& host = *hosts_[number];
+    const auto& host = static_cast<const ServerHost&>(*hosts_[number]);
     const std::string id = std::to_string(host.id().value());
     tools::MembersChange change;
     change.added = fmt::format("{}={}", id, peers_[number].address);
-    const bool is_lost = now.find(host.id()) != nullptr && host.find_in(now) == nullptr;
+    const bool is_lost =
+        now.find(host.id()) != nullptr && host.find_in_group(group, now) == nullptr;
     if (fault.kind() == NEW_DISK || is_lost) {
       change.verb = "replace";
       change.node = host.id().value();
-      return run_members(fmt::format("{} {}", id, change.added), replacement_goal(host, now),
-                         change);
+      const auto lost = is_lost ? std::optional(now.find(host.id())->directory_id) : std::nullopt;
+      return run_members(group, fmt::format("{} {}", id, change.added),
+                         replacement_goal(host.id(), lost), change);
     }
     ids.insert(host.id());
     voters.push_back(now.find(host.id()) != nullptr ? id : change.added);
@@ -114,7 +140,7 @@ void Administrator::change_members(const Fault& fault, const Members& now,
   change.verb = "set";
   change.voters = fmt::to_string(fmt::join(voters, ","));
   change.learners = "";
-  run_members("--voters " + *change.voters, voters_goal(std::move(ids)), change);
+  run_members(group, "--voters " + *change.voters, voters_goal(std::move(ids)), change);
 }
 
 // Tells the cluster that the host has a new address, unless its leaders know this.
@@ -123,11 +149,11 @@ void Administrator::announce_move(const ServerHost& moved) {
   change.verb = "move";
   change.node = moved.id().value();
   change.address = peers_[moved.number()].address;
-  for (const auto& host : hosts_) {
-    if (!host->has_node() || !host->status().is_leader()) continue;
-    const Member* known = host->members().find(moved.id());
+  for (size_t group = 0; group < static_cast<size_t>(machine_.env().params.groups()); ++group) {
+    const Node* leader = leader_in(hosts_, group);
+    const Member* known = leader == nullptr ? nullptr : leader->raft().members().find(moved.id());
     if (known == nullptr || known->address == change.address) continue;
-    run_members(fmt::format("{} {}", change.node, change.address),
+    run_members(group, fmt::format("{} {}", change.node, change.address),
                 address_goal(moved.id(), change.address), change);
   }
 }
@@ -156,8 +182,9 @@ bool Administrator::begin_fault(const Fault& fault, ServerHost& host) {
     case MOVE_ADDRESS:
       if (!take_address(fault, host, std::nullopt)) return false;
       tcp_.route(kMovedIps + host.number(), host.number());
-      peers_[host.number()].address =
-          to_socket_address({kMovedIps + host.number(), kMainPort}).text();
+      peers_[host.number()].address = to_socket_address({kMovedIps + host.number(), kMainPort},
+                                                        machine_.env().params.server().ipv6())
+                                          .text();
       return true;
     case FOREIGN_NODE: return start_foreign_node(fault, host);
     case SECOND_BOOTSTRAP: return bootstrap_again(fault, host);
@@ -193,14 +220,17 @@ bool Administrator::take_address(const Fault& fault, const Host& host,
   return true;
 }
 
-// A cluster of one node, with the same name and node id, gets the address of the host.
+// A cluster of one node, with the same node id and mostly the same name, gets the address of the
+// host.
 bool Administrator::start_foreign_node(const Fault& fault, ServerHost& host) {
   if (mistake_ || !take_address(fault, host, machine_.number())) return false;
   mistake_ = {&fault, &host, machine_.now(), {}};
   for (const auto& each : hosts_) static_cast<ServerHost&>(*each).expect_foreign_peer();
   const PeerAddress self{host.id(), peer_address(machine_.env().params, host.number())};
+  const uint64_t manner = draw(machine_.env().seed, process_count_) % 4;
+  const CertificateIssuer issuer{manner == 0 ? "other" : "tally", manner == 1 ? 'B' : 'A'};
   mistake_->outsiders.push_back(std::make_unique<Outsider>(machine_, ++process_count_, host.id(),
-                                                           kMainPort, std::vector{self}));
+                                                           kMainPort, std::vector{self}, issuer));
   return true;
 }
 

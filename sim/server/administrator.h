@@ -24,13 +24,16 @@ class Administrator final {
   Administrator(ClientMachine& machine, const Hosts& hosts);
 
   void on_wake();
-  void on_node_step(const ServerHost& host);
+  void on_node_step(size_t group, const Node& node);
 
   // Each of these starts tallyctl, unless it is still busy with the same job.
   void transfer(NodeId to);
   void take_snapshot(NodeId node);
   // `fault` is a CHANGE_MEMBERS or NEW_DISK, and `targets` are the numbers of its hosts.
-  void change_members(const Fault& fault, const Members& now, const std::vector<uint32_t>& targets);
+  void change_members(const Fault& fault, size_t group, const Members& now,
+                      const std::vector<uint32_t>& targets);
+  // Does the same in each group after the first that needs it.
+  void change_other_groups(const Fault& fault, const std::vector<uint32_t>& targets);
   void interrupt_commands() { commands_.clear(); }
 
   // See the functions with these names in the class Cluster.
@@ -52,10 +55,13 @@ class Administrator final {
   struct Job {
     std::unique_ptr<Tallyctl> process;
     Goal goal;  // empty once it is reached
+    size_t group = 0;
   };
 
-  void run_tallyctl(const std::string& words, Goal goal, Tallyctl::Command command);
-  void run_members(const std::string& words, Goal goal, const tools::MembersChange& change);
+  void run_tallyctl(const std::string& words, Goal goal, Tallyctl::Command command,
+                    size_t group = 0);
+  void run_members(size_t group, const std::string& words, Goal goal,
+                   const tools::MembersChange& change);
   void check(const std::string& words, const Job& job) const;
   bool take_address(const Fault& fault, const Host& host, std::optional<uint32_t> machine);
   bool start_foreign_node(const Fault& fault, ServerHost& host);

@@ -92,7 +92,9 @@ void CarelessClient::act(uint64_t bits) {
   }
   const uint16_t port = kPorts[pick(kPort, kPorts.size())];
   const std::string_view text = kTexts[pick(kText, kTexts.size())];
-  const size_t count = pick(kCount, 8) == 0 ? 10 : 1;
+  // The main port keeps room for 128 handshakes.
+  const uint64_t size = pick(kCount, 32);
+  const size_t count = size == 0 && port == kMainPort ? 150 : size < 4 ? 10 : 1;
   for (size_t i = 0; i < count; ++i) connections_.emplace_back(machine_, host, port).out = text;
 }
 

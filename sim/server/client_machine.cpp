@@ -5,7 +5,10 @@
 
 #include "core/draw.h"
 #include "sim/plan/streams.h"
+#include "sim/server/addresses.h"
 #include "sim/server/port_oracle.h"
+#include "sim/server/server_options.h"
+#include "sim/server/sim_tls.h"
 #include "sim/world/narrator.h"
 
 namespace tally::sim {
@@ -19,7 +22,8 @@ SimPlatform::Config ClientMachine::platform_config(uint64_t process) const {
           .machine = number(),
           .seed = draw(env_.seed, static_cast<uint64_t>(Stream::kProcess), number(), process),
           .clock = [this] { return Time(now().time_since_epoch()); },
-          .has_dead_addresses = env_.params.server().names() == 2};
+          .has_dead_addresses = env_.params.server().names() == 2,
+          .is_ipv6 = env_.params.server().ipv6()};
 }
 
 void ClientMachine::wake_at(VirtualTime at) {
@@ -44,13 +48,17 @@ void ClientMachine::trace(std::string_view text) const {
   env_.network.narrator()->write_line(now(), endpoint_text(kFirstClient + client_), text);
 }
 
-ByteConnection::ByteConnection(ClientMachine& machine, uint32_t host, uint16_t port)
+ByteConnection::ByteConnection(ClientMachine& machine, uint32_t host, uint16_t port,
+                               Permission permission)
     : tcp_(*machine.env().tcp),
       ports_(machine.ports()),
       host_(host),
       socket_(tcp_.connect(machine.number(), {host, port}).socket),
       opened_at_(machine.now()) {
   machine.poller_.watch(socket_, kTcpReadable | kTcpWritable | kTcpEdge);
+  awaits_greeting_ = needs_tls(machine.env().params) && permission != Permission::kNone &&
+                     (port == kRedisPort || port == kHttpPort);
+  if (awaits_greeting_) greeting_ = tls_greeting(certificate_of(permission));
 }
 
 PortRequest ByteConnection::request(VirtualTime sent_at, std::string_view text) const {
@@ -68,12 +76,21 @@ void ByteConnection::set_waiting_count(size_t count) {
 
 void ByteConnection::send() {
   if (out.empty()) return;
+  out.insert(0, std::exchange(greeting_, {}));
   const size_t count = tcp_.send(socket_, out).bytes;
   has_sent_ |= count > 0;
   out.erase(0, count);
 }
 
 bool ByteConnection::receive() {
+  // A server that is full refuses without a handshake.
+  if (awaits_greeting_ && tcp_.peek(socket_).starts_with(kTlsHandshakeByte)) {
+    const bool is_whole = tcp_.peek(socket_).size() >= kTlsGreetingBytes;
+    if (!is_whole) return (tcp_.readiness(socket_) & kTcpPeerEnded) == 0;
+    std::string greeting;
+    tcp_.receive(socket_, kTlsGreetingBytes, greeting);
+    awaits_greeting_ = false;
+  }
   for (;;) {
     const TcpStatus status = tcp_.receive(socket_, SIZE_MAX, in).status;
     if (status != TcpStatus::kOk) return status == TcpStatus::kWouldBlock;

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "net/identity/client_rule.h"
+#include "net/system/permission.h"
 #include "sim/server/sim_platform.h"
 #include "sim/world/host.h"
 #include "sim/world/oracles.h"
@@ -58,8 +59,10 @@ class ClientMachine {
 
 class ByteConnection {
  public:
-  // Begins to connect to `port` of the host.
-  ByteConnection(ClientMachine& machine, uint32_t host, uint16_t port);
+  // Begins to connect to `port` of the host. If the Redis or HTTP port needs TLS, the connection
+  // shows a certificate with `permission`, or speaks no TLS if that is kNone.
+  ByteConnection(ClientMachine& machine, uint32_t host, uint16_t port,
+                 Permission permission = Permission::kCount);
   ByteConnection(const ByteConnection&) = delete;
   ~ByteConnection();
 
@@ -90,6 +93,8 @@ class ByteConnection {
   const TcpSocket socket_;
   const VirtualTime opened_at_;
   bool has_sent_ = false;
+  std::string greeting_;  // of TLS, until it goes before the first bytes
+  bool awaits_greeting_ = false;
   size_t waiting_count_ = 0;
 };
 

@@ -39,16 +39,23 @@ uint16_t port_of(const Script& script) {
   return script.is_http() ? kHttpPort : kRedisPort;
 }
 
+Permission permission_for(const Script& script) {
+  if (script.kind == Script::Kind::kPlain) return Permission::kNone;
+  return script.kind == Script::Kind::kReader ? Permission::kRead : Permission::kCount;
+}
+
 }  // namespace
 
 Conversation::Conversation(ClientMachine& machine, Script script, uint32_t host, std::string name,
                            bool is_pipeline)
     : machine_(machine), script_(std::move(script)), name_(std::move(name)) {
-  if (script_.kind == Script::Kind::kRedis && machine.env().params.server().passwords()) {
+  const bool logs_in =
+      script_.kind == Script::Kind::kRedis || script_.kind == Script::Kind::kReader;
+  if (logs_in && machine.env().params.server().passwords()) {
     static const std::string login = fmt::format("AUTH {}", kPassword);
     script_.steps.insert(script_.steps.begin(), {login, "OK"});
   }
-  connection_.emplace(machine, host, port_of(script_));
+  connection_.emplace(machine, host, port_of(script_), permission_for(script_));
   const size_t count = is_pipeline && !script_.is_http() ? script_.steps.size() : 1;
   while (sent_count_ < count) send_next();
 }
@@ -92,7 +99,6 @@ std::optional<Conversation::Reply> Conversation::take_next_reply() {
   std::string& in = connection_->in;
   if (script_.is_http()) {
     std::optional<HttpConnection::Response> response = take_response(in);
-    if (response && response->code == 100) response = take_response(in);
     if (!response) return std::nullopt;
     return Reply{fmt::format("{} {}", response->code, response->body),
                  response->code == 503 || response->code == 504 || is_at_limit(*response),

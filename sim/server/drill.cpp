@@ -72,6 +72,15 @@ std::vector<PeerAddress> Drill::peers_on(const std::vector<uint32_t>& computers)
   return peers;
 }
 
+void Drill::cut_off(uint32_t number, int change) {
+  trace(fmt::format("n{} is {}", number + 1, change > 0 ? "cut off" : "connected again"));
+  for (uint32_t other = 0; other < computers_.size(); ++other) {
+    if (other == number) continue;
+    network_.cut(number, other, change, /*sent_arrive=*/false);
+    network_.cut(other, number, change, /*sent_arrive=*/false);
+  }
+}
+
 bool Drill::advance(VirtualTime until, const std::function<bool()>& is_done) {
   until = std::min(until, queue_.now() + kStepTimeMax);
   CHECK(until < VirtualTime(kDrillTimeMax), "a step of a drill does not end");

@@ -43,8 +43,11 @@ class Drill {
   void trace(std::string_view text) const;
   // Reports a violation. Returns false, so that a step can end with it.
   bool violate(std::string_view oracle, std::string_view clause, std::string message) const;
+  Oracles& oracles() const { return machine_.oracles(); }
   bool has_failed() const { return machine_.oracles().violation().has_value(); }
 
+  // Cuts the links between this computer and the others (`change` is 1), or heals them (-1).
+  void cut_off(uint32_t number, int change);
   void wait(Duration time) {
     advance(queue_.now() + time, [] { return false; });
   }

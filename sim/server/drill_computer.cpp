@@ -68,6 +68,8 @@ std::string DrillComputer::read_options(const std::vector<PeerAddress>& peers, c
 }
 
 void DrillComputer::start(const std::vector<PeerAddress>& peers, const Flags& flags) {
+  peers_ = peers;
+  flags_ = flags;
   std::string words;
   for (const auto& [name, value] : flags) words += fmt::format(" {}={}", flag_of(name), value);
   trace_(fmt::format("n{} starts{}", id().value(), words));
@@ -109,6 +111,7 @@ void DrillComputer::end_process() {
   disk_.detach_client();
   env_.tcp->end_process(number_);
   node_ = nullptr;
+  nodes_.clear();
   server_.reset();
   platform_.reset();
   if (!restart_) return;
@@ -148,6 +151,7 @@ void DrillComputer::configure(size_t /*group*/, NodeConfig& /*node*/, WalConfig&
 void DrillComputer::on_start(size_t group, const Node& node) {
   if (!node.running()) return;
   if (group == 0) node_ = &node;
+  nodes_[group] = &node;
   if (on_node_start) on_node_start(group, node);
 }
 
@@ -156,6 +160,8 @@ void DrillComputer::on_receive(size_t group, const Envelope& envelope) {
 }
 
 void DrillComputer::on_step(size_t group) {
+  if (on_any_step && !disk_.frozen() && nodes_.at(group)->running())
+    on_any_step(group, *nodes_.at(group));
   if (group != 0 || node_ == nullptr || !node_->running()) return;
   node_->raft().check_invariants();
   if (on_node_step) on_node_step(*node_);

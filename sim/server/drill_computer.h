@@ -35,12 +35,16 @@ class DrillComputer final : private GroupObserver, private SimDiskHost {
   void start(const std::vector<PeerAddress>& peers, const Flags& flags = {});
   // The same, and starts the server again whenever it exits, until stop() or lose_power().
   void start_supervised(const std::vector<PeerAddress>& peers, const Flags& flags);
+  // Starts the server as it was last started.
+  void start_again() { start(std::vector(peers_), Flags(flags_)); }
   // Sends SIGTERM.
   void stop();
   void lose_power();
   void on_event(const Event& event);
 
   bool has_process() const { return server_ != nullptr; }
+  bool is_stopping() const { return has_process() && server_->phase() == Server::Phase::kStopping; }
+  uint64_t process_count() const { return process_count_; }
   // The node of the first group, or null unless it runs.
   const Node* node() const { return node_; }
   // The error with which the last process has ended, or refused its options.
@@ -48,8 +52,9 @@ class DrillComputer final : private GroupObserver, private SimDiskHost {
 
   // Files outside the data directory, by their paths.
   std::map<std::string, std::string> files;
-  // The following may be empty. The first sees every group, and the next two only the first one.
+  // The following may be empty. The first two see every group, and the next two only the first one.
   std::function<void(size_t group, const Node&)> on_node_start;
+  std::function<void(size_t group, const Node&)> on_any_step;
   std::function<void(const Node&)> on_node_step;
   std::function<void(const Envelope&)> on_node_receive;
   // Called before and after each write and sync. The power fails if it returns true.
@@ -81,6 +86,9 @@ class DrillComputer final : private GroupObserver, private SimDiskHost {
   std::unique_ptr<SimPlatform> platform_;
   std::unique_ptr<Server> server_;
   const Node* node_ = nullptr;
+  std::map<size_t, const Node*> nodes_;  // by group
+  std::vector<PeerAddress> peers_;
+  Flags flags_;
   std::string failure_;
   std::function<void()> restart_;  // empty: there is no supervisor
   uint64_t process_count_ = 0;

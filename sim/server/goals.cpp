@@ -10,29 +10,29 @@ namespace {
 
 // Returns a goal that is reached when a leader has committed members that `fits` accepts.
 Goal members_goal(std::function<bool(const Members&)> fits) {
-  return [fits = std::move(fits)](const ServerHost& host) {
-    const NodeStatus status = host.status();
-    return status.is_leader() && !status.is_changing_members && fits(host.members());
+  return [fits = std::move(fits)](const Node& node) {
+    const Raft& raft = node.raft();
+    return raft.is_leader() && !raft.is_changing_members() && fits(raft.members());
   };
 }
 
 }  // namespace
 
 Goal transfer_goal(NodeId to) {
-  return [to, terms = std::set<Term>()](const ServerHost& host) mutable {
-    const NodeStatus status = host.status();
-    if (status.leader != kNoNode) terms.insert(status.term);
-    return to == kNoNode ? terms.size() > 1 : status.leader == to;
+  return [to, terms = std::set<Term>()](const Node& node) mutable {
+    const Raft& raft = node.raft();
+    if (raft.leader() != kNoNode) terms.insert(raft.term());
+    return to == kNoNode ? terms.size() > 1 : raft.leader() == to;
   };
 }
 
 Goal snapshot_goal(NodeId node) {
-  return [node, oldest = std::optional<LogIndex>()](const ServerHost& host) mutable {
-    if (host.id() != node) return false;
-    const std::optional<SnapshotId>& snapshot = host.node().raft().snapshot();
+  return [node, oldest = std::optional<LogIndex>()](const Node& shown) mutable {
+    if (shown.raft().id() != node) return false;
+    const std::optional<SnapshotId>& snapshot = shown.raft().snapshot();
     const LogIndex index = snapshot ? snapshot->last.index : LogIndex(0);
     oldest = std::min(index, oldest.value_or(index));
-    return index > *oldest || index >= host.status().applied_index;
+    return index > *oldest || index >= shown.state().applied_index();
   };
 }
 
@@ -44,12 +44,8 @@ Goal voters_goal(std::set<NodeId> voters) {
   });
 }
 
-Goal replacement_goal(const Host& host, const Members& now) {
-  std::optional<uint64_t> lost_directory;
-  if (const Member* old = now.find(host.id()); old != nullptr && host.find_in(now) == nullptr) {
-    lost_directory = old->directory_id;
-  }
-  return members_goal([id = host.id(), lost_directory](const Members& members) {
+Goal replacement_goal(NodeId id, std::optional<uint64_t> lost_directory) {
+  return members_goal([id, lost_directory](const Members& members) {
     const Member* member = members.find(id);
     return member != nullptr && member->votes && member->directory_id != lost_directory;
   });

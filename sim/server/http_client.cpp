@@ -28,16 +28,18 @@ bool is_at_limit(const HttpConnection::Response& response) {
          (contains(response.body, "--counters-max") || contains(response.body, "sessions_full"));
 }
 
-std::optional<HttpConnection::Response> take_response(std::string& in) {
+std::optional<HttpConnection::Response> take_response(std::string& in, bool is_to_head) {
   const size_t end = in.find("\r\n\r\n");
   if (end == std::string::npos) return std::nullopt;
   const std::string_view head = std::string_view(in).substr(0, end);
-  const auto size = static_cast<size_t>(number_after(head, "Content-Length: ").value_or(0));
+  const auto size =
+      is_to_head ? 0 : static_cast<size_t>(number_after(head, "Content-Length: ").value_or(0));
   if (in.size() < end + 4 + size) return std::nullopt;
   HttpConnection::Response response{static_cast<int>(number_after(head, "HTTP/1.1 ").value_or(-1)),
                                     in.substr(end + 4, size)};
+  if (const auto tag = number_after(head, "\r\nETag: \"")) response.tag = std::to_string(*tag);
   in.erase(0, end + 4 + size);
-  return response;
+  return response.code == 100 ? take_response(in, is_to_head) : response;
 }
 
 RecordClient::RecordClient(ClientMachine& machine, SimClients& clients, uint64_t lane)

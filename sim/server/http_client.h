@@ -19,6 +19,7 @@ class HttpConnection {
   struct Response {
     int code = 0;  // 0: the connection has ended without a response
     std::string body;
+    std::string tag = {};  // the ETag, without its quotes
   };
 
   HttpConnection(ClientMachine& machine, uint32_t host, uint16_t port)
@@ -40,8 +41,9 @@ class HttpConnection {
 // Returns true if the response says that the records or the sessions have reached their limit.
 bool is_at_limit(const HttpConnection::Response& response);
 
-// Removes the first response from `in`, and returns it. Returns nullopt if it is incomplete.
-std::optional<HttpConnection::Response> take_response(std::string& in);
+// Removes the first final response from `in`, and returns it. Returns nullopt if it is incomplete.
+// The response to HEAD has no body.
+std::optional<HttpConnection::Response> take_response(std::string& in, bool is_to_head = false);
 
 class RecordClient {
  public:

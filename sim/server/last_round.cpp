@@ -7,6 +7,7 @@
 #include "core/counter/operations.h"
 #include "sim/server/addresses.h"
 #include "sim/server/port_oracle.h"
+#include "sim/server/server_host.h"
 #include "sim/server/server_options.h"
 
 namespace tally::sim {
@@ -20,16 +21,27 @@ constexpr size_t kFirstPlainGroup = 2;
 
 }  // namespace
 
-LastRound::LastRound(ClientMachine& machine, const std::vector<NodeId>& nodes) : machine_(machine) {
+LastRound::LastRound(ClientMachine& machine, const Hosts& hosts, const std::vector<NodeId>& nodes)
+    : machine_(machine) {
   const Params& params = machine.env().params;
+  const auto group_count = static_cast<size_t>(params.groups());
   for (const NodeId node : nodes) {
+    const auto& host = static_cast<const ServerHost&>(*hosts[node.value() - 1]);
+    std::vector<bool> belongs(group_count, true);
+    for (size_t group = 1; group < group_count; ++group) {
+      const Node* leader = leader_in(hosts, group);
+      belongs[group] =
+          leader == nullptr || host.find_in_group(group, leader->raft().members()) != nullptr;
+    }
     for (const Script& script : ordinary_scripts()) {
       if (!script.fits(machine.env())) continue;
+      if (script.kind == Script::Kind::kHttp && !belongs[1]) continue;
+      if (script.kind == Script::Kind::kMonitor && std::ranges::count(belongs, false) > 0) continue;
       conversations_.emplace_back(machine, script, static_cast<uint32_t>(node.value() - 1),
                                   fmt::format("last{}", node.value()), /*is_pipeline=*/false);
     }
-    for (size_t group = kFirstPlainGroup; group < static_cast<size_t>(params.groups()); ++group) {
-      visits_.push_back({group, node});
+    for (size_t group = kFirstPlainGroup; group < group_count; ++group) {
+      if (belongs[group]) visits_.push_back({group, node});
     }
   }
   if (visits_.empty()) return;

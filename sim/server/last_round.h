@@ -16,7 +16,8 @@ namespace tally::sim {
 
 class LastRound {
  public:
-  LastRound(ClientMachine& machine, const std::vector<NodeId>& nodes);
+  // `nodes` are members of the first group. Each is asked in all groups that it belongs to.
+  LastRound(ClientMachine& machine, const Hosts& hosts, const std::vector<NodeId>& nodes);
   ~LastRound() { has_ended_ = true; }
 
   void on_wake();

@@ -11,10 +11,12 @@
 namespace tally::sim {
 
 Outsider::Outsider(ClientMachine& machine, uint64_t process, NodeId id, uint16_t port,
-                   std::vector<PeerAddress> peers)
+                   std::vector<PeerAddress> peers, CertificateIssuer issuer)
     : machine_(machine), disk_(*this), state_machine_(machine.env().workload.make_machine()) {
   ServerOptions options = server_options_of(machine.env(), 0, /*is_founder=*/true);
   options.id = id;
+  options.cluster = issuer.cluster;
+  if (!options.tls.empty()) options.tls = certificate_of(id, issuer);
   options.members = std::move(peers);
   options.listen = fmt::format("0.0.0.0:{}", port);
   options.groups = options.metrics_listen = options.http_listen = {};

@@ -1,5 +1,6 @@
-// Outsider is a server that does not belong to the simulated cluster, but has the same cluster
-// name. It runs on a client's machine, with a disk of its own on which nothing fails.
+// Outsider is a server that does not belong to the simulated cluster, but may have the same
+// cluster name and authority. It runs on a client's machine, with a disk of its own on which
+// nothing fails.
 #pragma once
 
 #include <cstdint>
@@ -10,6 +11,7 @@
 #include "net/server/group_observer.h"
 #include "net/server/server.h"
 #include "sim/server/client_machine.h"
+#include "sim/server/sim_tls.h"
 
 namespace tally::sim {
 
@@ -18,7 +20,7 @@ class Outsider final : private GroupObserver, private SimDiskHost {
   // Starts the node `id` with --bootstrap. It listens at `port`. `process` tells the outsiders of a
   // run apart.
   Outsider(ClientMachine& machine, uint64_t process, NodeId id, uint16_t port,
-           std::vector<PeerAddress> peers);
+           std::vector<PeerAddress> peers, CertificateIssuer issuer = {});
   ~Outsider() override { disk_.detach_client(); }
 
   void on_wake();

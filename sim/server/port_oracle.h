@@ -41,6 +41,8 @@ class PortOracle {
   void judge_unreadiness(const PortRequest& request, std::string_view body);
   // tallyctl has given up on `request` to this group.
   void judge_tallyctl_error(const PortRequest& request, size_t group, std::string_view error);
+  // Returns true if nothing has disturbed the server or this group since the request was sent.
+  bool was_calm(const PortRequest& request, size_t group) const;
 
  private:
   struct Load {
@@ -52,7 +54,6 @@ class PortOracle {
   const ServerHost& server(const PortRequest& request) const {
     return static_cast<const ServerHost&>(*hosts_[request.host]);
   }
-  bool was_calm(const PortRequest& request, size_t group) const;
   bool was_crowded(const PortRequest& request) const {
     return server(request).crowded_at() >= request.connected_at;
   }

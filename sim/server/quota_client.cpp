@@ -6,10 +6,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/text.h"
 #include "sim/server/addresses.h"
 #include "sim/server/port_oracle.h"
 #include "sim/server/server_options.h"
+#include "sim/server/text_search.h"
 #include "sim/tally/tally_host.h"
 #include "sim/workload/workload.h"
 
@@ -19,14 +19,6 @@ namespace {
 
 // The model's keys never expire, and the real ones live for a day or longer.
 constexpr int64_t kNamesLifetimeMs = int64_t{23} * 3600 * 1000;
-
-// Long names have their number at the end.
-std::string shortened(const std::string& text) {
-  constexpr size_t kEndBytes = 100;
-  if (text.size() <= 2 * kEndBytes) return printable(text);
-  return printable(text.substr(0, kEndBytes)) + "..." +
-         printable(text.substr(text.size() - kEndBytes));
-}
 
 std::string text_of(const RedisRequest& request) {
   std::vector<std::string> words;
@@ -140,6 +132,22 @@ void QuotaClient::put_too_many_names() {
   put(std::move(words));
 }
 
+// More than a session's window, a chain or a bundle can take at once.
+void QuotaClient::put_dense_load() {
+  const uint64_t manner = generator_.pick(4);
+  const std::string name = generator_.prefix() + "0";
+  for (uint64_t count = 35 + generator_.pick(100); count > 0; --count) {
+    if (manner == 0 && generator_.pick(32) != 0) {
+      put({"TALLY.INCRBY", name, "1", "ONCE", std::to_string(count % 40)});
+    } else if (manner == 1 && generator_.pick(4) == 0) {
+      put_transaction();
+    } else {
+      put(manner == 2 ? generator_.draw_for_counters(date_ms())
+                      : RedisGenerator::Words{"INCR", name});
+    }
+  }
+}
+
 void QuotaClient::send_batch() {
   if (!model_) take_new_names();
   replies_.clear();
@@ -164,6 +172,7 @@ void QuotaClient::send_batch() {
          "COUNT", generator_.pick_of({"1", "2", "5", "100"})});
     batch_.back().is_own_scan = true;
   }
+  if (generator_.pick(32) == 0) put_dense_load();
   for (uint64_t count = 1 + generator_.pick(6); count > 0; --count) {
     switch (generator_.pick(8)) {
       case 0:
@@ -233,7 +242,8 @@ bool QuotaClient::judge_batch() {
 // question, and passes the check of its role, which it may fail only later or with redirection.
 void QuotaClient::judge_master(const RespReply& address, const RespReply& role) {
   if (address.type != '*' || role.type != '*') return;
-  const SocketAddress own = to_socket_address({connection_->host(), kRedisPort});
+  const SocketAddress own =
+      to_socket_address({connection_->host(), kRedisPort}, machine_.env().params.server().ipv6());
   const bool is_own = address.items.size() == 2 && address.items[0].text == own.host() &&
                       address.items[1].number() == own.port;
   const bool is_master = role.items.size() == 3 && role.items[0].text == "master";

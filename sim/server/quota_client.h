@@ -32,6 +32,7 @@ class QuotaClient {
   void put(std::vector<std::string> words);
   void put_transaction();
   void put_too_many_names();
+  void put_dense_load();
   void send_batch();
   bool judge_batch();
   void judge_master(const RespReply& address, const RespReply& role);

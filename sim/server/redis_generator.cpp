@@ -7,8 +7,6 @@
 #include <utility>
 
 #include "core/check.h"
-#include "core/draw.h"
-#include "sim/plan/streams.h"
 
 namespace tally::sim {
 
@@ -26,14 +24,6 @@ std::vector<std::string_view> parts_between(std::string_view text, char separato
 }
 
 }  // namespace
-
-uint64_t RedisGenerator::pick(uint64_t count) {
-  return scale(tally::draw(seed_, static_cast<uint64_t>(Stream::kQuotas), ++pick_count_), count);
-}
-
-std::string RedisGenerator::pick_of(std::initializer_list<std::string_view> words) {
-  return std::string(words.begin()[pick(words.size())]);
-}
 
 void RedisGenerator::take_new_names() {
   prefix_ = fmt::format("quota:{}:", prefix_count_++);

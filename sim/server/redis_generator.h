@@ -4,25 +4,22 @@
 #pragma once
 
 #include <cstdint>
-#include <initializer_list>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "sim/server/picker.h"
 #include "sim/server/redis_rules.h"
 
 namespace tally::sim {
 
-class RedisGenerator {
+class RedisGenerator : public Picker {
  public:
   using Words = std::vector<std::string>;
 
   // Lifetimes are of the order of `pause_ms`, the time between two commands.
-  RedisGenerator(uint64_t seed, int64_t pause_ms) : seed_(seed), pause_ms_(pause_ms) {}
-
-  // Returns a number below `count`.
-  uint64_t pick(uint64_t count);
-  std::string pick_of(std::initializer_list<std::string_view> words);
+  RedisGenerator(uint64_t seed, int64_t pause_ms)
+      : Picker(seed, Stream::kQuotas), pause_ms_(pause_ms) {}
 
   // From now on, the two valid names are the new prefix() and '0' or '1'. They may be as long as a
   // name can be.
@@ -41,9 +38,7 @@ class RedisGenerator {
   std::string draw_time(int64_t unit_ms, int64_t from_ms);
   void spoil(Words& words);
 
-  const uint64_t seed_;
   const int64_t pause_ms_;
-  uint64_t pick_count_ = 0;
   uint64_t prefix_count_ = 0;
   std::string prefix_;
 };

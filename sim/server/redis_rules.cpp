@@ -34,7 +34,8 @@ constexpr auto kRedisRules = std::to_array<RedisRule>({
     writer("DECRBY", 3, "<name> <value>"),
     writer("INCREX", -2,
            "<name>,BYINT <value>|,LBOUND <value>||,UBOUND <value>|,SATURATE||,"
-           "EX <s> ENX|PX <ms> ENX|EX <s>|PX <ms>|EXAT <date>|PXAT <date_ms>|PERSIST||"),
+           "EX <s> ENX|PX <ms> ENX|EX <s>|PX <ms>|EXAT <date>|PXAT <date_ms>|PERSIST|PERSIST EX "
+           "<s>||"),
     writer("SET", -3,
            "<name> <value>,NX|XX||,GET||,EX <s>|PX <ms>|EXAT <date>|PXAT <date_ms>|KEEPTTL||"),
     writer("SETEX", 4, "<name> <s> <value>"),

@@ -1,5 +1,6 @@
 #include "sim/server/scripts.h"
 
+#include "sim/server/server_options.h"
 #include "sim/world/host.h"
 #include "sim/world/workload.h"
 
@@ -125,6 +126,7 @@ std::vector<Script> redis_scripts() {
         {"EVALSHA s 1 ~", "ERR EVALSHA is not supported*"},
         {"INFO memory", "# Memory"},
         {"SENTINEL GET-MASTER-ADDR-BY-NAME ~", "(nil)"},
+        {"SENTINEL MASTERS", "[*]"},
         {"SENTINEL REPLICAS ~", "ERR No such master with that name"},
         {"SENTINEL SENTINELS tally", "[*]"},
         {"SENTINEL FAILOVER tally", "ERR unknown subcommand 'FAILOVER'"},
@@ -147,81 +149,8 @@ std::vector<Script> redis_scripts() {
         {"HELLO 2 AUTH default open-sesame", "[server, redis, *]"},
         {"INCR ~", "1"},
         {"DECR ~", "0"}}},
-  };
-}
-
-std::vector<Script> record_scripts() {
-  return {
-      {kHttp,
-       {{"PUT T/a\n"
-         R"({"labels":{"env":"qa","cpu":"16"}})",
-         R"(200 {"count":1,*)"},
-        {"PUT T/b\n"
-         R"({"id":"b","labels":{"env":"prod","cpu":"2","example.com/x":""},"version":9})",
-         R"(200 {"count":1,*)"},
-        {"GET T/?selector=env+in+(prod,qa),cpu%3E4",
-         R"(200 {"records":[{"id":"a","labels":{"cpu":"16","env":"qa"},"version":*}],"index":*)"},
-        {"GET T/?selector=env+notin+(qa),cpu%3C4,example.com/x", R"(200 {"records":[{"id":"b",*)"},
-        {"GET T/?selector=!env", R"(200 {"records":[],*)"},
-        {"GET T/?limit=1", R"(200 {"records":[{"id":"a",*"next":"a"})"},
-        {"GET T/?limit=1&next=a", R"(200 {"records":[{"id":"b",*)"},
-        {"GET T/?version=1", "409 *changed after version 1*"},
-        {"PATCH T/?selector=env!=test\n"
-         R"({"labels":{"cpu":null,"rack":"7"}})",
-         R"(200 {"count":2,*)"},
-        {"GET T/a", R"(200 {"records":[{"id":"a","labels":{"env":"qa","rack":"7"},*)"},
-        {"DELETE T/?selector=rack==7", R"(200 {"count":2,*)"},
-        {"GET T/a", "404 *"}}},
-      {kHttp,
-       {{"PUT T/a\nIf-Match: *\n{\"labels\":{}}", "412 *does not exist*"},
-        {"PUT T/a\nIf-None-Match: *\n"
-         R"({"records":[{"labels":{"n":"1"}}],"index":1,"version":1})",
-         R"(200 {"count":1,*)"},
-        {"PUT T/a\nIf-None-Match: *\n{\"labels\":{}}", "412 *has version*"},
-        {"PUT T/a?version=0\n{\"labels\":{}}", "409 *exists already*"},
-        {"DELETE T/a\nIf-Match: W/\"0\", \"0\"", "412 *"},
-        {"DELETE T/?selector=\nIf-None-Match: *", "412 *"},
-        {"GET T/a\nIf-None-Match: *", "304 "},
-        {"GET T/a", R"(200 {"records":[{"id":"a","labels":{"n":"1"},*)"},
-        {"DELETE T/a\nIf-Match: *", R"(200 {"count":1,*)"},
-        {"GET T/a\nIf-Match: 7", "400 *tags in quotes*"}}},
-      {kHttp,
-       {{"OPTIONS T/a", "204 "},
-        {"POST T/a", "405 *"},
-        {"GET /v2", "404 *unknown path*"},
-        {"GET T/a?colour=red", "400 *is unknown*"},
-        {"GET T/a?version=", "400 *has no value*"},
-        {"GET T/a?version=x", "400 *is not a number*"},
-        {"GET T/?limit=1&limit=2", "400 *given twice*"},
-        {"GET T/?limit=0", "400 *is not a number from 1*"},
-        {"GET T/a%20b", "400 *not allowed*"},
-        {"GET T/-", "400 *not a valid record ID*"},
-        {"GET /v1/tables/-/records", "400 *not a valid table name*"},
-        {"GET T/?selector=a@", "400 *cannot contain*"},
-        {"GET T/?selector=a%3Eb", "400 *need a whole number*"},
-        {"GET T/?selector=a,", "400 *must not end with*"},
-        {"DELETE T/", "400 *say which records*"},
-        {"DELETE T/a?version=1\nIf-Match: *", "400 *give either*"},
-        {"GET T/a\nExpect: wonders", "417 *"}}},
-      {kHttp,
-       {{"PUT T/a", "400 *the body is empty*"},
-        {"PUT T/a\n{", "400 *not valid JSON*"},
-        {"PUT T/a\n[]", "400 *not an object*"},
-        {"PUT T/a\n{}", "400 *'labels' is missing*"},
-        {"PUT T/a\n{\"colour\":1}", "400 *is unknown*"},
-        {"PUT T/a\n{\"id\":\"a\",\"id\":\"a\"}", "400 *given twice*"},
-        {"PUT T/a\n{\"id\":\"b\",\"labels\":{}}", "400 *not the ID in the address*"},
-        {"PUT T/a\n{\"labels\":{\"n\":1}}", "400 *must be a string*"},
-        {"PUT T/a\n{\"labels\":{\"-\":\"1\"}}", "400 *not a valid label key*"},
-        {"PUT T/a\n{\"labels\":{\"n\":\"-\"}}", "400 *not a valid label value*"},
-        {"PUT T/a\n{\"records\":[]}", "400 *exactly one record*"},
-        {"GET T/a", "404 *"},
-        {"PUT T/a\nContent-Encoding: gzip\n{}", "415 *"}}},
-      {kHttp,
-       {{"GET T/a\nExpect: 100-continue", "404 *"}, {"GET / HTTP/1.1\r\n\r\n", "400 *Host*"}}},
-      {kHttp, {{"GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\n", "404 *"}, {"BREW /", "501 *"}}},
-      {kHttp, {{"PUT T/a\nTransfer-Encoding: gzip, chunked", "501 *"}}},
-      {kHttp, {{"PUT T/a\nContent-Length: 99999", "413 *"}}},
+      {kReader, {{"INCR ~", "NOPERM*"}, {"GET ~", "(nil)"}, {"TALLY.OPEN", "NOPERM*"}}},
+      {kPlain, {{"INCR ~", "ERR only connections with TLS*"}}},
   };
 }
 
@@ -229,7 +158,9 @@ std::vector<Script> record_scripts() {
 
 bool Script::fits(const HostEnv& env) const {
   if (is_http()) return kind == kMonitor || env.params.groups() > 1;
-  return env.workload.has_counters() && (kind == kRedis || env.params.server().passwords());
+  if (!env.workload.has_counters()) return false;
+  return kind == kRedis ||
+         (kind == kLogin ? env.params.server().passwords() : needs_tls(env.params));
 }
 
 std::span<const Script> ordinary_scripts() {
@@ -252,11 +183,7 @@ std::span<const Script> ordinary_scripts() {
 }
 
 std::span<const Script> all_scripts() {
-  static const std::vector<Script> scripts = [] {
-    std::vector<Script> all = redis_scripts();
-    for (Script& script : record_scripts()) all.push_back(std::move(script));
-    return all;
-  }();
+  static const std::vector<Script> scripts = redis_scripts();
   return scripts;
 }
 

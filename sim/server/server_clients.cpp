@@ -7,8 +7,19 @@
 #include "sim/server/message_trace.h"
 #include "sim/server/server_host.h"
 #include "sim/server/server_options.h"
+#include "sim/server/sim_tls.h"
 
 namespace tally::sim {
+
+namespace {
+
+std::unique_ptr<TlsCredentials> credentials_on(Platform& platform, const Params& params) {
+  if (!needs_tls(params)) return nullptr;
+  return platform.make_credentials(certificate_of(Permission::kCount), ServerOptions().cluster,
+                                   kNoNode);
+}
+
+}  // namespace
 
 // What runs on the machine of one client.
 class ServerClients::Programs final : private ClientNetworkOwner {
@@ -21,8 +32,9 @@ class ServerClients::Programs final : private ClientNetworkOwner {
         hosts_(hosts),
         trace_(trace),
         platform_(machine.platform_config(0)),
+        credentials_(credentials_on(platform_, env.params)),
         network_(platform_, ServerOptions().cluster, ServerOptions().group,
-                 peers_of(env.params, env.params.nodes()), nullptr, *this) {
+                 peers_of(env.params, env.params.nodes()), credentials_.get(), *this) {
     network_.share_identity(std::make_shared<KeptIdentity>(machine.identity_options));
   }
 
@@ -104,6 +116,7 @@ class ServerClients::Programs final : private ClientNetworkOwner {
   const Hosts& hosts_;
   MessageTrace* const trace_;
   SimPlatform platform_;
+  const std::unique_ptr<TlsCredentials> credentials_;
   ClientNetwork network_;
   std::vector<Client::Send> unsent_;
   bool is_in_network_ = false;

@@ -5,6 +5,7 @@
 
 #include "sim/server/administrator.h"
 #include "sim/server/careless_client.h"
+#include "sim/server/group_rules.h"
 #include "sim/server/inspector.h"
 #include "sim/server/last_round.h"
 #include "sim/server/message_trace.h"
@@ -16,6 +17,8 @@
 #include "sim/server/server_clients.h"
 #include "sim/server/server_host.h"
 #include "sim/server/server_level.h"
+#include "sim/server/table_client.h"
+#include "sim/server/tallyctl_client.h"
 #include "sim/tally/tally_cluster.h"
 #include "sim/tally/tally_subject.h"
 
@@ -41,6 +44,8 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
     monitor_->judge();
     careless_client_->stop();
     quota_client_->stop();
+    table_client_->stop();
+    tallyctl_client_->stop();
     scripted_client_->stop();
     inspector_->stop();
     administrator_->interrupt_commands();
@@ -50,8 +55,9 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
   std::optional<std::vector<Member>> next_members(
       const Host& leader, const Fault& fault, const std::vector<uint32_t>& targets) const override {
     if (TallyCluster::next_members(leader, fault, targets)) {
-      administrator_->change_members(fault, leader.members(), targets);
+      administrator_->change_members(fault, 0, leader.members(), targets);
     }
+    administrator_->change_other_groups(fault, targets);
     return std::nullopt;
   }
 
@@ -62,6 +68,8 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
     monitor_.emplace(clients_->own_machine(), hosts_);
     careless_client_.emplace(clients_->own_machine());
     quota_client_.emplace(clients_->own_machine(), hosts_, oracles_);
+    table_client_.emplace(clients_->own_machine());
+    tallyctl_client_.emplace(clients_->own_machine(), hosts_);
     scripted_client_.emplace(clients_->own_machine());
     inspector_.emplace(clients_->own_machine(), hosts_);
     return &*clients_;
@@ -74,17 +82,24 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
     monitor_->on_wake();
     careless_client_->on_wake();
     quota_client_->on_wake();
+    table_client_->on_wake();
+    tallyctl_client_->on_wake();
     scripted_client_->on_wake();
     inspector_->on_wake();
     if (last_round_) last_round_->on_wake();
   }
 
-  std::string other_groups_lag() const override { return other_groups_.lag(); }
+  std::string other_groups_lag() const override {
+    return sim::other_groups_lag(hosts_, group_count());
+  }
+  std::string_view other_groups_excuse() const override {
+    return sim::other_groups_excuse(hosts_, group_count());
+  }
   void begin_last_round(const std::vector<NodeId>& nodes) override {
     for (const NodeId node : nodes) {
       static_cast<ServerHost&>(host_at(node.value() - 1)).check_node_file();
     }
-    last_round_.emplace(clients_->own_machine(), nodes);
+    last_round_.emplace(clients_->own_machine(), hosts_, nodes);
   }
   size_t open_question_count() const override { return last_round_->open_count(); }
   std::string open_question() const override { return last_round_->open_question(); }
@@ -104,14 +119,18 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
   }
 
  private:
+  size_t group_count() const { return static_cast<size_t>(env_.params.groups()); }
+
   void on_node_step(ServerHost& host) override {
     TallyCluster::after_step(host);
     inspector_->on_node_step(host);
-    administrator_->on_node_step(host);
+    administrator_->on_node_step(0, host.node());
   }
 
   void on_other_node_step(ServerHost& host, size_t group, const Node& node) override {
-    other_groups_.after_step(host, group, node);
+    other_groups_.after_step(group, node, host.start_count());
+    oracles_.on_other_members(host, group, node.raft().members());
+    administrator_->on_node_step(group, node);
     inspector_->on_state(group, node);
   }
 
@@ -132,7 +151,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
   void ask_for_transfer(NodeId to) override { administrator_->transfer(to); }
   void ask_for_snapshot(NodeId node) override { administrator_->take_snapshot(node); }
 
-  OtherGroups other_groups_{hosts_, oracles_};
+  GroupRules other_groups_{oracles_};
   PortOracle ports_{env_.params, hosts_, oracles_};
   std::optional<MessageTrace> trace_;
   std::optional<ServerClients> clients_;
@@ -140,6 +159,8 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
   std::optional<Monitor> monitor_;
   std::optional<CarelessClient> careless_client_;
   std::optional<QuotaClient> quota_client_;
+  std::optional<TableClient> table_client_;
+  std::optional<TallyctlClient> tallyctl_client_;
   std::optional<ScriptedClient> scripted_client_;
   std::optional<Inspector> inspector_;
   std::optional<LastRound> last_round_;

@@ -5,6 +5,7 @@
 
 #include "core/check.h"
 #include "core/draw.h"
+#include "core/raft/replaced.h"
 #include "net/identity/node_file.h"
 #include "net/redis/redis_server.h"
 #include "sim/plan/streams.h"
@@ -43,14 +44,45 @@ bool ServerHost::is_starting_or_stopping() const {
                            std::ranges::count(signals_, Signal::kStop) > 0);
 }
 
+const Node* ServerHost::node_in(size_t group) const {
+  if (!has_node()) return nullptr;
+  if (group == 0) return &node();
+  const auto found = other_nodes_.find(group);
+  return found != other_nodes_.end() && found->second->running() ? found->second : nullptr;
+}
+
+const Member* ServerHost::find_in_group(size_t group, const Members& members) const {
+  if (group == 0) return find_in(members);
+  const Member* member = members.find(id());
+  const auto own = other_directory_ids_.find(group);
+  const uint64_t directory = own == other_directory_ids_.end() ? 0 : own->second;
+  return member != nullptr && is_listed_node(member->directory_id, directory, has_new_disk())
+             ? member
+             : nullptr;
+}
+
+const Node* leader_in(const Hosts& hosts, size_t group) {
+  const Node* leader = nullptr;
+  for (const auto& host : hosts) {
+    const Node* node = static_cast<const ServerHost&>(*host).node_in(group);
+    if (host->state() != Host::State::kUp || node == nullptr || !node->raft().is_leader()) continue;
+    if (leader == nullptr || node->raft().term() > leader->raft().term()) leader = node;
+  }
+  return leader;
+}
+
 // ---- The life of a process
 
 void ServerHost::create_node() {
   options_ = server_options_of(env_, number(), is_founder());
   options_.priority = priority();
   options_.observer = this;
+  // Every second node gets its certificate only when it restarts.
+  if (options_.insecure && number() % 2 == 1 && start_count() <= 1) options_.tls.clear();
   follow_advice();
+  restore_node_file();
   witnesses_.on_new_process();
+  traced_refusals_.clear();
   SimPlatform::Config config{
       .tcp = *env_.tcp,
       .machine = number(),
@@ -59,7 +91,8 @@ void ServerHost::create_node() {
       .disk = &disk_,
       .main_directory = main_directory_of(env_.params),
       .files = &files_,
-      .has_dead_addresses = env_.params.server().names() == 2};
+      .has_dead_addresses = env_.params.server().names() == 2,
+      .is_ipv6 = env_.params.server().ipv6()};
   if (env_.network.narrator() != nullptr) {
     config.on_log = [this](std::string_view lines) { on_log(lines); };
   }
@@ -116,6 +149,8 @@ void ServerHost::run_node() {
   note_if_able();
   handle_signals();
   if (server_->phase() != Server::Phase::kEnded) server_->turn(Time::min());
+  // A wrong count stays wrong, so this need not cost time in every turn.
+  if (++turn_count_ % 16 == 0 && !is_crashing() && has_process()) server_->check_invariants();
   after_turn();
 }
 
@@ -138,7 +173,7 @@ void ServerHost::note_if_able() {
 }
 
 void ServerHost::check_node_file() {
-  if (node().raft().members_index() == LogIndex(0)) return;
+  if (node().raft().members_index() == LogIndex(0) || has_damaged_node_file()) return;
   NodeFile file;
   const std::string error = file.load(*platform_, main_directory_of(env_.params));
   const std::vector<Member> stored = file.members().members;
@@ -162,7 +197,8 @@ void ServerHost::judge_exit() {
                                 (platform_->has_met(DiskStatus::kNoSpace) && !has_watched_node());
   // A founder that has never seen a leader ends if the others have gone on without it. It
   // cannot tell that from a foreign cluster at a peer's address, which does not know it either.
-  const bool is_left_out = (env_.params.spares() > 0 || may_meet_foreign_peer_) && !has_promised_ &&
+  const bool is_new = !has_promised_ || std::ssize(joined_groups_) + 1 < env_.params.groups();
+  const bool is_left_out = (env_.params.spares() > 0 || may_meet_foreign_peer_) && is_new &&
                            failure.find("refuses the connection") != std::string::npos;
   const bool has_cause = failure.empty() ? is_asked_to_stop_
                                          : is_disk_at_fault || is_failure_expected_ ||
@@ -215,11 +251,14 @@ void ServerHost::configure(size_t group, NodeConfig& node, WalConfig& wal) {
   node.raft.deferral = given.raft.deferral;
   node.raft.lease = given.raft.lease;
   // The Redis clients need lifetimes.
-  node.raft.feature_level = std::max(given.raft.feature_level, FeatureLevel::k2);
+  node.raft.feature_level = std::max(feature_level(), FeatureLevel::k2);
   node.raft.seed = draw(election_seed(), group);
   node.snapshot_piece_bytes = given.snapshot_piece_bytes;
   wal = wal_config_of(env_.params, wal.known_batch);
-  if (group != 0) return;
+  if (group != 0) {
+    other_directory_ids_[group] = node.raft.directory_id;
+    return;
+  }
   set_identity(node.raft.directory_id, wal.known_batch);
   before_log_is_read();
 }
@@ -228,6 +267,11 @@ void ServerHost::on_start(size_t group, const Node& node) {
   if (group != 0) other_nodes_[group] = &node;
   if (group != 0 && node.running()) oracles_.answers(group).on_start(*this, node);
   if (!is_watched(group)) return;
+  if (starts_with_damaged_node_file_) {
+    oracles_.violate(
+        "identity", "a server starts with a damaged file NODE",
+        fmt::format("n{} has read a damaged file NODE, and goes on to read its log", id().value()));
+  }
   if (files_before_loss_ && node.running() && !node.raft().votes_lost()) {
     const NodeId witness = node.raft().is_repairing() ? kNoNode : witnesses_.find(node.raft());
     if (witness != kNoNode) {
@@ -290,6 +334,7 @@ void ServerHost::on_heard(const Host& peer, const Envelope& envelope) {
 
 void ServerHost::on_step(size_t group) {
   if (group != 0 && is_watched(0) && other_nodes_.at(group)->running()) {
+    if (other_nodes_.at(group)->state().applied_index() > LogIndex(0)) joined_groups_.insert(group);
     owner_.on_other_node_step(*this, group, *other_nodes_.at(group));
     oracles_.answers(group).after_step(*this, *other_nodes_.at(group));
   }
@@ -316,9 +361,20 @@ void ServerHost::on_log(std::string_view lines) {
   std::string_view text = lines.substr(lines.find(' ', node_at + 1) + 1);
   text = text.substr(0, text.find('\n'));
   const auto is_same = [&](const Note& note) { return text.ends_with(note_text(note)); };
-  const bool is_routine = text.starts_with("listening") || text.starts_with("insecure") ||
-                          text.starts_with("group=metadata") || text.starts_with("group=group");
+  const bool is_of_other_group =
+      text.starts_with("group=metadata") || text.starts_with("group=group");
+  // All groups share their connections, so the first one tells of those.
+  const std::string_view event = is_of_other_group ? text.substr(text.find(' ') + 1) : text;
+  const bool is_routine = event.starts_with("listening") || event.starts_with("insecure") ||
+                          event.starts_with("left out") ||
+                          (is_of_other_group && event.starts_with("peer "));
   if (is_routine || std::ranges::any_of(last_notes(), is_same)) return;
+  // A node that is refused calls again several times a second.
+  if (event.starts_with("refused an incoming") &&
+      !traced_refusals_.emplace(event.substr(std::min(event.find("error="), event.size())))
+           .second) {
+    return;
+  }
   add_to_list(logged_, "; ", fmt::format("logs '{}'", text));
 }
 
@@ -338,53 +394,6 @@ bool ServerHost::request_transfer(NodeId to) {
 bool ServerHost::request_snapshot() {
   owner_.ask_for_snapshot(id());
   return false;
-}
-
-// ---- Damage
-
-// Gives the disk the main directory of `from`, and the other directories of `others`.
-void ServerHost::replace_main_directory(const SimDisk::Files& from, const SimDisk::Files& others) {
-  SimDisk::Files files;
-  for (const auto& file : from) {
-    if (is_in_main_directory(file.first)) files.push_back(file);
-  }
-  for (const auto& file : others) {
-    if (!is_in_main_directory(file.first)) files.push_back(file);
-  }
-  disk_.restore(files);
-}
-
-// Only the first group is damaged, because only its repair is watched. The file NODE is spared,
-// because a server cannot start without it.
-std::string ServerHost::damage(const Fault& fault) {
-  if (fault.kind() == NEW_DISK) {
-    files_before_loss_.reset();
-    has_promised_ = false;
-  }
-  if (fault.kind() != WIPE && fault.kind() != OLD_COPY) {
-    witnesses_.forget();
-    Fault aimed = fault;
-    if (!fault.has_file()) aimed.set_file(fault.place() % 4 == 3 ? "snapshot-" : "wal-");
-    return TallyHost::damage(aimed);
-  }
-  // The copy may come back, but will not say where it is damaged. So look for damage that no system
-  // could notice now, in place of the start that the server may never have got to.
-  if (disk_.was_ever_damaged()) before_log_is_read();
-  const SimDisk::Files before = disk_.copy();
-  std::string what = TallyHost::damage(fault);
-  if (what.empty()) return what;
-  SimDisk::Files after = disk_.copy();
-  const auto is_node_file = [](const auto& file) { return file.first == "NODE"; };
-  const auto node_file = std::ranges::find_if(before, is_node_file);
-  if (node_file != before.end() && std::ranges::none_of(after, is_node_file)) {
-    after.push_back(*node_file);
-  }
-  replace_main_directory(after, before);
-  // NODE says that there was a log before the node promises anything, so a wipe must be noticed.
-  const bool must_be_noticed = fault.kind() == WIPE && has_promised_;
-  const bool has_lost_nothing = node_file == before.end();  // no server has started on this disk
-  if (!files_before_loss_ && !must_be_noticed && !has_lost_nothing) files_before_loss_ = before;
-  return what;
 }
 
 }  // namespace tally::sim

@@ -60,6 +60,9 @@ class ServerHost final : public TallyHost, private GroupObserver {
   VirtualTime crowded_at() const { return crowded_at_; }
   // The nodes of the groups after the first that have started, by group.
   const std::map<size_t, const Node*>& other_nodes() const { return other_nodes_; }
+  // The node of any group, counted from 0, or null unless it runs.
+  const Node* node_in(size_t group) const;
+  const Member* find_in_group(size_t group, const Members& members) const override;
   // Checks that the file NODE has the members of the node's log.
   // REQUIRES: has_node(), and the members have long been the same.
   void check_node_file();
@@ -117,6 +120,13 @@ class ServerHost final : public TallyHost, private GroupObserver {
   void on_log(std::string_view lines);
   void follow_advice();
   void judge_exit();
+
+  // ---- server_host_damage.cpp
+  std::string damage_other_group(const Fault& fault);
+  bool are_other_groups_intact() const override;
+  std::string damage_node_file(const Fault& fault);
+  bool has_damaged_node_file();
+  void restore_node_file();
   void replace_main_directory(const SimDisk::Files& from, const SimDisk::Files& others);
 
   ServerHostOwner& owner_;
@@ -136,6 +146,7 @@ class ServerHost final : public TallyHost, private GroupObserver {
   bool may_meet_foreign_peer_ = false;
   std::set<TcpSocket> stopped_sockets_;
   std::vector<TcpSocket> sockets_at_stop_;  // those of `stopped_sockets_` that this process had
+  std::set<std::string> traced_refusals_;   // the errors for which this process has refused peers
   std::string logged_;                      // for the trace: the text log of the last turn
   std::string exit_text_;
 
@@ -146,6 +157,19 @@ class ServerHost final : public TallyHost, private GroupObserver {
   Witnesses witnesses_;
   bool is_withdrawn_ = false;
   bool has_promised_ = false;  // a peer has got a vote or an acknowledgement from the node
+
+  // Of the groups after the first: the ids of their directories, and those that have applied an
+  // entry.
+  std::map<size_t, uint64_t> other_directory_ids_;
+  std::set<size_t> joined_groups_;
+  // The file NODE before its last damage, and all that damage has made of it.
+  std::string node_file_copy_;
+  std::set<std::string> damaged_node_files_;
+  bool starts_with_damaged_node_file_ = false;
+  uint64_t turn_count_ = 0;
 };
+
+// Returns the running leader with the highest term in any group, or null.
+const Node* leader_in(const Hosts& hosts, size_t group);
 
 }  // namespace tally::sim

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "sim/server/addresses.h"
+#include "sim/server/sim_tls.h"
 #include "sim/tally/tally_host.h"
 #include "sim/workload/workload.h"
 
@@ -12,8 +13,6 @@ namespace {
 
 constexpr std::string_view kDataDirectory = "/data";
 constexpr const char* kUsersFile = "/etc/tally/users";
-
-std::string any_address(uint16_t port) { return fmt::format("0.0.0.0:{}", port); }
 
 Thresholds thresholds_of(const Params::Server& server) {
   Thresholds thresholds;
@@ -58,8 +57,12 @@ std::string group_name(size_t group) {
   return group == 0 ? "counter" : group == 1 ? "metadata" : fmt::format("group{}", group + 1);
 }
 
+std::string directory_of_group(size_t group) {
+  return fmt::format("{}/{}", kDataDirectory, group_name(group));
+}
+
 std::string main_directory_of(const Params& params) {
-  return fmt::format("{}{}", kDataDirectory, params.groups() > 1 ? "/counter" : "");
+  return params.groups() > 1 ? directory_of_group(0) : std::string(kDataDirectory);
 }
 
 ServerOptions server_options_of(const HostEnv& env, uint32_t host, bool is_founder) {
@@ -73,12 +76,16 @@ ServerOptions server_options_of(const HostEnv& env, uint32_t host, bool is_found
   options.members = peers_of(params, params.nodes() - (is_founder ? params.spares() : 0));
   options.bootstrap = is_founder;
   options.join = !is_founder;
-  options.insecure = true;
+  options.insecure = !needs_tls(params);
+  if (server.tls() > 0) options.tls = certificate_of(options.id);
+  const auto any_address = [&](uint16_t port) {
+    return fmt::format("{}:{}", server.ipv6() ? "[::]" : "0.0.0.0", port);
+  };
   options.listen = any_address(kMainPort);
   options.metrics_listen = any_address(kMetricsPort);
   if (env.workload.has_counters()) {
     options.redis_listen = any_address(kRedisPort);
-    options.redis_advertise = to_socket_address({host, kRedisPort}).text();
+    options.redis_advertise = to_socket_address({host, kRedisPort}, server.ipv6()).text();
     options.redis_forward = !server.redirect();
     if (server.passwords()) options.redis_users = kUsersFile;
   }

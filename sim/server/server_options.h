@@ -22,6 +22,10 @@ const std::map<std::string, std::string>& server_files();
 // counters that nobody uses.
 ServerOptions server_options_of(const HostEnv& env, uint32_t host, bool is_founder);
 
+inline bool needs_tls(const Params& params) { return params.server().tls() == 2; }
+
+// Returns the data directory of one of several groups.
+std::string directory_of_group(size_t group);
 // Returns the data directory of the first group.
 std::string main_directory_of(const Params& params);
 

@@ -6,6 +6,7 @@
 #include "core/draw.h"
 #include "sim/plan/streams.h"
 #include "sim/server/addresses.h"
+#include "sim/server/sim_tls.h"
 
 namespace tally::sim {
 
@@ -71,7 +72,8 @@ class SimPlatform::Descriptor {
 class SimPlatform::SimSocket final : public Socket {
  public:
   SimSocket(SimPlatform& platform, TcpSocket socket)
-      : own_(platform, socket), remote_(to_socket_address(own_.tcp.remote_address(socket))) {}
+      : own_(platform, socket),
+        remote_(to_socket_address(own_.tcp.remote_address(socket), platform.config_.is_ipv6)) {}
 
   void watch(Events events, Watcher& watcher) override { own_.watch(events, watcher); }
   Arrived receive(size_t bytes_max) override {
@@ -109,7 +111,7 @@ class SimPlatform::SimListener final : public ListeningSocket {
     return {std::make_unique<SimSocket>(own_.platform, opened.socket)};
   }
   SocketAddress local_address() const override {
-    return to_socket_address(own_.tcp.local_address(own_.socket));
+    return to_socket_address(own_.tcp.local_address(own_.socket), own_.platform.config_.is_ipv6);
   }
 
  private:
@@ -192,9 +194,9 @@ std::unique_ptr<Pending> SimPlatform::resolve(const HostAndPort& name,
     resolved.error = "Temporary failure in name resolution";
   } else {
     if (config_.has_dead_addresses) {
-      resolved.addresses.push_back(to_socket_address({kDeadIp, name.port}));
+      resolved.addresses.push_back(to_socket_address({kDeadIp, name.port}, config_.is_ipv6));
     }
-    resolved.addresses.push_back(to_socket_address({id - 1, name.port}));
+    resolved.addresses.push_back(to_socket_address({id - 1, name.port}, config_.is_ipv6));
   }
   const auto time_max = static_cast<uint64_t>(kLookupTimeMax.count());
   const Duration time(scale(draw(config_.seed, kLookupTime, count), time_max));
@@ -212,6 +214,12 @@ Opened<Socket> SimPlatform::connect(const SocketAddress& address) {
   const SimTcp::Opened opened = config_.tcp.connect(config_.machine, to_tcp_address(address));
   if (opened.status != TcpStatus::kOk) return {nullptr, to_socket_status(opened.status)};
   return {std::make_unique<SimSocket>(*this, opened.socket)};
+}
+
+std::unique_ptr<TlsCredentials> SimPlatform::make_credentials(const std::string& directory,
+                                                              const std::string& cluster,
+                                                              NodeId self) {
+  return std::make_unique<SimCredentials>(*this, directory, cluster, self);
 }
 
 FileContent SimPlatform::read_file(const std::string& path) {

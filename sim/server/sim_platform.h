@@ -35,6 +35,7 @@ class SimPlatform final : public Platform {
     int64_t failed_lookup_percent = 5;
     // Every name has a first address that does not answer.
     bool has_dead_addresses = false;
+    bool is_ipv6 = false;
     std::function<void(std::string_view lines)> on_log = nullptr;
     // For a process on a Fiber: returns at this time, or when something else is due.
     std::function<void(Time until)> wait = nullptr;
@@ -58,6 +59,9 @@ class SimPlatform final : public Platform {
                                    std::function<void(Resolved)> callback) override;
   Opened<ListeningSocket> listen(const SocketAddress& address) override;
   Opened<Socket> connect(const SocketAddress& address) override;
+  std::unique_ptr<TlsCredentials> make_credentials(const std::string& directory,
+                                                   const std::string& cluster,
+                                                   NodeId self) override;
   FileContent read_file(const std::string& path) override;
   std::vector<std::string> list_directories(const std::string& path) override {
     return directories_.list(path);

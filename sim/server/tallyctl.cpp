@@ -6,14 +6,17 @@
 #include <utility>
 
 #include "core/check.h"
+#include "sim/server/server_options.h"
+#include "sim/server/sim_tls.h"
 #include "sim/world/narrator.h"
 
 namespace tally::sim {
 
 Tallyctl::Tallyctl(ClientMachine& machine, uint64_t process, std::string words,
-                   std::vector<PeerAddress> peers, Command command)
+                   std::vector<PeerAddress> peers, Command command, const Access& access)
     : machine_(machine),
       words_(std::move(words)),
+      access_(access),
       platform_(platform_config(process)),
       fiber_([this, nodes = std::move(peers), what = std::move(command)] { run(nodes, what); }) {
   machine_.trace("runs 'tallyctl " + words_ + "'");
@@ -34,7 +37,13 @@ SimPlatform::Config Tallyctl::platform_config(uint64_t process) {
 
 void Tallyctl::run(const std::vector<PeerAddress>& peers, const Command& command) {
   if (is_interrupted_) return;
-  exit_code_ = run_tallyctl(platform_, peers, command, said_, machine_.identity_options);
+  tools::ClusterFlags flags;
+  flags.cluster = access_.cluster;
+  flags.group = access_.group;
+  if (needs_tls(machine_.env().params)) {
+    flags.tls = certificate_of(access_.permission, {.cluster = access_.cluster});
+  }
+  exit_code_ = run_tallyctl(platform_, peers, command, said_, machine_.identity_options, flags);
   if (is_interrupted_) return;
   machine_.trace(fmt::format("'tallyctl {}' exits with {}: {}", words_, *exit_code_, first_line()));
 }
@@ -54,8 +63,8 @@ void Tallyctl::on_wake() {
 
 int run_tallyctl(Platform& platform, const std::vector<PeerAddress>& peers,
                  const Tallyctl::Command& command, std::string& said,
-                 const std::shared_ptr<IdentityOptions>& identity_options) {
-  tools::ClusterFlags flags;
+                 const std::shared_ptr<IdentityOptions>& identity_options,
+                 tools::ClusterFlags flags) {
   flags.has_peers = true;
   flags.peers.clear();
   for (const PeerAddress& peer : peers) {

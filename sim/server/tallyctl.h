@@ -13,6 +13,13 @@
 
 namespace tally::sim {
 
+// Whom tallyctl asks for, and with which certificate if the cluster needs one.
+struct Access {
+  std::string cluster = "tally";
+  std::string group = "counter";
+  Permission permission = Permission::kAdminister;
+};
+
 class Tallyctl {
  public:
   // Returns the exit code.
@@ -20,13 +27,14 @@ class Tallyctl {
 
   // `words` is the command line for the trace, and `peers` is the value of --peers.
   Tallyctl(ClientMachine& machine, uint64_t process, std::string words,
-           std::vector<PeerAddress> peers, Command command);
+           std::vector<PeerAddress> peers, Command command, const Access& access = {});
   // Ends the command, as Ctrl-C does.
   ~Tallyctl();
 
   // Lets the command go on if something has happened that it waits for.
   void on_wake();
   bool is_done() const { return fiber_.is_done(); }
+  std::optional<int> exit_code() const { return exit_code_; }
   bool has_succeeded() const { return exit_code_ == 0; }
   // What the command has printed on both of its outputs.
   const std::string& said() const { return said_; }
@@ -39,6 +47,7 @@ class Tallyctl {
 
   ClientMachine& machine_;
   const std::string words_;
+  const Access access_;
   std::string said_;
   std::optional<int> exit_code_;
   Time wakes_at_ = Time::min();
@@ -53,6 +62,7 @@ class Tallyctl {
 // returns the exit code.
 int run_tallyctl(Platform& platform, const std::vector<PeerAddress>& peers,
                  const Tallyctl::Command& command, std::string& said,
-                 const std::shared_ptr<IdentityOptions>& identity_options = nullptr);
+                 const std::shared_ptr<IdentityOptions>& identity_options = nullptr,
+                 tools::ClusterFlags flags = {});
 
 }  // namespace tally::sim

@@ -4,7 +4,10 @@
 #include <charconv>
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
+
+#include "core/text.h"
 
 namespace tally::sim {
 
@@ -21,6 +24,15 @@ inline std::optional<int64_t> number_after(std::string_view text, std::string_vi
   const bool is_valid =
       std::from_chars(text.data() + at + label.size(), end, value).ec == std::errc();
   return is_valid ? std::optional(value) : std::nullopt;
+}
+
+// Makes `text` printable, and leaves out the middle of a long one. Long names have their number at
+// the end.
+inline std::string shortened(std::string_view text) {
+  constexpr size_t kEndBytes = 150;
+  if (text.size() <= 2 * kEndBytes) return printable(text);
+  return printable(text.substr(0, kEndBytes)) + "..." +
+         printable(text.substr(text.size() - kEndBytes));
 }
 
 // In `pattern`, each '*' stands for any text.

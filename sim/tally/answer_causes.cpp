@@ -75,8 +75,7 @@ std::string_view AnswerOracle::objection_to(const Failure& failure) const {
                     "its table has room for all that the command can add");
     }
     case Reason::kNotUpdated:
-      return unless(params_.raft().feature_level() < static_cast<int64_t>(kNewestFeatureLevel) ||
-                        !is_calm || !calm_.are_all_present(),
+      return unless(!is_calm || !calm_.are_all_updated(),
                     "all members run, and know every command");
     case Reason::kBadRequest:
       // The witness judges what other state machines refuse.

@@ -42,7 +42,7 @@ AnswerOracle::AnswerOracle(const Params& params, size_t group, Oracles& oracles)
       oracles_(oracles),
       timeout_(ms(params.raft().request_timeout_ms())),
       judges_timeouts_(has_time_to_spare(params)),
-      calm_(params, oracles, group == 0),
+      calm_(params, oracles, group),
       nodes_(static_cast<size_t>(params.nodes())) {}
 
 void AnswerOracle::violate(std::string_view clause, const std::string& message) {

@@ -25,7 +25,7 @@ std::vector<Range> aimed_ranges(const SimDisk& disk, Fault::Aim aim, std::string
   for (const std::string& file : disk.durable_file_names()) {
     if (!file.starts_with(prefix)) continue;
     const std::string bytes = disk.undamaged(file);
-    const std::optional<uint64_t> number = segment_number(file);
+    const std::optional<uint64_t> number = segment_number(file.substr(file.rfind('/') + 1));
     if (aim == Fault::ANYWHERE) {
       ranges.push_back({file, 0, bytes.size()});
     } else if (number) {
@@ -69,6 +69,15 @@ std::string rot(SimDisk& disk, const Range& block, Fault::Damage damage, uint64_
                      block.file, damage == Fault::ZEROS ? "zeros" : "garbage");
 }
 
+// Without its first sector, a log file looks like one that was just being created.
+std::string cut_short(SimDisk& disk, const Range& end) {
+  const std::optional<std::string_view> media = disk.media(end.file);
+  const uint64_t size = std::max<uint64_t>(end.offset, segment_number(end.file) ? kSectorBytes : 0);
+  if (!media || size >= media->size()) return {};
+  disk.replace(end.file, std::string(media->substr(0, size)));
+  return fmt::format("file {} is cut short at offset {}", end.file, size);
+}
+
 std::string misdirect(SimDisk& disk, const Range& source, const Range& target) {
   const std::string stray(
       disk.media(source.file)->substr(source.offset, std::min(source.bytes, target.bytes)));
@@ -83,14 +92,16 @@ std::string misdirect(SimDisk& disk, const Range& source, const Range& target) {
 std::string damage_files(SimDisk& disk, const Fault& fault) {
   const auto place = static_cast<uint64_t>(fault.place());
   std::vector<Range> ranges;
+  if (fault.damage() == Fault::CUT) disk.lock();
   if (fault.aim() == Fault::INTERRUPTED_WRITE) {
     for (const auto& [file, offset] : disk.interrupted_sectors()) {
-      if (file.starts_with(fault.file())) ranges.push_back({file, offset, 1});
+      if (file.starts_with(fault.file()) && disk.media(file)) ranges.push_back({file, offset, 1});
     }
   } else {
     ranges = aimed_ranges(disk, fault.aim(), fault.file());
   }
   if (ranges.empty()) return {};
+  if (fault.damage() == Fault::CUT) return cut_short(disk, block_at(disk, ranges, place, 1));
   if (fault.kind() == BIT_ROT) {
     const auto block_bytes = static_cast<uint64_t>(fault.block_bytes());
     const Range block =

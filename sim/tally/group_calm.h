@@ -1,8 +1,9 @@
 // GroupCalm says whether anything could have made a request to one group fail: a fault, a lost or
-// late message, a change of the leader or of the members, or a member that is catching up. The
-// other oracles judge whether those had a cause themselves.
+// late message, a jam in a disk's queue, a change of the leader or of the members, or a member that
+// is catching up. The other oracles judge whether those had a cause themselves.
 #pragma once
 
+#include <optional>
 #include <vector>
 
 #include "core/node/node.h"
@@ -14,7 +15,7 @@ namespace tally::sim {
 class GroupCalm {
  public:
   // `oracles` must outlive this object.
-  GroupCalm(const Params& params, const Oracles& oracles, bool is_first_group);
+  GroupCalm(const Params& params, const Oracles& oracles, size_t group);
 
   void after_step(const Host& host, const Node& node);
 
@@ -31,8 +32,8 @@ class GroupCalm {
   bool has_led_since(const Host& host, VirtualTime since) const {
     return has_kept_leader(host, since) && views_[host.number()].leader == host.id();
   }
-  // Returns true if every member has run lately.
-  bool are_all_present() const;
+  // Returns true if every member has run lately, and with the newest feature level.
+  bool are_all_updated() const;
 
  private:
   struct View {
@@ -40,16 +41,24 @@ class GroupCalm {
     NodeId leader;
     VirtualTime changed_at{};
     VirtualTime stepped_at{};
+    bool is_updated = false;
+    // The oldest entry that is being written, and how long the one before it has taken.
+    LogIndex written{};
+    std::optional<VirtualTime> written_since{};
+    Duration write_time{};
   };
 
   bool is_member(const Host& host) const;
+  void time_writes(View& view, const Raft& raft);
+  bool is_jammed(const View& view) const;
 
   const Oracles& oracles_;
   const Duration pace_;
-  const Duration lag_max_;     // a member that lacks an entry for longer is catching up
-  const bool is_first_group_;  // only that one has replaced disks
-  std::vector<View> views_;    // by host
-  Members members_;            // those of the newest leader
+  const Duration lag_max_;                 // a member that lacks an entry for longer is catching up
+  const std::optional<Duration> jam_min_;  // empty: the disks have no queue
+  const size_t group_;
+  std::vector<View> views_;  // by host
+  Members members_;          // those of the newest leader
   Term members_term_;
   VirtualTime disturbed_at_{};
   // The highest commit index, and what that was one and two samples ago.

@@ -20,11 +20,12 @@ bool is_idle_leader(const Node& node) {
          !node.is_disk_full() && !raft.is_quorum_disk_full();
 }
 
-bool is_late(const Node& node) {
+bool is_late(const Node& node, uint64_t commit_ns) {
   const ReplicatedState& state = node.state();
   const LogTime expiry = state.machine().next_expiry();
   if (expiry == kEndOfLogTime && state.last_key_expiry() == kEndOfLogTime) return false;
-  const auto pause_ns = static_cast<uint64_t>(node.config().raft.election_timeout_min.count());
+  const uint64_t pause_ns = std::max(
+      static_cast<uint64_t>(node.config().raft.election_timeout_min.count()), 3 * commit_ns);
   const LogTime due = std::clamp(expiry, state.log_time(), state.log_time() + pause_ns);
   return node.estimated_log_time() > due + kLatenessMaxNs;
 }
@@ -33,7 +34,21 @@ bool is_late(const Node& node) {
 
 void IdleTimeOracle::after_step(const Node& node, Oracles& oracles) {
   const Raft& raft = node.raft();
-  if (!is_idle_leader(node) || !is_late(node)) {
+  Work& work = work_[raft.id()];
+  if (raft.is_leader()) {
+    const LogTime now = node.estimated_log_time();
+    work.since = std::min(work.since, now);
+    work.longest_ns = std::max(work.longest_ns, now - work.since);
+    if (node.state().applied_index() == raft.log().last_index()) work.since = kEndOfLogTime;
+    // A sole voter keeps the pace of its learners, which no commit shows.
+    if (raft.members().voter_count() == 1 && raft.members().list().size() > 1) {
+      const auto timeout_ns = static_cast<uint64_t>(node.config().request_timeout.count());
+      work.longest_ns = std::max(work.longest_ns, timeout_ns / 3 + 1);
+    }
+  } else {
+    work = {};
+  }
+  if (!is_idle_leader(node) || !is_late(node, work.longest_ns)) {
     late_.erase(raft.id());
     return;
   }

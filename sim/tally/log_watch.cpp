@@ -10,6 +10,19 @@
 #include "sim/tally/tally_oracles.h"
 
 namespace tally::sim {
+
+namespace {
+
+bool is_cut_short(std::string_view segment) {
+  RecordView record;
+  size_t consumed = 0;
+  SegmentHeader header;
+  return read_record(segment, record, consumed) == RecordStatus::kOk &&
+         record.type == RecordType::kSegment && to_segment_header(record, header) &&
+         segment.size() < header.file_bytes;
+}
+
+}  // namespace
 namespace {
 
 int bit_count(std::string_view bytes) {
@@ -223,13 +236,14 @@ std::string LogWatch::lose_newest_batch() {
 }
 
 // A vote is durable in both slots before it is sent. So it is not lost while one readable marker is
-// left in the newest segment, whatever has happened to the batches.
+// left in the newest segment, whatever has happened to the batches, unless the file's end is gone.
 void LogWatch::on_vote_lost(uint64_t known_batch) {
   const std::vector<std::string> files = disk_.durable_file_names();
   for (auto file = files.rbegin(); file != files.rend(); ++file) {
     const std::optional<uint64_t> number = segment_number(*file);
     if (!number) continue;
     const std::string_view media = *disk_.media(*file);
+    if (is_cut_short(media)) return;
     const ScannedSegment segment = scan_segment(*number, media);
     if (segment.markers.empty()) {
       const bool is_spare = media.find_first_not_of('\0') == std::string_view::npos;

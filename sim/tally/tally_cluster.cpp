@@ -76,6 +76,13 @@ void TallyCluster::after_step(Host& stepped) {
   while (last_reported_index_ < raft.commit_index() && !oracles_.violation()) {
     workload_.on_commit(raft.log().at(++last_reported_index_));
   }
+  const FeatureLevel level = host.node().state().feature_level();
+  if (level > host.node().config().raft.feature_level && host.find_in(raft.members()) != nullptr) {
+    oracles_.violate("members", "a group uses a feature level that a member does not know",
+                     fmt::format("n{} runs an old release, but has applied entry {} at level {}",
+                                 host.id().value(), host.status().applied_index.value(),
+                                 static_cast<uint64_t>(level)));
+  }
   if (host.is_damaged()) host.clear_damage_if_recovered();
   if (host.has_lost_write()) with_lost_writes_.insert(host.id());
   for (const Note& note : host.last_notes()) {

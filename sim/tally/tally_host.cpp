@@ -2,6 +2,7 @@
 
 #include <fmt/ranges.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "core/draw.h"
@@ -132,6 +133,13 @@ bool TallyHost::is_founder() const {
   return number() < env_.params.nodes() - env_.params.spares() && disk_replacement_count_ == 0;
 }
 
+FeatureLevel TallyHost::feature_level() const {
+  const Params::Raft& raft = env_.params.raft();
+  const bool is_old = number() < raft.old_nodes() && is_founder() && start_count() <= 1;
+  return static_cast<FeatureLevel>(is_old ? std::min(raft.old_feature_level(), raft.feature_level())
+                                          : raft.feature_level());
+}
+
 NodeConfig TallyHost::node_config() const {
   NodeConfig config = node_config_of(env_.params);
   config.identity.cluster_id = 1;
@@ -146,6 +154,7 @@ NodeConfig TallyHost::node_config() const {
   }
   config.raft.seed = election_seed();
   config.raft.priority = priority();
+  config.raft.feature_level = feature_level();
   config.incarnation =
       draw(env_.seed, static_cast<uint64_t>(Stream::kIncarnation), number(), start_count());
   return config;
@@ -222,6 +231,7 @@ const Member* TallyHost::find_in(const Members& members) const {
 
 void TallyHost::clear_damage_if_recovered() {
   if (start_count() < first_start_after_damage_ || !has_undamaged_node()) return;
+  if (!are_other_groups_intact()) return;
   const Member* member = find_in(node_->raft().members());
   if (disk_replacement_count_ > 0 && (member == nullptr || !member->votes)) return;
   if (node_->raft().durable_index() >= log_watch_.lost_index()) first_start_after_damage_ = 0;

@@ -44,6 +44,10 @@ class TallyHost : public Host, private tally::Network {
   uint64_t known_batch() const { return known_batch_; }
   // The id of the node's data directory. It changes when the fault NEW_DISK replaces the directory.
   uint64_t directory_id() const { return directory_id_; }
+  // Like find_in(), for the members of any group, counted from 0.
+  virtual const Member* find_in_group(size_t /*group*/, const Members& members) const {
+    return find_in(members);
+  }
   // REQUIRES: has_node()
   const Node& node() const { return *node_; }
 
@@ -84,6 +88,11 @@ class TallyHost : public Host, private tally::Network {
 
   // Returns true if the node is one of the voters with which the cluster begins.
   bool is_founder() const;
+  bool has_new_disk() const { return disk_replacement_count_ > 0; }
+  // Returns false while a group other than the first suffers from damage to this disk.
+  virtual bool are_other_groups_intact() const { return true; }
+  // The newest level that the next process knows.
+  FeatureLevel feature_level() const;
   uint64_t priority() const;
   std::optional<NodeLimits> take_new_limits();
 

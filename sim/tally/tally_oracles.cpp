@@ -130,6 +130,7 @@ void TallyOracles::on_start(const TallyHost& host) {
   // the repair brought back all committed entries.
   observed.repairing |= raft.is_repairing();
   observed.votes_lost = raft.votes_lost();
+  observed.promised_count = std::min(observed.promised_count, before.terms.size());
   observed.on_disk = DurableState{raft.hard_state(), committed_terms(raft.log().base_index())};
   // A newer term or vote that the node has found is no promise until its first write confirms it.
   const bool found_newer =
@@ -158,7 +159,8 @@ void TallyOracles::on_start(const TallyHost& host) {
 // was durable on its disk before the restart.
 void TallyOracles::check_entries_recovered(const TallyHost& host, const DurableState& before) {
   const Raft& raft = host.node().raft();
-  const uint64_t held = std::min<uint64_t>(before.terms.size(), committed_entries_.size());
+  const size_t due = host.is_damaged() ? nodes_[host.number()].promised_count : SIZE_MAX;
+  const uint64_t held = std::min({due, before.terms.size(), committed_entries_.size()});
   for (uint64_t i = 1; i <= held; ++i) {
     if (before.terms[i - 1] != committed_entries_[i - 1].term) continue;
     // Don't look for entries that were compacted into a snapshot. check_applied() verifies the
@@ -254,7 +256,7 @@ bool TallyOracles::try_lose_entries(uint32_t host, const std::vector<Entry>& ent
   std::vector<Term> kept(terms.begin(), terms.begin() + static_cast<std::ptrdiff_t>(first - 1));
   std::swap(terms, kept);
   const bool harmless = std::all_of(entries.begin(), entries.end(), [&](const Entry& entry) {
-    return is_quorum(nodes_storing_entry(entry.index, entry.term));
+    return is_quorum_of_first_group(nodes_storing_entry(entry.index, entry.term));
   });
   if (!harmless) std::swap(terms, kept);
   nodes_[host].lost_write |= harmless;
@@ -269,6 +271,8 @@ void TallyOracles::forget_unacknowledged(uint32_t host, LogIndex first) {
 }
 
 void TallyOracles::on_new_disk(const TallyHost& host) {
+  std::erase_if(other_members_,
+                [&](const auto& each) { return each.first.first == host.number(); });
   ObservedNode& lost = nodes_[host.number()];
   ObservedNode fresh;
   fresh.member_lists.push_back({LogIndex(0), Members()});
@@ -352,6 +356,7 @@ void TallyOracles::check_vote_really_lost(const TallyHost& host) {
 }
 
 void TallyOracles::on_disk_synced(uint32_t host, std::string_view bytes) {
+  nodes_[host].promised_count = SIZE_MAX;
   DurableState& on_disk = nodes_[host].on_disk;
   for_each_record(bytes, [&](size_t offset, const RecordView& record) {
     (void)offset;
@@ -706,7 +711,19 @@ void TallyOracles::check_members(const TallyHost& host, const ObservedNode& obse
                           : fmt::format("the newest one in its log (entry {})", index.value())));
 }
 
+void TallyOracles::on_other_members(const Host& host, size_t group, const Members& members) {
+  Members& known = other_members_[{host.number(), group}];
+  if (known != members) known = members;
+}
+
 bool TallyOracles::is_quorum(const std::vector<NodeId>& ids) const {
+  return is_quorum_of_first_group(ids) &&
+         std::ranges::all_of(other_members_, [&](const auto& each) {
+           return each.second.list().empty() || each.second.has_quorum(ids);
+         });
+}
+
+bool TallyOracles::is_quorum_of_first_group(const std::vector<NodeId>& ids) const {
   return std::all_of(nodes_.begin(), nodes_.end(), [&](const ObservedNode& observed) {
     const Members& members = observed.member_lists.back().members;
     return members.list().empty() || members.has_quorum(ids);

@@ -111,6 +111,8 @@ class TallyOracles final : public Oracles {
 
   // Hosts tell it what their nodes receive and send. The steps of the first group reach it here.
   AnswerOracle& answers(size_t group = 0) { return answers_[group]; }
+  // Call this after each step in another group. is_quorum() needs its members.
+  void on_other_members(const Host& host, size_t group, const Members& members);
   // The sum of all jumps of all clocks so far.
   Duration clock_jump_total() const { return clock_jump_total_; }
 
@@ -123,6 +125,7 @@ class TallyOracles final : public Oracles {
   void on_session_expired(const SessionId& session, LogIndex index) override;
 
  private:
+  bool is_quorum_of_first_group(const std::vector<NodeId>& ids) const;
   // What we remember about each entry that has appeared in any node's log, so that we can compare
   // other nodes' copies with it.
   struct SeenEntry {
@@ -183,6 +186,9 @@ class TallyOracles final : public Oracles {
     // for each log entry that changes the members.
     std::vector<MembersAt> member_lists;
     DurableState on_disk;
+    // Entries that a node finds at its start are no promise until its first write. Until then,
+    // this many are.
+    size_t promised_count = SIZE_MAX;
     // The last log index that the node's snapshot on disk covers. Entries up to here count as
     // durable, even if the log on disk lacks them, because a node stores a snapshot before it
     // updates its log.
@@ -281,6 +287,7 @@ class TallyOracles final : public Oracles {
   // For each log entry, the state that a node must have once it has applied that entry. states_[0]
   // is for entry 1.
   std::vector<StateAfterEntry> states_;
+  std::map<std::pair<uint32_t, size_t>, Members> other_members_;  // by host and group
 };
 
 }  // namespace tally::sim

@@ -90,6 +90,8 @@ class Cluster {
   // Returns an empty string if the running servers agree in all groups but the first, and otherwise
   // a sentence about a node that does not.
   virtual std::string other_groups_lag() const { return {}; }
+  // Returns why no correct system could end that lag (sim/world/excuses.h), or an empty text.
+  virtual std::string_view other_groups_excuse() const { return {}; }
   // Asks the ports and further groups of `nodes` what ordinary clients ask (see liveness.h).
   virtual void begin_last_round(const std::vector<NodeId>& /*nodes*/) {}
   // The questions of that round that still have no answer: their number, and one of them.

@@ -54,10 +54,8 @@ inline constexpr std::string_view kNoTimeToServe = "no_time_to_serve";
 // Many operations failed between the faults, but on disks that stay small. Writes must be refused
 // until a snapshot has made room.
 inline constexpr std::string_view kServiceOnSmallDisks = "service_on_small_disks";
-// A member cannot catch up, because the leader's ticks use all the capacity that the parameters
-// leave. It need not serve in the last round.
-inline constexpr std::string_view kTicksFillRounds = "ticks_fill_rounds";
-// The clients got almost no answers, so the safety phase is extended once.
+// The clients got almost no answers, so the safety phase is extended once, without random losses
+// and delays.
 inline constexpr std::string_view kSafetyPhaseExtended = "safety_phase_extended";
 
 // ---- Rules that are not applied

@@ -245,11 +245,18 @@ VirtualTime FaultRunner::undisturbed_since() const {
   std::vector<NodeId> running;
   VirtualTime since = changed_at_;
   for (const auto& host : env_.hosts) {
-    since = std::max(since, host->disk_slowed_until());
+    since = std::max({since, host->disk_slowed_until(), silent_until(*host)});
     if (host->has_node() && host->status().is_repairing) return VirtualTime::max();
     if (host->has_node() && !host->is_pending_replacement()) running.push_back(host->id());
   }
   return !stopped_ && env_.oracles.is_quorum(running) ? since : VirtualTime::max();
+}
+
+VirtualTime FaultRunner::silent_until(const Host& host) const {
+  // A new connection may first try an address that does not answer.
+  constexpr Duration kReconnectTimeMax = ms(3000);
+  const VirtualTime closed_at = env_.tcp.silent_until(host.number());
+  return closed_at == VirtualTime::max() ? closed_at : closed_at + kReconnectTimeMax;
 }
 
 std::string_view FaultRunner::service_excuse() const {
@@ -332,6 +339,8 @@ void FaultRunner::apply_to_links(size_t position, int change) {
       if (!state.affected_links[from * count + to]) continue;
       if (fault.kind() == SLOW_LINK) {
         env_.network.add_latency(from, to, ms(fault.by_ms()) * change);
+      } else if (fault.has_silence()) {
+        env_.tcp.silence_connections(from, to, fault.silence());
       } else if (fault.kind() == RESET_LINKS || fault.kind() == FALSE_ALARM) {
         env_.network.reset(from, to);
         env_.tcp.reset_connections(from, to);
@@ -448,9 +457,18 @@ bool FaultRunner::take_down(const Fault& fault, Host& host) {
     tell_peers_node_gone(host, {});
   } else {
     host.crash();
+    trace_undone_names(host);
   }
   tell_clients_node_down(host);
   return true;
+}
+
+void FaultRunner::trace_undone_names(const Host& host) {
+  if (!env_.narrator.is_enabled()) return;
+  const std::string undone = host.disk().undone_names_text();
+  if (undone.empty()) return;
+  env_.narrator.write_line(env_.queue.now(), fmt::format("n{}", host.id().value()),
+                           "the loss of power undoes " + undone);
 }
 
 // Tells some clients that the node is down, to simulate a broken connection. The others find out
@@ -680,6 +698,7 @@ void FaultRunner::handle_node_exit(Host& host, Host::ExitReason reason) {
                            reason == Host::ExitReason::kCrashPoint
                                ? "crashes at the planned point in a disk call"
                                : host.exit_text());
+  if (reason == Host::ExitReason::kCrashPoint) trace_undone_names(host);
   tell_clients_node_down(host);
   for (size_t position = 0; position < fault_states_.size(); ++position) {
     const Fault& fault = env_.plan[position];

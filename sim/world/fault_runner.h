@@ -95,6 +95,9 @@ class FaultRunner {
   // Returns since when nothing has changed, and no fault has acted but crashes that leave a quorum.
   // Returns VirtualTime::max() if that is not so now. Disks that stay small do not count.
   VirtualTime undisturbed_since() const;
+  // Returns when the host has replaced its dead and mute connections, or VirtualTime::max() while
+  // it keeps one.
+  VirtualTime silent_until(const Host& host) const;
   // Returns the excuse that a fault has given the cluster for poor service from then on, if any.
   std::string_view service_excuse() const;
   // Returns the time at which each fault began, in the order of the plan. The time is -1 for a
@@ -165,6 +168,7 @@ class FaultRunner {
   bool snapshot(Host& host);
   bool replace_disk(const Fault& fault, Host& host);
   void change_members(const Fault& fault, const std::vector<uint32_t>& targets);
+  void trace_undone_names(const Host& host);
   void tell_clients_node_down(const Host& host);
   void tell_peers_node_gone(const Host& gone, const std::vector<uint32_t>& peers);
   void count_fired(size_t position);

@@ -7,7 +7,6 @@
 
 #include "sim/plan/levels.h"
 #include "sim/plan/progress.h"
-#include "sim/world/tick_lag.h"
 
 namespace tally::sim {
 namespace {
@@ -161,6 +160,7 @@ Duration LivenessPhase::progress_time_max() const {
 
 void LivenessPhase::set_goal(Goal goal) {
   goal_ = goal;
+  was_first_group_level_ = false;
   if (goal == Goal::kNone) return;
   if (goal == Goal::kConvergeWithoutClients) env_.network.set_clients_cut_off(true);
   if (goal == Goal::kCommitTestCommand) send_test_command();
@@ -271,9 +271,12 @@ void LivenessPhase::after_event() {
   if (goal_ == Goal::kNone || goal_ == Goal::kKeepLeader) return;
   if (goal_ == Goal::kStart) return continue_healing();
   if (goal_ == Goal::kServeClients) return continue_last_round();
-  const bool reached =
-      goal_ == Goal::kCommitTestCommand ? env_.clients.probe_done() : have_converged();
-  if (reached) return next_goal();
+  if (goal_ == Goal::kCommitTestCommand) {
+    if (env_.clients.probe_done()) return next_goal();
+  } else if (has_first_group_converged()) {
+    was_first_group_level_ = true;
+    if (env_.cluster.other_groups_lag().empty()) return next_goal();
+  }
   const uint64_t done = measure_progress();
   if (done <= progress_) return;
   progress_ = done;
@@ -315,7 +318,7 @@ const Host& LivenessPhase::most_applied_host() const {
 // Checking that the log is durable matters for the next goal, in which the leader must stay. A disk
 // may still be busy with a write that began while a fault slowed the disk down, and a leader with
 // such a disk steps down.
-bool LivenessPhase::have_converged() const {
+bool LivenessPhase::has_first_group_converged() const {
   const Host* leader_host = leader();
   if (leader_host == nullptr) return false;
   const NodeStatus leader = leader_host->status();
@@ -325,9 +328,10 @@ bool LivenessPhase::have_converged() const {
     // A snapshot makes a log count as durable, even while such a write holds up the next ones.
     const bool is_slowed =
         env_.cluster.promises_service() && host.disk_slowed_until() > env_.queue.now();
-    return !is_slowed && lag_of(host, *leader_host) == Lag::kNone;
+    const bool is_silent = env_.faults.silent_until(host) > env_.queue.now();
+    return !is_slowed && !is_silent && lag_of(host, *leader_host) == Lag::kNone;
   };
-  return std::ranges::all_of(healed_, is_level) && env_.cluster.other_groups_lag().empty();
+  return std::ranges::all_of(healed_, is_level);
 }
 
 // Returns true if some running node could win an election. Only then do we expect the cluster to
@@ -415,20 +419,6 @@ void LivenessPhase::on_deadline() {
     env_.network.set_clients_cut_off(false);
     return set_goal(Goal::kCommitTestCommand);
   }
-  // A leader whose entries keep the time appends one in each election timeout. A slow group is then
-  // never at rest, so its nodes must have applied the whole log as it was, and more.
-  const auto follows_ticks = [&](uint32_t number) {
-    const Host& host = *env_.hosts[number];
-    const Lag lag = lag_of(host, *leader());
-    const bool is_behind = lag == Lag::kLog || lag == Lag::kDurable || lag == Lag::kApplied;
-    return lag == Lag::kNone || (is_behind && host.status().applied_index > progress_index_max_);
-  };
-  if ((goal_ == Goal::kConverge || goal_ == Goal::kConvergeWithoutClients) &&
-      2 * round_us(env_.params) > 1000 * env_.params.raft().election_timeout_ms() &&
-      leader() != nullptr && !leader()->status().is_changing_members &&
-      std::ranges::all_of(healed_, follows_ticks)) {
-    return next_goal();
-  }
   if (goal_ != Goal::kKeepLeader && record_gaps()) {
     deadline_ = env_.queue.now() + progress_time_max();
     env_.queue.push(deadline_, EventKind::kPhase, 0);
@@ -446,6 +436,11 @@ void LivenessPhase::on_deadline() {
       wait_for_progress();
       return after_event();
     }
+    if (const std::string_view reason = env_.cluster.other_groups_excuse();
+        !reason.empty() && was_first_group_level_) {
+      env_.oracles.excuse(reason, "another group cannot recover" + env_.cluster.other_groups_lag());
+      return set_goal(Goal::kNone);
+    }
     if (can_elect_leader()) return report_failure();
     env_.oracles.excuse(excuse::kNoElectableLeader, "no healed node can win an election");
     excused_ = true;
@@ -461,10 +456,6 @@ void LivenessPhase::on_deadline() {
       // Same leader as before: go on checking that it stays in office (kKeepLeader). New leader: go
       // back to waiting until all nodes have equal logs (kConverge).
       return set_goal(has_stayed ? Goal::kKeepLeader : Goal::kConverge);
-    }
-    if (excuse_if_ticks_keep_member_behind(env_.params, env_.hosts, healed_, leader_host,
-                                           env_.oracles)) {
-      return set_goal(Goal::kNone);
     }
     env_.oracles.violate(
         "leadership", "a voter with a higher priority does not take over",

@@ -120,7 +120,7 @@ class LivenessPhase {
   void wait_for_progress();
   bool has_backlog() const;
   bool exclude_stranded_hosts();
-  bool have_converged() const;
+  bool has_first_group_converged() const;
   bool can_elect_leader() const;
   bool has_higher_priority_voter() const;
   void report_failure();
@@ -168,6 +168,7 @@ class LivenessPhase {
   NodeId leader_;
   Term leader_term_;
   uint64_t leader_priority_ = 0;
+  bool was_first_group_level_ = false;  // at any time since the goal was set
   // The time at which the recovered nodes all reached the same log and state, or nullopt if they
   // have not yet. From then on, the voter with the highest priority has a limited time to become
   // the leader.

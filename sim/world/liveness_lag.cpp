@@ -75,6 +75,9 @@ std::string LivenessPhase::lag_text() const {
   if (leader.is_changing_members) text += ", with an unfinished change of the members";
   for (const uint32_t number : healed_) {
     const Host& host = *env_.hosts[number];
+    if (env_.faults.silent_until(host) == VirtualTime::max()) {
+      text += fmt::format(". n{} keeps a connection that carries nothing", host.id().value());
+    }
     const Lag lag = lag_of(host, *leader_host);
     if (lag == Lag::kNone) continue;
     const NodeStatus node = host.has_node() ? host.status() : NodeStatus();

@@ -5,7 +5,6 @@
 
 #include "sim/plan/progress.h"
 #include "sim/world/liveness.h"
-#include "sim/world/tick_lag.h"
 
 namespace tally::sim {
 namespace {
@@ -46,10 +45,6 @@ void LivenessPhase::continue_last_round() {
 }
 
 void LivenessPhase::fail_last_round() {
-  if (excuse_if_ticks_keep_member_behind(env_.params, env_.hosts, healed_, leader(),
-                                         env_.oracles)) {
-    return set_goal(Goal::kNone);
-  }
   env_.oracles.violate(
       "service", "a healed member does not serve its clients",
       fmt::format("all faults were over, and the nodes had the same state, but for {} ms {}",

@@ -482,7 +482,7 @@ void SimClients::probe(Duration limit, std::vector<NodeId> nodes) {
   ClientConfig config;
   config.nodes = std::move(nodes);
   config.seed = bits(number, 1, kSeed);
-  config.attempt_timeout = std::max(2 * ms(pace_ms(params_)), 3 * us(round_us(params_)));
+  config.attempt_timeout = std::max(2 * ms(pace_ms(params_)), us(attempt_us_min(params_)));
   config.operation_timeout = limit;
   config.backoff = ms(std::max<int64_t>(1, params_.raft().election_timeout_ms() / 10));
   config.retry_if_maybe_applied = has_sessions_;

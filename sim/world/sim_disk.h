@@ -263,6 +263,11 @@ class SimDisk final : public Disk {
   void overwrite(std::string_view file, uint64_t offset, std::string_view bytes);
   // Makes the sector at `offset` unreadable.
   void spoil(std::string_view file, uint64_t offset);
+  // Gives a durable file other bytes, which are all readable.
+  // REQUIRES: no process uses the disk, and lock() was called since one has.
+  void replace(std::string_view file, std::string bytes);
+  // Describes the changes of names that the last crash() has undone. Empty if there were none.
+  std::string undone_names_text() const;
   // Returns the durable content that the file would have without any overwrite().
   std::string undamaged(std::string_view file) const;
   // Undoes every overwrite() from the offset `begin` on.
@@ -491,6 +496,7 @@ class SimDisk final : public Disk {
   // The directory changes (creating, renaming or removing a file) that are not synced yet, oldest
   // first. A power loss can undo them.
   std::vector<NameChange> name_changes_;
+  std::vector<NameChange> undone_names_;  // by the last crash
   // Directory changes (creating, renaming or removing a file) are numbered 0, 1, 2 and so on. This
   // is the number of the oldest one that is still waiting for a sync. For example, once changes 0
   // to 4 are durable, it is 5.

@@ -321,6 +321,30 @@ void SimDisk::detach_client() {
   }
 }
 
+std::string SimDisk::undone_names_text() const {
+  std::string text;
+  for (const NameChange& change : undone_names_) {
+    if (!text.empty()) text += ", and ";
+    text += change.call == DiskCall::kRename
+                ? "the renaming of " + change.name + " to " + change.target
+            : change.call == DiskCall::kCreate ? "the creation of " + change.name
+                                               : "the removal of " + change.name;
+  }
+  return text;
+}
+
+void SimDisk::replace(std::string_view name, std::string bytes) {
+  File& file = files_[durable_slot(name)];
+  used_bytes_ = used_bytes_ - file.size + bytes.size();
+  file.size = file.damage_end = bytes.size();
+  file.newest_write_offset = 0;
+  file.damage_mask.resize(std::min(file.damage_mask.size(), bytes.size()));
+  file.unreadable_sectors.clear();
+  file.cached_writes.clear();
+  file.media = std::move(bytes);
+  was_ever_damaged_ = true;
+}
+
 void SimDisk::crash() {
   detach_client();
   if (content_ != nullptr) content_->lose_power(losses_);
@@ -335,6 +359,7 @@ void SimDisk::crash() {
       if (offset < file.media.size()) interrupted.emplace_back(&file, offset);
     }
   }
+  undone_names_.clear();
   if (!name_changes_.empty()) {
     // Choose at random how many of the unsynced file creations, renames and removals survive the
     // crash.
@@ -343,6 +368,8 @@ void SimDisk::crash() {
     const uint64_t survivors = scale(bits, name_changes_.size() + 1);
     for (size_t i = 0; i < survivors; ++i) change_name(name_changes_[i], durable_names_);
     losses_.names_lost += name_changes_.size() - survivors;
+    undone_names_.assign(name_changes_.begin() + static_cast<ptrdiff_t>(survivors),
+                         name_changes_.end());
     names_ordinal_ += name_changes_.size();
     name_changes_.clear();
     may_have_deleted_files_ = true;

@@ -142,7 +142,12 @@ void SimTcp::release_descriptor(TcpSocket socket) {
   End& own = end(socket);
   if (own.poller != nullptr) own.poller->unwatch(socket);
   own.is_closed = true;
-  if (std::exchange(own.has_descriptor, false)) std::erase(machines_[own.machine].sockets, socket);
+  if (std::exchange(own.has_descriptor, false)) {
+    Machine& owner = machines_[own.machine];
+    std::erase(owner.sockets, socket);
+    if (connection(socket).silence && --owner.silent_count == 0)
+      owner.silence_ended_at = queue_.now();
+  }
   if (own.state == End::State::kListening) machines_[own.machine].listeners.erase(own.address.port);
 }
 
@@ -229,6 +234,20 @@ size_t SimTcp::reset_connections(uint32_t from, uint32_t to) {
   return count;
 }
 
+void SimTcp::silence_connections(uint32_t from, uint32_t to, Fault::Silence silence) {
+  for (const TcpSocket socket : machines_[from].sockets) {
+    const End& remote = end(other(socket));
+    Connection& both = connection(socket);
+    const bool is_opener = number(socket) % 2 == 0;
+    if (!is_opener || remote.machine != to || !remote.has_descriptor || both.silence) continue;
+    if (draw(both.key, 0) % 4 == 0) continue;
+    both.silence = silence;
+    both.was_disturbed = true;
+    ++machines_[from].silent_count;
+    ++machines_[to].silent_count;
+  }
+}
+
 // The machine forgets this end of the connection. Its program gets `error` from now on.
 void SimTcp::fail(TcpSocket socket, TcpStatus error) {
   End& own = end(socket);
@@ -292,8 +311,13 @@ void SimTcp::deliver_due(TcpSocket to) {
   if (own.incoming.empty() || own.incoming.front().due > queue_.now()) return;
   while (!own.incoming.empty() && own.incoming.front().due <= queue_.now()) {
     const Segment segment = own.incoming.front();
-    const bool gets_through =
-        can_reach(sender.machine, own.machine) && machines_[own.machine].has_power;
+    if (connection(to).silence == Fault::MUTE) {
+      own.stalled_since.reset();
+      own.incoming.erase(own.incoming.begin());
+      continue;
+    }
+    const bool gets_through = can_reach(sender.machine, own.machine) &&
+                              machines_[own.machine].has_power && !connection(to).silence;
     const bool is_repeated = segment.was_lost || own.stalled_since || !gets_through;
     if (is_repeated && sender.state == End::State::kAbsent) {
       // Nobody is left to repeat the segment, and what follows it cannot be used.

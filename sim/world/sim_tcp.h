@@ -9,6 +9,7 @@
 // - Stalls: a lost segment arrives late and holds up those behind it. On a cut link, the sender
 //   tries again with growing pauses, until its timeout ends the connection.
 // - Half-open connections: a machine that loses its power tells nobody.
+// - Connections that stay dead or mute, although new ones work.
 // - A lack of descriptors.
 // - Level-triggered and edge-triggered readiness (TcpPoller).
 //
@@ -126,6 +127,14 @@ class SimTcp {
   // Resets all connections that `from` has opened to `to`, as a firewall might. Returns their
   // number.
   size_t reset_connections(uint32_t from, uint32_t to);
+  // Lets three in four of the open connections from `from` to `to` carry nothing ever again.
+  void silence_connections(uint32_t from, uint32_t to, Fault::Silence silence);
+  // Returns when the machine has closed its last silent connection, or VirtualTime::max() while it
+  // has one.
+  VirtualTime silent_until(uint32_t machine) const {
+    const Machine& own = machines_[machine];
+    return own.silent_count > 0 ? VirtualTime::max() : own.silence_ended_at;
+  }
   // Lets the segments that faults have delayed arrive within a normal latency. They would hold up
   // their connections long after SimNetwork::heal().
   void heal();
@@ -205,6 +214,7 @@ class SimTcp {
     size_t capacity = 0;
     uint64_t key = 0;  // for random choices; counts the connections and sends on one link
     bool was_disturbed = false;
+    std::optional<Fault::Silence> silence;
   };
 
   struct Machine {
@@ -213,6 +223,8 @@ class SimTcp {
     std::vector<TcpSocket> sockets;
     std::map<uint16_t, TcpSocket> listeners;
     uint64_t connect_count = 0;
+    size_t silent_count = 0;  // of `sockets`
+    VirtualTime silence_ended_at = VirtualTime::min();
   };
 
   static uint32_t number(TcpSocket socket) { return static_cast<uint32_t>(socket); }

@@ -130,6 +130,19 @@ TEST_F(ConnectionTest, AnInvalidHostNameFailsAsynchronously) {
   EXPECT_NE(named.connect("127.0.0.1"), "");
 }
 
+TEST_F(ConnectionTest, OnlySilenceEndsAConnectionThatIsKeptAlive) {
+  connection_->expect_keep_alive();
+  for (int round = 0; round < 2; ++round) {
+    send_from_other_end(make_append_frame(1));
+    for (int i = 0; i < kSilentIntervalsMax; ++i) connection_->keep_alive();
+  }
+  EXPECT_EQ(close_reason_, "");
+  char byte = 0;
+  EXPECT_EQ(recv(other_end_, &byte, 1, 0), 1);
+  connection_->keep_alive();
+  EXPECT_NE(close_reason_.find("nothing has arrived for 6 seconds"), std::string::npos);
+}
+
 TEST_F(ConnectionTest, AFrameMayComeInPieces) {
   const std::string frame = make_append_frame(3000);
   for (size_t at = 0; at < frame.size(); at += 100) send_from_other_end(frame.substr(at, 100));

@@ -167,6 +167,21 @@ TEST_F(NodeFileTest, ASignatureIsValidOnlyForItsBatchCountAndDirectory) {
   EXPECT_FALSE(again.is_valid_proof(7, proof)) << "each directory has its own key";
 }
 
+// Peers keep signatures on their disks, so every release must make the same ones.
+TEST_F(NodeFileTest, ASignatureIsTheBeginningOfAnHmacWithSha256) {
+  std::string text = read();
+  text = text.substr(0, text.find("key: ")) + "key: \"secret\"\n";
+  ASSERT_EQ(load(fmt::format("{}# checksum {:016x}\n", text, name_id(text))), "");
+  TestNodeFile file(platform_);
+  ASSERT_EQ(file.open(directory_), "");
+  for (int i = 0; i < 2; ++i) {
+    std::string hex;
+    for (const char c : file.sign_batch_count(7))
+      hex += fmt::format("{:02x}", static_cast<uint8_t>(c));
+    EXPECT_EQ(hex, "b46cf6051613a7e74deb55d6d5fcaa03");
+  }
+}
+
 TEST_F(NodeFileTest, AMissingSigningKeyIsCreatedAndSavedWithBatchCounts) {
   std::string text = read();
   const size_t key = text.find("key: ");

@@ -17,6 +17,7 @@
 
 #include "net/posix/posix_platform.h"
 #include "net/tcp/stream.h"
+#include "net/tls/openssl_credentials.h"
 #include "tests/net/certificates.h"
 
 namespace tally {
@@ -77,7 +78,7 @@ struct TlsEndpoint {
   }
 
   PosixPlatform platform;
-  TlsCredentials credentials;
+  OpenSslCredentials credentials;
   Stream stream;
   int fd = -1;
   std::string received;
@@ -245,7 +246,7 @@ TEST(Tls, AClientCannotChooseAnExpensiveKeyExchange) {
   ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
   server.open(ends[1]);
   server.stream.accept_tls(server.credentials);
-  SSL* ssl = client.credentials.new_session();
+  SSL* ssl = client.credentials.new_ssl();
   ASSERT_EQ(SSL_set1_groups_list(ssl, "P-384:P-256"), 1);
   SSL_set_fd(ssl, ends[0]);
   for (int i = 0; i < 5; ++i) {
@@ -266,7 +267,7 @@ TEST(Tls, AClientThatNeverReadsKeyUpdateRepliesIsCutOff) {
   ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
   server.open(ends[1]);
   server.stream.accept_tls(server.credentials);
-  SSL* ssl = client.credentials.new_session();
+  SSL* ssl = client.credentials.new_ssl();
   SSL_set_fd(ssl, ends[0]);
   for (int i = 0; i < 5; ++i) {
     SSL_connect(ssl);
@@ -289,7 +290,7 @@ TEST(Tls, AClientThatNeverReadsKeyUpdateRepliesIsCutOff) {
 TEST(TlsCredentials, LoadExplainsWhyACertificateOrKeyIsUnusable) {
   PosixPlatform platform;
   const auto error_of = [&](const std::string& name, NodeId self = kNoNode) {
-    return TlsCredentials(platform, certificates().path(name), "tally", self).load();
+    return OpenSslCredentials(platform, certificates().path(name), "tally", self).load();
   };
   EXPECT_THAT(error_of("nowhere"), HasSubstr("nowhere/tls.crt: No such file or directory"));
   EXPECT_THAT(error_of("expired/node1"), HasSubstr("expired/node1/tls.crt: not valid"));
@@ -299,9 +300,10 @@ TEST(TlsCredentials, LoadExplainsWhyACertificateOrKeyIsUnusable) {
   EXPECT_THAT(error_of("good/node1", NodeId(2)),
               HasSubstr("is for tally://tally/node/1, not for tally://tally/node/2"));
   EXPECT_THAT(error_of("good/client", NodeId(2)), HasSubstr("is for tally://tally/client/count"));
-  EXPECT_EQ(TlsCredentials(platform, certificates().path("other-cluster/node1"), "x/y %", NodeId(1))
-                .load(),
-            "");
+  EXPECT_EQ(
+      OpenSslCredentials(platform, certificates().path("other-cluster/node1"), "x/y %", NodeId(1))
+          .load(),
+      "");
 
   certificates().copy("good/node1", "broken");
   std::ofstream(certificates().path("broken/tls.key")) << "no key";

@@ -17,6 +17,7 @@
 #include "core/check.h"
 #include "core/draw.h"
 #include "net/posix/posix_platform.h"
+#include "net/tls/openssl_credentials.h"
 #include "tests/effort.h"
 #include "tests/net/certificates.h"
 #include "tests/net/test_node_file.h"
@@ -35,7 +36,7 @@ std::string address_of(uint64_t node) {
 std::unique_ptr<TlsCredentials> load_credentials(Platform& platform, const std::string& name) {
   if (name.empty()) return nullptr;
   auto credentials =
-      std::make_unique<TlsCredentials>(platform, certificates().path(name), "tally", kNoNode);
+      std::make_unique<OpenSslCredentials>(platform, certificates().path(name), "tally", kNoNode);
   EXPECT_EQ(credentials->load(), "");
   return credentials;
 }

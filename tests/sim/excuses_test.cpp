@@ -203,23 +203,6 @@ TEST(ServiceOracle, DemandsNoServiceIfOneLateMessageOutlastsTwoRequestsBehindIt)
   EXPECT_TRUE(is_demanded(false, 199));
 }
 
-TEST(LastRound, SparesAMemberThatLagsOnlyIfTicksLeaveItNoRoom) {
-  const auto spared_count = [](int append_entries) {
-    const RunResult result = run(spec_of(fmt::format(
-        "params {{ duration_ms: 60000 raft {{ heartbeat_ms: 60 request_timeout_ms: 20000 "
-        "append_entries: {} inflight_appends: 1 feature_level: 3 }} "
-        "disk {{ sync_us_min: 400000 sync_us_max: 400000 }} "
-        "workload {{ operation_timeout_ms: 80000 keyed_percent: 50 }} }} "
-        "fault {{ kind: CRASH target {{ role: RANDOM_FOLLOWER }} trigger {{ at_ms: 10000 }} "
-        "duration_ms: 40000 }} healed: [1, 2, 3]",
-        append_entries)));
-    EXPECT_EQ(result.verdict, RunResult::Verdict::kOk);
-    return count_of(result, excuse::kTicksFillRounds);
-  };
-  EXPECT_EQ(spared_count(1), 1u);
-  EXPECT_EQ(spared_count(64), 0u);
-}
-
 TEST(ServiceOracle, DemandsAPipelineOnlyOfLinksThatKeepTheOrder) {
   const auto fails = [](bool keeps_order, int64_t served) {
     Params params = calm_params();

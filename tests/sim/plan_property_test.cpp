@@ -65,12 +65,14 @@ TEST(RandomPlan, TheGeneratorCoversTheFaultAndParameterFields) {
       // - `event_count_max` could stop a healthy run early, which would look like a hang.
       // - `faults` would add random faults to the listed ones.
       // - `groups` does not work with all kinds of faults, and is tested in server_level_test.cpp.
-      // - `level` and `server` are for whole servers, and these plans are for nodes.
+      // - `level`, `server`, `group` and `silence` are for whole servers, and these plans are for
+      // nodes.
       // - `permanent` could leave a disk too full for any progress.
       if (name == "tally.sim.Fault.permanent" || name == "tally.sim.Params.level" ||
           name == "tally.sim.Params.server" || name == "tally.sim.Fault.id" ||
           name == "tally.sim.Params.event_count_max" || name == "tally.sim.Params.faults" ||
-          name == "tally.sim.Params.groups") {
+          name == "tally.sim.Params.groups" || name == "tally.sim.Fault.group" ||
+          name == "tally.sim.Fault.silence") {
         continue;
       }
       EXPECT_EQ(used_fields.count(name), 1u) << name << " is in no plan";

@@ -34,6 +34,23 @@ class ServerLevelTest : public testing::Test {
     const std::string error = parse_scenario(text, "test", scenario);
     return error.empty() ? make_run_spec(scenario, 1, {}, spec) : error;
   }
+  // `fault` strikes n2 of an idle cluster after five seconds. The run must pass.
+  static std::string trace_with(const std::string& fault) {
+    RunSpec spec;
+    EXPECT_EQ(error_of("params { level: SERVER groups: 2 duration_ms: 10000 workload { clients: 1 "
+                       "think_us_max: 900000 } } fault { trigger { at_ms: 5000 } "
+                       "target { node: 2 } " +
+                           fault + " } healed: [1, 2, 3]",
+                       spec),
+              "");
+    std::string trace;
+    spec.trace = [&](VirtualTime /*at*/, std::string_view /*who*/, std::string_view text) {
+      trace += std::string(text) + "\n";
+    };
+    const RunResult result = run(spec);
+    EXPECT_FALSE(result.violation) << result.violation->message;
+    return trace;
+  }
   static int server_seed_count(const Scenario& scenario) {
     int count = 0;
     for (uint64_t seed = 1; seed <= 100; ++seed) {
@@ -93,6 +110,42 @@ TEST_F(ServerLevelTest, AFaultOfTheOtherLevelIsAnError) {
   RunSpec spec;
   EXPECT_THAT(error_of("fault { kind: STOP trigger { at_ms: 1 } target { node: 1 } }", spec),
               HasSubstr("only the server level"));
+  EXPECT_THAT(
+      error_of("fault { kind: RESET_LINKS silence: MUTE trigger { at_ms: 1 } target { node: 1 } }",
+               spec),
+      HasSubstr("the field silence, which only the server level"));
+  EXPECT_THAT(error_of("params { level: NODE groups: 2 } fault { kind: WIPE group: 2 trigger { "
+                       "at_ms: 1 } target { node: 1 } }",
+                       spec),
+              HasSubstr("the field group, which only the server level"));
+}
+
+TEST_F(ServerLevelTest, PeersReplaceConnectionsThatStayMute) {
+  constexpr std::string_view kNoticed = "nothing has arrived for 6 seconds";
+  EXPECT_THAT(trace_with("kind: RESET_LINKS silence: MUTE"), HasSubstr(kNoticed));
+  EXPECT_THAT(trace_with("kind: RESET_LINKS"), testing::Not(HasSubstr(kNoticed)));
+}
+
+TEST_F(ServerLevelTest, DamageReachesTheFileNodeTheEndOfALogAndEveryGroup) {
+  const std::string rot = "kind: BIT_ROT restart: true duration_ms: 100 ";
+  EXPECT_THAT(trace_with(rot + "file: 'NODE'"), HasSubstr("NODE: the file is damaged"));
+  EXPECT_THAT(trace_with(rot + "damage: CUT file: 'wal-'"), HasSubstr("starts with a damaged log"));
+  EXPECT_THAT(trace_with("kind: WIPE duration_ms: 100 group: 2"), HasSubstr("the log is gone"));
+}
+
+TEST_F(ServerLevelTest, DamageThatCannotBeDoneIsAnError) {
+  const auto error_with = [](const std::string& fields) {
+    RunSpec spec;
+    return error_of(
+        "params { groups: 2 } fault { kind: BIT_ROT trigger { at_ms: 1 } "
+        "target { node: 1 } " +
+            fields + " }",
+        spec);
+  };
+  EXPECT_THAT(error_with("group: 3"), HasSubstr("needs a group within 1 .. 2"));
+  EXPECT_THAT(error_with("damage: CUT"), HasSubstr("only with restart: true"));
+  EXPECT_THAT(error_with("group: 2 damage: ZEROS"), HasSubstr("only in group 1"));
+  EXPECT_THAT(error_with("group: 2 file: 'NODE'"), HasSubstr("only in group 1"));
 }
 
 TEST_F(ServerLevelTest, ARunIsTheSameWithATraceAndAsAScenario) {

@@ -16,7 +16,8 @@ FOLDERS = ("core", "storage", "net")
 # Headers are left out too: they have few conditions, and each would make most files compile again.
 LEFT_OUT = (
     # A simulated node never runs these, by design.
-    "net/posix/", "net/tls/", "storage/migration/",
+    "net/posix/", "net/tls/openssl_credentials.cpp", "net/tls/openssl_session.cpp",
+    "storage/migration/",
     # These read flags and configuration files.
     "net/server/config.cpp", "core/node/config.cpp", "core/proto_text.cpp", "core/user_text.cpp",
     # These only check, or make text for people.
