@@ -1631,16 +1631,22 @@ def test_dev_cluster():
         verb("status", code=3)
 
 
-def increments_through_power_losses(rounds, seed=1, **options):
+def increments_through_power_losses(rounds, seed=1, disks_lie=False):
     """Sends increments while the power fails again and again. Returns three numbers: the
     acknowledged increments, the final value of the counter, and the unsynced writes that were
     lost.
     """
-    with Cluster(BIN, flags=FAST, forgetful=os.environ["TALLY_POWER_LOSS"], **options) as cluster:
+    with Cluster(BIN, flags=FAST, forgetful=os.environ["TALLY_POWER_LOSS"]) as cluster:
         acknowledged = 0
         forgotten = 0
         for round_number in range(rounds):
             cluster.wait_leader()
+            if disks_lie:
+                # Nodes that lose the files of their first start nearly always notice it.
+                cluster.ctl("inc", "hits", "0")
+                time.sleep(0.5)
+                for node in cluster.ids:
+                    (cluster.home / f"unsynced{node}.lie").touch()
             load = subprocess.Popen(
                 [str(BIN / "tallyctl"), "--peers", cluster.peers(), "--json", "--timeout-ms",
                  "1000", "bench", "--clients", "4", "--prefix", "hits", "--seconds", "60"],
@@ -1679,7 +1685,7 @@ def test_simulated_power_loss_loses_data_if_syncs_are_off():
     for seed in range(20):
         try:
             acknowledged, value, _ = increments_through_power_losses(
-                1, seed=100 * seed, environment={"TALLY_POWER_LOSS_LIES": "1"})
+                1, seed=100 * seed, disks_lie=True)
         except Failure as failure:
             print(f"without syncs: {str(failure).splitlines()[0][:100]}")
             continue

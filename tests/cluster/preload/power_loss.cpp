@@ -6,11 +6,10 @@
 // Environment variables:
 //
 //   TALLY_POWER_LOSS_LOG   the file for the records. Each process needs its own.
-//   TALLY_POWER_LOSS_LIES  if set, syncs do nothing and report success. With this, a test can check
-//                          that the simulated power losses really lose data.
 //
 // To simulate a disk that hangs, create a file with the name of the log plus ".hang". While this
-// file exists, syncs do not return.
+// file exists, syncs do not return. While one with ".lie" exists, they do nothing and report
+// success. With this, a test can check that the simulated power losses really lose data.
 //
 // Each record is a line. After the lines W and T, the old content follows. If a process is killed
 // and restarted, the new process appends its records to the same file. Each process numbers its
@@ -70,7 +69,10 @@ bool is_on() {
   return log_fd >= 0;
 }
 
-bool lies() { return std::getenv("TALLY_POWER_LOSS_LIES") != nullptr; }
+bool lies() {
+  const char* path = std::getenv("TALLY_POWER_LOSS_LOG");
+  return path != nullptr && access((std::string(path) + ".lie").c_str(), F_OK) == 0;
+}
 
 // Records a file operation, so that a simulated power loss can undo it. `line` describes the
 // operation, and `bytes` holds any old content that it destroys.
