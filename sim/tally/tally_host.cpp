@@ -340,7 +340,8 @@ void TallyHost::disk_synced(std::string_view file, uint64_t /*offset*/, std::str
   const uint64_t batch = segment_number(file) ? log_watch_.on_synced(bytes) : 0;
   if (batch == 0) return;
   known_batch_ = std::max<uint64_t>(known_batch_, 1);
-  newest_batch_ = batch;
+  // Damage can erase all numbers, so that a new log begins with low ones. Peers keep the high ones.
+  newest_batch_ = batch < newest_batch_ ? newest_batch_ + 1 : batch;
 }
 
 void TallyHost::after_disk_change(std::string_view file) {
