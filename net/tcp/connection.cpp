@@ -36,7 +36,7 @@ std::string Connection::connect(const std::string& address, TlsTarget tls) {
 }
 
 void Connection::on_dialed(Dialer::Result result) {
-  begun_at_ = dialer_->begun_at();
+  begun_at_ = platform_.now();
   dialer_ = nullptr;
   was_refused_ = result.was_refused;
   is_host_unknown_ = result.is_host_unknown;
@@ -128,6 +128,7 @@ void Connection::on_ready(Events events) {
 
 void Connection::on_established() {
   connected_ = true;
+  begun_at_ = platform_.now();
   owner_.on_connected(*this);
 }
 

@@ -110,8 +110,8 @@ class Connection final : private Watcher {
   bool is_connected() const { return is_open() && connected_; }
   // Returns true while the host name is being looked up. The connection attempt begins afterwards.
   bool is_looking_up() const { return dialer_ != nullptr && dialer_->is_looking_up(); }
-  // Returns when the current attempt to connect began. If a host name has several IP addresses,
-  // each address is a separate attempt.
+  // Returns when the current step of connecting began. The steps are the attempt at each IP address
+  // of the host, the TLS handshake, and the owner's own handshake.
   Time begun_at() const { return dialer_ != nullptr ? dialer_->begun_at() : begun_at_; }
   uint64_t tag() const { return tag_; }
   // Returns the underlying stream. Ask it whether the connection uses TLS, and whose certificate

@@ -28,7 +28,7 @@ namespace tally {
 
 // The maximum number of groups in one process.
 inline constexpr size_t kGroupsMax = 256;
-// A node gives up its attempt to connect to a peer after this time.
+// A node gives up its attempt to connect to a peer if one step of it takes this long.
 inline constexpr Duration kHandshakeTimeout = std::chrono::seconds(1);
 
 // The maximum size of a message, including its frame header, before the handshake is complete.

@@ -8,6 +8,7 @@
 
 #include "core/note.h"
 #include "sim/plan/fault_kinds.h"
+#include "sim/plan/levels.h"
 #include "sim/plan/param_drawer.h"
 #include "sim/plan/plan.h"
 #include "sim/plan/progress.h"
@@ -101,6 +102,17 @@ void add_companions(uint64_t seed, const Params& params, std::vector<Fault>& pla
     if (fault.kind() == CHANGE_MEMBERS) fault.set_period_ms(first.period_ms());
     if (fault.kind() == DISK_FULL) fault.set_room_bytes(first.room_bytes() / 4);
   }
+}
+
+void add_first_growth(const Params& params, std::vector<Fault>& plan) {
+  if (plan.empty() || !is_recovered(params)) return;
+  Fault& fault = plan.emplace_back();
+  fault.set_id(std::ssize(plan));
+  fault.set_kind(CHANGE_MEMBERS);
+  fault.mutable_trigger()->set_at_ms(0);
+  fault.set_duration_ms(10 * params.raft().election_timeout_ms());
+  fault.set_period_ms(params.raft().election_timeout_ms());
+  for (int64_t node = 1; node <= params.nodes(); ++node) fault.add_target()->set_node(node);
 }
 
 void add_small_disks(uint64_t seed, const Params& params, bool has_counters,

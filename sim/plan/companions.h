@@ -13,6 +13,9 @@ namespace tally::sim {
 // a note that it provokes, and are over when the calm end of the run begins.
 void add_companions(uint64_t seed, const Params& params, std::vector<Fault>& plan);
 
+// If the run begins with a recovered node, appends the change that makes all nodes voters.
+void add_first_growth(const Params& params, std::vector<Fault>& plan);
+
 // May append a fault that makes disks small from the start: one of them for a while, or all of them
 // for good if `params` leave a correct node a way to make room by itself.
 // REQUIRES: the nodes are Tally's, and the run has no faults but those of draw_plan().

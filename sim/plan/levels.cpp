@@ -67,6 +67,13 @@ void draw_server(const ParamDrawer& drawer, Params& params) {
   server.set_tallyctl_ms(election_ms / 2 * drawer.one_of("server.tallyctl_ms", {0, 1}));
   server.set_tls(drawer.one_of("server.tls", {0, 0, 0, 1, 2, 2}));
   server.set_ipv6(drawer.chance("server.ipv6", 25));
+  server.set_cluster_name(drawer.one_of("server.cluster_name", {0, 0, 1, 2}));
+  server.set_rotation(drawer.between("server.rotation", 0, params.groups() - 1));
+  server.set_past(drawer.one_of("server.past", {0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 1, 2}));
+  if (server.past() == 2) {
+    params.set_nodes(3);
+    params.set_spares(2);
+  }
 
   Params::Raft& raft = *params.mutable_raft();
   raft.set_feature_level(drawer.one_of("raft.feature_level", {2, 3, 3, 3}));

@@ -34,11 +34,10 @@ void slow_links_down(const ParamDrawer& drawer, Params& params) {
   Params::Network& network = *params.mutable_network();
   int64_t added_us =
       10 * params.raft().election_timeout_ms() * drawer.one_of("strain.latency", {30, 60, 150});
-  // Servers and their clients give the two round trips of a new connection one second. TLS needs a
-  // third.
-  const int64_t latency_us_max = 400'000 / (params.server().tls() > 0 ? 3 : 2);
+  // tallyctl gives the round trips of a question two seconds at most.
+  constexpr int64_t kLatencyUsMax = 200'000;
   if (is_server_level(params)) {
-    added_us = std::min(added_us, latency_us_max - network.latency_us_max());
+    added_us = std::min(added_us, kLatencyUsMax - network.latency_us_max());
   }
   network.set_latency_us_min(network.latency_us_min() + added_us);
   network.set_latency_us_max(network.latency_us_max() + added_us);

@@ -412,6 +412,7 @@ std::string make_run_spec(const Subject& subject, const Scenario& scenario, uint
   }
   spec.plan = draw_plan_for(subject, seed, spec.params);
   if (subject.is_native && scenario.swarm() && scenario.fault().empty()) {
+    add_first_growth(spec.params, spec.plan);
     add_small_disks(seed, spec.params, subject.has_counters(spec.params), spec.plan);
   }
   // If a fault turns out to be invalid, we want to show the user where it was defined. So we

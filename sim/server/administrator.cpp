@@ -228,7 +228,7 @@ bool Administrator::start_foreign_node(const Fault& fault, ServerHost& host) {
   for (const auto& each : hosts_) static_cast<ServerHost&>(*each).expect_foreign_peer();
   const PeerAddress self{host.id(), peer_address(machine_.env().params, host.number())};
   const uint64_t manner = draw(machine_.env().seed, process_count_) % 4;
-  const CertificateIssuer issuer{manner == 0 ? "other" : "tally", manner == 1 ? 'B' : 'A'};
+  const CertificateIssuer issuer{manner == 0, manner == 1 ? 'B' : 'A'};
   mistake_->outsiders.push_back(std::make_unique<Outsider>(machine_, ++process_count_, host.id(),
                                                            kMainPort, std::vector{self}, issuer));
   return true;

@@ -118,13 +118,12 @@ bool Conversation::judge(const Reply& reply) {
   if (machine_.is_traced()) {
     machine_.trace(fmt::format("from n{}: {}", node, printable(reply.text)));
   }
-  const bool fits = matches(reply.text, with_name(step.reply));
-  if (reply.is_failure && !(fits && step.reply.starts_with("EXECABORT"))) {
+  if (reply.is_failure) {
     judge_failure(reply);
     return false;
   }
   machine_.oracles().count_answer(/*is_judged=*/true);
-  if (fits) return true;
+  if (matches(reply.text, with_name(step.reply))) return true;
   machine_.oracles().violate(
       "commands", "a reply differs from that of the script",
       fmt::format("n{} replies '{}' to '{}', but should reply '{}'", node, printable(reply.text),

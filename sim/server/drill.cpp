@@ -72,15 +72,6 @@ std::vector<PeerAddress> Drill::peers_on(const std::vector<uint32_t>& computers)
   return peers;
 }
 
-void Drill::cut_off(uint32_t number, int change) {
-  trace(fmt::format("n{} is {}", number + 1, change > 0 ? "cut off" : "connected again"));
-  for (uint32_t other = 0; other < computers_.size(); ++other) {
-    if (other == number) continue;
-    network_.cut(number, other, change, /*sent_arrive=*/false);
-    network_.cut(other, number, change, /*sent_arrive=*/false);
-  }
-}
-
 bool Drill::advance(VirtualTime until, const std::function<bool()>& is_done) {
   until = std::min(until, queue_.now() + kStepTimeMax);
   CHECK(until < VirtualTime(kDrillTimeMax), "a step of a drill does not end");
@@ -146,7 +137,9 @@ Drill::Said Drill::tallyctl(std::string_view words, const std::vector<uint32_t>&
   };
   platform.emplace(std::move(config));
   Said said;
-  said.exit = run_tallyctl(*platform, peers_on(peers), command, said.text);
+  tools::ClusterFlags flags;
+  flags.cluster = cluster_name(params_);
+  said.exit = run_tallyctl(*platform, peers_on(peers), command, said.text, nullptr, flags);
   if (local != nullptr) local->disk().detach_client();
   trace(fmt::format("'tallyctl {}' exits with {}: {}", words, said.exit,
                     said.text.substr(0, said.text.find('\n'))));

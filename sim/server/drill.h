@@ -46,8 +46,6 @@ class Drill {
   Oracles& oracles() const { return machine_.oracles(); }
   bool has_failed() const { return machine_.oracles().violation().has_value(); }
 
-  // Cuts the links between this computer and the others (`change` is 1), or heals them (-1).
-  void cut_off(uint32_t number, int change);
   void wait(Duration time) {
     advance(queue_.now() + time, [] { return false; });
   }

@@ -52,6 +52,7 @@ std::string DrillComputer::read_options(const std::vector<PeerAddress>& peers, c
       "election_timeout_ms: 500\nsnapshot_log_bytes: {}\nkept_log_bytes: {}\n",
       id().value(), usual.data_directory, usual.groups, usual.listen, usual.snapshot_log_bytes,
       usual.kept_log_bytes);
+  text += fmt::format("cluster: '{}'\n", usual.cluster);
   for (const PeerAddress& peer : peers) {
     text += fmt::format("peers {{ id: {} address: \"{}\" }}\n", peer.id.value(), peer.address);
   }
@@ -68,8 +69,6 @@ std::string DrillComputer::read_options(const std::vector<PeerAddress>& peers, c
 }
 
 void DrillComputer::start(const std::vector<PeerAddress>& peers, const Flags& flags) {
-  peers_ = peers;
-  flags_ = flags;
   std::string words;
   for (const auto& [name, value] : flags) words += fmt::format(" {}={}", flag_of(name), value);
   trace_(fmt::format("n{} starts{}", id().value(), words));
@@ -144,22 +143,25 @@ void DrillComputer::turn() {
   env_.queue.push(at, EventKind::kTimer, number_);
 }
 
-void DrillComputer::configure(size_t /*group*/, NodeConfig& /*node*/, WalConfig& wal) {
+void DrillComputer::configure(size_t /*group*/, NodeConfig& node, WalConfig& wal) {
+  node.raft.feature_level = feature_level.value_or(node.raft.feature_level);
   wal = wal_config_of(env_.params, wal.known_batch);
 }
 
-void DrillComputer::on_start(size_t group, const Node& node) {
+void DrillComputer::on_start(size_t position, const Node& node) {
+  const size_t group = group_at(env_.params, position);
   if (!node.running()) return;
   if (group == 0) node_ = &node;
   nodes_[group] = &node;
   if (on_node_start) on_node_start(group, node);
 }
 
-void DrillComputer::on_receive(size_t group, const Envelope& envelope) {
-  if (group == 0 && on_node_receive) on_node_receive(envelope);
+void DrillComputer::on_receive(size_t position, const Envelope& envelope) {
+  if (group_at(env_.params, position) == 0 && on_node_receive) on_node_receive(envelope);
 }
 
-void DrillComputer::on_step(size_t group) {
+void DrillComputer::on_step(size_t position) {
+  const size_t group = group_at(env_.params, position);
   if (on_any_step && !disk_.frozen() && nodes_.at(group)->running())
     on_any_step(group, *nodes_.at(group));
   if (group != 0 || node_ == nullptr || !node_->running()) return;

@@ -6,6 +6,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -35,16 +36,12 @@ class DrillComputer final : private GroupObserver, private SimDiskHost {
   void start(const std::vector<PeerAddress>& peers, const Flags& flags = {});
   // The same, and starts the server again whenever it exits, until stop() or lose_power().
   void start_supervised(const std::vector<PeerAddress>& peers, const Flags& flags);
-  // Starts the server as it was last started.
-  void start_again() { start(std::vector(peers_), Flags(flags_)); }
   // Sends SIGTERM.
   void stop();
   void lose_power();
   void on_event(const Event& event);
 
   bool has_process() const { return server_ != nullptr; }
-  bool is_stopping() const { return has_process() && server_->phase() == Server::Phase::kStopping; }
-  uint64_t process_count() const { return process_count_; }
   // The node of the first group, or null unless it runs.
   const Node* node() const { return node_; }
   // The error with which the last process has ended, or refused its options.
@@ -52,6 +49,8 @@ class DrillComputer final : private GroupObserver, private SimDiskHost {
 
   // Files outside the data directory, by their paths.
   std::map<std::string, std::string> files;
+  // The newest level that its servers know. Empty: that of this release.
+  std::optional<FeatureLevel> feature_level;
   // The following may be empty. The first two see every group, and the next two only the first one.
   std::function<void(size_t group, const Node&)> on_node_start;
   std::function<void(size_t group, const Node&)> on_any_step;
@@ -66,12 +65,12 @@ class DrillComputer final : private GroupObserver, private SimDiskHost {
   void turn();
   void end_process();
 
-  void configure(size_t group, NodeConfig& node, WalConfig& wal) override;
-  void on_start(size_t group, const Node& node) override;
-  void on_receive(size_t group, const Envelope& envelope) override;
-  void on_gone(size_t /*group*/, NodeId /*peer*/) override {}
-  void on_send(size_t /*group*/, const Envelope& /*envelope*/) override {}
-  void on_step(size_t group) override;
+  void configure(size_t position, NodeConfig& node, WalConfig& wal) override;
+  void on_start(size_t position, const Node& node) override;
+  void on_receive(size_t position, const Envelope& envelope) override;
+  void on_gone(size_t /*position*/, NodeId /*peer*/) override {}
+  void on_send(size_t /*position*/, const Envelope& /*envelope*/) override {}
+  void on_step(size_t position) override;
 
   void disk_schedule(uint64_t op_id, Duration delay) override;
   uint64_t disk_draw(uint64_t file_key, uint64_t ordinal, uint64_t aspect, uint64_t key) override;
@@ -87,8 +86,6 @@ class DrillComputer final : private GroupObserver, private SimDiskHost {
   std::unique_ptr<Server> server_;
   const Node* node_ = nullptr;
   std::map<size_t, const Node*> nodes_;  // by group
-  std::vector<PeerAddress> peers_;
-  Flags flags_;
   std::string failure_;
   std::function<void()> restart_;  // empty: there is no supervisor
   uint64_t process_count_ = 0;

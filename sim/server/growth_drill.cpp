@@ -11,7 +11,6 @@
 #include "net/admin/members.h"
 #include "net/admin/rebalance.h"
 #include "sim/server/addresses.h"
-#include "sim/server/life_drill.h"
 #include "storage/dump.h"
 #include "storage/log_format.h"
 #include "storage/snapshot_store.h"
@@ -27,12 +26,10 @@ class GrowthDrill {
   void run() {
     const auto count = static_cast<uint32_t>(drill_.params().nodes());
     const uint32_t second = (members_[0] + 1) % count;
-    if (!add(second)) return;
-    if (drill_.pick(2) == 0) return run_life_drill(drill_, members_);
+    if (!add(second) || drill_.pick(2) == 0) return;
     const uint32_t third = (second + 1) % count;
     if (!add(third) || !list_members() || !rebalance()) return;
     if (drill_.pick(2) == 0 && !remove_first()) return;
-    if (drill_.pick(2) == 0) return run_life_drill(drill_, members_);
     if (drill_.expect_increment(members_) && drill_.expect_agreement(members_)) dump_log(third);
   }
 

@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/admin/backup.h"
+#include "sim/server/backup_in_memory.h"
 #include "sim/server/client_machine.h"
 #include "sim/server/restore_drill.h"
 #include "sim/server/server_host.h"
@@ -34,19 +34,6 @@ class Inspector {
   void stop();
 
  private:
-  class BackupFile final : public tools::BackupOutput {
-   public:
-    void append(std::string_view more) override { bytes += more; }
-    void cut_at(uint64_t size) override { bytes.resize(size); }
-    void commit() override { is_committed = true; }
-    std::string name() const override { return "tally.backup"; }
-    uint64_t size() const override { return bytes.size(); }
-    std::string error() const override { return {}; }
-
-    std::string bytes;
-    bool is_committed = false;
-  };
-
   std::unique_ptr<Tallyctl> run(std::string words, uint32_t first_peer, Tallyctl::Command command);
   void check_status(const std::string& said);
 
@@ -59,7 +46,7 @@ class Inspector {
   bool may_meet_foreign_node_ = false;
   std::set<std::pair<NodeId, Term>> leaders_;
   std::vector<GroupStates> states_;  // by group, while a backup runs
-  BackupFile file_;
+  BackupInMemory file_;
   std::unique_ptr<Tallyctl> status_;
   std::unique_ptr<Tallyctl> backup_;
 };

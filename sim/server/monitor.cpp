@@ -39,15 +39,19 @@ void Monitor::on_wake() {
 void Monitor::ask(uint32_t number) {
   Question& question = questions_[number];
   // The metrics take much longer to compute than anything else in a run.
-  question.is_about_readiness = question_count_ % 64 != 11;
+  question.metrics.reset();
+  if (question_count_ % 64 == 11) question.metrics.emplace(host(number), machine_.env().params);
   question.asked_at = machine_.now();
   question.connection.emplace(machine_, number, kMetricsPort);
-  question.connection->send(question.is_about_readiness ? "GET /readyz" : "GET /metrics");
+  question.connection->send(question.metrics ? "GET /metrics" : "GET /readyz");
 }
 
 void Monitor::check_answer(uint32_t number, const HttpConnection::Response& response) {
   const Question& question = questions_[number];
-  if (!question.is_about_readiness) return machine_.oracles().count_answer(/*is_judged=*/false);
+  if (question.metrics) {
+    if (response.code != 0) question.metrics->judge_metrics(response.body, machine_.oracles());
+    return;
+  }
   if (response.code == 200) machine_.oracles().count_answer(/*is_judged=*/true);
   if (response.code > 200) {
     machine_.ports().judge_unreadiness({number, question.asked_at, "/readyz"}, response.body);

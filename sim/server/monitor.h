@@ -1,5 +1,5 @@
 // Monitor asks the servers for /readyz and /metrics, as a monitoring system does, and looks at
-// their sockets. It checks three rules:
+// their sockets. StatusModel judges the metrics, and it checks three more rules:
 //
 // - Ready means able to answer. A server that says "ready" runs its node, is not stopping, knows a
 //   leader, has applied an entry, and has room on its disk.
@@ -18,6 +18,7 @@
 #include "sim/server/client_machine.h"
 #include "sim/server/http_client.h"
 #include "sim/server/server_host.h"
+#include "sim/server/status_model.h"
 
 namespace tally::sim {
 
@@ -32,7 +33,7 @@ class Monitor {
  private:
   struct Question {
     std::optional<HttpConnection> connection;
-    bool is_about_readiness = false;
+    std::optional<StatusModel> metrics;  // empty: it is about readiness
     VirtualTime asked_at{};
   };
   struct Answers {

@@ -15,7 +15,7 @@ Outsider::Outsider(ClientMachine& machine, uint64_t process, NodeId id, uint16_t
     : machine_(machine), disk_(*this), state_machine_(machine.env().workload.make_machine()) {
   ServerOptions options = server_options_of(machine.env(), 0, /*is_founder=*/true);
   options.id = id;
-  options.cluster = issuer.cluster;
+  if (issuer.is_of_other_cluster) options.cluster = "other";
   if (!options.tls.empty()) options.tls = certificate_of(id, issuer);
   options.members = std::move(peers);
   options.listen = fmt::format("0.0.0.0:{}", port);

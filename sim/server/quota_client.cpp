@@ -38,7 +38,7 @@ QuotaClient::QuotaClient(ClientMachine& machine, const Hosts& hosts, const Tally
       pause_max_(machine.env().workload.has_counters()
                      ? ms(machine.env().params.server().quota_ms())
                      : Duration(0)),
-      generator_(machine.env().seed, pause_max_ / ms(1)) {}
+      generator_(machine.env().seed, pause_max_ / ms(1), cluster_name(machine.env().params)) {}
 
 void QuotaClient::stop() {
   pause_max_ = Duration(0);
@@ -98,7 +98,8 @@ bool QuotaClient::has_quit() const {
 
 void QuotaClient::take_new_names() {
   generator_.take_new_names();
-  model_.emplace(generator_.prefix(), machine_.env().params.server().passwords());
+  model_.emplace(generator_.prefix(), machine_.env().params.server().passwords(),
+                 cluster_name(machine_.env().params));
   named_at_ms_ = fastest_clock_ms();
   cursor_ = "0";
   connection_.reset();
@@ -160,11 +161,13 @@ void QuotaClient::send_batch() {
     model_->on_new_connection();
     if (!model_->may_write()) put({"AUTH", kPassword});
   }
+  status_.emplace(static_cast<const ServerHost&>(*hosts_[connection_->host()]),
+                  machine_.env().params);
   if (model_->may_write() && generator_.pick(200) == 0) put_too_many_names();
   master_index_.reset();
   if (generator_.pick(6) == 0) {
     master_index_ = batch_.size();
-    put({"SENTINEL", "GET-MASTER-ADDR-BY-NAME", ServerOptions().cluster});
+    put({"SENTINEL", "GET-MASTER-ADDR-BY-NAME", cluster_name(machine_.env().params)});
     put({"ROLE"});
   }
   if (cursor_ != "0" || generator_.pick(4) == 0) {
@@ -212,6 +215,8 @@ bool QuotaClient::judge_batch() {
     const std::string allowed = is_known ? model_->apply(request, reply, facts) : "";
     if (allowed.empty()) {
       machine_.oracles().count_answer(is_known);
+      if (upper_case(request.words[0]) == "INFO")
+        status_->judge_info(reply.text, machine_.oracles());
       if (request.is_own_scan && reply.items.size() == 2) cursor_ = reply.items[0].text;
     } else if (reply.is_unknown() ||
                (reply.is_not_applied() && !reply.text.starts_with("EXECABORT"))) {

@@ -12,6 +12,7 @@
 #include "sim/server/client_machine.h"
 #include "sim/server/redis_generator.h"
 #include "sim/server/redis_model.h"
+#include "sim/server/status_model.h"
 #include "sim/tally/tally_oracles.h"
 
 namespace tally::sim {
@@ -51,6 +52,7 @@ class QuotaClient {
   std::optional<size_t> master_index_;  // where `batch_` has SENTINEL and ROLE
   // What was true when the batch was sent.
   bool may_drop_zeros_ = true;
+  std::optional<StatusModel> status_;
   LogIndex committed_;
   VirtualTime sent_at_{};
   std::string cursor_ = "0";

@@ -156,7 +156,7 @@ class RecoveryDrill {
 
   std::vector<std::string> group_names() const {
     std::vector<std::string> names;
-    for (const GroupOption& group : groups_of(survivor_.options())) names.push_back(group.name);
+    while (std::ssize(names) < drill_.params().groups()) names.push_back(group_name(names.size()));
     return names;
   }
 

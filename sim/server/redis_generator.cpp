@@ -68,6 +68,7 @@ RedisGenerator::Words RedisGenerator::draw(const RedisRule& rule, int64_t date_m
 
 std::string RedisGenerator::draw_word(std::string_view type, int64_t date_ms) {
   if (type == "<name>") return draw_name();
+  if (type == "<cluster>") return pick_of({cluster_, cluster_, cluster_, "tally", "x"});
   if (type == "<value>") return draw_value();
   if (type == "<s>") return draw_time(1000, 0);
   if (type == "<ms>") return draw_time(1, 0);

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "sim/server/picker.h"
@@ -18,8 +19,8 @@ class RedisGenerator : public Picker {
   using Words = std::vector<std::string>;
 
   // Lifetimes are of the order of `pause_ms`, the time between two commands.
-  RedisGenerator(uint64_t seed, int64_t pause_ms)
-      : Picker(seed, Stream::kQuotas), pause_ms_(pause_ms) {}
+  RedisGenerator(uint64_t seed, int64_t pause_ms, std::string cluster)
+      : Picker(seed, Stream::kQuotas), pause_ms_(pause_ms), cluster_(std::move(cluster)) {}
 
   // From now on, the two valid names are the new prefix() and '0' or '1'. They may be as long as a
   // name can be.
@@ -39,6 +40,7 @@ class RedisGenerator : public Picker {
   void spoil(Words& words);
 
   const int64_t pause_ms_;
+  const std::string cluster_;
   uint64_t prefix_count_ = 0;
   std::string prefix_;
 };

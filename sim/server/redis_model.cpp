@@ -33,8 +33,8 @@ bool is_among(const RespReply& reply, std::string_view allowed) {
 
 }  // namespace
 
-RedisModel::RedisModel(std::string prefix, bool has_passwords)
-    : prefix_(std::move(prefix)), has_passwords_(has_passwords) {
+RedisModel::RedisModel(std::string prefix, bool has_passwords, std::string cluster)
+    : prefix_(std::move(prefix)), has_passwords_(has_passwords), cluster_(std::move(cluster)) {
   on_new_connection();
 }
 
@@ -88,7 +88,7 @@ std::string RedisModel::expected_reply(const RedisRequest& request, const RespRe
     transaction->queued.push_back(request);
     return "+QUEUED";
   }
-  if (rule->family == kFixed) return std::string(fixed_reply(request.words));
+  if (rule->family == kFixed) return std::string(fixed_reply(request.words, cluster_));
   if (rule->family == kConnection) return use_connection(verb, request.words);
   return step(request, reply, facts.now_ms);
 }
@@ -161,7 +161,7 @@ std::string RedisModel::use_connection(std::string_view verb, Words words) {
     if (what == "GETNAME" && words.size() == 2) {
       return connection_.name.empty() ? "nil" : "$" + connection_.name;
     }
-    if (what != "SETNAME" || words.size() != 3) return std::string(fixed_reply(words));
+    if (what != "SETNAME" || words.size() != 3) return std::string(fixed_reply(words, cluster_));
     if (!is_client_name(words[2])) return "-ERR";
     connection_.name = words[2];
   }

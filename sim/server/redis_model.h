@@ -30,7 +30,7 @@ class RedisModel {
 
   // The counters are `prefix` and '0' or '1'. With `has_passwords`, the users are those of
   // server_files().
-  RedisModel(std::string prefix, bool has_passwords);
+  RedisModel(std::string prefix, bool has_passwords, std::string cluster);
 
   void on_new_connection();
   // Returns an empty string if the specification allows `reply`. Otherwise nothing changes, and it
@@ -68,6 +68,7 @@ class RedisModel {
 
   std::string prefix_;
   bool has_passwords_;
+  std::string cluster_;
   States states_{ModelCounters()};
   Connection connection_;
 };

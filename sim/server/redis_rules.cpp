@@ -78,7 +78,8 @@ constexpr auto kRedisRules = std::to_array<RedisRule>({
     fixed("CONFIG", -2, "GET appendonly|GET nothing|SET save 1"),
     fixed("ROLE", 1, ""),
     fixed("SENTINEL", -2,
-          "SENTINELS tally|REPLICAS tally|SLAVES tally|MASTER x|GET-MASTER-ADDR-BY-NAME x"),
+          "SENTINELS|REPLICAS|SLAVES|MASTER|GET-MASTER-ADDR-BY-NAME|FAILOVER|MASTERS,<cluster>|<"
+          "cluster>|"),
     fixed("SUBSCRIBE", -2, "news"),
     fixed("PSUBSCRIBE", -2, "news"),
     fixed("UNSUBSCRIBE", -1, ""),
@@ -95,7 +96,7 @@ constexpr auto kFixedReplies = std::to_array<std::pair<std::string_view, std::st
     {"CLIENT SETINFO LIB-VER ?", "+OK"},
     {"INFO SERVER", "$# Server*"},
     {"INFO CLIENTS", "$# Clients*"},
-    {"INFO MEMORY", "$# Memory*"},
+    {"INFO MEMORY", "$# Memory*maxmemory_human:0B*"},
     {"INFO PERSISTENCE", "$# Persistence*"},
     {"INFO STATS", "$# Stats*"},
     {"INFO REPLICATION", "$# Replication*"},
@@ -114,20 +115,24 @@ constexpr auto kFixedReplies = std::to_array<std::pair<std::string_view, std::st
     {"CONFIG GET ?", "[]"},
     {"CONFIG GET ? ...", "[*]"},
     {"ROLE", "[$*]"},
-    {"SENTINEL SENTINELS TALLY", "[*]"},
-    {"SENTINEL REPLICAS TALLY", "[*]"},
-    {"SENTINEL SLAVES TALLY", "[*]"},
-    {"SENTINEL GET-MASTER-ADDR-BY-NAME TALLY", "[$*, $*]|nil"},
+    {"SENTINEL MASTERS", "[[$name, $*, $port, $6379, *$flags, $master, *]]|[]"},
+    {"SENTINEL MASTER <cluster>", "[$name, $*, $port, $6379, *$flags, $master, *]"},
+    {"SENTINEL SENTINELS <cluster>", "[*]"},
+    {"SENTINEL REPLICAS <cluster>", "[*]"},
+    {"SENTINEL SLAVES <cluster>", "[*]"},
+    {"SENTINEL GET-MASTER-ADDR-BY-NAME <cluster>", "[$*, $6379]|nil"},
     {"SENTINEL GET-MASTER-ADDR-BY-NAME ?", "nil"},
     {"UNSUBSCRIBE ...", "[$unsubscribe, *, :0]"},
     {"PUNSUBSCRIBE ...", "[$punsubscribe, *, :0]"},
 });
 static_assert(kRedisRules.size() == 50, "the reply to COMMAND COUNT");
 
-bool has_form(std::span<const std::string> words, std::string_view form) {
+bool has_form(std::span<const std::string> words, std::string_view form, std::string_view cluster) {
   for (; !form.empty() && form != "..."; words = words.subspan(1)) {
     const std::string_view wanted = form.substr(0, form.find(' '));
-    if (words.empty() || (wanted != "?" && wanted != upper_case(words[0]))) return false;
+    if (words.empty()) return false;
+    const bool fits = wanted == "<cluster>" ? words[0] == cluster : wanted == upper_case(words[0]);
+    if (!fits && wanted != "?") return false;
     form.remove_prefix(std::min(form.size(), wanted.size() + 1));
   }
   return words.empty() || !form.empty();
@@ -152,9 +157,9 @@ const RedisRule* find_redis_rule(std::string_view name) {
   return found == kRedisRules.end() ? nullptr : &*found;
 }
 
-std::string_view fixed_reply(std::span<const std::string> words) {
+std::string_view fixed_reply(std::span<const std::string> words, std::string_view cluster) {
   for (const auto& [form, reply] : kFixedReplies) {
-    if (has_form(words, form)) return reply;
+    if (has_form(words, form, cluster)) return reply;
   }
   return "-ERR";
 }

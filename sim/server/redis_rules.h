@@ -40,7 +40,7 @@ std::span<const RedisRule> redis_rules();
 const RedisRule* find_redis_rule(std::string_view name);
 
 // Returns the pattern for the reply to a command that depends on no state.
-std::string_view fixed_reply(std::span<const std::string> words);
+std::string_view fixed_reply(std::span<const std::string> words, std::string_view cluster);
 
 // An id that has the right form, but belongs to no session.
 inline constexpr std::string_view kUnknownSession = "ffffffff-00000000000000000000000000000000";

@@ -8,7 +8,6 @@
 
 #include "net/backup/backup_file.h"
 #include "sim/server/growth_drill.h"
-#include "sim/server/life_drill.h"
 #include "sim/server/server_options.h"
 #include "sim/server/text_search.h"
 
@@ -41,8 +40,7 @@ class RestoreDrill {
     if (!first.has_process() && first.failure().empty()) start(0);
     if (is_last_late && !start_last_without_file()) return;
     if (!drill_.expect_agreement(founders_) || !drill_.expect_increment(founders_)) return;
-    if (founders_.size() == 1 && drill_.pick(4) == 0) return run_growth_drill(drill_, 0);
-    run_life_drill(drill_, founders_);
+    if (founders_.size() == 1 && drill_.pick(4) == 0) run_growth_drill(drill_, 0);
   }
 
  private:

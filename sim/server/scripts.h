@@ -1,5 +1,5 @@
-// The conversations of ScriptedClient: requests whose replies the manual gives. They use the rarer
-// commands of the Redis port, and make the mistakes of a programmer.
+// The conversations of ScriptedClient: requests whose replies the manual gives. They cover what
+// lies outside RedisModel: inline commands, broken framing, subscriptions and certificates.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +14,6 @@ struct HostEnv;
 struct Script {
   enum class Kind : uint8_t {
     kRedis,   // after a login, if one is needed
-    kLogin,   // at a Redis port that needs passwords, without a login
     kReader,  // the same as kRedis, with a certificate that may only read
     kPlain,   // without TLS, at a Redis port that needs it
     kHttp,

@@ -15,7 +15,7 @@ namespace {
 
 std::unique_ptr<TlsCredentials> credentials_on(Platform& platform, const Params& params) {
   if (!needs_tls(params)) return nullptr;
-  return platform.make_credentials(certificate_of(Permission::kCount), ServerOptions().cluster,
+  return platform.make_credentials(certificate_of(Permission::kCount), cluster_name(params),
                                    kNoNode);
 }
 
@@ -33,7 +33,7 @@ class ServerClients::Programs final : private ClientNetworkOwner {
         trace_(trace),
         platform_(machine.platform_config(0)),
         credentials_(credentials_on(platform_, env.params)),
-        network_(platform_, ServerOptions().cluster, ServerOptions().group,
+        network_(platform_, cluster_name(env.params), ServerOptions().group,
                  peers_of(env.params, env.params.nodes()), credentials_.get(), *this) {
     network_.share_identity(std::make_shared<KeptIdentity>(machine.identity_options));
   }

@@ -121,6 +121,20 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
  private:
   size_t group_count() const { return static_cast<size_t>(env_.params.groups()); }
 
+  const Past& past() override {
+    if (past_) return *past_;
+    past_ = live_past(clients_->own_machine(), workload_);
+    if (past_->logs.empty()) return *past_;
+    for (size_t group = 0; group < group_count(); ++group) {
+      for (const Entry& entry : past_->logs[group])
+        oracles_.answers(group).sessions().inherit(entry);
+    }
+    oracles_.inherit(past_->logs[0], past_->founders);
+    for (const Entry& entry : past_->logs[0]) workload_.on_commit(entry);
+    last_reported_index_ = oracles_.committed_index();
+    return *past_;
+  }
+
   void on_node_step(ServerHost& host) override {
     TallyCluster::after_step(host);
     inspector_->on_node_step(host);
@@ -151,6 +165,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
   void ask_for_transfer(NodeId to) override { administrator_->transfer(to); }
   void ask_for_snapshot(NodeId node) override { administrator_->take_snapshot(node); }
 
+  std::optional<Past> past_;
   GroupRules other_groups_{oracles_};
   PortOracle ports_{env_.params, hosts_, oracles_};
   std::optional<MessageTrace> trace_;

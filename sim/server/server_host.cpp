@@ -56,7 +56,7 @@ const Member* ServerHost::find_in_group(size_t group, const Members& members) co
   const Member* member = members.find(id());
   const auto own = other_directory_ids_.find(group);
   const uint64_t directory = own == other_directory_ids_.end() ? 0 : own->second;
-  return member != nullptr && is_listed_node(member->directory_id, directory, has_new_disk())
+  return member != nullptr && is_listed_node(member->directory_id, directory, !is_founder())
              ? member
              : nullptr;
 }
@@ -80,6 +80,7 @@ void ServerHost::create_node() {
   // Every second node gets its certificate only when it restarts.
   if (options_.insecure && number() % 2 == 1 && start_count() <= 1) options_.tls.clear();
   follow_advice();
+  inherit(owner_.past());
   restore_node_file();
   witnesses_.on_new_process();
   traced_refusals_.clear();
@@ -123,6 +124,15 @@ void ServerHost::follow_advice() {
   damage(wipe);
 }
 
+// The operator leaves --restore in the configuration, and the lost nodes in --peers.
+void ServerHost::inherit(const Past& past) {
+  if (!is_founder()) return;
+  if (!past.backup.empty()) files_[options_.restore = "/tally.backup"] = past.backup;
+  if (past.survivor.empty()) return;
+  options_.members = peers_of(env_.params, env_.params.nodes());
+  if (start_count() <= 1) disk_.restore(past.survivor);
+}
+
 void ServerHost::destroy_node() {
   const bool is_clean =
       !is_crashing() && server_->phase() == Server::Phase::kEnded && server_->failure().empty();
@@ -131,6 +141,7 @@ void ServerHost::destroy_node() {
   }
   watch_node(nullptr);
   other_nodes_.clear();
+  handovers_.clear();
   server_.reset();
   platform_.reset();
   signals_.clear();
@@ -203,6 +214,9 @@ void ServerHost::judge_exit() {
   const bool has_cause = failure.empty() ? is_asked_to_stop_
                                          : is_disk_at_fault || is_failure_expected_ ||
                                                is_left_out || is_damaged() || has_lost_write();
+  for (const auto& [group, handover] : handovers_) {
+    if (failure.empty()) handover.judge_exit(id(), group, clock(), oracles_);
+  }
   if (has_cause) return;
   oracles_.violate("process", "a process ends without a cause",
                    fmt::format("n{} {}", id().value(), exit_text_));
@@ -233,6 +247,9 @@ void ServerHost::handle_signals() {
     if (signal == Signal::kDescribe) server_->describe();
     if (signal != Signal::kStop) continue;
     is_asked_to_stop_ = true;
+    for (auto& [group, handover] : handovers_) {
+      if (const Node* node = node_in(group)) handover.on_stop(*node, clock());
+    }
     sockets_at_stop_ = env_.tcp->sockets_of(number());
     stopped_sockets_.insert(sockets_at_stop_.begin(), sockets_at_stop_.end());
     server_->stop();
@@ -241,7 +258,8 @@ void ServerHost::handle_signals() {
 
 // ---- Watching the node
 
-void ServerHost::configure(size_t group, NodeConfig& node, WalConfig& wal) {
+void ServerHost::configure(size_t position, NodeConfig& node, WalConfig& wal) {
+  const size_t group = group_at(env_.params, position);
   const NodeConfig given = node_config_of(env_.params);
   node.raft.election_timeout_min = given.raft.election_timeout_min;
   node.raft.heartbeat_interval = given.raft.heartbeat_interval;
@@ -263,7 +281,8 @@ void ServerHost::configure(size_t group, NodeConfig& node, WalConfig& wal) {
   before_log_is_read();
 }
 
-void ServerHost::on_start(size_t group, const Node& node) {
+void ServerHost::on_start(size_t position, const Node& node) {
+  const size_t group = group_at(env_.params, position);
   if (group != 0) other_nodes_[group] = &node;
   if (group != 0 && node.running()) oracles_.answers(group).on_start(*this, node);
   if (!is_watched(group)) return;
@@ -295,16 +314,21 @@ void ServerHost::on_start(size_t group, const Node& node) {
   owner_.on_node_step(*this);
 }
 
-void ServerHost::on_receive(size_t group, const Envelope& envelope) {
+void ServerHost::on_receive(size_t position, const Envelope& envelope) {
+  const size_t group = group_at(env_.params, position);
   if (is_watched(0)) oracles_.answers(group).on_receive(*this, envelope);
+  handovers_[group].on_receive(envelope);
   if (is_watched(group)) owner_.on_node_receive(*this, envelope);
 }
 
-void ServerHost::on_reached(size_t group, NodeId peer) {
+void ServerHost::on_reached(size_t position, NodeId peer) {
+  const size_t group = group_at(env_.params, position);
   if (group == 0) witnesses_.on_reached(peer);
 }
 
-void ServerHost::on_gone(size_t group, NodeId peer) {
+void ServerHost::on_gone(size_t position, NodeId peer) {
+  const size_t group = group_at(env_.params, position);
+  handovers_[group].on_gone(peer, clock());
   if (!is_watched(group)) return;
   oracles_.on_gone(*this, peer);
   if (Narrator* narrator = env_.network.narrator()) {
@@ -312,7 +336,9 @@ void ServerHost::on_gone(size_t group, NodeId peer) {
   }
 }
 
-void ServerHost::on_send(size_t group, const Envelope& envelope) {
+void ServerHost::on_send(size_t position, const Envelope& envelope) {
+  const size_t group = group_at(env_.params, position);
+  handovers_[group].on_send(envelope);
   if (is_watched(group)) {
     check_sent(envelope);
     if (has_node()) witnesses_.on_sent(node().raft(), envelope.message);
@@ -332,7 +358,9 @@ void ServerHost::on_heard(const Host& peer, const Envelope& envelope) {
   has_promised_ |= reply != nullptr && reply->success && reply->match_index != LogIndex(0);
 }
 
-void ServerHost::on_step(size_t group) {
+void ServerHost::on_step(size_t position) {
+  const size_t group = group_at(env_.params, position);
+  if (const Node* node = node_in(group)) handovers_[group].after_step(node->raft());
   if (group != 0 && is_watched(0) && other_nodes_.at(group)->running()) {
     if (other_nodes_.at(group)->state().applied_index() > LogIndex(0)) joined_groups_.insert(group);
     owner_.on_other_node_step(*this, group, *other_nodes_.at(group));

@@ -15,6 +15,8 @@
 
 #include "net/server/group_observer.h"
 #include "net/server/server.h"
+#include "sim/server/handover_oracle.h"
+#include "sim/server/past.h"
 #include "sim/server/sim_platform.h"
 #include "sim/server/witnesses.h"
 #include "sim/tally/tally_host.h"
@@ -27,6 +29,8 @@ class ServerHost;
 class ServerHostOwner {
  public:
   virtual ~ServerHostOwner() = default;
+  // The first call lets the past happen.
+  virtual const Past& past() = 0;
   // The node of the first group has started, or has executed a step.
   virtual void on_node_step(ServerHost& host) = 0;
   // The node of another group has executed a step.
@@ -105,13 +109,13 @@ class ServerHost final : public TallyHost, private GroupObserver {
   void after_disk_change(std::string_view /*file*/) override {}  // no crash copies
 
   // These functions implement GroupObserver.
-  void configure(size_t group, NodeConfig& node, WalConfig& wal) override;
-  void on_start(size_t group, const Node& node) override;
-  void on_receive(size_t group, const Envelope& envelope) override;
-  void on_reached(size_t group, NodeId peer) override;
-  void on_gone(size_t group, NodeId peer) override;
-  void on_send(size_t group, const Envelope& envelope) override;
-  void on_step(size_t group) override;
+  void configure(size_t position, NodeConfig& node, WalConfig& wal) override;
+  void on_start(size_t position, const Node& node) override;
+  void on_receive(size_t position, const Envelope& envelope) override;
+  void on_reached(size_t position, NodeId peer) override;
+  void on_gone(size_t position, NodeId peer) override;
+  void on_send(size_t position, const Envelope& envelope) override;
+  void on_step(size_t position) override;
 
   bool is_watched(size_t group) const { return group == 0 && !is_crashing() && !is_withdrawn_; }
   void handle_signals();
@@ -119,6 +123,7 @@ class ServerHost final : public TallyHost, private GroupObserver {
   void note_if_able();
   void on_log(std::string_view lines);
   void follow_advice();
+  void inherit(const Past& past);
   void judge_exit();
 
   // ---- server_host_damage.cpp
@@ -135,7 +140,8 @@ class ServerHost final : public TallyHost, private GroupObserver {
   std::map<std::string, std::string> files_;  // what the operator has written
   std::unique_ptr<SimPlatform> platform_;
   std::unique_ptr<Server> server_;
-  std::map<size_t, const Node*> other_nodes_;  // by group, without the first
+  std::map<size_t, const Node*> other_nodes_;   // by group, without the first
+  std::map<size_t, HandoverOracle> handovers_;  // by group
   std::vector<Signal> signals_;
   VirtualTime started_at_{};
   VirtualTime able_at_ = VirtualTime::min();

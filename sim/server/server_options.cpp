@@ -6,6 +6,7 @@
 #include "sim/server/sim_tls.h"
 #include "sim/tally/tally_host.h"
 #include "sim/workload/workload.h"
+#include "sim/world/narrator.h"
 
 namespace tally::sim {
 
@@ -57,6 +58,13 @@ std::string group_name(size_t group) {
   return group == 0 ? "counter" : group == 1 ? "metadata" : fmt::format("group{}", group + 1);
 }
 
+std::string cluster_name(const Params& params) {
+  if (params.server().cluster_name() == 0) return ServerOptions().cluster;
+  std::string name = "Caf\xc3\xa9 \"A/B\" 100%";
+  if (params.server().cluster_name() == 2) name.resize(255, '_');
+  return name;
+}
+
 std::string directory_of_group(size_t group) {
   return fmt::format("{}/{}", kDataDirectory, group_name(group));
 }
@@ -72,7 +80,9 @@ ServerOptions server_options_of(const HostEnv& env, uint32_t host, bool is_found
   static_cast<NodeLimits&>(options) = node_config_of(params);
   options.record_count_max = static_cast<uint64_t>(server.counters_max());
   options.id = NodeId(host + 1);
+  options.cluster = cluster_name(params);
   options.data_directory = kDataDirectory;
+  options.segment_bytes = wal_config_of(params).segment_bytes;
   options.members = peers_of(params, params.nodes() - (is_founder ? params.spares() : 0));
   options.bootstrap = is_founder;
   options.join = !is_founder;
@@ -90,9 +100,9 @@ ServerOptions server_options_of(const HostEnv& env, uint32_t host, bool is_found
     if (server.passwords()) options.redis_users = kUsersFile;
   }
   if (params.groups() > 1) {
-    options.groups = "counter=counters,metadata=records";
-    for (size_t group = 2; group < static_cast<size_t>(params.groups()); ++group) {
-      options.groups += fmt::format(",{}=counters", group_name(group));
+    for (size_t position = 0; position < static_cast<size_t>(params.groups()); ++position) {
+      const size_t group = group_at(params, position);
+      add_to_list(options.groups, ",", group_name(group) + (group == 1 ? "=records" : "=counters"));
     }
     options.http_listen = any_address(kHttpPort);
   }

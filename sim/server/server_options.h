@@ -31,7 +31,14 @@ std::string main_directory_of(const Params& params);
 
 // Returns the first `count` hosts as a list for --peers.
 std::vector<PeerAddress> peers_of(const Params& params, int64_t count);
-// The name of the group at this position of --groups.
+// Groups are counted from 0, which is the one with the state machine of the run.
 std::string group_name(size_t group);
+// Returns the group that stands at this position of --groups.
+inline size_t group_at(const Params& params, size_t position) {
+  return (position + static_cast<size_t>(params.server().rotation())) %
+         static_cast<size_t>(params.groups());
+}
+// The value of --cluster.
+std::string cluster_name(const Params& params);
 
 }  // namespace tally::sim

@@ -13,15 +13,31 @@ constexpr std::string_view kCertificatePrefix = "/tls/";
 // A greeting begins with this byte instead if the sender refuses the other's certificate.
 constexpr char kTlsAlertByte = 0x15;
 
-// REQUIRES: the certificate is valid.
-std::string uri_in(std::string_view certificate) {
-  return fmt::format("tally://{}", certificate.substr(kCertificatePrefix.size() + 2));
+// Returns the URI in `certificate`, for a program with these credentials and the certificate `own`.
+// REQUIRES: both certificates are valid.
+std::string uri_in(std::string_view certificate, const TlsCredentials& credentials,
+                   std::string_view own) {
+  const size_t cluster_at = kCertificatePrefix.size() + 2;
+  const size_t owner_at = own.find('/', cluster_at) + 1;
+  if (!certificate.substr(cluster_at).starts_with(own.substr(cluster_at, owner_at - cluster_at))) {
+    return fmt::format("tally://{}", certificate.substr(cluster_at));
+  }
+  const std::string uri = credentials.uri_of(NodeId(1));
+  return uri.substr(0, uri.rfind("node/")).append(certificate.substr(owner_at));
+}
+
+std::string issued_by(CertificateIssuer issuer) {
+  return fmt::format("{}{}/{}", kCertificatePrefix, issuer.authority,
+                     issuer.is_of_other_cluster ? "other" : "ours");
 }
 
 class SimTlsSession final : public TlsSession {
  public:
   SimTlsSession(const TlsCredentials& credentials, std::string certificate, Socket& socket)
-      : TlsSession(credentials), own_(std::move(certificate)), socket_(socket) {}
+      : TlsSession(credentials),
+        own_credentials_(credentials),
+        own_(std::move(certificate)),
+        socket_(socket) {}
 
   Arrived decrypt(std::string_view bytes) override {
     if (!is_handshake_done()) {
@@ -54,7 +70,9 @@ class SimTlsSession final : public TlsSession {
   std::string_view peer_certificate() const {
     return std::string_view(greeting_).substr(1, greeting_.find(' ') - 1);
   }
-  TlsCredentials::Uris peer_uris() const override { return {uri_in(peer_certificate())}; }
+  TlsCredentials::Uris peer_uris() const override {
+    return {uri_in(peer_certificate(), own_credentials_, own_)};
+  }
 
   void on_greeting() {
     const size_t authority_end = kCertificatePrefix.size() + 2;
@@ -78,6 +96,7 @@ class SimTlsSession final : public TlsSession {
     return SocketStatus::kOk;
   }
 
+  const TlsCredentials& own_credentials_;
   const std::string own_;
   Socket& socket_;
   std::string unsent_;    // of this side's greeting
@@ -88,13 +107,11 @@ class SimTlsSession final : public TlsSession {
 }  // namespace
 
 std::string certificate_of(NodeId node, CertificateIssuer issuer) {
-  return fmt::format("{}{}/{}/node/{}", kCertificatePrefix, issuer.authority, issuer.cluster,
-                     node.value());
+  return fmt::format("{}/node/{}", issued_by(issuer), node.value());
 }
 
 std::string certificate_of(Permission permission, CertificateIssuer issuer) {
-  return fmt::format("{}{}/{}/client/{}", kCertificatePrefix, issuer.authority, issuer.cluster,
-                     to_string(permission));
+  return fmt::format("{}/client/{}", issued_by(issuer), to_string(permission));
 }
 
 std::string tls_greeting(std::string_view certificate) {
@@ -103,7 +120,7 @@ std::string tls_greeting(std::string_view certificate) {
 
 std::string SimCredentials::load() {
   expires_at_ = uint64_t{1} << 40;
-  return owner_error({uri_in(directory_)});
+  return owner_error({uri_in(directory_, *this, directory_)});
 }
 
 std::unique_ptr<TlsSession> SimCredentials::new_session(Socket& socket,

@@ -2,7 +2,8 @@
 // all later bytes pass unchanged. So servers and clients decide about identities, permissions and
 // plain connections as they really do, and a handshake takes its round trip.
 //
-// A certificate is only the name of its directory: "/tls/AUTHORITY/CLUSTER/OWNER".
+// A certificate is only the name of its directory: "/tls/AUTHORITY/CLUSTER/OWNER". CLUSTER is
+// "ours" or "other", so that a greeting has the same size for all names.
 #pragma once
 
 #include <cstddef>
@@ -16,7 +17,7 @@
 namespace tally::sim {
 
 struct CertificateIssuer {
-  std::string_view cluster = "tally";
+  bool is_of_other_cluster = false;
   char authority = 'A';  // each program trusts only its own
 };
 

@@ -38,10 +38,11 @@ SimPlatform::Config Tallyctl::platform_config(uint64_t process) {
 void Tallyctl::run(const std::vector<PeerAddress>& peers, const Command& command) {
   if (is_interrupted_) return;
   tools::ClusterFlags flags;
-  flags.cluster = access_.cluster;
+  flags.cluster = access_.other_cluster.value_or(cluster_name(machine_.env().params));
   flags.group = access_.group;
   if (needs_tls(machine_.env().params)) {
-    flags.tls = certificate_of(access_.permission, {.cluster = access_.cluster});
+    flags.tls = certificate_of(access_.permission,
+                               {.is_of_other_cluster = access_.other_cluster.has_value()});
   }
   exit_code_ = run_tallyctl(platform_, peers, command, said_, machine_.identity_options, flags);
   if (is_interrupted_) return;

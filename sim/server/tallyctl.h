@@ -15,7 +15,7 @@ namespace tally::sim {
 
 // Whom tallyctl asks for, and with which certificate if the cluster needs one.
 struct Access {
-  std::string cluster = "tally";
+  std::optional<std::string> other_cluster = {};
   std::string group = "counter";
   Permission permission = Permission::kAdminister;
 };
@@ -62,7 +62,7 @@ class Tallyctl {
 // returns the exit code.
 int run_tallyctl(Platform& platform, const std::vector<PeerAddress>& peers,
                  const Tallyctl::Command& command, std::string& said,
-                 const std::shared_ptr<IdentityOptions>& identity_options = nullptr,
-                 tools::ClusterFlags flags = {});
+                 const std::shared_ptr<IdentityOptions>& identity_options,
+                 tools::ClusterFlags flags);
 
 }  // namespace tally::sim

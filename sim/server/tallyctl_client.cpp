@@ -24,7 +24,10 @@ constexpr uint64_t kFirstQuestionProcess = uint64_t{1} << 34;
 constexpr std::string_view kNoAdministrator = "its certificate is not an administrator's";
 
 // With small buffers, a status takes ten round trips, and tallyctl gives it two seconds.
-bool are_nodes_near(const Params& params) { return params.network().latency_us_max() <= 50'000; }
+bool are_nodes_near(const Params& params) {
+  return params.network().latency_us_max() <=
+         (params.tcp().client_buffer_bytes() < 4096 ? 50'000 : 200'000);
+}
 
 }  // namespace
 
@@ -86,17 +89,17 @@ void TallyctlClient::ask() {
   const bool is_json = picker_.one_in(2);
   question_ = draw_question(*leader_in(hosts_, group), access, is_json);
   if (picker_.one_in(8)) {
-    (picker_.one_in(2) ? access.cluster : access.group) = "wrong";
-    const bool fails_in_tls = needs_tls(params) && access.cluster == "wrong";
+    (picker_.one_in(2) ? access.other_cluster.emplace() : access.group) = "wrong";
+    const bool fails_in_tls = needs_tls(params) && access.other_cluster;
     question_ = {picker_.pick_of({"status", "members"}), tools::members_command,
                  fails_in_tls ? std::nullopt : std::optional(tools::kExitUsage),
                  fails_in_tls ? "*certificate*" : "*'wrong'*"};
     if (question_.words == "status") question_.command = tools::status_command;
   }
-  question_.words =
-      fmt::format("--cluster {} --group {}{}{} {}", access.cluster, access.group,
-                  needs_tls(params) ? fmt::format(" --tls {}", to_string(access.permission)) : "",
-                  is_json ? " --json" : "", question_.words);
+  question_.words = fmt::format(
+      "{}--group {}{}{} {}", access.other_cluster ? "--cluster wrong " : "", access.group,
+      needs_tls(params) ? fmt::format(" --tls {}", to_string(access.permission)) : "",
+      is_json ? " --json" : "", question_.words);
   asked_at_ = machine_.now();
   process_ = std::make_unique<Tallyctl>(
       machine_, kFirstQuestionProcess + ++process_count_, question_.words, peers,

@@ -36,6 +36,9 @@ class SessionOracle {
   // `oracles`.
   void after_apply(const Node& node, Oracles& oracles);
 
+  // Follows the next committed entry without a node, because an earlier cluster has committed it.
+  void inherit(const Entry& entry) { apply_entry(entry); }
+
   // Returns a hash of all by which a repetition of `command` is recognised.
   static uint64_t print_of(const LogCommand& command);
   // Returns true if an entry after `after`, and up to `last`, decides a command with this print

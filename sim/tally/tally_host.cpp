@@ -225,7 +225,7 @@ const Member* TallyHost::find_in(const Members& members) const {
   // When a node loses its disk, its replacement gets the same node id but a new directory id. So
   // compare directory ids to tell the two apart.
   const bool is_same = is_listed_node(member->directory_id, directory_id(),
-                                      /*was_added=*/disk_replacement_count_ > 0);
+                                      /*was_added=*/!is_founder());
   return is_same ? member : nullptr;
 }
 

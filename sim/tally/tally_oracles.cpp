@@ -50,6 +50,7 @@ TallyOracles::TallyOracles(const Params& params)
       needless_elections_(static_cast<uint32_t>(params.nodes()),
                           ms(params.raft().election_timeout_ms())),
       reads_(static_cast<size_t>(params.nodes())),
+      leases_(params),
       nodes_(static_cast<size_t>(params.nodes())) {
   const auto group_count = static_cast<size_t>(params.groups());
   answers_.reserve(group_count);
@@ -73,6 +74,18 @@ void TallyOracles::on_session_expired(const SessionId& session, LogIndex index) 
           fmt::format(
               "a client was told that its session {} has expired, but the session is still open",
               session.number));
+}
+
+void TallyOracles::inherit(const std::vector<Entry>& log, const std::vector<Member>& founders) {
+  if (!founders.empty()) nodes_[0].member_lists.front().members = Members(founders);
+  uint64_t prefix_hash = 0;
+  for (const Entry& entry : log) {
+    prefix_hash = next_prefix_hash(prefix_hash, entry);
+    committed_entries_.push_back({entry.term, prefix_hash, entry.term});
+    seen_entries_.push_back({{entry.term, prefix_hash, entry.log_time, {}, {}}});
+    if (entry.type != EntryType::kMembers || founders.empty()) continue;
+    committed_members_.push_back({entry.index, *Members::decode(entry.data.view())});
+  }
 }
 
 void TallyOracles::on_start(const TallyHost& host) {
@@ -405,6 +418,7 @@ void TallyOracles::on_send(const TallyHost& host, const Envelope& envelope) {
   }
   if (std::holds_alternative<TimeoutNow>(envelope.message)) {
     check_transfer(host, node_of(envelope.to));
+    leases_.on_handover(host.node());
   }
   if (sent_term > observed.on_disk.hard_state.term) {
     violate(
@@ -530,10 +544,8 @@ void TallyOracles::after_step(const TallyHost& host) {
   const Node& node = host.node();
   if (node.raft().hard_state() != observed.hard_state) check_term_and_vote(host, observed);
   bool campaigns = false;
-  bool uses_lease = false;
   for (const Note& note : node.last_notes()) {
     campaigns |= note.kind == NoteKind::election_timeout || note.kind == NoteKind::became_candidate;
-    uses_lease |= note.kind == NoteKind::read_by_lease;
   }
   const bool could_campaign = !campaigns || may_campaign(host, observed);
   if (node.last_output().persist.reset) reset_log_to_snapshot(host, observed);
@@ -554,7 +566,7 @@ void TallyOracles::after_step(const TallyHost& host) {
     observed.leading_term = Term(0);
   }
   if (node.raft().commit_index() != observed.commit_index) check_commit(host, observed);
-  if (uses_lease) check_lease(host);
+  leases_.after_step(node, *this);
   if (node.state().applied_index() != observed.applied_index) check_applied(host, observed);
   if (observed.repairing) check_repair(host, observed);
   needless_elections_.after_step(host, *this);
@@ -903,23 +915,6 @@ void TallyOracles::check_commit(const TallyHost& host, ObservedNode& observed) {
     }
   }
   observed.commit_index = commit;
-}
-
-// Called when a leader has answered reads using only its lease. Checks that it knows all committed
-// entries, because otherwise its answers may be stale.
-void TallyOracles::check_lease(const TallyHost& host) {
-  const Node& node = host.node();
-  const LogIndex known = node.raft().commit_index();
-  const bool knows_all_commits = known >= committed_index();
-  // A lease lets a leader answer reads without asking its followers. That is safe only while no
-  // newer leader has committed anything.
-  if (knows_all_commits) return;
-  violate("reads", "a lease has not ended when a newer leader commits",
-          fmt::format("{} uses its lease to answer reads in term {} with commit index {}, but a "
-                      "newer leader has already committed entry {}",
-                      name_of(host), node.raft().term().value(), known.value(),
-                      committed_index().value()),
-          {}, {}, committed_index());
 }
 
 // Called when the node has applied entries or installed a snapshot. Checks that the node's state is

@@ -38,10 +38,7 @@
 // - answers: see sim/tally/answer_oracle.h.
 // - sessions: see sim/tally/session_oracle.h.
 // - leadership: see sim/tally/needless_elections.h.
-// - reads: see sim/tally/local_reads.h and read_oracle.h. A leader can have a lease, which is a
-// time
-//   during which it answers reads without asking its followers. The lease must end before a newer
-//   leader commits something. So at most one leader uses a lease at any time.
+// - reads: see sim/tally/local_reads.h, read_oracle.h and lease_oracle.h.
 //
 // In this file, "media" means the durable content of a disk: what would still be there after a
 // power loss. If a fault of the plan has damaged the media, losing that data is not a violation.
@@ -65,6 +62,7 @@
 #include "sim/tally/answer_oracle.h"
 #include "sim/tally/catch_up_oracle.h"
 #include "sim/tally/idle_time_oracle.h"
+#include "sim/tally/lease_oracle.h"
 #include "sim/tally/needless_elections.h"
 #include "sim/tally/read_oracle.h"
 #include "sim/world/oracles.h"
@@ -77,6 +75,10 @@ class TallyOracles final : public Oracles {
  public:
   explicit TallyOracles(const Params& params);
 
+  // Call this before any node starts, if an earlier cluster has committed the log up to here.
+  // If n1 has survived from it, `founders` are its first members. Otherwise they are empty, and the
+  // members in these entries mean nothing.
+  void inherit(const std::vector<Entry>& log, const std::vector<Member>& founders);
   // Call this when the host's node has started.
   void on_start(const TallyHost& host);
   // Asks whether the simulator is allowed to delete `entries` from the host's disk, to simulate a
@@ -237,7 +239,6 @@ class TallyOracles final : public Oracles {
   Change* find_change(LogIndex index, Term term);
   void check_leader(const TallyHost& host, ObservedNode& observed);
   void check_commit(const TallyHost& host, ObservedNode& observed);
-  void check_lease(const TallyHost& host);
   void check_applied(const TallyHost& host, ObservedNode& observed);
   void check_sent_during_repair(const TallyHost& host, const Message& message);
   void check_sent_vote(const TallyHost& host, ObservedNode& observed, Term term, NodeId candidate);
@@ -256,6 +257,7 @@ class TallyOracles final : public Oracles {
   NeedlessElections needless_elections_;
   std::vector<AnswerOracle> answers_;  // by group
   ReadOracle reads_;
+  LeaseOracle leases_;
   IdleTimeOracle idle_time_;
   CatchUpOracle catch_up_;
   // What we have observed about each node, indexed by host number.

@@ -26,7 +26,7 @@ TEST(RedisRules, EveryCommandOfThePortHasARule) {
 }
 
 TEST(RedisRules, EveryCommandIsDrawnWithRightAndWithWrongNumbersOfWords) {
-  RedisGenerator generator(/*seed=*/1, /*pause_ms=*/100);
+  RedisGenerator generator(/*seed=*/1, /*pause_ms=*/100, "tally");
   generator.take_new_names();
   std::set<std::string_view> accepted;
   std::set<std::string_view> refused;
@@ -61,7 +61,7 @@ class RedisModelTest : public testing::Test {
     EXPECT_TRUE(allows(command, right)) << command << ": " << right;
   }
 
-  RedisModel model_{"c", /*has_passwords=*/false};
+  RedisModel model_{"c", /*has_passwords=*/false, "tally"};
   RedisModel::Facts facts_;
 };
 
@@ -110,7 +110,7 @@ TEST_F(RedisModelTest, AKeyKeepsItsFirstAnswer) {
 }
 
 TEST_F(RedisModelTest, AFailedHelloLogsNobodyIn) {
-  model_ = RedisModel("c", /*has_passwords=*/true);
+  model_ = RedisModel("c", /*has_passwords=*/true, "tally");
   expect("HELLO 3 AUTH default open-sesame COLOUR", "-ERR~no");
   expect("INCR c0", "-NOAUTH", ":1");
   expect("AUTH reader only-read", "+OK", "-WRONGPASS");
