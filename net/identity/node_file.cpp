@@ -52,8 +52,9 @@ std::string random_key(Platform& platform) {
   return key;
 }
 
-// Looking the algorithm up costs several times as much as a signature, which every sync needs.
-EVP_MAC_CTX* hmac_context() {
+// Returns a context in which a signature with `key` has begun. Looking the algorithm up and
+// preparing a key each cost more than a signature, which every sync needs.
+EVP_MAC_CTX* begin_hmac(const std::string& key) {
   using Context = std::unique_ptr<EVP_MAC_CTX, decltype(&EVP_MAC_CTX_free)>;
   static thread_local const Context context = [] {
     EVP_MAC* hmac = EVP_MAC_fetch(nullptr, "HMAC", nullptr);
@@ -66,6 +67,11 @@ EVP_MAC_CTX* hmac_context() {
     CHECK(made != nullptr && EVP_MAC_CTX_set_params(made.get(), params) == 1);
     return made;
   }();
+  static thread_local std::string last_key;
+  const bool is_new = key != last_key;
+  if (is_new) last_key = key;
+  const auto* bytes = is_new ? reinterpret_cast<const unsigned char*>(key.data()) : nullptr;
+  CHECK(EVP_MAC_init(context.get(), bytes, is_new ? key.size() : 0, nullptr) == 1);
   return context.get();
 }
 
@@ -345,9 +351,7 @@ std::string NodeFile::sign_batch_count(uint64_t batch, std::string_view context)
   put_little_endian(batch, reinterpret_cast<char*>(text) + sizeof(uint64_t));
   std::ranges::copy(context, reinterpret_cast<char*>(text) + 2 * sizeof(uint64_t));
   unsigned char code[EVP_MAX_MD_SIZE];
-  EVP_MAC_CTX* hmac = hmac_context();
-  CHECK(EVP_MAC_init(hmac, reinterpret_cast<const unsigned char*>(key.data()), key.size(),
-                     nullptr) == 1);
+  EVP_MAC_CTX* hmac = begin_hmac(key);
   CHECK(EVP_MAC_update(hmac, text, 2 * sizeof(uint64_t) + context.size()) == 1);
   CHECK(EVP_MAC_final(hmac, code, nullptr, sizeof(code)) == 1);
   return std::string(context).append(reinterpret_cast<const char*>(code), kProofBytes);

@@ -11,8 +11,6 @@ namespace tally {
 namespace {
 
 constexpr Duration kProgressReportInterval = std::chrono::seconds(1);
-// A receipt without a message costs a system call, and wakes the peer.
-constexpr Duration kReceiptInterval = std::chrono::milliseconds(10);
 // When a leader has gone, the election gets the disk first.
 constexpr Duration kStoreBatchCountsDelay = std::chrono::milliseconds(100);
 // Writing the file NODE takes two syncs, and must leave nearly all of a slow disk to the log.
@@ -25,11 +23,7 @@ void ProgressKeeper::after_step(Time at, const Node& node, uint64_t batch, Trans
   update_members(raft, transport);
   transport.set_needs(/*leader=*/raft.leader() == kNoNode, /*repair=*/raft.is_repairing());
   transport.receipts().sign(raft, batch);
-  if (batch != receipt_batch_ && at >= receipt_due_at_) {
-    receipt_batch_ = batch;
-    receipt_due_at_ = at + kReceiptInterval;
-    transport.broadcast_receipt();
-  }
+  transport.send_due_receipts(at);
   // The identity needs a moment in which the file NODE is at rest, so it comes first.
   report_progress(at, node, node_file_.has_stored_batch() ? batch : 0, transport);
   store_batch_counts(at, node, batch, transport);

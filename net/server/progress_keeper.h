@@ -39,8 +39,6 @@ class ProgressKeeper {
   MemberList members_;          // what the transport has been told
   Time progress_due_at_;        // when to report the size of the log to the peers again
   Time store_batch_counts_at_;  // when to write the file NODE again
-  Time receipt_due_at_;         // when a receipt may go without a message again
-  uint64_t receipt_batch_ = 0;  // of the last such receipt
 };
 
 }  // namespace tally

@@ -12,6 +12,8 @@
 namespace tally {
 namespace {
 
+// A receipt without a message costs a system call, and wakes the peer.
+constexpr Duration kReceiptInterval = std::chrono::milliseconds(10);
 using enum PortUser::Lane;
 using std::chrono::milliseconds;
 using std::chrono::seconds;
@@ -133,7 +135,7 @@ void PeerLinks::send(const Envelope& envelope) {
     ++peer->dropped_count;
     return;
   }
-  send_receipt(link);
+  send_receipt(*peer, link);
   port_.send_to_peer(group_id_, *link.outbound, envelope);
 }
 
@@ -142,24 +144,28 @@ bool PeerLinks::has_room(const Link& link) const {
   return link.ready && link.outbound->connection->queued_bytes() <= limit;
 }
 
-void PeerLinks::send_receipt(Link& link) {
+void PeerLinks::send_receipt(Peer& peer, Link& link) {
   const net::Receipt& receipt = receipts_.own();
   if (!link.takes_receipts || link.receipt_batch == receipt.batch() || !has_room(link)) return;
   link.receipt_batch = receipt.batch();
+  peer.receipt_due_at = now_ + kReceiptInterval;
   net::NetMessage message;
   *message.mutable_receipt() = receipt;
   port_.send_to_peer(group_id_, *link.outbound, std::move(message));
 }
 
-void PeerLinks::broadcast_receipt() {
-  for (Peer& peer : peers_) send_receipt(peer.lanes[kControl]);
+void PeerLinks::send_due_receipts(Time now) {
+  now_ = now;
+  for (Peer& peer : peers_) {
+    if (now >= peer.receipt_due_at) send_receipt(peer, peer.lanes[kControl]);
+  }
 }
 
 void PeerLinks::broadcast(const net::NetMessage& message) {
   for (Peer& peer : peers_) {
     Link& link = peer.lanes[kControl];
     link.receipt_batch = 0;  // a peer drops receipts until it has stored this node as a member
-    send_receipt(link);
+    send_receipt(peer, link);
     if (link.ready) port_.send_to_peer(group_id_, *link.outbound, message);
   }
 }

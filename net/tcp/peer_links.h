@@ -39,8 +39,9 @@ class PeerLinks {
   void send(const Envelope& envelope);
   // Sends `message` to each peer that is connected.
   void broadcast(const net::NetMessage& message);
-  // Each message brings the newest receipt with it. This sends it without a message.
-  void broadcast_receipt();
+  // Each message brings the newest receipt with it. This sends it without a message to the peers
+  // that have not had one lately.
+  void send_due_receipts(Time now);
 
   // See Transport and PortUser.
   void on_time(Time now);
@@ -111,7 +112,8 @@ class PeerLinks {
     // node says that it is a member.
     bool is_member = false;
     Link lanes[PortUser::kLaneCount];
-    bool tried = false;  // an attempt to connect has succeeded or failed
+    Time receipt_due_at;  // when a receipt may go without a message
+    bool tried = false;   // an attempt to connect has succeeded or failed
     // Why the peer has refused the last handshake, if it would refuse it again.
     net::Refusal refusal = net::REFUSAL_NONE;
     // The newest protocol version that the peer understands, according to the last handshake.
@@ -126,7 +128,7 @@ class PeerLinks {
 
   net::Hello make_hello(NodeId peer) const;
   bool has_room(const Link& link) const;
-  void send_receipt(Link& link);
+  void send_receipt(Peer& peer, Link& link);
   void add_peer(NodeId id);
   void drop_peer(Peer& peer);
   Peer* find_peer(NodeId id);

@@ -80,7 +80,7 @@ class Transport final : public Network, private PortUser {
   // Tells the clients if the group's identity, or `all_know_identities` (see HelloReply in
   // net/tcp/net.proto), has changed since the last call.
   void announce_identity(bool all_know_identities);
-  void broadcast_receipt() { links_.broadcast_receipt(); }
+  void send_due_receipts(Time now) { links_.send_due_receipts(now); }
   Receipts& receipts() { return receipts_; }
   // Says whether this node needs the help of members that it does not know.
   void set_needs(bool leader, bool repair) {

@@ -147,9 +147,14 @@ void draw_damage(const FaultDrawer& drawer, uint64_t fault_id, const Params& par
   if (fault.kind() != BIT_ROT) return;
   const auto damage = static_cast<Fault::Damage>(
       drawer.between(fault_id, Aspect::kDamage, Fault::Damage_MIN, Fault::Damage_MAX));
-  if (damage == Fault::BIT || (damage == Fault::CUT && !fault.restart())) return;
+  const bool hits_file = damage == Fault::CUT || damage == Fault::MISSING;
+  if (damage == Fault::BIT || (hits_file && !fault.restart())) return;
   fault.set_damage(damage);
-  if (damage == Fault::CUT) return;
+  if (damage == Fault::MISSING) {
+    fault.clear_file();
+    fault.clear_aim();
+  }
+  if (hits_file) return;
   // Smaller segments are miniatures, in which a sector stands for a block.
   const bool has_blocks = params.disk().segment_bytes() >= 16384;
   if (has_blocks && drawer.between(fault_id, Aspect::kBlockBytes, 0, 1) == 1) {

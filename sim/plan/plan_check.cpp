@@ -261,6 +261,9 @@ PlanError amount_error(const Fault& fault) {
   if (fault.damage() == Fault::CUT && !fault.restart()) {
     return {"can cut a file only with restart: true", "damage"};
   }
+  if (fault.damage() == Fault::MISSING && (!fault.restart() || fault.file() == "NODE")) {
+    return {"can delete a file only with restart: true, and never the file NODE", "damage"};
+  }
   if (fault.group() > 1 &&
       (fault.damage() != Fault::BIT || fault.aim() != Fault::DATA || fault.has_file())) {
     return {"can have the fields damage, aim and file only in group 1", "group"};

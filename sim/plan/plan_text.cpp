@@ -21,6 +21,7 @@ std::string files_text(const Fault& fault) {
 
 std::string rot_text(const Fault& fault) {
   if (fault.damage() == Fault::CUT) return "cut a file short";
+  if (fault.damage() == Fault::MISSING) return "delete a file";
   const std::string what =
       fault.damage() == Fault::BIT
           ? "flip a bit"

@@ -285,6 +285,10 @@ void ServerHost::on_start(size_t position, const Node& node) {
   const size_t group = group_at(env_.params, position);
   if (group != 0) other_nodes_[group] = &node;
   if (group != 0 && node.running()) oracles_.answers(group).on_start(*this, node);
+  if (group != 0 && node.running() && node.raft().is_repairing() && !is_damaged()) {
+    oracles_.violate("durability", "recovery calls an undamaged disk damaged",
+                     fmt::format("in group {}: n{}: {}", group + 1, id().value(), node.message()));
+  }
   if (!is_watched(group)) return;
   if (starts_with_damaged_node_file_) {
     oracles_.violate(

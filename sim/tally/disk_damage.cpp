@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "core/draw.h"
@@ -78,6 +79,19 @@ std::string cut_short(SimDisk& disk, const Range& end) {
   return fmt::format("file {} is cut short at offset {}", end.file, size);
 }
 
+// Without the end of its log, a directory looks like an old copy, which is a fault of its own.
+std::string lose_file(SimDisk& disk, std::vector<Range> ranges, uint64_t place) {
+  const std::vector<Range> ends = aimed_ranges(disk, Fault::NEWEST_WRITE, "wal-");
+  std::erase_if(ranges, [&](const Range& range) {
+    if (!segment_number(range.file)) return !range.file.starts_with("snapshot-");
+    return ends.empty() || range.file >= ends.front().file;
+  });
+  if (ranges.empty()) return {};
+  const std::string& file = ranges[place % ranges.size()].file;
+  disk.lose_file(file);
+  return fmt::format("file {} is deleted", file);
+}
+
 std::string misdirect(SimDisk& disk, const Range& source, const Range& target) {
   const std::string stray(
       disk.media(source.file)->substr(source.offset, std::min(source.bytes, target.bytes)));
@@ -92,7 +106,7 @@ std::string misdirect(SimDisk& disk, const Range& source, const Range& target) {
 std::string damage_files(SimDisk& disk, const Fault& fault) {
   const auto place = static_cast<uint64_t>(fault.place());
   std::vector<Range> ranges;
-  if (fault.damage() == Fault::CUT) disk.lock();
+  if (fault.damage() == Fault::CUT || fault.damage() == Fault::MISSING) disk.lock();
   if (fault.aim() == Fault::INTERRUPTED_WRITE) {
     for (const auto& [file, offset] : disk.interrupted_sectors()) {
       if (file.starts_with(fault.file()) && disk.media(file)) ranges.push_back({file, offset, 1});
@@ -102,6 +116,7 @@ std::string damage_files(SimDisk& disk, const Fault& fault) {
   }
   if (ranges.empty()) return {};
   if (fault.damage() == Fault::CUT) return cut_short(disk, block_at(disk, ranges, place, 1));
+  if (fault.damage() == Fault::MISSING) return lose_file(disk, std::move(ranges), place);
   if (fault.kind() == BIT_ROT) {
     const auto block_bytes = static_cast<uint64_t>(fault.block_bytes());
     const Range block =

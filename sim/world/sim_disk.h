@@ -266,6 +266,8 @@ class SimDisk final : public Disk {
   // Gives a durable file other bytes, which are all readable.
   // REQUIRES: no process uses the disk, and lock() was called since one has.
   void replace(std::string_view file, std::string bytes);
+  // Deletes a durable file, under the same conditions.
+  void lose_file(std::string_view file);
   // Describes the changes of names that the last crash() has undone. Empty if there were none.
   std::string undone_names_text() const;
   // Returns the durable content that the file would have without any overwrite().

@@ -345,6 +345,14 @@ void SimDisk::replace(std::string_view name, std::string bytes) {
   was_ever_damaged_ = true;
 }
 
+void SimDisk::lose_file(std::string_view name) {
+  const auto is_lost = [&](const Name& entry) { return entry.name == name; };
+  std::erase_if(names_, is_lost);
+  std::erase_if(durable_names_, is_lost);
+  may_have_deleted_files_ = was_ever_damaged_ = true;
+  free_unreferenced_files();
+}
+
 void SimDisk::crash() {
   detach_client();
   if (content_ != nullptr) content_->lose_power(losses_);

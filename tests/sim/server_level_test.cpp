@@ -4,7 +4,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "sim/plan/levels.h"
@@ -133,6 +135,39 @@ TEST_F(ServerLevelTest, DamageReachesTheFileNodeTheEndOfALogAndEveryGroup) {
   EXPECT_THAT(trace_with("kind: WIPE duration_ms: 100 group: 2"), HasSubstr("the log is gone"));
 }
 
+TEST_F(ServerLevelTest, ARunBuildsOnTheOperationsOfARestoredOrRecoveredCluster) {
+  for (const auto& [past, sign] : {std::pair("server { past: 1 }", "restored directory="),
+                                   std::pair("server { past: 2 } spares: 2", "unsafe-recover")}) {
+    RunSpec spec;
+    ASSERT_EQ(error_of(std::string("params { level: SERVER groups: 2 nodes: 3 ") + past +
+                           " workload { names: 1 } } "
+                           "operation { client: 0 at_us: 2000000 counter: 'c0' get: true }",
+                       spec),
+              "");
+    std::string trace;
+    spec.trace = [&](VirtualTime /*at*/, std::string_view /*who*/, std::string_view text) {
+      trace += std::string(text) + "\n";
+    };
+    const RunResult result = run(spec);
+    ASSERT_FALSE(result.violation) << result.violation->message;
+    EXPECT_THAT(trace, HasSubstr(sign));
+    const auto read = std::ranges::find(result.history, Operation::Kind::kGet, &Operation::kind);
+    ASSERT_NE(read, result.history.end());
+    EXPECT_GT(read->value, 0);
+    EXPECT_EQ(read->value, result.values.at("c0"));
+  }
+}
+
+TEST_F(ServerLevelTest, ARecoveredNodeGetsNewPeersInRandomRuns) {
+  uint64_t change_count = 0;
+  for (uint64_t seed = 1; seed <= 3; ++seed) {
+    const RunResult result = run(short_run(seed, {"server.past=2", "nodes=3", "spares=2"}));
+    EXPECT_FALSE(result.violation) << "seed " << seed << ": " << result.violation->message;
+    change_count += result.member_changes.committed;
+  }
+  EXPECT_GE(change_count, 3u);
+}
+
 TEST_F(ServerLevelTest, DamageThatCannotBeDoneIsAnError) {
   const auto error_with = [](const std::string& fields) {
     RunSpec spec;
@@ -144,6 +179,7 @@ TEST_F(ServerLevelTest, DamageThatCannotBeDoneIsAnError) {
   };
   EXPECT_THAT(error_with("group: 3"), HasSubstr("needs a group within 1 .. 2"));
   EXPECT_THAT(error_with("damage: CUT"), HasSubstr("only with restart: true"));
+  EXPECT_THAT(error_with("damage: MISSING"), HasSubstr("only with restart: true"));
   EXPECT_THAT(error_with("group: 2 damage: ZEROS"), HasSubstr("only in group 1"));
   EXPECT_THAT(error_with("group: 2 file: 'NODE'"), HasSubstr("only in group 1"));
 }
