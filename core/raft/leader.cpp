@@ -266,7 +266,7 @@ void Raft::update_followers(Time loss_known_at) {
     progress.next_index = log_.last_index() + 1;
     // A new follower has had no chance to answer yet. Pretend that it has just answered, so that
     // the leader does not think at once that it is down.
-    progress.contact_at = now_;
+    progress.contact_at = progress.heard_at = now_;
     // This follower may have replaced a lost node with the same id. A late answer from the lost
     // node must not count for the new one. So ignore answers to messages that we sent before this
     // follower joined.
@@ -389,6 +389,7 @@ Raft::Progress* Raft::record_reply(NodeId from, Term reply_term, uint64_t round,
     return nullptr;
   }
   const bool is_news = sent_at > std::max(progress->contact_at, leadership_->measured_contact_at);
+  if (sent_at > progress->contact_at) progress->heard_at = now_;
   // Any answer from the current term, even a refusal, proves that the follower still accepts this
   // leader.
   progress->contact_at = std::max(progress->contact_at, sent_at);
@@ -635,7 +636,10 @@ FeatureLevel Raft::common_level() const {
   if (is_changing_members()) return FeatureLevel::k1;
   FeatureLevel level = config_.feature_level;
   for (const Progress& progress : leadership_->followers) {
-    if (is_silent(progress) || !progress.feature_level) return FeatureLevel::k1;
+    // A member that runs tells its level, even if it is too slow to be part of a quorum.
+    const bool runs = progress.gone_at < progress.contact_at &&
+                      now_ - progress.heard_at < leadership_->answers.limit();
+    if (!runs || !progress.feature_level) return FeatureLevel::k1;
     level = std::min(level, *progress.feature_level);
   }
   return level;
@@ -644,7 +648,7 @@ FeatureLevel Raft::common_level() const {
 bool Raft::has_member_without(FeatureLevel level) const {
   const auto lacks_it = [&](const Progress& progress) {
     // The members of a new group do not all start at once, so give each some time to answer.
-    return now_ - progress.contact_at >= kFirstAnswerTimeouts * config_.election_timeout_min ||
+    return now_ - progress.heard_at >= kFirstAnswerTimeouts * config_.election_timeout_min ||
            progress.feature_level.value_or(level) < level;
   };
   return config_.feature_level < level ||

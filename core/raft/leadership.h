@@ -75,6 +75,8 @@ struct Leadership {
     // The send time of the newest message that the follower has answered, by the leader's clock.
     // For example, if a heartbeat is sent at 10 ms and its answer arrives at 12 ms, this is 10 ms.
     Time contact_at;
+    // When the answer to that message arrived. For a distant follower, this is much later.
+    Time heard_at;
     // True once the follower has answered this leader at least once. Before that, the time of the
     // last contact (contact_at) is only a placeholder.
     bool has_answered = false;
