@@ -171,6 +171,12 @@ std::string Survivor::open(const std::string& directory, uint64_t segment_bytes)
     if (!why.is_locked_elsewhere) return fmt::format("{}: {}", directory, why.error);
     return fmt::format("node {} is still running: stop it first", identity_.node_id.value());
   }
+  // A server would begin the restore again, over the recovered log.
+  if (node_file_.is_new() && node_file_.restored_from() != 0) {
+    return "the file NODE says that this node was still restoring a backup. Restore that backup "
+           "into an empty directory, with only the remaining nodes in --peers. If NODE is only an "
+           "early copy, delete it, and repeat this command";
+  }
   wal_ = std::make_unique<Wal>(
       *disk_, WalConfig{.segment_bytes = segment_bytes, .known_batch = node_file_.batch()});
   Recovered recovered = wal_->recover(identity_, this);

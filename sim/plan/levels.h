@@ -13,10 +13,7 @@ namespace tally::sim {
 inline bool is_server_level(const Params& params) { return params.level() == Params::SERVER; }
 
 // Returns true if the run begins with the survivor of `tallyctl unsafe-recover`.
-inline bool is_recovered(const Params& params) {
-  return is_server_level(params) && params.server().past() == 2 && params.spares() > 0 &&
-         params.spares() + 1 == params.nodes();
-}
+inline bool is_recovered(const Params& params) { return params.server().past() == 2; }
 
 // Returns "node" or "server".
 std::string_view level_name(const Params& params);

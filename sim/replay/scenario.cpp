@@ -223,6 +223,18 @@ std::string first_error(const Items& items, std::string_view prefix, int& culpri
   return {};
 }
 
+// Returns why a run with these parameters cannot have its server.past, or "".
+std::string past_error(const Subject& subject, const Params& params) {
+  if (params.server().past() == 0) return {};
+  if (!is_server_level(params)) return "server.past needs the level 'server'";
+  if (!subject.has_counters(params)) return "server.past needs counters as the state machine";
+  const bool is_alone = params.spares() > 0 && params.spares() + 1 == params.nodes();
+  return is_recovered(params) && !is_alone
+             ? "server.past is 2, so all nodes but the first must be spares, as with nodes=3 and "
+               "spares=2"
+             : "";
+}
+
 // Returns why the subject cannot have these parameters, or "".
 std::string subject_params_error(const Subject& subject, const Params& params) {
   if (is_server_level(params) && subject.is_emulated) return "level has no meaning with --cluster";
@@ -243,6 +255,7 @@ std::string subject_params_error(const Subject& subject, const Params& params) {
     return fmt::format("nodes must be {}, without spares, because the cluster file says so",
                        subject.node_count);
   }
+  if (std::string error = past_error(subject, params); !error.empty()) return error;
   return params.disk().harsh() && !subject.is_emulated
              ? "disk.harsh needs --cluster; the other simulated disks are always harsh"
              : "";
@@ -404,6 +417,9 @@ std::string make_run_spec(const Subject& subject, const Scenario& scenario, uint
   spec.params.MergeFrom(requested);
   spec.params.set_level(level);
   if (level == Params::NODE && spec.params.groups() == 1) spec.params.clear_level();
+  if (!requested.server().has_past() && !past_error(subject, spec.params).empty()) {
+    spec.params.mutable_server()->set_past(0);
+  }
   std::string error = params_error(spec.params);
   if (error.empty()) error = subject_params_error(subject, spec.params);
   if (!error.empty()) {

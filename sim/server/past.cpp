@@ -82,8 +82,11 @@ class PastDrill {
          ++id.sequence) {
       ClientOperation operation;
       workload_.draw_command(id, operation);
-      Client::Done done = runner.run(Client::Execute{Bytes(workload_.request(id, operation))});
+      const std::string command = workload_.request(id, operation);
+      Client::Done done = runner.run(Client::Execute{Bytes(command)});
       if (done.outcome != Outcome::kOk && done.reason != Reason::kRefused) return false;
+      drill_.trace(fmt::format("the old cluster answers '{}' with {}",
+                               workload_.command_text(command), workload_.reply_text(done.reply)));
       const auto at_ns = static_cast<int64_t>(2 * id.sequence);
       workload_.record(id, operation,
                        {.status = done.outcome == Outcome::kOk ? Operation::Status::kOk
@@ -160,8 +163,7 @@ class PastDrill {
 }  // namespace
 
 Past live_past(ClientMachine& machine, Workload& workload) {
-  // The commands know only the built-in state machines.
-  if (machine.env().params.server().past() == 0 || !workload.has_counters()) return {};
+  if (machine.env().params.server().past() == 0) return {};
   return PastDrill(machine, workload).run();
 }
 

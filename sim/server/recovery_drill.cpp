@@ -172,7 +172,10 @@ class RecoveryDrill {
                             fmt::format("the files of n{} have changed", own_.id().value()));
     }
     if (plan.exit != 0) {
-      return is_settled(survivor_) && survivor_.members().all().size() > 1 && report_refusal(plan);
+      // A restored node has nothing but the backup until it takes part in an election.
+      const bool is_unused = !survivor_.options().restore.empty() && node_file_of(own_).is_new();
+      return is_settled(survivor_) && !is_unused && survivor_.members().all().size() > 1 &&
+             report_refusal(plan);
     }
     kept_index_ = LogIndex(static_cast<uint64_t>(*number_after(plan.text, "\"last_index\":")));
     kept_term_ = Term(static_cast<uint64_t>(*number_after(plan.text, "\"last_term\":")));
@@ -181,7 +184,8 @@ class RecoveryDrill {
       are_all_groups_recovered_ &= unsafe_recover(groups[i], true, false).exit == 0;
     }
     own_.lose_power();
-    return true;
+    // The manual has no way on for a server that is recovered in one group, and restores another.
+    return are_all_groups_recovered_ || survivor_.options().restore.empty();
   }
 
   bool accept_data_loss(const std::string& group) {

@@ -77,7 +77,6 @@ void TallyOracles::on_session_expired(const SessionId& session, LogIndex index) 
 }
 
 void TallyOracles::inherit(const std::vector<Entry>& log, const std::vector<Member>& founders) {
-  if (!founders.empty()) nodes_[0].member_lists.front().members = Members(founders);
   uint64_t prefix_hash = 0;
   for (const Entry& entry : log) {
     prefix_hash = next_prefix_hash(prefix_hash, entry);
@@ -86,6 +85,8 @@ void TallyOracles::inherit(const std::vector<Entry>& log, const std::vector<Memb
     if (entry.type != EntryType::kMembers || founders.empty()) continue;
     committed_members_.push_back({entry.index, *Members::decode(entry.data.view())});
   }
+  if (founders.empty()) return;
+  nodes_[0].member_lists = {{LogIndex(0), Members(founders)}, committed_members_.back()};
 }
 
 void TallyOracles::on_start(const TallyHost& host) {

@@ -158,6 +158,17 @@ TEST_F(ServerLevelTest, ARunBuildsOnTheOperationsOfARestoredOrRecoveredCluster) 
   }
 }
 
+TEST_F(ServerLevelTest, APastThatCannotHappenIsAnErrorUnlessTheSeedHasDrawnIt) {
+  RunSpec spec;
+  EXPECT_THAT(error_of("params { server { past: 1 } }", spec), HasSubstr("the level 'server'"));
+  EXPECT_THAT(error_of("params { level: SERVER server { past: 2 } }", spec), HasSubstr("spares"));
+  EXPECT_THAT(error_of("params { level: SERVER workload { map: true } server { past: 1 } }", spec),
+              HasSubstr("needs counters"));
+  for (uint64_t seed = 1; seed <= 50; ++seed) {
+    EXPECT_EQ(short_run(seed, {"workload.map=true"}).params.server().past(), 0);
+  }
+}
+
 TEST_F(ServerLevelTest, ARecoveredNodeGetsNewPeersInRandomRuns) {
   uint64_t change_count = 0;
   for (uint64_t seed = 1; seed <= 3; ++seed) {
