@@ -34,7 +34,7 @@ class LeaseOracle {
 
   static void check_reads(const Node& node, TallyOracles& oracles);
 
-  const Duration length_;
+  Duration length_;
   Lease lease_;  // of the newest leader that has committed an entry
   Term handed_over_term_;
   // The entries of the newest leader that are not committed yet, and when it has appended them.
