@@ -301,7 +301,8 @@ TEST(Plan, AFaultThatIsSureToFireDoesFireOnItsOwn) {
       // Damage that finds nothing to damage counts as the crash that it still is.
       const auto fired = run(alone).faults_fired;
       const bool may_only_crash = fault.kind() == LOST_WRITE || fault.kind() == MISDIRECTED_WRITE ||
-                                  fault.aim() == Fault::INTERRUPTED_WRITE;
+                                  fault.aim() == Fault::INTERRUPTED_WRITE ||
+                                  fault.damage() == Fault::MISSING;
       EXPECT_EQ(fired[static_cast<size_t>(fault.kind())] + (may_only_crash ? fired[CRASH] : 0), 1u)
           << "seed " << seed << ": " << fault_text(fault);
     }
