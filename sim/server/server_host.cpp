@@ -281,14 +281,25 @@ void ServerHost::configure(size_t position, NodeConfig& node, WalConfig& wal) {
   before_log_is_read();
 }
 
+void ServerHost::check_undamaged_start(size_t group, const Node& node) {
+  const Past& past = owner_.past();
+  const uint64_t last = node.raft().log().last_index().value();
+  if (node.raft().is_repairing()) {
+    if (group == 0) return;  // TallyOracles knows more about it
+    oracles_.violate("durability", "recovery calls an undamaged disk damaged",
+                     fmt::format("in group {}: n{}: {}", group + 1, id().value(), node.message()));
+  } else if (!options_.restore.empty() && last < past.logs[group].size()) {
+    oracles_.violate("backup", "a restored node has another state than the backup",
+                     fmt::format("n{} begins group {} after entry {}, but the backup ends at {}",
+                                 id().value(), group + 1, last, past.logs[group].size()));
+  }
+}
+
 void ServerHost::on_start(size_t position, const Node& node) {
   const size_t group = group_at(env_.params, position);
   if (group != 0) other_nodes_[group] = &node;
   if (group != 0 && node.running()) oracles_.answers(group).on_start(*this, node);
-  if (group != 0 && node.running() && node.raft().is_repairing() && !is_damaged()) {
-    oracles_.violate("durability", "recovery calls an undamaged disk damaged",
-                     fmt::format("in group {}: n{}: {}", group + 1, id().value(), node.message()));
-  }
+  if (node.running() && !is_damaged()) check_undamaged_start(group, node);
   if (!is_watched(group)) return;
   if (starts_with_damaged_node_file_) {
     oracles_.violate(

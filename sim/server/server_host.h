@@ -118,6 +118,7 @@ class ServerHost final : public TallyHost, private GroupObserver {
   void on_step(size_t position) override;
 
   bool is_watched(size_t group) const { return group == 0 && !is_crashing() && !is_withdrawn_; }
+  void check_undamaged_start(size_t group, const Node& node);
   void handle_signals();
   void after_turn();
   void note_if_able();
