@@ -84,7 +84,13 @@ LogTime Ticks::next_lifetime_tick() const {
   const LogTime last = node_.raft->log().last_log_time();
   const uint64_t left = std::max(horizon, last) - last;
   const Duration timeout = node_.config.request_timeout;
-  const bool is_under_way = timed_since_ != kNever && node_.now - timed_since_ < timeout;
+  // A tick that takes longer than that still counts, unless all followers seem to be down.
+  const auto answers = [&](const Raft::Follower& follower) {
+    return node_.now - follower.contact_at < timeout;
+  };
+  const bool is_under_way =
+      timed_since_ != kNever &&
+      (node_.now - timed_since_ < timeout || std::ranges::any_of(node_.raft->followers(), answers));
   const Duration rest =
       is_under_way ? timeout : std::min(kRoundsPerPause * std::ranges::min(round_times_), timeout);
   const uint64_t pause =

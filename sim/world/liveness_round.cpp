@@ -3,6 +3,7 @@
 
 #include <utility>
 
+#include "sim/plan/levels.h"
 #include "sim/plan/progress.h"
 #include "sim/world/liveness.h"
 
@@ -10,9 +11,12 @@ namespace tally::sim {
 namespace {
 
 // Returns how long no question of the last round may be answered. A port that meets a limit tries
-// again until its time is over, by a clock that may be slow.
+// again until its time is over, by a clock that may be slow. Before the handshake that succeeds,
+// tallyctl may give up shorter ones, which together take as long.
 Duration answer_time_max(const Params& params, Duration election_timeout_max) {
-  return 3 * election_timeout_max + 2 * ms(params.raft().request_timeout_ms());
+  const Duration connecting =
+      is_server_level(params) ? 2 * us(attempt_us_min(params)) : Duration(0);
+  return connecting + 3 * election_timeout_max + 2 * ms(params.raft().request_timeout_ms());
 }
 
 }  // namespace
