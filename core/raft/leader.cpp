@@ -152,10 +152,10 @@ void Raft::advance_transfer() {
 
 // Returns true if the follower seems to be down: it has not answered for an election timeout, or
 // the leader was told that its process has ended. As soon as the follower answers a new message,
-// the function returns false again.
+// the function returns false again, however long that answer has taken.
 bool Raft::is_silent(const Progress& progress) const {
   return progress.gone_at >= progress.contact_at ||
-         now_ - progress.contact_at >= leadership_->answers.limit();
+         now_ - progress.heard_at >= leadership_->answers.limit();
 }
 
 std::string Raft::members_change_error(const std::vector<Member>& next) const {
@@ -636,10 +636,7 @@ FeatureLevel Raft::common_level() const {
   if (is_changing_members()) return FeatureLevel::k1;
   FeatureLevel level = config_.feature_level;
   for (const Progress& progress : leadership_->followers) {
-    // A member that runs tells its level, even if it is too slow to be part of a quorum.
-    const bool runs = progress.gone_at < progress.contact_at &&
-                      now_ - progress.heard_at < leadership_->answers.limit();
-    if (!runs || !progress.feature_level) return FeatureLevel::k1;
+    if (is_silent(progress) || !progress.feature_level) return FeatureLevel::k1;
     level = std::min(level, *progress.feature_level);
   }
   return level;

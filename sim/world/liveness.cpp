@@ -441,6 +441,12 @@ void LivenessPhase::on_deadline() {
       env_.oracles.excuse(reason, "another group cannot recover" + env_.cluster.other_groups_lag());
       return set_goal(Goal::kNone);
     }
+    // Tally waits four to eight rounds after a split vote, if that is longer than its timeout.
+    const VirtualTime elected_by = begun_at_ + kProgressTimeouts * 8 * us(round_us(env_.params));
+    if (leader() == nullptr && env_.cluster.promises_service() && env_.queue.now() < elected_by) {
+      deadline_ = elected_by;
+      return env_.queue.push(deadline_, EventKind::kPhase, 0);
+    }
     if (can_elect_leader()) return report_failure();
     env_.oracles.excuse(excuse::kNoElectableLeader, "no healed node can win an election");
     excused_ = true;
