@@ -33,6 +33,30 @@ FAILING = {
     "no-violation": BASE + 'expect { violation: "hang" }',
     "hang": "seed: 1 params { event_count_max: 1000 }",
 }
+# Two cluster files that fail after a kill. One server refuses every restart, and one forgets all.
+PROGRAMS = {
+    "refuses.txtpb": """nodes {
+  count: 1
+  run: "sh {here}/node.sh {ip}"
+  first_start: "--new"
+  environment: "PORT=7000"
+  files { path: "/etc/redis.conf" text: "protected-mode no\\n" }
+}
+clients { count: 2 redis_port: 7000 }
+model: "counter"
+election_timeout_ms: 100
+survives: [KILL, CRASH]
+""",
+    "node.sh": """[ "$2" = --new ] || { echo "error: the data is in use"; exit 1; }
+exec redis-server /etc/redis.conf --bind "$1" --port "$PORT"
+""",
+    "forgets.txtpb": """nodes { count: 1 run: "redis-server --protected-mode no" }
+model: "kv"
+election_timeout_ms: 100
+""",
+}
+KILL = ("params { duration_ms: 600 }\n"
+        "fault { kind: KILL trigger { at_ms: 500 } target { node: 1 } duration_ms: 50 }\n")
 
 
 def write_configuration(cluster, node, has_groups):
@@ -150,6 +174,28 @@ def record_simulator(programs, source, folder):
             shutil.copy(scenario.with_name("seed-1.capsule"), folder / f"capsules/{name}.capsule")
 
 
+def record_cluster_files(programs, source, folder):
+    """Stores each failure beside its cluster file, which it then names by a relative path."""
+    pack(folder / "servers.tar.xz", sorted((source / "examples/servers").iterdir()))
+    home = folder / "programs"
+    home.mkdir()
+    for name, text in PROGRAMS.items():
+        (home / name).write_text(text, encoding="utf-8")
+    for cluster in sorted(home.glob("*.txtpb")):
+        with tempfile.TemporaryDirectory() as scratch:
+            copy = shutil.copytree(home, pathlib.Path(scratch) / "programs")
+            (copy / "kill.txtpb").write_text(KILL, encoding="utf-8")
+            capsule, story = f"{cluster.stem}.capsule", f"{cluster.stem}-shrunken.txtpb"
+            run(programs / "tallysim", "sweep", "--cluster", cluster.name, "--scenario", "kill",
+                "--seeds", "1..1", "--out", ".", codes=(1,), cwd=copy)
+            # A sweep stores the absolute path, which no later checkout has.
+            written = (copy / "seed-1.capsule").read_text(encoding="utf-8")
+            (copy / capsule).write_text(written.replace(f"{copy.resolve()}/", ""), encoding="utf-8")
+            run(programs / "tallysim", "shrink", capsule, "--out", story, cwd=copy)
+            for name in (capsule, story):
+                shutil.copy(copy / name, home)
+
+
 def names_in_scenarios(programs, source):
     """Returns the notes, and the clauses of each oracle, that a scenario can expect."""
     def choices(expectation):
@@ -187,6 +233,8 @@ def main():
     flags = all_flags(arguments.programs)
     facts = {"flags": flags, **record_cluster(arguments.programs, folder, flags)}
     record_simulator(arguments.programs, arguments.source, folder)
+    if "--cluster" in flags["tallysim run"]:
+        record_cluster_files(arguments.programs.resolve(), arguments.source, folder)
     facts["greeting"] = greeting(arguments.programs).hex()
     facts |= names_in_scenarios(arguments.programs, arguments.source)
     with tempfile.TemporaryDirectory() as scratch:

@@ -6,6 +6,7 @@ stored opens, whole, and what they have written against the release keeps workin
 import json
 import os
 import pathlib
+import platform
 import shutil
 import socket
 import subprocess
@@ -191,6 +192,46 @@ def test_capsules_are_reproduced():
         for capsule in capsules:
             said = run(BINARIES / "tallysim", "replay", capsule, "--json", codes=(1,)).stdout
             expect(json.loads(said.splitlines()[-1])["outcome"] == "reproduced", said)
+
+
+def releases_with_cluster_files():
+    if platform.machine() != "x86_64":
+        return []
+    found = [release for release in releases() if (release / "programs").exists()]
+    expect(found, "no release has cluster files")
+    return found
+
+
+def test_capsules_and_scenarios_of_cluster_files_run():
+    def last_result(*words):
+        said = run(BINARIES / "tallysim", *words, "--json", codes=(0, 1, 4)).stdout
+        return json.loads(said.splitlines()[-1])
+
+    for release in releases_with_cluster_files():
+        home = release / "programs"
+        replayed = last_result("replay", home / "refuses.capsule")
+        expect(replayed["outcome"] == "reproduced", replayed)
+        result = last_result("run", "--scenario", home / "refuses-shrunken.txtpb")
+        expect(result["verdict"] == "ok" and "as expected" in result["reason"], result)
+        with tempfile.TemporaryDirectory() as folder:
+            run(BINARIES / "tallysim", "shrink", home / "refuses.capsule", "--out",
+                pathlib.Path(folder) / "story.txtpb")
+        # The run of a seed may change, and a write is lost only if it comes before the kill.
+        replayed = last_result("replay", home / "forgets.capsule")
+        expect(replayed["fingerprint"] in (replayed["recorded"], "ok"), replayed)
+        result = last_result("run", "--scenario", home / "forgets-shrunken.txtpb")
+        expect(result["verdict"] == "ok" or result["violation"]["oracle"] == "expectation", result)
+
+
+def test_cluster_files_of_the_examples_open():
+    for release in releases_with_cluster_files():
+        with tempfile.TemporaryDirectory() as folder:
+            unpack(release / "servers.tar.xz", folder)
+            files = [path for path in pathlib.Path(folder).glob("*/*.txtpb")
+                     if "\nnodes {" in path.read_text(encoding="utf-8")]
+            expect(len(files) >= 6, f"{release.name} has only {files}")
+            for path in files:
+                run(BINARIES / "tallysim", "list", "--cluster", path)
 
 
 def test_histories_are_checked():

@@ -8,6 +8,7 @@ TALLY_BIN_DIR names the folder with today's programs, and TALLY_OLD_BIN_DIR that
 import json
 import os
 import pathlib
+import re
 import sys
 import threading
 
@@ -20,6 +21,8 @@ OLD = pathlib.Path(os.environ["TALLY_OLD_BIN_DIR"]).resolve()
 FLAGS = ("--groups", "counter=counters,metadata=records", "--segment-bytes", "1048576",
          "--kept-log-bytes", "0", "--snapshot-log-bytes", "20000")
 RAISED = "feature level 3: raises the group's level"
+# From 0.4.0 on, a release knows today's feature level, and raises it without waiting for an update.
+OLD_LACKS_LEVEL = not re.search(r"Tally (?!0\.[123]\.)\d", run(OLD / "tallyd", "--version").stdout)
 
 
 class MixedCluster(Cluster):
@@ -131,7 +134,7 @@ def test_nodes_are_updated_one_at_a_time_and_can_go_back():
             cluster.lead(node)
             load.wait()
         for node in cluster.ids:
-            expect(not cluster.level_was_raised(),
+            expect(not (OLD_LACKS_LEVEL and cluster.level_was_raised()),
                    "the level was raised before all had it")
             cluster.switch(node, NEW)
             load.wait()
@@ -158,11 +161,13 @@ def test_an_old_follower_gets_a_snapshot_from_a_new_leader():
         cluster.switch(3, OLD, kills=True)
         cluster.lead(3)
         load.wait()
-        expect(not cluster.level_was_raised(),
+        expect(not (OLD_LACKS_LEVEL and cluster.level_was_raised()),
                "the level was raised although node 3 lacks it")
 
 
 def test_transactions_go_on_and_change_their_meaning_after_the_last_update():
+    if not OLD_LACKS_LEVEL:
+        return
     with MixedCluster() as cluster:
         def zero_exists():
             with Client(cluster.redis_ports[1]) as client:
