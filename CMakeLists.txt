@@ -90,10 +90,10 @@ target_include_directories(tally_flags INTERFACE ${PROJECT_SOURCE_DIR})
 
 # Neither a server nor a sweep spends much time in files whose paths begin like this.
 set(cold_paths
-  lib/cli/ lib/serve lib/simulat lib/testing net/admin/ net/server/config sim/checker/html sim/page/
-  sim/plan/ sim/process/ sim/replay/ sim/server/ storage/dump storage/migration/ tools/tallyctl.cpp
-  tools/tallyctl/backup tools/tallyctl/members tools/tallyctl/numbers tools/tallyproxy
-  sim/programs/)
+  lib/cli/ lib/serve net/admin/ net/server/config sim/checker/html sim/page/ sim/plan/ sim/process/
+  sim/programs/ sim/replay/ sim/tally/plan/ sim/tally/server/ storage/dump storage/migration/
+  tools/tallyctl.cpp tools/tallyctl/backup tools/tallyctl/members tools/tallyctl/numbers
+  tools/tallyproxy tools/tallysim/)
 # These files join no unit. Add a file if one of its private names collides with a name in a header.
 set(lone_files
   core/raft/members.cpp  # the simulator of another system links only this part of core/raft
@@ -164,7 +164,7 @@ tally_library(tally_core HEADERS core SOURCES core LIBRARIES tally_core_proto)
 # Programs that include the installed headers need C++20, too.
 target_compile_features(tally_core PUBLIC cxx_std_20)
 tally_library(tally_storage HEADERS core SOURCES storage LIBRARIES tally_core)
-tally_library(tally_sim HEADERS sim SOURCES sim EXCEPT sim/server sim/process sim/programs
+tally_library(tally_sim HEADERS sim SOURCES sim EXCEPT sim/tally/server sim/process sim/programs
   LIBRARIES tally_storage tally_sim_proto)
 target_link_libraries(tally_sim PRIVATE simdjson::simdjson)
 # Some random runs begin like one of the scenarios, so all scenarios are a part of the simulator.
@@ -176,7 +176,7 @@ foreach(scenario_file ${scenario_files})
   string(APPEND scenario_texts "R\"scenario(${text})scenario\",\n")
 endforeach()
 file(CONFIGURE OUTPUT ${GENERATED_DIR}/sim/plan/scenario_texts.cpp @ONLY CONTENT
-  "#include \"sim/plan/variations.h\"\n\n\
+  "#include \"sim/plan/scenario_texts.h\"\n\n\
 namespace tally::sim {\n\n\
 std::span<const std::string_view> scenario_texts() {\n\
 static constexpr std::string_view kTexts[] = {\n${scenario_texts}};\n\
@@ -225,16 +225,14 @@ tally_library(tally_tools HEADERS core SOURCES lib/cli LIBRARIES tally_storage t
 tally_library(tally_server HEADERS core SOURCES lib/serve.cpp lib/client.cpp
   LIBRARIES tally_net tally_tools)
 # libevent is the HTTP server of `tallysim play`.
-tally_library(tally_simulator HEADERS sim
-  SOURCES lib/simulate.cpp lib/simulate_foreign.cpp lib/simulate_tally.cpp lib/testing.cpp
-    lib/simulator
+tally_library(tally_simulator HEADERS sim SOURCES tools/tallysim
   LIBRARIES tally_sim tally_tools Threads::Threads event_core event_extra)
 target_link_libraries(tally_simulator PRIVATE simdjson::simdjson)
 foreach(library tally_tools tally_server tally_simulator)
   target_link_libraries(${library} PRIVATE $<BUILD_INTERFACE:CLI11::CLI11>)
 endforeach()
 # The server level of the simulator is a library of its own, because only it needs net/.
-tally_library(tally_sim_server HEADERS sim SOURCES sim/server LIBRARIES tally_sim tally_net)
+tally_library(tally_sim_server HEADERS sim SOURCES sim/tally/server LIBRARIES tally_sim tally_net)
 # Unchanged servers run only on x86-64 Linux.
 if(CMAKE_SYSTEM_NAME STREQUAL Linux AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
   tally_library(tally_process HEADERS sim SOURCES sim/process LIBRARIES tally_sim)
@@ -260,10 +258,10 @@ if(NOT TALLY_SANITIZE)
     LIBRARY_OUTPUT_DIRECTORY ${CMAKE_ARCHIVE_OUTPUT_DIRECTORY})
 endif()
 
-# tally_program(NAME LIBRARY...) builds a program from tools/NAME.cpp and tools/NAME/.
+# tally_program(NAME LIBRARY...) builds a program from tools/NAME.cpp.
 function(tally_program name)
   add_executable(${name})
-  tally_sources(${name} HEADERS core SOURCES tools/${name}.cpp tools/${name})
+  tally_sources(${name} HEADERS core SOURCES tools/${name}.cpp ${sources_of_${name}})
   tally_link_hot_first(${name} tally_core_proto tally_core tally_storage tally_net)
   tally_finish_program(${name} ${ARGN})
 endfunction()
@@ -272,6 +270,7 @@ tally_program(tallysim tally_simulator tally_sim_server $<TARGET_NAME_IF_EXISTS:
 tally_link_hot_first(tallysim tally_sim)
 tally_program(tallyd tally_server)
 tally_program(tallyproxy tally_net tally_tools)
+set(sources_of_tallyctl tools/tallyctl)
 tally_program(tallyctl tally_server)
 
 include(packaging/libraries.cmake)

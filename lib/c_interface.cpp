@@ -9,7 +9,7 @@
 #include "lib/serve.h"
 #include "lib/simulate.h"
 #include "lib/tally.h"
-#include "sim/server/server_level.h"
+#include "sim/tally/server/server_level.h"
 
 struct tally_bytes {
   std::string text;

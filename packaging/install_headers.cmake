@@ -44,10 +44,12 @@ foreach(from IN ITEMS "${SOURCE_DIR}" "${GENERATED_DIR}")
 endforeach()
 
 # Programs that were written for an earlier release find these headers at their old paths.
-set(old_paths core/raft/entry.h sim/plan/scenario.h)
-set(new_paths core/wire/entry.h sim/replay/scenario.h)
+set(old_paths core/raft/entry.h sim/plan/scenario.h sim/server/server_level.h)
+set(new_paths core/wire/entry.h sim/replay/scenario.h sim/tally/server/server_level.h)
 foreach(old new IN ZIP_LISTS old_paths new_paths)
-  file(CONFIGURE OUTPUT "${HEADER_DIR}/tally/${old}" CONTENT
-    "// This header is internal to Tally, and may change in any release.\n\
-#include \"tally/${new}\"\n")
+  set(text "#include \"tally/${new}\"\n")
+  if(NOT old IN_LIST public)
+    string(PREPEND text "// This header is internal to Tally, and may change in any release.\n")
+  endif()
+  file(CONFIGURE OUTPUT "${HEADER_DIR}/tally/${old}" CONTENT "${text}")
 endforeach()

@@ -54,7 +54,8 @@ endfunction()
 
 tally_test_program(tally_tests tests/core tests/storage tests/net tests/fuzz_corpus_test.cpp)
 tally_test_program(sim_tests tests/sim tests/checker)
-target_link_libraries(sim_tests PRIVATE tally_simulator tally_sim_server)
+target_link_libraries(sim_tests PRIVATE tally_simulator tally_sim_server
+  $<TARGET_NAME_IF_EXISTS:tally_programs>)
 
 # Builds two more versions of tallysim, each with a patched sim/world/world.cpp. In the first, event
 # 1500 happens one nanosecond later, and `tallysim diverge` must find this event. The second has

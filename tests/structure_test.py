@@ -36,15 +36,18 @@ DETERMINISTIC = {"core", "storage", "sim", "net"}
 OPERATING_SYSTEM = "net/posix/"
 # This folder makes real processes deterministic, so it needs Linux and names its calls.
 TRACER = "sim/process/"
+# Only this part of the simulator runs the code of net/.
+SERVER_LEVEL = "sim/tally/server/"
 # The library that formats metrics takes floating-point numbers. They steer nothing.
 ONLY_REPORTS = ("net/server/metrics.cpp",)
 # In these folders, subfolders must not include each other, not even through others.
 WITHOUT_CIRCLES = ("core", "storage", "net", "sim", "lib")
 # The subfolders of sim/, from the lowest layer to the highest.
-SIM_LAYERS = ("page", "checker", "plan", "world", "workload", "foreign", "tally", "replay",
-              "server", "programs")
+SIM_LAYERS = ("page", "checker", "plan", "world", "workload", "raft", "foreign", "tally", "replay",
+              "programs")
 # The simulated world must work for any system, so it may not include these files.
-NOT_IN_THE_WORLD = ("core/node/", "core/raft/raft.h", "sim/checker/")
+NOT_IN_THE_WORLD = ("core/node/", "core/raft/", "core/client/", "sim/checker/")
+NOT_FOR_PROGRAMS = ("core/raft/", "sim/raft/", "sim/tally/")
 GENERATED_HEADERS = {"tally_commit.h"}
 LINE_COLUMNS_MAX = 100
 MUTANTS = "tests/checker/mutants.txt"
@@ -172,7 +175,7 @@ class Checker:
                     report("include-direction", f"{name} is for tools and tests")
             elif quoted and (folder not in LAYERS or "/" not in name or ".." in name):
                 report("include-path", f'include it from the top of the tree: "folder/{name}"')
-            elif quoted and folder == "net" and source.directory == "sim/server":
+            elif quoted and folder == "net" and source.path.startswith(SERVER_LEVEL):
                 if name.startswith("net/posix/"):
                     report("include-direction", "the simulator has its own Platform")
             elif quoted and folder not in LAYERS[source.folder]:
@@ -183,6 +186,8 @@ class Checker:
                 report("os-header", f"{name} reaches past the seam: go through Platform")
             if source.directory == "sim/world" and name.startswith(NOT_IN_THE_WORLD):
                 report("include-direction", "sim/world/ has only its cluster.h and workload.h")
+            if source.directory == "sim/programs" and name.startswith(NOT_FOR_PROGRAMS):
+                report("include-direction", "programs show neither a log nor members")
             if 0 <= layer_in_sim(source.path) < layer_in_sim(name):
                 report("include-direction", f"{name} is in a layer above {source.directory}/")
             if quoted or not source.is_deterministic:
@@ -375,6 +380,9 @@ BAD = [
     ("sim/plan/a.cpp", '#include "sim/world/run.h"', ["include-direction"]),
     ("sim/world/a.cpp", '#include "sim/workload/counters.h"', ["include-direction"]),
     ("sim/world/a.cpp", '#include "core/node/node.h"', ["include-direction"]),
+    ("sim/world/a.cpp", '#include "core/raft/members.h"', ["include-direction"]),
+    ("sim/world/a.cpp", '#include "sim/raft/raft_host.h"', ["include-direction"]),
+    ("sim/programs/a.cpp", '#include "sim/raft/raft_host.h"', ["include-direction"]),
     ("net/a.cpp", '#include "sim/world/world.h"', ["include-direction"]),
     ("core/a.cpp", '#include "tally_commit.h"', ["include-direction"]),
     ("tools/a.cpp", '#include "tests/fixture.h"', ["include-direction"]),

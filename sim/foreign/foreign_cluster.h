@@ -12,28 +12,29 @@
 
 #include "sim/foreign/foreign_host.h"
 #include "sim/foreign/general_oracles.h"
-#include "sim/world/cluster.h"
+#include "sim/raft/raft_cluster.h"
 
 namespace tally::sim {
 
-class ForeignCluster final : public Cluster {
+class ForeignCluster final : public RaftCluster {
  public:
-  // Creates a cluster that runs `system`, with one simulated host per node. Pass true for
-  // `is_traced` if the nodes should write trace messages.
-  ForeignCluster(const HostEnv& env, std::unique_ptr<System> system, bool is_traced)
-      : system_(std::move(system)) {
-    for (uint32_t number = 0; number < env.params.nodes(); ++number) {
-      hosts_.push_back(std::make_unique<ForeignHost>(env, number, *system_, oracles_, is_traced));
+  // Creates a cluster that runs `system`, with one simulated host per node.
+  ForeignCluster(const RunEnv& run, std::unique_ptr<System> system)
+      : RaftCluster(run), system_(std::move(system)) {
+    const bool is_traced = run.tracing != Tracing::kNone;
+    for (uint32_t number = 0; number < run.hosts.params.nodes(); ++number) {
+      hosts_.push_back(
+          std::make_unique<ForeignHost>(run.hosts, number, *system_, oracles_, is_traced));
     }
   }
 
-  const Hosts& hosts() const override { return hosts_; }
-  Oracles& oracles() override { return oracles_; }
+  const RaftHosts& raft_hosts() const override { return hosts_; }
+  RaftOracles& oracles() override { return oracles_; }
   bool has_sessions() const override { return false; }
   bool has_status() const override { return has_status_; }
   bool needs_all_nodes() const override { return system_->needs_all_nodes(); }
 
-  void after_step(Host& stepped) override {
+  void check_step(RaftHost& stepped) override {
     const auto& host = static_cast<const ForeignHost&>(stepped);
     has_status_ = has_status_ || host.node().status().has_value();
     const NodeStatus status = host.status();
@@ -58,7 +59,7 @@ class ForeignCluster final : public Cluster {
   }
 
   std::optional<std::vector<Member>> next_members(
-      const Host& leader, const Fault& /*fault*/,
+      const RaftHost& leader, const Fault& /*fault*/,
       const std::vector<uint32_t>& targets) const override {
     std::vector<Member> wanted;
     for (const uint32_t number : targets) wanted.push_back({.id = hosts_[number]->id()});
@@ -71,7 +72,7 @@ class ForeignCluster final : public Cluster {
 
  private:
   const std::unique_ptr<System> system_;
-  Hosts hosts_;
+  RaftHosts hosts_;
   GeneralOracles oracles_{hosts_};
   bool has_status_ = false;
   Reported reported_{false, false, false, false};

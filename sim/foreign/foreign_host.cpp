@@ -15,9 +15,9 @@
 
 namespace tally::sim {
 
-ForeignHost::ForeignHost(const HostEnv& env, uint32_t number, System& system, Oracles& oracles,
+ForeignHost::ForeignHost(const HostEnv& env, uint32_t number, System& system, RaftOracles& oracles,
                          bool is_traced)
-    : Host(env, number), system_(system), oracles_(oracles), is_traced_(is_traced) {}
+    : RaftHost(env, number), system_(system), oracles_(oracles), is_traced_(is_traced) {}
 
 void ForeignHost::create_node() {
   has_stopped_ = false;

@@ -12,8 +12,8 @@
 
 #include "sim/foreign/log_view.h"
 #include "sim/foreign/system.h"
-#include "sim/world/host.h"
-#include "sim/world/oracles.h"
+#include "sim/raft/raft_host.h"
+#include "sim/raft/raft_oracles.h"
 
 namespace tally::sim {
 
@@ -38,11 +38,11 @@ inline constexpr std::array kGeneralNotes = {NoteKind::recovered,
 // Returns the name under which a sweep counts a state of NodeEnv::reach().
 std::string state_label(std::string_view state);
 
-class ForeignHost final : public Host, private NodeEnv {
+class ForeignHost final : public RaftHost, private NodeEnv {
  public:
   // Creates the simulated computer for one node of `system`. If `is_traced` is false, the node can
   // save time by not formatting trace messages.
-  ForeignHost(const HostEnv& env, uint32_t number, System& system, Oracles& oracles,
+  ForeignHost(const HostEnv& env, uint32_t number, System& system, RaftOracles& oracles,
               bool is_traced);
 
   // REQUIRES: has_node()
@@ -105,7 +105,7 @@ class ForeignHost final : public Host, private NodeEnv {
   void end_step(const NodeStatus& now);
 
   System& system_;
-  Oracles& oracles_;
+  RaftOracles& oracles_;
   const bool is_traced_;
   std::unique_ptr<SystemNode> node_;
   std::optional<LogView> log_;

@@ -64,7 +64,7 @@ bool GeneralOracles::differs_from_committed(const RunningNode& running, LogIndex
 // bug if it had told nobody.
 std::string GeneralOracles::hint(NodeId node, uint64_t unsynced_start) const {
   if (unsynced_start == 0) return {};
-  const Host& host = *hosts_[node.value() - 1];
+  const RaftHost& host = *hosts_[node.value() - 1];
   if (host.has_node() && host.start_count() == unsynced_start) return {};
   return fmt::format(
       ". Hint: n{} reported this while it had unsynced writes, and has gone down since. If it told "

@@ -15,14 +15,14 @@
 #include <vector>
 
 #include "sim/foreign/foreign_host.h"
-#include "sim/world/oracles.h"
+#include "sim/raft/raft_oracles.h"
 
 namespace tally::sim {
 
-class GeneralOracles final : public Oracles {
+class GeneralOracles final : public RaftOracles {
  public:
   // `hosts` must outlive this object.
-  explicit GeneralOracles(const Hosts& hosts) : hosts_(hosts) {}
+  explicit GeneralOracles(const RaftHosts& hosts) : hosts_(hosts) {}
 
   // A running node that is to be checked. `start_count` says how often the node has been started,
   // so a new value shows that it has restarted.
@@ -77,7 +77,7 @@ class GeneralOracles final : public Oracles {
   void check_committed(const RunningNode& running, const NodeStatus& status, LogIndex checked);
   void check_state(const RunningNode& running, LogIndex applied);
 
-  const Hosts& hosts_;
+  const RaftHosts& hosts_;
   std::map<NodeId, PreviousStatus> previous_statuses_;
   std::map<Term, Leader> leaders_;
   // All committed entries. The first element is the entry at index 1.

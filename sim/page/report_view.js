@@ -250,7 +250,7 @@ for (const fault of faults) {
 
 // The lanes of each client. A lane is one of the concurrent sequences of operations of a client.
 // The last item has the lanes of all local clients.
-const lanesPerClient = 16; // see client_of_lane() in sim/world/sim_clients.h
+const lanesPerClient = 16; // see client_of_lane() in sim/raft/sim_clients.h
 const clientLanes = Array.from({ length: run.clients + 1 }, () => new Set());
 for (const one of operations) {
   clientLanes[Math.floor((one.lane - 1) / lanesPerClient)].add(one.lane);

@@ -8,10 +8,8 @@
 
 #include "core/note.h"
 #include "sim/plan/fault_kinds.h"
-#include "sim/plan/levels.h"
 #include "sim/plan/param_drawer.h"
 #include "sim/plan/plan.h"
-#include "sim/plan/progress.h"
 
 namespace tally::sim {
 namespace {
@@ -47,6 +45,13 @@ constexpr Pair kPairs[] = {
     {DISK_FULL, DISK_FULL, Hits::kFollowers},
 };
 
+bool fits(const Pair& pair, const PlanStyle& style) {
+  const bool has_roles = pair.hits == Hits::kLeader || pair.hits == Hits::kFollowers;
+  return style.has_kind(pair.companion) &&
+         (!has_roles || style.has_note(NoteKind::became_leader)) &&
+         (pair.hits != Hits::kNoteReporter || style.has_note(pair.note));
+}
+
 void set_targets(const Pair& pair, const Fault& first, int64_t nodes, Fault& fault) {
   switch (pair.hits) {
     case Hits::kSameNodes: *fault.mutable_target() = first.target(); break;
@@ -77,12 +82,16 @@ void wait_for_note(NoteKind note, int64_t end_ms, Fault& fault) {
 
 }  // namespace
 
-void add_companions(uint64_t seed, const Params& params, std::vector<Fault>& plan) {
+void add_companions(uint64_t seed, const Params& params, const PlanStyle& style,
+                    std::vector<Fault>& plan) {
   const Fault first = plan.back();
   const ParamDrawer drawer(seed);
   const int64_t election_ms = params.raft().election_timeout_ms();
   for (const Pair& pair : kPairs) {
-    if (pair.first != first.kind() || weight_of(params.faults(), pair.companion) == 0) continue;
+    if (pair.first != first.kind() || !fits(pair, style) ||
+        weight_of(params.faults(), pair.companion) == 0) {
+      continue;
+    }
     const std::string key = fmt::format("fault {} {}", first.id(), fault_name(pair.companion));
     if (params.nodes() < 2 || !drawer.chance(key, 50)) continue;
     Fault& fault = plan.emplace_back();
@@ -102,46 +111,6 @@ void add_companions(uint64_t seed, const Params& params, std::vector<Fault>& pla
     if (fault.kind() == CHANGE_MEMBERS) fault.set_period_ms(first.period_ms());
     if (fault.kind() == DISK_FULL) fault.set_room_bytes(first.room_bytes() / 4);
   }
-}
-
-void add_first_growth(const Params& params, std::vector<Fault>& plan) {
-  if (plan.empty() || !is_recovered(params)) return;
-  Fault& fault = plan.emplace_back();
-  fault.set_id(std::ssize(plan));
-  fault.set_kind(CHANGE_MEMBERS);
-  fault.mutable_trigger()->set_at_ms(0);
-  fault.set_duration_ms(10 * params.raft().election_timeout_ms());
-  fault.set_period_ms(params.raft().election_timeout_ms());
-  for (int64_t node = 1; node <= params.nodes(); ++node) fault.add_target()->set_node(node);
-}
-
-void add_small_disks(uint64_t seed, const Params& params, bool has_counters,
-                     std::vector<Fault>& plan) {
-  if (plan.empty() || params.faults().disk_full() == 0) return;
-  const ParamDrawer drawer(seed);
-  const int64_t segment_bytes = params.disk().segment_bytes();
-  Fault fault;
-  fault.set_id(std::ssize(plan) + 1);
-  fault.set_kind(DISK_FULL);
-  fault.mutable_trigger()->set_at_ms(0);
-  if (has_counters && has_bounded_files(params)) {
-    // The least that docs/storage.md asks for, and up to two segments more.
-    fault.set_permanent(true);
-    fault.set_room_bytes(2 * kSnapshotBytesMax +
-                         drawer.between("small_disks.log", 4 * segment_bytes, 6 * segment_bytes));
-    for (int64_t node = 1; node <= params.nodes(); ++node) fault.add_target()->set_node(node);
-  } else if (params.nodes() - params.spares() >= 3 && drawer.chance("small_disks", 20)) {
-    // The others are a quorum, so this may happen in a calm period.
-    fault.set_room_bytes(
-        std::max<int64_t>(0, drawer.between("small_disks.room", -segment_bytes, segment_bytes)));
-    if (fault.room_bytes() == 0) fault.set_copy_on_write(true);
-    fault.set_duration_ms(params.raft().election_timeout_ms() *
-                          drawer.between("small_disks.length", 2, 15));
-    fault.add_target()->set_node(drawer.between("small_disks.node", 1, params.nodes()));
-  } else {
-    return;
-  }
-  plan.push_back(std::move(fault));
 }
 
 }  // namespace tally::sim

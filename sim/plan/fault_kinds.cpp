@@ -190,7 +190,7 @@ constexpr FaultTraits kTraits[] = {
      .is_instant = true},
     {.kind = BACKUP, .group = kServer, .scope = kHost, .targets_max = 1, .is_instant = true},
     {.kind = STALL_THREADS,
-     .group = kThreads,
+     .group = kPrograms,
      .scope = kHost,
      .fields = "place",
      .always_takes_effect = true},
@@ -200,6 +200,20 @@ constexpr FaultTraits kTraits[] = {
      .targets_min = 0,
      .fields = "peer message message_name effect by_ms count",
      .waits_for_call = true},
+    {.kind = ACTION,
+     .group = kPrograms,
+     .scope = kHost,
+     .targets_max = 1,
+     .fields = "action",
+     .is_instant = true},
+    {.kind = UPGRADE, .group = kPrograms, .scope = kHost, .fields = "period_ms"},
+    {.kind = CUT_FILE,
+     .group = kPrograms,
+     .scope = kHost,
+     .nodes_min = 3,
+     .fields = "place file",
+     .takes_down = true,
+     .damages_disk = true},
 };
 
 constexpr bool has_row_for_every_kind() {
@@ -217,6 +231,17 @@ static_assert(has_row_for_every_kind(),
 const FaultTraits& traits_of(FaultKind kind) {
   CHECK(kind >= FaultKind_MIN && kind <= FaultKind_MAX);
   return kTraits[kind - FaultKind_MIN];
+}
+
+const std::vector<FaultKind>& random_kinds() {
+  static const std::vector<FaultKind> kKinds = [] {
+    std::vector<FaultKind> kinds;
+    for (const FaultTraits& traits : kTraits) {
+      if (traits.group != kScenario) kinds.push_back(traits.kind);
+    }
+    return kinds;
+  }();
+  return kKinds;
 }
 
 // Kind N has the field number N + 2.

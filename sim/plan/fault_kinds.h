@@ -1,16 +1,17 @@
 // A table with the properties of each kind of fault, such as a crash or a network partition.
 //
 // To add a kind of fault:
-// 1. Add it to FaultKind in sim/plan/scenario.proto. If random runs should use it, put it no
-//    later than kLastRandomFaultKind (sim/plan/plan.h), and add its weight to Params.Faults.
+// 1. Add it to FaultKind in sim/plan/scenario.proto, and its weight to Params.Faults.
 // 2. Add its row to the table in sim/plan/fault_kinds.cpp.
 // 3. Describe it in sim/plan/plan_text.cpp. If it has fields of its own, check their values in
 //    sim/plan/plan_check.cpp.
-// 4. Implement it in sim/world/fault_runner.cpp, and choose its random fields in sim/plan/plan.cpp.
+// 4. Implement it in sim/world/fault_runner.cpp or in a Cluster, let a Subject declare it, and
+//    choose its random fields in sim/plan/draw_plan.cpp.
 #pragma once
 
 #include <cstdint>
 #include <string_view>
+#include <vector>
 
 #include "sim/plan/scenario.pb.h"
 
@@ -24,7 +25,7 @@ enum class FaultGroup : uint8_t {
   kDisk,      // disks fail, are full, or damage stored data
   kMembers,   // administrators change the members of the group
   kServer,    // signals, sockets and addresses, which only the server level has
-  kThreads,   // threads, which only real programs have
+  kPrograms,  // threads, commands and files, which only real programs have
   kScenario,  // used only in scenario files, never in random runs
 };
 
@@ -73,8 +74,11 @@ const FaultTraits& traits_of(FaultKind kind);
 // a slow disk has "factor". Returns true if `name` is an extra field of `kind`.
 bool has_field(FaultKind kind, std::string_view name);
 
+// All kinds that have a weight, which are all but MESSAGES.
+const std::vector<FaultKind>& random_kinds();
+
 // Returns the weight of a kind of fault in random plans (see set_weight()).
-// REQUIRES: kind <= kLastRandomFaultKind
+// REQUIRES: the kind is one of random_kinds().
 int64_t weight_of(const Params::Faults& faults, FaultKind kind);
 
 }  // namespace tally::sim

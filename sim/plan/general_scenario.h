@@ -1,4 +1,5 @@
-// Lets a system of one's own run those of Tally's scenarios that make sense for any Raft.
+// What Planner::adapt() and Planner::misfit_of() have in common for all subjects but Tally, for
+// whose nodes the scenarios in scenarios/ were written.
 #pragma once
 
 #include <optional>
@@ -8,12 +9,14 @@
 
 namespace tally::sim {
 
-// Returns why `fault` makes no sense for `subject`, or nullopt if it does.
-std::optional<std::string> misfit_of(const Subject& subject, const Fault& fault);
+// Says why the subject does not survive `fault`, or cannot trigger it.
+std::optional<std::string> general_misfit_of(const Subject& subject, const Fault& fault);
 
-// Removes from one of Tally's scenarios what holds only for Tally: its expectations, and operations
-// that the workload does not have. Then lets `subject` adjust its parameters. Returns the reason if
-// the scenario does not fit the system.
+// Removes what `scenario` expects of Tally, or says why it does not fit. Leaves the parameters to
+// the caller.
 std::optional<std::string> generalize(const Subject& subject, Scenario& scenario);
+
+// Says why the parameters need Tally's nodes, or returns "".
+std::string only_for_tally_error(const Params& params);
 
 }  // namespace tally::sim

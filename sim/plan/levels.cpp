@@ -90,8 +90,7 @@ void draw_server(const ParamDrawer& drawer, Params& params) {
 
 void draw_server_faults(const ParamDrawer& drawer, Params& params) {
   if (!drawer.chance("faults.server", 70)) return;
-  for (int number = FaultKind_MIN; number <= kLastRandomFaultKind; ++number) {
-    const auto kind = static_cast<FaultKind>(number);
+  for (const FaultKind kind : random_kinds()) {
     const FaultTraits& traits = traits_of(kind);
     if (traits.group != FaultGroup::kServer) continue;
     const bool fits = params.nodes() - params.spares() >= traits.nodes_min;

@@ -1,5 +1,5 @@
 // A run is simulated at one of two levels. The node level runs the class Node over simulated
-// messages. The server level runs all of tallyd over simulated sockets (sim/server).
+// messages. The server level runs all of tallyd over simulated sockets (sim/tally/server).
 #pragma once
 
 #include <cstdint>

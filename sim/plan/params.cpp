@@ -21,12 +21,10 @@ namespace {
 using google::protobuf::FieldDescriptor;
 using ProtoMessage = google::protobuf::Message;
 
-void draw_raft(const ParamDrawer& drawer, Params::Level level, int64_t given_ms,
-               Params::Raft& raft) {
+void draw_raft(const ParamDrawer& drawer, Params::Level level, Params::Raft& raft) {
   // A server's own timeouts last seconds, so a run must be long enough for them.
   const int64_t election_ms =
-      given_ms > 0 ? given_ms
-      : level == Params::SERVER
+      level == Params::SERVER
           ? drawer.one_of("raft.election_timeout_ms", {400, 1000})
           : drawer.one_of("raft.election_timeout_ms", {50, 100, 200, 400, 1000});
   raft.set_election_timeout_ms(election_ms);
@@ -57,7 +55,7 @@ void draw_raft(const ParamDrawer& drawer, Params::Level level, int64_t given_ms,
 }
 
 void draw_network(const ParamDrawer& drawer, int64_t election_ms, Params::Network& network) {
-  // Slower links are for sim/plan/strain.h.
+  // Slower links are for sim/tally/plan/strain.h.
   const int64_t worst_us = election_ms * 1000 / drawer.one_of("network.latency", {10, 20, 50, 200});
   network.set_latency_us_max(worst_us);
   network.set_latency_us_min(
@@ -82,7 +80,7 @@ void draw_disk(const ParamDrawer& drawer, int64_t election_ms, Params::Disk& dis
   const int64_t syncs_per_large_write = kLargeWriteBytes / disk.segment_bytes();
   disk.set_confirm_syncs(drawer.chance("disk.confirm_syncs", 25));
   // Make the disk fast enough to sync a large write within one election timeout. Slower disks
-  // are for sim/plan/strain.h. A confirmed sync is two.
+  // are for sim/tally/plan/strain.h. A confirmed sync is two.
   const int64_t worst_us =
       election_ms * 1000 / (disk.confirm_syncs() ? 2 : 1) /
       std::max(syncs_per_large_write, drawer.one_of("disk.latency", {10, 30, 100, 1000}));
@@ -177,8 +175,8 @@ void draw_faults(const ParamDrawer& drawer, int64_t election_ms, int64_t nodes,
   const bool disk = (classes & 8) != 0;
   const google::protobuf::Descriptor* descriptor = faults.GetDescriptor();
   const google::protobuf::Reflection* reflection = faults.GetReflection();
-  for (int kind = FaultKind_MIN; kind <= kLastRandomFaultKind; ++kind) {
-    const FaultTraits& traits = traits_of(static_cast<FaultKind>(kind));
+  for (const FaultKind kind : random_kinds()) {
+    const FaultTraits& traits = traits_of(kind);
     const bool on = (traits.group == FaultGroup::kNetwork && network) ||
                     (traits.group == FaultGroup::kProcess && process) ||
                     (traits.group == FaultGroup::kSlow && slow) ||
@@ -189,6 +187,7 @@ void draw_faults(const ParamDrawer& drawer, int64_t election_ms, int64_t nodes,
     reflection->SetInt64(&faults, field, drawn ? drawer.one_of(path, {0, 1, 1, 4}) : 0);
   }
   faults.set_damage_majority(0);
+  faults.set_first_start(0);
   // An "aimed" fault begins at a certain event, such as an election, instead of at a random time.
   // Choose what percentage of the faults is aimed.
   faults.set_aimed_percent(drawer.one_of("faults.aimed_percent", {0, 0, 40, 80}));
@@ -285,8 +284,8 @@ void draw_theme(const ParamDrawer& drawer, int64_t election_ms, Params& params) 
   const int64_t row = drawer.between("theme", std::ssize(kThemes) - 20, std::ssize(kThemes) - 1);
   if (row < (is_server_level(params) ? 2 : 0) || params.nodes() - params.spares() < 3) return;
   Params::Faults& faults = *params.mutable_faults();
-  for (int kind = FaultKind_MIN; kind <= kLastRandomFaultKind; ++kind) {
-    set_weight(faults, static_cast<FaultKind>(kind), 0);
+  for (const FaultKind kind : random_kinds()) {
+    set_weight(faults, kind, 0);
   }
   faults.set_interval_ms(election_ms);
   faults.set_calm_start_ms(0);
@@ -359,21 +358,17 @@ Params calm_params() {
   return params;
 }
 
-Params draw_params(uint64_t seed, Params::Level level, int64_t groups, GivenParams given) {
+Params draw_params(uint64_t seed, Params::Level level, int64_t groups) {
   const ParamDrawer drawer(seed);
   Params params;
   // Spares are nodes that do not belong to the group when the run begins. In one of four runs,
   // there are one or two spares, and a simulated administrator can add them to the group.
   params.set_spares(drawer.one_of("spares", {0, 0, 0, 0, 0, 0, 1, 2}));
   params.set_nodes(drawer.one_of("nodes", {3, 3, 3, 5, 5, 4, 2, 7, 1}) + params.spares());
-  if (given.nodes > 0) {
-    params.set_nodes(given.nodes);
-    params.set_spares(0);
-  }
   params.set_event_count_max(2'000'000);
   params.set_steady_ms(0);
   params.set_groups(groups);
-  draw_raft(drawer, level, given.election_timeout_ms, *params.mutable_raft());
+  draw_raft(drawer, level, *params.mutable_raft());
   const int64_t election_ms = params.raft().election_timeout_ms();
   // Give larger clusters less simulated time. They have more events per simulated second, so their
   // runs would otherwise take too long.
@@ -434,17 +429,6 @@ Params draw_params(uint64_t seed, Params::Level level, int64_t groups, GivenPara
   if (params.raft().snapshot_piece_bytes() == 1) {
     params.set_event_count_max(2 * params.event_count_max());
   }
-  return params;
-}
-
-Params with_drawn_length(uint64_t seed, Params params) {
-  if (ParamDrawer(seed).between("long", 1, 8) == 1) return params;
-  Params::Faults& faults = *params.mutable_faults();
-  const int64_t calm_ms = faults.calm_start_ms() + faults.calm_end_ms();
-  const int64_t window_ms =
-      std::max((params.duration_ms() - calm_ms) / 5, 10 * params.raft().election_timeout_ms());
-  params.set_duration_ms(calm_ms + window_ms);
-  faults.set_interval_ms(std::min(faults.interval_ms(), window_ms / 6));
   return params;
 }
 

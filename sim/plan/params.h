@@ -14,20 +14,10 @@ namespace tally::sim {
 // are no faults, and no messages are lost or duplicated.
 Params calm_params();
 
-// What draw_params() takes as given, unless it is 0.
-struct GivenParams {
-  int64_t nodes = 0;
-  int64_t election_timeout_ms = 0;
-};
-// Turns `seed` into a random configuration: cluster size, timing, message loss and which faults
-// occur (at least one kind). The same seed always gives the same result. If `groups` is 1,
-// the seed may choose more groups at the server level.
-Params draw_params(uint64_t seed, Params::Level level = Params::NODE, int64_t groups = 1,
-                   GivenParams given = {});
-
-// Shortens seven runs in eight to about a third, with the same load. Most bugs need no more, and
-// the long runs still get a third of the time.
-Params with_drawn_length(uint64_t seed, Params params);
+// Turns `seed` into a random configuration for nodes with leaders and logs: cluster size, timing,
+// message loss and which faults occur (at least one kind). The same seed always gives the same
+// result. If `groups` is 1, the seed may choose more groups at the server level.
+Params draw_params(uint64_t seed, Params::Level level = Params::NODE, int64_t groups = 1);
 
 // Makes the nodes take snapshots less often, if sending large snapshots would slow down the
 // simulation too much. Call this for every state machine except the default one, which stores

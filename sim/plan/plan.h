@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "core/note.h"
+#include "sim/plan/planner.h"
 #include "sim/plan/scenario.pb.h"
-#include "sim/plan/subject.h"
 
 namespace tally::sim {
 
@@ -18,28 +18,23 @@ namespace tally::sim {
 // modulo the data's size. The limit is larger than any simulated disk, so every byte can be hit.
 inline constexpr int64_t kDamageOffsetMax = (int64_t{1} << 50) - 1;
 
-// Returns a random list of faults for a run, sorted by time and numbered from 1. All of them begin
-// before Params::duration_ms. The faults are independent, so you can remove one to simplify a
-// failing run without changing the others.
-std::vector<Fault> draw_plan(uint64_t seed, const Params& params);
+// Returns the scenario that is used when the user names none. For three seeds in four, it generates
+// random parameters and faults. For the fourth, it runs a prepared test from scenarios/ with
+// small random changes.
+Scenario swarm_scenario();
+// Returns a special scenario in which each run picks a random file from scenarios/ and changes it
+// slightly. Users select it with `--scenario like:all`.
+Scenario all_variations();
+bool is_all_variations(const Scenario& scenario);
 
 // Some faults may do nothing, for example because they wait for an event that never happens.
 // Returns true if `fault` is sure to have an effect, like a crash at a fixed time. The function
 // assumes that no other fault interferes, for example by crashing the same node first.
 bool is_sure_to_take_effect(const Fault& fault, const Params& params);
 
-// A run in which no fault takes effect tests nothing. So if no fault in `plan` is sure to take
-// effect, this function replaces the last one with a crash, even if `params` disables crashes. An
-// empty plan stays empty.
-void ensure_effective_fault(uint64_t seed, const Params& params, std::vector<Fault>& plan);
-
 // The limit for the start times and durations of faults, in milliseconds (about 11 days). This is
 // longer than any run, but still fits into 64 bits when converted to nanoseconds.
 inline constexpr int64_t kPlanMsMax = 1'000'000'000;
-
-// The last kind of fault that random plans can contain. All kinds after it in the enum FaultKind
-// are used only in scenario files.
-inline constexpr FaultKind kLastRandomFaultKind = STALL_THREADS;
 
 // Expands a repeating fault into separate faults that each happen once. For example, a fault with
 // `times` 3 and `every_ms` 100 becomes three faults, 100 ms apart.
@@ -53,16 +48,6 @@ void draw_random_followers(uint64_t seed, const Params& params, std::vector<Faul
 // Chooses the nodes to heal (restart and reconnect) at the end of a run: either all nodes, or a
 // random quorum. Returns their ids in ascending order.
 std::vector<int64_t> draw_healed(uint64_t seed, const Params& params);
-
-// Says why the description of a fault is invalid.
-struct PlanError {
-  // The error message, or empty if the description is valid.
-  std::string text;
-  // The field that caused the error, such as "target[1].node". Empty if the error is not about one
-  // particular field.
-  std::string field;
-  bool empty() const { return text.empty(); }
-};
 
 // Checks the fields `times` and `every_ms`, which make a fault repeat. The result is empty if they
 // are valid.
@@ -113,7 +98,7 @@ std::string fault_name(FaultKind kind);
 
 // Sets the weight of a kind of fault, which says how often random plans contain this kind. With the
 // weight 0, they never contain it.
-// REQUIRES: kind <= kLastRandomFaultKind
+// REQUIRES: the kind is one of random_kinds().
 void set_weight(Params::Faults& faults, FaultKind kind, int64_t weight);
 
 }  // namespace tally::sim

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <iterator>
 #include <set>
 #include <string_view>
@@ -10,7 +11,6 @@
 
 #include "core/text.h"
 #include "sim/plan/fault_kinds.h"
-#include "sim/plan/levels.h"
 #include "sim/plan/plan.h"
 
 namespace tally::sim {
@@ -94,7 +94,7 @@ PlanError trigger_error(const Trigger& trigger, const Params& params) {
             : trigger.has_deadline_ms() ? "trigger.deadline_ms"
                                         : "trigger.from_ms"};
   }
-  if (trigger.at_ms() < params.duration_ms()) return {};
+  if (trigger.first_start() || trigger.at_ms() < params.duration_ms()) return {};
   return {
       fmt::format("begins at {} ms, but must begin before the safety phase ends (duration_ms: {})",
                   trigger.at_ms(), params.duration_ms()),
@@ -233,14 +233,17 @@ PlanError messages_error(const Fault& fault) {
 }
 
 // Checks the duration of the fault, and the numeric fields that only certain kinds of faults use.
-PlanError amount_error(const Fault& fault) {
+PlanError amount_error(const Subject& subject, const Fault& fault) {
   const FaultKind kind = fault.kind();
   PlanError error = time_error("duration_ms", fault.duration_ms(), 0);
   const bool needs_period = kind == FLAP || kind == CHANGE_MEMBERS || kind == NEW_DISK ||
-                            kind == ROLLING_RESTART || kind == MOVE_ADDRESS ||
+                            kind == ROLLING_RESTART || kind == MOVE_ADDRESS || kind == UPGRADE ||
                             fault.has_period_ms();
   if (error.empty() && needs_period) error = time_error("period_ms", fault.period_ms(), 1);
-  const bool needs_by = kind == CLOCK_JUMP || kind == SLOW_LINK;
+  // Only real programs have a wall clock, which can also go back.
+  const bool goes_back = kind == CLOCK_JUMP && subject.has_wall_clock && fault.by_ms() < 0 &&
+                         fault.by_ms() >= -kPlanMsMax;
+  const bool needs_by = (kind == CLOCK_JUMP && !goes_back) || kind == SLOW_LINK;
   if (error.empty() && needs_by) error = time_error("by_ms", fault.by_ms(), 1);
   if (!error.empty()) return error;
   if (kind == SLOW_DISK && (fault.factor() < 1 || fault.factor() > 1'000'000)) {
@@ -273,14 +276,13 @@ PlanError amount_error(const Fault& fault) {
 
 PlanError fault_error(const Subject& subject, const Fault& fault, const Params& params) {
   if (!fault.has_kind()) return {"has no kind", ""};
-  if (!subject.faults.contains(fault.kind())) {
-    return {fmt::format(
-                "has the kind {}, which {}", FaultKind_Name(fault.kind()),
-                subject.is_native ? "needs --cluster" : "this system does not promise to survive"),
-            "kind"};
+  if (PlanError error = subject.planner->error_in(subject, fault, params); !error.empty()) {
+    return error;
   }
-  if (std::string error = level_error(fault, params); subject.is_native && !error.empty()) {
-    return {error, "kind"};
+  if (!subject.faults.contains(fault.kind())) {
+    return {fmt::format("has the kind {}, which this system does not promise to survive",
+                        FaultKind_Name(fault.kind())),
+            "kind"};
   }
   // A field that would be ignored is probably a mistake, so report it as an error.
   const std::string field = unused_field(fault);
@@ -298,11 +300,15 @@ PlanError fault_error(const Subject& subject, const Fault& fault, const Params& 
                         fault_name(fault.kind()), allowed),
             "target"};
   }
+  if (fault.trigger().first_start() && !subject.parameters.contains("faults.first_start")) {
+    return {"has first_start, which needs a cluster file with ready_when, setup or probe",
+            "trigger.first_start"};
+  }
   if (!fault.has_trigger()) return {"has no trigger (as in: trigger { at_ms: 500 })", ""};
   PlanError error = targets_error(fault, params);
   if (error.empty()) error = trigger_error(fault.trigger(), params);
   if (error.empty() && fault.kind() == MESSAGES) error = messages_error(fault);
-  return error.empty() ? amount_error(fault) : error;
+  return error.empty() ? amount_error(subject, fault) : error;
 }
 
 }  // namespace
@@ -332,14 +338,9 @@ PlanError assign_ids_and_validate(const Subject& subject, std::vector<Fault>& pl
     if (!ids.insert(fault.id()).second) {
       return {fmt::format("two faults have id {}", fault.id()), "id"};
     }
-    // Only real programs have a wall clock, which can also go back.
-    const bool goes_back = subject.is_emulated && fault.kind() == CLOCK_JUMP && fault.by_ms() < 0 &&
-                           fault.by_ms() >= -kPlanMsMax;
-    Fault forward = fault;
-    if (goes_back) forward.set_by_ms(-fault.by_ms());
-    PlanError error = fault_error(subject, forward, params);
+    PlanError error = fault_error(subject, fault, params);
     if (error.empty() && fault.kind() == CLOCK_JUMP) {
-      jumps_ms += forward.by_ms();
+      jumps_ms += std::abs(fault.by_ms());
       if (jumps_ms > kJumpsMsMax) {
         error = {
             fmt::format("raises the sum of all clock jumps above the limit of {} ms", kJumpsMsMax),

@@ -271,6 +271,9 @@ std::string action_text(const Fault& fault) {
     case STALL_THREADS: return "stall a thread of " + target + duration;
     case BACKUP: return fmt::format("take a backup, with {} first in --peers", target);
     case MESSAGES: return messages_text(fault) + duration;
+    case ACTION: return fmt::format("run the action {} on {}", printable(fault.action()), target);
+    case UPGRADE: return fmt::format("upgrade {}, one at a time{}", target, duration);
+    case CUT_FILE: return fmt::format("crash {}{} and cut a file short", target, duration);
   }
   return fault_name(fault.kind());
 }
@@ -316,6 +319,7 @@ std::string group_name(Group group) { return lower_case(Group_Name(group)); }
 
 std::string fault_text(const Fault& fault) {
   std::string text = fmt::format("fault {}: {}", fault.id(), action_text(fault));
+  if (fault.trigger().first_start()) text += ", during the first start";
   if (fault.sent_arrive()) text += ", but let messages in flight arrive";
   if (restarts_at_once(fault)) text += ", with an immediate restart";
   return text;

@@ -98,8 +98,7 @@ bool has_time_to_spare(const Params& params) {
 }
 
 bool has_bounded_files(const Params& params) {
-  for (int number = FaultKind_MIN; number <= kLastRandomFaultKind; ++number) {
-    const auto kind = static_cast<FaultKind>(number);
+  for (const FaultKind kind : random_kinds()) {
     if (traits_of(kind).damages_disk && weight_of(params.faults(), kind) > 0) return false;
   }
   const Params::Raft& raft = params.raft();

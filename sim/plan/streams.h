@@ -48,7 +48,7 @@ enum class Stream : uint64_t {
   // connection, or later from a timeout.
   kCrash = 12,
   // Random numbers for creating variations of the prepared test scenarios, for example by
-  // making a crash happen a little later (see sim/plan/variations.h).
+  // making a crash happen a little later (see sim/tally/plan/variations.h).
   kVariation = 13,
   // Random numbers for changing the nodes' priorities during a run. This tests that a leader hands
   // leadership over to a node with a higher priority.

@@ -17,8 +17,9 @@
 namespace tally::sim {
 
 class Cluster;
+class Planner;
 class Workload;
-struct HostEnv;
+struct RunEnv;
 
 // What a run tells about itself. It must not change what happens in the run.
 enum class Tracing : uint8_t {
@@ -37,52 +38,38 @@ struct Requests {
 };
 
 struct Subject {
-  // ---- How a run is built
+  // ---- How a run is built. The cluster also has the run's phases.
 
-  std::function<std::unique_ptr<Cluster>(const HostEnv&, Workload&, Tracing)> make_cluster = {};
+  std::function<std::unique_ptr<Cluster>(const RunEnv&)> make_cluster = {};
   Requests requests = {};
+  std::shared_ptr<const Planner> planner = {};
 
-  // ---- Parameters. They are drawn or calm, then adjusted, and then overridden by the user.
+  // ---- What it has. Nothing else is drawn, shown, or accepted from --set.
 
-  // If not 0, every run has this many nodes, and no spares.
-  int64_t node_count = 0;
-  // If not 0, this is raft.election_timeout_ms, with which all drawn times scale.
-  int64_t election_timeout_ms = 0;
-  // `redraw` changes only drawn parameters, and `adjust` then both kinds. Each may be null.
-  std::function<void(uint64_t seed, Params&)> redraw = {};
-  std::function<void(Params&)> adjust = {};
-  // The parameters that matter besides those of every world (see sim/plan/fit.cpp): paths such as
-  // "network.fifo", or groups such as "tcp". All others keep their defaults, and are not shown.
+  // Paths such as "network.fifo" (see declare() in sim/plan/declared.h).
   std::set<std::string> parameters = {};
-  bool has_server_level = false;
-
-  // ---- Faults
-
-  // The kinds that the subject promises to survive. No others are drawn or accepted.
+  // The kinds that the subject promises to survive.
   std::set<FaultKind> faults = {};
   // The notes that its nodes report. Random faults wait for no others, and aim at roles only if
   // became_leader is among them.
   std::vector<NoteKind> notes = {};
-  // True if the nodes are Tally's, for which the built-in scenarios, their variations and the
-  // finer kinds of damage were written. Then plans and scenarios need no fitting.
-  bool is_native = false;
-  // True if a fault can select messages by MessageType.
-  bool names_messages_like_tally = false;
+  bool has_wall_clock = false;  // which CLOCK_JUMP can also set back
 
   // ---- Verdicts
 
-  // What a sweep must find in Cluster::reached().
+  // What a sweep must find in RunResult::reached.
   std::vector<std::string> required_states = {};
-  // True if the nodes are real processes on an emulated Linux. Runs are then costly, and the
-  // emulation may be at fault: failures are repeated, and a crash of the simulator is no finding.
-  bool is_emulated = false;
+  // True if a run takes seconds, so that shrinking can afford only a few hundred.
+  bool is_costly = false;
   // The absolute path of the file that describes this subject, or "" if it is built in.
   std::string cluster_file = {};
 
-  bool reports(NoteKind note) const { return is_native || std::ranges::count(notes, note) > 0; }
+  bool reports(NoteKind note) const { return std::ranges::count(notes, note) > 0; }
   bool has_counters(const Params& params) const {
     return requests.has_counters && !params.workload().map() && !params.workload().records();
   }
+  // True if the nodes are real processes on an emulated Linux.
+  bool has_programs() const { return !cluster_file.empty(); }
 };
 
 // Why a cluster file gives no Subject.

@@ -23,6 +23,7 @@ Kernel::Kernel(MachineOptions given)
 
 Kernel::~Kernel() {
   options.on_line = nullptr;  // its owner may be half destroyed
+  commands.clear();
   end_all();
   munmap(clock, kPageBytes);
 }

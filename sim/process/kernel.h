@@ -69,6 +69,7 @@ struct Descriptor {
 struct Heritage {
   int group = 0;
   int session = 0;
+  int command = 0;  // the key in Kernel::commands, or 0 for a process of the program
   std::map<int, Descriptor> descriptors;
   InodePtr directory;
   mode_t umask = 022;
@@ -133,6 +134,13 @@ struct SharedSegment {
   InodePtr file;
 };
 
+// See Machine::start_command().
+struct Command {
+  std::function<void(std::string_view)> on_line;
+  int first_pid = 0;
+  std::optional<ProgramExit> exit{};
+};
+
 struct Kernel {
   explicit Kernel(MachineOptions given);
   ~Kernel();
@@ -165,7 +173,9 @@ struct Kernel {
   Thread* find_thread(int tid) const;
   void end_thread(Thread& thread);
   void end_process(Process& process, int status);
-  void end_all();
+  // Ends the processes of one command, or all, without any signal.
+  void end_all(std::optional<int> command = std::nullopt);
+  bool has_program() const;
 
   MachineOptions options;
   RealFd clock_file;
@@ -184,6 +194,8 @@ struct Kernel {
   int first_pid = 0;
   std::optional<ProgramExit> exit;
   std::shared_ptr<Queue> input;
+  std::map<int, Command> commands;
+  int command_count = 0;
 
   int last_tid = 0;              // the thread that ran last
   int64_t busy_call_count = 0;   // since all threads last waited
@@ -211,6 +223,9 @@ inline bool is_padding(std::string_view bytes) {
 // Replaces the program of the thread's process by `file`, which was named `path`.
 void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& path,
              std::vector<std::string> arguments, const std::vector<std::string>& environment);
+
+// ---- damage.cpp
+std::string damage_file(Kernel& kernel, const FileDamage& damage);
 
 // ---- signals.cpp
 siginfo_t signal_info(int signal, int code, int sender);

@@ -17,11 +17,11 @@ namespace {
 constexpr int64_t kUptimeNs = 1000 * kSecondNs;
 constexpr int64_t kSliceNs = 200'000;
 
-// A pipe that is never full, whose reader is MachineOptions::on_line.
+// A pipe that is never full, whose reader is MachineOptions::on_line or Command::on_line.
 class LineOutput final : public OpenFile {
  public:
-  LineOutput(const MachineOptions& options, int number)
-      : OpenFile(O_WRONLY), options_(options), number_(number) {}
+  LineOutput(const Kernel& kernel, int command, int number)
+      : OpenFile(O_WRONLY), kernel_(kernel), command_(command), number_(number) {}
   ~LineOutput() override {
     if (!line_.empty()) end_line();
   }
@@ -37,11 +37,13 @@ class LineOutput final : public OpenFile {
 
  private:
   void end_line() {
-    if (options_.on_line) options_.on_line(number_, line_);
+    if (command_ == 0 && kernel_.options.on_line) kernel_.options.on_line(number_, line_);
+    if (kernel_.commands.contains(command_)) kernel_.commands.at(command_).on_line(line_);
     line_.clear();
   }
 
-  const MachineOptions& options_;
+  const Kernel& kernel_;
+  const int command_;
   const int number_;
   std::string line_;
 };
@@ -66,16 +68,21 @@ std::string find_in_path(Kernel& kernel, const InodePtr& directory, const Progra
   throw Errno{ENOENT};
 }
 
-void start_program(Kernel& kernel, const ProgramStart& start) {
+// `command` is 0 for the program itself.
+void start_program(Kernel& kernel, int command, const ProgramStart& start) {
+  if (kernel.processes.empty()) kernel.volume.forget_syncs();
   const std::shared_ptr<Process> process = kernel.add_process({});
-  kernel.first_pid = process->pid;
+  process->command = command;
+  (command == 0 ? kernel.first_pid : kernel.commands.at(command).first_pid) = process->pid;
   // It leads no group, so that it may call setsid().
-  process->group = process->session = 99;
+  process->group = process->session = command == 0 ? 99 : 98;
   process->directory = kernel.files.existing(kernel.files.root(), start.directory);
-  kernel.input = std::make_shared<Queue>(Queue{.writer_count = 1, .had_writer = true});
-  process->add(std::make_shared<PipeEnd>(kernel.input, O_RDONLY), false);
+  const auto input =
+      std::make_shared<Queue>(Queue{.writer_count = command == 0 ? 1 : 0, .had_writer = true});
+  if (command == 0) kernel.input = input;
+  process->add(std::make_shared<PipeEnd>(input, O_RDONLY), false);
   for (const int number : {1, 2})
-    process->add(std::make_shared<LineOutput>(kernel.options, number), false);
+    process->add(std::make_shared<LineOutput>(kernel, command, number), false);
   const std::string path = find_in_path(kernel, process->directory, start);
   const InodePtr file = kernel.files.existing(process->directory, path);
   execute(kernel, kernel.add_thread(process, Tracee::create(), process->pid), file, path,
@@ -132,9 +139,8 @@ Machine::~Machine() = default;
 std::string Machine::start(const ProgramStart& start) {
   CHECK(!is_running() && !start.arguments.empty());
   kernel_->exit.reset();
-  kernel_->volume.forget_syncs();
   try {
-    if (kernel_->breakdown.empty()) os::start_program(*kernel_, start);
+    if (kernel_->breakdown.empty()) os::start_program(*kernel_, 0, start);
   } catch (const os::Errno& error) {
     kill();
     return fmt::format("cannot run {}: {}", start.arguments.front(), std::strerror(error.value));
@@ -144,6 +150,37 @@ std::string Machine::start(const ProgramStart& start) {
   }
   return kernel_->breakdown;
 }
+
+int Machine::start_command(const ProgramStart& start,
+                           std::function<void(std::string_view)> on_line) {
+  CHECK(!start.arguments.empty());
+  const int number = ++kernel_->command_count;
+  os::Command& command = kernel_->commands[number] = {std::move(on_line)};
+  try {
+    if (kernel_->breakdown.empty()) os::start_program(*kernel_, number, start);
+  } catch (const os::Errno& error) {
+    command.on_line(
+        fmt::format("cannot run {}: {}", start.arguments.front(), std::strerror(error.value)));
+    command.exit = ProgramExit{.code = 127};
+    kernel_->end_all(number);
+  } catch (const os::Breakdown& failure) {
+    kernel_->breakdown = failure.text;
+    kill();
+  }
+  return number;
+}
+
+std::optional<ProgramExit> Machine::command_exit(int number) const {
+  return kernel_->commands.at(number).exit;
+}
+
+void Machine::end_command(int number) {
+  kernel_->end_all(number);
+  kernel_->commands.erase(number);
+}
+
+void Machine::sync() { kernel_->volume.sync_at_once(); }
+std::string Machine::damage(const FileDamage& damage) { return os::damage_file(*kernel_, damage); }
 
 Time Machine::run(Time now) {
   // Within a slice, the machine's clock runs ahead of the world's.
@@ -165,12 +202,12 @@ void Machine::kill() { kernel_->end_all(); }
 
 void Machine::send_signal(int signal) {
   for (const auto& [pid, process] : kernel_->processes) {
-    if (process->parent != 1) continue;
+    if (process->parent != 1 || process->command != 0) continue;
     return os::queue_signal(*kernel_, *process, nullptr, os::signal_info(signal, SI_USER, 1));
   }
 }
 
-bool Machine::is_running() const { return !kernel_->processes.empty(); }
+bool Machine::is_running() const { return kernel_->has_program(); }
 std::optional<ProgramExit> Machine::exit() const { return kernel_->exit; }
 
 void Machine::write_input(std::string_view bytes) {

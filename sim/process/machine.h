@@ -77,6 +77,17 @@ struct ProgramExit {
   int signal = 0;  // 0 if the program has ended by itself
 };
 
+// Damage to a file below /data.
+struct FileDamage {
+  enum class Kind : uint8_t { kBit, kZeros, kGarbage, kCut, kMissing };
+  Kind kind = Kind::kBit;
+  // Only files whose paths below /data begin like this. If it is empty, all but the given `files`.
+  std::string prefix{};
+  // Any number. It chooses the file, and then a byte that is no padding of zeros.
+  uint64_t place = 0;
+  uint64_t block_bytes = 512;  // for kZeros and kGarbage
+};
+
 class Machine {
  public:
   // `tcp` and `disk` of the options must outlive the machine.
@@ -91,15 +102,29 @@ class Machine {
   // when a disk call has completed, and after any function that changes the machine.
   // REQUIRES: `now` never goes back.
   Time run(Time now);
-  // Ends all processes at once. The files stay as they are.
+  // Ends all processes at once, also those of commands. The files stay as they are.
   void kill();
   // Sends a signal to the started program.
   void send_signal(int signal);
-  // True while a process exists. If the started program exits with 0, its children run on, as a
-  // daemon does. Any other end of it ends them too.
+  // True while a process of the program exists. If the started program exits with 0, its children
+  // run on, as a daemon does. Any other end of it ends them too.
   bool is_running() const;
   // How the program, or else the last process of the daemon, has ended. Not set by kill().
   std::optional<ProgramExit> exit() const;
+
+  // Loads a command that runs beside the program, or without one, and returns its number. It has
+  // no input, and `on_line` gets its output. It ends with its first process, and takes all others
+  // with it. A command that cannot be loaded prints why, and exits with 127.
+  int start_command(const ProgramStart& start, std::function<void(std::string_view)> on_line);
+  // Returns nullopt while the command runs.
+  std::optional<ProgramExit> command_exit(int number) const;
+  // Kills the command if it still runs, and forgets it.
+  void end_command(int number);
+
+  // Makes all of /data durable at once.
+  void sync();
+  // Changes the disk and the cache. Returns a sentence for the story, or "" if no file fits.
+  std::string damage(const FileDamage& damage);
 
   // The started program reads these bytes from the descriptor 0.
   void write_input(std::string_view bytes);

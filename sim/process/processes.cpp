@@ -100,24 +100,42 @@ void Kernel::end_process(Process& process, int status) {
   std::erase_if(processes, [](const auto& entry) {
     return entry.second->parent == 1 && entry.second->exit_status;
   });
+  if (const auto command = commands.find(process.command); command != commands.end()) {
+    if (process.pid != command->second.first_pid) return;
+    command->second.exit = how;
+    return end_all(process.command);
+  }
   if (process.pid == first_pid && status != 0) end_all();
-  if (!processes.empty()) return;
+  if (has_program()) return;
   exit = how;
   if (status != 0) blame_recent_refusals();
 }
 
-void Kernel::end_all() {
+bool Kernel::has_program() const {
+  return std::ranges::any_of(processes, [](const auto& one) { return one.second->command == 0; });
+}
+
+void Kernel::end_all(std::optional<int> command) {
+  const auto is_meant = [&](int number) { return command.value_or(number) == number; };
   for (const auto& thread : threads) {
+    if (!is_meant(thread->process->command)) continue;
     thread->futex.reset();
     thread->wait.reset();
   }
-  for (const auto& thread : threads) end_thread(*thread);
-  for (const auto& [pid, process] : std::exchange(processes, {})) {
+  for (const auto& thread : threads) {
+    if (is_meant(thread->process->command)) end_thread(*thread);
+  }
+  for (const auto& [pid, process] : std::map(processes)) {
+    if (!is_meant(process->command)) continue;
+    processes.erase(pid);
     while (!process->descriptors.empty()) process->close(process->descriptors.begin()->first);
     process->timers.clear();
     process->directory.reset();
   }
-  calls_until_stall = 0;
+  for (auto& [number, one] : commands) {
+    if (is_meant(number) && !one.exit) one.exit = ProgramExit{.signal = SIGKILL};
+  }
+  if (!command) calls_until_stall = 0;
 }
 
 }  // namespace tally::sim::os

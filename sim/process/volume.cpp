@@ -252,8 +252,32 @@ void Volume::prepare(const std::function<void()>& fill) {
   is_preparing_ = true;
   fill();
   is_preparing_ = false;
-  for (const InodePtr& file : files()) make_durable(file->stored, ordinal_);
+  sync_at_once();
+}
+
+void Volume::sync_at_once() {
+  for (const InodePtr& file : files()) {
+    find_mapped_writes(file);
+    make_durable(file->stored, ordinal_);
+  }
   commit_journal(ordinal_);
+}
+
+// ---- Damage
+
+void Volume::overwrite(const InodePtr& file, uint64_t offset, std::string_view bytes) {
+  find_mapped_writes(file);
+  file->data->write(offset, bytes);
+  add_change(file, offset, bytes, false);
+  make_durable(file->stored, ordinal_);
+}
+
+void Volume::cut(const InodePtr& file, uint64_t size) {
+  find_mapped_writes(file);
+  file->size = size;
+  must(ftruncate(file->data->get(), static_cast<off_t>(size)), "cut a file");
+  add_change(file, 0, {}, true);
+  make_durable(file->stored, ordinal_);
 }
 
 // ---- Sizes

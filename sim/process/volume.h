@@ -57,6 +57,10 @@ class Volume final : private DiskContent {
   void write_back();
   // Runs `fill`, whose changes are durable at once and meet no faults.
   void prepare(const std::function<void()>& fill);
+  void sync_at_once();
+  // Changes a file behind the back of the programs, after all its changes have reached the disk.
+  void overwrite(const InodePtr& file, uint64_t offset, std::string_view bytes);
+  void cut(const InodePtr& file, uint64_t size);
   // The processes that waited for syncs are gone.
   void forget_syncs();
 

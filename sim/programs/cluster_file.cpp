@@ -27,6 +27,9 @@ constexpr FaultKind kProgramFaults[] = {
     RESET_LINKS, RESET_CLIENTS,  CRASH,      CRASH_ALL, CRASH_POINT, KILL,       STOP,
     PAUSE,       STALL_THREADS,  CLOCK_JUMP, SLOW_DISK, DISK_STALL,  SYNC_FAILS, DISK_FULL};
 
+// Few servers promise to survive these, so a file must list them.
+constexpr FaultKind kProgramDamage[] = {BIT_ROT, CUT_FILE, WIPE};
+
 // Keeps the first error and goes on, so that the steps need not check for one. A `field` is a path
 // such as "nodes[0].run".
 class ClusterReader {
@@ -43,10 +46,12 @@ class ClusterReader {
     count_nodes();
     if (!error_.empty()) return error_;
     read_times();
+    check_actions();
     read_faults();
     list_nodes();
     for (size_t number = 0; number < kinds_.size(); ++number) read_node(number);
     read_clients();
+    read_setup();
     read_model();
     setup_.harmless_lacks = {file_.harmless_lacks().begin(), file_.harmless_lacks().end()};
     setup_.mounts = real_.mounts();
@@ -100,18 +105,65 @@ class ClusterReader {
                                   file_.recovers_within_ms(), std::max<int64_t>(30'000, 30 * unit));
   }
 
-  void read_faults() {
-    std::string names;
-    for (const FaultKind kind : kProgramFaults) {
-      add_to_list(names, ", ", FaultKind_Name(kind));
-      if (file_.survives().empty()) setup_.faults.insert(kind);
+  void check_actions() {
+    std::set<std::string> names;
+    for (int i = 0; i < file_.action_size(); ++i) {
+      const std::string field = fmt::format("action[{}]", i);
+      const ClusterFile::Action& action = file_.action(i);
+      if (action.name().empty()) refuse(field, "this action needs a `name`");
+      if (!action.has_run()) refuse(field, "this action needs a command in `run`");
+      if (!names.insert(action.name()).second) {
+        refuse(field + ".name", "two actions have the name " + excerpt(action.name()));
+      }
     }
-    for (int i = 0; i < file_.survives_size(); ++i) {
-      setup_.faults.insert(file_.survives(i));
-      if (std::ranges::count(kProgramFaults, file_.survives(i)) > 0) continue;
-      refuse(fmt::format("survives[{}]", i),
-             fmt::format("the fault {} does not exist for real programs; choose among {}",
-                         FaultKind_Name(file_.survives(i)), names));
+  }
+
+  // Returns why the programs cannot have this kind of fault, or "".
+  std::string kind_error(FaultKind kind) const {
+    if (kind == ACTION) return file_.action().empty() ? "the fault ACTION needs an `action`" : "";
+    if (kind == UPGRADE) return has_upgrade() ? "" : "the fault UPGRADE needs nodes with `upgrade`";
+    if (std::ranges::count(kProgramFaults, kind) > 0) return {};
+    if (std::ranges::count(kProgramDamage, kind) > 0) {
+      if (std::ssize(kinds_) >= traits_of(kind).nodes_min) return {};
+      return fmt::format("{} hits only a minority of the nodes, and so needs at least three",
+                         FaultKind_Name(kind));
+    }
+    std::string names;
+    for (const FaultKind one : kProgramFaults) add_to_list(names, ", ", FaultKind_Name(one));
+    for (const FaultKind one : kProgramDamage) add_to_list(names, ", ", FaultKind_Name(one));
+    return fmt::format("the fault {} does not exist for real programs; choose among {}",
+                       FaultKind_Name(kind), names);
+  }
+
+  bool has_upgrade() const {
+    return std::ranges::any_of(file_.nodes(), &ClusterFile::Nodes::has_upgrade);
+  }
+
+  void add_faults(const char* field, const google::protobuf::RepeatedField<int>& kinds) {
+    for (int i = 0; i < kinds.size(); ++i) {
+      const auto kind = static_cast<FaultKind>(kinds[i]);
+      refuse(fmt::format("{}[{}]", field, i), kind_error(kind));
+      setup_.faults.insert(kind);
+    }
+  }
+
+  void read_faults() {
+    if (file_.survives().empty())
+      setup_.faults = {std::begin(kProgramFaults), std::end(kProgramFaults)};
+    add_faults("survives", file_.survives());
+    add_faults("also_survives", file_.also_survives());
+    if (!file_.action().empty()) setup_.faults.insert(ACTION);
+    if (has_upgrade()) setup_.faults.insert(UPGRADE);
+    for (int i = 0; i < file_.does_not_survive_size(); ++i) {
+      const FaultKind kind = file_.does_not_survive(i);
+      const std::string field = fmt::format("does_not_survive[{}]", i);
+      if (std::ranges::count(kProgramDamage, kind) == 0) refuse(field, kind_error(kind));
+      if (std::ranges::count(file_.survives(), kind) +
+              std::ranges::count(file_.also_survives(), kind) >
+          0) {
+        refuse(field, fmt::format("{} is also listed as survived", FaultKind_Name(kind)));
+      }
+      setup_.faults.erase(kind);
     }
     if (file_.survives().empty() && !locations_.of("survives").empty()) {
       refuse("survives",
@@ -226,28 +278,38 @@ class ClusterReader {
     launch.files[path] = filled(field + ".text", file.text());
   }
 
+  // Returns the command in `text`, with the files and the environment of `launch`.
+  ProgramStart command_of(const std::string& field, const std::string& text, const Launch& launch) {
+    ProgramStart start{.arguments = words(field, text), .environment = launch.start.environment};
+    if (start.arguments.empty()) {
+      refuse(field,
+             fmt::format("the command in `{}` is empty", field.substr(field.rfind('.') + 1)));
+    }
+    if (!error_.empty()) return start;
+    const auto is_path = [](const std::string& one) { return one.starts_with("PATH="); };
+    const std::string path = std::ranges::find_if(start.environment, is_path)->substr(5);
+    const CleanText program = real_.find_program(start.arguments[0], path);
+    refuse(field, program.error);
+    start.arguments[0] = program.text;
+    for (const std::string& word : start.arguments) {
+      if (!launch.files.contains(word)) refuse(field, real_.show(word));
+    }
+    return start;
+  }
+
+  // Returns a machine of this kind, on which the command in `field` runs.
   template <class Kind>
-  Launch launch_of(const std::string& group, const Kind& kind) {
+  Launch launch_of(const std::string& group, const Kind& kind, const std::string& field,
+                   const std::string& command) {
     Launch launch;
     for (int i = 0; i < kind.files_size(); ++i) {
       add_file(fmt::format("{}.files[{}]", group, i), kind.files(i), launch);
     }
     launch.files[real_.here() + "/.here"];  // the folder exists even if all its files are hidden
-    const std::map<std::string, std::string> environment = environment_of(group, kind);
-    for (const auto& [name, value] : environment) {
+    for (const auto& [name, value] : environment_of(group, kind)) {
       launch.start.environment.push_back(fmt::format("{}={}", name, value));
     }
-    const std::string field = group + ".run";
-    std::vector<std::string>& arguments = launch.start.arguments;
-    arguments = words(field, kind.run());
-    if (arguments.empty()) refuse(field, "the command in `run` is empty");
-    if (!error_.empty()) return launch;
-    const CleanText program = real_.find_program(arguments[0], environment.at("PATH"));
-    refuse(field, program.error);
-    arguments[0] = program.text;
-    for (const std::string& word : arguments) {
-      if (!launch.files.contains(word)) refuse(field, real_.show(word));
-    }
+    launch.start = command_of(field, command, launch);
     return launch;
   }
 
@@ -255,12 +317,24 @@ class ClusterReader {
     const ClusterFile::Nodes& kind = file_.nodes(kinds_[number]);
     const std::string group = fmt::format("nodes[{}]", kinds_[number]);
     enter_machine(number, number + 1);
-    Launch launch = launch_of(group, kind);
+    Launch launch = launch_of(group, kind, group + ".run", kind.run());
     launch.first_start = words(group + ".first_start", kind.first_start());
     for (const std::string& word : launch.first_start) {
       refuse(group + ".first_start", real_.show(word));
     }
     launch.leads_when = filled(group + ".leads_when", kind.leads_when());
+    launch.ready_when = filled(group + ".ready_when", kind.ready_when());
+    if (kind.has_ready_when() &&
+        (launch.ready_when.empty() || launch.ready_when.find('\n') != std::string::npos)) {
+      refuse(group + ".ready_when", "ready_when must be a part of one line");
+    }
+    if (kind.has_prepare()) launch.prepare = command_of(group + ".prepare", kind.prepare(), launch);
+    if (kind.has_probe()) launch.probe = command_of(group + ".probe", kind.probe(), launch);
+    if (kind.has_upgrade()) launch.upgrade = command_of(group + ".upgrade", kind.upgrade(), launch);
+    for (int i = 0; i < file_.action_size(); ++i) {
+      launch.actions[file_.action(i).name()] =
+          command_of(fmt::format("action[{}].run", i), file_.action(i).run(), launch);
+    }
     launch.may_exit = kind.may_exit();
     launch.processor_count =
         static_cast<uint32_t>(within(group + ".processors", kind.processors(), 1, 64));
@@ -274,7 +348,8 @@ class ClusterReader {
         static_cast<uint16_t>(within("clients.redis_port", kind.redis_port(), 1, 65535));
     setup_.has_free_clients = kind.free();
     if (!kind.has_run()) {
-      if (kind.free() || kind.environment_size() > 0 || kind.files_size() > 0) {
+      const bool has_extras = kind.environment_size() > 0 || kind.files_size() > 0;
+      if (kind.free() || (has_extras && !file_.has_setup())) {
         refuse("clients", "clients with `free`, `environment` or `files` need a command in `run`");
       }
       return;
@@ -286,10 +361,17 @@ class ClusterReader {
     for (size_t client = 0; client <= kProgramClientsMax; ++client) {
       enter_machine(kinds_.size() + client, client);
       if (!error_.empty()) return;
-      setup_.clients.push_back(launch_of("clients", kind));
+      setup_.clients.push_back(launch_of("clients", kind, "clients.run", kind.run()));
       // A file such as {here}/key{id} need not exist for clients that only --set can add.
       if (std::cmp_greater(client, setup_.client_count - (kind.free() ? 1 : 0))) error_.clear();
     }
+  }
+
+  void read_setup() {
+    if (!file_.has_setup()) return;
+    const auto client = static_cast<size_t>(setup_.client_count);
+    enter_machine(kinds_.size() + client, client);
+    setup_.setup = launch_of("clients", file_.clients(), "setup", file_.setup());
   }
 
   const std::string path_;
@@ -303,6 +385,16 @@ class ClusterReader {
 };
 
 }  // namespace
+
+bool ClusterSetup::shows_readiness() const {
+  const auto shows = [](const Launch& node) { return node.probe || !node.ready_when.empty(); };
+  return setup || std::ranges::any_of(nodes, shows);
+}
+
+bool ClusterSetup::has_first_start() const {
+  const auto prepares = [](const Launch& node) { return node.prepare.has_value(); };
+  return shows_readiness() || std::ranges::any_of(nodes, prepares);
+}
 
 std::string machine_name(size_t number, size_t node_count) {
   return number < node_count ? fmt::format("n{}", number + 1)

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -22,12 +23,18 @@ struct Launch {
   std::vector<std::string> first_start;
   std::string leads_when;
   bool may_exit = false;
+  std::string ready_when;
+  std::optional<ProgramStart> prepare;
+  std::optional<ProgramStart> probe;
+  std::optional<ProgramStart> upgrade;
+  std::map<std::string, ProgramStart> actions;  // by name
 };
 
 struct ClusterSetup {
   std::vector<Launch> nodes;
   // One for each client that any run can have. Empty for the built-in Redis client.
   std::vector<Launch> clients;
+  std::optional<Launch> setup;  // runs on the machine of the last client
   int64_t client_count = 0;
   bool has_free_clients = false;
   uint16_t redis_port = 0;
@@ -41,6 +48,13 @@ struct ClusterSetup {
   std::set<std::string> harmless_lacks;
   std::map<std::string, std::string> mounts;
   uint64_t hash = 0;  // of the file, without its comments and layout
+
+  // Returns true if the programs show when the cluster is ready.
+  bool shows_readiness() const;
+  // Returns true if the test does not begin with the run.
+  bool has_first_start() const;
+  // When random faults and free clients begin, counted from the beginning of the test.
+  Duration calm_start() const { return shows_readiness() ? election_timeout / 2 : starts_within; }
 };
 
 // The host name of a machine: n1, n2 and so on, and then client0, client1 and so on.

@@ -15,18 +15,24 @@ namespace {
 
 class DrivenClients final : public ProgramClients {
  public:
-  DrivenClients(Programs& programs, SimClients& clients, Workload& workload)
+  DrivenClients(Programs& programs, ClientSchedule& clients, Workload& workload)
       : programs_(programs), clients_(clients), workload_(workload), all_(clients.client_count()) {
     const auto make = programs.setup.clients.empty() ? make_redis_driver : make_line_driver;
     for (uint32_t client = 0; client < all_.size(); ++client) {
       all_[client].driver = make(programs, client);
+      for (uint64_t lane = 0; lane < kLanesPerClient; ++lane) {
+        all_[client].lanes.emplace_back().id.lane = client * kLanesPerClient + lane + 1;
+      }
     }
   }
 
-  Kind kind() const override { return Kind::kDriven; }
+  void start() override { clients_.start(); }
+  bool is_done() const override { return is_done_; }
 
-  void begin(uint32_t client, uint64_t lane, const OperationId& /*id*/,
-             const ClientOperation& operation) override {
+  void on_operation(uint32_t client, uint64_t lane) override {
+    if (!clients_.may_begin(all_[client].lanes[lane])) return;
+    clients_.begin_next(all_[client].lanes[lane]);
+    const ClientOperation& operation = all_[client].lanes[lane].operation;
     if (operation.has_lower() || operation.has_upper()) {
       programs_.oracles.give_up("the counters of real programs have no bounds");
     }
@@ -61,7 +67,8 @@ class DrivenClients final : public ProgramClients {
   void finish() override {
     for (uint32_t client = 0; client < prober(); ++client) {
       for (const Request& request : all_[client].requests) {
-        clients_.leave_open(client, request.lane, std::exchange(all_[client].sent_at, {}));
+        clients_.leave_open(all_[client].lanes[request.lane],
+                            std::exchange(all_[client].sent_at, {}));
       }
     }
   }
@@ -73,6 +80,7 @@ class DrivenClients final : public ProgramClients {
   };
   struct Driven {
     std::unique_ptr<Driver> driver;
+    std::vector<ClientSchedule::Lane> lanes;
     std::deque<Request> requests;
     std::optional<VirtualTime> sent_at;  // of the first request, while it is open
     VirtualTime rests_until{};
@@ -131,7 +139,7 @@ class DrivenClients final : public ProgramClients {
       return end_final_request(sent_at, std::move(result));
     }
     one.requests.pop_front();
-    clients_.end_operation(client, request.lane, sent_at, std::move(result));
+    clients_.end(one.lanes[request.lane], sent_at, std::move(result));
   }
 
   void end_final_request(VirtualTime sent_at, OperationResult result) {
@@ -146,8 +154,9 @@ class DrivenClients final : public ProgramClients {
     last.rests_until =
         programs_.now() + (is_answered ? us(1) : programs_.setup.election_timeout / 4);
     if (is_answered && !has_more) last.requests.pop_front();
+    is_done_ = last.requests.empty();
     // Only one answer counts, so that final reads alone leave a run vacuous.
-    if (last.requests.empty()) clients_.end_probe(1);
+    if (is_done_) clients_.count_answers(1);
   }
 
   void report_no_recovery() {
@@ -160,18 +169,19 @@ class DrivenClients final : public ProgramClients {
   }
 
   Programs& programs_;
-  SimClients& clients_;
+  ClientSchedule& clients_;
   Workload& workload_;
   std::vector<Driven> all_;  // the last one makes the final requests
   std::set<std::string> changed_keys_;
   VirtualTime recovered_by_ = VirtualTime::max();
   uint64_t final_count_ = 0;
+  bool is_done_ = false;
   std::string last_attempt_ = "still open";
 };
 
 }  // namespace
 
-std::unique_ptr<ProgramClients> make_driven_clients(Programs& programs, SimClients& clients,
+std::unique_ptr<ProgramClients> make_driven_clients(Programs& programs, ClientSchedule& clients,
                                                     Workload& workload) {
   return std::make_unique<DrivenClients>(programs, clients, workload);
 }

@@ -12,7 +12,7 @@ namespace {
 
 class FreeClients final : public ProgramClients {
  public:
-  FreeClients(Programs& programs, SimClients& clients)
+  FreeClients(Programs& programs, ClientSchedule& clients)
       : programs_(programs), clients_(clients), all_(clients.client_count() - 1) {
     for (uint32_t client = 0; client < all_.size(); ++client) {
       all_[client].program =
@@ -22,26 +22,27 @@ class FreeClients final : public ProgramClients {
                                         record(line);
                                       return true;
                                     });
-      programs.env.queue.push(VirtualTime(programs.setup.starts_within), EventKind::kClientWake,
-                              client);
     }
   }
 
-  Kind kind() const override { return Kind::kFree; }
-  void begin(uint32_t /*client*/, uint64_t /*lane*/, const OperationId& /*id*/,
-             const ClientOperation& /*operation*/) override {}
+  void start() override {
+    for (uint32_t client = 0; client < all_.size(); ++client) {
+      programs_.env.queue.push(begin_at(), EventKind::kClientWake, client);
+    }
+  }
+  bool is_done() const override { return ended_by_ && ended_count_ == all_.size(); }
 
   void probe() override {
-    const VirtualTime from = std::max(programs_.now(), VirtualTime(programs_.setup.starts_within));
+    const VirtualTime from = std::max(programs_.now(), begin_at());
     ended_by_ = from + programs_.setup.recovers_within;
     for (uint32_t client = 0; client < all_.size(); ++client) {
       programs_.env.queue.push(from, EventKind::kClientWake, client);
       programs_.env.queue.push(*ended_by_, EventKind::kClientWake, client);
     }
-    if (ended_count_ == all_.size()) clients_.end_probe(0);
   }
 
   void wake(uint32_t client) override {
+    if (client == all_.size()) return;  // the machine of the set-up
     Free& one = all_[client];
     Machine& machine = one.program->machine();
     if (!std::exchange(one.has_started, true)) one.program->start();
@@ -56,8 +57,6 @@ class FreeClients final : public ProgramClients {
                     "and of its input{}",
                     client, programs_.setup.recovers_within / ms(1), one.program->last_words()));
   }
-
-  void finish() override {}
 
   void judge(RunResult& result) override {
     if (programs_.oracles.violation() || programs_.oracles.limit()) return;
@@ -77,6 +76,8 @@ class FreeClients final : public ProgramClients {
     ClientAlarm alarm;
   };
 
+  VirtualTime begin_at() const { return programs_.test_begin + programs_.setup.calm_start(); }
+
   void record(std::string_view line) {
     constexpr size_t kHistoryBytesMax = 64 << 20;
     if (history_.size() > kHistoryBytesMax) {
@@ -89,7 +90,7 @@ class FreeClients final : public ProgramClients {
     const Program& program = *all_[client].program;
     programs_.say(programs_.node_count() + client, program.exit_text());
     last_exit_event_ = programs_.oracles.event_number();
-    if (++ended_count_ == all_.size() && ended_by_) clients_.end_probe(0);
+    ++ended_count_;
     const std::optional<ProgramExit> exit = program.machine().exit();
     if (!exit || (exit->code == 0 && exit->signal == 0)) return;
     programs_.oracles.violate(
@@ -108,7 +109,7 @@ class FreeClients final : public ProgramClients {
           fmt::format("{}. If the clients only fail or succeed, write model: \"none\"",
                       printable(check.error)));
     }
-    clients_.end_probe(check.result.op_count);
+    clients_.count_answers(check.result.op_count);
     std::string reason = check.result.reason;
     std::ranges::replace(reason, '\n', ' ');
     if (check.result.verdict == CheckResult::Verdict::kViolation) {
@@ -122,7 +123,7 @@ class FreeClients final : public ProgramClients {
   }
 
   Programs& programs_;
-  SimClients& clients_;
+  ClientSchedule& clients_;
   std::string history_;
   std::optional<VirtualTime> ended_by_;  // set when the faults are over
   size_t ended_count_ = 0;
@@ -132,7 +133,7 @@ class FreeClients final : public ProgramClients {
 
 }  // namespace
 
-std::unique_ptr<ProgramClients> make_free_clients(Programs& programs, SimClients& clients) {
+std::unique_ptr<ProgramClients> make_free_clients(Programs& programs, ClientSchedule& clients) {
   return std::make_unique<FreeClients>(programs, clients);
 }
 

@@ -60,7 +60,7 @@ class LineDriver final : public Driver {
   // While the servers start, even a working client may die of a refused connection.
   void check_if_broken() {
     if (++exit_count_ < 3 || programs_.has_client_printed ||
-        programs_.now() < VirtualTime(programs_.setup.starts_within)) {
+        programs_.now() < programs_.test_begin + programs_.setup.calm_start()) {
       return;
     }
     programs_.oracles.violate("client", "a client fails",

@@ -9,23 +9,73 @@
 #include "core/check.h"
 #include "core/draw.h"
 #include "core/text.h"
-#include "sim/programs/process_host.h"
+#include "sim/world/fault_runner.h"
 
 namespace tally::sim {
 
-ProcessCluster::ProcessCluster(const ClusterSetup& setup, const HostEnv& env, Workload& workload,
-                               Tracing tracing)
-    : programs_{.setup = setup, .env = env, .tracing = tracing}, workload_(workload) {
-  CHECK(env.params.nodes() == std::ssize(setup.nodes));
+ProcessCluster::ProcessCluster(const ClusterSetup& setup, const RunEnv& run)
+    : Cluster(run), programs_{.setup = setup, .env = run.hosts, .tracing = run.tracing} {
+  CHECK(run.hosts.params.nodes() == std::ssize(setup.nodes));
+  if (run.narrator.is_enabled()) programs_.narrator = &run.narrator;
   for (uint32_t number = 0; number < programs_.node_count(); ++number) {
-    hosts_.push_back(std::make_unique<ProcessHost>(programs_, number));
+    all_hosts_.push_back(
+        nodes_.emplace_back(std::make_unique<ProcessHost>(programs_, number)).get());
+  }
+  clients_ = setup.has_free_clients ? make_free_clients(programs_, run.clients)
+                                    : make_driven_clients(programs_, run.clients, run.workload);
+}
+
+void ProcessCluster::after_step(Host& host) {
+  ProcessHost& node = *nodes_[host.number()];
+  for (const Note& note : node.last_notes()) {
+    count_note(node, note.kind);
+    // Faults that have spared a node while it was prepared act on it now.
+    if (note.kind == NoteKind::recovered && node.program().launch().prepare) {
+      run_.faults.set_disk_faults(node);
+    }
+  }
+  if (node.disk().io_error_count() > 0) run_.faults.count_failed_sync(node);
+  if (!run_.narrator.is_enabled()) return;
+  run_.narrator.step(programs_.now(), node, node.step_text(), node.last_notes(),
+                     /*always=*/programs_.oracles.violation().has_value());
+}
+
+void ProcessCluster::record(Digest& digest) {
+  uint64_t all = 0;
+  for (const Program* program : programs_.all) all = draw(all, program->machine().digest());
+  digest.fold(all);
+  if (run_.story == nullptr) return;
+  for (const auto& node : nodes_) {
+    Story::NodeState state;
+    if (node.get() == leader()) {
+      state.role = NodeStatus::Role::kLeader;
+      state.leader = node->id();
+    }
+    run_.story->record_host_state(*node, state);
   }
 }
 
-ClientConnections* ProcessCluster::connect_clients(SimClients& clients) {
-  clients_ = programs_.setup.has_free_clients ? make_free_clients(programs_, clients)
-                                              : make_driven_clients(programs_, clients, workload_);
-  return clients_.get();
+// ---- Faults
+
+const Host* ProcessCluster::leader() const {
+  for (const auto& node : nodes_) {
+    if (node->has_node() && node->leads()) return node.get();
+  }
+  return nullptr;
+}
+
+// Without a leader, any running node stands in. All nodes count as voters.
+Cluster::Side ProcessCluster::leaders_side() const {
+  const Host* first = leader();
+  for (const auto& node : nodes_) {
+    if (first == nullptr && node->has_node()) first = node.get();
+  }
+  if (first == nullptr) return {};
+  Side side{{first->number()}, nodes_.size() / 2 + 1};
+  for (const auto& node : nodes_) {
+    if (node.get() != first) side.voters.push_back(node->number());
+  }
+  return side;
 }
 
 bool ProcessCluster::begin_fault(const Fault& fault, Host& host) {
@@ -36,16 +86,32 @@ void ProcessCluster::end_fault(const Fault& fault, Host& host) {
   static_cast<ProcessHost&>(host).end_fault(fault);
 }
 
-uint64_t ProcessCluster::digest() const {
-  uint64_t all = 0;
-  for (const Program* program : programs_.all) all = draw(all, program->machine().digest());
-  return all;
+// The only fault with steps is UPGRADE.
+void ProcessCluster::step_fault(const Fault& /*fault*/, const std::vector<uint32_t>& targets,
+                                const std::vector<uint32_t>& /*peers*/, uint64_t /*step*/) {
+  if (upgraded_last_ != nullptr && !upgraded_last_->has_passed()) return;
+  for (const uint32_t number : targets) {
+    if (!nodes_[number]->can_upgrade()) continue;
+    if (run_.story != nullptr) run_.story->mark_host_affected(number);
+    upgraded_last_ = nodes_[number].get();
+    return nodes_[number]->upgrade();
+  }
 }
 
-// The clients watch the deadline, because they can say what has gone wrong. This one comes later.
-std::optional<Duration> ProcessCluster::recovery_time() const {
-  return programs_.setup.starts_within + programs_.setup.recovers_within + ms(1);
+bool ProcessCluster::may_damage(const Host& host) {
+  const auto is_hit = [&](const Host* one) { return one == &host || one->is_damaged(); };
+  if (2 * std::ranges::count_if(all_hosts_, is_hit) < std::ssize(all_hosts_) ||
+      run_.spec.params.faults().damage_majority() > 0) {
+    return true;
+  }
+  programs_.oracles.excuse(
+      excuse::kDamageSparesQuorum,
+      fmt::format("the disk of n{} is spared, because damage hits only a minority of the nodes",
+                  host.id().value()));
+  return false;
 }
+
+// ---- The verdict
 
 void ProcessCluster::report_lacks() {
   std::set<std::string> missed;
@@ -66,7 +132,12 @@ void ProcessCluster::report_lacks() {
                   fmt::join(missed, ", ")));
 }
 
-void ProcessCluster::finish(RunResult& result) {
+void ProcessCluster::finish(Digest& /*digest*/) {
+  RunResult& result = run_.result;
+  clients_->finish();
+  if (run_.story != nullptr) run_.workload.add_requests_to(*run_.story);
+  run_.workload.judge(nullptr, programs_.oracles, result);
+  if (!programs_.oracles.limit()) check_if_vacuous(!programs_.setup.has_free_clients);
   clients_->judge(result);
   report_lacks();
   const auto can_lead = [](const Launch& node) { return !node.leads_when.empty(); };
@@ -79,8 +150,8 @@ void ProcessCluster::finish(RunResult& result) {
 }
 
 std::string ProcessCluster::save_files(const std::string& directory) {
-  for (const auto& host : hosts_) {
-    const Machine& machine = static_cast<const ProcessHost&>(*host).program().machine();
+  for (const auto& host : nodes_) {
+    const Machine& machine = host->program().machine();
     std::string error = machine.save_files(fmt::format("{}/n{}", directory, host->id().value()));
     if (!error.empty()) return error;
   }

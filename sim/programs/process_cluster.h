@@ -2,9 +2,12 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "sim/programs/errand.h"
+#include "sim/programs/process_host.h"
 #include "sim/programs/program_clients.h"
 #include "sim/programs/programs.h"
 #include "sim/world/cluster.h"
@@ -13,43 +16,63 @@ namespace tally::sim {
 
 class ProcessCluster final : public Cluster {
  public:
-  // `setup` and `workload` must outlive the cluster.
-  ProcessCluster(const ClusterSetup& setup, const HostEnv& env, Workload& workload,
-                 Tracing tracing);
+  // `setup` must outlive the cluster.
+  ProcessCluster(const ClusterSetup& setup, const RunEnv& run);
   ~ProcessCluster() override { programs_.narrator = nullptr; }
 
-  const Hosts& hosts() const override { return hosts_; }
+  // The class Cluster explains the following functions.
   Oracles& oracles() override { return programs_.oracles; }
-  bool has_sessions() const override { return false; }
-  bool has_status() const override { return false; }
-  Reported reported() const override { return {false, false, false, false}; }
-  // A cluster file does not say which nodes could do without the others.
-  bool needs_all_nodes() const override { return true; }
-  void after_step(Host& /*host*/) override {}
-  std::optional<std::vector<Member>> next_members(
-      const Host& /*leader*/, const Fault& /*fault*/,
-      const std::vector<uint32_t>& /*targets*/) const override {
-    return std::nullopt;
-  }
-
-  ClientConnections* connect_clients(SimClients& clients) override;
-  void wake_client(uint32_t client) override { clients_->wake(client); }
-  bool begin_fault(const Fault& fault, Host& host) override;
-  void end_fault(const Fault& fault, Host& host) override;
-
-  void set_narrator(Narrator& narrator) override { programs_.narrator = &narrator; }
-  uint64_t digest() const override;
-  std::optional<Duration> recovery_time() const override;
-  void finish(RunResult& result) override;
+  void start() override;
+  void on_event(const Event& event) override;
+  void after_step(Host& host) override;
+  void record(Digest& digest) override;
+  void after_event() override;
+  // The emulation may be at fault, so this says nothing about the programs.
+  void on_breakdown(const std::string& why) override { programs_.oracles.give_up(why); }
+  void finish(Digest& digest) override;
   std::string save_files(const std::string& directory) override;
+  const Host* leader() const override;
+  Side leaders_side() const override;
+  bool begin_fault(const Fault& fault, Host& host) override;
+  void step_fault(const Fault& fault, const std::vector<uint32_t>& targets,
+                  const std::vector<uint32_t>& peers, uint64_t step) override;
+  void end_fault(const Fault& fault, Host& host) override;
+  bool may_damage(const Host& host) override;
 
  private:
+  // A run goes through these in order. Without a set-up, it begins with kTest.
+  enum class Phase : uint8_t {
+    kPrepare,     // until the disks of all nodes are prepared
+    kFirstStart,  // until the faults with Trigger.first_start are over
+    kComeUp,      // until all nodes are up
+    kSetUp,       // until `setup` has succeeded
+    kJoin,        // until all probes have passed
+    kTest,        // clients work and faults happen, for Params.duration_ms
+    kActions,     // the nodes are healed; until the last action has ended
+    kRejoin,      // until all probes have passed again
+    kLastWork,    // until the clients are done
+  };
+
+  // ---- process_phases.cpp
+  void enter(Phase phase);
+  bool is_complete() const;
+  const ProcessHost* late_node() const;
+  void on_deadline();
+  void begin_clients();
+  void heal();
+  void run_setup();
+
   void report_lacks();
 
   Programs programs_;
-  Workload& workload_;
-  Hosts hosts_;
+  std::vector<std::unique_ptr<ProcessHost>> nodes_;
   std::unique_ptr<ProgramClients> clients_;
+  Phase phase_ = Phase::kPrepare;
+  VirtualTime deadline_{};  // of the phase
+  std::optional<Program> setup_machine_;
+  std::optional<Errand> setup_;
+  ClientAlarm setup_alarm_;
+  const ProcessHost* upgraded_last_ = nullptr;
 };
 
 }  // namespace tally::sim

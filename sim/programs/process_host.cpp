@@ -2,58 +2,223 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "core/text.h"
+#include "core/user_text.h"
 
 namespace tally::sim {
+namespace {
+
+constexpr int kSigterm = 15;
+
+FileDamage file_damage_of(const Fault& fault) {
+  FileDamage damage{.prefix = fault.file(),
+                    .place = static_cast<uint64_t>(fault.place()),
+                    .block_bytes = static_cast<uint64_t>(fault.block_bytes())};
+  switch (fault.kind() == CUT_FILE ? Fault::CUT : fault.damage()) {
+    case Fault::BIT: damage.kind = FileDamage::Kind::kBit; break;
+    case Fault::ZEROS: damage.kind = FileDamage::Kind::kZeros; break;
+    case Fault::GARBAGE: damage.kind = FileDamage::Kind::kGarbage; break;
+    case Fault::CUT: damage.kind = FileDamage::Kind::kCut; break;
+    case Fault::MISSING: damage.kind = FileDamage::Kind::kMissing; break;
+  }
+  return damage;
+}
+
+}  // namespace
 
 ProcessHost::ProcessHost(Programs& programs, uint32_t number)
     : Host(programs.env, number),
       programs_(programs),
+      needs_preparing_(programs.setup.nodes[number].prepare.has_value()),
       program_(programs, number, &disk_, [this](int /*descriptor*/, std::string_view line) {
         read_log(line);
         return true;
-      }) {
-  std::vector<Member> all;
-  for (uint64_t node = 1; node <= programs.node_count(); ++node)
-    all.push_back({.id = NodeId(node)});
-  members_ = Members(std::move(all));
-}
+      }) {}
+
+// ---- Starts
 
 void ProcessHost::create_node() {
-  life_ = {.started_at = programs_.now(), .earlier_disk_error_count = disk_.io_error_count()};
-  notes_ = {{NoteKind::recovered, kNoNode, 0, 0}};
-  if (!program_.start()) refusal_ = "its program cannot be loaded";
+  notes_.clear();
+  life_ = {};
+  if (has_noticed_damage_) {
+    replace_disk();
+    programs_.say(number(), "gets a new disk");
+  }
+  const std::optional<ProgramStart>& prepare = program_.launch().prepare;
+  if (!needs_preparing_ || !prepare) return start_program();
+  ProgramStart start = *prepare;
+  start.environment.push_back(fmt::format("TALLY_DISK={}", disk_count_));
+  preparing_.emplace(programs_, program_, std::move(start),
+                     Errand::Rules{"prepare", programs_.setup.recovers_within / 2});
+  is_shielded_ = true;
   run_soon();
 }
 
+Time ProcessHost::continue_preparing() {
+  if (!preparing_) return kNever;
+  const uint64_t failure_count = preparing_->failure_count();
+  const Time next = preparing_->step(now());
+  if (preparing_->failure_count() > failure_count) disk_.wipe();
+  if (!preparing_->has_succeeded()) return next;
+  preparing_.reset();
+  program_.machine().sync();
+  needs_preparing_ = is_shielded_ = false;
+  start_program();
+  return now();
+}
+
+const ProgramStart& ProcessHost::command() const {
+  const Launch& launch = program_.launch();
+  return is_upgraded_ && launch.upgrade ? *launch.upgrade : launch.start;
+}
+
+void ProcessHost::start_program() {
+  const Launch& launch = program_.launch();
+  ProgramStart start = command();
+  // An operator would repeat a first start that has not come to its end.
+  if (!has_been_up_) {
+    start.arguments.insert(start.arguments.end(), launch.first_start.begin(),
+                           launch.first_start.end());
+  }
+  life_ = {.started_at = programs_.now(),
+           .earlier_disk_error_count = disk_.io_error_count(),
+           .has_said_ready = launch.ready_when.empty()};
+  has_been_up_ |= life_.has_said_ready;
+  notes_ = {{NoteKind::recovered, kNoNode, 0, 0}};
+  if (!program_.start(start)) refusal_ = "its program cannot be loaded";
+  run_soon();
+}
+
+void ProcessHost::destroy_node() {
+  program_.machine().kill();
+  for (const Errand& action : actions_) ++programs_.remarks[action.name() + " is interrupted"];
+  actions_.clear();
+  probe_.reset();
+  preparing_.reset();
+  is_shielded_ = false;
+}
+
+// ---- Steps
+
 void ProcessHost::run_soon() {
-  if (has_node()) set_deadline(now());
+  if (has_process()) set_deadline(now());
 }
 
 void ProcessHost::run_node() {
   constexpr uint64_t kUnlimitedBytes = uint64_t{1} << 50;
   notes_.clear();
   life_.had_full_disk |= disk_.free_bytes() < kUnlimitedBytes;
-  set_deadline(program_.run(now()));
-  if (!has_node() && !is_crashing()) judge_exit();
+  if (now() >= life_.killed_at) {
+    exit_text_ = "is killed by its operator";
+    return program_.machine().kill();
+  }
+  Time next = std::min(program_.run(now()), life_.killed_at);
+  if (is_crashing()) return;
+  if (!has_process()) return judge_exit();
+  next = std::min(next, continue_preparing());
+  set_deadline(std::min(next, continue_errands()));
+}
+
+Time ProcessHost::continue_errands() {
+  Time next = kNever;
+  for (Errand& action : actions_) {
+    next = std::min(next, action.step(now()));
+    if (!action.is_over()) continue;
+    ++programs_.remarks[action.name() + (action.has_succeeded() ? " succeeds" : " fails")];
+    next = now();  // what it has left behind is gone
+  }
+  actions_.remove_if([](const Errand& action) { return action.is_over(); });
+  const std::optional<ProgramStart>& probe = program_.launch().probe;
+  if (!is_checked_ || !is_up()) return next;
+  if (!probe) {
+    is_checked_ = false;
+    return next;
+  }
+  if (!probe_) {
+    probe_.emplace(programs_, program_, *probe,
+                   Errand::Rules{.name = "the probe",
+                                 .attempt_max = programs_.setup.answers_within,
+                                 .shows_output = false});
+  }
+  next = std::min(next, probe_->step(now()));
+  if (!probe_->has_succeeded()) return next;
+  probe_.reset();
+  is_checked_ = false;
+  return next;
 }
 
 void ProcessHost::read_log(std::string_view line) {
-  const std::string& sign = program_.launch().leads_when;
-  if (sign.empty() || line.find(sign) == std::string_view::npos) return;
+  const Launch& launch = program_.launch();
+  if (!life_.has_said_ready && line.find(launch.ready_when) != std::string_view::npos) {
+    life_.has_said_ready = has_been_up_ = true;
+  }
+  if (launch.leads_when.empty() || line.find(launch.leads_when) == std::string_view::npos) return;
   life_.election = ++programs_.election_count;
   notes_.push_back({NoteKind::became_leader, kNoNode, life_.election, 0});
 }
 
+std::string ProcessHost::step_text() const {
+  if (notes_.empty()) return {};
+  if (notes_.back().kind == NoteKind::became_leader) return "says that it leads";
+  return "runs " + printable(command().arguments[0]);
+}
+
+// ---- Whether it works
+
+bool ProcessHost::is_up() const {
+  const Launch& launch = program_.launch();
+  // Without these fields, only the clients judge a program that does not end after SIGTERM.
+  const bool is_watched = launch.probe || !launch.ready_when.empty();
+  return has_node() && life_.has_said_ready && life_.killed_at == kNever &&
+         !(life_.was_asked_to_stop && is_watched);
+}
+
+void ProcessHost::check() {
+  probe_.reset();
+  is_checked_ = program_.launch().probe || !is_up();
+  if (is_checked_) run_soon();
+}
+
+std::string ProcessHost::complaint() const {
+  std::string text;
+  if (preparing_) {
+    text = "is not prepared: " + preparing_->failure_text();
+  } else if (!has_node()) {
+    text = fmt::format("is down: it {}{}", exit_text_, program_.last_words());
+  } else if (life_.was_asked_to_stop && !is_up()) {
+    text = "has not ended after SIGTERM" + program_.last_words();
+  } else if (!life_.has_said_ready) {
+    text = fmt::format("has not printed {} (ready_when){}", excerpt(program_.launch().ready_when),
+                       program_.last_words());
+  } else {
+    text = "is no working member: " + (probe_ ? probe_->failure_text() : "its probe has not run");
+  }
+  return has_damaged_disk_ ? "has a damaged disk, and " + text : text;
+}
+
+bool ProcessHost::has_met_disk_error() const {
+  return life_.had_full_disk || disk_.io_error_count() > life_.earlier_disk_error_count;
+}
+
 void ProcessHost::judge_exit() {
   exit_text_ = program_.exit_text();
-  if (life_.had_full_disk || disk_.io_error_count() > life_.earlier_disk_error_count) {
+  const std::optional<ProgramExit> exit = program_.machine().exit();
+  if (has_met_disk_error()) {
     exit_text_ += ", as it may after a full or failing disk";
     return;
   }
-  if (life_.was_asked_to_stop || program_.launch().may_exit || !program_.machine().exit()) return;
+  if (life_.was_asked_to_stop || !exit) return;
+  const bool may_exit = program_.launch().may_exit;
+  if (has_damaged_disk_ && (!may_exit || exit->code != 0 || exit->signal != 0)) {
+    exit_text_ += ", as it may with a damaged disk";
+    has_noticed_damage_ = true;
+    ++programs_.remarks["a server stops after damage, and gets a new disk"];
+    return;
+  }
+  if (may_exit) return;
   const Duration age = programs_.now() - life_.started_at;
   std::string_view clause = "a process ends without a cause";
   if (age < programs_.setup.starts_within) {
@@ -65,16 +230,7 @@ void ProcessHost::judge_exit() {
                   start_count() == 1 ? "start" : "restart", program_.last_words()));
 }
 
-NodeStatus ProcessHost::status() const {
-  if (life_.election == 0 || life_.election != programs_.election_count) return {};
-  return {.role = NodeStatus::Role::kLeader, .leader = id()};
-}
-
-std::string ProcessHost::step_text(const std::string& /*causes*/) const {
-  if (notes_.empty()) return {};
-  if (notes_.back().kind == NoteKind::became_leader) return "says that it leads";
-  return "runs " + printable(program_.launch().start.arguments[0]);
-}
+// ---- Faults, and the operator
 
 void ProcessHost::jump_clock(Duration by) {
   program_.machine().jump_wall_clock(by);
@@ -86,8 +242,28 @@ void ProcessHost::set_seed(uint64_t seed) {
   program_.machine().set_seed(machine_seed(seed, number()));
 }
 
+void ProcessHost::replace_disk() {
+  disk_.wipe();
+  ++disk_count_;
+  needs_preparing_ = program_.launch().prepare.has_value();
+  has_damaged_disk_ = has_noticed_damage_ = false;
+}
+
+std::string ProcessHost::damage(const Fault& fault) {
+  std::string what = "its disk is wiped";
+  if (fault.kind() == WIPE) {
+    replace_disk();
+  } else {
+    what = printable(program_.machine().damage(file_damage_of(fault)));
+    has_damaged_disk_ |= !what.empty();
+  }
+  // A program does not say when it has made up for a loss, so this mark stays.
+  if (!what.empty()) first_start_after_damage_ = start_count() + 1;
+  return what;
+}
+
 bool ProcessHost::begin_fault(const Fault& fault) {
-  constexpr int kSigterm = 15;
+  if (fault.kind() == UPGRADE) return can_upgrade();
   if (!has_node()) return false;
   run_soon();
   switch (fault.kind()) {
@@ -105,6 +281,12 @@ bool ProcessHost::begin_fault(const Fault& fault) {
       }
       return count > 0;
     }
+    case ACTION:
+      actions_.emplace_back(programs_, program_, program_.launch().actions.at(fault.action()),
+                            Errand::Rules{.name = "the action " + printable(fault.action()),
+                                          .attempt_max = programs_.setup.recovers_within / 2,
+                                          .is_repeated = false});
+      return true;
     default: return false;
   }
 }
@@ -112,6 +294,25 @@ bool ProcessHost::begin_fault(const Fault& fault) {
 void ProcessHost::end_fault(const Fault& fault) {
   if (fault.kind() != STALL_THREADS) return;
   program_.machine().release_threads();
+  run_soon();
+}
+
+void ProcessHost::upgrade() {
+  is_upgraded_ = true;
+  ++programs_.remarks["a node is upgraded"];
+  programs_.say(number(), has_node() ? "gets SIGTERM for its upgrade" : "will start upgraded");
+  if (has_node()) {
+    life_.was_asked_to_stop = true;
+    life_.killed_at = std::min(life_.killed_at, now() + programs_.setup.recovers_within / 3);
+    program_.machine().send_signal(kSigterm);
+  }
+  check();
+}
+
+void ProcessHost::restart_after_disk_error() {
+  if (!has_node() || !has_met_disk_error()) return;
+  programs_.say(number(), "has met a full or failing disk, so its operator restarts it");
+  life_.killed_at = now();
   run_soon();
 }
 

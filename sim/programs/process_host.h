@@ -1,10 +1,14 @@
-// ProcessHost is a host whose node is a real program. It learns the node's role from its log, and
-// reports every exit that no fault explains.
+// ProcessHost is a host whose node is a real program. It prepares each new disk, learns from the
+// log when the node is up and when it leads, runs the operator's commands, and reports every exit
+// that no fault explains.
 #pragma once
 
+#include <list>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "sim/programs/errand.h"
 #include "sim/programs/programs.h"
 #include "sim/world/host.h"
 
@@ -17,29 +21,39 @@ class ProcessHost final : public Host {
   // See Cluster::begin_fault().
   bool begin_fault(const Fault& fault);
   void end_fault(const Fault& fault);
-  const Program& program() const { return program_; }
+  // Stops the program, so that it starts again with the command in `upgrade`. Also calls check().
+  // REQUIRES: can_upgrade()
+  void upgrade();
+  bool can_upgrade() const { return program_.launch().upgrade && !is_upgraded_; }
+  // Restarts a program that has met a full or failing disk. It may have shut itself down in part.
+  void restart_after_disk_error();
 
+  // Returns true until the newest disk is prepared.
+  bool is_unprepared() const { return needs_preparing_; }
+  // Returns true if the program runs, and has printed the text of `ready_when`.
+  bool is_up() const;
+  // Begins to find out whether the node is a working member. has_passed() then becomes true as soon
+  // as the node is up and its probe has succeeded.
+  void check();
+  bool has_passed() const { return !is_checked_; }
+  // Says why the node is not prepared, not up, or has not passed, without its name.
+  std::string complaint() const;
+  bool runs_action() const { return !actions_.empty(); }
+
+  const Program& program() const { return program_; }
+  bool leads() const { return life_.election != 0 && life_.election == programs_.election_count; }
+  // What the node has reported when it last ran, and the same for the trace.
+  const std::vector<Note>& last_notes() const { return notes_; }
+  std::string step_text() const;
+
+  // The class Host explains the following functions.
   void jump_clock(Duration by) override;
   void set_seed(uint64_t seed) override;
+  std::string damage(const Fault& fault) override;
   bool has_node() const override { return program_.machine().is_running(); }
+  bool has_process() const override { return preparing_ || has_node(); }
   Duration restart_delay() const override { return programs_.setup.election_timeout / 2; }
   std::string exit_text() const override { return exit_text_; }
-  NodeStatus status() const override;
-  const Members& members() const override { return members_; }
-  const std::vector<Note>& last_notes() const override { return notes_; }
-  std::string step_text(const std::string& causes) const override;
-
-  // A program takes no commands, and shows neither log nor state.
-  bool request_transfer(NodeId /*to*/) override { return false; }
-  bool report_gone(NodeId /*other*/) override { return false; }
-  bool request_snapshot() override { return false; }
-  bool request_members(std::vector<Member> /*members*/, std::string& /*refusal*/) override {
-    return false;
-  }
-  const StateMachine* machine() const override { return nullptr; }
-  uint64_t state_hash() const override { return 0; }
-  Term term_at(LogIndex /*index*/) const override { return {}; }
-  std::string entry_text(LogIndex /*index*/) const override { return {}; }
 
  private:
   // What is known about the program since its last start.
@@ -48,23 +62,40 @@ class ProcessHost final : public Host {
     uint64_t earlier_disk_error_count = 0;
     bool had_full_disk = false;
     bool was_asked_to_stop = false;
-    uint64_t election = 0;  // Programs::election_count when it last said that it leads
+    bool has_said_ready = false;
+    Time killed_at = kNever;  // by the operator, unless it has ended by then
+    uint64_t election = 0;    // Programs::election_count when it last said that it leads
   };
 
   void create_node() override;
-  void destroy_node() override { program_.machine().kill(); }
-  void receive(Packet&& /*packet*/) override {}
+  void destroy_node() override;
   void run_node() override;
+  const ProgramStart& command() const;
+  void start_program();
+  void replace_disk();
+  Time continue_preparing();
+  Time continue_errands();
   void read_log(std::string_view line);
+  bool has_met_disk_error() const;
   void judge_exit();
   void run_soon();
 
   Programs& programs_;
-  Members members_;
   Life life_;
   std::vector<Note> notes_;
   std::string exit_text_;
+  uint64_t disk_count_ = 1;
+  bool needs_preparing_;
+  bool has_damaged_disk_ = false;  // since it was last new
+  bool has_noticed_damage_ = false;
+  bool has_been_up_ = false;
+  bool is_upgraded_ = false;
+  bool is_checked_ = false;  // see check()
   Program program_;
+  // These end with the program's processes.
+  std::optional<Errand> preparing_;
+  std::optional<Errand> probe_;
+  std::list<Errand> actions_;
 };
 
 }  // namespace tally::sim

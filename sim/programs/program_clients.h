@@ -5,29 +5,35 @@
 #include <memory>
 
 #include "sim/programs/programs.h"
+#include "sim/world/client_schedule.h"
 #include "sim/world/run.h"
-#include "sim/world/sim_clients.h"
 
 namespace tally::sim {
 
-class ProgramClients : public ClientConnections {
+class ProgramClients {
  public:
-  // See Cluster::wake_client() and Cluster::finish().
-  virtual void wake(uint32_t client) = 0;
-  virtual void judge(RunResult& /*result*/) {}
+  virtual ~ProgramClients() = default;
 
-  // Nobody speaks Tally's own protocol.
-  void send(uint32_t /*client*/, NodeId /*to*/, ClientRequest&& /*request*/) final {}
-  void flush(uint32_t /*client*/) final {}
-  void give_up_handshakes(uint32_t /*client*/) final {}
+  // The test begins.
+  virtual void start() = 0;
+  // These handle the events kClientOperation and kClientWake.
+  virtual void on_operation(uint32_t /*client*/, uint64_t /*lane*/) {}
+  virtual void wake(uint32_t client) = 0;
+  // The nodes are healed. The clients do their last work, and report it if that takes too long.
+  virtual void probe() = 0;
+  virtual bool is_done() const = 0;
+  // Records the operations that are still open at the end of the run.
+  virtual void finish() {}
+  // Called after the workload has judged the run.
+  virtual void judge(RunResult& /*result*/) {}
 };
 
 // The simulator chooses and times the operations, and a Driver executes them. After the faults, one
 // more client reads every key and sends a command, until each has an answer.
-std::unique_ptr<ProgramClients> make_driven_clients(Programs& programs, SimClients& clients,
+std::unique_ptr<ProgramClients> make_driven_clients(Programs& programs, ClientSchedule& clients,
                                                     Workload& workload);
 // Each client runs once, and does what it likes. Its input ends with the faults, and it must then
 // exit with 0. If there is a model, the output of all clients together is a history.
-std::unique_ptr<ProgramClients> make_free_clients(Programs& programs, SimClients& clients);
+std::unique_ptr<ProgramClients> make_free_clients(Programs& programs, ClientSchedule& clients);
 
 }  // namespace tally::sim

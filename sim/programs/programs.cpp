@@ -26,11 +26,17 @@ uint64_t machine_seed(uint64_t seed, uint32_t number) {
 }
 
 Program::Program(Programs& programs, uint32_t number, SimDisk* disk, LineReader reader)
+    : Program(programs, number,
+              number < programs.node_count()
+                  ? programs.setup.nodes[number]
+                  : programs.setup.clients[number - programs.node_count()],
+              disk, std::move(reader)) {}
+
+Program::Program(Programs& programs, uint32_t number, const Launch& launch, SimDisk* disk,
+                 LineReader reader)
     : programs_(programs),
       number_(number),
-      launch_(number < programs.node_count()
-                  ? programs.setup.nodes[number]
-                  : programs.setup.clients[number - programs.node_count()]),
+      launch_(launch),
       reader_(std::move(reader)),
       machine_(options(disk)) {
   programs.all.push_back(this);
@@ -66,14 +72,9 @@ void Program::on_line(int descriptor, std::string_view line) {
   programs_.narrator->write_log(programs_.now(), programs_.who(number_), line);
 }
 
-bool Program::start() {
-  ProgramStart start = launch_.start;
-  if (!std::exchange(has_started_, true)) {
-    start.arguments.insert(start.arguments.end(), launch_.first_start.begin(),
-                           launch_.first_start.end());
-  }
+bool Program::start(const ProgramStart& command) {
   last_lines_.clear();
-  const std::string error = machine_.start(start);
+  const std::string error = machine_.start(command);
   if (!error.empty()) programs_.oracles.give_up("a program cannot be loaded: " + error);
   return error.empty();
 }
@@ -88,9 +89,12 @@ Time Program::run(Time now) {
 
 std::string Program::exit_text() const {
   const std::optional<ProgramExit> exit = machine_.exit();
-  if (!exit) return "cannot go on in the simulator";
-  return exit->signal != 0 ? fmt::format("dies of the signal {}", exit->signal)
-                           : fmt::format("exits with the code {}", exit->code);
+  return exit ? exit_text_of(*exit) : "cannot go on in the simulator";
+}
+
+std::string exit_text_of(const ProgramExit& exit) {
+  return exit.signal != 0 ? fmt::format("dies of the signal {}", exit.signal)
+                          : fmt::format("exits with the code {}", exit.code);
 }
 
 std::string Program::last_words() const {

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "sim/plan/subject.h"
 #include "sim/process/machine.h"
 #include "sim/programs/cluster_file.h"
 #include "sim/world/host.h"
@@ -18,33 +19,19 @@
 
 namespace tally::sim {
 
-// Programs show no log, so only their clients and their exits are judged.
-class ProgramOracles final : public Oracles {
- public:
-  explicit ProgramOracles(size_t node_count) : node_count_(node_count) {}
-
-  LogIndex committed_index() const override { return {}; }
-  bool is_quorum(const std::vector<NodeId>& ids) const override {
-    return ids.size() == node_count_;
-  }
-  using Oracles::event_number;
-
- private:
-  const size_t node_count_;
-};
-
 class Program;
 
 struct Programs {
   const ClusterSetup& setup;
   const HostEnv env;
   const Tracing tracing;
-  ProgramOracles oracles{setup.nodes.size()};
+  Oracles oracles = {};
   Narrator* narrator = nullptr;  // null if the run is not traced
   std::vector<const Program*> all = {};
   std::map<std::string, uint64_t> remarks = {};
   uint64_t election_count = 0;  // how often a line has matched `leads_when`
   bool has_client_printed = false;
+  VirtualTime test_begin{};  // when the cluster was ready
 
   VirtualTime now() const { return env.queue.now(); }
   uint32_t node_count() const { return static_cast<uint32_t>(setup.nodes.size()); }
@@ -61,12 +48,16 @@ class Program {
 
   // `disk` may be null.
   Program(Programs& programs, uint32_t number, SimDisk* disk, LineReader reader);
+  Program(Programs& programs, uint32_t number, const Launch& launch, SimDisk* disk,
+          LineReader reader);
   Program(const Program&) = delete;
 
   // Like the functions of Machine, but a failure ends the run as unsupported.
-  bool start();
+  bool start() { return start(launch_.start); }
+  bool start(const ProgramStart& command);
   Time run(Time now);
 
+  uint32_t number() const { return number_; }
   const Launch& launch() const { return launch_; }
   Machine& machine() { return machine_; }
   const Machine& machine() const { return machine_; }
@@ -84,9 +75,11 @@ class Program {
   const Launch& launch_;
   const LineReader reader_;
   std::deque<std::string> last_lines_;
-  bool has_started_ = false;
   Machine machine_;
 };
+
+// Such as "exits with the code 1".
+std::string exit_text_of(const ProgramExit& exit);
 
 // Returns the seed of a machine in a run with this seed.
 uint64_t machine_seed(uint64_t seed, uint32_t number);

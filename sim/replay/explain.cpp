@@ -14,7 +14,7 @@
 #include "sim/plan/plan.h"
 #include "sim/replay/program_story.h"
 #include "sim/replay/sides.h"
-#include "sim/world/sim_clients.h"
+#include "sim/world/client_schedule.h"
 
 namespace tally::sim {
 namespace {
@@ -391,7 +391,7 @@ Outline outline_of(const Subject& subject, const RunResult& result, const Story&
     std::erase_if(outline.lines, [](const Story::Line& line) { return !is_key_event({}, line); });
     return outline;
   }
-  if (subject.is_emulated) return outline_of_programs(result, story, line_count_max);
+  if (subject.has_programs()) return outline_of_programs(result, story, line_count_max);
   const bool is_stall = checks_final_state(result.violation->oracle);
   std::vector<Story::Line> sides;
   if (!is_stall) sides = sides_of(*result.violation, story);
@@ -437,7 +437,7 @@ std::string explain_text(const RunSpec& spec, const RunResult& result, const Sto
         "except for the last election, and the steps and requests that the violation is about.";
   }
   text += "\n";
-  if (spec.subject.is_emulated) {
+  if (spec.subject.has_programs()) {
     text = fmt::format(
         "{} of the {} lines up to the violation{}. The programs have printed those with '|'.\n",
         outline.lines.size(), outline.relevant_count,

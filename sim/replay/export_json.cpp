@@ -15,7 +15,7 @@
 #include "sim/replay/capsule.h"
 #include "sim/replay/explain.h"
 #include "sim/replay/export.h"
-#include "sim/world/sim_clients.h"
+#include "sim/world/client_schedule.h"
 
 namespace tally::sim {
 namespace {

@@ -50,7 +50,7 @@
 #include "sim/page/page.h"
 #include "sim/plan/oracle_list.h"
 #include "sim/replay/explain.h"
-#include "sim/world/sim_clients.h"
+#include "sim/world/client_schedule.h"
 
 namespace tally::sim {
 namespace {

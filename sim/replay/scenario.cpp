@@ -8,17 +8,15 @@
 #include <set>
 
 #include "core/counter/operations.h"
-#include "core/raft/members.h"
 #include "core/text.h"
-#include "sim/plan/companions.h"
+#include "sim/plan/declared.h"
 #include "sim/plan/failure_id.h"
-#include "sim/plan/fit.h"
+#include "sim/plan/fault_kinds.h"
 #include "sim/plan/levels.h"
 #include "sim/plan/lifetime_operations.h"
 #include "sim/plan/oracle_list.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
-#include "sim/plan/variations.h"
 
 namespace tally::sim {
 namespace {
@@ -31,7 +29,7 @@ std::string healed_error(const std::vector<int64_t>& healed, int64_t nodes) {
     }
     if (!seen.insert(node).second) return fmt::format("healed names node {} twice", node);
   }
-  const size_t quorum = majority_of(static_cast<size_t>(nodes));
+  const size_t quorum = static_cast<size_t>(nodes) / 2 + 1;
   if (!healed.empty() && healed.size() < quorum) {
     return fmt::format("healed lists only {} of the {} nodes, but a quorum needs {}", healed.size(),
                        nodes, quorum);
@@ -223,58 +221,6 @@ std::string first_error(const Items& items, std::string_view prefix, int& culpri
   return {};
 }
 
-// Returns why a run with these parameters cannot have its server.past, or "".
-std::string past_error(const Subject& subject, const Params& params) {
-  if (params.server().past() == 0) return {};
-  if (!is_server_level(params)) return "server.past needs the level 'server'";
-  if (!subject.has_counters(params)) return "server.past needs counters as the state machine";
-  const bool is_alone = params.spares() > 0 && params.spares() + 1 == params.nodes();
-  return is_recovered(params) && !is_alone
-             ? "server.past is 2, so all nodes but the first must be spares, as with nodes=3 and "
-               "spares=2"
-             : "";
-}
-
-// Returns why the subject cannot have these parameters, or "".
-std::string subject_params_error(const Subject& subject, const Params& params) {
-  if (is_server_level(params) && subject.is_emulated) return "level has no meaning with --cluster";
-  if (is_server_level(params) && !subject.has_server_level) {
-    return "level is 'server', but this program has only the node level. A program for Tally's "
-           "nodes gets the other by calling tally::sim::enable_server_level(), or in C, "
-           "tally_enable_server_level()";
-  }
-  if (params.groups() > 1 && !subject.has_counters(params)) {
-    return "groups must be 1, because only counters can be divided among several groups";
-  }
-  if (!subject.is_native &&
-      (params.groups() > 1 || params.workload().map() || params.workload().records())) {
-    return "groups, workload.map and workload.records work only with Tally, and not with this "
-           "system";
-  }
-  if (subject.node_count > 0 && (params.nodes() != subject.node_count || params.spares() > 0)) {
-    return fmt::format("nodes must be {}, without spares, because the cluster file says so",
-                       subject.node_count);
-  }
-  if (std::string error = past_error(subject, params); !error.empty()) return error;
-  return params.disk().harsh() && !subject.is_emulated
-             ? "disk.harsh needs --cluster; the other simulated disks are always harsh"
-             : "";
-}
-
-// `requested` has the parameters that the command line or the scenario sets.
-Params::Level level_of(const Subject& subject, const Scenario& scenario, const Params& requested,
-                       uint64_t seed) {
-  const bool is_open = !requested.has_level() || requested.level() == Params::ANY;
-  if (is_open && !subject.has_server_level) return Params::NODE;
-  if (is_open && requested.groups() > 1) {
-    Params server;
-    server.set_level(Params::SERVER);
-    const auto fits = [&](const Fault& fault) { return level_error(fault, server).empty(); };
-    return std::ranges::all_of(scenario.fault(), fits) ? Params::SERVER : Params::NODE;
-  }
-  return requested.level() == Params::ANY ? draw_level(seed) : requested.level();
-}
-
 uint64_t note_count(const RunResult& result, const std::string& name) {
   return result.notes[static_cast<size_t>(*parse_note_kind(name))];
 }
@@ -336,63 +282,30 @@ std::string parse_scenario(std::string_view text, std::string_view name, Scenari
 
 namespace {
 
-// Fills `spec` with a random variation of `scenario`: slightly different times, and additional
-// faults. Returns an error message, or an empty string on success.
-std::string make_varied_spec(const Subject& subject, const Scenario& scenario, uint64_t seed,
-                             const std::vector<std::string>& assignments, RunSpec& spec,
-                             ScenarioPart* culprit) {
-  Scenario plain = scenario;
-  plain.clear_varied();
-  // Check the scenario for errors twice: as it is in the file, and with the user's --set options.
-  // The random changes below start from the values in the file, so these must be valid even if an
-  // option overrides them.
-  std::string error = make_run_spec(subject, plain, seed, {}, spec, culprit);
-  if (error.empty()) error = make_run_spec(subject, plain, seed, assignments, spec, culprit);
-  if (!error.empty()) return error;
-  if (scenario.swarm() || !scenario.expect().empty() || !subject.is_native) {
-    if (culprit != nullptr) *culprit = {"varied", -1, {}};
-    return "a scenario can be varied only if it has neither `swarm` nor `expect`, and runs "
-           "Tally's nodes";
+// Says why a parameter of --set would be ignored, or returns "".
+std::string ignored_assignment_error(const Subject& subject, const Params& assigned,
+                                     const Params& params) {
+  const std::vector<std::string> paths = ignored_parameters(subject, assigned, params);
+  if (paths.empty()) return {};
+  const std::string& path = paths.front();
+  if (subject.parameters.contains(path)) return path + " needs the level 'server'";
+  const auto is_weight = [&](FaultKind kind) { return path == "faults." + fault_name(kind); };
+  const auto kind = std::ranges::find_if(random_kinds(), is_weight);
+  if (kind == random_kinds().end()) {
+    return path + " means nothing to this system; `run --parameters` prints those that do";
   }
-  // Make random changes to the scenario. If the result is invalid, for example because it conflicts
-  // with a --set option, keep the original.
-  RunSpec varied;
-  if (make_run_spec(subject, vary(plain, seed), seed, assignments, varied).empty()) {
-    spec = std::move(varied);
-    spec.variation_of = scenario.name();
+  if (subject.faults.contains(*kind)) {
+    return fmt::format("{} needs at least {} nodes", path, traits_of(*kind).nodes_min);
   }
-  return {};
+  return fmt::format("{} would have no effect: this system does not promise to survive {}", path,
+                     FaultKind_Name(*kind));
 }
 
-}  // namespace
-
-std::string make_run_spec(const Subject& subject, const Scenario& scenario, uint64_t seed,
-                          const std::vector<std::string>& assignments, RunSpec& spec,
-                          ScenarioPart* culprit) {
-  const std::string bytes = scenario.SerializeAsString();
-  const bool varies_all = bytes == all_variations().SerializeAsString();
-  if (scenario.varied() && !varies_all) {
-    return make_varied_spec(subject, scenario, seed, assignments, spec, culprit);
-  }
-  Params requested = scenario.params();
-  for (const std::string& assignment : assignments) {
-    if (std::string error = set_param(requested, assignment); !error.empty()) return error;
-  }
-  const Params::Level level = level_of(subject, scenario, requested, seed);
-  // Some runs are variations: they take a random file from scenarios/ and change it slightly (see
-  // sim/plan/variations.h). A run is a variation in two cases:
-  // - The user asked for variations only, with `--scenario like:all`.
-  // - The user named no scenario. Then one seed in four gives a variation.
-  const bool is_swarm = bytes == swarm_scenario().SerializeAsString();
-  if (varies_all || (is_swarm && level == Params::NODE && is_variation(seed))) {
-    const Scenario variation = draw_variation(seed);
-    // A varied scenario can run only on Tally's own nodes. If the user is testing something else,
-    // or the user's options do not fit the scenario, use a fully random run instead.
-    if (subject.is_native && make_run_spec(subject, variation, seed, assignments, spec).empty()) {
-      spec.variation_of = variation.name();
-      return {};
-    }
-  }
+// Draws what `scenario` leaves open, lets `assigned` override both, and validates the result.
+std::string plan_run(const Subject& subject, Scenario scenario, const Params& assigned,
+                     uint64_t seed, RunSpec& spec, ScenarioPart* culprit) {
+  const Planner& planner = *subject.planner;
+  scenario.mutable_params()->MergeFrom(assigned);
   ScenarioPart ignored;
   ScenarioPart& part = culprit == nullptr ? ignored : *culprit;
   const auto error_in = [&](const char* field, int index, std::string error) {
@@ -408,29 +321,16 @@ std::string make_run_spec(const Subject& subject, const Scenario& scenario, uint
   spec.seed = seed;
   spec.variation_of.clear();
   spec.subject = subject;
-  spec.params = scenario.swarm() ? draw_params_for(subject, seed, level, requested.groups())
-                                 : calm_params_for(subject);
-  if (subject.is_native && !subject.has_counters(requested)) {
-    spec.params.set_groups(1);  // only counters can run beside other groups
-    fit_to_larger_state(spec.params);
-  }
-  spec.params.MergeFrom(requested);
-  spec.params.set_level(level);
-  if (level == Params::NODE && spec.params.groups() == 1) spec.params.clear_level();
-  if (!requested.server().has_past() && !past_error(subject, spec.params).empty()) {
-    spec.params.mutable_server()->set_past(0);
-  }
+  spec.params = planner.draw(subject, scenario, seed);
+  planner.override_with(subject, scenario, seed, spec.params);
   std::string error = params_error(spec.params);
-  if (error.empty()) error = subject_params_error(subject, spec.params);
+  if (error.empty()) error = planner.error_in(subject, spec.params);
+  if (error.empty()) error = ignored_assignment_error(subject, assigned, spec.params);
   if (!error.empty()) {
     part = {"params", -1, error.substr(0, error.find(' '))};
     return error;
   }
-  spec.plan = draw_plan_for(subject, seed, spec.params);
-  if (subject.is_native && scenario.swarm() && scenario.fault().empty()) {
-    add_first_growth(spec.params, spec.plan);
-    add_small_disks(seed, spec.params, subject.has_counters(spec.params), spec.plan);
-  }
+  spec.plan = planner.draw_faults(subject, scenario, seed, spec.params);
   // If a fault turns out to be invalid, we want to show the user where it was defined. So we
   // remember each fault's index in the scenario file. Randomly generated faults just get 0.
   std::vector<int> fault_indexes(spec.plan.size(), 0);
@@ -476,6 +376,45 @@ std::string make_run_spec(const Subject& subject, const Scenario& scenario, uint
   return error.empty() ? error : error_in("expect", 0, error);
 }
 
+}  // namespace
+
+std::string make_run_spec(const Subject& subject, const Scenario& scenario, uint64_t seed,
+                          const std::vector<std::string>& assignments, RunSpec& spec,
+                          ScenarioPart* culprit) {
+  Params assigned;
+  for (const std::string& assignment : assignments) {
+    if (std::string error = set_param(assigned, assignment); !error.empty()) return error;
+  }
+  if (scenario.varied() && !is_all_variations(scenario)) {
+    // The random changes start from the values in the file, so these must be valid even if an
+    // option overrides them.
+    std::string error = plan_run(subject, scenario, {}, seed, spec, culprit);
+    if (error.empty()) error = plan_run(subject, scenario, assigned, seed, spec, culprit);
+    if (!error.empty()) return error;
+    if (error = subject.planner->variation_error(scenario); !error.empty()) {
+      if (culprit != nullptr) *culprit = {"varied", -1, {}};
+      return error;
+    }
+  }
+  // A variation that does not fit the user's options gives way to the scenario itself.
+  const std::optional<Scenario> variation =
+      subject.planner->choose(subject, scenario, assigned, seed);
+  if (variation && plan_run(subject, *variation, assigned, seed, spec, nullptr).empty()) {
+    spec.variation_of = variation->name();
+    return {};
+  }
+  return plan_run(subject, scenario, assigned, seed, spec, culprit);
+}
+
+std::vector<std::string> ignored_parameters(const Subject& subject, const Params& given,
+                                            const Params& params) {
+  if (is_server_level(params) || !given.has_server()) return undeclared_in(subject, given);
+  Subject without_server = subject;
+  std::erase_if(without_server.parameters,
+                [](const std::string& path) { return path.starts_with("server."); });
+  return undeclared_in(without_server, given);
+}
+
 std::string location_prefix(const ScenarioPart& part, const FieldLocations& locations) {
   if (part.field.empty()) return {};
   // Find the line and column of the wrong field. If the field is missing from the text, point to
@@ -489,19 +428,6 @@ std::string location_prefix(const ScenarioPart& part, const FieldLocations& loca
     path.resize(dot == std::string::npos ? 0 : dot);
   }
   return locations.of(part.field, std::max(0, part.index));
-}
-
-Scenario swarm_scenario() {
-  Scenario scenario;
-  scenario.set_swarm(true);
-  scenario.mutable_params()->set_level(Params::ANY);
-  return scenario;
-}
-
-Scenario all_variations() {
-  Scenario scenario = swarm_scenario();
-  scenario.set_varied(true);
-  return scenario;
 }
 
 void apply_expectations(const Scenario& scenario, RunResult& result) {
@@ -549,8 +475,7 @@ Scenario explicit_scenario(const RunSpec& spec) {
   Scenario scenario;
   scenario.set_seed(static_cast<int64_t>(spec.seed));
   if (!spec.subject.cluster_file.empty()) scenario.set_cluster(spec.subject.cluster_file);
-  *scenario.mutable_params() =
-      spec.subject.is_native ? spec.params : shown_params(spec.subject, spec.params);
+  *scenario.mutable_params() = shown_params(spec.subject, spec.params);
   // Switch random faults off, by setting their interval to 0. The scenario lists all faults of the
   // plan explicitly, so running it must not add any more.
   scenario.mutable_params()->mutable_faults()->set_interval_ms(0);

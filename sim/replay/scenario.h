@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "sim/plan/plan.h"
 #include "sim/plan/scenario.pb.h"
 #include "sim/plan/text_format.h"
 #include "sim/world/world.h"
@@ -50,13 +51,10 @@ std::string make_run_spec(const Scenario& scenario, uint64_t seed,
 // position is known.
 std::string location_prefix(const ScenarioPart& part, const FieldLocations& locations);
 
-// Returns the scenario that is used when the user names none. For three seeds in four, it generates
-// random parameters and faults. For the fourth, it runs a prepared test from scenarios/ with
-// small random changes.
-Scenario swarm_scenario();
-// Returns a special scenario in which each run picks a random file from scenarios/ and changes it
-// slightly. Users select it with `--scenario like:all`.
-Scenario all_variations();
+// Returns the paths in `given` that have no effect in a run with `params`. make_run_spec() refuses
+// them in `assignments`, but not in a scenario, which an earlier release may have written.
+std::vector<std::string> ignored_parameters(const Subject& subject, const Params& given,
+                                            const Params& params);
 
 // Decides whether the run passes, by comparing `result` with the scenario's expectations. An unmet
 // expectation turns a pass into a failure, and an expected failure counts as a pass.

@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <set>
 
-#include "sim/plan/fit.h"
 #include "sim/plan/levels.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
@@ -196,7 +195,7 @@ class Shrinker {
 
   // ---- Runs of real programs, which take seconds. Big cuts come first, and make the rest cheaper.
 
-  bool is_costly() const { return best_.subject.is_emulated; }
+  bool is_costly() const { return best_.subject.is_costly; }
 
   void shrink_frugally(const RunRecord& record) {
     step_ = "record choices";
@@ -233,8 +232,8 @@ class Shrinker {
 
   int64_t failed_at_ms() const {
     const SeedReport& report = best_report_;
-    return (report.has_culprits_end_ns() ? report.culprits_end_ns() : report.sim_ns()) / 1'000'000 +
-           1;
+    const int64_t end_ns = report.sim_ns() - report.test_begin_ns();
+    return (report.has_culprits_end_ns() ? report.culprits_end_ns() : end_ns) / 1'000'000 + 1;
   }
 
   // The checker names the operations that contradict each other. Often no others are needed.
@@ -382,7 +381,7 @@ class Shrinker {
       const int64_t last_event = event_count_ + kSmallerRunEventsMax;
       for (smaller.seed = 1; smaller.seed <= kSmallerRunSeedsMax; ++smaller.seed) {
         if (event_count_ >= last_event || is_out_of_time_) break;
-        smaller.plan = draw_plan_for(best_.subject, smaller.seed, params);
+        smaller.plan = best_.subject.planner->draw_faults(best_.subject, {}, smaller.seed, params);
         smaller.healed = draw_healed(smaller.seed, params);
         if (accept(smaller)) return true;
       }
@@ -570,9 +569,7 @@ class Shrinker {
     return false;
   }
 
-  bool has_raft_params() const {
-    return best_.subject.is_native || best_.subject.parameters.contains("raft");
-  }
+  bool has_raft_params() const { return best_.subject.parameters.contains("raft.snapshot_bytes"); }
 
   // Tries to make the nodes compact their logs much sooner. A bug that depends on log compaction
   // then needs fewer operations.
@@ -835,7 +832,7 @@ class Shrinker {
   void reset_params_to_defaults() {
     step_ = "parameters";
     // The default values that will replace the run's parameters.
-    Params calm = calm_params_for(best_.subject);
+    Params calm = best_.subject.planner->calm();
     const auto& workload = best_.params.workload();
     // Copy these two settings from the failing run. With fewer clients, or fewer parallel requests
     // per client, we could not replay its operations.

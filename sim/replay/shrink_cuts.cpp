@@ -41,7 +41,9 @@ void restrict_to_period(RunSpec& spec, int64_t begin_ms, int64_t end_ms) {
   const auto outside = [&](int64_t at_ms) { return at_ms < begin_ms || at_ms >= end_ms; };
   std::vector<Fault> plan;
   for (const Fault& fault : spec.plan) {
-    if (fault.trigger().has_when() || !outside(fault.trigger().at_ms())) plan.push_back(fault);
+    const Trigger& trigger = fault.trigger();
+    if (trigger.has_when() || trigger.first_start() || !outside(trigger.at_ms()))
+      plan.push_back(fault);
   }
   spec.plan = std::move(plan);
   std::vector<ClientOperation> operations;

@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "core/text.h"
-#include "sim/plan/fit.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "sim/replay/shrink.h"
@@ -193,7 +192,7 @@ std::string shrunken_scenario_text(const ShrinkResult& result, const std::string
   if (!story.starts_with("CHECK(")) std::replace(story.begin(), story.end(), '_', ' ');
   scenario.set_story(capitalized(story) + ".");
   // List only the parameters that differ from their defaults.
-  clear_default_fields(calm_params_for(spec.subject), *scenario.mutable_params());
+  clear_default_fields(spec.subject.planner->calm(), *scenario.mutable_params());
   if (scenario.params().ByteSizeLong() == 0) scenario.clear_params();
   if (spec.healed == draw_healed(spec.seed, spec.params)) scenario.clear_healed();
   Expect& expect = *scenario.add_expect();

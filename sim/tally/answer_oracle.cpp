@@ -36,7 +36,7 @@ std::string asker_text(Endpoint endpoint) {
 
 }  // namespace
 
-AnswerOracle::AnswerOracle(const Params& params, size_t group, Oracles& oracles)
+AnswerOracle::AnswerOracle(const Params& params, size_t group, RaftOracles& oracles)
     : params_(params),
       group_(group),
       oracles_(oracles),
@@ -50,13 +50,13 @@ void AnswerOracle::violate(std::string_view clause, const std::string& message) 
                    group_ == 0 ? message : fmt::format("in group {}: {}", group_ + 1, message));
 }
 
-VirtualTime AnswerOracle::had_write_at(const Host& host) const {
+VirtualTime AnswerOracle::had_write_at(const RaftHost& host) const {
   const Books& books = nodes_[host.number()];
   return std::ranges::all_of(books.open, &Request::is_read) ? books.answered_write_at
                                                             : oracles_.event_time();
 }
 
-void AnswerOracle::on_start(const Host& host, const Node& node) {
+void AnswerOracle::on_start(const RaftHost& host, const Node& node) {
   Books& books = nodes_[host.number()];
   // A reply of the last process may still be on its way.
   books = {.applied = node.state().applied_index(),
@@ -64,7 +64,7 @@ void AnswerOracle::on_start(const Host& host, const Node& node) {
            .rejected_at = books.rejected_at};
 }
 
-void AnswerOracle::on_receive(const Host& host, const Envelope& envelope) {
+void AnswerOracle::on_receive(const RaftHost& host, const Envelope& envelope) {
   Books& books = nodes_[host.number()];
   if (const auto* response = std::get_if<ClientResponse>(&envelope.message)) {
     books.relayable_reasons |= bit_of(response->reason);
@@ -100,7 +100,7 @@ void AnswerOracle::on_receive(const Host& host, const Envelope& envelope) {
   open.print = SessionOracle::print_of(command);
 }
 
-void AnswerOracle::on_send(const Host& host, const Node& node, const Envelope& envelope,
+void AnswerOracle::on_send(const RaftHost& host, const Node& node, const Envelope& envelope,
                            bool is_final) {
   const auto* response = std::get_if<ClientResponse>(&envelope.message);
   if (response == nullptr) return;
@@ -162,7 +162,7 @@ void AnswerOracle::judge(const Failure& answer, bool is_final) {
                       (host.clock() - request.arrived_at) / ms(1), objection));
 }
 
-void AnswerOracle::after_step(const Host& host, const Node& node) {
+void AnswerOracle::after_step(const RaftHost& host, const Node& node) {
   Books& books = nodes_[host.number()];
   const LogIndex applied = node.state().applied_index();
   if (applied != books.applied) sessions_.after_apply(node, oracles_);
@@ -187,7 +187,7 @@ void AnswerOracle::after_step(const Host& host, const Node& node) {
 }
 
 // A request may wait twice: in a queue and in the log, or here and at the leader.
-void AnswerOracle::check_waiting(const Host& host, Books& books) {
+void AnswerOracle::check_waiting(const RaftHost& host, Books& books) {
   const Time now = host.clock();
   if (std::exchange(books.has_arrivals, false)) {
     for (Request& each : books.open) each.waits_since = std::min(each.waits_since, now);

@@ -25,22 +25,25 @@ namespace tally::sim {
 class AnswerOracle {
  public:
   // `group` counts from 0. Violations are reported to `oracles`, which must outlive this object.
-  AnswerOracle(const Params& params, size_t group, Oracles& oracles);
+  AnswerOracle(const Params& params, size_t group, RaftOracles& oracles);
 
-  void on_start(const Host& host, const Node& node);
-  void on_receive(const Host& host, const Envelope& envelope);
+  void on_start(const RaftHost& host, const Node& node);
+  void on_receive(const RaftHost& host, const Envelope& envelope);
   // `is_final` is false if a port of the server turns the answer into another.
-  void on_send(const Host& host, const Node& node, const Envelope& envelope, bool is_final = true);
-  void after_step(const Host& host, const Node& node);
+  void on_send(const RaftHost& host, const Node& node, const Envelope& envelope,
+               bool is_final = true);
+  void after_step(const RaftHost& host, const Node& node);
 
   const GroupCalm& calm() const { return calm_; }
   SessionOracle& sessions() { return sessions_; }
   // When the node on `host` last failed a request of a port: at all, and for a limit or a feature
   // level that no retry overcomes.
-  VirtualTime failed_port_at(const Host& host) const { return nodes_[host.number()].failed_at; }
-  VirtualTime rejected_port_at(const Host& host) const { return nodes_[host.number()].rejected_at; }
+  VirtualTime failed_port_at(const RaftHost& host) const { return nodes_[host.number()].failed_at; }
+  VirtualTime rejected_port_at(const RaftHost& host) const {
+    return nodes_[host.number()].rejected_at;
+  }
   // When the node on `host` last had a write without an answer.
-  VirtualTime had_write_at(const Host& host) const;
+  VirtualTime had_write_at(const RaftHost& host) const;
 
  private:
   // All times of the type Time are those of the node's clock.
@@ -90,7 +93,7 @@ class AnswerOracle {
   };
   // A failure that a node has decided by itself.
   struct Failure {
-    const Host& host;
+    const RaftHost& host;
     const Node& node;
     Books& books;
     const Request& request;
@@ -98,7 +101,7 @@ class AnswerOracle {
   };
 
   void judge(const Failure& answer, bool is_final);
-  void check_waiting(const Host& host, Books& books);
+  void check_waiting(const RaftHost& host, Books& books);
   void violate(std::string_view clause, const std::string& message);
 
   // ---- answer_causes.cpp
@@ -112,7 +115,7 @@ class AnswerOracle {
 
   const Params params_;
   const size_t group_;
-  Oracles& oracles_;
+  RaftOracles& oracles_;
   const Duration timeout_;
   const bool judges_timeouts_;
   GroupCalm calm_;

@@ -4,11 +4,11 @@
 
 #include <utility>
 
-#include "sim/world/oracles.h"
+#include "sim/raft/raft_oracles.h"
 
 namespace tally::sim {
 
-void CatchUpOracle::after_step(const Node& node, Oracles& oracles) {
+void CatchUpOracle::after_step(const Node& node, RaftOracles& oracles) {
   const Raft& raft = node.raft();
   if (!raft.is_leader()) return;
   Leader& leader = leaders_[raft.id()];

@@ -8,11 +8,11 @@
 
 namespace tally::sim {
 
-class Oracles;
+class RaftOracles;
 
 class CatchUpOracle {
  public:
-  void after_step(const Node& node, Oracles& oracles);
+  void after_step(const Node& node, RaftOracles& oracles);
 
  private:
   // What a leader's last step has left.

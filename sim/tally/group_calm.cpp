@@ -8,7 +8,7 @@
 
 namespace tally::sim {
 
-GroupCalm::GroupCalm(const Params& params, const Oracles& oracles, size_t group)
+GroupCalm::GroupCalm(const Params& params, const RaftOracles& oracles, size_t group)
     : oracles_(oracles),
       pace_(ms(pace_ms(params))),
       lag_max_(std::min(pace_, ms(params.raft().request_timeout_ms()) / 3)),
@@ -18,7 +18,7 @@ GroupCalm::GroupCalm(const Params& params, const Oracles& oracles, size_t group)
       group_(group),
       views_(static_cast<size_t>(params.nodes())) {}
 
-void GroupCalm::after_step(const Host& host, const Node& node) {
+void GroupCalm::after_step(const RaftHost& host, const Node& node) {
   const VirtualTime now = oracles_.event_time();
   const Raft& raft = node.raft();
   View& view = views_[host.number()];
@@ -44,11 +44,11 @@ void GroupCalm::after_step(const Host& host, const Node& node) {
   if ((is_behind || elects) && is_member(host)) disturbed_at_ = now;
 }
 
-bool GroupCalm::is_member(const Host& host) const {
+bool GroupCalm::is_member(const RaftHost& host) const {
   return static_cast<const TallyHost&>(host).find_in_group(group_, members_) != nullptr;
 }
 
-bool GroupCalm::was_calm(const Host& host, VirtualTime since) const {
+bool GroupCalm::was_calm(const RaftHost& host, VirtualTime since) const {
   return disturbed_at_ + 2 * pace_ <= since && is_member(host) && oracles_.calm_since() <= since &&
          std::ranges::none_of(views_, [&](const View& view) { return is_jammed(view); });
 }

@@ -7,29 +7,29 @@
 #include <vector>
 
 #include "core/node/node.h"
-#include "sim/world/host.h"
-#include "sim/world/oracles.h"
+#include "sim/raft/raft_host.h"
+#include "sim/raft/raft_oracles.h"
 
 namespace tally::sim {
 
 class GroupCalm {
  public:
   // `oracles` must outlive this object.
-  GroupCalm(const Params& params, const Oracles& oracles, size_t group);
+  GroupCalm(const Params& params, const RaftOracles& oracles, size_t group);
 
-  void after_step(const Host& host, const Node& node);
+  void after_step(const RaftHost& host, const Node& node);
 
   // Returns true if the member on `host` had no reason to fail a request that came at `since`.
-  bool was_calm(const Host& host, VirtualTime since) const;
+  bool was_calm(const RaftHost& host, VirtualTime since) const;
   // Returns true if the node has had the same term and leader from `since` up to its last step.
-  bool has_kept_leader(const Host& host, VirtualTime since) const {
+  bool has_kept_leader(const RaftHost& host, VirtualTime since) const {
     return views_[host.number()].changed_at < since;
   }
   // Returns true if these were the node's term and leader after its last step.
-  bool knows(const Host& host, Term term, NodeId leader) const {
+  bool knows(const RaftHost& host, Term term, NodeId leader) const {
     return views_[host.number()].term == term && views_[host.number()].leader == leader;
   }
-  bool has_led_since(const Host& host, VirtualTime since) const {
+  bool has_led_since(const RaftHost& host, VirtualTime since) const {
     return has_kept_leader(host, since) && views_[host.number()].leader == host.id();
   }
   // Returns true if every member has run lately, and with the newest feature level.
@@ -48,11 +48,11 @@ class GroupCalm {
     Duration write_time{};
   };
 
-  bool is_member(const Host& host) const;
+  bool is_member(const RaftHost& host) const;
   void time_writes(View& view, const Raft& raft);
   bool is_jammed(const View& view) const;
 
-  const Oracles& oracles_;
+  const RaftOracles& oracles_;
   const Duration pace_;
   const Duration lag_max_;                 // a member that lacks an entry for longer is catching up
   const std::optional<Duration> jam_min_;  // empty: the disks have no queue

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "sim/world/oracles.h"
+#include "sim/raft/raft_oracles.h"
 
 namespace tally::sim {
 namespace {
@@ -32,7 +32,7 @@ bool is_late(const Node& node, uint64_t commit_ns) {
 
 }  // namespace
 
-void IdleTimeOracle::after_step(const Node& node, Oracles& oracles) {
+void IdleTimeOracle::after_step(const Node& node, RaftOracles& oracles) {
   const Raft& raft = node.raft();
   Work& work = work_[raft.id()];
   if (raft.is_leader()) {

@@ -9,11 +9,11 @@
 
 namespace tally::sim {
 
-class Oracles;
+class RaftOracles;
 
 class IdleTimeOracle {
  public:
-  void after_step(const Node& node, Oracles& oracles);
+  void after_step(const Node& node, RaftOracles& oracles);
 
  private:
   // The leaders that were late in their last step, each with its last entry. The obstacle, such as

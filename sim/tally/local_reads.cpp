@@ -8,11 +8,11 @@
 #include "core/draw.h"
 #include "core/text.h"
 #include "sim/plan/streams.h"
+#include "sim/raft/message_narrator.h"
+#include "sim/raft/raft_oracles.h"
+#include "sim/raft/sim_clients.h"
 #include "sim/tally/tally_host.h"
 #include "sim/workload/workload.h"
-#include "sim/world/narrator.h"
-#include "sim/world/oracles.h"
-#include "sim/world/sim_clients.h"
 
 namespace tally::sim {
 namespace {
@@ -29,7 +29,7 @@ enum Aspect : uint64_t { kPause = 1, kQuery, kReadKind };
 
 }  // namespace
 
-LocalReads::LocalReads(const HostEnv& env, Workload& workload, Oracles& oracles)
+LocalReads::LocalReads(const HostEnv& env, Workload& workload, RaftOracles& oracles)
     : seed_(env.seed),
       params_(env.params.workload()),
       has_counters_(workload.has_counters()),
@@ -194,8 +194,8 @@ void LocalReads::record_answer(const Reader& reader, OperationResult result) {
 
 // Writes a line about the beginning of a read, or about its `answer`.
 void LocalReads::trace(const Reader& reader, const OperationResult* answer) const {
-  Narrator* narrator = network_.narrator();
-  if (narrator == nullptr) return;
+  MessageNarrator* messages = narrator_of(network_);
+  if (messages == nullptr) return;
   const uint64_t node = reader.id.lane - readers_.front().id.lane + 1;
   const std::string query = workload_.query_text(workload_.request(reader.id, reader.read));
   std::string text = fmt::format("asks n{} within its process: {}", node, query);
@@ -204,8 +204,8 @@ void LocalReads::trace(const Reader& reader, const OperationResult* answer) cons
                        answer->reply.empty() ? "no reply" : workload_.reply_text(answer->reply),
                        query, answer->index.value());
   }
-  narrator->write_line(queue_.now(), fmt::format("client {}", client_of_lane(reader.id.lane)),
-                       printable(text));
+  messages->narrator().write_line(
+      queue_.now(), fmt::format("client {}", client_of_lane(reader.id.lane)), printable(text));
 }
 
 void LocalReads::finish() {

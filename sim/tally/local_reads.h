@@ -18,18 +18,18 @@
 
 #include "core/wire/message.h"
 #include "sim/plan/scenario.pb.h"
+#include "sim/raft/raft_host.h"
 #include "sim/world/event_queue.h"
-#include "sim/world/host.h"
 #include "sim/world/workload.h"
 
 namespace tally::sim {
 
 class TallyHost;
-class Oracles;
+class RaftOracles;
 
 class LocalReads {
  public:
-  LocalReads(const HostEnv& env, Workload& workload, Oracles& oracles);
+  LocalReads(const HostEnv& env, Workload& workload, RaftOracles& oracles);
 
   // Schedules the first read on each host. Does nothing if the parameter workload.local_read_ms is
   // 0.
@@ -115,7 +115,7 @@ class LocalReads {
   EventQueue& queue_;
   SimNetwork& network_;
   Workload& workload_;
-  Oracles& oracles_;
+  RaftOracles& oracles_;
   // One simulated client for each host, indexed by host number. Each client reads from the node on
   // its own host.
   std::vector<Reader> readers_;

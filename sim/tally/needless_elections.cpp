@@ -6,8 +6,8 @@
 #include <bit>
 #include <initializer_list>
 
+#include "sim/raft/raft_oracles.h"
 #include "sim/tally/tally_host.h"
-#include "sim/world/oracles.h"
 
 namespace tally::sim {
 namespace {
@@ -94,7 +94,8 @@ void NeedlessElections::on_answer(ObservedNode& leader, NodeId from, Term term, 
   if (repair != 0) leader.damaged_mask |= bit;
 }
 
-void NeedlessElections::on_send(const TallyHost& host, const Envelope& envelope, Oracles& oracles) {
+void NeedlessElections::on_send(const TallyHost& host, const Envelope& envelope,
+                                RaftOracles& oracles) {
   if (const auto* reply = std::get_if<VoteReply>(&envelope.message)) {
     // An abstention does not name the term that it answers, so it is kept under term 0.
     if (reply->pre_vote && reply->abstains && host.is_damaged()) {
@@ -143,7 +144,7 @@ void NeedlessElections::on_gone(const TallyHost& host, NodeId gone) {
   if (node.pending_leader == gone) node.is_pending_leader_gone = true;
 }
 
-void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
+void NeedlessElections::after_step(const TallyHost& host, RaftOracles& oracles) {
   ObservedNode& node = nodes_[host.number()];
   const Raft& raft = host.node().raft();
   if (raft.hard_state() != node.hard_state || !host.node().last_notes().empty()) {
@@ -199,7 +200,7 @@ void NeedlessElections::after_step(const TallyHost& host, Oracles& oracles) {
 
 // Reports a violation if the node has just granted a vote or pre-vote that it should have refused.
 void NeedlessElections::check_votes(const TallyHost& host, const ObservedNode& node,
-                                    Oracles& oracles) const {
+                                    RaftOracles& oracles) const {
   const HardState& now = host.node().raft().hard_state();
   if (now != node.hard_state && now.voted_for != kNoNode && now.voted_for != host.id()) {
     // Normally, a node must not vote while it still hears from its leader. Skip this check if a
@@ -221,7 +222,7 @@ void NeedlessElections::check_votes(const TallyHost& host, const ObservedNode& n
 // "pre-vote".
 void NeedlessElections::check_vote(const TallyHost& host, const ObservedNode& node,
                                    Candidacy candidacy, std::string_view kind,
-                                   Oracles& oracles) const {
+                                   RaftOracles& oracles) const {
   // A node must not vote for a challenger while its own leader still works. But if the node has
   // just learned of a higher term, its leader is out of date, so there is nothing to check.
   if (node.received_term_max > node.hard_state.term) return;
@@ -326,7 +327,7 @@ bool NeedlessElections::must_give_up_disk(const TallyHost& host, const ObservedN
 // The leader has stepped down, although it has not seen a newer term. This function checks that it
 // had a good reason, such as a full disk. `node` is its state from just before.
 void NeedlessElections::check_step_down(const TallyHost& host, const ObservedNode& node,
-                                        Oracles& oracles) const {
+                                        RaftOracles& oracles) const {
   // A follower with a damaged log does not count towards the leader's quorum. This oracle cannot
   // tell when the leader learns that the repair is over, so it ignores that follower for the rest
   // of the term.
@@ -346,7 +347,7 @@ void NeedlessElections::check_step_down(const TallyHost& host, const ObservedNod
 // Checks that the leader stops accepting writes when so many followers have reported full disks
 // that no quorum could store the data.
 void NeedlessElections::check_quorum_has_space(const TallyHost& host, const ObservedNode& node,
-                                               Oracles& oracles) const {
+                                               RaftOracles& oracles) const {
   if (host.node().last_output().accepted.empty()) return;
   // Use only the "disk full" reports that arrived before the leader accepted the write. It could
   // not have known about later ones.
@@ -364,7 +365,7 @@ void NeedlessElections::check_quorum_has_space(const TallyHost& host, const Obse
 // A leader cannot serve clients if it has lost contact with a quorum, or if its disk hangs. This
 // function checks that the leader steps down once either problem has lasted too long.
 void NeedlessElections::check_may_stay_leader(const TallyHost& host, const ObservedNode& node,
-                                              Oracles& oracles) const {
+                                              RaftOracles& oracles) const {
   // Count replies from every follower. Even one that once reported a damaged log may have repaired
   // it by now.
   const Duration patience = patience_after(node.slowest_answer);

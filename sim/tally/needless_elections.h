@@ -41,7 +41,7 @@
 namespace tally::sim {
 
 class TallyHost;
-class Oracles;
+class RaftOracles;
 
 class NeedlessElections {
  public:
@@ -64,12 +64,12 @@ class NeedlessElections {
   void on_gone(const TallyHost& host, NodeId gone);
   // A node may start an election only if it has won a pre-vote, or if the leader has asked it to
   // take over. This function checks that rule. Call it before each message that `host` sends.
-  void on_send(const TallyHost& host, const Envelope& envelope, Oracles& oracles);
+  void on_send(const TallyHost& host, const Envelope& envelope, RaftOracles& oracles);
   // Call this each time the node has handled an event. Reports a bug if the node:
   // - voted to replace a healthy leader,
   // - gave up its leadership for no reason, or
   // - remained leader although it can no longer commit entries.
-  void after_step(const TallyHost& host, Oracles& oracles);
+  void after_step(const TallyHost& host, RaftOracles& oracles);
 
  private:
   // A candidate and the term in which it wants to lead.
@@ -137,14 +137,14 @@ class NeedlessElections {
     uint64_t persist_number = 0;
   };
 
-  void check_votes(const TallyHost& host, const ObservedNode& node, Oracles& oracles) const;
+  void check_votes(const TallyHost& host, const ObservedNode& node, RaftOracles& oracles) const;
   void check_vote(const TallyHost& host, const ObservedNode& node, Candidacy candidacy,
-                  std::string_view kind, Oracles& oracles) const;
-  void check_step_down(const TallyHost& host, const ObservedNode& node, Oracles& oracles) const;
+                  std::string_view kind, RaftOracles& oracles) const;
+  void check_step_down(const TallyHost& host, const ObservedNode& node, RaftOracles& oracles) const;
   void check_quorum_has_space(const TallyHost& host, const ObservedNode& node,
-                              Oracles& oracles) const;
+                              RaftOracles& oracles) const;
   void check_may_stay_leader(const TallyHost& host, const ObservedNode& node,
-                             Oracles& oracles) const;
+                             RaftOracles& oracles) const;
   Duration patience_after(Duration took) const;
   bool may_give_up_disk(const TallyHost& host, const ObservedNode& node) const;
   bool must_give_up_disk(const TallyHost& host, const ObservedNode& node) const;

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
+#include "sim/raft/raft_oracles.h"
 #include "sim/tally/tally_host.h"
-#include "sim/world/oracles.h"
 
 namespace tally::sim {
 
@@ -67,7 +67,7 @@ void ReadOracle::on_receive(const TallyHost& host, const Envelope& envelope) {
   remember_confirmed(host, observed);
 }
 
-void ReadOracle::on_send(const TallyHost& host, const Envelope& envelope, Oracles& oracles) {
+void ReadOracle::on_send(const TallyHost& host, const Envelope& envelope, RaftOracles& oracles) {
   ObservedNode& observed = nodes_[host.number()];
   if (const auto* request = std::get_if<ClientRequest>(&envelope.message)) {
     if (std::holds_alternative<ReadIndexRequest>(request->operation)) {

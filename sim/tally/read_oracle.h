@@ -19,7 +19,7 @@
 
 namespace tally::sim {
 
-class Oracles;
+class RaftOracles;
 class TallyHost;
 
 class ReadOracle {
@@ -28,7 +28,7 @@ class ReadOracle {
 
   void on_start(const TallyHost& host);
   void on_receive(const TallyHost& host, const Envelope& envelope);
-  void on_send(const TallyHost& host, const Envelope& envelope, Oracles& oracles);
+  void on_send(const TallyHost& host, const Envelope& envelope, RaftOracles& oracles);
   void after_step(const TallyHost& host);
 
  private:

@@ -9,7 +9,7 @@
 
 #include "core/draw.h"
 #include "core/session/log_command.h"
-#include "sim/world/oracles.h"
+#include "sim/raft/raft_oracles.h"
 
 namespace tally::sim {
 namespace {
@@ -40,7 +40,7 @@ bool SessionOracle::decides(LogIndex after, LogIndex last, uint64_t print, Reaso
       [&](const Decision& one) { return one.print == print && one.reason == reason; });
 }
 
-void SessionOracle::after_apply(const Node& node, Oracles& oracles) {
+void SessionOracle::after_apply(const Node& node, RaftOracles& oracles) {
   const ReplicatedState& state = node.state();
   const Log& log = node.raft().log();
   const uint64_t id = node.raft().id().value();

@@ -28,13 +28,13 @@
 
 namespace tally::sim {
 
-class Oracles;
+class RaftOracles;
 
 class SessionOracle {
  public:
   // Call this when `node` has applied entries or installed a snapshot. Violations are reported to
   // `oracles`.
-  void after_apply(const Node& node, Oracles& oracles);
+  void after_apply(const Node& node, RaftOracles& oracles);
 
   // Follows the next committed entry without a node, because an earlier cluster has committed it.
   void inherit(const Entry& entry) { apply_entry(entry); }

@@ -7,22 +7,22 @@
 
 namespace tally::sim {
 
-TallyCluster::TallyCluster(const HostEnv& env, Workload& workload, NoHosts)
-    : env_(env),
-      workload_(workload),
-      oracles_(env.params),
-      local_reads_(env, workload, oracles_),
-      directories_(env.params) {}
+TallyCluster::TallyCluster(const RunEnv& run, NoHosts)
+    : RaftCluster(run),
+      env_(run.hosts),
+      workload_(run.workload),
+      oracles_(env_.params),
+      local_reads_(env_, workload_, oracles_),
+      directories_(env_.params) {}
 
-TallyCluster::TallyCluster(const HostEnv& env, Workload& workload)
-    : TallyCluster(env, workload, NoHosts()) {
-  for (uint32_t number = 0; number < env.params.nodes(); ++number) {
-    hosts_.push_back(std::make_unique<TallyHost>(env, number, oracles_, &local_reads_));
+TallyCluster::TallyCluster(const RunEnv& run) : TallyCluster(run, NoHosts()) {
+  for (uint32_t number = 0; number < env_.params.nodes(); ++number) {
+    hosts_.push_back(std::make_unique<TallyHost>(env_, number, oracles_, &local_reads_));
   }
 }
 
 // Returns true if both hosts have a node, and the network carries messages in both directions.
-bool TallyCluster::can_connect(const Host& one, const Host& other) const {
+bool TallyCluster::can_connect(const RaftHost& one, const RaftHost& other) const {
   return &one != &other && one.has_node() && other.has_node() &&
          !env_.network.is_cut(one.number(), other.number()) &&
          !env_.network.is_cut(other.number(), one.number());
@@ -41,7 +41,7 @@ void TallyCluster::connect_to_running_nodes(const TallyHost& host) {
   }
 }
 
-bool TallyCluster::admit(const Host& host, const Packet& packet, VirtualTime sent_at) {
+bool TallyCluster::admit(const RaftHost& host, const Packet& packet, VirtualTime sent_at) {
   const TallyHost& receiver = host_at(host.number());
   if (!is_client(packet.from)) {
     const TallyHost& sender = host_at(node_of(packet.from).value() - 1);
@@ -67,7 +67,7 @@ bool TallyCluster::may_lack_entries(NodeId id) const {
   return host.has_lost_write() || (with_lost_writes_.contains(id) && host.is_pending_replacement());
 }
 
-void TallyCluster::after_step(Host& stepped) {
+void TallyCluster::check_step(RaftHost& stepped) {
   TallyHost& host = host_at(stepped.number());
   oracles_.after_step(host);
   directories_.after_step(host);
@@ -106,7 +106,7 @@ std::vector<uint32_t> TallyCluster::stranded_hosts(const std::vector<uint32_t>& 
   return directories_.stranded_hosts(hosts);
 }
 
-void TallyCluster::before_new_disk(const Host& host) {
+void TallyCluster::before_new_disk(const RaftHost& host) {
   // This host is about to lose its disk. First let every reachable node learn the id of its current
   // data directory, so that they will notice when the host comes back with a different id.
   for (const auto& other : hosts_) {
@@ -117,20 +117,20 @@ void TallyCluster::before_new_disk(const Host& host) {
   }
 }
 
-void TallyCluster::on_new_disk(const Host& host) {
+void TallyCluster::on_new_disk(const RaftHost& host) {
   oracles_.on_new_disk(host_at(host.number()));
   directories_.on_new_disk(host_at(host.number()), env_.queue.now());
 }
 
 // Returns true if the node on `host` was removed from the group, and still has its old data. It can
 // be added again only as a new node, with an empty data directory.
-bool TallyCluster::needs_new_disk(const Host& leader, const Host& host) const {
+bool TallyCluster::needs_new_disk(const RaftHost& leader, const RaftHost& host) const {
   return !leader.status().is_changing_members && leader.members().find(host.id()) == nullptr &&
          host.has_node() && !directories_.is_new_node(host_at(host.number()));
 }
 
 std::optional<std::vector<Member>> TallyCluster::next_members(
-    const Host& leader, const Fault& fault, const std::vector<uint32_t>& targets) const {
+    const RaftHost& leader, const Fault& fault, const std::vector<uint32_t>& targets) const {
   std::vector<Member> next = members_for_next_step(leader, fault, targets);
   if (next == leader.members().list()) return std::nullopt;
   const TallyHost& host = host_at(leader.number());
@@ -156,14 +156,14 @@ std::optional<std::vector<Member>> TallyCluster::next_members(
 //    can be added.
 // 3. The targets get a vote, and nodes that are no longer wanted are removed.
 std::vector<Member> TallyCluster::members_for_next_step(
-    const Host& leader, const Fault& fault, const std::vector<uint32_t>& targets) const {
+    const RaftHost& leader, const Fault& fault, const std::vector<uint32_t>& targets) const {
   const Members& members = leader.members();
   const auto is_target = [&](const Member& member) {
     return std::find(targets.begin(), targets.end(), member.id.value() - 1) != targets.end();
   };
   std::vector<Member> without_lost;
   for (const Member& member : members.list()) {
-    const Host& host = *hosts_[member.id.value() - 1];
+    const RaftHost& host = *hosts_[member.id.value() - 1];
     if (!is_target(member) || host.find_in(members) != nullptr) without_lost.push_back(member);
   }
   if (without_lost.size() != members.list().size()) return without_lost;

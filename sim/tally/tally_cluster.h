@@ -7,47 +7,48 @@
 #include <set>
 #include <vector>
 
+#include "sim/raft/raft_cluster.h"
 #include "sim/tally/directories.h"
 #include "sim/tally/local_reads.h"
 #include "sim/tally/tally_host.h"
 #include "sim/tally/tally_oracles.h"
-#include "sim/world/cluster.h"
 
 namespace tally::sim {
 
-class TallyCluster : public Cluster {
+class TallyCluster : public RaftCluster {
  public:
-  TallyCluster(const HostEnv& env, Workload& workload);
+  explicit TallyCluster(const RunEnv& run);
 
-  const Hosts& hosts() const override { return hosts_; }
-  Oracles& oracles() override { return oracles_; }
+  const RaftHosts& raft_hosts() const override { return hosts_; }
+  RaftOracles& oracles() override { return oracles_; }
   bool has_sessions() const override { return true; }
   bool has_status() const override { return true; }
   bool promises_service() const override { return true; }
-  bool admit(const Host& host, const Packet& packet, VirtualTime sent_at) override;
-  void after_step(Host& host) override;
+  bool admit(const RaftHost& host, const Packet& packet, VirtualTime sent_at) override;
+  void check_step(RaftHost& host) override;
   std::optional<std::vector<Member>> next_members(
-      const Host& leader, const Fault& fault, const std::vector<uint32_t>& targets) const override;
-  bool needs_new_disk(const Host& leader, const Host& host) const override;
+      const RaftHost& leader, const Fault& fault,
+      const std::vector<uint32_t>& targets) const override;
+  bool needs_new_disk(const RaftHost& leader, const RaftHost& host) const override;
   std::vector<uint32_t> stranded_hosts(const std::vector<uint32_t>& running) const override;
-  void before_new_disk(const Host& host) override;
-  void on_new_disk(const Host& host) override;
+  void before_new_disk(const RaftHost& host) override;
+  void on_new_disk(const RaftHost& host) override;
   void start_local_reads() override { local_reads_.start(); }
   void stop_local_reads() override { local_reads_.stop(); }
   void finish_local_reads() override { local_reads_.finish(); }
-  std::optional<Envelope> begin_local_read(const Host& host) override {
+  std::optional<Envelope> begin_local_read(const RaftHost& host) override {
     return local_reads_.begin_read(host.number());
   }
 
  protected:
   // For a subclass that adds hosts of its own kind.
   struct NoHosts {};
-  TallyCluster(const HostEnv& env, Workload& workload, NoHosts);
+  TallyCluster(const RunEnv& run, NoHosts);
   TallyHost& host_at(size_t number) const { return static_cast<TallyHost&>(*hosts_[number]); }
-  bool can_connect(const Host& one, const Host& other) const;
+  bool can_connect(const RaftHost& one, const RaftHost& other) const;
   bool may_lack_entries(NodeId id) const;
   void connect_to_running_nodes(const TallyHost& host);
-  std::vector<Member> members_for_next_step(const Host& leader, const Fault& fault,
+  std::vector<Member> members_for_next_step(const RaftHost& leader, const Fault& fault,
                                             const std::vector<uint32_t>& targets) const;
 
   const HostEnv env_;
@@ -55,7 +56,7 @@ class TallyCluster : public Cluster {
   TallyOracles oracles_;
   LocalReads local_reads_;
   Directories directories_;
-  Hosts hosts_;
+  RaftHosts hosts_;
   // The last committed log entry that was passed to Workload::on_commit(). Each entry must be
   // passed to it exactly once, in order.
   LogIndex last_reported_index_;

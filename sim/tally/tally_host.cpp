@@ -10,11 +10,11 @@
 #include "core/session/log_command.h"
 #include "core/text.h"
 #include "sim/plan/streams.h"
+#include "sim/raft/message_narrator.h"
 #include "sim/tally/disk_damage.h"
 #include "sim/tally/local_reads.h"
 #include "sim/tally/tally_oracles.h"
 #include "sim/workload/workload.h"
-#include "sim/world/narrator.h"
 #include "storage/log_format.h"
 
 namespace tally::sim {
@@ -104,7 +104,7 @@ NodeStatus status_of(const Node& node) {
 
 TallyHost::TallyHost(const HostEnv& env, uint32_t number, TallyOracles& oracles,
                      LocalReads* local_reads)
-    : Host(env, number),
+    : RaftHost(env, number),
       oracles_(oracles),
       local_reads_(local_reads),
       log_watch_(number, env.params.disk().confirm_syncs(), disk_, oracles),
@@ -117,6 +117,11 @@ void TallyHost::choose_directory_id() {
   directory_id_ =
       draw(env_.seed, static_cast<uint64_t>(Stream::kIdentity), number(), disk_replacement_count_) |
       1;
+}
+
+void TallyHost::jump_clock(Duration by) {
+  Host::jump_clock(by);
+  oracles_.on_clock_jump(by);
 }
 
 void TallyHost::set_seed(uint64_t seed) {

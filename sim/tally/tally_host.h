@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "core/node/node.h"
+#include "sim/raft/raft_host.h"
 #include "sim/tally/crash_copies.h"
 #include "sim/tally/log_watch.h"
-#include "sim/world/host.h"
 #include "storage/wal.h"
 
 namespace tally::sim {
@@ -26,7 +26,7 @@ WalConfig wal_config_of(const Params& params, uint64_t known_batch = 0);
 // REQUIRES: the node has started.
 NodeStatus status_of(const Node& node);
 
-class TallyHost : public Host, private tally::Network {
+class TallyHost : public RaftHost, private tally::Network {
  public:
   // Creates a simulated computer that runs one Tally node. Pass `local_reads` to also run a
   // read-only client on this computer; it may be null.
@@ -51,7 +51,7 @@ class TallyHost : public Host, private tally::Network {
   // REQUIRES: has_node()
   const Node& node() const { return *node_; }
 
-  // The class Host explains the following functions.
+  // The classes Host and RaftHost explain the following functions.
   std::string damage(const Fault& fault) override;
   bool is_pending_replacement() const override {
     return disk_replacement_count_ > 0 && is_damaged();
@@ -62,6 +62,7 @@ class TallyHost : public Host, private tally::Network {
   bool report_gone(NodeId other) override;
   bool request_snapshot() override;
   bool request_members(std::vector<Member> members, std::string& refusal) override;
+  void jump_clock(Duration by) override;
   void set_seed(uint64_t seed) override;
   bool has_node() const override { return node_ != nullptr && node_->running(); }
   NodeStatus status() const override;

@@ -724,7 +724,7 @@ void TallyOracles::check_members(const TallyHost& host, const ObservedNode& obse
                           : fmt::format("the newest one in its log (entry {})", index.value())));
 }
 
-void TallyOracles::on_other_members(const Host& host, size_t group, const Members& members) {
+void TallyOracles::on_other_members(const RaftHost& host, size_t group, const Members& members) {
   Members& known = other_members_[{host.number(), group}];
   if (known != members) known = members;
 }

@@ -59,19 +59,19 @@
 #include "core/wire/entry.h"
 #include "core/wire/message.h"
 #include "sim/plan/scenario.pb.h"
+#include "sim/raft/raft_oracles.h"
 #include "sim/tally/answer_oracle.h"
 #include "sim/tally/catch_up_oracle.h"
 #include "sim/tally/idle_time_oracle.h"
 #include "sim/tally/lease_oracle.h"
 #include "sim/tally/needless_elections.h"
 #include "sim/tally/read_oracle.h"
-#include "sim/world/oracles.h"
 
 namespace tally::sim {
 
 class TallyHost;
 
-class TallyOracles final : public Oracles {
+class TallyOracles final : public RaftOracles {
  public:
   explicit TallyOracles(const Params& params);
 
@@ -114,7 +114,7 @@ class TallyOracles final : public Oracles {
   // Hosts tell it what their nodes receive and send. The steps of the first group reach it here.
   AnswerOracle& answers(size_t group = 0) { return answers_[group]; }
   // Call this after each step in another group. is_quorum() needs its members.
-  void on_other_members(const Host& host, size_t group, const Members& members);
+  void on_other_members(const RaftHost& host, size_t group, const Members& members);
   // The sum of all jumps of all clocks so far.
   Duration clock_jump_total() const { return clock_jump_total_; }
 
@@ -123,7 +123,9 @@ class TallyOracles final : public Oracles {
   bool is_quorum(const std::vector<NodeId>& ids) const override;
   MemberChanges member_changes() const override;
   std::vector<NodeId> changed_members() const override;
-  void on_clock_jump(Duration by) override { clock_jump_total_ += by; }
+  // Call this when the simulator sets a host's clock forward, so that the resulting jump in the
+  // log's timestamps is not reported as a bug.
+  void on_clock_jump(Duration by) { clock_jump_total_ += by; }
   void on_session_expired(const SessionId& session, LogIndex index) override;
 
  private:

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "sim/plan/levels.h"
+#include "sim/tally/plan/tally_planner.h"
 #include "sim/tally/tally_cluster.h"
 
 namespace tally::sim {
@@ -15,19 +16,13 @@ MakeCluster server_cluster_factory = nullptr;
 void set_server_cluster(MakeCluster make) { server_cluster_factory = make; }
 
 Subject tally_subject(Requests requests) {
-  Subject subject{.requests = std::move(requests),
-                  .has_server_level = server_cluster_factory != nullptr,
-                  .is_native = true,
-                  .names_messages_like_tally = true};
-  subject.make_cluster = [make_servers = server_cluster_factory](
-                             const HostEnv& env, Workload& workload,
-                             Tracing) -> std::unique_ptr<Cluster> {
-    if (is_server_level(env.params)) return make_servers(env, workload);
-    return std::make_unique<TallyCluster>(env, workload);
+  Subject subject{.requests = std::move(requests)};
+  subject.make_cluster =
+      [make_servers = server_cluster_factory](const RunEnv& run) -> std::unique_ptr<Cluster> {
+    if (is_server_level(run.hosts.params)) return make_servers(run);
+    return std::make_unique<TallyCluster>(run);
   };
-  for (int kind = FaultKind_MIN; kind <= FaultKind_MAX; ++kind) {
-    if (kind != STALL_THREADS) subject.faults.insert(static_cast<FaultKind>(kind));
-  }
+  plan_for_tally(subject, server_cluster_factory != nullptr);
   return subject;
 }
 

@@ -10,7 +10,7 @@ namespace tally::sim {
 Subject tally_subject(Requests requests);
 
 // Gives all later results of tally_subject() the server level, which is in another library.
-using MakeCluster = std::unique_ptr<Cluster> (*)(const HostEnv& env, Workload& workload);
+using MakeCluster = std::unique_ptr<Cluster> (*)(const RunEnv& run);
 void set_server_cluster(MakeCluster make);
 
 }  // namespace tally::sim

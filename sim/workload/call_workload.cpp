@@ -17,7 +17,7 @@
 namespace tally::sim {
 namespace {
 
-// Differs from the constants in sim/world/sim_clients.cpp, so that the choices are independent.
+// Differs from the constants in sim/raft/sim_clients.cpp, so that the choices are independent.
 constexpr uint64_t kCommandAspect = 4;
 // A sweep stops a run that takes too long, and a verdict is better than that.
 constexpr uint64_t kBudget = 5'000'000;

@@ -28,7 +28,7 @@ constexpr int64_t kHugeDelta = 9'223'372'036'854'775'800;
 // Each kind of random choice has its own constant. It is mixed into the random seed, so that the
 // choices are independent.
 enum Aspect : uint64_t {
-  // The missing numbers are used by sim/world/sim_clients.cpp.
+  // The missing numbers are used by sim/raft/sim_clients.cpp.
   kName = 3,
   kDelta = 4,
   kZero = 6,

@@ -16,14 +16,14 @@
 #include "sim/plan/plan.h"
 #include "sim/plan/streams.h"
 #include "sim/workload/counters_model.h"
+#include "sim/world/client_schedule.h"
 #include "sim/world/narrator.h"
 #include "sim/world/oracles.h"
-#include "sim/world/sim_clients.h"
 
 namespace tally::sim {
 namespace {
 
-// Differs from the aspects in sim/workload/counters.cpp and sim/world/sim_clients.cpp.
+// Differs from the aspects in sim/workload/counters.cpp and sim/raft/sim_clients.cpp.
 constexpr uint64_t kAspect = 4242;
 constexpr uint64_t kWindowCount = 4;
 

@@ -11,16 +11,16 @@
 #include "core/session/replicated_state.h"
 #include "core/text.h"
 #include "sim/plan/streams.h"
+#include "sim/world/client_schedule.h"
 #include "sim/world/narrator.h"
 #include "sim/world/oracles.h"
-#include "sim/world/sim_clients.h"
 #include "sim/world/story.h"
 
 namespace tally::sim {
 namespace {
 
 // Mixed into the random seed when we choose a client's command. It must differ from the constants
-// in sim/world/sim_clients.cpp, so that the choices are independent.
+// in sim/raft/sim_clients.cpp, so that the choices are independent.
 constexpr uint64_t kCommandAspect = 4;
 
 // The answer that a client should have got for one command. It is found by replaying the log after

@@ -7,7 +7,6 @@
 
 #include "core/check.h"
 #include "sim/plan/fault_kinds.h"
-#include "sim/plan/levels.h"
 #include "sim/plan/plan.h"
 
 namespace tally::sim {
@@ -40,11 +39,6 @@ std::string roles_text(const Fault& fault, const std::vector<uint32_t>& targets,
   return text.empty() ? text : " (" + text + ")";
 }
 
-bool is_for_servers(const Fault& fault) {
-  const FaultGroup group = traits_of(fault.kind()).group;
-  return group == FaultGroup::kServer || group == FaultGroup::kThreads;
-}
-
 DiskPoint disk_point(const Fault& fault) {
   return static_cast<DiskPoint>(fault.point() - CrashPoint_MIN);
 }
@@ -57,21 +51,19 @@ bool matches_crash_point(const Fault& fault, const Host& host) {
          static_cast<uint64_t>(fault.ordinal()) == host.point_count(host.last_crash_point());
 }
 
-bool keeps_disks_small(const Fault& fault) {
-  return fault.kind() == DISK_FULL && fault.permanent();
-}
+bool is_small_disk(const Fault& fault) { return fault.kind() == DISK_FULL && fault.permanent(); }
 
 }  // namespace
 
-FaultRunner::FaultRunner(Env env)
-    : env_(std::move(env)), fault_states_(env_.plan.size()), fired_(FaultKind_MAX + 1) {}
+FaultRunner::FaultRunner(const Env& env)
+    : env_(env), fault_states_(env_.plan.size()), fired_(FaultKind_MAX + 1) {}
 
 void FaultRunner::begin(size_t position) {
   if (stopped_) return;
   const Fault& fault = env_.plan[position];
   const FaultScope scope = traits_of(fault.kind()).scope;
   FaultState& state = fault_states_[position];
-  const bool lacks_leader = leader_of(env_.hosts) == nullptr;
+  const bool lacks_leader = env_.cluster.leader() == nullptr;
   const uint64_t damage_count_before = damage_count_;
   bool effective = resolve_targets(position);
   std::vector<uint32_t> unaffected;
@@ -132,21 +124,14 @@ void FaultRunner::begin(size_t position) {
   } else if (!traits_of(fault.kind()).waits_for_call && fault.kind() != OLD_COPY) {
     count_fired(position);
   }
-  if (fault.kind() == FLAP) {
-    state.flap_cut = true;
-    env_.queue.push(env_.queue.now() + ms(fault.period_ms()), EventKind::kFaultStep, 0, position);
+  state.flap_cut = fault.kind() == FLAP;
+  if (fault.has_period_ms()) {
+    // These two have acted already.
+    const bool waits = fault.kind() == FLAP || fault.kind() == TRANSFER;
+    env_.queue.push(env_.queue.now() + ms(waits ? fault.period_ms() : 0), EventKind::kFaultStep, 0,
+                    position);
   }
-  if (fault.kind() == CHANGE_MEMBERS || fault.kind() == NEW_DISK ||
-      (is_for_servers(fault) && fault.has_period_ms())) {
-    env_.queue.push(env_.queue.now(), EventKind::kFaultStep, 0, position);
-  } else if (fault.kind() == TRANSFER && fault.has_period_ms()) {
-    env_.queue.push(env_.queue.now() + ms(fault.period_ms()), EventKind::kFaultStep, 0, position);
-  }
-  if (fault.kind() == FALSE_ALARM) {
-    for (const uint32_t number : state.targets) {
-      tell_peers_node_gone(*env_.hosts[number], state.peers);
-    }
-  }
+  if (fault.kind() == FALSE_ALARM) env_.cluster.step_fault(fault, state.targets, state.peers, 0);
   if (has_end(fault)) {
     env_.queue.push(env_.queue.now() + ms(fault.duration_ms()), EventKind::kFaultEnd, 0, position);
   }
@@ -173,19 +158,11 @@ void FaultRunner::step(size_t position) {
   FaultState& state = fault_states_[position];
   if (stopped_ || state.ended) return;
   const Fault& fault = env_.plan[position];
-  ++state.step_count;
   if (fault.kind() == FLAP) {
     apply_to_links(position, state.flap_cut ? -1 : +1);
     state.flap_cut = !state.flap_cut;
-  } else if (fault.kind() == TRANSFER) {
-    transfer(fault, *env_.hosts[state.targets[state.step_count % state.targets.size()]]);
-  } else if (is_for_servers(fault)) {
-    const uint64_t step = state.step_count - 1;
-    Host& host = *env_.hosts[state.targets[step % state.targets.size()]];
-    if (env_.story != nullptr) env_.story->mark_host_affected(host.number());
-    env_.cluster.step_fault(fault, host, step / state.targets.size());
   } else {
-    change_members(fault, state.targets);
+    env_.cluster.step_fault(fault, state.targets, state.peers, state.step_count++);
   }
   env_.queue.push(env_.queue.now() + ms(fault.period_ms()), EventKind::kFaultStep, 0, position);
 }
@@ -222,55 +199,38 @@ void FaultRunner::stop() {
     if (waits && !state.hit) ++no_effect_count_;
     if (env_.story != nullptr) env_.story->end_fault(position, env_.queue.now());
     for (const uint32_t number : state.targets) {
-      const Fault& fault = env_.plan[position];
-      if (is_for_servers(fault) && acts_on(position, number)) {
-        env_.cluster.end_fault(fault, *env_.hosts[number]);
-      }
+      if (acts_on(position, number))
+        env_.cluster.end_fault(env_.plan[position], *env_.hosts[number]);
     }
     state.ended = true;
   }
   for (const auto& host : env_.hosts) set_disk_faults(*host);
 }
 
-VirtualTime FaultRunner::undisturbed_since() const {
+VirtualTime FaultRunner::quiet_since() const {
   for (size_t position = 0; position < fault_states_.size(); ++position) {
     const Fault& fault = env_.plan[position];
     const FaultState& state = fault_states_[position];
     const FaultTraits& traits = traits_of(fault.kind());
-    if (keeps_disks_small(fault)) continue;
+    if (is_small_disk(fault)) continue;
     const bool is_over = state.ended || (traits.is_instant && !fault.has_period_ms()) ||
                          (has_field(fault.kind(), "restart") && !fault.restart());
     if (state.begun && !is_over && !takes_down(fault)) return VirtualTime::max();
   }
-  std::vector<NodeId> running;
-  VirtualTime since = changed_at_;
-  for (const auto& host : env_.hosts) {
-    since = std::max({since, host->disk_slowed_until(), silent_until(*host)});
-    if (host->has_node() && host->status().is_repairing) return VirtualTime::max();
-    if (host->has_node() && !host->is_pending_replacement()) running.push_back(host->id());
-  }
-  return !stopped_ && env_.oracles.is_quorum(running) ? since : VirtualTime::max();
+  return stopped_ ? VirtualTime::max() : changed_at_;
 }
 
-VirtualTime FaultRunner::silent_until(const Host& host) const {
-  // A new connection may first try an address that does not answer.
-  constexpr Duration kReconnectTimeMax = ms(3000);
-  const VirtualTime closed_at = env_.tcp.silent_until(host.number());
-  return closed_at == VirtualTime::max() ? closed_at : closed_at + kReconnectTimeMax;
-}
-
-std::string_view FaultRunner::service_excuse() const {
+bool FaultRunner::keeps_disks_small() const {
   for (size_t position = 0; position < fault_states_.size(); ++position) {
-    if (!fault_states_[position].begun) continue;
-    if (keeps_disks_small(env_.plan[position])) return excuse::kServiceOnSmallDisks;
+    if (fault_states_[position].begun && is_small_disk(env_.plan[position])) return true;
   }
-  return {};
+  return false;
 }
 
 std::vector<int64_t> FaultRunner::begun_ns() const {
   std::vector<int64_t> all;
   for (const FaultState& fault : fault_states_) {
-    all.push_back(fault.begun ? fault.begun_at.time_since_epoch().count() : -1);
+    all.push_back(fault.begun ? (fault.begun_at - fault.origin).count() : -1);
   }
   return all;
 }
@@ -405,11 +365,7 @@ bool FaultRunner::apply_to_hosts(size_t position, std::vector<uint32_t>& unaffec
 
 // Applies the fault to one host. Returns false if it had no effect on this host.
 bool FaultRunner::apply_to_host(const Fault& fault, Host& host) {
-  if (is_for_servers(fault)) {
-    if (!env_.cluster.begin_fault(fault, host)) return false;
-    if (fault.kind() == FOREIGN_NODE) take_down(fault, host);
-    return true;
-  }
+  if (host.is_shielded()) return false;
   switch (fault.kind()) {
     case CRASH:
     case CRASH_ALL:
@@ -422,10 +378,7 @@ bool FaultRunner::apply_to_host(const Fault& fault, Host& host) {
       host.pause();
       return runs;
     }
-    case CLOCK_JUMP:
-      host.jump_clock(ms(fault.by_ms()));
-      env_.oracles.on_clock_jump(ms(fault.by_ms()));
-      return true;
+    case CLOCK_JUMP: host.jump_clock(ms(fault.by_ms())); return true;
     // Nothing to do here for these disk faults, because set_disk_faults() applies them later.
     case SLOW_DISK:
     case DISK_STALL:
@@ -436,30 +389,24 @@ bool FaultRunner::apply_to_host(const Fault& fault, Host& host) {
     case MISDIRECTED_WRITE:
     case READ_ERROR:
     case LOST_WRITE:
+    case CUT_FILE:
     case WIPE: return damage(fault, host);
-    case NEW_DISK: return replace_disk(fault, host);
     // This fault copies the disk now. When the fault ends, it overwrites the disk with this old
     // copy.
     case OLD_COPY: host.copy_disk(); return true;
-    case TRANSFER: return transfer(fault, host);
-    case CHANGE_MEMBERS: return true;  // step() asks the leader for the change
-    case TAKE_SNAPSHOT: return snapshot(host);
-    default: CHECK(false, "not a fault of hosts: {}", fault_name(fault.kind()));
+    default: return env_.cluster.begin_fault(fault, host);
   }
 }
 
-// Takes the host's node down. If `fault` is a KILL, only the process ends. Otherwise the host loses
-// power. Returns false if the host was already down.
 bool FaultRunner::take_down(const Fault& fault, Host& host) {
   if (host.state() == Host::State::kDown) return false;
   if (fault.kind() == KILL) {
     host.kill();
-    tell_peers_node_gone(host, {});
   } else {
     host.crash();
     trace_undone_names(host);
   }
-  tell_clients_node_down(host);
+  env_.cluster.on_node_down(host, fault.kind() == KILL);
   return true;
 }
 
@@ -471,130 +418,27 @@ void FaultRunner::trace_undone_names(const Host& host) {
                            "the loss of power undoes " + undone);
 }
 
-// Tells some clients that the node is down, to simulate a broken connection. The others find out
-// when their requests time out.
-void FaultRunner::tell_clients_node_down(const Host& host) {
-  env_.clients.on_node_down(host.id(), ++down_count_);
-}
-
-// Tells other nodes that the process on the host `gone` has ended. Real nodes notice this because
-// their connections to it are closed. `peers` lists the hosts to tell. If it is empty, all other
-// hosts are told.
-void FaultRunner::tell_peers_node_gone(const Host& gone, const std::vector<uint32_t>& peers) {
-  if (is_server_level(env_.params)) return;  // a server notices this by itself
-  for (const auto& other : env_.hosts) {
-    if (!peers.empty() && !contains(peers, other->number())) continue;
-    if (other.get() == &gone || other->state() != Host::State::kUp || !other->has_node()) continue;
-    if (env_.narrator.is_enabled()) {
-      env_.narrator.add_cause(
-          *other, fmt::format("notices that n{} refuses connections", gone.id().value()));
-    }
-    if (other->report_gone(gone.id())) env_.after_step(*other);
-    handle_node_exit(*other, other->take_exit_reason());
-  }
-}
-
 // Applies a fault that corrupts or erases data on the host's disk. Returns false if the fault had
 // no effect.
 bool FaultRunner::damage(const Fault& fault, Host& host) {
-  std::vector<NodeId> intact;
-  for (const auto& other : env_.hosts) {
-    if (other.get() != &host && !other->is_damaged()) intact.push_back(other->id());
-  }
-  // The hosts with intact disks must remain a quorum, unless `faults.damage_majority` is set.
-  const bool keeps_quorum_intact = env_.params.faults().damage_majority() == 0;
-  if (keeps_quorum_intact && !env_.oracles.is_quorum(intact)) {
-    env_.oracles.excuse(excuse::kDamageSparesQuorum,
-                        fmt::format("the disk of n{} is spared, because the others are no intact "
-                                    "quorum",
-                                    host.id().value()));
-    return false;
-  }
-  const bool is_disk_replaced = fault.kind() == NEW_DISK;
-  const bool stops_node = takes_down(fault) || fault.kind() == OLD_COPY || is_disk_replaced;
+  if (!env_.cluster.may_damage(host)) return false;
+  const bool stops_node = takes_down(fault) || fault.kind() == OLD_COPY;
   if (stops_node) take_down(fault, host);
-  if (is_disk_replaced) env_.cluster.on_new_disk(host);
+  return damage_disk(fault, host) || stops_node;
+}
+
+bool FaultRunner::damage_disk(const Fault& fault, Host& host) {
   const std::string what = host.damage(fault);
-  if (what.empty()) return stops_node;
+  if (what.empty()) return false;
   ++damage_count_;
   env_.narrator.write_line(env_.queue.now(), fmt::format("n{}", host.id().value()), what);
-  return true;
-}
-
-// Asks the current leader to hand leadership over to `to`. Returns false if there is no leader, if
-// it is paused, or if it would be its own successor.
-bool FaultRunner::transfer(const Fault& fault, const Host& to) {
-  const Host* leader_host = leader_of(env_.hosts);
-  if (leader_host == nullptr || leader_host->state() != Host::State::kUp) return false;
-  NodeId successor = to.id();
-  // A handover can go to a specific node, or to any node. In the second case, the leader chooses
-  // its own successor.
-  if (lets_leader_choose(fault)) {
-    // Some Raft libraries must be told who the next leader is. For them, pick the node with the
-    // next number.
-    const Host& next = *env_.hosts[(leader_host->number() + 1) % env_.hosts.size()];
-    successor = leader_host->can_choose_successor() ? kNoNode : next.id();
-  }
-  if (successor == leader_host->id()) return false;
-  Host& from = *env_.hosts[leader_host->number()];
-  if (env_.narrator.is_enabled()) env_.narrator.add_cause(from, "is asked to hand leadership over");
-  if (env_.story != nullptr) env_.story->mark_host_affected(from.number());
-  if (from.request_transfer(successor)) env_.after_step(from);
-  handle_node_exit(from, from.take_exit_reason());
-  return true;
-}
-
-// Replaces the host's data directory with an empty one, and starts a new node there. If this would
-// leave too few intact disks for a quorum, returns false and leaves the disk as it is.
-bool FaultRunner::replace_disk(const Fault& fault, Host& host) {
-  env_.cluster.before_new_disk(host);
-  if (!damage(fault, host)) return false;
-  start_node(host);
-  return true;
-}
-
-// Asks the leader to take the next step of a membership change, such as adding a learner or making
-// it a voter. If several nodes believe that they lead, asks each of them.
-void FaultRunner::change_members(const Fault& fault, const std::vector<uint32_t>& targets) {
-  for (const auto& host : env_.hosts) {
-    const bool leads =
-        host->state() == Host::State::kUp && host->has_node() && host->status().is_leader();
-    if (!leads) continue;
-    for (const uint32_t number : targets) {
-      if (!env_.cluster.needs_new_disk(*host, *env_.hosts[number])) continue;
-      Fault loss;
-      loss.set_kind(NEW_DISK);
-      replace_disk(loss, *env_.hosts[number]);
-    }
-    std::optional<std::vector<Member>> next = env_.cluster.next_members(*host, fault, targets);
-    if (!next) continue;
-    if (env_.narrator.is_enabled()) {
-      env_.narrator.add_cause(*host, "is asked to change the members");
-    }
-    if (env_.story != nullptr) env_.story->mark_host_affected(host->number());
-    std::string refusal;
-    if (host->request_members(std::move(*next), refusal)) env_.after_step(*host);
-    if (!refusal.empty()) {
-      env_.narrator.write_line(env_.queue.now(), fmt::format("n{}", host->id().value()),
-                               "refuses to change the members: " + refusal);
-    }
-    handle_node_exit(*host, host->take_exit_reason());
-  }
-}
-
-// Asks the host's node to take a snapshot. Returns false if no node runs there.
-bool FaultRunner::snapshot(Host& host) {
-  if (host.state() != Host::State::kUp || !host.has_node()) return false;
-  if (env_.narrator.is_enabled()) env_.narrator.add_cause(host, "is asked to take a snapshot");
-  if (host.request_snapshot()) env_.after_step(host);
-  handle_node_exit(host, host.take_exit_reason());
   return true;
 }
 
 // Called when the fault no longer acts on this host. Restarts or resumes the host's node, unless
 // another active fault still keeps it down or paused.
 void FaultRunner::release_host(const Fault& fault, Host& host) {
-  if (is_for_servers(fault)) env_.cluster.end_fault(fault, host);
+  env_.cluster.end_fault(fault, host);
   set_disk_faults(host);
   const bool restored = fault.kind() == OLD_COPY && damage(fault, host);
   // A copy alone does nothing, so this fault counts only now.
@@ -634,7 +478,7 @@ bool FaultRunner::keeps_host_down(size_t position, uint32_t number) const {
 void FaultRunner::set_disk_faults(Host& host) {
   Host::DiskFaults faults;
   Host::CrashPoints points;
-  for (size_t position = 0; position < fault_states_.size(); ++position) {
+  for (size_t position = 0; position < fault_states_.size() && !host.is_shielded(); ++position) {
     const Fault& fault = env_.plan[position];
     const FaultState& state = fault_states_[position];
     const bool stays = fault.permanent() && state.begun;
@@ -672,8 +516,9 @@ void FaultRunner::start_node(Host& host) {
   env_.narrator.forget_causes(host);
   if (env_.narrator.is_enabled()) env_.narrator.add_cause(host, "starts");
   host.start();
+  if (host.is_shielded()) set_disk_faults(host);
   if (host.has_node()) {
-    env_.after_step(host);
+    env_.cluster.after_step(host);
     return;
   }
   if (!host.refusal().empty()) {
@@ -683,14 +528,15 @@ void FaultRunner::start_node(Host& host) {
   handle_node_exit(host, host.take_exit_reason());
 }
 
-void FaultRunner::handle_node_exit(Host& host, Host::ExitReason reason) {
-  // A program may live on after its sync has failed. A Raft node stops, which is counted below.
-  const bool may_have_failed =
-      host.disk().io_error_count() > 0 && !host.disk().sync_fails() && !env_.cluster.has_status();
-  for (size_t position = 0; may_have_failed && position < fault_states_.size(); ++position) {
+void FaultRunner::count_failed_sync(const Host& host) {
+  if (host.disk().sync_fails()) return;
+  for (size_t position = 0; position < fault_states_.size(); ++position) {
     if (env_.plan[position].kind() != SYNC_FAILS || !acts_on(position, host.number())) continue;
     if (!std::exchange(fault_states_[position].hit, true)) count_fired(position);
   }
+}
+
+void FaultRunner::handle_node_exit(Host& host, Host::ExitReason reason) {
   if (reason == Host::ExitReason::kNone) return;
   changed_at_ = env_.queue.now();
   env_.narrator.forget_causes(host);
@@ -699,7 +545,7 @@ void FaultRunner::handle_node_exit(Host& host, Host::ExitReason reason) {
                                ? "crashes at the planned point in a disk call"
                                : host.exit_text());
   if (reason == Host::ExitReason::kCrashPoint) trace_undone_names(host);
-  tell_clients_node_down(host);
+  env_.cluster.on_node_down(host, /*is_killed=*/false);
   for (size_t position = 0; position < fault_states_.size(); ++position) {
     const Fault& fault = env_.plan[position];
     if (fault_states_[position].hit || !acts_on(position, host.number())) continue;

@@ -1,12 +1,12 @@
 // FaultRunner executes the fault plan of a run. It decides when each fault begins and which hosts
-// it hits, such as the current leader. It then applies the fault until it ends.
+// it hits, such as the current leader. It then applies the fault until it ends. It knows the
+// faults of links, disks, clocks and power, and leaves all other kinds to the Cluster.
 //
 // FaultRunner uses no random numbers: all random choices were made before the run began.
 #pragma once
 
 #include <array>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <set>
 #include <string>
@@ -21,7 +21,6 @@
 #include "sim/world/host.h"
 #include "sim/world/narrator.h"
 #include "sim/world/oracles.h"
-#include "sim/world/sim_clients.h"
 #include "sim/world/sim_network.h"
 #include "sim/world/story.h"
 
@@ -36,23 +35,19 @@ class FaultRunner {
     EventQueue& queue;
     SimNetwork& network;
     SimTcp& tcp;
-    SimClients& clients;
     const Hosts& hosts;
-    Oracles& oracles;
     Cluster& cluster;
     Narrator& narrator;
     // Records which event led to which other event, so that failures can be explained. Null if this
     // record is not needed.
     Story* story;
-    // FaultRunner calls this after it has made a node do something, such as restart or take a
-    // snapshot, so that the simulator can check the node's behavior.
-    std::function<void(Host&)> after_step;
   };
-  explicit FaultRunner(Env env);
+  explicit FaultRunner(const Env& env);
 
   // Schedules the faults that begin at a fixed time. All other faults begin when their condition
-  // becomes true.
-  void schedule();
+  // becomes true. Their times count from now. Only the faults with this Trigger.first_start are
+  // affected.
+  void schedule(bool in_first_start = false);
   // The simulator calls begin() when a fault starts, and end() when it is over. If the fault
   // repeats, step() is called for each repetition. `position` is the fault's index in the list of
   // faults.
@@ -79,6 +74,14 @@ class FaultRunner {
   // Call this after every call into a node. If `reason` says that the node crashed or stopped, this
   // function updates the fault statistics and makes sure that the node restarts later.
   void handle_node_exit(Host& host, Host::ExitReason reason);
+  // Call this for a node that may live on after its sync has failed.
+  void count_failed_sync(const Host& host);
+  // Takes the host's node down. If `fault` is a KILL, only the process ends. Otherwise the host
+  // loses power. Returns false if the host was already down.
+  bool take_down(const Fault& fault, Host& host);
+  // Calls Host::damage(). Returns false if there was nothing to damage.
+  bool damage_disk(const Fault& fault, Host& host);
+  void set_disk_faults(Host& host);
 
   // For each FaultKind, the number of faults of this kind that had an effect.
   const std::vector<uint64_t>& fired() const { return fired_; }
@@ -92,16 +95,13 @@ class FaultRunner {
   const Fault* first_untriggered() const { return first_untriggered_; }
   // Returns true once any fault has begun.
   bool has_begun() const { return has_begun_; }
-  // Returns since when nothing has changed, and no fault has acted but crashes that leave a quorum.
-  // Returns VirtualTime::max() if that is not so now. Disks that stay small do not count.
-  VirtualTime undisturbed_since() const;
-  // Returns when the host has replaced its dead and mute connections, or VirtualTime::max() while
-  // it keeps one.
-  VirtualTime silent_until(const Host& host) const;
-  // Returns the excuse that a fault has given the cluster for poor service from then on, if any.
-  std::string_view service_excuse() const;
-  // Returns the time at which each fault began, in the order of the plan. The time is -1 for a
-  // fault that never began.
+  // Returns since when nothing has changed, and no fault has acted except by keeping nodes down or
+  // disks small. Returns VirtualTime::max() if that is not so now, and after stop().
+  VirtualTime quiet_since() const;
+  // Returns true once a fault has made disks small for good.
+  bool keeps_disks_small() const;
+  // Returns the time at which each fault began, as its trigger counts, in the order of the plan.
+  // The time is -1 for a fault that never began.
   std::vector<int64_t> begun_ns() const;
 
  private:
@@ -116,6 +116,7 @@ class FaultRunner {
     bool flap_cut = false;
     // For a fault that repeats its action every Fault::period_ms: how often it has acted so far.
     uint64_t step_count = 0;
+    VirtualTime origin{};  // from which the times of its trigger count
     VirtualTime begun_at{};
     // A fault such as "fail the next sync" or "drop the next vote request" does nothing until that
     // sync or message occurs. This flag is set when it does. For faults that act at once, the flag
@@ -145,13 +146,11 @@ class FaultRunner {
   void count_note(const Host& host, NoteKind kind);
   void check_conditions();
   bool is_condition_met(size_t position);
-  bool has_uncommitted_entry(const Host& host, LogIndex index) const;
   void schedule_due_faults();
   void disarm(size_t position);
   void cancel_fault(size_t position, const std::string& reason);
   bool resolve_targets(size_t position);
   bool resolve(const Target& target, const FaultState& state, std::vector<uint32_t>& found) const;
-  void add_partition_side(const Host& first, size_t count, std::vector<uint32_t>& found) const;
 
   // ---- fault_runner.cpp: lets faults act on hosts and links
   void choose_links(size_t position);
@@ -162,19 +161,11 @@ class FaultRunner {
   void record_affected_hosts(const FaultState& state);
   bool apply_to_hosts(size_t position, std::vector<uint32_t>& unaffected);
   bool apply_to_host(const Fault& fault, Host& host);
-  bool take_down(const Fault& fault, Host& host);
   bool damage(const Fault& fault, Host& host);
-  bool transfer(const Fault& fault, const Host& to);
-  bool snapshot(Host& host);
-  bool replace_disk(const Fault& fault, Host& host);
-  void change_members(const Fault& fault, const std::vector<uint32_t>& targets);
   void trace_undone_names(const Host& host);
-  void tell_clients_node_down(const Host& host);
-  void tell_peers_node_gone(const Host& gone, const std::vector<uint32_t>& peers);
   void count_fired(size_t position);
   bool acts_on(size_t position, uint32_t number) const;
   bool keeps_host_down(size_t position, uint32_t number) const;
-  void set_disk_faults(Host& host);
   void release_host(const Fault& fault, Host& host);
 
   const Env env_;
@@ -191,10 +182,9 @@ class FaultRunner {
   std::vector<size_t> due_faults_;
   bool stopped_ = false;
   bool has_begun_ = false;
-  uint64_t down_count_ = 0;
   uint64_t no_effect_count_ = 0;
   const Fault* first_untriggered_ = nullptr;
-  // How many times damage() has really changed a disk.
+  // How many times damage_disk() has really changed a disk.
   uint64_t damage_count_ = 0;
   // When a fault last began or ended, or a node went down by itself.
   VirtualTime changed_at_;

@@ -10,14 +10,16 @@
 
 namespace tally::sim {
 
-void FaultRunner::schedule() {
+void FaultRunner::schedule(bool in_first_start) {
   for (size_t position = 0; position < env_.plan.size(); ++position) {
     const Trigger& trigger = env_.plan[position].trigger();
+    if (trigger.first_start() != in_first_start) continue;
+    FaultState& state = fault_states_[position];
+    state.origin = env_.queue.now();
     if (trigger.has_at_ms()) {
-      env_.queue.push(VirtualTime(ms(trigger.at_ms())), EventKind::kFault, 0, position);
+      env_.queue.push(state.origin + ms(trigger.at_ms()), EventKind::kFault, 0, position);
       continue;
     }
-    FaultState& state = fault_states_[position];
     state.armed = true;
     if (trigger.when().has_note()) {
       const NoteSeen& note = trigger.when().note();
@@ -39,8 +41,8 @@ void FaultRunner::count_note(const Host& host, NoteKind kind) {
     const Trigger& trigger = env_.plan[position].trigger();
     const NoteSeen& note = trigger.when().note();
     if (note.has_node() && host.id().value() != static_cast<uint64_t>(note.node())) continue;
-    if (env_.queue.now() < VirtualTime(ms(trigger.from_ms()))) continue;
-    if (trigger.has_deadline_ms() && env_.queue.now() > VirtualTime(ms(trigger.deadline_ms()))) {
+    if (env_.queue.now() < state.origin + ms(trigger.from_ms())) continue;
+    if (trigger.has_deadline_ms() && env_.queue.now() > state.origin + ms(trigger.deadline_ms())) {
       continue;
     }
     state.subject = host.number();
@@ -58,10 +60,11 @@ void FaultRunner::count_note(const Host& host, NoteKind kind) {
 void FaultRunner::check_conditions() {
   if (stopped_) return;
   for (size_t position = 0; position < fault_states_.size(); ++position) {
-    if (!fault_states_[position].armed || fault_states_[position].note) continue;
+    const FaultState& state = fault_states_[position];
+    if (!state.armed || state.note) continue;
     const Trigger& trigger = env_.plan[position].trigger();
-    if (env_.queue.now() < VirtualTime(ms(trigger.from_ms()))) continue;
-    if (trigger.has_deadline_ms() && env_.queue.now() > VirtualTime(ms(trigger.deadline_ms()))) {
+    if (env_.queue.now() < state.origin + ms(trigger.from_ms())) continue;
+    if (trigger.has_deadline_ms() && env_.queue.now() > state.origin + ms(trigger.deadline_ms())) {
       cancel_fault(position, "by its deadline");
     } else if (is_condition_met(position)) {
       // The fault's start condition is now met. Stop checking it, and add the fault to the list of
@@ -116,62 +119,17 @@ void FaultRunner::cancel_fault(size_t position, const std::string& reason) {
 bool FaultRunner::is_condition_met(size_t position) {
   const Condition& condition = env_.plan[position].trigger().when();
   FaultState& state = fault_states_[position];
-  const Host* leader_host = leader_of(env_.hosts);
-  const auto with_leader_as_subject = [&](bool is_met) {
-    if (is_met) state.subject = leader_host->number();
-    return is_met;
-  };
-  switch (condition.which_case()) {
-    case Condition::kLeaderElected: return with_leader_as_subject(leader_host != nullptr);
-    case Condition::kNodeLeads:
-      return with_leader_as_subject(leader_host != nullptr &&
-                                    leader_host->id().value() ==
-                                        static_cast<uint64_t>(condition.node_leads()));
-    case Condition::kUncommittedTail: {
-      if (leader_host == nullptr) return false;
-      const NodeStatus status = leader_host->status();
-      return with_leader_as_subject(status.last_index - status.commit_index >=
-                                    static_cast<uint64_t>(condition.uncommitted_tail()));
-    }
-    case Condition::kCommitted:
-      return env_.oracles.committed_index().value() >= static_cast<uint64_t>(condition.committed());
-    case Condition::kAppended: {
-      const Appended& appended = condition.appended();
-      const LogIndex index(static_cast<uint64_t>(appended.index()));
-      for (const auto& host : env_.hosts) {
-        const bool node_matches =
-            !appended.has_node() || host->id().value() == static_cast<uint64_t>(appended.node());
-        if (!node_matches || !has_uncommitted_entry(*host, index)) continue;
-        state.subject = host->number();
-        return true;
-      }
-      return false;
-    }
-    // count_note() handles trace events.
-    case Condition::kNote:
-    case Condition::WHICH_NOT_SET: return false;
+  if (!condition.has_leader_elected() && !condition.has_node_leads()) {
+    return env_.cluster.is_met(condition, state.subject);
   }
-  return false;
-}
-
-// Returns true if the host has the entry `index` in its log, but no node has committed this entry
-// yet.
-bool FaultRunner::has_uncommitted_entry(const Host& host, LogIndex index) const {
-  return host.has_node() && host.status().last_index >= index &&
-         env_.oracles.committed_index() < index;
-}
-
-// Chooses `count` hosts for one side of a network partition, and adds them to `found`. One of them
-// is `first`. The others are the voters with the lowest numbers.
-void FaultRunner::add_partition_side(const Host& first, size_t count,
-                                     std::vector<uint32_t>& found) const {
-  found.push_back(first.number());
-  for (uint32_t number = 0; number < env_.hosts.size() && count > 1; ++number) {
-    if (number == first.number()) continue;
-    if (!first.members().is_voter(env_.hosts[number]->id())) continue;
-    found.push_back(number);
-    --count;
+  const Host* leader = env_.cluster.leader();
+  if (leader == nullptr ||
+      (condition.has_node_leads() &&
+       leader->id().value() != static_cast<uint64_t>(condition.node_leads()))) {
+    return false;
   }
+  state.subject = leader->number();
+  return true;
 }
 
 // Adds to `found` the hosts that `target` describes, either by id or by a role such as "the
@@ -182,26 +140,23 @@ bool FaultRunner::resolve(const Target& target, const FaultState& state,
     found.push_back(static_cast<uint32_t>(target.node() - 1));
     return true;
   }
-  const Host* leader_host = leader_of(env_.hosts);
-  // A fault may target the leader while there is none. It then targets the running node with the
-  // highest term instead.
-  const Host* acts_as_leader =
-      leader_host == nullptr ? host_with_highest_term(env_.hosts) : leader_host;
+  const Host* leader_host = env_.cluster.leader();
   std::vector<uint32_t> followers;
   for (const auto& host : env_.hosts) {
-    if (host->has_node() && host.get() != leader_host) followers.push_back(host->number());
+    if (host->has_node() && host != leader_host) followers.push_back(host->number());
   }
   switch (target.role()) {
     case LEADER:
     case LEADER_MAJORITY:
     case LEADER_MINORITY: {
-      if (acts_as_leader == nullptr) return false;
-      const size_t quorum = acts_as_leader->members().majority_count();
-      const size_t count = target.role() == LEADER            ? 1
-                           : target.role() == LEADER_MAJORITY ? quorum
-                                                              : std::max<size_t>(2, quorum) - 1;
-      add_partition_side(*acts_as_leader, count, found);
-      return true;
+      Cluster::Side side = env_.cluster.leaders_side();
+      const size_t count = target.role() == LEADER ? 1
+                           : target.role() == LEADER_MAJORITY
+                               ? std::max<size_t>(1, side.quorum)
+                               : std::max<size_t>(2, side.quorum) - 1;
+      side.voters.resize(std::min(count, side.voters.size()));
+      found.insert(found.end(), side.voters.begin(), side.voters.end());
+      return !side.voters.empty();
     }
     case FOLLOWER:
     case RANDOM_FOLLOWER:

@@ -1,5 +1,6 @@
 #include "sim/world/host.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "core/check.h"
@@ -113,12 +114,6 @@ void Host::resume() {
 }
 
 void Host::freeze() { state_ = State::kFrozen; }
-
-bool Host::on_deliver(Packet&& packet) {
-  if (!has_node()) return false;
-  receive(std::move(packet));
-  return request_wake();
-}
 
 bool Host::on_timer(uint64_t generation) {
   if (!timer_is_current(generation)) return false;
@@ -243,28 +238,6 @@ void Host::disk_point(DiskPoint point, std::string_view file) {
   crashing_ = true;
   disk_.freeze();
   cut_power_of_sockets();
-}
-
-const Host* leader_of(const Hosts& hosts) {
-  const Host* found = nullptr;
-  for (const auto& host : hosts) {
-    if (!host->has_node() || !host->status().is_leader()) continue;
-    if (found == nullptr || host->status().term > found->status().term) {
-      found = host.get();
-    }
-  }
-  return found;
-}
-
-const Host* host_with_highest_term(const Hosts& hosts) {
-  const Host* found = nullptr;
-  for (const auto& host : hosts) {
-    if (!host->has_node()) continue;
-    if (found == nullptr || host->status().term > found->status().term) {
-      found = host.get();
-    }
-  }
-  return found;
 }
 
 }  // namespace tally::sim

@@ -3,8 +3,8 @@
 // The clock and the disk survive a crash, but the node does not. For its node, the host implements
 // the interface Clock. For its disk, it implements SimDiskHost.
 //
-// The simulated world knows a node only through the virtual functions of this class. TallyHost
-// implements them for Tally's own node, and ForeignHost for the node of any other system.
+// The simulated world knows a node only through the virtual functions of this class. ProcessHost
+// implements them for real programs. RaftHost adds what nodes with leaders and logs show.
 //
 // A host also does the following:
 // - It stores the events for a paused node until the node resumes.
@@ -17,19 +17,15 @@
 
 #include <array>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "core/env.h"
-#include "core/note.h"
-#include "core/raft/members.h"
-#include "core/state_machine.h"
 #include "sim/plan/scenario.pb.h"
 #include "sim/world/event_queue.h"
-#include "sim/world/node_status.h"
 #include "sim/world/sim_disk.h"
 #include "sim/world/sim_network.h"
 #include "sim/world/sim_tcp.h"
@@ -121,15 +117,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // Returns true if this host's disk was damaged, and its node has not yet restarted and fully
   // recovered (log restored, able to vote again).
   bool is_damaged() const { return first_start_after_damage_ != 0; }
-  // Returns true if this host's disk was replaced by an empty one, and its node is still waiting to
-  // become a voter. Until then, the node does not count towards a quorum.
-  virtual bool is_pending_replacement() const { return false; }
-  // Looks up this node in `members`, and returns null if it is not there. By default, a matching id
-  // is enough. A subclass may be stricter: in Tally, a node with a new disk is a different member.
-  virtual const Member* find_in(const Members& members) const { return members.find(id()); }
-  // Returns true if the node's process is alive and is not repairing a damaged log. Only then can
-  // the node be part of a quorum.
-  bool has_undamaged_node() const { return has_node() && !status().is_repairing; }
+  // Returns true while no fault may hit this host.
+  bool is_shielded() const { return is_shielded_; }
   // Says when the simulator should crash this host. A crash can happen before a disk write, after a
   // write, before a sync, or after a sync. The enum DiskPoint names these four moments.
   struct CrashPoints {
@@ -150,10 +139,9 @@ class Host : public tally::Clock, private SimDiskHost {
   DiskPoint last_crash_point() const { return *last_crash_point_; }
 
   // Each function below passes an event to the node. It returns true if the node has handled the
-  // event and is still alive. last_notes() then says what the node did. An event that the node has
-  // only queued for later does not count as handled.
+  // event and is still alive. An event that the node has only queued for later does not count as
+  // handled.
 
-  bool on_deliver(Packet&& packet);
   bool on_timer(uint64_t generation);
   // Wakes the node, so that it handles the input that is waiting. `incarnation` is the value that
   // start_count() had when the wake-up was scheduled. If the node has restarted since then, the
@@ -161,15 +149,6 @@ class Host : public tally::Clock, private SimDiskHost {
   bool on_wake(uint64_t incarnation);
   bool on_disk(uint64_t operation);
   bool on_sockets_ready() { return has_process() && request_wake(); }
-  // `to` may be kNoNode only if can_choose_successor() returns true.
-  virtual bool request_transfer(NodeId to) = 0;
-  virtual bool can_choose_successor() const { return false; }
-  // Tells the node that the process of another node has ended.
-  virtual bool report_gone(NodeId other) = 0;
-  virtual bool request_snapshot() = 0;
-  // Asks the node to change the members of the group to `members`. If the node refuses, sets
-  // `refusal` to the reason.
-  virtual bool request_members(std::vector<Member> members, std::string& refusal) = 0;
   // Stores an event that arrives while the host is paused. The event is handled when the host
   // resumes.
   void defer_event(const Event& event) { deferred_events_.push_back(event); }
@@ -191,7 +170,6 @@ class Host : public tally::Clock, private SimDiskHost {
   virtual bool has_node() const = 0;
   // Like has_node(), but also true while a process prepares to start its node, or is about to exit.
   virtual bool has_process() const { return has_node(); }
-  virtual bool is_starting_or_stopping() const { return false; }
   // How long after a process has ended by itself the next one starts.
   virtual Duration restart_delay() const { return Duration(0); }
   // Says for the trace why the last process has ended by itself.
@@ -210,35 +188,6 @@ class Host : public tally::Clock, private SimDiskHost {
   // The reason why the node refused to start. Empty if the last start succeeded.
   const std::string& refusal() const { return refusal_; }
 
-  // The following functions describe the node.
-  // REQUIRES: has_node()
-
-  virtual NodeStatus status() const = 0;
-  // Returns the members of the group, as far as this node knows them.
-  virtual const Members& members() const = 0;
-  // Returns the node's state machine. May return null for a system other than Tally, which need not
-  // give the simulator access to its state machine.
-  virtual const StateMachine* machine() const = 0;
-  // Returns a hash of the node's replicated state. Nodes with the same state have the same hash.
-  virtual uint64_t state_hash() const = 0;
-  // term_at() returns the term of a log entry, and entry_text() describes the entry's content.
-  // REQUIRES: the node's log contains the entry.
-  virtual Term term_at(LogIndex index) const = 0;
-  virtual std::string entry_text(LogIndex index) const = 0;
-  // A leader keeps track of each follower's progress. This function returns that progress as text.
-  // By default, and on nodes that are not the leader, the text is empty.
-  virtual std::string followers_text() const { return {}; }
-  // Lists the open client sessions of the node. Returns an empty string if there are none.
-  virtual std::string sessions_text() const { return {}; }
-  // Returns what the node reported when it last ran, such as "became leader". These reports appear
-  // in the trace.
-  virtual const std::vector<Note>& last_notes() const = 0;
-  // Describes for the trace what the node has just done, such as "became candidate".
-  //
-  // `causes` says what made the node act, such as "its timer went off". The result need not repeat
-  // details from `causes`.
-  virtual std::string step_text(const std::string& causes) const = 0;
-
   // Returns the current time on this host's own clock, which may be wrong.
   Time clock() const { return to_local_time(env_.queue.now()); }
 
@@ -252,9 +201,6 @@ class Host : public tally::Clock, private SimDiskHost {
   // function stores the reason in `refusal_`.
   virtual void create_node() = 0;
   virtual void destroy_node() = 0;
-  // Gives a message to the node. The node may just queue the message, and handle it in the next
-  // run_node().
-  virtual void receive(Packet&& packet) = 0;
   // Lets the node handle its input and its timer.
   virtual void run_node() = 0;
 
@@ -277,6 +223,7 @@ class Host : public tally::Clock, private SimDiskHost {
   bool is_disk_slowed_ = false;
   VirtualTime disk_slowed_until_;
   std::string refusal_;
+  bool is_shielded_ = false;
   // The node first sees the damage to its disk when it starts for the Nth time, and this field is
   // N. For example, N is 4 if the node had started three times before the damage. The field is 0 if
   // there is no damage, or if the node has recovered.
@@ -346,13 +293,6 @@ class Host : public tally::Clock, private SimDiskHost {
 };
 
 // All hosts of a run, indexed by their numbers.
-using Hosts = std::vector<std::unique_ptr<Host>>;
-
-// Returns the host of the current leader. If several nodes believe that they lead, returns the one
-// with the highest term. Returns null if no node leads.
-const Host* leader_of(const Hosts& hosts);
-// Returns the host whose node has the highest term, or null if no node runs. While there is no
-// leader, faults that are meant for the leader use this host instead.
-const Host* host_with_highest_term(const Hosts& hosts);
+using Hosts = std::vector<Host*>;
 
 }  // namespace tally::sim

@@ -4,7 +4,6 @@
 
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -15,7 +14,6 @@
 #include "sim/world/event_queue.h"
 #include "sim/world/host.h"
 #include "sim/world/story.h"
-#include "sim/world/workload.h"
 
 namespace tally::sim {
 
@@ -41,25 +39,20 @@ inline constexpr std::string_view kSocketsReadyText = "its sockets are ready";
 class Narrator {
  public:
   // The trace can go to two places: `reader` gets each line at once, and `story` stores the lines
-  // for later. Pass null for either one if it is not needed. `story` and `workload` must outlive
-  // the narrator.
-  Narrator(TraceReader reader, Story* story, const Workload& workload)
-      : reader_(std::move(reader)), story_(story), workload_(workload) {}
+  // for later. Pass null for either one if it is not needed. `story` must outlive the narrator.
+  Narrator(TraceReader reader, Story* story) : reader_(std::move(reader)), story_(story) {}
   // Returns true if anybody reads or records the trace of this run. If nobody does, callers can
   // skip building the text for the trace.
   bool is_enabled() const {
     return __builtin_expect(reader_ != nullptr || story_ != nullptr, false);  // sweeps have neither
   }
 
-  // The next three functions record a node's inputs, such as a message or a timeout, for its next
+  // The next two functions record a node's inputs, such as a message or a timeout, for its next
   // trace line. Call them before the node handles the input.
   // REQUIRES: tracing is on (is_enabled() returns true).
 
-  // Logs an incoming message in the trace. Pass 0 as `late_by` if the message arrived on time, and
-  // its age if it arrived late.
-  void add_message_cause(const Host& host, const Packet& packet, Duration late_by);
   // The trace has lines such as "its timer went off -> became candidate". This function supplies
-  // the text before the arrow. For a received message, use add_message_cause() instead.
+  // the text before the arrow.
   void add_cause(const Host& host, std::string text);
   // A node's line in the trace has the form "cause -> effect". This function sets the cause to
   // "wakes up", but only if no other cause has been recorded yet. Call it when the node wakes up to
@@ -71,34 +64,14 @@ class Narrator {
   // Writes a trace line that says which inputs the node has just handled and what it did in
   // response. If the node did nothing worth reporting, the line is skipped, unless `always` is
   // true or the node has ignored a message.
-  void step(VirtualTime at, const Host& host, bool always);
+  void step(VirtualTime at, const Host& host, std::string effects, const std::vector<Note>& notes,
+            bool always);
   // Call this when a CHECK has failed. It writes the error message `why` to the trace, and names
   // the node that was running, if any.
   void on_check_failed(VirtualTime at, const std::string& why);
   // Records that no node's code is running any more. Call this at the end of each event. Otherwise,
   // if a CHECK failed later, the trace would wrongly blame the node that ran last.
   void end_event() { running_host_ = kNoHost; }
-
-  // Call this whenever a node or client sends a message. Printing every message would flood the
-  // trace. So this function prints only client requests and successful answers.
-  void on_sent(VirtualTime at, const Packet& packet);
-  // Saves the fate of a message (delivered or lost) for the reports made after the run. Call this
-  // for every message. It prints nothing.
-  void record_message_fate(VirtualTime at, const Packet& packet, MessageType type,
-                           VirtualTime sent_at, MessageFate fate);
-  // Reports a message that was lost at the moment of sending. `by_chance` says why:
-  // - true: bad luck, for example the network dropped the message at random.
-  // - false: the simulator has cut the link, for example in a network partition.
-  void on_lost(VirtualTime at, const Packet& packet, bool by_chance);
-  // Call this when a message was lost on its way, because its link was cut or reset after the
-  // message had been sent.
-  void on_lost_in_flight(VirtualTime at, const Packet& packet);
-  // Writes to the trace that a message was ignored, because one of the two nodes does not accept
-  // the other as a member of the group.
-  void on_ignored(VirtualTime at, const Packet& packet);
-  // Adds a trace line for an answer that has reached a client. If `late_by` is not 0, the line also
-  // says how long ago the answer was sent.
-  void on_client_receive(VirtualTime at, const Packet& packet, Duration late_by);
 
   // Adds a line to the trace.
   // - `who`: whom the line is about, such as "client 0".
@@ -110,8 +83,6 @@ class Narrator {
   // Writes a line that a program has printed. It may have any bytes.
   void write_log(VirtualTime at, std::string_view who, std::string_view line);
 
- private:
-  static constexpr size_t kNoHost = ~size_t{0};
   // The trace shows a node's inputs and its reactions on one line: "causes -> effects". The parts
   // become known one by one. This struct collects them until the line is printed.
   struct Pending {
@@ -131,42 +102,23 @@ class Narrator {
     bool read = false;
   };
 
-  struct SentRequest {
-    std::string text;
-    bool is_query = false;
-  };
-
   Pending& pending(size_t number);
-  std::string text_of(const Packet& packet) const;
-  std::string arrival_text(const Packet& packet, Duration late_by) const;
-  // Finds the request that `answer` replies to, with its description for the trace. The
-  // description is empty if the request is unknown.
-  SentRequest request_of(const Packet& answer) const;
+
+ private:
+  static constexpr size_t kNoHost = ~size_t{0};
 
   TraceReader reader_;
   Story* story_;
-  const Workload& workload_;
   // For each host, the trace text that has been collected but not printed yet.
   std::vector<Pending> pending_;
   // The index of the host that is running right now, or kNoHost. Used to say in the trace on which
   // host a CHECK failed.
   size_t running_host_ = kNoHost;
-  // The text of every request sent so far, keyed by (sender, request id). Used to print each answer
-  // together with its request.
-  std::map<std::pair<uint64_t, uint64_t>, SentRequest> requests_;
 };
 
 // Adds `item` to the end of the text `list`, with `between` as a separator. Ignores empty items.
 void add_to_list(std::string& list, std::string_view between, std::string_view item);
-// Returns what a client asks for, such as "increment c0 by 1 (session 2, sequence 5)".
-std::string request_text(const ClientRequest& request, const Workload& workload);
 // Returns the name of a node or client in the trace, such as "n1" or "client 0".
 std::string endpoint_text(Endpoint endpoint);
-// Returns the members of a group, such as "n1, n2, n4 (learner)". During a change, the text also
-// names the old voters that will lose their vote.
-std::string members_text(const Members& members);
-// Returns a text that describes a message, such as "append: term 3, entries 5..7 after 4 (term 2),
-// commit 3".
-std::string message_text(const Packet& packet, const Workload& workload);
 
 }  // namespace tally::sim

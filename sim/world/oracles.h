@@ -68,8 +68,8 @@ struct AnswerCounts {
   uint64_t judged = 0;
 };
 
-// The interface for checking that the simulated nodes behave correctly. Implemented in
-// sim/tally/tally_oracles.h for Tally, and in sim/foreign/general_oracles.h for other systems.
+// Collects the verdict of a run. The judges of nodes with logs derive from it (see
+// sim/raft/raft_oracles.h).
 class Oracles {
  public:
   virtual ~Oracles() = default;
@@ -108,25 +108,7 @@ class Oracles {
     now_ = at;
   }
 
-  // Returns the highest log index that any node has committed.
-  virtual LogIndex committed_index() const = 0;
-  // During a membership change, the nodes can have different member lists. This function returns
-  // true only if `ids` is a quorum according to all of these lists. Empty lists are ignored.
-  virtual bool is_quorum(const std::vector<NodeId>& ids) const = 0;
-  virtual MemberChanges member_changes() const { return {}; }
-  // Returns the members after the last committed change. Empty: there was none.
-  virtual std::vector<NodeId> changed_members() const { return {}; }
-  // Call this when the simulator sets a host's clock forward, so that the resulting jump in the
-  // log's timestamps is not reported as a bug.
-  virtual void on_clock_jump(Duration /*by*/) {}
-  // Call this when a node answers a client with "session expired". It reports a bug if the session
-  // is in fact still open. `index` is the log index that came with the answer
-  // (ClientResponse::index).
-  virtual void on_session_expired(const SessionId& /*session*/, LogIndex /*index*/) {}
-
   VirtualTime event_time() const { return now_; }
-
- protected:
   uint64_t event_number() const { return event_; }
 
  private:

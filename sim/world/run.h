@@ -14,10 +14,10 @@
 #include "core/counter/history.h"
 #include "sim/plan/scenario.pb.h"
 #include "sim/plan/subject.h"
+#include "sim/world/client_schedule.h"
 #include "sim/world/event_queue.h"
 #include "sim/world/narrator.h"
 #include "sim/world/oracles.h"
-#include "sim/world/sim_clients.h"
 #include "sim/world/sim_disk.h"
 
 namespace tally::sim {
@@ -106,7 +106,9 @@ struct RunResult {
   std::vector<uint16_t> marks;
   uint64_t event_count = 0;
   Duration sim_time{0};
-  SimClients::Counts ops;
+  // When the cluster was ready. The times of faults and operations count from here.
+  Duration test_begin{0};
+  OperationCounts ops;
   // How many log entries were committed during the safety phase, the first part of the run, in
   // which faults happen. If a violation stopped the run early, this is the count up to that point.
   uint64_t committed_count = 0;
@@ -130,7 +132,7 @@ struct RunResult {
   ExcuseCounts excuses;
   // Only Tally's nodes count their answers.
   AnswerCounts answers;
-  // See Cluster::reached().
+  // See RaftCluster::reached().
   std::map<std::string, uint64_t> reached;
   // What the user should know although it changes no verdict, and how often it has happened.
   std::map<std::string, uint64_t> remarks;

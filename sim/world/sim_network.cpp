@@ -5,7 +5,6 @@
 
 #include "core/check.h"
 #include "core/draw.h"
-#include "sim/world/narrator.h"
 
 namespace tally::sim {
 namespace {
@@ -194,7 +193,7 @@ void SimNetwork::send(Packet&& packet) {
   const uint64_t ordinal = ++link_state.sent_count;
   const bool between_nodes = from < node_count_ && to < node_count_;
   begin_send(number, type_of(packet));
-  if (narrator_ != nullptr) narrator_->on_sent(queue_.now(), packet);
+  if (observer_ != nullptr) observer_->on_sent(queue_.now(), packet);
   if (link_state.cuts > 0) return report_loss(packet, MessageFate::kCut);
   const Effects effects = choose_effects(number, ordinal, between_nodes);
   Duration after = latency(number, ordinal, NetworkAspect::kLatency, effects.delayed);
@@ -361,14 +360,14 @@ Duration SimNetwork::late_by(uint64_t slot) const {
 }
 
 void SimNetwork::report_fate(const Packet& packet, VirtualTime sent_at, MessageFate fate) {
-  if (narrator_ == nullptr) return;
-  narrator_->record_message_fate(queue_.now(), packet, type_of(packet), sent_at, fate);
+  if (observer_ == nullptr) return;
+  observer_->record_message_fate(queue_.now(), packet, type_of(packet), sent_at, fate);
 }
 
 void SimNetwork::report_loss(const Packet& packet, MessageFate fate) {
   report_fate(packet, queue_.now(), fate);
-  if (narrator_ == nullptr) return;
-  narrator_->on_lost(queue_.now(), packet, /*by_chance=*/fate != MessageFate::kCut);
+  if (observer_ == nullptr) return;
+  observer_->on_lost(queue_.now(), packet, /*by_chance=*/fate != MessageFate::kCut);
 }
 
 void SimNetwork::drop(uint64_t slot) {

@@ -39,8 +39,6 @@
 
 namespace tally::sim {
 
-class Narrator;
-
 // A message between two nodes, used when the simulator tests a system other than Tally. The
 // simulator delivers its bytes without interpreting them.
 struct ForeignMessage {
@@ -72,7 +70,19 @@ enum class MessageFate : uint8_t {
   kCorrupted,  // a byte was changed, so the receiver rejected the message
   kCut,        // the link was cut or reset
   kNodeDown,   // the receiver was down
-  kIgnored,    // the receiver did not accept the sender (see Cluster::admit())
+  kIgnored,    // the receiver did not accept the sender (see RaftCluster::admit())
+};
+
+// Learns what happens to messages, for the trace.
+class NetworkObserver {
+ public:
+  virtual ~NetworkObserver() = default;
+  virtual void on_sent(VirtualTime at, const Packet& packet) = 0;
+  // Called for every message, when it arrives or is lost.
+  virtual void record_message_fate(VirtualTime at, const Packet& packet, MessageType type,
+                                   VirtualTime sent_at, MessageFate fate) = 0;
+  // Called for a message that is lost as it is sent: by chance, or because its link is cut.
+  virtual void on_lost(VirtualTime at, const Packet& packet, bool by_chance) = 0;
 };
 
 // A record of one message that the network has randomly lost, delayed, duplicated or corrupted. A
@@ -95,10 +105,9 @@ class SimNetwork {
   SimNetwork(uint64_t seed, const Params::Network& params, int64_t steady_ms, uint32_t node_count,
              uint32_t client_count, GroupId group, EventQueue& queue);
 
-  // From now on, the network reports sent and lost messages to `narrator`, which writes the trace.
-  // `narrator` must outlive the network.
-  void set_narrator(Narrator* narrator) { narrator_ = narrator; }
-  Narrator* narrator() const { return narrator_; }
+  // `observer` must outlive all calls of the network. It may be null.
+  void set_observer(NetworkObserver* observer) { observer_ = observer; }
+  NetworkObserver* observer() const { return observer_; }
 
   // Replaces the seed from which the random delays and losses are computed. The simulator does this
   // in the middle of a run, to see how else the run could have continued (see RunSpec::redraw).
@@ -321,7 +330,7 @@ class SimNetwork {
   const GroupId group_;
   EventQueue& queue_;
   // Writes the trace of the run. Null if no trace is wanted.
-  Narrator* narrator_ = nullptr;
+  NetworkObserver* observer_ = nullptr;
   bool healed_ = false;
   std::vector<Link> links_;
   std::vector<Slot> slots_;

@@ -87,62 +87,51 @@ void Story::mark_messages_handled(uint32_t host) {
   unhandled_[host].clear();
 }
 
-void Story::record_host_state(const Host& host) {
-  NodeState now;
-  now.event = events_.size();
-  now.at = events_.empty() ? VirtualTime() : events_.back().at;
-  now.host = host.number();
-  now.host_state = host.state();
-  now.unsynced_bytes = host.disk().unsynced_bytes();
-  record_detail(now, Topic::kUnsyncedFiles, host.disk().unsynced_files_text());
-  if (host.has_node()) {
-    static_cast<NodeStatus&>(now) = host.status();
-    now.votes = host.members().is_voter(host.id());
-    now.is_member = host.members().find(host.id()) != nullptr;
-    record_log_entries(host);
-    record_detail(now, Topic::kMembers, members_text(host.members()));
-    record_detail(now, Topic::kFollowers, host.followers_text());
-    record_detail(now, Topic::kSessions, host.sessions_text());
-  } else {
-    unhandled_[host.number()].clear();
-  }
+void Story::record_host_state(const Host& host, NodeState node) {
+  node.event = events_.size();
+  node.at = now();
+  node.host = host.number();
+  node.host_state = host.state();
+  node.unsynced_bytes = host.disk().unsynced_bytes();
+  record_detail(host.number(), Topic::kUnsyncedFiles, host.disk().unsynced_files_text());
+  if (!host.has_node()) unhandled_[host.number()].clear();
   std::optional<size_t>& latest = latest_state_[host.number()];
   if (latest) {
-    NodeState same = now;
+    NodeState same = node;
     same.event = node_states_[*latest].event;
     same.at = node_states_[*latest].at;
     if (same == node_states_[*latest]) return;
   }
   latest = node_states_.size();
-  node_states_.push_back(now);
+  node_states_.push_back(node);
 }
 
 // Records one part of a host's state, such as its open sessions, as text. `topic` says which part.
-void Story::record_detail(const NodeState& state, Topic topic, std::string text) {
+void Story::record_detail(uint32_t host, Topic topic, std::string text) {
   const auto number = static_cast<size_t>(topic);
-  std::string& latest = latest_details_[state.host][number];
+  std::string& latest = latest_details_[host][number];
   // Record only changes: skip the text if it equals the last one for this host and topic.
   if (text == latest) return;
   latest = text;
-  details_[number].push_back({state.event, state.at, state.host, std::move(text)});
+  details_[number].push_back({events_.size(), now(), host, std::move(text)});
 }
 
 // Records the entries that were added to the host's log since the last call.
-void Story::record_log_entries(const Host& host) {
-  const NodeStatus status = host.status();
-  std::vector<Term>& terms = log_terms_[host.number()];
+void Story::record_log_entries(uint32_t host, const NodeStatus& status,
+                               const std::function<Term(LogIndex)>& term_at,
+                               const std::function<std::string(LogIndex)>& entry_text) {
+  std::vector<Term>& terms = log_terms_[host];
   terms.resize(status.last_index.value());
   // `terms` holds the term that each log entry had when we last looked. To find where the new
   // entries begin, walk back from the end of the log until a term matches. Raft's Log Matching
   // Property guarantees that nothing has changed up to there.
   LogIndex known = status.last_index;
-  while (known > status.base_index && terms[known.value() - 1] != host.term_at(known)) {
+  while (known > status.base_index && terms[known.value() - 1] != term_at(known)) {
     known = known - 1;
   }
   for (LogIndex index = known + 1; index <= status.last_index; ++index) {
-    terms[index.value() - 1] = host.term_at(index);
-    log_entries_.push_back({events_.size(), events_.empty() ? VirtualTime() : events_.back().at,
-                            host.number(), index, host.term_at(index), host.entry_text(index)});
+    terms[index.value() - 1] = term_at(index);
+    log_entries_.push_back({events_.size(), now(), host, index, term_at(index), entry_text(index)});
   }
 }
 

@@ -17,6 +17,7 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -27,6 +28,7 @@
 #include "core/note.h"
 #include "sim/world/event_queue.h"
 #include "sim/world/host.h"
+#include "sim/world/node_status.h"
 #include "sim/world/sim_network.h"
 
 namespace tally::sim {
@@ -129,7 +131,7 @@ class Story {
     uint32_t host = 0;
     LogIndex index;
     Term term;
-    std::string text;  // see Host::entry_text()
+    std::string text;  // see RaftHost::entry_text()
   };
 
   // A client's request and its answer, as text. This struct is used only if the cluster stores
@@ -166,8 +168,12 @@ class Story {
   // Records that the node on `host` has just handled all messages that were waiting for it. Call
   // this each time the node has processed its inputs.
   void mark_messages_handled(uint32_t host);
-  // Records the current state of the host and the entries of its log, if they have changed.
-  void record_host_state(const Host& host);
+  // The next three functions record what has changed on a host. `node` has what its node shows.
+  void record_host_state(const Host& host, NodeState node);
+  void record_detail(uint32_t host, Topic topic, std::string text);
+  void record_log_entries(uint32_t host, const NodeStatus& status,
+                          const std::function<Term(LogIndex)>& term_at,
+                          const std::function<std::string(LogIndex)>& entry_text);
   void begin_fault(FaultSpan fault) { faults_.push_back(std::move(fault)); }
   // Records that a fault has ended. `position` is its index in the list of the run's planned
   // faults.
@@ -212,8 +218,7 @@ class Story {
   };
 
   void link_to_previous_event(uint32_t endpoint);
-  void record_log_entries(const Host& host);
-  void record_detail(const NodeState& state, Topic topic, std::string text);
+  VirtualTime now() const { return events_.empty() ? VirtualTime() : events_.back().at; }
   template <class Matches>
   std::vector<uint64_t> events_with(Matches matches) const;
 

@@ -37,7 +37,7 @@ struct RunResult;
 // Identifies an operation of a client in a run.
 struct OperationId {
   // The lane that executes the operation. A lane is like a thread of a client: it executes one
-  // operation at a time, and a client can have several (see sim/world/sim_clients.h).
+  // operation at a time, and a client can have several (see sim/world/client_schedule.h).
   uint64_t lane = 0;
   // Counts the operations of one `lane` (one thread of a client): 1 for the first, 2 for the
   // second, and so on.

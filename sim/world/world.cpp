@@ -1,28 +1,14 @@
 #include "sim/world/world.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "core/check.h"
 #include "core/draw.h"
-#include "sim/plan/plan.h"
-#include "sim/plan/progress.h"
 
 namespace tally::sim {
 namespace {
 
 constexpr GroupId kGroup{.cluster_id = 1, .group_id = 1};
-
-// Returns the ids of the nodes that the simulator heals (restarts and reconnects) at the end of the
-// run. These nodes must then show that they can commit entries again.
-std::vector<int64_t> nodes_to_heal(const RunSpec& spec, const Cluster& cluster) {
-  if (!cluster.needs_all_nodes()) {
-    return spec.healed.empty() ? draw_healed(spec.seed, spec.params) : spec.healed;
-  }
-  std::vector<int64_t> all;
-  for (int64_t id = 1; id <= spec.params.nodes(); ++id) all.push_back(id);
-  return all;
-}
 
 Tracing tracing_of(const RunSpec& spec) {
   if (spec.traces_calls) return Tracing::kCalls;
@@ -50,53 +36,37 @@ World::World(const RunSpec& spec)
                static_cast<uint32_t>(spec.params.workload().clients() + 1), kGroup, queue_),
       tcp_(spec.seed, spec.params, queue_, network_),
       workload_(spec_.subject.requests.make_workload(spec.seed, spec.params)),
-      cluster_(
-          spec_.subject.make_cluster({spec.seed, spec_.params, queue_, network_, *workload_, &tcp_},
-                                     *workload_, tracing_of(spec))),
-      hosts_(cluster_->hosts()),
-      oracles_(cluster_->oracles()),
-      clients_(spec.seed, spec.params, spec.operations, queue_, network_, oracles_, *workload_,
-               cluster_->has_sessions()),
+      clients_(spec.seed, spec_.params, spec.operations, queue_, *workload_),
       story_(spec.explain ? std::make_unique<Story>(static_cast<uint32_t>(spec.params.nodes()),
                                                     clients_.client_count())
                           : nullptr),
-      narrator_(spec.trace, story_.get(), *workload_),
+      narrator_(spec.trace, story_.get()),
+      cluster_(spec_.subject.make_cluster(
+          {.hosts = {spec.seed, spec_.params, queue_, network_, *workload_, &tcp_},
+           .spec = spec_,
+           .workload = *workload_,
+           .clients = clients_,
+           .faults = faults_,
+           .narrator = narrator_,
+           .story = story_.get(),
+           .result = result_,
+           .tracing = tracing_of(spec)})),
+      hosts_(cluster_->hosts()),
+      oracles_(cluster_->oracles()),
       faults_({.params = spec_.params,
                .plan = spec_.plan,
                .queue = queue_,
                .network = network_,
                .tcp = tcp_,
-               .clients = clients_,
                .hosts = hosts_,
-               .oracles = oracles_,
                .cluster = *cluster_,
                .narrator = narrator_,
-               .story = story_.get(),
-               .after_step = [this](Host& host) { after_step(host); }}),
-      liveness_({.params = spec_.params,
-                 .queue = queue_,
-                 .network = network_,
-                 .clients = clients_,
-                 .hosts = hosts_,
-                 .cluster = *cluster_,
-                 .faults = faults_,
-                 .oracles = oracles_,
-                 .narrator = narrator_}),
-      service_(spec.params) {
-  if (cluster_->promises_service()) {
-    clients_.set_listener([this](const ServiceOracle::Finished& operation) {
-      service_.on_finished(operation, faults_.undisturbed_since(), faults_.service_excuse());
-    });
-    oracles_.set_calm_source([this] { return calm_since(); });
-  }
+               .story = story_.get()}) {
   network_.force_noise(spec.noise);
-  if (narrator_.is_enabled()) network_.set_narrator(&narrator_);
   if (narrator_.is_enabled()) {
-    cluster_->set_narrator(narrator_);
     oracles_.set_excuse_reader(
         [this](const std::string& text) { narrator_.write_line(queue_.now(), "excuse", text); });
   }
-  clients_.set_connections(cluster_->connect_clients(clients_));
   if (story_ != nullptr) queue_.remember_origins();
   result_.seed = spec.seed;
   result_.notes.resize(kNoteCount);
@@ -105,31 +75,20 @@ World::World(const RunSpec& spec)
 World::~World() = default;
 
 RunResult World::run() {
-  // Schedule the faults before the nodes start. Events with the same time are handled in the order
-  // in which they were scheduled, so a fault at time 0 takes effect before any node runs.
-  faults_.schedule();
-  for (uint32_t number = 0; number < hosts_.size(); ++number) {
-    queue_.push(VirtualTime(), EventKind::kStart, number);
-  }
-  clients_.start();
-  cluster_->start_local_reads();
-  queue_.push(VirtualTime(ms(spec_.params.duration_ms())), EventKind::kPhase, 0);
+  cluster_->start();
   const auto limit = static_cast<uint64_t>(spec_.params.event_count_max());
   while (!is_over()) {
     CHECK(!queue_.empty());
     const Event event = queue_.pop();
     if (!dispatch(event)) continue;
     faults_.after_event();
-    if (phase_ == Phase::kLiveness) {
-      liveness_.after_event();
-      if (liveness_.is_over()) phase_ = Phase::kDone;
-    }
+    cluster_->after_event();
     if (event_count_ >= limit) {
       const std::string text = fmt::format(
           "the run has not ended after {} events; if it is just long and "
           "not stuck, raise the limit with --set event_count_max=N",
           event_count_);
-      if (spec_.subject.is_emulated) oracles_.give_up(text);
+      cluster_->on_breakdown(text);
       oracles_.violate("hang", "the run has too many events", text);
     }
     if (!network_.codec_error().empty()) {
@@ -137,8 +96,7 @@ RunResult World::run() {
     }
   }
   running_event_ = 0;
-  judge();
-  cluster_->finish(result_);
+  cluster_->finish(digest_);
   return result();
 }
 
@@ -160,7 +118,7 @@ bool World::dispatch(const Event& event) {
       if (!hosts_[event.who]->timer_is_current(event.a)) return false;
       break;
     case EventKind::kClientTimer:
-      if (!clients_.take_timer(event.who, event.a)) return false;
+      if (!cluster_->take_timer(event)) return false;
       break;
     default: break;
   }
@@ -180,18 +138,6 @@ bool World::dispatch(const Event& event) {
     case EventKind::kSocketsReady:
     case EventKind::kDisk: dispatch_to_host(event); break;
     case EventKind::kSegment: on_segment(event); break;
-    case EventKind::kClientWake: cluster_->wake_client(event.who); break;
-    case EventKind::kLocalRead: begin_local_read(*hosts_[event.who]); break;
-    case EventKind::kClientReceive: on_client_receive(event); break;
-    case EventKind::kClientConnectionLost:
-      if (narrator_.is_enabled()) {
-        narrator_.write_line(queue_.now(), fmt::format("client {}", event.who),
-                             fmt::format("its connection to n{} breaks", event.a));
-      }
-      clients_.on_connection_lost(event.who, NodeId(event.a));
-      break;
-    case EventKind::kClientOperation: clients_.on_operation(event.who, event.a); break;
-    case EventKind::kClientTimer: clients_.on_timer(event.who); break;
     case EventKind::kFault:
       faults_.begin(event.a);
       if (result_.first_fault_event == 0 && faults_.has_begun()) {
@@ -200,18 +146,9 @@ bool World::dispatch(const Event& event) {
       break;
     case EventKind::kFaultStep: faults_.step(event.a); break;
     case EventKind::kFaultEnd: faults_.end(event.a); break;
-    case EventKind::kPhase:
-      if (phase_ == Phase::kSafety) {
-        if (!extend_safety_phase()) begin_liveness();
-      } else {
-        liveness_.on_deadline();
-      }
-      break;
+    default: cluster_->on_event(event); break;
   }
-  if (story_ != nullptr) {
-    for (const auto& host : hosts_) story_->record_host_state(*host);
-  }
-  if (spec_.subject.is_emulated) digest_.fold(cluster_->digest());
+  cluster_->record(digest_);
   digest_.end_event(event_count_);
   print_trail();
   narrator_.end_event();
@@ -222,26 +159,11 @@ bool World::dispatch(const Event& event) {
 void World::on_segment(const Event& event) {
   if (!tcp_.on_segment(event)) return;
   const auto host_count = static_cast<uint32_t>(hosts_.size());
-  if (event.who >= host_count) return cluster_->wake_client(event.who - host_count);
-  dispatch_to_host({.at = event.at, .kind = EventKind::kSocketsReady, .who = event.who});
-}
-
-void World::on_client_receive(const Event& event) {
-  const Duration late_by = network_.late_by(event.a);
-  if (!network_.receive(event.a, arrived_packet_)) {
-    if (narrator_.is_enabled()) narrator_.on_lost_in_flight(queue_.now(), arrived_packet_);
-    return;
+  if (event.who >= host_count) {
+    return cluster_->on_event(
+        {.at = event.at, .kind = EventKind::kClientWake, .who = event.who - host_count});
   }
-  if (narrator_.is_enabled()) narrator_.on_client_receive(queue_.now(), arrived_packet_, late_by);
-  clients_.on_receive(event.who, arrived_packet_);
-}
-
-void World::begin_local_read(Host& host) {
-  std::optional<Envelope> read_request = cluster_->begin_local_read(host);
-  if (!read_request || host.state() != Host::State::kUp) return;
-  if (narrator_.is_enabled()) narrator_.add_cause(host, "read from a client on the same host");
-  if (host.on_deliver({std::move(*read_request)})) after_step(host);
-  faults_.handle_node_exit(host, host.take_exit_reason());
+  dispatch_to_host({.at = event.at, .kind = EventKind::kSocketsReady, .who = event.who});
 }
 
 void World::dispatch_to_host(const Event& event) {
@@ -262,31 +184,7 @@ void World::dispatch_to_host(const Event& event) {
   }
   bool stepped = false;
   switch (event.kind) {
-    case EventKind::kDeliver: {
-      const Endpoint from = network_.peek(event.a).from;
-      const VirtualTime sent_at = network_.sent_at(event.a);
-      const Duration late_by = network_.late_by(event.a);
-      if (!network_.receive(event.a, arrived_packet_)) {
-        if (narrator_.is_enabled()) narrator_.on_lost_in_flight(queue_.now(), arrived_packet_);
-        return;
-      }
-      if (host.state() == Host::State::kDown) {
-        // The host is down, so it refuses the client's connection.
-        if (is_client(from)) {
-          clients_.on_refused(static_cast<uint32_t>(from.value() - kFirstClient.value()),
-                              host.id());
-        }
-        return;
-      }
-      if (!cluster_->admit(host, arrived_packet_, sent_at)) {
-        if (narrator_.is_enabled()) narrator_.on_ignored(queue_.now(), arrived_packet_);
-        return;
-      }
-      if (narrator_.is_enabled()) narrator_.add_message_cause(host, arrived_packet_, late_by);
-      if (phase_ == Phase::kLiveness) liveness_.on_message(host, arrived_packet_, *workload_);
-      stepped = host.on_deliver(std::move(arrived_packet_));
-      break;
-    }
+    case EventKind::kDeliver: return cluster_->on_event(event);
     case EventKind::kTimer:
       if (narrator_.is_enabled()) narrator_.add_cause(host, "its timer went off");
       stepped = host.on_timer(event.a);
@@ -304,72 +202,8 @@ void World::dispatch_to_host(const Event& event) {
       stepped = host.on_disk(event.a);
       break;
   }
-  if (stepped) after_step(host);
+  if (stepped) cluster_->after_step(host);
   faults_.handle_node_exit(host, host.take_exit_reason());
-}
-
-// Called each time that a node has run. Runs the simulator's checks on the node, counts its trace
-// events, and writes a line to the trace.
-void World::after_step(Host& host) {
-  cluster_->after_step(host);
-  for (const Note& note : host.last_notes()) {
-    ++result_.notes[static_cast<size_t>(note.kind)];
-    faults_.on_note(host, note.kind);
-    if (phase_ == Phase::kLiveness) liveness_.on_note(host, note);
-    if (note.kind == NoteKind::became_leader && result_.first_leader_ms < 0) {
-      result_.first_leader_ms = queue_.now().time_since_epoch().count() / 1'000'000;
-    }
-  }
-  if (story_ != nullptr) story_->mark_messages_handled(host.number());
-  if (!narrator_.is_enabled()) return;
-  narrator_.step(queue_.now(), host, /*always=*/oracles_.violation().has_value());
-}
-
-// A run proves nothing if its clients got almost no answers. This function gives such a run more
-// time, without random losses and delays, and returns true if it has done so. Call it just before
-// fault injection ends.
-bool World::extend_safety_phase() {
-  constexpr int64_t kExtraTimeouts = 100;
-  if (clients_.kind() != ClientConnections::Kind::kTally) return false;  // too costly
-  const Params& params = spec_.params;
-  // Extend only runs that have a calm period (a time without planned faults). Their clients should
-  // have got some answers, unless too many messages were lost at random.
-  const bool has_calm = params.faults().calm_start_ms() > 0 || params.faults().calm_end_ms() > 0;
-  const bool has_random_clients = spec_.operations.empty() && params.workload().clients() > 0;
-  const bool has_answers = clients_.counts().ok + clients_.counts().rejected > 1;
-  // The phase is extended at most once.
-  const bool is_extended = queue_.now() > VirtualTime(ms(params.duration_ms()));
-  if (!has_calm || !has_random_clients || has_answers || is_extended) return false;
-  oracles_.excuse(excuse::kSafetyPhaseExtended,
-                  "the clients have received almost no answers, so the safety phase is extended");
-  network_.end_noise();
-  queue_.push(queue_.now() + kExtraTimeouts * ms(pace_ms(params)), EventKind::kPhase, 0);
-  return true;
-}
-
-// Ends the safety phase, in which faults happen, and begins the liveness phase, which checks that
-// the cluster recovers.
-void World::begin_liveness() {
-  const Host* leader_host = leader_of(hosts_);
-  result_.leader_at_safety_end = leader_host == nullptr ? kNoNode : leader_host->id();
-  result_.committed_count = oracles_.committed_index().value();
-  service_.judge(oracles_);
-  phase_ = Phase::kLiveness;
-  faults_.stop();
-  network_.heal();
-  tcp_.heal();
-  clients_.stop();
-  cluster_->stop_local_reads();
-  // The faults are over. Bring at least a majority of the nodes back up, and check that the cluster
-  // works again.
-  liveness_.begin(nodes_to_heal(spec_, *cluster_));
-}
-
-VirtualTime World::calm_since() const {
-  if (phase_ != Phase::kSafety) return liveness_.last_round_since();
-  if (!faults_.service_excuse().empty()) return VirtualTime::max();
-  const VirtualTime noise_at(us(network_.noise().empty() ? 0 : network_.noise().back().at_us));
-  return service_.calm_after(std::max(faults_.undisturbed_since(), noise_at));
 }
 
 // Adds the event to the digest, which is a hash of everything that happens in the run. The hash
@@ -392,18 +226,12 @@ void World::fold(const Event& event) {
 }
 
 RunResult World::result() {
-  for (const auto& host : hosts_) {
-    if (!host->has_node()) continue;
-    digest_.fold(host->state_hash());
-    digest_.fold(host->status().commit_index.value());
-  }
   digest_.end_event(event_count_ + 1);
   result_.digest = digest_.value();
   result_.checkpoints = digest_.checkpoints();
   result_.marks = digest_.marks();
   fill_counts();
   result_.frames_corrupted = network_.corrupted_count();
-  result_.member_changes = oracles_.member_changes();
   for (const auto& host : hosts_) {
     const DiskLosses& losses = host->disk().losses();
     result_.disk_losses.writes_lost += losses.writes_lost;
@@ -421,15 +249,11 @@ void World::fill_counts() {
   result_.sim_time = queue_.now().time_since_epoch();
   result_.ops = clients_.counts();
   result_.faults_fired = faults_.fired();
-  result_.reached = cluster_->reached();
   result_.faults_coincided = faults_.coincided();
   result_.faults_without_effect = faults_.no_effect_count();
   result_.excuses = oracles_.excuses();
   result_.answers = oracles_.answer_counts();
-  result_.liveness_excused = liveness_.is_excused();
-  if (phase_ == Phase::kSafety) {
-    result_.committed_count = oracles_.committed_index().value();
-  }
+  cluster_->fill_counts();
   if (!spec_.record) return;
   RunRecord& record = result_.record;
   for (const Noise& noise : network_.noise()) *record.add_noise() = network_.noise_event(noise);
@@ -452,7 +276,7 @@ RunResult World::result_of_failed_check(const std::string& message) {
   narrator_.on_check_failed(queue_.now(),
                             named == std::string::npos ? message : message.substr(named));
   print_trail();
-  if (spec_.subject.is_emulated) oracles_.give_up("the simulator has failed: " + message);
+  cluster_->on_breakdown("the simulator has failed: " + message);
   give_verdict(Violation{"check", clause, message, event_count_});
   result_.digest = digest_.value();
   result_.checkpoints = digest_.checkpoints();
@@ -461,6 +285,17 @@ RunResult World::result_of_failed_check(const std::string& message) {
   result_.marks = with_this_event.marks();
   fill_counts();
   return result_;
+}
+
+void World::give_verdict(const std::optional<Violation>& violation) {
+  if (oracles_.limit()) {
+    result_.verdict = RunResult::Verdict::kUnsupported;
+    result_.reason = *oracles_.limit();
+  } else if (violation) {
+    result_.verdict = RunResult::Verdict::kViolation;
+    result_.violation = violation;
+    result_.reason.clear();
+  }
 }
 
 RunResult run(const RunSpec& spec) { return World(spec).run(); }

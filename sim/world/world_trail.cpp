@@ -46,7 +46,7 @@ std::string World::describe(const Event& event) const {
     case EventKind::kDeliver:
     case EventKind::kClientReceive: {
       const Packet& packet = network_.peek(event.a);
-      what += " from " + endpoint_text(packet.from) + ": " + message_text(packet, *workload_);
+      what += " from " + endpoint_text(packet.from) + ": " + cluster_->text_of(packet);
       break;
     }
     case EventKind::kDisk: what += fmt::format(" {}", event.a); break;

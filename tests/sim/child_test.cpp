@@ -1,5 +1,5 @@
 // Tests ChildRunner, which executes simulated runs in a child process.
-#include "lib/simulator/child.h"
+#include "tools/tallysim/child.h"
 
 #include <gtest/gtest.h>
 

@@ -7,12 +7,12 @@
 #include <string_view>
 #include <vector>
 
-#include "lib/simulator/watchdog.h"
 #include "sim/plan/params.h"
 #include "sim/plan/progress.h"
+#include "sim/raft/service_oracle.h"
 #include "sim/replay/scenario.h"
-#include "sim/world/service_oracle.h"
 #include "sim/world/world.h"
+#include "tools/tallysim/watchdog.h"
 
 namespace tally::sim {
 namespace {
@@ -113,11 +113,6 @@ TEST(Excuses, AGarbledInterruptedWriteOfOneNodeNeedsNone) {
   EXPECT_EQ(result.excuses, ExcuseCounts());
 }
 
-class NoNodes final : public Oracles {
-  LogIndex committed_index() const override { return LogIndex(0); }
-  bool is_quorum(const std::vector<NodeId>& /*ids*/) const override { return true; }
-};
-
 bool fails_service(uint64_t served_count, uint64_t failed_count, VirtualTime undisturbed_since) {
   ServiceOracle oracle(calm_params());
   const VirtualTime at(ms(5000));
@@ -126,7 +121,7 @@ bool fails_service(uint64_t served_count, uint64_t failed_count, VirtualTime und
   for (uint64_t i = 0; i < failed_count; ++i) {
     oracle.on_finished({false, at, Outcome::kUnknown, Reason::kTimedOut}, undisturbed_since);
   }
-  NoNodes oracles;
+  Oracles oracles;
   oracle.judge(oracles);
   return oracles.violation().has_value();
 }
@@ -151,7 +146,7 @@ TEST(ServiceOracle, AcceptsRefusalsOnlyOfAnExcessAndOnlyBesideUsefulWork) {
                           .served_write_count = served},
                          {});
     }
-    NoNodes oracles;
+    Oracles oracles;
     oracle.judge(oracles);
     return oracles.violation().has_value();
   };
@@ -178,7 +173,7 @@ TEST(ServiceOracle, TakesSharesOfAllOperationsButLetsNoRefusalHideWhatLoadAloneH
                           .served_write_count = i < count ? 0 : 1000},
                          {});
     }
-    NoNodes oracles;
+    Oracles oracles;
     oracle.judge(oracles);
     return oracles.violation().has_value();
   };
@@ -219,7 +214,7 @@ TEST(ServiceOracle, DemandsAPipelineOnlyOfLinksThatKeepTheOrder) {
                           .served_write_count = served},
                          {});
     }
-    NoNodes oracles;
+    Oracles oracles;
     oracle.judge(oracles);
     return oracles.violation().has_value();
   };
@@ -261,7 +256,7 @@ TEST(ServiceOracle, CountsTheExcuseOfDisksThatStaySmall) {
 TEST(ServiceOracle, AnExcuseCoversOnlyItsOwnOperations) {
   ServiceOracle oracle(calm_params());
   const ServiceOracle::Finished failed{false, VirtualTime(ms(5000)), Outcome::kUnknown};
-  NoNodes oracles;
+  Oracles oracles;
   for (int i = 0; i < 20; ++i) oracle.on_finished(failed, {}, excuse::kServiceOnSmallDisks);
   oracle.judge(oracles);
   EXPECT_FALSE(oracles.violation());

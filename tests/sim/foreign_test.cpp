@@ -7,9 +7,8 @@
 
 #include "core/counter/operations.h"
 #include "sim/foreign/foreign_host.h"
-#include "sim/plan/general_scenario.h"
 #include "sim/plan/plan.h"
-#include "sim/plan/variations.h"
+#include "sim/plan/scenario_texts.h"
 #include "sim/replay/explain.h"
 #include "sim/replay/report.h"
 #include "sim/replay/scenario.h"
@@ -256,7 +255,8 @@ TEST_F(ForeignSystem, TallysGeneralScenariosRunWithoutItsExpectations) {
   for (const std::string_view text : scenario_texts()) {
     Scenario scenario;
     ASSERT_EQ(parse_scenario(text, "test", scenario), "");
-    if (generalize(default_subject(), scenario)) continue;
+    const Subject subject = default_subject();
+    if (subject.planner->adapt(subject, scenario)) continue;
     names.insert(scenario.name());
     EXPECT_TRUE(scenario.expect().empty());
     EXPECT_EQ(make_run_spec(scenario, 1, {}, spec_), "") << scenario.name();

@@ -1,5 +1,5 @@
 // Tests the specification of `tallyctl members`. Sweeps compare it with the program.
-#include "sim/server/members_model.h"
+#include "sim/tally/server/models/members_model.h"
 
 #include <gtest/gtest.h>
 
@@ -7,7 +7,7 @@
 #include <string>
 #include <utility>
 
-#include "sim/server/text_search.h"
+#include "sim/tally/server/platform/text_search.h"
 
 namespace tally::sim {
 namespace {

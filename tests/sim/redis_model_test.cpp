@@ -1,6 +1,6 @@
 // Tests the specification of the Redis port with replies that it must accept, and with replies that
 // it must reject. Sweeps compare it with the server.
-#include "sim/server/redis_model.h"
+#include "sim/tally/server/models/redis_model.h"
 
 #include <gtest/gtest.h>
 
@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "net/redis/command_table.h"
-#include "sim/server/redis_generator.h"
+#include "sim/tally/server/models/redis_generator.h"
 
 namespace tally::sim {
 namespace {
@@ -19,7 +19,7 @@ TEST(RedisRules, EveryCommandOfThePortHasARule) {
   for (const RedisCommand& command : redis_commands()) {
     const RedisRule* rule = find_redis_rule(command.name);
     ASSERT_NE(rule, nullptr) << "add a rule for " << command.name
-                             << " to sim/server/redis_rules.cpp";
+                             << " to sim/tally/server/models/redis_rules.cpp";
     EXPECT_EQ(rule->arity, command.arity) << command.name;
   }
   EXPECT_EQ(redis_rules().size(), redis_commands().size());

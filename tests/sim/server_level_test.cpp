@@ -1,5 +1,5 @@
 // Tests the server level: how it is chosen, and that its runs can be repeated like any others.
-#include "sim/server/server_level.h"
+#include "sim/tally/server/server_level.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -9,8 +9,8 @@
 
 #include "net/posix/posix_platform.h"
 #include "sim/plan/params.h"
-#include "sim/server/addresses.h"
-#include "sim/server/sim_platform.h"
+#include "sim/tally/server/platform/addresses.h"
+#include "sim/tally/server/platform/sim_platform.h"
 #include "sim/world/sim_network.h"
 
 namespace tally::sim {

@@ -11,11 +11,11 @@
 
 #include "core/check.h"
 #include "sim/checker/checker.h"
+#include "sim/raft/sim_clients.h"
 #include "sim/replay/explain.h"
 #include "sim/replay/report.h"
 #include "sim/replay/scenario.h"
 #include "sim/workload/counters.h"
-#include "sim/world/sim_clients.h"
 
 namespace tally::sim {
 namespace {

@@ -1,5 +1,6 @@
-// Tests what the testbed does for a subject that is not Tally: it fits plans and parameters, and
+// Tests what the testbed does for a subject that is not Tally: it draws plans and parameters, and
 // tells its own limits from failures.
+#if defined(__linux__) && defined(__x86_64__)
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <sys/ptrace.h>
@@ -10,14 +11,15 @@
 #include <set>
 #include <thread>
 
-#include "lib/simulator/confirm.h"
-#include "lib/simulator/watchdog.h"
-#include "sim/plan/fit.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
+#include "sim/programs/program_planner.h"
 #include "sim/replay/capsule.h"
 #include "sim/replay/program_story.h"
 #include "sim/replay/shrink.h"
+#include "sim/tally/server/server_level.h"
+#include "tools/tallysim/confirm.h"
+#include "tools/tallysim/watchdog.h"
 
 namespace tally::sim {
 namespace {
@@ -25,14 +27,18 @@ namespace {
 using testing::ElementsAre;
 using testing::HasSubstr;
 
-Subject some_programs() {
-  return {.requests = {.has_counters = true},
-          .node_count = 3,
-          .election_timeout_ms = 700,
-          .faults = {KILL, PAUSE, PARTITION, RING, STALL_THREADS, STOP},
-          .notes = {NoteKind::recovered},
-          .is_emulated = true,
-          .cluster_file = "/a/cluster.txtpb"};
+Subject some_programs(std::set<FaultKind> faults = {KILL, PAUSE, PARTITION, RING, STALL_THREADS,
+                                                    STOP},
+                      const Launch& node = {}, size_t node_count = 3) {
+  const auto setup = std::make_shared<ClusterSetup>();
+  setup->nodes.assign(node_count, node);
+  setup->client_count = 3;
+  setup->election_timeout = ms(700);
+  setup->starts_within = setup->answers_within = ms(2100);
+  setup->faults = std::move(faults);
+  Subject subject{.requests = {.has_counters = true}, .cluster_file = "/a/cluster.txtpb"};
+  plan_for_programs(subject, setup);
+  return subject;
 }
 
 RunSpec drawn_for(const Subject& subject, uint64_t seed,
@@ -49,7 +55,7 @@ TEST(Subject, PlansUseAllThatItHasAndNothingElse) {
     std::set<FaultKind> kinds;
     std::set<NoteKind> notes;
     bool aims_at_leader = false;
-    for (uint64_t seed = 1; seed <= 100; ++seed) {
+    for (uint64_t seed = 1; seed <= 300; ++seed) {
       const RunSpec spec = drawn_for(subject, seed);
       EXPECT_FALSE(spec.plan.empty()) << seed;
       for (const Fault& fault : spec.plan) {
@@ -67,8 +73,7 @@ TEST(Subject, PlansUseAllThatItHasAndNothingElse) {
 }
 
 TEST(Subject, SomeNodesAreSlowBeforeTheyHang) {
-  Subject subject = some_programs();
-  subject.faults.insert(SLOW_LINK);
+  const Subject subject = some_programs({KILL, PAUSE, PARTITION, SLOW_LINK});
   const auto count_with = [&](const std::string& partitions) {
     int count = 0;
     for (uint64_t seed = 1; seed <= 40; ++seed) {
@@ -89,7 +94,7 @@ TEST(Subject, SomeNodesAreSlowBeforeTheyHang) {
 
 TEST(Subject, AWrittenRunHasOnlyItsParametersAndIsReadBackWhole) {
   for (uint64_t seed = 1; seed <= 20; ++seed) {
-    RunSpec spec = drawn_for(some_programs(), seed, {"raft.lease_ms=5"});
+    RunSpec spec = drawn_for(some_programs(), seed, {"tcp.split_percent=5"});
     const Scenario written = explicit_scenario(spec);
     EXPECT_EQ(written.cluster(), "/a/cluster.txtpb");
     EXPECT_EQ(params_text(written.params()).find("snapshot"), std::string::npos);
@@ -104,14 +109,58 @@ TEST(Subject, RefusesWhatItCannotHave) {
   RunSpec spec;
   EXPECT_THAT(make_run_spec(some_programs(), {}, 1, {"nodes=5"}, spec), HasSubstr("must be 3"));
   EXPECT_THAT(make_run_spec({}, 1, {"disk.harsh=true"}, spec), HasSubstr("needs --cluster"));
+  for (const std::string path : {"faults.bit_rot", "faults.ring", "faults.first_start",
+                                 "raft.lease_ms", "server.monitor_ms", "workload.keys_max"}) {
+    EXPECT_THAT(make_run_spec(some_programs(), swarm_scenario(), 1, {path + "=5"}, spec),
+                testing::StartsWith(path));
+  }
+  EXPECT_EQ(make_run_spec(some_programs(), swarm_scenario(), 1, {"faults.bit_rot=0"}, spec), "");
   EXPECT_THAT(make_run_spec({}, 1, {"faults.interval_ms=500", "faults.stall_threads=1"}, spec),
-              HasSubstr("needs --cluster"));
+              testing::StartsWith("faults.stall_threads"));
+}
+
+TEST(Subject, ParametersOfServersChooseTheServerLevel) {
+  enable_server_level();
+  for (uint64_t seed = 1; seed <= 10; ++seed) {
+    EXPECT_EQ(drawn_for(default_subject(), seed, {"server.monitor_ms=50"}).params.level(),
+              Params::SERVER);
+  }
+  RunSpec spec;
+  EXPECT_THAT(make_run_spec({}, 1, {"level=node", "server.monitor_ms=50"}, spec),
+              HasSubstr("server.monitor_ms needs the level 'server'"));
+}
+
+TEST(Subject, AKindWithTheWeight0IsNeverDrawn) {
+  Launch node;
+  node.ready_when = "up";
+  const Subject subject = some_programs({CRASH, CRASH_POINT, KILL, SYNC_FAILS}, node);
+  int first_start_count = 0;
+  for (uint64_t seed = 1; seed <= 200; ++seed) {
+    for (const Fault& fault : drawn_for(subject, seed, {"faults.crash=0"}).plan) {
+      EXPECT_NE(fault.kind(), CRASH) << seed;
+      first_start_count += fault.trigger().first_start() ? 1 : 0;
+    }
+  }
+  EXPECT_GT(first_start_count, 10);
+}
+
+TEST(Subject, DamageIsDrawnForOneMinority) {
+  const Subject subject = some_programs({KILL, BIT_ROT, CUT_FILE, WIPE}, {}, 5);
+  size_t count_max = 0;
+  for (uint64_t seed = 1; seed <= 100; ++seed) {
+    std::set<int64_t> nodes;
+    for (const Fault& fault : drawn_for(subject, seed, {"faults.aimed_percent=0"}).plan) {
+      if (fault.kind() != KILL) nodes.insert(fault.target(0).node());
+    }
+    count_max = std::max(count_max, nodes.size());
+  }
+  EXPECT_EQ(count_max, 2u);
 }
 
 TEST(Subject, ALimitIsNeitherAViolationNorAsExpected) {
   RunSpec spec = drawn_for(default_subject(), 1);
-  spec.subject.make_cluster = [](const HostEnv& env, Workload& workload, Tracing tracing) {
-    auto cluster = default_subject().make_cluster(env, workload, tracing);
+  spec.subject.make_cluster = [](const RunEnv& env) {
+    auto cluster = default_subject().make_cluster(env);
     cluster->oracles().violate("liveness", "a clause", "a message");
     cluster->oracles().give_up("no mq_open");
     return cluster;
@@ -214,3 +263,4 @@ TEST(ProgramsWatch, NoticesBusyProgramsAndAStuckTracer) {
 
 }  // namespace
 }  // namespace tally::sim
+#endif

@@ -1,13 +1,13 @@
 // Tests the specification of the HTTP port with responses that it must accept, and with responses
 // that it must reject. Sweeps compare it with the server.
-#include "sim/server/table_model.h"
+#include "sim/tally/server/models/table_model.h"
 
 #include <gtest/gtest.h>
 
 #include <set>
 #include <string>
 
-#include "sim/server/table_generator.h"
+#include "sim/tally/server/models/table_generator.h"
 
 namespace tally::sim {
 namespace {

@@ -14,10 +14,11 @@
 #include <map>
 #include <set>
 
+#include "sim/plan/draw_plan.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
-#include "sim/plan/variations.h"
 #include "sim/replay/scenario.h"
+#include "sim/tally/plan/variations.h"
 #include "tests/effort.h"
 
 namespace tally::sim {
@@ -375,7 +376,7 @@ TEST(Plan, CompanionsHaveOnlyKindsWithAWeight) {
 TEST(Plan, APlanIsChangedOnlyIfNoFaultIsSureToFire) {
   for (uint64_t seed = 1; seed <= effort(1000); ++seed) {
     const Params params = draw_params(seed);
-    const std::vector<Fault> drawn = draw_plan(seed, params);
+    const std::vector<Fault> drawn = draw_plan(seed, params, style_of(default_subject(), params));
     std::vector<Fault> plan = drawn;
     ensure_effective_fault(seed, params, plan);
     ASSERT_EQ(plan.size(), drawn.size());
@@ -466,9 +467,17 @@ TEST(Liveness, HealedNodesThatElectNobodyAreAViolation) {
   RunSpec spec = short_spec("");
   Params lazy = spec.params;
   lazy.mutable_raft()->set_election_timeout_ms(3'600'000);
-  spec.subject.make_cluster = [&, make = spec.subject.make_cluster](
-                                  const HostEnv& env, Workload& workload, Tracing tracing) {
-    return make({env.seed, lazy, env.queue, env.network, env.workload, env.tcp}, workload, tracing);
+  spec.subject.make_cluster = [&, make = spec.subject.make_cluster](const RunEnv& in) {
+    const HostEnv& env = in.hosts;
+    return make({{env.seed, lazy, env.queue, env.network, env.workload, env.tcp},
+                 in.spec,
+                 in.workload,
+                 in.clients,
+                 in.faults,
+                 in.narrator,
+                 in.story,
+                 in.result,
+                 in.tracing});
   };
   const RunResult result = run(spec);
   ASSERT_EQ(result.verdict, RunVerdict::kViolation);

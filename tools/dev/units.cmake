@@ -52,6 +52,8 @@ function(tally_make_units out prefix)
     endif()
     tally_private_declarations(declarations ${file})
     cmake_path(GET file PARENT_PATH folder)
+    # Its subfolders are too small for units of their own.
+    string(REGEX REPLACE "^(sim/tally/server)/.*" "\\1" folder ${folder})
     foreach(number RANGE 1 ${ARGC})
       set(unit ${folder}/${prefix}_${number})
       list(LENGTH files_${unit} count)

@@ -1,0 +1,75 @@
+#include "sim/programs/errand.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "core/text.h"
+#include "core/user_text.h"
+
+namespace tally::sim {
+
+Errand::Errand(Programs& programs, Program& program, ProgramStart command, Rules rules)
+    : programs_(programs),
+      program_(program),
+      command_(std::move(command)),
+      rules_(std::move(rules)) {}
+
+Errand::~Errand() {
+  if (attempt_) program_.machine().end_command(*attempt_);
+}
+
+Time Errand::step(Time now) {
+  if (is_over()) return kNever;
+  Machine& machine = program_.machine();
+  if (attempt_) {
+    const std::optional<ProgramExit> exit = machine.command_exit(*attempt_);
+    if (exit || now >= due_at_) end_attempt(now, exit);
+    return is_over() ? kNever : due_at_;
+  }
+  if (now < due_at_) return due_at_;
+  last_lines_.clear();
+  attempt_ = machine.start_command(command_, [this](std::string_view line) { on_line(line); });
+  due_at_ = now + rules_.attempt_max;
+  return now;
+}
+
+void Errand::on_line(std::string_view line) {
+  constexpr size_t kLineCount = 8;
+  constexpr size_t kLineBytesMax = 300;
+  if (trimmed(line).empty()) return;
+  if (last_lines_.size() == kLineCount) last_lines_.pop_front();
+  last_lines_.emplace_back(trimmed(line).substr(0, kLineBytesMax));
+  if (programs_.narrator == nullptr || !rules_.shows_output) return;
+  programs_.narrator->write_log(programs_.now(), programs_.who(program_.number()),
+                                fmt::format("{}: {}", rules_.name, line));
+}
+
+void Errand::end_attempt(Time now, const std::optional<ProgramExit>& exit) {
+  if (attempt_) program_.machine().end_command(*attempt_);
+  attempt_.reset();
+  has_succeeded_ = exit && exit->code == 0 && exit->signal == 0;
+  if (has_succeeded_) return programs_.say(program_.number(), rules_.name + " succeeds");
+  const std::string how =
+      exit ? exit_text_of(*exit) : fmt::format("is killed after {} ms", rules_.attempt_max / ms(1));
+  const std::string failure = fmt::format("{} {}", rules_.name, how);
+  last_failure_ = failure + output_text();
+  programs_.say(program_.number(), rules_.shows_output ? failure : last_failure_);
+  // Each attempt costs the start of a program, so the pauses double, up to two election timeouts.
+  const uint64_t doublings = std::min<uint64_t>(failure_count_++, 4);
+  due_at_ = now + programs_.setup.election_timeout / 8 * (int64_t{1} << doublings);
+}
+
+std::string Errand::output_text() const {
+  if (last_lines_.empty()) return ", without any output";
+  return printable(fmt::format(". Its output: {}", fmt::join(last_lines_, " | ")));
+}
+
+std::string Errand::failure_text() const {
+  if (failure_count_ > 0) return last_failure_;
+  return printable(rules_.name) + " has not ended" + output_text();
+}
+
+}  // namespace tally::sim

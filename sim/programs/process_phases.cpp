@@ -1,0 +1,157 @@
+// The part of ProcessCluster that leads a run from empty disks to the last answers.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/check.h"
+#include "sim/programs/process_cluster.h"
+#include "sim/world/fault_runner.h"
+
+namespace tally::sim {
+
+void ProcessCluster::start() {
+  if (programs_.setup.has_first_start()) {
+    enter(Phase::kPrepare);
+    after_event();
+    return power_on();
+  }
+  // A fault at time 0 takes effect before any node runs.
+  run_.faults.schedule();
+  power_on();
+  begin_clients();
+}
+
+void ProcessCluster::on_event(const Event& event) {
+  if (event.kind == EventKind::kPhase) return on_deadline();
+  if (event.kind == EventKind::kClientOperation) return clients_->on_operation(event.who, event.a);
+  CHECK(event.kind == EventKind::kClientWake, "programs use only sockets");
+  if (phase_ >= Phase::kTest) return clients_->wake(event.who);
+  if (phase_ == Phase::kSetUp) run_setup();
+}
+
+void ProcessCluster::after_event() {
+  while (is_complete()) {
+    is_over_ = phase_ == Phase::kLastWork;
+    if (is_over_) return;
+    enter(static_cast<Phase>(static_cast<int>(phase_) + 1));
+  }
+}
+
+bool ProcessCluster::is_complete() const {
+  switch (phase_) {
+    case Phase::kFirstStart: return programs_.now() >= deadline_;
+    case Phase::kSetUp: return !setup_ || setup_->has_succeeded();
+    case Phase::kTest: return false;  // on_deadline() ends it
+    case Phase::kLastWork: return clients_->is_done();
+    default: return late_node() == nullptr;
+  }
+}
+
+// Returns a node for which the phase waits, or null.
+const ProcessHost* ProcessCluster::late_node() const {
+  for (const auto& node : nodes_) {
+    const bool is_late = phase_ == Phase::kPrepare   ? node->is_unprepared()
+                         : phase_ == Phase::kComeUp  ? !node->is_up()
+                         : phase_ == Phase::kActions ? node->runs_action()
+                                                     : !node->has_passed();
+    if (is_late) return node.get();
+  }
+  return nullptr;
+}
+
+void ProcessCluster::enter(Phase phase) {
+  const ClusterSetup& setup = programs_.setup;
+  const VirtualTime now = programs_.now();
+  phase_ = phase;
+  deadline_ = now + setup.recovers_within + (phase < Phase::kTest ? setup.starts_within : ms(0));
+  switch (phase) {
+    case Phase::kPrepare:
+    case Phase::kComeUp: break;
+    case Phase::kFirstStart:
+      run_.faults.schedule(/*in_first_start=*/true);
+      deadline_ = now;
+      for (const Fault& fault : run_.spec.plan) {
+        if (!fault.trigger().first_start()) continue;
+        deadline_ =
+            std::max(deadline_, now + ms(fault.trigger().at_ms() + fault.duration_ms() + 1));
+      }
+      break;
+    case Phase::kSetUp:
+      if (!setup.setup) break;
+      setup_machine_.emplace(programs_, programs_.node_count() + run_.clients.client_count() - 1,
+                             *setup.setup, nullptr, nullptr);
+      setup_.emplace(programs_, *setup_machine_, setup.setup->start,
+                     Errand::Rules{"setup", setup.recovers_within / 2});
+      setup_alarm_.set(run_.hosts.queue, run_.clients.client_count() - 1, now);
+      break;
+    case Phase::kJoin:
+    case Phase::kRejoin:
+      for (const auto& node : nodes_) node->check();
+      break;
+    case Phase::kTest:
+      run_.narrator.write_line(now, "phase",
+                               "the cluster is ready; faults and operations count from here");
+      run_.faults.schedule();
+      return begin_clients();
+    case Phase::kActions: heal(); break;
+    case Phase::kLastWork: return clients_->probe();  // they watch the time themselves
+  }
+  if (!is_complete()) run_.hosts.queue.push(deadline_, EventKind::kPhase, 0);
+}
+
+void ProcessCluster::begin_clients() {
+  phase_ = Phase::kTest;
+  programs_.test_begin = programs_.now();
+  run_.result.test_begin = programs_.now().time_since_epoch();
+  clients_->start();
+  deadline_ = programs_.now() + ms(run_.spec.params.duration_ms());
+  run_.hosts.queue.push(deadline_, EventKind::kPhase, 0);
+}
+
+void ProcessCluster::run_setup() {
+  if (!setup_machine_ || !setup_) return;
+  const Time now(programs_.now().time_since_epoch());
+  Time next = setup_machine_->run(now);
+  next = std::min(next, setup_->step(now));
+  if (next == kNever) return;
+  setup_alarm_.set(run_.hosts.queue, run_.clients.client_count() - 1,
+                   VirtualTime(next.time_since_epoch()));
+}
+
+// A cluster file does not say which nodes could do without the others, so all are healed.
+void ProcessCluster::heal() {
+  const Host* leader_host = leader();
+  run_.result.leader_at_safety_end = leader_host == nullptr ? kNoNode : leader_host->id();
+  end_faults();
+  for (const auto& node : nodes_) {
+    node->resume();
+    node->restart_after_disk_error();
+    run_.faults.start_node(*node);
+  }
+  run_.narrator.write_line(programs_.now(), "phase",
+                           "the liveness phase begins: all faults are over, and all nodes run");
+}
+
+void ProcessCluster::on_deadline() {
+  if (programs_.now() < deadline_ || phase_ == Phase::kLastWork || is_complete()) return;
+  if (phase_ == Phase::kTest) return enter(Phase::kActions);
+  if (phase_ == Phase::kActions) return enter(Phase::kRejoin);
+  const ClusterSetup& setup = programs_.setup;
+  const ProcessHost* node = late_node();
+  std::string why = setup_ ? setup_->failure_text() : "";
+  if (phase_ != Phase::kSetUp) why = fmt::format("n{} {}", node->id().value(), node->complaint());
+  if (phase_ == Phase::kRejoin) {
+    return programs_.oracles.violate(
+        "liveness", "a healed node does not work again",
+        fmt::format("{} ms (recovers_within_ms) after the last fault, {}",
+                    setup.recovers_within / ms(1), why));
+  }
+  why = fmt::format("after {} ms (starts_within_ms and recovers_within_ms), {}",
+                    (setup.starts_within + setup.recovers_within) / ms(1), why);
+  if (run_.faults.has_begun()) {
+    return programs_.oracles.violate("liveness", "faults in its first start stop the cluster", why);
+  }
+  programs_.oracles.violate("setup", "the set-up of the cluster file fails", why);
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,60 @@
+// The part of LivenessPhase in which every healed member must serve ordinary clients.
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "sim/plan/levels.h"
+#include "sim/plan/progress.h"
+#include "sim/raft/liveness.h"
+
+namespace tally::sim {
+namespace {
+
+// Returns how long no question of the last round may be answered. A port that meets a limit tries
+// again until its time is over, by a clock that may be slow. Before the handshake that succeeds,
+// tallyctl may give up shorter ones, which together take as long.
+Duration answer_time_max(const Params& params, Duration election_timeout_max) {
+  const Duration connecting =
+      is_server_level(params) ? 2 * us(attempt_us_min(params)) : Duration(0);
+  return connecting + 3 * election_timeout_max + 2 * ms(params.raft().request_timeout_ms());
+}
+
+}  // namespace
+
+void LivenessPhase::begin_last_round() {
+  // Healed links are steady, so only these parts of the condition for progress are left.
+  const bool must_serve = env_.cluster.promises_service() && rounds_fit_requests(env_.params) &&
+                          env_.cluster.service_excuse().empty();
+  if (!must_serve) return set_goal(Goal::kNone);
+  env_.narrator.write_line(env_.queue.now(), "phase",
+                           "the leader has stayed; every healed member must now serve clients");
+  std::vector<NodeId> nodes;
+  for (const uint32_t number : healed_) {
+    const RaftHost& host = *env_.hosts[number];
+    if (host.has_node() && host.find_in(leader()->members()) != nullptr) nodes.push_back(host.id());
+  }
+  goal_ = Goal::kServeClients;
+  last_round_since_ = env_.queue.now();
+  env_.cluster.begin_last_round(nodes);
+  env_.clients.begin_last_round(std::move(nodes));
+  continue_last_round();
+  env_.queue.push(deadline_, EventKind::kPhase, 0);
+}
+
+void LivenessPhase::continue_last_round() {
+  const size_t count = env_.clients.open_question_count() + env_.cluster.open_question_count();
+  if (count == 0) return set_goal(Goal::kNone);
+  if (std::exchange(open_question_count_, count) == count) return;
+  deadline_ = env_.queue.now() + answer_time_max(env_.params, election_timeout_max());
+}
+
+void LivenessPhase::fail_last_round() {
+  env_.oracles.violate(
+      "service", "a healed member does not serve its clients",
+      fmt::format("all faults were over, and the nodes had the same state, but for {} ms {}",
+                  answer_time_max(env_.params, election_timeout_max()) / ms(1),
+                  env_.clients.open_question_count() > 0 ? env_.clients.open_question()
+                                                         : env_.cluster.open_question()));
+}
+
+}  // namespace tally::sim

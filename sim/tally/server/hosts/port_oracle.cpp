@@ -1,0 +1,135 @@
+#include "sim/tally/server/hosts/port_oracle.h"
+
+#include <fmt/format.h>
+
+#include "core/text.h"
+#include "net/redis/errors.h"
+#include "sim/plan/progress.h"
+
+namespace tally::sim {
+namespace {
+
+constexpr size_t kRecordsGroup = 1;
+
+// One timeout must do for all the writes that a request needs, such as opening a session. So it
+// may run out if the node is still busy with one after this time.
+VirtualTime half_time(const Params& params, const PortRequest& request) {
+  return request.sent_at + ms(params.raft().request_timeout_ms()) / 2;
+}
+
+}  // namespace
+
+PortOracle::PortOracle(const Params& params, const RaftHosts& hosts, TallyOracles& oracles)
+    : params_(params),
+      hosts_(hosts),
+      oracles_(oracles),
+      loads_(static_cast<size_t>(params.nodes())) {}
+
+void PortOracle::on_waiting(uint32_t host, size_t before, size_t now) {
+  Load& load = loads_[host];
+  const auto note_if_full = [&] {
+    if (load.waiting_count < static_cast<size_t>(params_.raft().waiting_requests())) return;
+    load.full_at = oracles_.event_time();
+  };
+  note_if_full();
+  while (!load.abandoned.empty() && load.abandoned.begin()->first < oracles_.event_time()) {
+    load.waiting_count -= load.abandoned.extract(load.abandoned.begin()).mapped();
+  }
+  load.waiting_count += now - before;
+  note_if_full();
+}
+
+void PortOracle::on_abandoned(uint32_t host, size_t count) {
+  // Each command of a pipeline may wait for a whole timeout.
+  const Duration time = ms(params_.raft().request_timeout_ms()) * static_cast<int64_t>(count + 1);
+  if (count > 0) loads_[host].abandoned.emplace(oracles_.event_time() + time, count);
+}
+
+bool PortOracle::was_calm(const PortRequest& request, size_t group) const {
+  const ServerHost& host = server(request);
+  return host.has_node() && !host.is_starting_or_stopping() &&
+         oracles_.answers(group).calm().was_calm(host, request.sent_at);
+}
+
+void PortOracle::demand(bool has_cause, const PortRequest& request, std::string_view reply) {
+  const bool may_be_timeout = oracles_.event_time() >= half_time(params_, request);
+  const bool is_judged = !may_be_timeout || has_time_to_spare(params_);
+  oracles_.count_answer(is_judged);
+  if (has_cause || !is_judged) return;
+  oracles_.violate("answers", "a port fails without a cause",
+                   fmt::format("n{} answers '{}' with {}, but no fault, no limit and no refusal of "
+                               "its node explains that",
+                               request.host + 1, printable(request.text), printable(reply)));
+}
+
+bool PortOracle::has_redis_cause(const PortRequest& request, std::string_view error) const {
+  const ServerHost& host = server(request);
+  const AnswerOracle& node = oracles_.answers();
+  const std::string_view code = error.substr(0, error.find(' '));
+  const bool has_node_failed = node.failed_port_at(host) >= request.sent_at;
+  if (code == "UNKNOWN" || code == "CLUSTERDOWN") {
+    return has_node_failed || node.had_write_at(host) >= half_time(params_, request) ||
+           !was_calm(request, 0);
+  }
+  if (error == kBehindLeader && host.has_node() &&
+      host.status().applied_index < oracles_.committed_index()) {
+    return true;
+  }
+  if (code == "TRYAGAIN") {
+    return has_node_failed || loads_[request.host].full_at >= request.sent_at ||
+           !was_calm(request, 0);
+  }
+  if (code == "MOVED") {
+    return params_.server().redirect() && !node.calm().has_led_since(host, request.sent_at);
+  }
+  if (error.starts_with("ERR max number of clients")) return was_crowded(request);
+  const bool is_final_refusal = error.starts_with("ERR NOT_APPLIED") || code == "EXPIRED" ||
+                                code == "STALE" || code == "WINDOW" || code == "ABANDONED";
+  return is_final_refusal && node.rejected_port_at(host) >= request.sent_at;
+}
+
+void PortOracle::judge_redis_error(const PortRequest& request, std::string_view error) {
+  demand(has_redis_cause(request, error), request, fmt::format("'{}'", error));
+}
+
+void PortOracle::judge_redis_end(const PortRequest& request) {
+  // Beyond its limits, a server closes connections that are idle or use much memory. And it sends
+  // the clients of Sentinel away if it cannot serve one of them.
+  const Params::Server& limits = params_.server();
+  const ServerHost& host = server(request);
+  demand(!was_calm(request, 0) || was_crowded(request) || limits.unread_bytes() > 0 ||
+             limits.redirect() || oracles_.answers().failed_port_at(host) >= request.sent_at,
+         request, "the end of the connection");
+}
+
+void PortOracle::judge_http_error(const PortRequest& request, int status, std::string_view body) {
+  const AnswerOracle& node = oracles_.answers(kRecordsGroup);
+  if (status == 0 && was_crowded(request)) return demand(true, request, {});
+  const bool is_transient = status == 0 || status == 503 || status == 504;
+  const bool has_cause =
+      is_transient ? node.failed_port_at(server(request)) >= request.sent_at ||
+                         node.had_write_at(server(request)) >= half_time(params_, request) ||
+                         !was_calm(request, kRecordsGroup)
+                   : node.rejected_port_at(server(request)) >= request.sent_at;
+  demand(has_cause, request,
+         status == 0 ? "the end of the connection" : fmt::format("{} '{}'", status, body));
+}
+
+void PortOracle::judge_unreadiness(const PortRequest& request, std::string_view body) {
+  // A follower is not ready if it is a second behind, and a slow round can put it there.
+  if (round_us(params_) > 450'000) return oracles_.count_answer(/*is_judged=*/false);
+  const ServerHost& host = server(request);
+  bool has_cause = host.has_node() && !host.status().is_leader() &&
+                   host.status().applied_index < oracles_.committed_index();
+  for (size_t group = 0; group < static_cast<size_t>(params_.groups()); ++group) {
+    has_cause = has_cause || !was_calm(request, group);
+  }
+  demand(has_cause, request, fmt::format("'{}'", body));
+}
+
+void PortOracle::judge_tallyctl_error(const PortRequest& request, size_t group,
+                                      std::string_view error) {
+  demand(!was_calm(request, group), request, fmt::format("'{}'", error));
+}
+
+}  // namespace tally::sim

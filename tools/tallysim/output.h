@@ -1,0 +1,76 @@
+// Formats the output of tallysim. Most functions exist in two versions: one returns text for
+// people, and the other returns JSON for programs, with one object per line.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "lib/cli/terminal.h"
+#include "sim/replay/scenario.h"
+#include "sim/world/world.h"
+
+namespace tally::tools {
+
+// Returns true if the nodes are Tally's own, which alone have a server level.
+inline bool has_levels(const sim::Subject& subject) {
+  return subject.parameters.contains("server.tls");
+}
+
+// The exit codes of tallysim. docs/interfaces.md explains them.
+inline constexpr int kExitOk = 0;
+inline constexpr int kExitViolation = 1;
+inline constexpr int kExitUsage = 2;
+inline constexpr int kExitEnvironment = 3;
+inline constexpr int kExitUndecided = 4;
+inline constexpr int kExitUnsupported = 5;
+
+int exit_code(const sim::RunResult& result);
+// A set-up that fails is an error in the cluster file.
+int violation_exit_code(std::string_view oracle);
+
+// The name by which this program calls itself in messages and in suggested commands. This is
+// "tallysim", except in programs that users build to simulate their own state machines (see
+// lib/simulate.h).
+std::string& program_name();
+
+// Returns the fingerprint of a violation: the name of the check that found it, and the name of the
+// rule that was broken. Violations with the same fingerprint are assumed to have the same cause.
+std::string fingerprint(const sim::Violation& violation);
+// Returns the violation as a JSON object.
+std::string violation_json(const sim::Violation& violation);
+
+// Returns the first lines of a run's output: its seed, the git commit from which this program was
+// built, and what is simulated.
+std::string run_header_text(const sim::RunSpec& spec);
+std::string parameters_text(const sim::RunSpec& spec);
+std::string run_header_json(const sim::RunSpec& spec);
+
+// Says in a line how often the simulator has declined a fault or excused a run, if it ever has.
+std::string excuses_text(const sim::ExcuseCounts& excuses);
+std::string counts_json(const std::map<std::string, uint64_t>& counts);
+// Returns words such as ", node level", or "" if the subject has no levels.
+std::string level_text(const sim::RunSpec& spec);
+
+// Returns the last lines of a run's output: its verdict and statistics. `replay` is a command that
+// repeats the run, `flags` come from run_flags(), and `wall_ns` is the real time of the run.
+std::string result_text(const sim::RunResult& result, const sim::Subject& subject,
+                        const std::string& flags, uint64_t wall_ns);
+std::string result_json(const sim::RunResult& result, const std::string& replay, uint64_t wall_ns);
+
+// Returns a shell command that repeats the run of this seed.
+std::string run_command_line(uint64_t seed, const std::string& flags);
+// Returns the flags --cluster, --scenario and --set that a command needs to repeat a run. For
+// example: " --set nodes=5". The text begins with a space, or is empty if no flags are needed.
+std::string run_flags(const std::string& cluster, const std::string& scenario,
+                      const std::vector<std::string>& assignments);
+
+// Returns the commands that lead from a failing seed to its story.
+std::string shrink_advice(uint64_t seed, const std::string& flags);
+
+// These return a line for each of RunResult::remarks, and for the first few of changed_inputs().
+std::string remarks_text(const std::map<std::string, uint64_t>& remarks);
+std::string changed_inputs_text(const std::vector<std::string>& changes);
+
+}  // namespace tally::tools
