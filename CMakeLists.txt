@@ -158,7 +158,8 @@ set(common_headers algorithm charconv chrono deque filesystem fstream functional
   set span string variant vector fmt/format.h fmt/ranges.h google/protobuf/text_format.h
   core/check.h core/env.h core/state_machine.h core/wire/message.h core/wire/wire.pb.h)
 tally_precompile(core HEADERS ${common_headers} LIBRARIES tally_core_proto)
-tally_precompile(sim HEADERS ${common_headers} sim/world/world.h LIBRARIES tally_sim_proto)
+tally_precompile(sim HEADERS ${common_headers} sim/raft/raft_cluster.h sim/world/world.h
+  LIBRARIES tally_sim_proto)
 
 tally_library(tally_core HEADERS core SOURCES core LIBRARIES tally_core_proto)
 # Programs that include the installed headers need C++20, too.

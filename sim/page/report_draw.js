@@ -52,6 +52,7 @@ function draw() {
   pen.textBaseline = "middle";
   drawFaultedRows();
   if (run.has_log) drawCharts();
+  if (run.has_programs) drawPrograms();
   drawMessages();
   for (let node = 0; node < run.nodes; ++node) drawRoles(node);
   drawOperations();
@@ -508,10 +509,14 @@ function drawNames() {
   endpointRows.forEach((row, endpoint) => {
     if (row.bottom < row.top) return;
     write(nameOf(endpoint), row.top + (endpoint < run.nodes ? BAND : ROW - 4) / 2, colour("ink"));
-    if (endpoint >= run.nodes || !run.has_log) return;
+    if (endpoint >= run.nodes || !(run.has_log || run.has_programs)) return;
     pen.save();
     pen.font = "10px system-ui, 'DejaVu Sans', sans-serif";
-    if (chart < CHART_MIN) {
+    if (run.has_programs) {
+      for (const [name, { top, size }] of Object.entries(stripsOf(endpoint))) {
+        write(name, top + size / 2, colour("soft"));
+      }
+    } else if (chart < CHART_MIN) {
       write(`${chartRange.low}..${chartRange.high}`, row.bottom + 2 + chart / 2, colour("soft"));
     } else {
       write(`${chartRange.high}`, row.bottom + 6, colour("soft"));

@@ -8,6 +8,9 @@
 namespace tally::sim {
 namespace {
 
+// Stands before a symptom, and in a fingerprint also before the clause.
+constexpr std::string_view kPartMark = ": ";
+
 struct Wording {
   std::string_view clause;
   std::string_view id;
@@ -62,9 +65,40 @@ const OracleDescription* find_oracle(std::string_view name) {
   return found == oracles.end() ? nullptr : &*found;
 }
 
+// Includes the mark before it.
+std::string_view symptom_in(std::string_view oracle, std::string_view clause) {
+  return clause.substr(without_symptom(oracle, clause).size());
+}
+
 }  // namespace
 
+std::string with_symptom(std::string_view clause, std::string_view symptom) {
+  return std::string(clause).append(kPartMark).append(symptom);
+}
+
+std::string_view without_symptom(std::string_view oracle, std::string_view clause) {
+  const OracleDescription* described = find_oracle(oracle);
+  if (described == nullptr || described->clauses.empty()) return clause;
+  return clause.substr(0, clause.find(kPartMark));
+}
+
+bool is_expected_failure(std::string_view oracle, std::string_view expected,
+                         std::string_view found) {
+  const std::string_view symptom = symptom_in(oracle, expected);
+  return failure_id(oracle, expected) == failure_id(oracle, found) &&
+         (symptom.empty() || symptom == symptom_in(oracle, found));
+}
+
+bool is_expected_failure(std::string_view expected, std::string_view found) {
+  const size_t mark = found.find(kPartMark);
+  if (expected == found || mark == found.npos) return expected == found;
+  const size_t begin = mark + kPartMark.size();
+  const std::string_view kind = without_symptom(found.substr(0, mark), found.substr(begin));
+  return expected == found.substr(0, begin + kind.size());
+}
+
 std::string failure_id(std::string_view oracle, std::string_view clause) {
+  clause = without_symptom(oracle, clause);
   const std::string prefix = slug_of(oracle) + "/";
   if (clause.starts_with(prefix)) return std::string(clause);
   // Without a fixed list, every character counts: CHECK(a < b) is not CHECK(a > b).
@@ -80,7 +114,8 @@ std::string current_clause(std::string_view oracle, std::string_view clause) {
   if (const OracleDescription* described = find_oracle(oracle)) {
     const std::string id = failure_id(oracle, clause);
     for (const std::string_view each : described->clauses) {
-      if (failure_id(oracle, each) == id) return std::string(each);
+      if (failure_id(oracle, each) != id) continue;
+      return std::string(each).append(symptom_in(oracle, clause));
     }
   }
   return std::string(clause);

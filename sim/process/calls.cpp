@@ -1,5 +1,7 @@
 #include "sim/process/calls.h"
 
+#include <sys/syscall.h>
+
 #include "core/check.h"
 
 namespace tally::sim::os {
@@ -13,6 +15,24 @@ uint64_t raw_argument(const Call& call, size_t index) {
 void trace_argument(const Call& call, const std::string& text) {
   std::string& line = call.thread.call_text;
   line += (line.empty() ? "" : ", ") + text;
+}
+
+// Returns `result`. These errors mostly say that the machine cannot do what a real one might.
+int64_t noting_refusal(const Call& call, int64_t result) {
+  constexpr std::pair<int, std::string_view> kRefusals[] = {{ENOSYS, "ENOSYS"},
+                                                            {EPERM, "EPERM"},
+                                                            {EOPNOTSUPP, "EOPNOTSUPP"},
+                                                            {EAFNOSUPPORT, "EAFNOSUPPORT"},
+                                                            {EPROTONOSUPPORT, "EPROTONOSUPPORT"},
+                                                            {ESOCKTNOSUPPORT, "ESOCKTNOSUPPORT"}};
+  // rt_sigreturn() gives any number. The C library of every program tries the other two.
+  const uint64_t number = call.thread.call_number;
+  if (number == SYS_rt_sigreturn || number == SYS_rseq || number == SYS_clone3) return result;
+  for (const auto& [error, name] : kRefusals) {
+    if (result != -error) continue;
+    call.kernel.observer().on_refused(fmt::format("{} ({})", call_name(number), name));
+  }
+  return result;
 }
 
 }  // namespace
@@ -60,9 +80,9 @@ int64_t CallTable::answer(const Call& call) const {
     if (number >= entries_.size() || entries_[number].function == nullptr) {
       call.kernel.lack("the system call " + call_name(number), ENOSYS);
     }
-    return entries_[number].invoke(entries_[number].function, call);
+    return noting_refusal(call, entries_[number].invoke(entries_[number].function, call));
   } catch (const Errno& error) {
-    return -error.value;
+    return noting_refusal(call, -error.value);
   }
 }
 

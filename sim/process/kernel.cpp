@@ -51,6 +51,11 @@ void Kernel::remark(const std::string& text) const {
   if (options.on_remark) options.on_remark(text);
 }
 
+MachineObserver& Kernel::observer() const {
+  static MachineObserver nobody;
+  return options.observer != nullptr ? *options.observer : nobody;
+}
+
 void Kernel::lack(const std::string& what, int error) {
   if (++lacks[what] == 1) remark("the simulator lacks " + what);
   throw Errno{error};

@@ -10,6 +10,7 @@
 #include "sim/plan/streams.h"
 #include "sim/process/file_tree.h"
 #include "sim/process/machine.h"
+#include "sim/process/machine_observer.h"
 #include "sim/process/processor.h"
 #include "sim/process/runtime.h"
 #include "sim/process/volume.h"
@@ -154,6 +155,7 @@ struct Kernel {
   std::string random_bytes(size_t count);
   std::shared_ptr<Timer> make_timer();
   void remark(const std::string& text) const;
+  MachineObserver& observer() const;
   // Notes that we lack `what`, and fails the call.
   [[noreturn]] void lack(const std::string& what, int error);
   // Fails a call that programs normally do without. If the program fails soon after it has first

@@ -22,6 +22,7 @@
 
 namespace tally::sim {
 
+class MachineObserver;
 class SimDisk;
 class SimTcp;
 namespace os {
@@ -63,6 +64,7 @@ struct MachineOptions {
   std::function<void(const std::string& text)> on_remark{};
   // If set, gets each system call as text.
   std::function<void(const std::string& text)> on_call{};
+  MachineObserver* observer = nullptr;  // must outlive the machine
 };
 
 struct ProgramStart {

@@ -28,6 +28,10 @@ int64_t sys_openat(const Call& call, int directory, Text path, int flags, mode_t
   const mode_t new_mode = S_IFREG | (mode & 07777 & ~call.process.umask);
   const int kept_flags = flags & ~(O_CLOEXEC | O_CREAT | O_EXCL | O_TRUNC | O_NOCTTY);
   const bool writes = (flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY;
+  if (at.directory && at.directory->place == Inode::Place::kDisk && !must_be_new &&
+      (flags & O_ACCMODE) != O_WRONLY && (flags & O_TRUNC) == 0) {
+    call.kernel.observer().on_opened(at.directory->path() + "/" + at.name);
+  }
   InodePtr inode = at.inode;
   require(inode ? !must_be_new : (flags & O_CREAT) != 0, inode ? EEXIST : ENOENT);
   require(!inode || inode->is_directory() || (flags & O_DIRECTORY) == 0, ENOTDIR);

@@ -307,6 +307,7 @@ int64_t Socket::send(std::string_view bytes, std::vector<FilePtr> files, const S
   if (has_wire() && peer) {
     if (is_connected()) is_connecting_ = false;
     const SimTcp::Moved moved = kernel_.options.tcp->send(wire_, bytes);
+    if (moved.bytes > 0) kernel_.observer().on_sent(peer->ip - kFirstMachineIp, moved.bytes);
     if (moved.status == TcpStatus::kOk) return static_cast<int64_t>(moved.bytes);
     return moved.status == TcpStatus::kWouldBlock || take_error() != 0 ? -errno_of(moved.status)
                                                                        : -EPIPE;
@@ -331,6 +332,7 @@ int64_t Socket::receive(size_t count_max, bool peeks, Parcel& out) {
     SimTcp& tcp = *kernel_.options.tcp;
     if (peeks) out.bytes = tcp.peek(wire_).substr(0, count_max);
     const TcpStatus status = tcp.receive(wire_, peeks ? 0 : count_max, out.bytes).status;
+    if (!out.bytes.empty()) kernel_.observer().on_received(peer->ip - kFirstMachineIp);
     if (!out.bytes.empty() || count_max == 0 || status == TcpStatus::kEnded)
       return std::ssize(out.bytes);
     return status == TcpStatus::kWouldBlock ? -EAGAIN : -take_error();

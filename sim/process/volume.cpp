@@ -12,13 +12,23 @@ namespace {
 constexpr int64_t kJournalDelayNs = 5 * kSecondNs;
 constexpr int64_t kDataDelayNs = 35 * kSecondNs;
 
-void make_durable(Stored& file, uint64_t last_ordinal) {
+// Returns the number of bytes.
+uint64_t make_durable(Stored& file, uint64_t last_ordinal) {
+  uint64_t bytes = 0;
   auto change = file.unsynced.begin();
   for (; change != file.unsynced.end() && change->ordinal <= last_ordinal; ++change) {
     file.durable.write(change->offset, change->bytes);
     file.durable.resize(change->size_after);
+    bytes += change->bytes.size();
   }
   file.unsynced.erase(file.unsynced.begin(), change);
+  return bytes;
+}
+
+void tell_loss(const Kernel& kernel, const std::vector<std::string>& paths,
+               const std::string& text) {
+  kernel.remark(text);
+  kernel.observer().on_lost(paths, text);
 }
 
 void fill_cache(const Inode& file, const SparseBytes& content) {
@@ -198,7 +208,9 @@ void Volume::on_synced(DiskStatus status) {
   syncs_.pop_front();
   *sync.result = status == DiskStatus::kOk ? 0 : -EIO;
   if (status == DiskStatus::kOk) {
-    for (const InodePtr& file : sync.files) make_durable(file->stored, sync.data_ordinal);
+    uint64_t bytes = 0;
+    for (const InodePtr& file : sync.files) bytes += make_durable(file->stored, sync.data_ordinal);
+    kernel_.observer().on_synced(bytes);
     return commit_journal(sync.journal_ordinal);
   }
   for (const InodePtr& file : sync.files) {
@@ -333,7 +345,11 @@ void Volume::lose_power(DiskLosses& losses) {
   for (const JournalEntry& entry : std::exchange(journal_, {})) {
     if (entry.changes.empty()) continue;
     ++losses.names_lost;
-    kernel_.remark("the power loss undoes " + entry.text);
+    std::vector<std::string> paths;
+    for (const NameChange& change : entry.changes) {
+      paths.push_back(change.directory->path() + "/" + change.name);
+    }
+    tell_loss(kernel_, paths, "the power loss undoes " + entry.text);
   }
   restore_directory(kernel_.files.data_directory());
   for (const InodePtr& file : files()) {
@@ -415,12 +431,14 @@ void Volume::lose_changes(Inode& file, bool loses_all, DiskLosses& losses) {
   }
   durable.resize(size);
   if (lost_bytes > 0) {
-    kernel_.remark(fmt::format("the power loss takes {} unsynced bytes of {}, beginning at {}",
-                               lost_bytes, file.path(), first_lost));
+    tell_loss(kernel_, {file.path()},
+              fmt::format("the power loss takes {} unsynced bytes of {}, beginning at {}",
+                          lost_bytes, file.path(), first_lost));
   }
   if (size != file.size && size + lost_bytes != file.size) {
-    kernel_.remark(fmt::format("the power loss leaves {} with {} bytes instead of {}", file.path(),
-                               size, file.size));
+    tell_loss(kernel_, {file.path()},
+              fmt::format("the power loss leaves {} with {} bytes instead of {}", file.path(), size,
+                          file.size));
   }
 }
 

@@ -145,6 +145,7 @@ void ProcessCluster::finish(Digest& /*digest*/) {
     ++programs_.remarks["no line of any log contains the text of leads_when"];
   }
   result.remarks = programs_.remarks;
+  for (const Program* program : programs_.all) program->recorder().add_to(result);
   result.inputs["the cluster file"] = programs_.setup.hash;
   for (const Program* program : programs_.all) result.inputs.merge(program->machine().inputs());
 }

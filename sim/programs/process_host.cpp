@@ -7,6 +7,7 @@
 
 #include "core/text.h"
 #include "core/user_text.h"
+#include "sim/plan/failure_id.h"
 
 namespace tally::sim {
 namespace {
@@ -225,7 +226,7 @@ void ProcessHost::judge_exit() {
     clause = start_count() == 1 ? "a server does not start" : "a server does not start again";
   }
   programs_.oracles.violate(
-      "process", clause,
+      "process", with_symptom(clause, program_.symptom()),
       fmt::format("n{} {}, {} ms after its {}{}", id().value(), exit_text_, age / ms(1),
                   start_count() == 1 ? "start" : "restart", program_.last_words()));
 }

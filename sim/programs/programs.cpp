@@ -1,7 +1,6 @@
 #include "sim/programs/programs.h"
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
 #include <utility>
 
@@ -58,22 +57,20 @@ MachineOptions Program::options(SimDisk* disk) {
   chosen.on_line = [this](int descriptor, std::string_view line) { on_line(descriptor, line); };
   chosen.on_remark = [this](const std::string& text) { programs_.say(number_, text); };
   if (programs_.tracing == Tracing::kCalls) chosen.on_call = chosen.on_remark;
+  chosen.observer = &recorder_;
   return chosen;
 }
 
 void Program::on_line(int descriptor, std::string_view line) {
-  constexpr size_t kLineCount = 4;
-  constexpr size_t kLineBytesMax = 300;
   if (line.ends_with('\r')) line.remove_suffix(1);
   if (!reader_(descriptor, line) || trimmed(line).empty()) return;
-  if (last_lines_.size() == kLineCount) last_lines_.pop_front();
-  last_lines_.emplace_back(trimmed(line).substr(0, kLineBytesMax));
+  log_.add(programs_.now(), line);
   if (programs_.narrator == nullptr) return;
   programs_.narrator->write_log(programs_.now(), programs_.who(number_), line);
 }
 
 bool Program::start(const ProgramStart& command) {
-  last_lines_.clear();
+  log_ = {};
   const std::string error = machine_.start(command);
   if (!error.empty()) programs_.oracles.give_up("a program cannot be loaded: " + error);
   return error.empty();
@@ -97,9 +94,15 @@ std::string exit_text_of(const ProgramExit& exit) {
                           : fmt::format("exits with the code {}", exit.code);
 }
 
-std::string Program::last_words() const {
-  if (last_lines_.empty()) return {};
-  return printable(fmt::format(". Its last lines: {}", fmt::join(last_lines_, " | ")));
+// An orderly shutdown takes time after its cause, but a signal does not.
+VirtualTime Program::end_began_at() const {
+  const bool is_sudden = machine_.exit() && machine_.exit()->signal != 0;
+  return programs_.now() - ms(is_sudden ? 100 : 3000);
+}
+
+std::string Program::symptom() const {
+  const std::string error = log_.symptom(end_began_at());
+  return error.empty() ? exit_text() : error;
 }
 
 VirtualTime run_client(Program& program, VirtualTime now) {

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <map>
 #include <string>
@@ -13,6 +12,8 @@
 #include "sim/plan/subject.h"
 #include "sim/process/machine.h"
 #include "sim/programs/cluster_file.h"
+#include "sim/programs/recorder.h"
+#include "sim/replay/program_log.h"
 #include "sim/world/host.h"
 #include "sim/world/narrator.h"
 #include "sim/world/oracles.h"
@@ -63,18 +64,23 @@ class Program {
   const Machine& machine() const { return machine_; }
   // Such as "exits with the code 1".
   std::string exit_text() const;
-  // The end of the log since start(), to be appended to a sentence.
-  std::string last_words() const;
+  // See ProgramLog.
+  std::string last_words() const { return log_.last_words(end_began_at()); }
+  // What tells this exit from others, in words that other runs share.
+  std::string symptom() const;
+  const Recorder& recorder() const { return recorder_; }
 
  private:
   MachineOptions options(SimDisk* disk);
   void on_line(int descriptor, std::string_view line);
+  VirtualTime end_began_at() const;
 
   Programs& programs_;
   const uint32_t number_;
   const Launch& launch_;
   const LineReader reader_;
-  std::deque<std::string> last_lines_;
+  ProgramLog log_;
+  Recorder recorder_{programs_, number_};
   Machine machine_;
 };
 

@@ -279,7 +279,9 @@ ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result,
                            Divergence& divergence) {
   divergence = Divergence{};
   if (capsule.has_digest()) divergence = find_divergence(trail_of(capsule), trail_of(result));
-  if (fingerprint(capsule) == fingerprint(result)) return ReplayOutcome::kReproduced;
+  if (is_expected_failure(fingerprint(capsule), fingerprint(result))) {
+    return ReplayOutcome::kReproduced;
+  }
   // The replay did not repeat the recorded failure, but it did not pass either. It found a
   // different failure, or it ended without a clear verdict.
   if (result.verdict != RunResult::Verdict::kOk) return ReplayOutcome::kDiverged;

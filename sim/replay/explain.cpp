@@ -12,6 +12,7 @@
 #include "core/counter/operations.h"
 #include "sim/plan/oracle_list.h"
 #include "sim/plan/plan.h"
+#include "sim/replay/lost_files.h"
 #include "sim/replay/program_story.h"
 #include "sim/replay/sides.h"
 #include "sim/world/client_schedule.h"
@@ -337,6 +338,8 @@ Outline outline_of_programs(const RunResult& result, const Story& story, size_t 
   std::vector<Story::Line> lines = story.lines();
   const VirtualTime end{Duration(violation_ns(result, story))};
   std::erase_if(lines, [&](const Story::Line& line) { return line.at > end; });
+  const size_t count = lines.size();
+  if (line_count_max > 0) fold_lost_files(result.programs, lines);
   const std::vector<InvolvedRequest> involved = involved_requests(result);
   const auto is_involved = [&](const Story::Line& line) {
     const int64_t at_ns = line.at.time_since_epoch().count();
@@ -345,7 +348,8 @@ Outline outline_of_programs(const RunResult& result, const Story& story, size_t 
              line.who == fmt::format("client {}", one.client);
     });
   };
-  return {program_story(lines, is_involved, line_count_max), lines.size(), lines.size()};
+  return {program_story(lines, is_involved, line_count_max, result.violation->message), count,
+          count};
 }
 
 }  // namespace

@@ -8,20 +8,17 @@
 #include <string>
 #include <string_view>
 
+#include "sim/replay/program_log.h"
+
 namespace tally::sim {
 namespace {
 
-enum class Interest : uint8_t { kEssential, kEffect, kNewLog, kKnownLog, kNone };
+enum class Interest : uint8_t { kEssential, kEffect, kNewError, kNewLog, kKnownLog, kNone };
 
-// Replaces each word that has a digit with #, so that times, ids and hashes make no difference.
-std::string shape_of_log(std::string_view text) {
-  std::string shape;
-  while (!text.empty()) {
-    const std::string_view word = text.substr(0, text.find_first_of(" ,\"="));
-    shape += word.find_first_of("0123456789") == std::string_view::npos ? word : "#";
-    text.remove_prefix(std::min(text.size(), word.size() + 1));
-  }
-  return shape;
+bool is_quoted(const Story::Line& line, std::string_view verdict) {
+  constexpr size_t kComparedBytes = 200;  // verdicts shorten lines
+  return is_error(line) &&
+         verdict.find(line.text.substr(kLogMark.size(), kComparedBytes)) != verdict.npos;
 }
 
 bool is_request_line(const Story::Line& line) {
@@ -56,7 +53,7 @@ std::vector<Interest> interests_of(const std::vector<Story::Line>& lines,
       is_calm = false;
       counts.clear();
     }
-    const std::string shape = shape_of_log(line.text);
+    const std::string shape = shape_of_line(line.text);
     const int count = ++counts[line.who + shape];
     const bool is_last = interests.size() >= ending;
     Interest& interest = interests.emplace_back(Interest::kNone);
@@ -70,6 +67,7 @@ std::vector<Interest> interests_of(const std::vector<Story::Line>& lines,
       calm_shapes.insert(shape);
     } else if (count <= kAlikeMax) {
       interest = count > 1 || calm_shapes.contains(shape) ? Interest::kKnownLog : Interest::kNewLog;
+      if (interest == Interest::kNewLog && is_error(line)) interest = Interest::kNewError;
     }
   }
   return interests;
@@ -86,11 +84,16 @@ void shorten_log(std::string& text) {
 
 std::vector<Story::Line> program_story(std::vector<Story::Line> lines,
                                        const std::function<bool(const Story::Line&)>& is_involved,
-                                       size_t count_max) {
+                                       size_t count_max, std::string_view verdict) {
   std::ranges::stable_sort(
       lines, {}, [](const Story::Line& line) { return std::pair(line.event, !line.is_fault); });
   if (count_max == 0) return lines;
-  const std::vector<Interest> interests = interests_of(lines, is_involved);
+  std::vector<Interest> interests = interests_of(lines, is_involved);
+  for (size_t i = lines.size(); i-- > 0;) {
+    if (!is_quoted(lines[i], verdict)) continue;
+    interests[i] = Interest::kEssential;
+    break;
+  }
   // Of equally interesting lines, the later ones are closer to the failure.
   std::vector<size_t> chosen(lines.size());
   std::iota(chosen.rbegin(), chosen.rend(), size_t{0});

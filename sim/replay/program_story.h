@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <functional>
+#include <string_view>
 #include <vector>
 
 #include "sim/world/story.h"
@@ -12,8 +13,9 @@ namespace tally::sim {
 
 // Returns about `count_max` of `lines`, with long ones shortened, or all of them if that is 0. Each
 // fault stands before its effects. `is_involved` selects the requests that the violation is about.
+// An error that `verdict` quotes is always among the lines.
 std::vector<Story::Line> program_story(std::vector<Story::Line> lines,
                                        const std::function<bool(const Story::Line&)>& is_involved,
-                                       size_t count_max);
+                                       size_t count_max, std::string_view verdict = {});
 
 }  // namespace tally::sim

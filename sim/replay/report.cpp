@@ -11,6 +11,7 @@
 //   first, last        the events that the page contains: see kEventCountMax
 //   nodes, clients     how many there are
 //   has_log            false if the nodes show neither terms nor logs
+//   has_programs       true if the nodes are real programs
 //   patterns           the patterns of all texts. Below, TEXT stands for a text in the short form
 //                      that the class TextCompressor writes.
 //   messages           [event, at, how long it took, from, to, type, fate, TEXT]: see
@@ -30,6 +31,8 @@
 //                      the bar, its label, and a description.
 //   lines              [event, at, TEXT]: the lines of the trace. The text begins with the name of
 //                      what the line is about, and a tab.
+//   traffic            [at, from, to, bytes]: what real programs have sent to other nodes
+//   errors             [position]: the rows of `lines` in which a program prints an error
 //   outline            the most important lines, in the same format as `lines`: see outline_of()
 //
 // All times are in microseconds. Nodes are numbered from 0, and the clients have the numbers after
@@ -50,6 +53,7 @@
 #include "sim/page/page.h"
 #include "sim/plan/oracle_list.h"
 #include "sim/replay/explain.h"
+#include "sim/replay/program_log.h"
 #include "sim/world/client_schedule.h"
 
 namespace tally::sim {
@@ -174,7 +178,9 @@ class Report {
       append_moment(line.event, line.at);
       texts_.append(line.who + '\t' + line.text, out_);
     };
-    append_rows("lines", visible_rows(lines_), write_line);
+    const std::vector<Story::Line> lines = visible_rows(lines_);
+    append_rows("lines", lines, write_line);
+    append_programs(lines);
     append_rows("outline", outline_of(spec_.subject, result_, story_, kOutlineCountMax).lines,
                 write_line);
     out_ += "\"patterns\":[";
@@ -310,6 +316,25 @@ class Report {
     return state.is_member ? 4 : 6;
   }
 
+  void append_programs(const std::vector<Story::Line>& lines) {
+    append(R"("has_programs":{},)", !result_.programs.empty());
+    std::vector<std::pair<size_t, ProgramRecord::Traffic>> traffic;
+    for (size_t from = 0; from < result_.programs.size(); ++from) {
+      for (const ProgramRecord::Traffic& one : result_.programs[from].traffic) {
+        const bool is_early = first_event_ > 1 && !lines.empty() && one.at < lines.front().at;
+        if (!is_early) traffic.emplace_back(from, one);
+      }
+    }
+    append_rows("traffic", traffic, [this](const auto& row) {
+      append("{},{},{},{}", us_of(row.second.at), row.first, row.second.to, row.second.bytes);
+    });
+    std::vector<size_t> errors;
+    for (size_t i = 0; i < lines.size(); ++i) {
+      if (is_error(lines[i])) errors.push_back(i);
+    }
+    append_rows("errors", errors, [this](size_t position) { append("{}", position); });
+  }
+
   void append_violation() {
     if (!result_.violation) {
       out_ += "\"violation\":null,";
@@ -422,9 +447,9 @@ std::string report_html(const RunSpec& spec, const RunResult& result, const Stor
   std::string page = page_head(title, "report.css", is_debugger);
   page += page_file("report.html");
   append_data("run", Report(spec, result, story).json(title, replay), page);
-  std::vector<std::string_view> scripts = {"report_run.js",  "report_view.js",
-                                           "report_draw.js", "report_details.js",
-                                           "report_log.js",  "report_controls.js"};
+  std::vector<std::string_view> scripts = {
+      "report_run.js", "report_view.js",     "report_draw.js",    "report_details.js",
+      "report_log.js", "report_programs.js", "report_controls.js"};
   if (is_debugger) {
     append_data("play", debugger, page);
     page += fmt::format("<style>\n{}</style>\n", page_file("play.css"));

@@ -48,7 +48,8 @@ std::string violation_error(const Expect& expect) {
     if (oracle.name != expect.violation()) continue;
     const auto& clauses = oracle.clauses;
     if (!expect.has_clause() || clauses.empty()) return {};
-    const std::string clause = current_clause(oracle.name, expect.clause());
+    const std::string clause =
+        current_clause(oracle.name, without_symptom(oracle.name, expect.clause()));
     if (std::find(clauses.begin(), clauses.end(), clause) != clauses.end()) return {};
     return fmt::format("expect.clause '{}' is not a clause of oracle {} (use one of: {})",
                        expect.clause(), oracle.name, fmt::join(clauses, "; "));
@@ -442,8 +443,8 @@ void apply_expectations(const Scenario& scenario, RunResult& result) {
   if (!expected_violation.empty()) {
     const bool fired =
         result.violation && result.violation->oracle == expected_violation &&
-        (expected_clause.empty() || failure_id(expected_violation, result.violation->clause) ==
-                                        failure_id(expected_violation, expected_clause));
+        (expected_clause.empty() ||
+         is_expected_failure(expected_violation, expected_clause, result.violation->clause));
     // Some scenarios break a rule on purpose, and expect the simulator to report this violation. If
     // the simulator did report it, mark the run as ok, and keep the details of the violation in
     // `reason`.

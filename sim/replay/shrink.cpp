@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <set>
 
+#include "sim/plan/failure_id.h"
 #include "sim/plan/levels.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
@@ -126,7 +127,7 @@ class Shrinker {
     if (result.before.verdict() != "violation") {
       result.error = fmt::format("the verdict of the run is {}, so there is no failure to shrink",
                                  fingerprint_);
-    } else if (!expected.empty() && expected != fingerprint_) {
+    } else if (!expected.empty() && !is_expected_failure(expected, fingerprint_)) {
       result.error = fmt::format("the run fails with '{}', not with the expected '{}'",
                                  fingerprint_, expected);
     }

@@ -18,6 +18,7 @@
 #include "sim/world/event_queue.h"
 #include "sim/world/narrator.h"
 #include "sim/world/oracles.h"
+#include "sim/world/program_record.h"
 #include "sim/world/sim_disk.h"
 
 namespace tally::sim {
@@ -138,6 +139,9 @@ struct RunResult {
   std::map<std::string, uint64_t> remarks;
   // A hash of each thing outside the RunSpec on which the run depends, such as a file, by name.
   std::map<std::string, uint64_t> inputs;
+  // One item per node of a cluster file. The records are empty unless the run is traced.
+  std::vector<NodeActivity> activity;
+  std::vector<ProgramRecord> programs;
   // The final values of all counters that the clients have incremented.
   std::map<std::string, int64_t> values;
   // How many messages the network has corrupted on purpose. The receivers must reject them.

@@ -94,7 +94,7 @@ class ClusterFileTest(ClusterTest):
         def node(text, more=""):
             return f"nodes {{ count: 1 {script(text)} {more} }} {WAITING}"
         self.assertRegex(self.trace(node("echo bad flag; exit 3"), code=1),
-                         "n1 exits with the code 3, .* after its start. Its last lines: bad flag")
+                         "n1 exits with the code 3, .* after its start. Its first error: bad flag")
         self.assertIn("without a cause", self.trace(node("sleep 5"), code=1))
         self.trace(node("sleep 5", "may_exit: true"))
         self.assertIn("does not start again",

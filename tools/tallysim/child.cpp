@@ -97,6 +97,7 @@ SeedReport to_report(const RunResult& result) {
     remark.set_reason(printable(text));
     remark.set_count(count);
   }
+  report.mutable_activity()->Assign(result.activity.begin(), result.activity.end());
   report.set_first_fault_event(static_cast<int64_t>(result.first_fault_event));
   if (result.verdict != RunResult::Verdict::kOk || is_emulating) {
     *report.mutable_input() = inputs_of(result);

@@ -7,6 +7,7 @@
 #include <deque>
 #include <vector>
 
+#include "sim/replay/activity.h"
 #include "sim/replay/capsule.h"
 #include "sim/replay/shrink.h"
 #include "tools/tallysim/child.h"
@@ -80,7 +81,7 @@ std::string harsh_disk_text(const std::string& failure, const sim::SeedReport& m
                      fingerprint(mild));
 }
 
-int try_without_faults(const SweepOptions& options) {
+int try_without_faults(const SweepOptions& options, std::vector<sim::NodeActivity>& activity) {
   // Every shard makes the same trial.
   constexpr uint64_t kSeed = 1;
   std::vector<std::string> assignments = options.assignments;
@@ -102,6 +103,12 @@ int try_without_faults(const SweepOptions& options) {
   sim::SeedReport report = run(spec);
   if (report.verdict() != "unsupported") report = repeated_report(spec, report, run);
   if (shows_progress) fmt::print(stderr, "\r\x1b[K");
+  activity.assign(report.activity().begin(), report.activity().end());
+  if (!activity.empty() && (!options.json || report.verdict() != "ok")) {
+    fmt::print(report.verdict() == "ok" ? stdout : stderr, "in a run without faults:\n{}",
+               sim::activity_text(activity));
+    std::fflush(stdout);
+  }
   if (report.verdict() == "ok") return kExitOk;
   const bool is_violation = report.verdict() == "violation";
   const bool is_limit = report.verdict() == "unsupported";

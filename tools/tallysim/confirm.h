@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "tools/tallysim/sweep.h"
 
@@ -21,7 +22,7 @@ sim::RunSpec without_harsh_disk(sim::RunSpec spec);
 std::string harsh_disk_text(const std::string& failure, const sim::SeedReport& mild);
 
 // Runs the programs twice without faults. If they fail or the runs differ, explains this on stderr.
-// Returns the exit code.
-int try_without_faults(const SweepOptions& options);
+// Returns the exit code, and in `activity` what the nodes have done.
+int try_without_faults(const SweepOptions& options, std::vector<sim::NodeActivity>& activity);
 
 }  // namespace tally::tools

@@ -18,6 +18,7 @@
 
 #include "core/text.h"
 #include "core/user_text.h"
+#include "sim/plan/failure_id.h"
 #include "sim/replay/explain.h"
 #include "sim/replay/export.h"
 #include "sim/replay/report.h"
@@ -69,7 +70,9 @@ std::string picture_of(const SubjectChoice& choice, const fs::path& capsule,
   const auto draw = [&](int pipe_fd) {
     run_in_this_process(spec, [&](const sim::World& world, sim::RunResult& result, uint64_t) {
       sim::apply_expectations(loaded.scenario, result);
-      if (fingerprint(result) != fingerprint(*loaded.capsule)) return kExitUndecided;
+      if (!sim::is_expected_failure(fingerprint(*loaded.capsule), fingerprint(result))) {
+        return kExitUndecided;
+      }
       write_to_parent(pipe_fd, report_html(spec, result, world.story(),
                                            fmt::format("seed {}", spec.seed), replay));
       return kExitOk;

@@ -10,6 +10,7 @@
 #include "sim/plan/levels.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
+#include "sim/replay/activity.h"
 #include "tally_commit.h"
 
 namespace tally::tools {
@@ -162,6 +163,7 @@ std::string result_text(const RunResult& result, const sim::Subject& subject,
           : "",
       with_commas(result.ops.ok), with_commas(result.ops.unknown), with_commas(result.ops.rejected),
       with_commas(result.ops.failed));
+  if (fired == 0) text += sim::activity_text(result.activity);
   if (result.violation) {
     const Violation& violation = *result.violation;
     text += fmt::format("VIOLATION of {} at event {}: {}\n  {}\n", violation.oracle,
@@ -187,13 +189,14 @@ std::string result_json(const RunResult& result, const std::string& replay, uint
   return fmt::format(
       R"({{"verdict":"{}","seed":{},"digest":"{:016x}","events":{},"sim_ns":{},"wall_ns":{},)"
       R"("ops":{{"ok":{},"unknown":{},"rejected":{},"failed":{}}},"violation":{},"reason":{},)"
-      R"("faults":{{"fired":{},"idle":{}}},"excused":{},"remarks":{},"replay":{}}})"
+      R"("faults":{{"fired":{},"idle":{}}},"excused":{},"remarks":{},"activity":{},)"
+      R"("replay":{}}})"
       "\n",
       sim::to_string(result.verdict), result.seed, result.digest, result.event_count,
       result.sim_time.count(), wall_ns, result.ops.ok, result.ops.unknown, result.ops.rejected,
       result.ops.failed, violation, result.reason.empty() ? "null" : json_string(result.reason),
       fired, result.faults_without_effect, counts_json(result.excuses), counts_json(result.remarks),
-      json_string(replay));
+      sim::activity_json(result.activity), json_string(replay));
 }
 
 std::string run_flags(const std::string& cluster, const std::string& scenario,

@@ -21,6 +21,7 @@
 #include "core/text.h"
 #include "sim/plan/levels.h"
 #include "sim/plan/plan.h"
+#include "sim/replay/activity.h"
 #include "sim/replay/capsule.h"
 #include "sim/replay/shrink.h"
 #include "tally_commit.h"
@@ -110,7 +111,8 @@ struct Worker {
 
 class Sweep {
  public:
-  explicit Sweep(const SweepOptions& options) : options_(options) {}
+  Sweep(const SweepOptions& options, const std::vector<sim::NodeActivity>& activity)
+      : options_(options), activity_(activity) {}
 
   int run() {
     void* memory =
@@ -404,12 +406,12 @@ class Sweep {
         R"("seeds":{},"ok":{},"violations":{},"vacuous":{},"undecided":{},"events":{},)"
         R"("events_median":{},"wall_ns":{},"cpu_ns":{},"seen":{{{}}},"never_seen":[{}],)"
         R"("coincided":{{{}}},"excused":{},"unsupported":{},"remarks":{},)"
-        R"("answers":{},"answers_judged":{}}})"
+        R"("answers":{},"answers_judged":{},"activity":{}}})"
         "\n",
         json_string(flags_), options_.first_seed, options_.last_seed, shard, seed_count_, ok_count_,
         violation_count_, vacuous_count_, undecided_count_, event_count_, median, elapsed_ns(),
         cpu_ns_, seen_json, never_json, coincided_json, counts_json(excuses_), unsupported_count_,
-        counts_json(remarks_), answers_.all, answers_.judged));
+        counts_json(remarks_), answers_.all, answers_.judged, sim::activity_json(activity_)));
     // A shard that a scheduler has ended must not look finished.
     const bool is_cancelled = interrupted == SIGTERM && !options_.shard.empty();
     if (!options_.out_directory.empty() && !is_cancelled) {
@@ -456,6 +458,7 @@ class Sweep {
   }
 
   const SweepOptions& options_;
+  const std::vector<sim::NodeActivity>& activity_;  // in the run without faults
   const std::string flags_ =
       run_flags(options_.cluster_flag, options_.scenario_name, options_.assignments);
   Shared* shared_ = nullptr;
@@ -501,10 +504,11 @@ int sweep(const SweepOptions& options) {
       return kExitEnvironment;
     }
   }
+  std::vector<sim::NodeActivity> activity;
   if (options.subject.has_programs()) {
-    if (const int code = try_without_faults(options); code != kExitOk) return code;
+    if (const int code = try_without_faults(options, activity); code != kExitOk) return code;
   }
-  const int code = Sweep(options).run();
+  const int code = Sweep(options, activity).run();
   if (interrupted != 0) {
     fmt::print(stderr, "{}: interrupted; the summary covers only the seeds that had finished\n",
                program_name());

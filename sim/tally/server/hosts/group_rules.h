@@ -20,7 +20,7 @@ class GroupRules {
   void after_step(size_t group, const Node& node, uint64_t start_count);
 
  private:
-  const Hosts no_hosts_{};
+  const RaftHosts no_hosts_{};
   RaftOracles& oracles_;
   std::map<size_t, GeneralOracles> groups_;
 };

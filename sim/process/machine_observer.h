@@ -1,0 +1,28 @@
+// Learns what the programs of a Machine do with the network and the disk. It cannot change a run,
+// and must not call the machine.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+namespace tally::sim {
+
+class MachineObserver {
+ public:
+  virtual ~MachineObserver() = default;
+
+  // Bytes have gone to, or were read from, the machine with this number.
+  virtual void on_sent(uint32_t /*to*/, uint64_t /*bytes*/) {}
+  virtual void on_received(uint32_t /*from*/) {}
+  // A sync below /data has succeeded, and has made so many bytes durable.
+  virtual void on_synced(uint64_t /*bytes*/) {}
+  // A program tries to open a path below /data for reading. The file need not exist.
+  virtual void on_opened(const std::string& /*path*/) {}
+  // A power loss has taken a change of these paths. MachineOptions::on_remark gets the same text.
+  virtual void on_lost(const std::vector<std::string>& /*paths*/, const std::string& /*text*/) {}
+  // A call has failed as unknown, unsupported or forbidden, such as "socket (EAFNOSUPPORT)".
+  virtual void on_refused(const std::string& /*call*/) {}
+};
+
+}  // namespace tally::sim

@@ -1,0 +1,42 @@
+// Recorder counts what the programs of one machine do. In a traced run, it also keeps the details
+// that stories and reports need.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "sim/process/machine_observer.h"
+#include "sim/world/run.h"
+
+namespace tally::sim {
+
+struct Programs;
+
+class Recorder final : public MachineObserver {
+ public:
+  Recorder(const Programs& programs, uint32_t number) : programs_(programs), number_(number) {}
+
+  // Appends to RunResult::activity and programs, unless the machine is a client's.
+  void add_to(RunResult& result) const;
+
+ private:
+  void on_sent(uint32_t to, uint64_t bytes) override;
+  void on_received(uint32_t from) override { waiting_.insert(from); }
+  void on_synced(uint64_t bytes) override;
+  void on_opened(const std::string& path) override;
+  void on_lost(const std::vector<std::string>& paths, const std::string& text) override;
+  void on_refused(const std::string& call) override { ++refused_[call]; }
+
+  const Programs& programs_;
+  const uint32_t number_;
+  std::set<uint32_t> waiting_;  // the machines that have sent something, and got nothing since
+  std::map<uint32_t, uint64_t> sent_bytes_;  // by the receiving node
+  std::map<std::string, uint64_t> refused_;
+  VirtualTime opened_at_{};
+  NodeActivity counts_;
+  ProgramRecord record_;
+};
+
+}  // namespace tally::sim

@@ -1,0 +1,91 @@
+#include "sim/replay/activity.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/text.h"
+#include "sim/world/narrator.h"
+
+namespace tally::sim {
+namespace {
+
+std::string aligned_table(const std::vector<std::vector<std::string>>& rows) {
+  std::vector<std::string> lines(rows.size());
+  for (size_t column = 0; column < rows.front().size(); ++column) {
+    size_t width = 0;
+    for (const auto& row : rows) width = std::max(width, row[column].size());
+    for (size_t i = 0; i < rows.size(); ++i) {
+      add_to_list(lines[i], "  ", fmt::format("{:>{}}", rows[i][column], width));
+    }
+  }
+  std::string text;
+  for (const std::string& line : lines) text += line + "\n";
+  return text;
+}
+
+// Nodes with the same refusals share a line.
+std::string refused_calls_text(const std::vector<NodeActivity>& nodes) {
+  std::vector<std::string> lists;
+  for (const NodeActivity& node : nodes) {
+    std::string& list = lists.emplace_back();
+    for (const auto& refusal : node.refused()) add_to_list(list, ", ", refusal.call());
+  }
+  std::string text;
+  for (size_t first = 0; first < lists.size(); ++first) {
+    const std::string list = lists[first];
+    if (list.empty()) continue;
+    std::string names;
+    for (size_t i = first; i < lists.size(); ++i) {
+      if (lists[i] != list) continue;
+      add_to_list(names, ", ", fmt::format("n{}", i + 1));
+      lists[i].clear();
+    }
+    text += fmt::format("calls refused to {}: {}\n", names, list);
+  }
+  return text;
+}
+
+}  // namespace
+
+std::string activity_text(const std::vector<NodeActivity>& nodes) {
+  if (nodes.empty()) return {};
+  std::vector<std::vector<std::string>> rows = {
+      {"node", "answers", "bytes to clients", "syncs", "bytes synced"}};
+  for (size_t i = 0; i < nodes.size(); ++i) {
+    const NodeActivity& node = nodes[i];
+    rows.push_back({fmt::format("n{}", i + 1), with_commas(node.answers()),
+                    with_commas(node.answer_bytes()), with_commas(node.syncs()),
+                    with_commas(node.synced_bytes())});
+    if (nodes.size() == 1) break;
+    rows.front().push_back(fmt::format("bytes to n{}", i + 1));
+    for (size_t to = 0; to < nodes.size(); ++to) {
+      rows.back().push_back(to == i ? "-" : with_commas(node.sent_bytes(static_cast<int>(to))));
+    }
+  }
+  return aligned_table(rows) + refused_calls_text(nodes);
+}
+
+std::string activity_json(const std::vector<NodeActivity>& nodes) {
+  std::string all;
+  for (size_t i = 0; i < nodes.size(); ++i) {
+    const NodeActivity& node = nodes[i];
+    std::string sent;
+    for (int to = 0; to < node.sent_bytes_size(); ++to) {
+      if (static_cast<size_t>(to) == i) continue;
+      add_to_list(sent, ",", fmt::format(R"("n{}":{})", to + 1, node.sent_bytes(to)));
+    }
+    std::string refused;
+    for (const auto& one : node.refused()) {
+      add_to_list(refused, ",", fmt::format("{}:{}", json_string(one.call()), one.count()));
+    }
+    add_to_list(all, ",",
+                fmt::format(R"({{"node":"n{}","answers":{},"answer_bytes":{},"syncs":{},)"
+                            R"("synced_bytes":{},"sent_bytes":{{{}}},"refused":{{{}}}}})",
+                            i + 1, node.answers(), node.answer_bytes(), node.syncs(),
+                            node.synced_bytes(), sent, refused));
+  }
+  return "[" + all + "]";
+}
+
+}  // namespace tally::sim

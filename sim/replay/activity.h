@@ -1,0 +1,17 @@
+// Shows what each node of a cluster file has served, sent and synced. A cluster that does not
+// replicate can answer correctly, and then only these numbers give it away.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "sim/plan/scenario.pb.h"
+
+namespace tally::sim {
+
+// A table with a row for each node, and a line for the refused calls. Empty without nodes.
+std::string activity_text(const std::vector<NodeActivity>& nodes);
+// An array with an object for each node.
+std::string activity_json(const std::vector<NodeActivity>& nodes);
+
+}  // namespace tally::sim

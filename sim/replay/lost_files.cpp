@@ -1,0 +1,111 @@
+#include "sim/replay/lost_files.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cctype>
+#include <set>
+#include <span>
+#include <tuple>
+
+#include "core/text.h"
+#include "sim/replay/program_log.h"
+
+namespace tally::sim {
+namespace {
+
+using FileLoss = ProgramRecord::Loss;
+
+// True if the text has the last part of the path, and not only within a longer name.
+bool names_file(std::string_view text, std::string_view path) {
+  const std::string_view name = path.substr(path.rfind('/') + 1);
+  const auto continues = [&](size_t at) {
+    return at < text.size() && (std::isalnum(static_cast<unsigned char>(text[at])) != 0 ||
+                                text[at] == '_' || text[at] == '-');
+  };
+  for (size_t at = text.find(name); at != text.npos; at = text.find(name, at + 1)) {
+    const size_t end = at + name.size();
+    const bool has_more = continues(end) || text.substr(end).starts_with('/') ||
+                          (text.substr(end).starts_with('.') && continues(end + 1));
+    if (!continues(at - 1) && !has_more) return true;
+  }
+  return false;
+}
+
+// Returns the texts for one power loss. `errors` are those that the node has printed afterwards.
+std::vector<std::string> loss_texts(std::span<const FileLoss> losses,
+                                    const std::vector<std::string_view>& errors) {
+  constexpr size_t kShownMin = 3;
+  constexpr size_t kShownMax = 6;
+  struct Ranked {
+    const FileLoss* loss;
+    size_t error;  // the first that names it, or errors.size()
+  };
+  std::vector<Ranked> ranked;
+  for (const FileLoss& loss : losses) {
+    const auto complains = [&](std::string_view error) {
+      return std::ranges::any_of(loss.paths, [&](auto& path) { return names_file(error, path); });
+    };
+    ranked.push_back(
+        {&loss, static_cast<size_t>(std::ranges::find_if(errors, complains) - errors.begin())});
+  }
+  // A program that gives up has read the damaged file last.
+  std::ranges::stable_sort(ranked, [](const Ranked& a, const Ranked& b) {
+    return std::tie(a.error, b.loss->read_at) < std::tie(b.error, a.loss->read_at);
+  });
+  std::vector<std::string> texts;
+  std::set<std::string> other_files;
+  std::set<std::string> read_files;
+  for (const auto& [loss, error] : ranked) {
+    const std::string_view use = error < errors.size() ? "a later error names this file: "
+                                 : loss->read_at       ? "read after the restart: "
+                                                       : "";
+    if (texts.size() < (use.empty() ? kShownMin : kShownMax)) {
+      texts.push_back(std::string(use) + loss->text);
+      continue;
+    }
+    other_files.insert(loss->paths.back());
+    if (loss->read_at) read_files.insert(loss->paths.back());
+  }
+  if (other_files.empty()) return texts;
+  texts.push_back(fmt::format("the power loss takes {} of {}, {} of them read after the restart",
+                              counted(ranked.size() - texts.size(), "more change"),
+                              counted(other_files.size(), "file"), read_files.size()));
+  return texts;
+}
+
+void fold_power_loss(const std::string& who, std::span<const FileLoss> losses,
+                     std::vector<Story::Line>& lines) {
+  const auto is_loss = [&](const Story::Line& line) {
+    return line.at == losses.front().at && line.who == who &&
+           std::ranges::count(losses, line.text, &FileLoss::text) > 0;
+  };
+  const auto first = std::ranges::find_if(lines, is_loss);
+  if (first == lines.end()) return;
+  std::vector<std::string_view> errors;
+  for (const Story::Line& line : std::span(first, lines.end())) {
+    if (line.who == who && is_error(line)) errors.push_back(line.text);
+  }
+  std::vector<Story::Line> folded;
+  for (std::string& text : loss_texts(losses, errors)) {
+    folded.emplace_back(*first).text = std::move(text);
+  }
+  const auto place = first - lines.begin();
+  std::erase_if(lines, is_loss);
+  lines.insert(lines.begin() + place, folded.begin(), folded.end());
+}
+
+}  // namespace
+
+void fold_lost_files(const std::vector<ProgramRecord>& programs, std::vector<Story::Line>& lines) {
+  for (size_t node = 0; node < programs.size(); ++node) {
+    const std::vector<FileLoss>& losses = programs[node].losses;
+    for (auto begin = losses.begin(); begin != losses.end();) {
+      const auto end = std::ranges::upper_bound(losses, begin->at, {}, &FileLoss::at);
+      fold_power_loss(fmt::format("n{}", node + 1), {begin, end}, lines);
+      begin = end;
+    }
+  }
+}
+
+}  // namespace tally::sim

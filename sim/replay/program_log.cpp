@@ -1,0 +1,118 @@
+#include "sim/replay/program_log.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+
+#include "core/text.h"
+#include "core/user_text.h"
+
+namespace tally::sim {
+namespace {
+
+// Each list has a space before and after every word.
+constexpr std::string_view kErrorWords =
+    " error err fatal ftl panic panicked crit critical severe emerg exception assert assertion"
+    " abort aborted aborting segmentation corrupt corrupted corruption fail failed failure cannot"
+    " can't couldn't unable invalid bad unexpected ";
+constexpr std::string_view kCalmWords = " trace debug dbg info inf note notice warn warning wrn ";
+constexpr std::string_view kDateWords =
+    " Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec Mon Tue Wed Thu Fri Sat Sun ";
+constexpr std::string_view kSourceEndings = " .c .cc .cpp .h .hpp .go .rs .java .py .erl ";
+constexpr std::string_view kDigitCharacters = "0123456789";
+
+bool is_among(std::string_view word, std::string_view list) {
+  return list.find(fmt::format(" {} ", word)) != std::string_view::npos;
+}
+
+bool is_letter(char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z'); }
+
+// A path, an address or a quoted name is one word. Each word has a letter.
+std::vector<std::string_view> words_of_line(std::string_view line) {
+  std::vector<std::string_view> words;
+  while (!line.empty()) {
+    std::string_view word = line.substr(0, line.find_first_of(" \t\"\\,:;=()[]{}<>|!?*#@"));
+    line.remove_prefix(std::min(line.size(), word.size() + 1));
+    while (word.ends_with('.')) word.remove_suffix(1);
+    if (std::ranges::any_of(word, is_letter)) words.push_back(word);
+  }
+  return words;
+}
+
+}  // namespace
+
+bool is_error_line(std::string_view line) {
+  // Stack traces are indented, and quote source code.
+  if (line.starts_with(' ') || line.starts_with('\t')) return false;
+  for (const std::string_view word : words_of_line(line)) {
+    std::string lower(word);
+    for (char& c : lower) c = is_letter(c) ? static_cast<char>(c | 0x20) : c;
+    // Some loggers write only the first letter of the level.
+    if (is_among(lower, kCalmWords) || is_among(word, " D I W ")) return false;
+    if (is_among(lower, kErrorWords) || is_among(word, " E F ")) return true;
+    if (word.ends_with("Error") || word.ends_with("Exception")) return true;
+  }
+  return false;
+}
+
+std::string shape_of_line(std::string_view line) {
+  std::string shape;
+  for (std::string_view word : words_of_line(line)) {
+    // Often, only the source file tells two failed assertions apart.
+    if (is_among(word.substr(std::min(word.size(), word.rfind('.'))), kSourceEndings)) {
+      word.remove_prefix(word.rfind('/') + 1);
+    }
+    if (word.find_first_of(kDigitCharacters) != word.npos || word.find('/') != word.npos) continue;
+    const auto is_quote = [](char c) { return c == '\'' || c == '`'; };
+    if ((is_quote(word.front()) && is_quote(word.back())) || is_among(word, kDateWords)) continue;
+    shape.append(shape.empty() ? "" : " ").append(word);
+  }
+  return shape;
+}
+
+void ProgramLog::add(VirtualTime at, std::string_view line) {
+  constexpr size_t kLineCount = 4;
+  constexpr size_t kLineBytesMax = 300;
+  if (last_lines_.size() == kLineCount) last_lines_.pop_front();
+  const std::string& kept = last_lines_.emplace_back(trimmed(line).substr(0, kLineBytesMax));
+  if (!is_error_line(line.substr(0, kLineBytesMax))) return;
+  const auto [found, is_new] = positions_.try_emplace(shape_of_line(kept), errors_.size());
+  if (is_new) errors_.push_back({kept, at, at});
+  errors_[found->second].last_at = at;
+}
+
+// Under faults, servers print many errors that they survive. So only the last burst of errors
+// counts, and of it only those that the program had not printed before.
+const ProgramLog::Error* ProgramLog::first_error(VirtualTime since) const {
+  constexpr Duration kBurstGap = ms(100);
+  const Error* first = nullptr;
+  for (auto error = errors_.rbegin(); error != errors_.rend(); ++error) {
+    if (error->last_at - error->first_at > kBurstGap) continue;
+    if (error->first_at < (first ? first->first_at - kBurstGap : since)) break;
+    first = &*error;
+  }
+  return first;
+}
+
+std::string ProgramLog::last_words(VirtualTime since) const {
+  if (const Error* error = first_error(since)) {
+    return ". Its first error: " + printable(error->first_line);
+  }
+  if (last_lines_.empty()) return {};
+  return printable(fmt::format(". Its last lines: {}", fmt::join(last_lines_, " | ")));
+}
+
+std::string ProgramLog::symptom(VirtualTime since) const {
+  // A later word may have been cut, at a place that depends on the numbers before it.
+  constexpr int kWordCountMax = 14;
+  const Error* error = first_error(since);
+  if (error == nullptr) return {};
+  std::string shape = shape_of_line(error->first_line);
+  int count = 0;
+  const auto ends_last_word = [&](char c) { return c == ' ' && ++count == kWordCountMax; };
+  shape.erase(std::ranges::find_if(shape, ends_last_word), shape.end());
+  return printable(shape);
+}
+
+}  // namespace tally::sim

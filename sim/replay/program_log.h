@@ -1,0 +1,52 @@
+// Reads the logs of real programs, whose formats the simulator does not know: it tells errors from
+// other lines by their words, and finds the error with which a program's end began.
+#pragma once
+
+#include <cstddef>
+#include <deque>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "sim/world/story.h"
+
+namespace tally::sim {
+
+// True if a word such as "error" or "cannot" comes before any such as "info" or "warning".
+bool is_error_line(std::string_view line);
+inline bool is_error(const Story::Line& line) {
+  return line.is_log() && is_error_line(std::string_view(line.text).substr(kLogMark.size()));
+}
+
+// Returns the words of a line, without those that differ between runs: numbers, dates, paths and
+// names in single quotes. Stored scenarios contain shapes, so a change can make them fail.
+std::string shape_of_line(std::string_view line);
+
+// What a program has printed since its start.
+class ProgramLog {
+ public:
+  void add(VirtualTime at, std::string_view line);
+
+  // The first error of a burst that lasts at least until `since`, or else the last lines, to be
+  // appended to a sentence.
+  std::string last_words(VirtualTime since) const;
+  // The shape of that first error, or "" if there is none.
+  std::string symptom(VirtualTime since) const;
+
+ private:
+  // All lines of one shape.
+  struct Error {
+    std::string first_line;
+    VirtualTime first_at;
+    VirtualTime last_at;
+  };
+
+  const Error* first_error(VirtualTime since) const;
+
+  std::deque<std::string> last_lines_;
+  std::vector<Error> errors_;                // oldest first
+  std::map<std::string, size_t> positions_;  // in errors_, by shape
+};
+
+}  // namespace tally::sim

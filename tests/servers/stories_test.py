@@ -1,0 +1,135 @@
+#!/usr/bin/env python3
+"""Tests what tallysim tells about real programs: causes, kinds of crashes, and their activity."""
+
+import shutil
+import sys
+import unittest
+
+from simulated import TOP, ClusterTest
+
+sys.path.insert(0, str(TOP / "tests"))
+from report_test import Browser  # noqa: E402
+
+TIMES = "election_timeout_ms: 100 recovers_within_ms: 1000\n"
+IDLE_CLIENT = 'clients { count: 1 run: "cat" free: true } model: "none"\n'
+# Its tables have durable names, but no durable content.
+CARELESS = """if [ -e t1 ]; then
+  cat t20 t30
+  echo "[ERROR] pid $$: table ./t17 is <b>empty</b>"
+  for i in 1 2 3 4 5 6; do echo "[ERROR] step $i of the start has failed"; done
+  exit 1
+fi
+for i in $(seq 40); do : > t$i; done
+sync
+for i in $(seq 40); do echo data >> t$i; done
+exec sleep 1000
+"""
+# After a restart, n1 has one bug, and n2 and n3 have another.
+TWO_BUGS = """echo "error: cannot reach a peer"
+sleep 0.15
+[ "$2" = new ] && exec sleep 1000
+if [ $1 = 1 ]; then echo "panic: no vote"; else echo "panic: entry $$ of /data/n$1 is missing"; fi
+exit 2
+"""
+REDIS = "redis-server --protected-mode no --appendonly yes --appendfsync always"
+# n2 is a replica of n1, and n3 has a wrong port.
+REPLICAS = f"""nodes {{ count: 1 run: "{REDIS} --repl-diskless-sync-delay 0" }}
+nodes {{ count: 1 run: "{REDIS} --port 7000 --replicaof {{ip1}} 6379" }}
+nodes {{ count: 1 run: "{REDIS} --port 7000 --replicaof {{ip1}} 6380" }}
+model: "kv" {TIMES}"""
+
+
+def fault(kind, *nodes):
+    return "".join(f"fault {{ kind: {kind} trigger {{ at_ms: {400 + 300 * i} }} duration_ms: 50 "
+                   f"target {{ node: {node} }} }}\n" for i, node in enumerate(nodes))
+
+
+class StoriesTest(ClusterTest):
+    def script(self, text, count=1):
+        self.write("node.sh", text)
+        self.write("cluster.txtpb", f'nodes {{ count: {count} run: "sh {{here}}/node.sh {{id}}" '
+                                    f'first_start: "new" }}\n{IDLE_CLIENT}{TIMES}')
+
+    def scenario(self, text):
+        self.write("s.txtpb", f'cluster: "cluster.txtpb" params {{ duration_ms: 1200 }}\n{text}')
+        return "s.txtpb"
+
+    def failure(self, text, *more):
+        return self.results("run", "--scenario", self.scenario(text), *more,
+                            codes=(1,))[-1]["violation"]
+
+    def test_the_story_leads_with_the_files_that_matter(self):
+        self.script(CARELESS)
+        self.assertRegex(self.failure(fault("CRASH", 1))["message"],
+                         r"Its first error: \[ERROR] pid \d+: table ./t17 is <b>empty</b>$")
+        losses = [line for line in self.sim("explain", "s.txtpb", codes=(1,)).splitlines()
+                  if "the power loss" in line]
+        self.assertEqual(len(losses), 4, losses)
+        for line, pattern in zip(losses, ("error names this file.*/t17,", "read after.*/t30,",
+                                          "read after.*/t20,", "37 more changes of 37 files")):
+            self.assertRegex(line, pattern)
+        everything = self.sim("explain", "s.txtpb", "--all", codes=(1,))
+        self.assertEqual(everything.count("the power loss takes 5 unsynced bytes"), 40)
+
+    def test_different_crashes_are_different_failures(self):
+        self.script(TWO_BUGS, count=3)
+        vote, entry, same = (self.failure(fault("KILL", node), "--seed", node)
+                             for node in (1, 2, 3))
+        self.assertEqual(entry["fingerprint"],
+                         "process: a server does not start again: panic entry of is missing")
+        self.assertEqual(entry["fingerprint"], same["fingerprint"])
+        self.assertNotEqual(entry["fingerprint"], vote["fingerprint"])
+        self.assertEqual({vote["id"], entry["id"]}, {"process/a-server-does-not-start-again"})
+
+    def test_a_silent_crash_is_not_blamed_on_an_earlier_error(self):
+        self.script("echo error: no peer; sleep 0.5; kill -SEGV $$")
+        self.assertEqual(self.failure("")["fingerprint"],
+                         "process: a process ends without a cause: dies of the signal 11")
+
+    def test_a_shrunken_scenario_expects_its_own_crash(self):
+        self.script(TWO_BUGS, count=2)
+        self.sim("shrink", self.scenario(fault("KILL", 2, 1)), "--out", "story.txtpb")
+        self.assertRegex(self.sim("run", "--scenario", "story.txtpb"), "as expected.*is missing")
+        self.write("node.sh", TWO_BUGS.replace("$1 = 1", "$1 = 2"))
+        self.assertIn("no vote", self.sim("run", "--scenario", "story.txtpb", codes=(1,)))
+
+    def test_the_run_without_faults_shows_a_node_that_does_not_replicate(self):
+        self.write("cluster.txtpb", REPLICAS)
+        calm = ("--cluster", "cluster.txtpb", "--scenario", "no-faults")
+        activity = self.results("run", *calm)[-1]["activity"]
+        primary, replica, stray = activity
+        self.assertGreater(primary["answers"], 5)
+        self.assertGreater(primary["sent_bytes"]["n2"], 100)
+        self.assertGreater(min(replica["syncs"], replica["synced_bytes"]), 0)
+        self.assertEqual((primary["sent_bytes"]["n3"], stray["answers"]), (0, 0))
+        self.assertLess(stray["synced_bytes"], replica["synced_bytes"])
+        self.assertIn("socket (EAFNOSUPPORT)", stray["refused"])
+        table = r"(?s)bytes to n3\n +n1 +[1-9].* n3 +0 +0 .*refused to n1, n2, n3: .*socket"
+        self.assertRegex(self.sim("run", *calm), table)
+        self.assertRegex(self.sim("sweep", *calm, "--seeds", "2..2"), table)
+        self.assertEqual(self.results("sweep", *calm, "--seeds", "2..2")[-1]["activity"], activity)
+
+    @unittest.skipUnless(shutil.which("chromedriver"), "needs Chromium")
+    def test_the_report_shows_lines_traffic_and_unsynced_bytes(self):
+        self.write("cluster.txtpb", REPLICAS.replace("always", "no"))
+        self.sim("report", self.scenario(""), "--out", "run.html")
+        browser = Browser()
+        self.addCleanup(browser.close)
+        browser.open(self.folder / "run.html")
+
+        def tip(node, strip, at):
+            x, y = browser.evaluate(f"[xOf({at}), stripsOf({node}).{strip}.top + 3]")
+            painted = browser.evaluate(
+                f"pen.getImageData({x} - 4, {y} - 3, 8, stripsOf({node}).{strip}.size - 1).data"
+                ".some(Boolean)")
+            self.assertTrue(painted, strip)
+            return browser.evaluate(f"thingAt({x}, {y}).text")
+        self.assertRegex(tip(0, "sends", "sentBy[0].at(-1).at"), r"n1 sends [\d,]+ bytes to n2$")
+        self.assertRegex(tip(0, "unsynced", "run.end - 10000"), "n1 has not synced [1-9]")
+        self.assertIn("Connection refused",
+                      tip(2, "prints", "printedBy[2].findLast((one) => one.isError).at"))
+        self.assertEqual(browser.errors(), [])
+
+
+if __name__ == "__main__":
+    unittest.main()
