@@ -3,6 +3,7 @@
 
 import concurrent.futures
 import os
+import re
 import shutil
 import subprocess
 import unittest
@@ -55,6 +56,30 @@ class FullTest(ClusterTest):
     def test_tallyd_passes(self):
         for name in "cluster", "tls":
             self.sim("sweep", "--cluster", EXAMPLES / f"tallyd/{name}.txtpb", "--seeds", "1..500")
+
+    def test_tallyd_passes_its_whole_life(self):
+        shutil.copytree(EXAMPLES / "tallyd", self.folder / "tallyd")
+        shutil.copy(f"{os.environ['TALLY_OLD_BIN_DIR']}/tallyd", self.folder / "tallyd/old")
+        file = self.folder / "tallyd/life.txtpb"
+        text, count = re.subn(r'( run: "(sh \S+ )?)tallyd ', r"\1{here}/old ", file.read_text())
+        self.assertEqual(count, 2)
+        file.write_text(text)
+        summary = self.results("sweep", "--cluster", file, "--seeds", "1..300")[-1]
+        for what in ("a node is upgraded", "a server stops after damage, and gets a new disk",
+                     "the action add succeeds", "the action remove succeeds"):
+            self.assertIn(what, summary["remarks"])
+
+    def test_postgresql_passes(self):
+        self.sim("sweep", "--cluster", EXAMPLES / "postgresql/cluster.txtpb", "--seeds", "1..10")
+
+    def test_zookeeper_runs(self):
+        summary = self.results("sweep", "--cluster", EXAMPLES / "zookeeper/cluster.txtpb",
+                               "--seeds", "1..6", codes=(0, 1))[-1]
+        self.assertEqual((summary["seeds"], summary["unsupported"]), (6, 0))
+        self.assertGreater(summary["ok"], 0)
+
+    def test_a_lost_write_of_nats_is_found(self):
+        self.shrunken_loss(EXAMPLES / "nats/cluster.txtpb", "1..30", "1m")
 
 
 if __name__ == "__main__":

@@ -33,6 +33,9 @@ class ServersTest(ClusterTest):
         output = self.sim("run", "--scenario", EXAMPLES / "etcd/stale-read.txtpb")
         self.assertIn("read → 1", output)
 
+    def test_nats(self):
+        self.sweep("nats/cluster", "1..1", codes=(0, 1))
+
     def test_pysyncobj(self):
         self.sweep("pysyncobj/cluster", "1..1", codes=(0, 1))
 
@@ -40,6 +43,7 @@ class ServersTest(ClusterTest):
     def test_tallyd(self):
         self.sweep("tallyd/cluster", "1..4")
         self.sweep("tallyd/tls", "1..1")
+        self.sweep("tallyd/life", "1..4")
 
 
 if __name__ == "__main__":

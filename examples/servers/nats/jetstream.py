@@ -1,0 +1,54 @@
+"""Sends requests to JetStream, for which Debian 12 has no library in Python.
+
+As a program, it sends one request: jetstream.py IP SUBJECT BODY
+"""
+
+import json
+import socket
+import sys
+import time
+from typing import Any
+
+
+class Refused(Exception):
+    """The request has had no effect."""
+
+
+class Connection:
+    def __init__(self, ip: str) -> None:
+        self.socket = socket.create_connection((ip, 4222), timeout=2)
+        self.input = self.socket.makefile("rb")
+        self.inbox = f"_INBOX.{socket.gethostname()}.{time.time_ns()}"
+        self.count = 0
+        self.input.readline()
+        self.send('CONNECT {"verbose":false,"headers":true,"no_responders":true}',
+                  f"SUB {self.inbox}.* 1")
+
+    def send(self, *lines: str) -> None:
+        self.socket.sendall("".join(line + "\r\n" for line in lines).encode())
+
+    def request(self, subject: str, body: str, header: str = "") -> dict[str, Any]:
+        self.count += 1
+        reply_to = f"{self.inbox}.{self.count}"
+        if header:
+            head = f"NATS/1.0\r\n{header}\r\n\r\n"
+            self.send(f"HPUB {subject} {reply_to} {len(head)} {len(head + body)}", head + body)
+        else:
+            self.send(f"PUB {subject} {reply_to} {len(body)}", body)
+        while words := self.input.readline().decode().split():
+            if words[0] == "PING":
+                self.send("PONG")
+            if words[0] not in ("MSG", "HMSG"):
+                continue
+            data = self.input.read(int(words[-1]) + 2)[:-2]
+            if words[1] != reply_to:
+                continue
+            if data.startswith(b"NATS/1.0 503"):
+                raise Refused("no responders")
+            return json.loads(data[int(words[-2]):] if words[0] == "HMSG" else data)
+        raise ConnectionError("the server has closed the connection")
+
+
+if __name__ == "__main__":
+    reply = Connection(sys.argv[1]).request(sys.argv[2], sys.argv[3])
+    sys.exit(str(reply["error"]) if "error" in reply else 0)
