@@ -87,7 +87,7 @@ function drawPrograms() {
     }
     for (const { x, end, bytes } of steps[node]) {
       const tall = heightOf(bytes, mostUnsynced, unsynced.size - 1);
-      box(x, unsynced.top + unsynced.size - tall, end - x, tall, colour("durable"), null, 0);
+      box(x, unsynced.top + unsynced.size - tall, end - x, tall, colour("log-edge"), null, 0);
     }
   }
 }
@@ -106,7 +106,9 @@ function drawPrinted(lines, { top, size }) {
     pen.rect(x, top, end - x - 6, size);
     pen.clip();
     pen.fillStyle = colour(line.isError ? "bad" : "soft");
-    pen.fillText(line.text.slice(LOG_MARK.length, 300), x + 5, top + size / 2 + 1);
+    // Most lines begin with a time, which the axis shows too.
+    const text = line.text.slice(LOG_MARK.length, 300).replace(/^([^\s\d]*\d\S* +)+/, "");
+    pen.fillText(text, x + 5, top + size / 2 + 1);
     pen.restore();
   });
   for (const line of lines) {
@@ -146,6 +148,6 @@ function programLegend(key) {
     key("off", "prints a line"),
     key("bad", "prints an error"),
     ...sentBy.map((_, to) => key(`named-${to % 8}`, `sends to ${nameOf(to)}`)),
-    key("durable", "not synced"),
+    key("log-edge", "not synced"),
   ];
 }

@@ -70,7 +70,8 @@ void Program::on_line(int descriptor, std::string_view line) {
 }
 
 bool Program::start(const ProgramStart& command) {
-  log_ = {};
+  if (machine_.exit()) log_ = {};
+  log_.note_restart();
   const std::string error = machine_.start(command);
   if (!error.empty()) programs_.oracles.give_up("a program cannot be loaded: " + error);
   return error.empty();

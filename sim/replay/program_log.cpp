@@ -21,6 +21,7 @@ constexpr std::string_view kDateWords =
     " Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec Mon Tue Wed Thu Fri Sat Sun ";
 constexpr std::string_view kSourceEndings = " .c .cc .cpp .h .hpp .go .rs .java .py .erl ";
 constexpr std::string_view kDigitCharacters = "0123456789";
+constexpr Duration kBurstGap = ms(100);
 
 bool is_among(std::string_view word, std::string_view list) {
   return list.find(fmt::format(" {} ", word)) != std::string_view::npos;
@@ -49,7 +50,7 @@ bool is_error_line(std::string_view line) {
     std::string lower(word);
     for (char& c : lower) c = is_letter(c) ? static_cast<char>(c | 0x20) : c;
     // Some loggers write only the first letter of the level.
-    if (is_among(lower, kCalmWords) || is_among(word, " D I W ")) return false;
+    if (is_among(lower, kCalmWords) || is_among(word, " D I N W ")) return false;
     if (is_among(lower, kErrorWords) || is_among(word, " E F ")) return true;
     if (word.ends_with("Error") || word.ends_with("Exception")) return true;
   }
@@ -66,6 +67,7 @@ std::string shape_of_line(std::string_view line) {
     if (word.find_first_of(kDigitCharacters) != word.npos || word.find('/') != word.npos) continue;
     const auto is_quote = [](char c) { return c == '\'' || c == '`'; };
     if ((is_quote(word.front()) && is_quote(word.back())) || is_among(word, kDateWords)) continue;
+    if (word.size() == 1 && word != "a") continue;  // such as the role of a node of Redis
     shape.append(shape.empty() ? "" : " ").append(word);
   }
   return shape;
@@ -78,17 +80,22 @@ void ProgramLog::add(VirtualTime at, std::string_view line) {
   const std::string& kept = last_lines_.emplace_back(trimmed(line).substr(0, kLineBytesMax));
   if (!is_error_line(line.substr(0, kLineBytesMax))) return;
   const auto [found, is_new] = positions_.try_emplace(shape_of_line(kept), errors_.size());
-  if (is_new) errors_.push_back({kept, at, at});
-  errors_[found->second].last_at = at;
+  if (is_new) errors_.push_back({kept, at});
+  Error& error = errors_[found->second];
+  error.was_survived |= at - error.first_at > kBurstGap;
+}
+
+void ProgramLog::note_restart() {
+  last_lines_.clear();
+  for (Error& error : errors_) error.was_survived = true;
 }
 
 // Under faults, servers print many errors that they survive. So only the last burst of errors
-// counts, and of it only those that the program had not printed before.
+// counts, and of it only those that the program has not survived before.
 const ProgramLog::Error* ProgramLog::first_error(VirtualTime since) const {
-  constexpr Duration kBurstGap = ms(100);
   const Error* first = nullptr;
   for (auto error = errors_.rbegin(); error != errors_.rend(); ++error) {
-    if (error->last_at - error->first_at > kBurstGap) continue;
+    if (error->was_survived) continue;
     if (error->first_at < (first ? first->first_at - kBurstGap : since)) break;
     first = &*error;
   }

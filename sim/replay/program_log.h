@@ -23,10 +23,12 @@ inline bool is_error(const Story::Line& line) {
 // names in single quotes. Stored scenarios contain shapes, so a change can make them fail.
 std::string shape_of_line(std::string_view line);
 
-// What a program has printed since its start.
+// What a program has printed since it last ended by itself.
 class ProgramLog {
  public:
   void add(VirtualTime at, std::string_view line);
+  // The program was killed, so none of its errors so far has ended it.
+  void note_restart();
 
   // The first error of a burst that lasts at least until `since`, or else the last lines, to be
   // appended to a sentence.
@@ -39,7 +41,7 @@ class ProgramLog {
   struct Error {
     std::string first_line;
     VirtualTime first_at;
-    VirtualTime last_at;
+    bool was_survived = false;
   };
 
   const Error* first_error(VirtualTime since) const;

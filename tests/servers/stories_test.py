@@ -24,9 +24,8 @@ sync
 for i in $(seq 40); do echo data >> t$i; done
 exec sleep 1000
 """
-# After a restart, n1 has one bug, and n2 and n3 have another.
+# After a restart, n1 has one bug, and n2 and n3 have another. The first error is harmless.
 TWO_BUGS = """echo "error: cannot reach a peer"
-sleep 0.15
 [ "$2" = new ] && exec sleep 1000
 if [ $1 = 1 ]; then echo "panic: no vote"; else echo "panic: entry $$ of /data/n$1 is missing"; fi
 exit 2

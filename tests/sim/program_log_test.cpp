@@ -43,7 +43,7 @@ TEST(ProgramLog, TellsErrorsFromOtherLines) {
 }
 
 TEST(ProgramLog, AShapeLacksWhatDiffersBetweenRuns) {
-  EXPECT_EQ(shape_of_line("Tue Jan 1 00:00:07 [ERROR] table 'a' at /data/db/a.ibd: crc 0x3f."),
+  EXPECT_EQ(shape_of_line("7:M Jan 1 00:00:07 [ERROR] table 'a' at /data/db/a.ibd: crc 0x3f."),
             "ERROR table at crc");
   EXPECT_EQ(shape_of_line("Assertion in ./src/v2/page.cc:17"), "Assertion in page.cc");
 }
