@@ -62,6 +62,7 @@ void Kernel::lack(const std::string& what, int error) {
 }
 
 int Kernel::refuse(const std::string& what, int error) {
+  ++refusals[what];
   first_refusals.try_emplace(what, call_count, now_ns());
   return -error;
 }

@@ -211,6 +211,7 @@ struct Kernel {
   uint64_t digest = 0;
   std::map<std::string, uint64_t> lacks;
   std::map<std::string, std::pair<uint64_t, int64_t>> first_refusals;  // call_count and now_ns()
+  std::map<std::string, uint64_t> refusals;
   std::string breakdown;
 };
 

@@ -232,6 +232,7 @@ void Machine::set_seed(uint64_t seed) { kernel_->options.seed = seed; }
 uint64_t Machine::digest() const { return kernel_->digest; }
 uint64_t Machine::call_count() const { return kernel_->call_count; }
 const std::map<std::string, uint64_t>& Machine::lacks() const { return kernel_->lacks; }
+const std::map<std::string, uint64_t>& Machine::refusals() const { return kernel_->refusals; }
 const std::string& Machine::breakdown() const { return kernel_->breakdown; }
 
 std::map<std::string, uint64_t> Machine::inputs() const {

@@ -146,6 +146,8 @@ class Machine {
   // What programs have asked for and we lack, such as "the system call mq_open", and how often.
   // They got an error, and have gone on.
   const std::map<std::string, uint64_t>& lacks() const;
+  // The same for what some real machines lack too, such as "IPv6". Most programs do without.
+  const std::map<std::string, uint64_t>& refusals() const;
   // Not empty if the machine cannot go on, for example after a loop that never yields. It then has
   // no processes.
   const std::string& breakdown() const;

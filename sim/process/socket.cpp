@@ -185,6 +185,7 @@ std::shared_ptr<Socket> Socket::accept() {
 
 void Socket::begin_connecting(const SocketName& name) {
   if (!is_on_this_machine(name.ip)) {
+    kernel_.observer().on_connect(name.ip - kFirstMachineIp);
     const SimTcp::Opened opened = kernel_.options.tcp->connect(
         kernel_.options.number, {name.ip - kFirstMachineIp, name.port});
     require(opened.status == TcpStatus::kOk, errno_of(opened.status));

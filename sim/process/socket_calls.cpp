@@ -68,6 +68,9 @@ std::shared_ptr<Socket> make_socket(const Call& call, int family, int type, int 
   const int kind = type & ~(SOCK_NONBLOCK | SOCK_CLOEXEC);
   if (family == AF_INET6) throw Errno{-call.kernel.refuse("IPv6", EAFNOSUPPORT)};
   require(family == AF_INET || family == AF_UNIX || family == AF_NETLINK, EAFNOSUPPORT);
+  if (family == AF_NETLINK && protocol != 0) {
+    throw Errno{-call.kernel.refuse("netlink beyond routing, such as sock_diag", EPROTONOSUPPORT)};
+  }
   require(kind != SOCK_RAW || family == AF_NETLINK, EPERM);
   require(kind == SOCK_STREAM || kind == SOCK_DGRAM || family != AF_INET, ESOCKTNOSUPPORT);
   require(protocol == 0 || protocol == (kind == SOCK_STREAM ? IPPROTO_TCP : IPPROTO_UDP),

@@ -113,23 +113,48 @@ bool ProcessCluster::may_damage(const Host& host) {
 
 // ---- The verdict
 
+// Returns true if the node has never worked: the set-up waits for it, or clients have asked it in
+// vain.
+bool ProcessCluster::is_left_out(const ProcessHost& node) const {
+  if (phase_ < Phase::kTest) return !run_.faults.has_begun() && &node == late_node();
+  const auto has_asked = [&](const Program* client) {
+    return client->number() >= programs_.node_count() &&
+           client->recorder().has_tried_to_reach(node.number());
+  };
+  // The built-in client asks every node.
+  return !node.program().launch().probe && !node.program().recorder().has_answered() &&
+         (programs_.setup.clients.empty() || std::ranges::any_of(programs_.all, has_asked));
+}
+
 void ProcessCluster::report_lacks() {
+  // A program that can do without something asks for it once, or a few times.
+  constexpr uint64_t kInsistentCount = 20;
   std::set<std::string> missed;
-  for (const Program* program : programs_.all) {
-    for (const auto& [lack, count] : program->machine().lacks()) {
-      if (programs_.setup.harmless_lacks.contains(lack)) {
-        programs_.remarks["the simulator lacks " + lack + ", which the file calls harmless"] +=
-            count;
-      } else {
-        missed.insert(json_string(lack));
-      }
+  const auto add = [&](const std::string& lack, uint64_t count) {
+    if (!programs_.setup.harmless_lacks.contains(lack)) {
+      missed.insert(json_string(lack));
+      return true;
     }
+    programs_.remarks["the simulator lacks " + lack + ", which the file calls harmless"] += count;
+    return false;
+  };
+  for (const Program* program : programs_.all) {
+    for (const auto& [lack, count] : program->machine().lacks()) add(lack, count);
+  }
+  std::string insistent;
+  for (const auto& node : nodes_) {
+    bool insists = false;
+    for (const auto& [lack, count] : node->program().machine().refusals()) {
+      if (count >= kInsistentCount && is_left_out(*node)) insists |= add(lack, count);
+    }
+    if (insists)
+      insistent += fmt::format(" n{} keeps asking, and never works.", node->id().value());
   }
   if (missed.empty()) return;
   programs_.oracles.give_up(
-      fmt::format("the simulator lacks {}. If the programs can do without, list that as "
+      fmt::format("the simulator lacks {}.{} If the programs can do without, list that as "
                   "harmless_lacks in the cluster file",
-                  fmt::join(missed, ", ")));
+                  fmt::join(missed, ", "), insistent));
 }
 
 void ProcessCluster::finish(Digest& /*digest*/) {

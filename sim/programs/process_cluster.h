@@ -62,6 +62,7 @@ class ProcessCluster final : public Cluster {
   void heal();
   void run_setup();
 
+  bool is_left_out(const ProcessHost& node) const;
   void report_lacks();
 
   Programs programs_;

@@ -20,8 +20,11 @@ class Recorder final : public MachineObserver {
 
   // Appends to RunResult::activity and programs, unless the machine is a client's.
   void add_to(RunResult& result) const;
+  bool has_tried_to_reach(uint32_t machine) const { return tried_.contains(machine); }
+  bool has_answered() const { return counts_.answers() > 0; }
 
  private:
+  void on_connect(uint32_t to) override { tried_.insert(to); }
   void on_sent(uint32_t to, uint64_t bytes) override;
   void on_received(uint32_t from) override { waiting_.insert(from); }
   void on_synced(uint64_t bytes) override;
@@ -31,6 +34,7 @@ class Recorder final : public MachineObserver {
 
   const Programs& programs_;
   const uint32_t number_;
+  std::set<uint32_t> tried_;
   std::set<uint32_t> waiting_;  // the machines that have sent something, and got nothing since
   std::map<uint32_t, uint64_t> sent_bytes_;  // by the receiving node
   std::map<std::string, uint64_t> refused_;

@@ -90,7 +90,7 @@ class LifeTest(ClusterTest):
         check = f"test -s id || exit 1; {IDLE}"
         crashes = fault("CRASH", 10, "duration_ms: 10 times: 8 every_ms: 20")
         self.trace(nodes(run=check, prepare="echo 1 > id") + WAITING, crashes)
-        itself = nodes(run=f"[ $0 = sh ] || echo 1 > id; {check}", more='first_start: "first"')
+        itself = nodes(run=f"[ $0 != first ] || echo 1 > id; {check}", more='first_start: "first"')
         self.assertIn("does not start again", self.trace(itself + WAITING, crashes, 1))
 
     def test_no_fault_hits_prepare_and_each_attempt_has_an_empty_disk(self):
@@ -138,7 +138,7 @@ class LifeTest(ClusterTest):
         self.assertEqual((story.count("fault {"), story.count("first_start: true")), (1, 1), story)
 
     def test_first_start_is_repeated_until_the_node_is_up(self):
-        cluster = nodes(1, f"echo as $0; sleep 0.2; echo up; {IDLE}",
+        cluster = nodes(1, f"echo as ${{0##*/}}; sleep 0.2; echo up; {IDLE}",
                         'first_start: "founder" ready_when: "up"') + WAITING
         early = fault("KILL").replace("at_ms", "first_start: true at_ms")
         starts = re.findall(r"\| as (\w+)", self.trace(cluster, early + fault("KILL")))
@@ -229,8 +229,17 @@ class LifeTest(ClusterTest):
         for kind in "SYNC_FAILS", "DISK_FULL":
             with self.subTest(kind):
                 self.assertIn("its operator restarts it", self.trace(cluster("true"), fault(kind)))
-                self.trace(cluster(f"mkdir once || {IDLE}"), fault(kind), 1)
+                self.trace(cluster(f"rm -f /tmp/member; mkdir once || {IDLE}"), fault(kind), 1)
         self.assertNotIn("restarts it", self.trace(cluster("true"), fault("SLOW_DISK", more="factor: 2")))
+
+    def test_a_node_that_waits_for_what_the_simulator_lacks_is_no_success(self):
+        self.write("waits.py", "import socket, time\nwhile True:\n  try: socket.socket(16, 3, 4)\n"
+                               "  except OSError: time.sleep(0.01)\n")
+        waits = 'nodes { count: 1 run: "/usr/bin/python3 -S {here}/waits.py" }\n'
+        asks = WAITING.replace('"cat"', '''"bash -c ': </dev/tcp/{ip1}/80; cat'"''')
+        self.assertIn("n1 keeps asking", self.trace(waits + asks, code=5))
+        self.trace(waits + WAITING)
+        self.trace(waits + asks + 'harmless_lacks: "netlink beyond routing, such as sock_diag"')
 
     def test_one_kind_can_be_left_out(self):
         fragile = nodes(run=f"mkdir /tmp/once || exit 1; {IDLE}") + WAITING
