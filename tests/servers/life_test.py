@@ -196,7 +196,7 @@ class LifeTest(ClusterTest):
         return self.trace(cluster, operations + faults, code)
 
     def test_a_server_that_notices_damage_gets_a_new_disk_and_one_that_does_not_is_caught(self):
-        for kind, more, text in [("BIT_ROT", "restart: true", "of byte 2 of /data/value is flipped"),
+        for kind, more, text in [("BIT_ROT", "restart: true", "byte 2 of /data/value is flipped"),
                                  ("CUT_FILE", "", "/data/value is cut from")]:
             with self.subTest(kind):
                 plan = fault(kind, 300, f"duration_ms: 50 place: 2 {more}")
@@ -230,7 +230,8 @@ class LifeTest(ClusterTest):
             with self.subTest(kind):
                 self.assertIn("its operator restarts it", self.trace(cluster("true"), fault(kind)))
                 self.trace(cluster(f"rm -f /tmp/member; mkdir once || {IDLE}"), fault(kind), 1)
-        self.assertNotIn("restarts it", self.trace(cluster("true"), fault("SLOW_DISK", more="factor: 2")))
+        slow = fault("SLOW_DISK", more="factor: 2")
+        self.assertNotIn("restarts it", self.trace(cluster("true"), slow))
 
     def test_a_node_that_waits_for_what_the_simulator_lacks_is_no_success(self):
         self.write("waits.py", "import socket, time\nwhile True:\n  try: socket.socket(16, 3, 4)\n"
