@@ -467,7 +467,11 @@ std::string refused_nodes_text(const std::vector<NodeAnswer>& answers) {
 
 int status_command(const ClusterFlags& flags, const Cluster& cluster) {
   const auto answers = ask_status(cluster, status_timeout(flags));
-  const std::vector<GroupHealth> groups = survey_groups(flags, cluster, answers);
+  std::vector<GroupHealth> groups = survey_groups(flags, cluster, answers);
+  if (groups.front().exit == kExitDone) {
+    groups.front().problem = disputed_ports_text(answers);
+    if (!groups.front().problem.empty()) groups.front().exit = kExitViolation;
+  }
   const std::optional<std::string> word = word_for(groups);
   if (flags.json) {
     std::string nodes;

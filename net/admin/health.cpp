@@ -1,8 +1,10 @@
 #include "net/admin/health.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
+#include <map>
 #include <set>
 
 #include "net/admin/admin.h"
@@ -91,6 +93,27 @@ std::optional<std::string> word_for(const std::vector<GroupHealth>& groups) {
   std::set<uint64_t> identities;
   for (const GroupHealth& group : groups) identities.insert(group.identity);
   return identities.contains(0) ? std::nullopt : std::optional(identity_word(identities));
+}
+
+std::string disputed_ports_text(const std::vector<NodeAnswer>& answers) {
+  std::vector<std::string> texts;
+  for (const bool is_redis : {true, false}) {
+    std::map<std::string, std::vector<uint64_t>> nodes;
+    for (const NodeAnswer& answer : answers) {
+      const net::Ports& ports = answer.message.status().ports();
+      const std::string& group = is_redis ? ports.redis_group() : ports.http_group();
+      if (!group.empty()) nodes[group].push_back(answer.id.value());
+    }
+    if (nodes.size() < 2) continue;
+    std::vector<std::string> parts;
+    for (const auto& [group, ids] : nodes) {
+      parts.push_back(fmt::format("'{}' on {}", printable(group), nodes_text(ids)));
+    }
+    texts.push_back(fmt::format("the {} ports serve different groups: {}. Give all nodes the same {}",
+                                is_redis ? "Redis" : "HTTP", fmt::join(parts, ", "),
+                                is_redis ? "--redis-group" : "--http-group"));
+  }
+  return fmt::to_string(fmt::join(texts, "; "));
 }
 
 int report_problems(const ClusterFlags& flags, const std::vector<GroupHealth>& groups) {

@@ -22,6 +22,8 @@ std::vector<GroupHealth> survey_groups(const ClusterFlags& flags, const Cluster&
                                        const std::vector<NodeAnswer>& answers);
 // Returns the word for --identity, or nullopt if the identity of a group is not known.
 std::optional<std::string> word_for(const std::vector<GroupHealth>& groups);
+// Says which nodes serve which groups at their ports for Redis or HTTP, if they disagree.
+std::string disputed_ports_text(const std::vector<NodeAnswer>& answers);
 // Prints the problems, and returns the exit code.
 int report_problems(const ClusterFlags& flags, const std::vector<GroupHealth>& groups);
 

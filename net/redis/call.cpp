@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "net/redis/connections.h"
 #include "net/redis/errors.h"
 
 namespace tally {
@@ -32,10 +31,9 @@ void record_refusal(RedisParts& parts, RedisConnection& connection, RedisRefusal
 }
 
 void send_elsewhere(RedisParts& parts, RedisConnection& connection) {
-  if (!parts.sentinel_clients.contains(connection.origin())) return;
+  if (!connection.came_to_master || parts.is_master()) return;
   connection.is_sent_elsewhere = true;
   connection.must_linger = true;
-  connection.owner.dismiss_subscribers();
 }
 
 Permission permission_of(const RedisConnection& connection) {
@@ -76,7 +74,7 @@ void RedisCall::count() const {
 }
 
 std::string RedisCall::redirect_error() const {
-  if (parts.config.forward || parts.owner.redis_is_leader()) return {};
+  if (parts.config.forward || parts.is_master()) return {};
   const std::optional<HostAndPort> leader = HostAndPort::parse(parts.owner.redis_leader_address());
   if (!leader) return std::string(kNoLeader);
   // Redis clients split the address at its last colon, and expect no brackets around IPv6.

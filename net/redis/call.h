@@ -17,8 +17,8 @@ void put_failure(RedisParts& parts, RedisConnection& connection, std::string_vie
 // Counts `count` writes as refused with the error `text`, and warns the operator now and then.
 void record_refusal(RedisParts& parts, RedisConnection& connection, RedisRefusal why,
                     std::string_view text, size_t count = 1);
-// Call this if a command fails here that another node might execute. A client of Sentinel loses its
-// connection after that reply, so that it looks for a master again.
+// Call this if a command fails here that another node might execute. A former master closes the
+// connection after that reply, because many clients of Sentinel ask for the master only then.
 void send_elsewhere(RedisParts& parts, RedisConnection& connection);
 
 // Returns the lower of the permissions of the client's user and of its certificate, if it has one.

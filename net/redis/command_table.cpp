@@ -93,7 +93,7 @@ constexpr std::array kCommands{
     RedisCommand{Verb::kTallyOutcome, Kind::kTally, Needs::kCount, "tally.outcome", -4, 1,
                  "name ONCE key: returns the outcome of the increment with this key"},
     RedisCommand{Verb::kSentinel, Kind::kOther, Needs::kRead, "sentinel", -2, 0,
-                 "Finds a node that works"},
+                 "Finds the master"},
     RedisCommand{Verb::kRole, Kind::kOther, Needs::kRead, "role", 1, 0,
                  "Returns the role of this node"},
     RedisCommand{Verb::kSubscribe, Kind::kOther, Needs::kRead, "subscribe", -2, 0,

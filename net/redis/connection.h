@@ -79,6 +79,7 @@ struct RedisConnection final : Stream, Watcher {
   ClientSlots::Slot slot;
   bool input_ended = false;        // the client has closed its sending direction
   bool closing = false;            // execute no more commands; close after sending all replies
+  bool came_to_master = false;     // so it may be a client of Sentinel
   bool is_sent_elsewhere = false;  // see send_elsewhere()
   bool must_linger = false;        // the client may still be sending when the connection is closed
   bool lingers = false;  // all replies are sent, and the server waits for the client to close

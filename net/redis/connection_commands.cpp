@@ -97,7 +97,7 @@ void hello(const RedisCall& call) {
   put_bulk(out, "mode");
   put_bulk(out, "standalone");
   put_bulk(out, "role");
-  put_bulk(out, is_master_for(call) ? "master" : "replica");
+  put_bulk(out, call.parts.is_master() ? "master" : "replica");
   put_bulk(out, "modules");
   put_array(out, 0);
 }

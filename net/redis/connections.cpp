@@ -51,6 +51,7 @@ void RedisConnections::adopt(std::unique_ptr<Socket> socket) {
   RedisConnection& connection = at(index);
   connection.open(std::move(socket));
   connection.user = parts_.users.user_without_password();
+  connection.came_to_master = parts_.is_master() || parts_.platform.now() < parts_.named_until;
   if (parts_.config.credentials != nullptr) {
     const bool needs_certificate = parts_.config.users_file.empty();
     connection.accept_tls(*parts_.config.credentials, needs_certificate);
@@ -76,11 +77,18 @@ void RedisConnections::stop() {
   }
 }
 
-void RedisConnections::dismiss_subscribers() {
-  for (const uint32_t index : std::exchange(subscribers_, {})) {
-    if (at(index).subscriptions == nullptr) continue;
-    at(index).is_sent_elsewhere = true;
-    mark_dirty(at(index));
+bool RedisConnections::has_answered() const {
+  return std::ranges::none_of(connections_, [](const auto& each) {
+    return each != nullptr && (each->waits_for_node() || each->resume_pending);
+  });
+}
+
+void RedisConnections::publish(const std::function<void(RedisConnection&)>& put) {
+  for (const uint32_t index : subscribers_) {
+    RedisConnection& connection = at(index);
+    if (connection.subscriptions == nullptr || connection.is_ending() || connection.lingers) continue;
+    put(connection);
+    mark_dirty(connection);
   }
 }
 
@@ -319,6 +327,9 @@ void RedisConnections::maybe_close(RedisConnection& connection) {
     return;
   }
   if (connection.has_replies() || !(connection.input_ended || discards_input(connection))) return;
+  const bool is_idle_subscriber =
+      subscribers_.contains(connection.index) && !connection.input_ended && !connection.is_ending();
+  if (is_idle_subscriber && !has_only_subscribers()) return;
   if (connection.input_ended || !connection.must_linger) return close(connection);
   if (std::exchange(connection.lingers, true)) return;
   connection.end_sending();
@@ -335,10 +346,12 @@ void RedisConnections::close(RedisConnection& connection) {
   slots_.leave(connection.slot);
   --parts_.counts.connections;
   connection.transaction = nullptr;
-  subscribers_.erase(connection.index);
+  const bool has_subscribed = subscribers_.erase(connection.index) > 0;
   std::string().swap(connection.bundle_input);
   held_bytes_ -= std::exchange(connection.held_bytes, 0);
   mark_dirty(connection);
+  if (!parts_.is_stopping() || has_subscribed || !has_only_subscribers()) return;
+  for (const uint32_t index : subscribers_) mark_dirty(at(index));
 }
 
 }  // namespace tally

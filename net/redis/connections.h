@@ -30,15 +30,19 @@ class RedisConnections {
   RedisConnection& at(uint32_t index) { return *connections_[index]; }
   // Gives each client its user in `fresh`, or closes its connection if that user has changed.
   void change_users(const RedisUsers& fresh);
-  // Closes each connection as soon as the commands that were read from it are answered.
+  // Closes each connection as soon as the commands that were read from it are answered. Those with
+  // subscriptions come last, because node-redis drops all its connections when it loses that one.
   // REQUIRES: RedisParts::is_stopping()
   void stop();
   // Returns true if no connection is left, not even a closed one with commands under way.
   bool is_empty() const { return free_indexes_.size() == connections_.size(); }
 
-  // node-redis looks for a master again only when the connection ends on which it has subscribed.
+  // Returns true if no command waits for its answer.
+  bool has_answered() const;
+
   void add_subscriber(const RedisConnection& connection) { subscribers_.insert(connection.index); }
-  void dismiss_subscribers();
+  // Lets `put` append messages to the replies of each connection that has subscriptions.
+  void publish(const std::function<void(RedisConnection&)>& put);
 
   void on_ready(RedisConnection& connection, Events events);
   // Call this when the node has answered the connection's writes.
@@ -63,6 +67,7 @@ class RedisConnections {
     Time until;
   };
 
+  bool has_only_subscribers() const { return subscribers_.size() == parts_.counts.connections; }
   size_t input_room(const RedisConnection& connection) const;
   bool discards_input(const RedisConnection& connection) const;
   void receive(RedisConnection& connection, Events events);

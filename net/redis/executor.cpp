@@ -53,9 +53,14 @@ void RedisExecutor::execute_all(RedisConnection& connection, std::string_view by
       const bool is_covered = begin + parsed_.consumed <= covered_bytes;
       if (execute(connection, bytes.substr(parsed_.consumed), is_covered ? &pass : nullptr) ==
           RedisStep::kWait) {
-        const Duration wait_max =
-            asks_for_master(parsed_.arguments) ? kSentinelWaitMax : Duration::max();
-        if (!connection.is_busy()) reads_.hold(connection, bytes.size(), wait_max);
+        if (connection.is_busy()) break;
+        if (!asks_for_master(parsed_.arguments)) {
+          reads_.hold(connection, bytes.size(), Duration::max());
+        } else if (is_covered) {
+          reads_.hold_again(connection, bytes.size(), kSentinelWaitMax);
+        } else {
+          reads_.hold(connection, bytes.size(), kSentinelWaitMax);
+        }
         break;
       }
       // SCAN can do much work for a short reply, so other clients come between two of them.
@@ -119,10 +124,19 @@ RedisStep RedisExecutor::execute(RedisConnection& connection, std::string_view r
           parsed_.consumed += taken_bytes;
           if (taken_bytes > 0) return RedisStep::kDone;
         }
-        if (needs_pass && asks_for_master(call.arguments)) return RedisStep::kWait;
+        if (asks_for_master(call.arguments) && (needs_pass || awaits_master(pass))) {
+          return RedisStep::kWait;
+        }
     }
   }
   return connection.is_busy() ? RedisStep::kWait : execute_alone(call, pass);
+}
+
+// Returns true if there is a leader but no master, as while the old master stops.
+bool RedisExecutor::awaits_master(const ReadPass* pass) const {
+  const RedisMaster& master = parts_.owner.redis_master();
+  return pass != nullptr && pass->error.empty() && master.id == kNoNode && !master.is_disputed &&
+         !parts_.is_stopping();
 }
 
 // Executes a command that has nothing to wait for.

@@ -29,6 +29,7 @@ class RedisExecutor {
  private:
   bool parse(RedisConnection& connection, std::string_view bytes);
   RedisStep execute(RedisConnection& connection, std::string_view rest, const ReadPass* pass);
+  bool awaits_master(const ReadPass* pass) const;
   RedisStep execute_alone(const RedisCall& call, const ReadPass* pass);
   void refuse_unknown_command(RedisConnection& connection);
   void refuse_for_unread_replies(RedisConnection& connection);

@@ -100,12 +100,11 @@ std::string info_text(const RedisCall& call, std::string_view section) {
     line("total_error_replies", call.parts.counts.errors);
   } else if (section == "replication") {
     text = "# Replication\r\n";
-    line("role", is_master_for(call) ? "master" : "slave");
-    if (!is_master_for(call)) {
-      const HostAndPort leader =
-          HostAndPort::parse(call.parts.owner.redis_leader_address()).value_or(HostAndPort());
-      line("master_host", leader.host);
-      line("master_port", leader.port);
+    line("role", call.parts.is_master() ? "master" : "slave");
+    if (!call.parts.is_master()) {
+      const HostAndPort master = followed_address(call.parts);
+      line("master_host", master.host);
+      line("master_port", master.port);
       line("master_link_status", status.leader() == 0 ? "down" : "up");
     }
     const auto connected = std::count_if(status.peers().begin(), status.peers().end(),

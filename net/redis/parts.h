@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
-#include <map>
 #include <string>
+#include <string_view>
 
 #include "core/counter/counters.h"
 #include "core/limits.h"
@@ -51,6 +51,13 @@ struct RedisConfig {
   Thresholds thresholds;
 };
 
+// The member to which clients of Sentinel are sent.
+struct RedisMaster {
+  NodeId id;  // kNoNode: there is none, as far as this node knows
+  std::string address;
+  bool is_disputed = false;  // there is none, because the members serve different groups
+};
+
 // The functions that RedisServer needs from the node in which it runs.
 class RedisOwner {
  public:
@@ -72,6 +79,7 @@ class RedisOwner {
   virtual std::string redis_leader_address() const = 0;
   // The same for any member, also for this node.
   virtual std::string redis_address_of(NodeId /*node*/) const { return {}; }
+  virtual const RedisMaster& redis_master() const = 0;
   // Fills in `status`, from which the server creates the reply to the command INFO.
   virtual void on_status_request(net::Status& status) = 0;
   // Writes a line to the node's text log. `text` has the form "event key=value ...".
@@ -103,9 +111,8 @@ struct RedisParts {
   RedisCounts counts = {};
   // For each RedisRefusal, the earliest time for its next warning.
   std::array<Time, kRedisRefusalNames.size()> warn_at = {};
-  // The addresses to which this node has named itself as the master, and when it last did
-  // (net/redis/sentinel_commands.h).
-  std::map<Origin, Time> sentinel_clients = {};
+  // Until this time, a new client may come because Sentinel has named this node.
+  Time named_until = {};
   Time now = {};
   // When the node was asked to stop, or kNever.
   Time stopping_since = kNever;
@@ -117,6 +124,10 @@ struct RedisParts {
 
   const Counters& counters() const {
     return static_cast<const Counters&>(owner.redis_state().machine());
+  }
+  // A follower has this role only while the leader has no Redis port.
+  bool is_master() const {
+    return owner.redis_is_leader() || owner.redis_master().id == config.node;
   }
   bool is_stopping() const { return stopping_since != kNever; }
   // Returns true if the node is so close to its exit that a new command might lose its answer.

@@ -23,6 +23,11 @@ void ReadBarrier::hold(RedisConnection& connection, size_t input_bytes, Duration
   next_.push_back(connection.index);
 }
 
+void ReadBarrier::hold_again(RedisConnection& connection, size_t input_bytes, Duration wait_max) {
+  hold(connection, input_bytes, std::min(wait_max, connection.read_deadline - parts_.now));
+  ask_at_ = parts_.now + kRetryDelay;
+}
+
 void ReadBarrier::submit() {
   if (parts_.now >= answer_due_at_) ask_again(parts_.now);
   if (parts_.now >= check_at_) fail_overdue();

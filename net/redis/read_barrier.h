@@ -39,6 +39,8 @@ class ReadBarrier {
   // Holds back a connection whose next command is a read. It has `input_bytes` bytes of commands.
   // The read fails after `wait_max`, if that is less than the timeout of requests.
   void hold(RedisConnection& connection, size_t input_bytes, Duration wait_max);
+  // Holds a released connection once more after a short delay, at most until its old deadline.
+  void hold_again(RedisConnection& connection, size_t input_bytes, Duration wait_max);
   // Handles timeouts, and asks for a read index if one is needed.
   void submit();
   void on_response(const ClientResponse& response);

@@ -110,6 +110,7 @@ size_t RedisServer::reply(Time now) {
     const bool has_read = release_reader();
     goes_on = (connections_.resume_next() || has_read) && parts_.platform.now() <= until;
   }
+  events_.publish();
   return connections_.flush();
 }
 

@@ -5,6 +5,7 @@
 //     ReadBarrier        makes reads linearizable
 //     BundleSender       sends INCR and its relatives to the node
 //     TallySender        sends TALLY.INCRBY and its relatives
+//     SentinelEvents     announces each change of the master
 //
 // net/redis/command_table.h lists the commands, and the files *_commands.h give them their meaning.
 //
@@ -21,6 +22,7 @@
 
 #include "net/redis/executor.h"
 #include "net/redis/parts.h"
+#include "net/redis/sentinel_commands.h"
 #include "net/tcp/front_end.h"
 #include "net/tcp/listener.h"
 
@@ -59,6 +61,8 @@ class RedisServer final : public FrontEnd {
   void stop(Time now) override;
   bool has_stopped() const override { return connections_.is_empty(); }
 
+  // Returns true if no command waits for its answer.
+  bool has_answered() const { return connections_.has_answered(); }
   const RedisCounts& counts() const { return parts_.counts; }
 
   // REQUIRES: reply() was the last call.
@@ -74,6 +78,7 @@ class RedisServer final : public FrontEnd {
   BundleSender bundles_;
   TallySender chains_;
   RedisExecutor executor_;
+  SentinelEvents events_{parts_, connections_};
   Listener listener_;
   // The node delivers its answers in the middle of its own work, so they wait here for reply().
   std::vector<std::pair<Endpoint, ClientResponse>> responses_;

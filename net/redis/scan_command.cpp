@@ -51,30 +51,6 @@ bool take_pattern_part(std::string_view& pattern, uint8_t byte) {
   return first == '?' || first == byte;
 }
 
-// Matches as Redis does. fnmatch() differs in its classes, and depends on the locale.
-bool matches_glob(std::string_view pattern, std::string_view name) {
-  // What follows the last '*' in both texts. After a mismatch, that '*' takes one more byte.
-  std::optional<std::string_view> after_star;
-  std::string_view untaken;
-  while (!name.empty()) {
-    if (pattern.starts_with('*')) {
-      pattern.remove_prefix(1);
-      if (pattern.empty()) return true;
-      after_star = pattern;
-      untaken = name;
-    } else if (!pattern.empty() && take_pattern_part(pattern, static_cast<uint8_t>(name[0]))) {
-      name.remove_prefix(1);
-    } else if (after_star) {
-      untaken.remove_prefix(1);
-      pattern = *after_star;
-      name = untaken;
-    } else {
-      return false;
-    }
-  }
-  return pattern.find_first_not_of('*') == std::string_view::npos;
-}
-
 struct ScanOptions {
   uint64_t cursor = 0;
   std::string_view pattern = "*";
@@ -104,6 +80,29 @@ std::string_view read_scan_options(std::span<const std::string_view> words, Scan
 }
 
 }  // namespace
+
+bool matches_glob(std::string_view pattern, std::string_view name) {
+  // What follows the last '*' in both texts. After a mismatch, that '*' takes one more byte.
+  std::optional<std::string_view> after_star;
+  std::string_view untaken;
+  while (!name.empty()) {
+    if (pattern.starts_with('*')) {
+      pattern.remove_prefix(1);
+      if (pattern.empty()) return true;
+      after_star = pattern;
+      untaken = name;
+    } else if (!pattern.empty() && take_pattern_part(pattern, static_cast<uint8_t>(name[0]))) {
+      name.remove_prefix(1);
+    } else if (after_star) {
+      untaken.remove_prefix(1);
+      pattern = *after_star;
+      name = untaken;
+    } else {
+      return false;
+    }
+  }
+  return pattern.find_first_not_of('*') == std::string_view::npos;
+}
 
 void answer_scan(const RedisCall& call) {
   ScanOptions options;

@@ -6,6 +6,9 @@
 
 namespace tally {
 
+// Matches as Redis does. fnmatch() differs in its classes, and depends on the locale.
+bool matches_glob(std::string_view pattern, std::string_view name);
+
 // REQUIRES: the number of arguments is right, and this node's counters are up to date.
 void answer_scan(const RedisCall& call);
 

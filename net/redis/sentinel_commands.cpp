@@ -11,14 +11,13 @@
 
 #include "net/redis/connections.h"
 #include "net/redis/errors.h"
+#include "net/redis/scan_command.h"
 
 namespace tally {
 namespace {
 
-// A client checks the role within this time after it was given the address.
-constexpr Duration kRoleCheckTime = std::chrono::seconds(10);
-// Beyond this many addresses, a node forgets some.
-constexpr size_t kSentinelClientsMax = 100'000;
+// A client connects within this time after it was given the address.
+constexpr Duration kConnectTime = std::chrono::seconds(10);
 constexpr size_t kSubscriptionsMax = 64;
 constexpr size_t kChannelBytesMax = 64;
 
@@ -49,6 +48,7 @@ struct SentinelInstance {
 
 std::vector<SentinelInstance> other_instances(const RedisCall& call, const net::Status& status) {
   std::vector<SentinelInstance> all;
+  if (call.parts.owner.redis_master().is_disputed) return all;
   for (const net::Status::Peer& peer : status.peers()) {
     const auto address = HostAndPort::parse(call.parts.owner.redis_address_of(NodeId(peer.id())));
     if (address) all.push_back({peer.id(), *address, peer.connected() && !peer.silent()});
@@ -56,10 +56,18 @@ std::vector<SentinelInstance> other_instances(const RedisCall& call, const net::
   return all;
 }
 
-// The leader is no replica, because it would fail a client's check of its role.
+// The master is no replica, because it would fail a client's check of its role.
 std::vector<SentinelInstance> replica_instances(const RedisCall& call, const net::Status& status) {
+  const RedisMaster& master = call.parts.owner.redis_master();
   std::vector<SentinelInstance> all = other_instances(call, status);
-  std::erase_if(all, [&](const SentinelInstance& each) { return each.id == status.leader(); });
+  const NodeId id = call.parts.config.node;
+  const auto own = HostAndPort::parse(call.parts.owner.redis_address_of(id));
+  const bool is_member = std::ranges::count(status.members(), id.value(), &net::Member::id) > 0;
+  if (own && is_member && !master.is_disputed) all.push_back({id.value(), *own});
+  std::erase_if(all, [&](const SentinelInstance& each) {
+    return each.id == status.leader() || each.id == master.id.value();
+  });
+  std::ranges::sort(all, {}, &SentinelInstance::id);
   return all;
 }
 
@@ -97,20 +105,20 @@ void name_no_master(const RedisCall& call, SentinelQuestion question, std::strin
   call.out() += call.connection.resp3 ? "_\r\n" : "*-1\r\n";
 }
 
-void name_this_node(const RedisCall& call, SentinelQuestion question, const net::Status& status) {
-  auto& clients = call.parts.sentinel_clients;
-  if (clients.size() >= kSentinelClientsMax) clients.erase(clients.begin());
-  clients[call.connection.origin()] = call.parts.now;
-  const NodeId id = call.parts.config.node;
-  const HostAndPort address =
-      HostAndPort::parse(call.parts.owner.redis_address_of(id)).value_or(HostAndPort());
+HostAndPort address_in(const std::string& text) {
+  return HostAndPort::parse(text).value_or(HostAndPort());
+}
+
+void name_master(const RedisCall& call, SentinelQuestion question, const net::Status& status) {
+  const RedisMaster& master = call.parts.owner.redis_master();
+  const HostAndPort address = address_in(master.address);
   if (question == SentinelQuestion::kAddress) {
     put_array(call.out(), 2);
     put_bulk(call.out(), address.host);
     return put_bulk(call.out(), fmt::to_string(address.port));
   }
   if (question == SentinelQuestion::kMasters) put_array(call.out(), 1);
-  put_instance(call, status.cluster(), {id.value(), address}, "master",
+  put_instance(call, status.cluster(), {master.id.value(), address}, "master",
                {{"role-reported", "master"},
                 {"config-epoch", fmt::to_string(status.term())},
                 {"num-slaves", fmt::to_string(replica_instances(call, status).size())},
@@ -133,11 +141,9 @@ bool asks_for_master(std::span<const std::string_view> arguments) {
          question != SentinelQuestion::kSentinels;
 }
 
-bool is_master_for(const RedisCall& call) {
-  if (call.parts.owner.redis_is_leader()) return true;
-  const auto named = call.parts.sentinel_clients.find(call.connection.origin());
-  return call.parts.config.forward && named != call.parts.sentinel_clients.end() &&
-         call.parts.now - named->second < kRoleCheckTime;
+HostAndPort followed_address(const RedisParts& parts) {
+  const RedisMaster& master = parts.owner.redis_master();
+  return address_in(master.id != kNoNode ? master.address : parts.owner.redis_leader_address());
 }
 
 void answer_sentinel(const RedisCall& call, std::string_view read_error) {
@@ -165,18 +171,19 @@ void answer_sentinel(const RedisCall& call, std::string_view read_error) {
   if (question == kReplicas) return put_instances(call, replica_instances(call, status), "slave");
   if (call.parts.is_stopping()) return name_no_master(call, *question, kStopping);
   if (!read_error.empty()) return name_no_master(call, *question, read_error);
-  if (!call.redirect_error().empty()) {
-    return name_no_master(call, *question,
-                          "TRYAGAIN NOT_APPLIED with --redis-redirect, only the leader names a "
-                          "master; ask another node");
-  }
-  name_this_node(call, *question, status);
+  const RedisMaster& master = call.parts.owner.redis_master();
+  if (master.id != kNoNode) return name_master(call, *question, status);
+  name_no_master(call, *question,
+                 master.is_disputed
+                     ? "ERR NOT_APPLIED this node names no master, because the Redis ports of the "
+                       "members serve different groups. Give all nodes the same --redis-group"
+                     : kNoLeader);
 }
 
 void answer_role(const RedisCall& call) {
   std::string& out = call.out();
   const auto offset = static_cast<int64_t>(call.parts.owner.redis_state().applied_index().value());
-  if (is_master_for(call)) {
+  if (call.parts.is_master()) {
     put_array(out, 3);
     put_bulk(out, "master");
     put_integer(out, offset);
@@ -184,17 +191,15 @@ void answer_role(const RedisCall& call) {
   }
   net::Status status;
   call.parts.owner.on_status_request(status);
-  const HostAndPort leader =
-      HostAndPort::parse(call.parts.owner.redis_leader_address()).value_or(HostAndPort());
+  const HostAndPort master = followed_address(call.parts);
   put_array(out, 5);
   put_bulk(out, "slave");
-  put_bulk(out, leader.host);
-  put_integer(out, leader.port);
+  put_bulk(out, master.host);
+  put_integer(out, master.port);
   put_bulk(out, status.leader() == 0 ? "connect" : "connected");
   put_integer(out, offset);
 }
 
-// Nothing is ever published, because the master that this node names never changes.
 void answer_subscription(const RedisCall& call) {
   RedisConnection& connection = call.connection;
   const bool subscribes = call.command.verb == RedisVerb::kSubscribe;
@@ -227,6 +232,39 @@ void answer_subscription(const RedisCall& call) {
   connection.subscriptions =
       all.count() == 0 ? nullptr : std::make_unique<RedisSubscriptions>(std::move(all));
   if (subscribes) connection.owner.add_subscriber(connection);
+}
+
+void SentinelEvents::publish() {
+  if (parts_.is_master()) parts_.named_until = parts_.now + kConnectTime;
+  const RedisMaster& master = parts_.owner.redis_master();
+  if (master.id == kNoNode ? is_down_ : !is_down_ && master.address == address_) return;
+  net::Status status;
+  parts_.owner.on_status_request(status);
+  const HostAndPort from = address_in(address_.empty() ? master.address : address_);
+  const std::string old = fmt::format("{} {} {}", status.cluster(), from.host, from.port);
+  is_down_ = master.id == kNoNode;
+  if (is_down_) return publish("+sdown", "master " + old);
+  if (master.address == address_) return publish("-sdown", "master " + old);
+  const HostAndPort to = address_in(master.address);
+  publish("+switch-master", fmt::format("{} {} {}", old, to.host, to.port));
+  // node-redis listens for this event. Its pattern for the one above lacks the '+'.
+  if (!std::exchange(address_, master.address).empty()) {
+    publish("+slave", fmt::format("slave {0}:{1} {0} {1} @ {2} {3} {4}", from.host, from.port,
+                                  status.cluster(), to.host, to.port));
+  }
+}
+
+void SentinelEvents::publish(std::string_view channel, const std::string& text) {
+  connections_.publish([&](RedisConnection& connection) {
+    const auto put = [&](std::initializer_list<std::string_view> words) {
+      connection.out += fmt::format("{}{}\r\n", connection.resp3 ? '>' : '*', words.size());
+      for (const std::string_view word : words) put_bulk(connection.out, word);
+    };
+    if (connection.subscriptions->channels.contains(channel)) put({"message", channel, text});
+    for (const std::string& pattern : connection.subscriptions->patterns) {
+      if (matches_glob(pattern, channel)) put({"pmessage", pattern, channel, text});
+    }
+  });
 }
 
 }  // namespace tally

@@ -1,8 +1,8 @@
-// The commands with which clients of Redis Sentinel find a node that works.
+// The commands and events with which clients of Redis Sentinel find the master
+// (net/server/served_ports.h).
 //
-// A node names only itself as the master, and only after a leader has confirmed that it is up to
-// date. Otherwise the client asks the next node. Naming the leader would not do: it may have no
-// Redis port, or may just have stopped, and node-redis tries a named address for ever.
+// A node names the master only after a leader has confirmed that the node is up to date. A master
+// that has just died would not do, because node-redis tries a named address for ever.
 #pragma once
 
 #include <chrono>
@@ -19,14 +19,30 @@ inline constexpr Duration kSentinelWaitMax = std::chrono::seconds(1);
 // Returns true if the command must wait for a read index, because its reply names the master.
 bool asks_for_master(std::span<const std::string_view> arguments);
 
-// Returns true if the node has the role "master" for this client: it leads, or has just named
-// itself to the client's address. Libraries check the role on their new connection.
-bool is_master_for(const RedisCall& call);
+// Returns the address that a node without the role "master" reports as that of its master.
+HostAndPort followed_address(const RedisParts& parts);
 
 // These functions execute SENTINEL, ROLE, and SUBSCRIBE with its relatives. `read_error` is that of
 // the ReadPass. REQUIRES: the number of arguments is right, and the connection is not busy.
 void answer_sentinel(const RedisCall& call, std::string_view read_error);
 void answer_role(const RedisCall& call);
 void answer_subscription(const RedisCall& call);
+
+class SentinelEvents {
+ public:
+  SentinelEvents(RedisParts& parts, RedisConnections& connections)
+      : parts_(parts), connections_(connections) {}
+
+  // Tells the subscribers if the master has changed, gone or come back since the last call.
+  void publish();
+
+ private:
+  void publish(std::string_view channel, const std::string& text);
+
+  RedisParts& parts_;
+  RedisConnections& connections_;
+  std::string address_;  // of the last master; empty: there has been none
+  bool is_down_ = true;
+};
 
 }  // namespace tally

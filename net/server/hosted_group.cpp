@@ -268,6 +268,7 @@ void HostedGroup::begin_turn(Time at, bool had_events) {
 
 void HostedGroup::end_turn(Time at, bool polled_clients, size_t answered) {
   answered += front_ends_.reply(at);
+  maybe_hand_over();
   if (!has_stepped_) return;
   if (metrics_.expects_flush()) metrics_.on_flushed(now());
   const Raft& raft = node_->raft();
@@ -324,6 +325,8 @@ std::string HostedGroup::after_step() {
     }
   }
   if (std::string error = check_history(); !error.empty()) return error;
+  if (ports_.step(node_->raft(), transport_->links(), port_state_)) progress_.report_soon();
+  if (const std::string text = ports_.take_warning(); !text.empty()) log_.line("warning", text);
   progress_.after_step(at, *node_, binding_batch(), *transport_);
   backup_source_->on_time(at);
   return {};
@@ -369,14 +372,15 @@ std::string HostedGroup::check_history() {
 
 void HostedGroup::on_peer_reached(NodeId peer) {
   if (options_.observer != nullptr) options_.observer->on_reached(position_, peer);
-  progress_.on_peer_reached();
+  progress_.report_soon();
   has_new_input_ = true;
 }
 
 void HostedGroup::on_progress(NodeId peer, const net::LogProgress& progress) {
   progress_.on_progress(peer, progress);
   readiness_.on_commit_index(peer, LogIndex(progress.commit_index()), now());
-  if (node_file_.group_identity() == 0) has_new_input_ = true;
+  const bool has_news = ports_.on_progress(peer, progress);
+  if (has_news || node_file_.group_identity() == 0) has_new_input_ = true;
 }
 
 void HostedGroup::receive(Envelope&& envelope) {
@@ -425,7 +429,7 @@ void HostedGroup::on_envelope(Envelope&& envelope) {
     if (!from_client) return;
     return refuse(envelope, Outcome::kNotApplied, Reason::kNotLeader, "the node is starting");
   }
-  if (from_client && is_stopping_) {
+  if (from_client && is_stopping()) {
     return refuse(envelope, Outcome::kNotApplied, Reason::kStopping, "the node is stopping");
   }
   has_new_input_ = true;
@@ -471,10 +475,6 @@ void HostedGroup::on_redis_request(Envelope&& envelope) {
   if (!is_read(std::get<ClientRequest>(envelope.message)))
     metrics_.on_request(true, [this] { return now(); });
   submit_or_hold_request(std::move(envelope));
-}
-
-std::string HostedGroup::redis_leader_address() const {
-  return transport_->links().redis_address(node_->raft().leader());
 }
 
 std::string HostedGroup::on_snapshot_command() {
@@ -523,12 +523,23 @@ void HostedGroup::on_peer_gone(NodeId peer) {
 }
 
 bool HostedGroup::has_stopped() const {
-  return !is_stopping_ || (!handing_over_ && unanswered_count_ == 0 && front_ends_.has_stopped());
+  return !is_stopping() || (port_state_ == net::Ports::CLOSED && !handing_over_ &&
+                            unanswered_count_ == 0 && front_ends_.has_stopped());
 }
 
 void HostedGroup::stop() {
-  if (!started_ || std::exchange(is_stopping_, true)) return;
+  if (!started_ || is_stopping()) return;
+  port_state_ = net::Ports::DRAINING;
   front_ends_.stop();
+  has_new_input_ = true;
+  maybe_hand_over();
+}
+
+// A new leader makes clients of Sentinel drop their connections, so they get their answers first.
+void HostedGroup::maybe_hand_over() {
+  if (port_state_ != net::Ports::DRAINING) return;
+  if (front_ends_.redis() != nullptr && !front_ends_.redis()->has_answered()) return;
+  port_state_ = net::Ports::CLOSED;
   has_new_input_ = true;
   handing_over_ = node_->raft().is_leader() && node_->raft().members().voter_count() > 1;
   // Drop to the lowest priority, so that no leader hands leadership to this node while it is
@@ -571,6 +582,7 @@ void HostedGroup::on_status_request(net::Status& status) {
   status.set_disk_free_bytes(disk().free_bytes());
   status.set_sync_count(disk().sync_count());
   status.set_insecure(process_.insecure);
+  *status.mutable_ports() = ports_.own();
   transport_->add_status(status);
   if (!started_) return;
   describe_node(*node_, *wal_, options_, now(), status);
@@ -585,6 +597,7 @@ void HostedGroup::on_status_request(net::Status& status) {
   metrics_.add_to(status);
   log_.add_to(status, now());
   readiness_.judge(raft, now(), status);
+  if (status.not_ready().empty()) status.set_not_ready(ports_.problem());
 }
 
 void HostedGroup::write_status_file() {

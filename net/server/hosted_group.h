@@ -22,6 +22,7 @@
 #include "net/server/metrics.h"
 #include "net/server/progress_keeper.h"
 #include "net/server/readiness.h"
+#include "net/server/served_ports.h"
 #include "net/system/logger.h"
 #include "net/system/platform.h"
 #include "net/tcp/held_sessions.h"
@@ -144,14 +145,19 @@ class HostedGroup final : private Clock,
   bool redis_is_out_of_reach(LogIndex index) const override {
     return node_->is_out_of_reach(index);
   }
-  std::string redis_leader_address() const override;
+  const RedisMaster& redis_master() const override { return ports_.master(); }
+  std::string redis_leader_address() const override {
+    return redis_address_of(node_->raft().leader());
+  }
   std::string redis_address_of(NodeId node) const override {
-    return transport_->links().redis_address(node);
+    return std::string(transport_->links().redis_address(node));
   }
   void on_redis_warning(const std::string& text) override { log_.line("warning", text); }
   void on_redis_event(const std::string& text) override { log_.event(text); }
 
   bool is_only_group() const { return process_.groups.size() == 1; }
+  bool is_stopping() const { return port_state_ != net::Ports::OPEN; }
+  void maybe_hand_over();
   std::string step(Time at);
   std::string after_step();
   std::string check_history();
@@ -172,7 +178,7 @@ class HostedGroup final : private Clock,
   const std::unique_ptr<StateMachine> machine_;
   const bool has_counters_;  // machine_ consists of counters
   const Time started_at_;
-  bool is_stopping_ = false;
+  net::Ports::State port_state_ = net::Ports::OPEN;  // changes after stop()
   bool handing_over_ = false;
   size_t unanswered_count_ = 0;  // the requests of clients at Tally's own port
   std::string failure_;
@@ -188,7 +194,8 @@ class HostedGroup final : private Clock,
 
   GroupDirectory directory_;
   NodeFile& node_file_ = directory_.node_file();
-  ProgressKeeper progress_{node_file_, options_.thresholds};
+  ServedPorts ports_{options_, name_};
+  ProgressKeeper progress_{node_file_, options_.thresholds, ports_.own()};
   bool started_ = false;  // node_ exists, and takes part in its Raft group
   // What the node has sent while the file NODE does not say durably that there is a log. Nobody may
   // rely on the log until then, because a lost log would look like one that was never written.

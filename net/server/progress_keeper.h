@@ -14,16 +14,16 @@ namespace tally {
 
 class ProgressKeeper {
  public:
-  // Both arguments must outlive this object.
-  ProgressKeeper(NodeFile& node_file, const Thresholds& thresholds)
-      : node_file_(node_file), thresholds_(thresholds), identity_keeper_(node_file) {}
+  // All arguments must outlive this object.
+  ProgressKeeper(NodeFile& node_file, const Thresholds& thresholds, const net::Ports& ports)
+      : node_file_(node_file), thresholds_(thresholds), ports_(ports), identity_keeper_(node_file) {}
 
   // Call this after each step. `batch` counts the durable writes of the log, and is 0 while the
   // node is new.
   void after_step(Time at, const Node& node, uint64_t batch, Transport& transport);
   // Returns true if after_step() has waited for the file NODE, and can go on.
   bool can_continue() const { return identity_keeper_.can_continue(); }
-  void on_peer_reached() { progress_due_at_ = Time::min(); }
+  void report_soon() { progress_due_at_ = Time::min(); }
   void on_progress(NodeId peer, const net::LogProgress& progress) {
     identity_keeper_.on_progress(peer, progress);
   }
@@ -35,6 +35,7 @@ class ProgressKeeper {
 
   NodeFile& node_file_;
   const Thresholds& thresholds_;
+  const net::Ports& ports_;
   IdentityKeeper identity_keeper_;
   MemberList members_;          // what the transport has been told
   Time progress_due_at_;        // when to report the size of the log to the peers again

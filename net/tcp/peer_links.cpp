@@ -456,12 +456,12 @@ bool PeerLinks::has_tried_all() const {
                      [](const Peer& peer) { return peer.tried || !peer.is_member; });
 }
 
-std::string PeerLinks::redis_address(NodeId node) const {
+std::string_view PeerLinks::redis_address(NodeId node) const {
   if (node == config_.identity.node_id) return config_.redis_address;
   const auto peer = std::find_if(peers_.begin(), peers_.end(), [&](const Peer& each) {
     return each.id == node && each.is_in_use;
   });
-  return peer == peers_.end() ? std::string() : peer->redis_address;
+  return peer == peers_.end() ? std::string_view() : peer->redis_address;
 }
 
 uint32_t PeerLinks::group_version() const {

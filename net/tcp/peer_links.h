@@ -72,7 +72,7 @@ class PeerLinks {
   // Returns true if all other members understand a newer protocol version than this node does.
   bool is_outdated() const;
   // Returns the address of the Redis port of `node`, or an empty string if it is not known.
-  std::string redis_address(NodeId node) const;
+  std::string_view redis_address(NodeId node) const;
   // These functions describe each peer, for a HelloReply and for the status.
   void add_neighbours(std::map<NodeId, net::HelloReply::Neighbour>& neighbours) const;
   void add_status(net::Status& status) const;

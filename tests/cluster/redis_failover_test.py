@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Tests that ioredis, node-redis and redis-py find another node through SENTINEL when theirs fails,
-and that their increments with keys count exactly once meanwhile.
+"""Tests that all nodes name the same master, that ioredis, node-redis and redis-py follow it, and
+that their increments count exactly once meanwhile.
 """
 
 import contextlib
@@ -12,10 +12,9 @@ import subprocess
 import sys
 import time
 
-from cluster import (FAST, SMALL_FILES, Cluster, Failure, TooSlow, expect, expect_within, run_tests,
-                     wait_for)
+from cluster import FAST, SMALL_FILES, Cluster, Failure, expect, expect_within, run_tests, wait_for
 from redis_clients_test import BIN, HERE, NODE_MODULES, PATIENCE, Client
-from bench_systems import fetch
+from identity_test import readiness
 from tls_test import certificates
 
 LIBRARIES = ("ioredis", "node-redis", "redis-py")
@@ -34,7 +33,7 @@ def stopwatch(process):
 
 
 @contextlib.contextmanager
-def counting(cluster, ports, libraries=LIBRARIES, **options):
+def counting(cluster, ports, libraries=LIBRARIES, program=None, **options):
     """Lets the libraries count. Yields a function that waits until each has made more increments
     than it can have under way, and returns how long that took."""
     files = {library: cluster.home / library for library in libraries}
@@ -62,11 +61,12 @@ def counting(cluster, ports, libraries=LIBRARIES, **options):
 
     try:
         for library, path in files.items():
-            program = (["/usr/bin/python3", "-B", HERE / "clients/failover.py"]
-                       if library == "redis-py" else ["node", HERE / "clients/failover.js"])
+            script = (["/usr/bin/python3", "-B", HERE / "clients/failover.py"]
+                      if library == "redis-py" else ["node", HERE / "clients/failover.js"])
             with open(path, "ab") as out:
                 running.append(subprocess.Popen(
-                    [*program, json.dumps({"library": library, "ports": ports, **options})],
+                    [*(program or script),
+                     json.dumps({"library": library, "ports": ports, **options})],
                     stdin=subprocess.PIPE, stdout=out,
                     env=dict(os.environ, NODE_PATH=str(NODE_MODULES))))
         wait_for_progress()
@@ -83,22 +83,52 @@ def counting(cluster, ports, libraries=LIBRARIES, **options):
 
 
 def ports_from(cluster, first):
-    """Returns all Redis ports, in an order that makes clients use the node `first`."""
+    """Returns all Redis ports, in an order that makes clients ask the node `first`."""
     cluster.ctl("inc", "warm")
     cluster.wait_equal()
     return [cluster.redis_ports[node] for node in sorted(cluster.ids, key=lambda n: n != first)]
 
 
-def kill_under_load(cluster, node, **options):
-    with counting(cluster, ports_from(cluster, node), **options) as wait_for_progress:
-        for other in set(cluster.ids) - {node}:
-            if 'commands_total{kind="tally"} 0' not in fetch(cluster.metrics_ports[other],
-                                                             "/metrics"):
-                raise TooSlow(f"a client has not waited for node {node}")
-        cluster.kill(node)
+def ask(cluster, node, line):
+    with Client(cluster.redis_ports[node]) as client:
+        return words_of(client.ask(line))
+
+
+def words_of(reply):
+    return " ".join(word for word in reply.decode().split() if word[0] not in "$*")
+
+
+def master_at(cluster, node):
+    return ask(cluster, node, "SENTINEL GET-MASTER-ADDR-BY-NAME tally")
+
+
+def kill_under_load(cluster, sentinel, **options):
+    with counting(cluster, ports_from(cluster, sentinel), **options) as wait_for_progress:
+        cluster.kill(cluster.wait_leader())
         seconds = wait_for_progress()
     print(f"all libraries count again after {seconds:.2f} s")
     expect_within(2, seconds, "the pause after the kill")
+
+
+def test_all_nodes_name_the_leader_and_announce_the_next():
+    with Cluster(BIN, flags=SMALL_FILES, redis=True) as cluster, contextlib.ExitStack() as stack:
+        leader = cluster.wait_leader()
+        old = f"127.0.0.1 {cluster.redis_ports[leader]}"
+        subscribers = []
+        for node in cluster.ids:
+            wait_for(lambda node=node: master_at(cluster, node) == old, f"{node} names the leader")
+            is_master = "role:master" in ask(cluster, node, "INFO replication")
+            expect(is_master == (node == leader), f"the role of node {node}")
+            if node != leader:
+                subscribers.append(stack.enter_context(Client(cluster.redis_ports[node])))
+                subscribers[-1].ask("SUBSCRIBE +switch-master")
+        cluster.kill(leader)
+        new = f"127.0.0.1 {cluster.redis_ports[cluster.wait_leader()]}"
+        for subscriber in subscribers:
+            said = words_of(subscriber.read())
+            expect(said.startswith(f"message +switch-master tally {old} "), said)
+            while not said.endswith(new):
+                said = words_of(subscriber.read())
 
 
 def test_clients_go_on_when_their_leader_is_killed():
@@ -106,7 +136,7 @@ def test_clients_go_on_when_their_leader_is_killed():
         kill_under_load(cluster, cluster.wait_leader())
 
 
-def test_clients_with_tls_and_passwords_go_on_when_their_follower_is_killed():
+def test_clients_with_tls_and_passwords_that_ask_a_follower_go_on():
     with certificates() as home:
         users = home / "users"
         users.write_text(f"user default on #{hashlib.sha256(b'word').hexdigest()} +@write\n")
@@ -114,6 +144,14 @@ def test_clients_with_tls_and_passwords_go_on_when_their_follower_is_killed():
                      tls=home) as cluster:
             kill_under_load(cluster, cluster.wait_leader() % 3 + 1, password="word",
                             ca=str(home / "ca/ca.crt"))
+
+
+def test_increments_without_keys_count_once_when_the_master_is_stopped():
+    with Cluster(BIN, flags=SMALL_FILES, redis=True) as cluster:
+        leader = cluster.wait_leader()
+        with counting(cluster, ports_from(cluster, leader), plain=True) as wait_for_progress:
+            cluster.stop(leader)
+            wait_for_progress()
 
 
 def test_clients_leave_a_node_that_is_cut_off():
@@ -145,21 +183,41 @@ def test_advertised_addresses_are_named_and_a_leader_needs_no_redis_port():
             at = words.index("--redis-listen")
             return [*words[:at], *words[at + 2:], "--priority", "200"]
 
-    with Uneven(BIN, flags=FAST, redis=True) as cluster, Client(cluster.redis_ports[2]) as client:
-        def address(node):
-            return f"localhost {cluster.redis_ports[node]}"
-
-        def ask(line):
-            return " ".join(word for word in client.ask(line).decode().split() if word[0] != "$")
+    with Uneven(BIN, flags=FAST, redis=True, nodes=4) as cluster:
+        def common_master(*nodes):
+            named = {master_at(cluster, node) for node in nodes}
+            return next((node for node in nodes
+                         if named == {f"localhost {cluster.redis_ports[node]}"}), None)
 
         wait_for(lambda: cluster.leader() == 1, "node 1 leads")
-        wait_for(lambda: ask("SENTINEL GET-MASTER-ADDR-BY-NAME tally") == f"*2 {address(2)}",
-                 "node 2 names itself")
-        other = f"*1 *10 name {address(3).replace(' ', ':')} ip localhost"
-        wait_for(lambda: ask("SENTINEL SENTINELS tally").startswith(other), "it names node 3")
-        cluster.kill(3)
-        wait_for(lambda: ask("SENTINEL REPLICAS tally").endswith("slave,s_down,disconnected"),
-                 "node 3 is down")
+        master = wait_for(lambda: common_master(2, 3, 4), "one master")
+        expect(ask(cluster, master, "ROLE").startswith("master"), "it has that role")
+        cluster.kill(master)
+        others = {2, 3, 4} - {master}
+        node = wait_for(lambda: common_master(*others), "the next master")
+        port = cluster.redis_ports[master]
+        said = ask(cluster, node, "SENTINEL SENTINELS tally")
+        expect(f"name localhost:{port} ip localhost" in said, said)
+        expect("slave,s_down,disconnected" in ask(cluster, node, "SENTINEL REPLICAS tally"), "down")
+
+
+def test_a_node_that_serves_another_group_is_not_named():
+    class Uneven(Cluster):
+        def command(self, node, *more):
+            own = ("--priority", "200") if node == 1 else ("--redis-group", "stock")
+            return super().command(node, *more, *own)
+
+    with Uneven(BIN, flags=(*FAST, "--groups", "counter=counters,stock=counters"),
+                redis=True) as cluster:
+        wait_for(lambda: any(node["role"] == "leader" and node["id"] == 1
+                             for node in cluster.status("--group", "stock")), "node 1 leads")
+        wait_for(lambda: "--redis-group" in readiness(cluster, 1), "node 1 is not ready")
+        expect("warning the Redis port serves" in cluster.log(1), cluster.log(1))
+        expect(master_at(cluster, 1) == "", "node 1 names no master")
+        right = [{f"127.0.0.1 {cluster.redis_ports[node]}"} for node in (2, 3)]
+        wait_for(lambda: {master_at(cluster, 2), master_at(cluster, 3)} in right, "one master")
+        wait_for(lambda: "'counter' on node 1" in cluster.ctl("status", code=None).stderr, "status")
+        expect(cluster.ctl("status", code=None).returncode != 0, "status fails")
 
 
 if __name__ == "__main__":

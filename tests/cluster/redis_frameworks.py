@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""Tests the Redis port with django-redis, Rails' cache and HAProxy. `./dev check --full` installs
-them, and runs this script.
+"""Tests the Redis port with django-redis, Rails' cache, HAProxy and go-redis. `./dev check --full`
+installs them, and runs this script.
 """
 
 import json
+import os
 import re
 import subprocess
 import sys
@@ -11,7 +12,7 @@ import sys
 from cluster import SMALL_FILES, Cluster, expect, expect_within, free_ports, run_tests, wait_for
 from expiry_test import wait_for_lifetimes
 from redis_clients_test import BIN, HERE, RedisCluster, run
-from redis_failover_test import counting
+from redis_failover_test import counting, ports_from
 from bench_systems import fetch
 
 
@@ -63,6 +64,20 @@ def test_haproxy_leads_past_a_node_that_is_cut_off_or_dead():
         finally:
             proxy.kill()
             proxy.wait()
+
+
+def test_go_redis_follows_the_master_and_counts_once():
+    with Cluster(BIN, flags=SMALL_FILES, redis=True) as cluster:
+        program = cluster.home / "failover"
+        subprocess.run(["go", "build", "-o", program, HERE / "clients/failover.go"], check=True,
+                       env=dict(os.environ, GO111MODULE="off", GOPATH="/usr/share/gocode"))
+        for library, end in (("stopped", cluster.stop), ("killed", cluster.kill)):
+            leader = cluster.wait_leader()
+            with counting(cluster, ports_from(cluster, leader), [library], [program],
+                          plain=library == "stopped") as wait_for_progress:
+                end(leader)
+                wait_for_progress()
+            cluster.start(leader)
 
 
 if __name__ == "__main__":

@@ -81,6 +81,10 @@ class FuzzOwner final : public RedisOwner {
   const ReplicatedState& redis_state() const override { return state_; }
   bool redis_is_leader() const override { return bytes_.size() % 3 != 0; }
   std::string redis_leader_address() const override { return "127.0.0.1:1"; }
+  const RedisMaster& redis_master() const override {
+    static const RedisMaster master{NodeId(2), "127.0.0.1:1"};
+    return master;
+  }
   void on_status_request(net::Status& status) override { status.set_role("leader"); }
   void on_redis_event(const std::string& /*text*/) override {}
 

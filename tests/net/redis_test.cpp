@@ -53,6 +53,7 @@ class RedisTest : public testing::Test, protected RedisOwner {
     status.set_cluster("shop");
   }
   std::string redis_address_of(NodeId /*node*/) const override { return "[::1]:7"; }
+  const RedisMaster& redis_master() const override { return master_; }
   void on_redis_event(const std::string& /*text*/) override {}
 
   Answer apply(const ClientRequest& request) {
@@ -195,6 +196,7 @@ class RedisTest : public testing::Test, protected RedisOwner {
   bool is_full_ = false;
   uint64_t counter_count_max_ = 1'000'000;
   std::string leader_address_;
+  RedisMaster master_;
   // How many log entries the node pretends to be behind the leader. A read is answered only after
   // that many more entries are applied.
   uint64_t apply_lag_ = 0;
@@ -392,31 +394,71 @@ TEST_F(RedisTest, ATransactionKeepsItsOldMeaningUntilAllMembersAreUpdated) {
   }
 }
 
-TEST_F(RedisTest, AFollowerIsMasterOnlyRightAfterNamingItself) {
-  config_.limits.request_timeout = seconds(60);
-  start();
+TEST_F(RedisTest, AFollowerNamesTheMasterAndStaysAReplica) {
   leads_ = false;
+  master_ = {NodeId(2), "[::2]:8"};
   EXPECT_EQ(ask("SENTINEL GET-MASTER-ADDR-BY-NAME other"), "*-1\r\n");
-  EXPECT_TRUE(ask("ROLE").starts_with("*5\r\n$5\r\nslave"));
-  EXPECT_EQ(ask("SENTINEL GET-MASTER-ADDR-BY-NAME shop"), "*2\r\n$3\r\n::1\r\n$1\r\n7\r\n");
-  EXPECT_TRUE(ask("ROLE").starts_with("*3\r\n$6\r\nmaster"));
-  clock_offset_ += seconds(10);
-  EXPECT_TRUE(ask("GET a\nROLE").starts_with("$-1\r\n*5\r\n$5\r\nslave"));
+  EXPECT_EQ(ask("SENTINEL GET-MASTER-ADDR-BY-NAME shop"), "*2\r\n$3\r\n::2\r\n$1\r\n8\r\n");
+  EXPECT_TRUE(ask("ROLE").starts_with("*5\r\n$5\r\nslave\r\n$3\r\n::2\r\n:8\r\n"));
+  EXPECT_NE(ask("INFO replication").find("\nrole:slave"), std::string::npos);
 }
 
-TEST_F(RedisTest, OnlyClientsOfSentinelAreDisconnectedWithoutALeader) {
-  for (const bool has_asked : {false, true}) {
-    if (has_asked) ask("SENTINEL MASTERS");
-    const int subscriber = connect_and_send(1, "PSUBSCRIBE [-+]sdown\n").front();
+TEST_F(RedisTest, AQuestionWaitsASecondForTheNextMaster) {
+  const std::string question = "SENTINEL GET-MASTER-ADDR-BY-NAME shop";
+  EXPECT_EQ(ask(question), "");
+  clock_offset_ += kSentinelWaitMax;
+  serve();
+  EXPECT_EQ(receive(fds_.front()), "*-1\r\n");
+  const int fd = connect_and_send(1, question + "\n").front();
+  serve();
+  master_ = {NodeId(2), "b:2"};
+  clock_offset_ += std::chrono::milliseconds(20);
+  serve();
+  EXPECT_EQ(receive(fd), "*2\r\n$1\r\nb\r\n$1\r\n2\r\n");
+}
+
+TEST_F(RedisTest, EachChangeOfTheMasterIsPublishedOnce) {
+  master_ = {NodeId(1), "a:1"};
+  step();
+  ask("SUBSCRIBE +switch-master\nPSUBSCRIBE [-+]sdown");
+  const auto after = [&](const RedisMaster& master) {
+    master_ = master;
     step();
-    const int fd = connect_and_send(1, "SENTINEL MASTERS\nGET a\n").front();
     step();
+    return receive(fds_.front());
+  };
+  const std::string pattern = "*4\r\n$8\r\npmessage\r\n$9\r\n[-+]sdown\r\n$6\r\n";
+  EXPECT_EQ(after({}), pattern + "+sdown\r\n$15\r\nmaster shop a 1\r\n");
+  EXPECT_EQ(after({NodeId(1), "a:1"}), pattern + "-sdown\r\n$15\r\nmaster shop a 1\r\n");
+  EXPECT_EQ(after({NodeId(2), "b:2"}),
+            "*3\r\n$7\r\nmessage\r\n$14\r\n+switch-master\r\n$12\r\nshop a 1 b 2\r\n");
+}
+
+TEST_F(RedisTest, OnlyThoseWhoCameToTheMasterAreDisconnectedWithoutALeader) {
+  for (const bool was_master : {false, true}) {
+    leads_ = was_master;
+    const int fd = connect_and_send(1, "GET a\n").front();
+    step();
+    leads_ = false;
     refuse_one(Outcome::kNotApplied, Reason::kNoMajority);
-    EXPECT_EQ(receive(fd), fmt::format("*0\r\n-{}\r\n", kNoLeader));
-    receive(subscriber);
-    EXPECT_EQ(is_closed(fd), has_asked);
-    EXPECT_EQ(is_closed(subscriber), has_asked);
+    EXPECT_EQ(receive(fd), fmt::format("-{}\r\n", kNoLeader));
+    EXPECT_EQ(is_closed(fd), was_master);
   }
+}
+
+TEST_F(RedisTest, AStoppingServerEndsSubscriptionsAfterItsLastAnswer) {
+  ask("SUBSCRIBE +switch-master");
+  const int fd = connect_and_send(1, "INCR a\n").front();
+  step();
+  server_->stop(monotonic_now());
+  step();
+  EXPECT_FALSE(server_->has_answered() || is_closed(fds_.front()));
+  serve();
+  EXPECT_EQ(receive(fd), ":1\r\n");
+  EXPECT_TRUE(server_->has_answered() && !is_closed(fds_.front()));
+  shutdown(fd, SHUT_WR);
+  step();
+  EXPECT_TRUE(is_closed(fds_.front()));
 }
 
 TEST_F(RedisTest, ATransactionThatOnlyReadsNeedsAReadIndexAndNoLogEntry) {

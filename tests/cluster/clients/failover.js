@@ -1,9 +1,10 @@
 // Increments with keys until stdin ends, and repeats each until it succeeds. Prints each value.
-// The argument is JSON: library, ports, and perhaps password and ca. The library names the counter.
+// The argument is JSON: library, ports, and perhaps password, ca, and plain for INCR without keys.
+// The library names the counter.
 const fs = require("fs");
 const {setTimeout: sleep} = require("timers/promises");
 
-const {library, ports, password, ca} = JSON.parse(process.argv[2]);
+const {library, ports, password, ca, plain} = JSON.parse(process.argv[2]);
 const nodes = ports.map((port) => ({host: "127.0.0.1", port}));
 const tls = ca && {ca: fs.readFileSync(ca)};
 console.log = console.error; // node-redis prints errors there
@@ -30,11 +31,12 @@ process.stdin.on("end", () => { goesOn = false; }).resume();
 
 async function count(send, caller) {
   for (let number = 0; goesOn; ++number) {
-    const words = ["TALLY.INCRBY", library, "1", "ONCE", `${caller}-${number}`];
+    const words = plain ? ["INCR", library]
+      : ["TALLY.INCRBY", library, "1", "ONCE", `${caller}-${number}`];
     let value;
     while (!(value = await send(words).catch(() => sleep(20))));
     fs.writeSync(1, `${value}\n`);
-    await sleep(2);
+    if (!plain) await sleep(2);
   }
 }
 

@@ -32,6 +32,8 @@ stopping = threading.Event()
 def increment(key):
     while True:
         try:
+            if given.get("plain"):
+                return client.incr(given["library"])
             return client.execute_command("TALLY.INCRBY", given["library"], 1, "ONCE", key)
         except redis.RedisError:
             time.sleep(0.02)

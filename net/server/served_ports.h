@@ -1,0 +1,49 @@
+// ServedPorts: what the members of a group serve at their ports for Redis and HTTP, and which of
+// them is the master for clients of Sentinel (docs/redis.md).
+//
+// The leader chooses the master, and the others repeat its choice, so all name the same one. It
+// chooses itself, unless it has no Redis port for the group. The nodes exchange net::Ports for this.
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "core/raft/raft.h"
+#include "net/redis/parts.h"
+#include "net/server/config.h"
+#include "net/tcp/peer_links.h"
+
+namespace tally {
+
+class ServedPorts {
+ public:
+  ServedPorts(const ServerOptions& options, std::string group);
+
+  // Returns true if step() must be called.
+  bool on_progress(NodeId peer, const net::LogProgress& progress);
+  // Call this after each step. Returns true if own() has changed.
+  bool step(const Raft& raft, const PeerLinks& links, net::Ports::State state);
+
+  const net::Ports& own() const { return own_; }
+  const RedisMaster& master() const { return master_; }
+  // Says why clients should avoid a port that serves this group here. Empty if there is no reason.
+  const std::string& problem() const { return problem_; }
+  // Returns problem() once, after it has changed.
+  std::string take_warning() { return problem_ == warned_ ? "" : warned_ = problem_; }
+
+ private:
+  void count_groups(const Raft& raft);
+  NodeId choose(const Raft& raft, const PeerLinks& links) const;
+
+  const std::string group_;
+  net::Ports own_;
+  std::map<NodeId, net::Ports> reports_;  // peers before release 0.5.0 send none
+  bool has_new_report_ = true;
+  LogIndex members_index_;     // of the members that count_groups() has seen
+  std::string problem_;
+  std::string warned_;
+  RedisMaster master_;
+  NodeId last_master_;  // stays while there is none
+};
+
+}  // namespace tally
