@@ -80,6 +80,10 @@ struct BatchHeader {
   uint64_t number = 0;
 };
 
+// `tallyctl unsafe-recover` lets the numbers of the batches jump to the next multiple of this. So
+// each of them tells how many recoveries the directory has been through.
+inline constexpr uint64_t kBatchesPerRecovery = uint64_t{1} << 50;
+
 // Returns a file name that consists of `prefix`, followed by `number` as 16 hexadecimal digits. The
 // digits are formatted by hand, because fmt::format() would take 3 % of the time of a simulated
 // run.

@@ -108,6 +108,9 @@ class Wal final : public Storage, private DiskClient {
   // grows with every write. It is never reset, not even when the node restarts or replaces a
   // damaged log.
   uint64_t durable_batch() const { return durable_batch_; }
+  // Makes the next write the first of a new recovery (see kBatchesPerRecovery).
+  // REQUIRES: that write has entries.
+  void count_recovery() { last_batch_ += kBatchesPerRecovery - last_batch_ % kBatchesPerRecovery; }
   // For reports and tests: returns where the log will end once all pending writes have completed.
   LogPosition end() const { return end_; }
 

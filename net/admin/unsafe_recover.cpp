@@ -45,6 +45,10 @@ class Survivor final : private StorageClient {
   std::string remove_others();
 
   const NodeFile& node_file() const { return node_file_; }
+  // Returns true if the file NODE lets a server start.
+  bool has_usable_node_file() const {
+    return node_file_.exists() && !node_file_.predates_recovery(wal_->durable_batch());
+  }
   // Returns an error message if the group may still work.
   std::string check_others(const std::vector<uint64_t>& assumed_lost) const;
 
@@ -171,15 +175,20 @@ std::string Survivor::open(const std::string& directory, uint64_t segment_bytes)
     if (!why.is_locked_elsewhere) return fmt::format("{}: {}", directory, why.error);
     return fmt::format("node {} is still running: stop it first", identity_.node_id.value());
   }
-  // A server would begin the restore again, over the recovered log.
-  if (node_file_.is_new() && node_file_.restored_from() != 0) {
-    return "the file NODE says that this node was still restoring a backup. Restore that backup "
-           "into an empty directory, with only the remaining nodes in --peers. If NODE is only an "
-           "early copy, delete it, and repeat this command";
-  }
   wal_ = std::make_unique<Wal>(
       *disk_, WalConfig{.segment_bytes = segment_bytes, .known_batch = node_file_.batch()});
   Recovered recovered = wal_->recover(identity_, this);
+  // A restore writes its term last.
+  const bool is_restoring =
+      node_file_.is_new() && node_file_.restored_from() != 0 &&
+      (recovered.outcome == Recovered::Outcome::kEmpty || recovered.hard_state.term < Term(kSkippedTerms));
+  if (is_restoring && recovered.outcome != Recovered::Outcome::kRefused) {
+    return fmt::format(
+        "this node has not finished restoring a backup into {0}. Empty {0}, but keep the "
+        "directories of other groups. Then start the node with --bootstrap, the same --restore, "
+        "and only itself in --peers",
+        directory_);
+  }
   switch (recovered.outcome) {
     case Recovered::Outcome::kIntact: break;
     case Recovered::Outcome::kEmpty: return "the log is empty, so there is nothing to recover";
@@ -288,7 +297,7 @@ std::string Survivor::read_members(const Recovered& recovered) {
     return fmt::format("node {} does not belong to its group any more, so its data is outdated",
                        identity_.node_id.value());
   }
-  if (members_.all().size() == 1 && damage_.empty() && node_file_.exists()) {
+  if (members_.all().size() == 1 && damage_.empty() && has_usable_node_file()) {
     return fmt::format("node {} is the only member of its group, so there is nothing to recover",
                        identity_.node_id.value());
   }
@@ -306,11 +315,12 @@ std::string Survivor::remove_others() {
     // After a change, --peers need not list the founders. A node that has joined knows none either.
     if (!has_first_members_) voters.clear();
     node_file_.create(identity_, flags_.cluster, flags_.group, voters);
-    node_file_.record_batch_count(wal_->durable_batch());
   }
-  // Remove the other members from the file NODE first, and from the log last. The order matters,
-  // because this command refuses to run once the log lists only one member. If the command is
-  // interrupted between the two steps, the log is unchanged, so the operator can simply repeat it.
+  // A server would begin a restore again if the file said that the node is new.
+  if (node_file_.batch() == 0) node_file_.record_batch_count(wal_->durable_batch());
+  // Remove the other members from the file NODE first, and then from the log. The order matters,
+  // because this command refuses to run once the log lists only one member, and the file knows of
+  // that recovery. So the operator can repeat an interrupted command.
   node_file_.become_sole_member(self, members_.all());
   std::string error = node_file_.wait_until_stored();
   if (!error.empty()) return error;
@@ -325,10 +335,16 @@ std::string Survivor::remove_others() {
     write_.entries.push_back(skip_versions_entry({last.index, last.term, last.log_time}, last.term,
                                                  platform_.wall_time()));
   }
+  wal_->count_recovery();
   error = write_and_wait(write_);
-  if (!error.empty() || damage_.empty()) return error;
   // The damaged files stay until this write, so an interrupted command finds them again.
-  return write_and_wait({.hard_state = group.hard_state, .entries = {}, .completes_repair = true});
+  if (error.empty() && !damage_.empty()) {
+    error = write_and_wait({.hard_state = group.hard_state, .entries = {}, .completes_repair = true});
+  }
+  if (!error.empty()) return error;
+  node_file_.record_batch_count(wal_->durable_batch());
+  node_file_.store_batch_counts();
+  return node_file_.wait_until_stored();
 }
 
 std::string Survivor::write_and_wait(const StorageWrite& write) {
@@ -345,8 +361,8 @@ std::string Survivor::check_others(const std::vector<uint64_t>& assumed_lost) co
   StoppedNode self{.id = identity_.node_id,
                    .is_damaged = !damage_.empty(),
                    .last_index = last_.index,
-                   .can_start = node_file_.exists(),
-                   .identity = node_file_.group_identity(),
+                   .can_start = has_usable_node_file(),
+                   .identity = has_usable_node_file() ? node_file_.group_identity() : 0,
                    .members = members_,
                    .addresses = node_file_.addresses()};
   for (const Member& member : members_.all()) self.addresses.push_back(member);
@@ -377,8 +393,9 @@ void print_plan(const Console& console, const Survivor& survivor, const UnsafeRe
   const std::string left = others(survivor).empty() ? "" : nodes_text(others(survivor));
   const uint64_t last = survivor.last().index.value();
   console.print("This command affects only the group '{}'.\n", survivor.group());
-  if (!survivor.node_file().exists()) {
-    console.print("The file NODE is damaged or missing, and will be written again.\n");
+  if (!survivor.has_usable_node_file()) {
+    console.print("The file NODE is {}, and will be written again.\n",
+                  survivor.node_file().exists() ? "outdated" : "damaged or missing");
     if (left.empty() && survivor.damage().empty()) {
       return console.print(
           "The log is intact up to its last entry, {}, and will be kept.\nNothing was changed. To "

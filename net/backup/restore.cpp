@@ -91,6 +91,12 @@ LoadedBackup load_backup(Platform& platform, const std::string& path,
   return loaded;
 }
 
+uint64_t backup_checksum(Platform& platform, const std::string& path) {
+  const FileContent file = read_backup_file(platform, path);
+  const Backup backup = read_backup(file.bytes);
+  return backup.error.empty() ? backup.checksum : 0;
+}
+
 Entry skip_versions_entry(const EntryMark& last, Term term, Duration wall_time) {
   const auto time_us = static_cast<uint64_t>(wall_time / std::chrono::microseconds(1));
   std::string data;

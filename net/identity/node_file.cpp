@@ -18,6 +18,7 @@
 #include "core/little_endian.h"
 #include "core/proto_errors.h"
 #include "net/identity/name_id.h"
+#include "storage/log_format.h"
 
 namespace tally {
 namespace {
@@ -273,6 +274,10 @@ std::string NodeFile::check(const Identity& identity) const {
       "the data directory {} belongs to node {} of cluster '{}', group '{}'{}; check --data, --id, "
       "--cluster and --group",
       directory_, content_.node_id(), content_.cluster(), content_.group(), given_id);
+}
+
+bool NodeFile::predates_recovery(uint64_t log_batch) const {
+  return batch() / kBatchesPerRecovery < log_batch / kBatchesPerRecovery;
 }
 
 void NodeFile::record_batch_count(uint64_t batch) {

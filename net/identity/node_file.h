@@ -118,6 +118,7 @@ class NodeFile {
   // Returns the list of members that store_members() has saved in the file. The list is empty if
   // the group has never changed its members.
   MemberList members() const;
+  LogIndex members_index() const { return LogIndex(content_.members_index()); }
   // Writes the list of members to the file. A new node can have the id of an earlier member. The
   // file then remembers the data directory of the new node instead of the old one.
   //
@@ -129,6 +130,9 @@ class NodeFile {
   // Returns how many log writes (batches) this node is known to have made. If this returns 100 but
   // the log has only 90 batches, entries were lost.
   uint64_t batch() const { return content_.batch(); }
+  // Returns true if `unsafe-recover` has run since this file was written, according to a log whose
+  // newest batch is `log_batch`.
+  bool predates_recovery(uint64_t log_batch) const;
   // Remembers that this node has made `batch` writes to its log. It saves the first nonzero count
   // to disk at once, as evidence that a log exists. Later counts wait for
   // store_batch_counts().

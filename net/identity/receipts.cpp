@@ -20,12 +20,12 @@ void Receipts::on_start(const Raft& raft, uint64_t batch) {
 
 void Receipts::sign(const Raft& raft, uint64_t batch) {
   if (batch == own_.batch() || !file_.has_stored_batch()) return;
-  const LogIndex index = raft.members_index();
-  const bool is_shared =
-      !decides_alone(raft) && index <= std::min(raft.commit_index(), raft.durable_index());
+  // The index must never fall, because a peer keeps only the newest receipt.
+  const bool is_committed = raft.members_index() <= raft.commit_index();
+  const LogIndex index = std::max(file_.members_index(), is_committed ? raft.members_index() : LogIndex(0));
   std::string context(NodeFile::kContextBytes, '\0');
   put_little_endian(process_, context.data());
-  put_little_endian(is_shared ? index.value() : 0, context.data() + sizeof(process_));
+  put_little_endian(index.value(), context.data() + sizeof(process_));
   own_.set_batch(batch);
   own_.set_proof(file_.sign_batch_count(batch, context));
 }
@@ -37,7 +37,7 @@ bool Receipts::take(uint64_t batch, std::string_view proof) {
   } else if (get_little_endian<uint64_t>(proof.data()) != process_) {
     const LogIndex index(get_little_endian<uint64_t>(proof.data() + sizeof(process_)));
     earlier_batch_ = std::max(earlier_batch_, batch);
-    shared_index_ = std::max(shared_index_, index);
+    members_index_ = std::max(members_index_, index);
   }
   return true;
 }
@@ -45,7 +45,7 @@ bool Receipts::take(uint64_t batch, std::string_view proof) {
 bool Receipts::expose(const Raft& raft, uint64_t batch) const {
   // A sole voter goes on writing, so after another restart, only its members give it away.
   return known_batch() > batch || earlier_batch_ > batch_at_start_ ||
-         (shared_index_ > raft.members_index() && !raft.is_repairing() && decides_alone(raft));
+         (members_index_ > raft.members_index() && !raft.is_repairing() && decides_alone(raft));
 }
 
 }  // namespace tally

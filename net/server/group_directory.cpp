@@ -203,6 +203,25 @@ std::string GroupDirectory::begin_with(LoadedBackup& backup) {
   return {};
 }
 
+std::string GroupDirectory::ignore(uint64_t checksum) const {
+  if (options_.restore.empty()) return {};
+  const uint64_t own = node_file_.restored_from();
+  if (node_file_.is_new()) {
+    return fmt::format(
+        "--restore: {} has a log that was begun without a backup, so nothing was restored. Empty "
+        "this directory, or leave --restore out",
+        path_);
+  }
+  if (own != 0 && (own == checksum || checksum == 0)) {
+    log_("info", "restore ignored: this node has used its data directory before");
+    return {};
+  }
+  log_("warning", fmt::format("--restore ignored: {} keeps its data, which does not come from {}. "
+                              "To restore that backup, start all nodes with empty directories",
+                              path_, options_.restore));
+  return {};
+}
+
 std::string GroupDirectory::check_files(Time at) {
   if (disk_->has_failed_to_sync()) {
     return fmt::format("the node is stopping: sync of the directory {} failed", path_);

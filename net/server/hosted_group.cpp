@@ -190,6 +190,13 @@ std::string HostedGroup::start_node() {
                                            "kind (counters or records) for this group"
                                          : "");
   }
+  if (node_file_.predates_recovery(wal_->durable_batch())) {
+    return fmt::format(
+        "{}/NODE is from before the last 'tallyctl unsafe-recover', and would bring the abandoned "
+        "cluster back. Restore a newer copy of that file. Without one, replace the node, or, if "
+        "its group has no majority without it, run 'tallyctl unsafe-recover' again",
+        directory_.path());
+  }
   if (!node_->message().empty()) log_.line("warning", node_->message());
   started_ = true;
   directory_.on_node_started();

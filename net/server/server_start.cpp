@@ -243,30 +243,28 @@ std::string Server::lock_directories() {
   return error;
 }
 
-// Reads the file of --restore, if this start founds the cluster or continues an interrupted
-// restore.
+// Gives each group that has never run its state from the file of --restore.
 std::string Server::load_backup() {
-  const bool is_first_start = std::all_of(groups_.begin(), groups_.end(), [](const auto& each) {
-    return each->directory().is_unused();
-  });
-  std::vector<HostedGroup*> wanting;
   std::map<std::string, const StateMachine*> machines;
-  for (const auto& group : groups_) {
-    machines[group->name()] = &group->machine();
-    const bool was_interrupted =
-        group->directory().is_unused() && group->node_file().restored_from() != 0;
-    if (is_first_start || was_interrupted) wanting.push_back(group.get());
-  }
+  for (const auto& group : groups_) machines[group->name()] = &group->machine();
+  const auto is_unused = [](const auto& group) { return group->directory().is_unused(); };
   LoadedBackup backup;
-  if (!options_.restore.empty() && wanting.empty()) {
-    log("info", "restore ignored: this node has used its data directory before");
+  if (!options_.restore.empty() && std::ranges::none_of(groups_, is_unused)) {
+    backup.checksum = backup_checksum(platform_, options_.restore);
   } else if (!options_.restore.empty()) {
     backup = tally::load_backup(platform_, options_.restore, machines,
                                 [this](const std::string& text) { log("info", text); });
+    if (!backup.error.empty() && !std::ranges::all_of(groups_, is_unused)) {
+      return with_group_name(
+          **std::ranges::find_if(groups_, is_unused),
+          backup.error + ". This group has no data. If it shall begin empty, leave --restore out");
+    }
     if (!backup.error.empty()) return backup.error;
   }
-  for (HostedGroup* group : wanting) {
-    const std::string error = group->directory().begin_with(backup);
+  for (const auto& group : groups_) {
+    GroupDirectory& directory = group->directory();
+    const std::string error =
+        is_unused(group) ? directory.begin_with(backup) : directory.ignore(backup.checksum);
     if (!error.empty()) return with_group_name(*group, error);
   }
   return {};

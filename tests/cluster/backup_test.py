@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import pty
+import shutil
 import subprocess
 import sys
 
@@ -50,6 +51,66 @@ def test_a_restored_cluster_has_the_data_of_all_groups_and_a_new_identity():
                 new.start(node, "--restore", str(file))
             expect(new.ctl("get", "hits").stdout == "6\n", "a later start ignores the flag")
             file.unlink(missing_ok=True)
+
+
+@contextlib.contextmanager
+def backed_up(**options):
+    """Yields a running cluster with two groups of counters, and the flags that restore it."""
+    with Cluster(BIN, flags=(*FAST, "--groups", "counter=counters,stock=counters"),
+                 **options) as cluster:
+        cluster.ctl("inc", "hits", "5")
+        cluster.ctl("--group", "stock", "inc", "apples", "700")
+        cluster.ctl("backup", str(cluster.home / "backup"))
+        yield cluster, ("--restore", str(cluster.home / "backup"))
+
+
+def expect_counts(cluster, hits, apples):
+    said = [cluster.ctl("--timeout-ms", "30000", *words).stdout
+            for words in (("inc", "hits"), ("--group", "stock", "inc", "apples"))]
+    expect(said == [f"{hits}\n", f"{apples}\n"], said)
+
+
+def test_a_lost_group_is_restored_beside_one_that_keeps_its_data():
+    with backed_up() as (cluster, restore):
+        cluster.ctl("inc", "hits")
+        for node in cluster.ids:
+            cluster.kill(node)
+            shutil.rmtree(cluster.data(node) / "stock")
+        cluster.start(1, "--restore", str(cluster.home / "missing"))
+        expect("group 'stock'" in last_words(cluster, 1), cluster.log(1))
+        for node in cluster.ids:
+            cluster.start(node, *restore)
+        expect_counts(cluster, 7, 701)
+        expect("warning group=counter --restore ignored" in cluster.log(1), cluster.log(1))
+
+
+def test_a_directory_that_was_begun_empty_does_not_pass_for_a_restored_one():
+    with backed_up(nodes=1) as (old, restore), unstarted(flags=old.flags) as new:
+        new.start(1)
+        wait_for(lambda: all(node["role"] in ("follower", "candidate") for group in
+                             ("counter", "stock") for node in new.status("--group", group)[:1]),
+                 "node 1 runs")
+        wait_for(lambda: new.status()[0]["syncs"] and any(new.data(1).glob("*/wal-*1")), "a log")
+        new.stop(1)
+        new.start(1, *restore)
+        expect("begun without a backup" in last_words(new, 1), new.log(1))
+
+
+def test_a_survivor_whose_groups_have_only_the_backup_keeps_them():
+    with backed_up(nodes=1) as (old, restore), unstarted(flags=old.flags) as new:
+        new.start(1, *restore)
+        wait_for(lambda: new.status()[0]["role"] in ("follower", "candidate"), "the restore")
+        new.stop(1)
+        recover = ("unsafe-recover", str(new.data(1)), "--accept-data-loss")
+        new.ctl(*recover)
+        for file in new.data(1).glob("stock/wal-*"):
+            file.unlink()
+        said = new.ctl("--group", "stock", *recover, code=3).stderr
+        expect(f"Empty {new.data(1)}/stock," in said, said)
+        shutil.rmtree(new.data(1) / "stock")
+        new.starts = 1
+        new.start(1, *restore)
+        expect_counts(new, 6, 701)
 
 
 def test_a_backup_under_load_has_every_acknowledged_increment():

@@ -82,6 +82,27 @@ def test_a_copy_that_has_counted_alone_stops_when_a_member_returns():
         expect(inc(cluster, 1) == 1007, "the advice works")
 
 
+def test_a_learner_exposes_a_copy_that_has_counted_alone():
+    with Cluster(BIN, flags=FAST, starts=1) as cluster:
+        inc(cluster, 1)
+        cluster.stop(1)
+        copy = copy_of(cluster, 1)
+        cluster.start(1)
+        cluster.join(2)
+        cluster.ctl("--timeout-ms", "30000", "members", "add", through(cluster, 2), "--learner")
+        inc(cluster, 2)
+        cluster.stop(2)
+        put_back(cluster, 1, copy)
+        cluster.start(1)
+        inc(cluster, 1)
+        cluster.ctl("bench", "--clients", "1", "--operations", "200")  # more than it has lost
+        cluster.stop(1)
+        cluster.start(1)
+        inc(cluster, 1)
+        cluster.start(2)
+        expect("older copy" in last_words(cluster, 1), cluster.log(1))
+
+
 def test_a_copy_that_lacks_one_increment_is_exposed():
     with Cluster(BIN, flags=FAST) as cluster:
         leader = cluster.wait_leader()
@@ -154,6 +175,26 @@ def test_a_recovered_cluster_has_its_own_identity_and_the_lost_nodes_stay_out():
         expect(inc(cluster, 1) == 2 and identity_of(cluster) != abandoned, "a new identity")
         expect_that_two_stay_out(cluster)
         expect(inc(cluster, 1, 2, 3) == 3, "one history")
+
+
+def test_a_node_file_from_before_a_recovery_is_refused():
+    with Cluster(BIN, flags=FAST) as cluster:
+        inc(cluster, 1)
+        cluster.wait_equal()
+        abandoned = identity_of(cluster)
+        for node in cluster.ids:
+            cluster.stop(node)
+        file = cluster.data(1) / "NODE"
+        old = file.read_bytes()
+        for value in (2, 3):
+            cluster.ctl("unsafe-recover", str(cluster.data(1)), "--accept-data-loss")
+            cluster.start(1)
+            expect(inc(cluster, 1) == value and identity_of(cluster) != abandoned, "a new identity")
+            cluster.ctl("snapshot")
+            cluster.stop(1)
+            file.write_bytes(old)
+            cluster.start(1)
+            expect("from before the last" in last_words(cluster, 1), cluster.log(1))
 
 
 if __name__ == "__main__":
