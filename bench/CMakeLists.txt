@@ -12,6 +12,7 @@ if(benchmark_FOUND)
 endif()
 tally_bench(snapshot_bench tally_core Threads::Threads)
 tally_bench(floor_bench tally_net)
+tally_bench(wait_bench tally_core)
 # etcd_bench puts load on etcd. It is the only program here that needs gRPC.
 find_program(GRPC_PLUGIN grpc_cpp_plugin)
 find_package(gRPC CONFIG QUIET)

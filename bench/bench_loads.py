@@ -8,6 +8,7 @@ import collections
 import csv
 import dataclasses
 import json
+import pathlib
 import socket
 import subprocess
 import time
@@ -128,6 +129,14 @@ def transactions(port: int, callers: int, seconds: float) -> Done:
     latencies.sort()
     return Done(count, count / (now - began), latencies[count // 2] * 1e6,
                 latencies[count * 99 // 100] * 1e6)
+
+
+def waiting_increments(binaries: pathlib.Path, port: int, connections: int, seconds: int) -> Done:
+    """Sends each INCR with a WAIT for one replica."""
+    done = json.loads(run([binaries / "wait_bench", port, connections, seconds, "waited"]))
+    value = int(ask_redis(port, "GETDEL", "waited"))
+    expect(value == done["ok"], f"{done['ok']} increments were answered, the counter says {value}")
+    return Done(done["ok"], done["ok_per_second"], done["p50_us"], done["p99_us"])
 
 
 def tallyctl_bench(cluster, clients, pipeline, seconds, *more):

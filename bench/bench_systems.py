@@ -1,5 +1,5 @@
-"""Starts the systems that `./dev bench` compares: three nodes of Tally, one redis-server, and three
-nodes of etcd.
+"""Starts the systems that `./dev bench` compares: three nodes of Tally, redis-server alone and with
+two replicas, and three nodes of etcd.
 
 All systems run on this computer, on free ports, and store their data in one temporary directory.
 At the end, all processes and files are removed. The processor time and the memory of all systems
@@ -142,23 +142,30 @@ class Peer(System):
 
 
 class Redis(Peer):
-    """One redis-server without replicas. It is configured like Tally: it answers an increment
+    """A redis-server and its replicas. Each is configured like Tally: it answers an increment
     only after the increment was synced to disk.
     """
 
-    def __init__(self, within):
-        super().__init__(within, "redis")
-        self.port = free_ports(1)[0]
+    def __init__(self, within, replicas=0):
+        super().__init__(within, f"redis{1 + replicas}")
+        self.port, *self.replica_ports = free_ports(1 + replicas)
 
     def start(self):
-        self.spawn("redis-server", "--port", str(self.port), "--bind", "127.0.0.1", "--save", "",
-                   "--appendonly", "yes", "--appendfsync", "always")
+        for port in (self.port, *self.replica_ports):
+            (self.home / str(port)).mkdir()
+            follows = () if port == self.port else ("--replicaof", "127.0.0.1", str(self.port))
+            self.spawn("redis-server", "--port", str(port), "--bind", "127.0.0.1", "--save", "",
+                       "--dir", str(port), "--appendonly", "yes", "--appendfsync", "always",
+                       "--repl-diskless-sync-delay", "0", *follows)
         wait_for(self.answers, "redis-server answers")
 
     def answers(self):
         self.expect_running()
         try:
-            return ask_redis(self.port, "PING") == "PONG"
+            return (ask_redis(self.port, "INFO", "replication").count("state=online") ==
+                    len(self.replica_ports) and
+                    all("aof_rewrite_in_progress:0" in ask_redis(port, "INFO", "persistence")
+                        for port in self.replica_ports))
         except OSError:
             return False
 
@@ -176,7 +183,7 @@ def ask_redis(port, *words):
         line = lines.readline().rstrip("\r\n")
         kind, rest = line[:1], line[1:]
         if kind == "$":
-            return None if rest == "-1" else lines.readline().rstrip("\r\n")
+            return None if rest == "-1" else lines.read(int(rest))
         expect(kind in ("+", ":"), f"{' '.join(words)} is answered by: {line}")
         return int(rest) if kind == ":" else rest
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Compares three durable nodes of Tally with one redis-server that syncs each increment, with three
-nodes of etcd, and with the best that this computer can do. Everything runs on this computer, and
-the clients use the same cores as the servers.
+"""Compares three durable nodes of Tally with a redis-server that syncs each increment, alone and
+with two replicas, with three nodes of etcd, and with the best that this computer can do. Everything
+runs on this computer, and the clients use the same cores as the servers.
 
     ./dev bench [--quick] [--rounds 5] [--seconds 2]
 
@@ -40,6 +40,8 @@ GET_CONNECTIONS = 64
 NATIVE = {1: (1, 1), 64: (4, 16), 256: (4, 64)}
 
 TALLY, FOLLOWER, REDIS, ETCD = "tally x3", "tally follower", "redis x1", "etcd x3"
+# Redis with two replicas gets the loads with these numbers of connections.
+REPLICATED, WAITING = "redis x3, WAIT 1", (1, 64)
 
 
 def incr(connections, pipeline):
@@ -62,7 +64,7 @@ def put(outstanding):
 
 
 def order():
-    rows = [(incr(*level), system) for level in LEVELS for system in (TALLY, REDIS)]
+    rows = [(incr(*level), system) for level in LEVELS for system in (TALLY, REDIS, REPLICATED)]
     rows += [(MULTI, system) for system in (TALLY, REDIS)]
     rows += [(GET, system) for system in (TALLY, FOLLOWER, REDIS)]
     rows += [(native(outstanding), TALLY) for outstanding in NATIVE]
@@ -100,6 +102,7 @@ def goals():
         row = (incr(*level), TALLY)
         bound = (">=", least[level]) if level in least else ()
         found.append(Goal(row, ratio(row, (incr(*level), REDIS)), "x redis", *bound))
+        found.append(Goal(row, ratio(row, (incr(*level), REPLICATED)), "x redis x3"))
         if level in most_cpu:
             found.append(cpu(row, most_cpu[level]))
     found.append(Goal((MULTI, TALLY), ratio((MULTI, TALLY), (MULTI, REDIS)), "x redis", ">=", 1))
@@ -169,6 +172,12 @@ class Bench:
                          (FOLLOWER, tally, tally.follower_redis_port())]
                 for name, system, port in self.turned(reads):
                     self.take_redis(GET, name, system, port, self.get_load)
+                with Redis(self.home, replicas=2) as replicated:
+                    for connections in WAITING:
+                        self.take((incr(connections, 1), REPLICATED), replicated,
+                                  lambda: loads.waiting_increments(self.binaries, replicated.port,
+                                                                   connections,
+                                                                   self.arguments.seconds))
             self.say("floors")
             # Measure the "floors": the latency of a bare disk sync and of a bare network round
             # trip. No system can be faster on this computer.
