@@ -6,6 +6,7 @@ refused.
 import collections
 import contextlib
 import hashlib
+import operator
 import os
 import pathlib
 import re
@@ -283,7 +284,14 @@ def test_the_certs_script_adds_and_renews_certificates():
 
         # Without flags, certs.py renews all certificates. Each must still be issued for the same
         # names and addresses as before.
+        key = home / "node1/tls.key"
+        key.chmod(0o640)
+        if os.geteuid() == 0:
+            os.chown(key, 4711, 4712)
+        rights = operator.attrgetter("st_uid", "st_gid", "st_mode")
+        old_rights = rights(key.stat())
         make_certificates(home)
+        expect(rights(key.stat()) == old_rights, "the node can still read its key")
         renewed = read(home)
         expect(all((renewed[name] == after[name]) == name.endswith(("ca.crt", "ca.key"))
                    for name in after), "all certificates are new, and the authority is the old one")

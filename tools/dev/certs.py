@@ -17,11 +17,11 @@ All others stay as they are. Without these flags, all certificates in DIR are re
 """
 
 import argparse
+import contextlib
 import ipaddress
 import os
 import pathlib
 import re
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -61,18 +61,32 @@ def make_certificate(home, authority, names, days, configuration):
     """
     home.mkdir(parents=True, exist_ok=True)
     uses = "serverAuth,clientAuth" if "/node/" in names[0] else "clientAuth"
-    request = home / "request"
-    run("req", "-config", configuration, "-new", *KEY, "-keyout", home / "tls.key.new",
-        "-out", request, "-subj", f"/CN={home.name}",
-        "-addext", f"subjectAltName={','.join(names)}",
-        "-addext", "basicConstraints=critical,CA:FALSE", "-addext", f"extendedKeyUsage={uses}")
-    run("x509", "-req", "-in", request, "-CA", authority / "ca.crt", "-CAkey",
-        authority / "ca.key", "-days", days, "-copy_extensions", "copyall",
-        "-out", home / "tls.crt.new")
-    request.unlink()
-    for name in ("tls.key", "tls.crt"):
-        os.replace(home / f"{name}.new", home / name)
-    shutil.copy(authority / "ca.crt", home / "ca.crt")
+    with tempfile.TemporaryDirectory() as folder:
+        fresh = pathlib.Path(folder)
+        run("req", "-config", configuration, "-new", *KEY, "-keyout", fresh / "tls.key",
+            "-out", fresh / "request", "-subj", f"/CN={home.name}",
+            "-addext", f"subjectAltName={','.join(names)}",
+            "-addext", "basicConstraints=critical,CA:FALSE", "-addext", f"extendedKeyUsage={uses}")
+        run("x509", "-req", "-in", fresh / "request", "-CA", authority / "ca.crt", "-CAkey",
+            authority / "ca.key", "-days", days, "-copy_extensions", "copyall",
+            "-out", fresh / "tls.crt")
+        for file in (fresh / "tls.key", fresh / "tls.crt", authority / "ca.crt"):
+            replace_file(home / file.name, file.read_bytes())
+
+
+def replace_file(path: pathlib.Path, content: bytes) -> None:
+    """Keeps the file's owner, group and mode, so that the node that has read it still can. A new
+    file gets the owner of its directory.
+    """
+    old = path.lstat() if path.is_file() and not path.is_symlink() else None
+    owner = old or path.parent.stat()
+    with tempfile.NamedTemporaryFile(dir=path.parent, delete=False) as file:
+        file.write(content)
+        with contextlib.suppress(PermissionError):
+            os.fchown(file.fileno(), owner.st_uid, owner.st_gid)
+        if old:
+            os.fchmod(file.fileno(), old.st_mode & 0o777)
+    os.replace(file.name, path)
 
 
 def names_in(certificate):
