@@ -2,10 +2,14 @@
 // compared with a model (tests/sim/lifetime_workload_test.cpp) and with Redis
 // (tests/cluster/expiry_test.py).
 #include <gtest/gtest.h>
+#include <malloc.h>
 
+#include <array>
+#include <list>
 #include <string>
 
 #include "core/counter/counters.h"
+#include "core/draw.h"
 #include "core/packed.h"
 
 namespace tally {
@@ -147,6 +151,16 @@ TEST_F(Lifetimes, AMarkBelongsToOneOperation) {
        {one + "\x0b", "\x0c" + one, "\x0b\x0b" + one, one + "\x0c\x0c"}) {
     EXPECT_NE(counters_.command_error(wrong), "");
   }
+}
+
+TEST(ScanOrder, LeavesTheMemoryOfItsItemsInFewPieces) {
+  const auto piece_count = [] { return malloc_trim(0), static_cast<int64_t>(mallinfo2().ordblks); };
+  const int64_t before = piece_count();
+  ScanOrder<std::array<char, 200>> order;
+  std::list<std::array<char, 200>> items;
+  for (uint64_t i = 0; i < 100'000; ++i) order.insert(draw(1, i), items.emplace_back());
+  items.clear();
+  EXPECT_LT(piece_count() - before, 200);
 }
 
 TEST(ScanOrder, NoPageEndsBetweenEqualHashes) {
