@@ -14,6 +14,10 @@ constexpr std::string_view kNoteTexts[] = {
 }  // namespace
 
 std::string note_text(const Note& note) {
+  if (note.kind == NoteKind::transfer_refused && note.peer == kNoNode) {
+    return "cannot hand leadership over: no voting follower answers with a whole log and free "
+           "space";
+  }
   const std::string entries = note.a == note.b ? fmt::format("entry {}", note.a)
                                                : fmt::format("entries {} to {}", note.a, note.b);
   return fmt::format(fmt::runtime(kNoteTexts[static_cast<size_t>(note.kind)]),

@@ -109,9 +109,10 @@ std::string disputed_ports_text(const std::vector<NodeAnswer>& answers) {
     for (const auto& [group, ids] : nodes) {
       parts.push_back(fmt::format("'{}' on {}", printable(group), nodes_text(ids)));
     }
-    texts.push_back(fmt::format("the {} ports serve different groups: {}. Give all nodes the same {}",
-                                is_redis ? "Redis" : "HTTP", fmt::join(parts, ", "),
-                                is_redis ? "--redis-group" : "--http-group"));
+    texts.push_back(
+        fmt::format("the {} ports serve different groups: {}. Give all nodes the same {}",
+                    is_redis ? "Redis" : "HTTP", fmt::join(parts, ", "),
+                    is_redis ? "--redis-group" : "--http-group"));
   }
   return fmt::to_string(fmt::join(texts, "; "));
 }

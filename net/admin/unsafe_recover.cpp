@@ -178,11 +178,9 @@ std::string Survivor::open(const std::string& directory, uint64_t segment_bytes)
   wal_ = std::make_unique<Wal>(
       *disk_, WalConfig{.segment_bytes = segment_bytes, .known_batch = node_file_.batch()});
   Recovered recovered = wal_->recover(identity_, this);
-  // A restore writes its term last.
-  const bool is_restoring =
-      node_file_.is_new() && node_file_.restored_from() != 0 &&
-      (recovered.outcome == Recovered::Outcome::kEmpty || recovered.hard_state.term < Term(kSkippedTerms));
-  if (is_restoring && recovered.outcome != Recovered::Outcome::kRefused) {
+  const bool is_restoring = node_file_.is_new() && node_file_.restored_from() != 0;
+  if (is_restoring && !recovered.snapshot && recovered.entries.empty() &&
+      recovered.outcome != Recovered::Outcome::kRefused) {
     return fmt::format(
         "this node has not finished restoring a backup into {0}. Empty {0}, but keep the "
         "directories of other groups. Then start the node with --bootstrap, the same --restore, "
@@ -204,6 +202,9 @@ std::string Survivor::open(const std::string& directory, uint64_t segment_bytes)
           damage_);
   }
   hard_state_ = recovered.hard_state;
+  // The other founders have skipped terms, which this node may not have written yet.
+  if (is_restoring)
+    hard_state_.term = std::max(hard_state_.term, recovered.base.term + kSkippedTerms);
   last_ = recovered.base;
   if (!recovered.entries.empty()) {
     const Entry& last = recovered.entries.back();
@@ -328,6 +329,7 @@ std::string Survivor::remove_others() {
   // Make this node the only member, by writing an ordinary membership change to its log. No other
   // node is asked to agree.
   NewGroup group = form_new_group(std::max(hard_state_.term, last_.term), last_, members_, self);
+  const LogIndex members_index = group.entries.back().index;
   write_.hard_state = group.hard_state;
   for (Entry& entry : group.entries) write_.entries.push_back(std::move(entry));
   if (node_file_.kind().empty() || node_file_.kind() == Records().name()) {
@@ -339,10 +341,12 @@ std::string Survivor::remove_others() {
   error = write_and_wait(write_);
   // The damaged files stay until this write, so an interrupted command finds them again.
   if (error.empty() && !damage_.empty()) {
-    error = write_and_wait({.hard_state = group.hard_state, .entries = {}, .completes_repair = true});
+    error =
+        write_and_wait({.hard_state = group.hard_state, .entries = {}, .completes_repair = true});
   }
   if (!error.empty()) return error;
   node_file_.record_batch_count(wal_->durable_batch());
+  node_file_.store_members({members_index, {self}});
   node_file_.store_batch_counts();
   return node_file_.wait_until_stored();
 }

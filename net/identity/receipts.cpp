@@ -22,7 +22,8 @@ void Receipts::sign(const Raft& raft, uint64_t batch) {
   if (batch == own_.batch() || !file_.has_stored_batch()) return;
   // The index must never fall, because a peer keeps only the newest receipt.
   const bool is_committed = raft.members_index() <= raft.commit_index();
-  const LogIndex index = std::max(file_.members_index(), is_committed ? raft.members_index() : LogIndex(0));
+  const LogIndex index =
+      std::max(file_.members_index(), is_committed ? raft.members_index() : LogIndex(0));
   std::string context(NodeFile::kContextBytes, '\0');
   put_little_endian(process_, context.data());
   put_little_endian(index.value(), context.data() + sizeof(process_));

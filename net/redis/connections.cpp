@@ -86,7 +86,8 @@ bool RedisConnections::has_answered() const {
 void RedisConnections::publish(const std::function<void(RedisConnection&)>& put) {
   for (const uint32_t index : subscribers_) {
     RedisConnection& connection = at(index);
-    if (connection.subscriptions == nullptr || connection.is_ending() || connection.lingers) continue;
+    if (connection.subscriptions == nullptr || connection.is_ending() || connection.lingers)
+      continue;
     put(connection);
     mark_dirty(connection);
   }

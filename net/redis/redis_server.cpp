@@ -93,6 +93,7 @@ bool RedisServer::on_response(Endpoint to, ClientResponse&& response) {
 
 size_t RedisServer::reply(Time now) {
   parts_.now = now;
+  events_.publish();
   for (const auto& [to, response] : responses_) {
     if (to == kReadIndexEndpoint) {
       reads_.on_response(response);
@@ -110,7 +111,6 @@ size_t RedisServer::reply(Time now) {
     const bool has_read = release_reader();
     goes_on = (connections_.resume_next() || has_read) && parts_.platform.now() <= until;
   }
-  events_.publish();
   return connections_.flush();
 }
 

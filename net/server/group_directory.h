@@ -35,8 +35,8 @@ class GroupDirectory {
   // Makes the group begin with the state that `backup` has for it, if any, and takes that state.
   // REQUIRES: is_unused()
   std::string begin_with(LoadedBackup& backup);
-  // Tells the operator that a used directory keeps its data despite --restore. `checksum` is that of
-  // the file, or 0 if it cannot be read.
+  // Tells the operator that a used directory keeps its data despite --restore. `checksum` is that
+  // of the file, or 0 if it cannot be read.
   std::string ignore(uint64_t checksum) const;
   // Writes this state. Returns nullopt until that has ended; call it again after the next poll.
   std::optional<std::string> restore(const WalConfig& config);

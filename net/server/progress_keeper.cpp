@@ -33,12 +33,19 @@ void ProgressKeeper::after_step(Time at, const Node& node, uint64_t batch, Trans
 // data directory's file "NODE". A restarting node needs this copy to find its peers, because it
 // connects to them before it reads its log.
 void ProgressKeeper::update_members(const Raft& raft, Transport& transport) {
+  // After a restart, only the file knows that the last change is committed. Those whom that change
+  // has removed must not pass for members again.
+  const bool is_changing =
+      raft.is_changing_members() &&
+      (raft.members().is_changing() || node_file_.members_index() != raft.members_index() ||
+       node_file_.members().members != raft.members().list());
   // Outside a change, the list can be compared without a copy.
   const bool is_known = raft.members_index() == members_.index &&
-                        (raft.is_changing_members() ? raft.reachable_members() == members_.members
-                                                    : raft.members().list() == members_.members);
+                        (is_changing ? raft.reachable_members() == members_.members
+                                     : raft.members().list() == members_.members);
   if (!is_known) {
-    members_ = {.index = raft.members_index(), .members = raft.reachable_members()};
+    members_ = {.index = raft.members_index(),
+                .members = is_changing ? raft.reachable_members() : raft.members().list()};
     transport.set_members(members_);
   }
   // An uncommitted change of the members can still be undone, so store only committed ones.
@@ -74,9 +81,9 @@ void ProgressKeeper::store_batch_counts(Time at, const Node& node, uint64_t batc
     node_file_.set_kind(node.state().machine().name());
   }
   // Peers that come and go must not keep one write of the file waiting behind another for ever.
-  if (at < store_batch_counts_at_ || !node_file_.is_stored()) return;
-  store_batch_counts_at_ = at + std::max(thresholds_.store_batch_counts_interval,
-                                         kSyncsPerStoreMin * node.raft().disk_time());
+  if (at < std::max(store_batch_counts_at_, rests_until_) || !node_file_.is_stored()) return;
+  store_batch_counts_at_ = at + thresholds_.store_batch_counts_interval;
+  rests_until_ = at + kSyncsPerStoreMin * node.raft().disk_time();
   node_file_.store_batch_counts();
 }
 

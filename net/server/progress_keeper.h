@@ -16,7 +16,10 @@ class ProgressKeeper {
  public:
   // All arguments must outlive this object.
   ProgressKeeper(NodeFile& node_file, const Thresholds& thresholds, const net::Ports& ports)
-      : node_file_(node_file), thresholds_(thresholds), ports_(ports), identity_keeper_(node_file) {}
+      : node_file_(node_file),
+        thresholds_(thresholds),
+        ports_(ports),
+        identity_keeper_(node_file) {}
 
   // Call this after each step. `batch` counts the durable writes of the log, and is 0 while the
   // node is new.
@@ -40,6 +43,7 @@ class ProgressKeeper {
   MemberList members_;          // what the transport has been told
   Time progress_due_at_;        // when to report the size of the log to the peers again
   Time store_batch_counts_at_;  // when to write the file NODE again
+  Time rests_until_;            // but not before this time
 };
 
 }  // namespace tally

@@ -29,16 +29,17 @@ std::optional<std::string> agreed_group(const std::vector<std::string>& groups) 
 ServedPorts::ServedPorts(const ServerOptions& options, std::string group)
     : group_(std::move(group)) {
   const bool has_choice = !options.groups.empty();
-  if (!options.redis_listen.empty()) own_.set_redis_group(has_choice ? options.redis_group : group_);
+  if (!options.redis_listen.empty())
+    own_.set_redis_group(has_choice ? options.redis_group : group_);
   if (!options.http_listen.empty()) own_.set_http_group(has_choice ? options.http_group : group_);
 }
 
 bool ServedPorts::on_progress(NodeId peer, const net::LogProgress& progress) {
   const auto old = reports_.extract(peer);
   if (progress.has_ports()) reports_.emplace(peer, progress.ports());
-  has_new_report_ |= old.empty() ? progress.has_ports()
-                                 : old.mapped().SerializeAsString() !=
-                                       progress.ports().SerializeAsString();
+  has_new_report_ |= old.empty()
+                         ? progress.has_ports()
+                         : old.mapped().SerializeAsString() != progress.ports().SerializeAsString();
   return has_new_report_;
 }
 

@@ -2,7 +2,8 @@
 // them is the master for clients of Sentinel (docs/redis.md).
 //
 // The leader chooses the master, and the others repeat its choice, so all name the same one. It
-// chooses itself, unless it has no Redis port for the group. The nodes exchange net::Ports for this.
+// chooses itself, unless it has no Redis port for the group. The nodes exchange net::Ports for
+// this.
 #pragma once
 
 #include <map>
@@ -39,7 +40,7 @@ class ServedPorts {
   net::Ports own_;
   std::map<NodeId, net::Ports> reports_;  // peers before release 0.5.0 send none
   bool has_new_report_ = true;
-  LogIndex members_index_;     // of the members that count_groups() has seen
+  LogIndex members_index_;  // of the members that count_groups() has seen
   std::string problem_;
   std::string warned_;
   RedisMaster master_;

@@ -254,12 +254,21 @@ std::string Server::load_backup() {
   } else if (!options_.restore.empty()) {
     backup = tally::load_backup(platform_, options_.restore, machines,
                                 [this](const std::string& text) { log("info", text); });
-    if (!backup.error.empty() && !std::ranges::all_of(groups_, is_unused)) {
+    if (!backup.error.empty() && std::ranges::all_of(groups_, is_unused)) return backup.error;
+    // The flag may be left over from the founding, and a group may be new. With any other backup,
+    // the operator wants a lost group back.
+    const bool is_for_lost_group = std::ranges::any_of(groups_, [&](const auto& group) {
+      return !is_unused(group) && group->node_file().restored_from() != backup.checksum;
+    });
+    for (const auto& group : groups_) {
+      if (!is_unused(group) || backup.groups.contains(group->name())) continue;
+      if (backup.error.empty() && !is_for_lost_group) continue;
       return with_group_name(
-          **std::ranges::find_if(groups_, is_unused),
-          backup.error + ". This group has no data. If it shall begin empty, leave --restore out");
+          *group,
+          fmt::format("{}. The group has no data. If it shall begin empty, leave --restore out",
+                      backup.error.empty() ? "--restore: the backup does not have this group"
+                                           : backup.error));
     }
-    if (!backup.error.empty()) return backup.error;
   }
   for (const auto& group : groups_) {
     GroupDirectory& directory = group->directory();

@@ -179,11 +179,21 @@ void Transport::on_handshake_checked(NodeId id, const Verdict& verdict) {
   links_.on_handshake_checked(id, verdict);
 }
 
+void Transport::on_inbound_broken(NodeId peer) {
+  const Time now = port_.platform().now();
+  const Time before = std::exchange(broken_at_.try_emplace(peer, Time::min()).first->second, now);
+  has_peer_change_ |= before < now - port_.config().thresholds.store_batch_counts_interval;
+  links_.report_if_gone(peer);
+}
+
 bool Transport::on_net_message(const Sender& sender, const net::NetMessage& message,
                                net::NetMessage& reply) {
   if (message.has_receipt() && sender.peer != kNoNode) {
     const NodeFile::PeerBatchCount receipt{message.receipt().batch(), message.receipt().proof()};
-    has_peer_change_ |= node_file_.record_peer_batch_count(sender.directory_id, receipt);
+    if (node_file_.record_peer_batch_count(sender.directory_id, receipt)) {
+      has_peer_change_ = true;
+      broken_at_.erase(sender.peer);
+    }
     return true;
   }
   if (message.has_log_progress() && sender.peer != kNoNode) {

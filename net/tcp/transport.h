@@ -27,6 +27,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <set>
 #include <string>
 #include <string_view>
@@ -88,7 +89,7 @@ class Transport final : public Network, private PortUser {
     needs_repair_ = repair;
   }
   // Returns true if a peer has started, lost its connection, or got other members since the last
-  // call.
+  // call. A connection that keeps breaking counts only the first time.
   bool take_peer_change() { return std::exchange(has_peer_change_, false); }
   // Adds information about the connections and the peers to `status`.
   void add_status(net::Status& status) const;
@@ -102,10 +103,7 @@ class Transport final : public Network, private PortUser {
   void on_frame(const Sender& sender, Envelope& envelope) override;
   bool on_net_message(const Sender& sender, const net::NetMessage& message,
                       net::NetMessage& reply) override;
-  void on_inbound_broken(NodeId peer) override {
-    has_peer_change_ = true;
-    links_.report_if_gone(peer);
-  }
+  void on_inbound_broken(NodeId peer) override;
   size_t client_frame_bytes_max() const override { return config_.client_frame_bytes_max; }
   void on_outbound_connected(Outbound& outbound) override { links_.on_connected(outbound); }
   void on_outbound_message(Outbound& outbound, const net::NetMessage& message) override {
@@ -138,6 +136,7 @@ class Transport final : public Network, private PortUser {
   uint64_t announced_identity_;
   bool all_know_identities_ = false;
   bool has_peer_change_ = false;
+  std::map<NodeId, Time> broken_at_;  // when each peer has last lost a connection since it started
 };
 
 }  // namespace tally

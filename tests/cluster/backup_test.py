@@ -73,24 +73,23 @@ def expect_counts(cluster, hits, apples):
 def test_a_lost_group_is_restored_beside_one_that_keeps_its_data():
     with backed_up() as (cluster, restore):
         cluster.ctl("inc", "hits")
+        cluster.ctl("backup", str(cluster.home / "partial"), "--only", "counter")
         for node in cluster.ids:
             cluster.kill(node)
             shutil.rmtree(cluster.data(node) / "stock")
-        cluster.start(1, "--restore", str(cluster.home / "missing"))
-        expect("group 'stock'" in last_words(cluster, 1), cluster.log(1))
+        for name in ("missing", "partial"):
+            cluster.start(1, "--restore", str(cluster.home / name))
+            expect("group 'stock'" in last_words(cluster, 1), cluster.log(1))
         for node in cluster.ids:
             cluster.start(node, *restore)
         expect_counts(cluster, 7, 701)
-        expect("warning group=counter --restore ignored" in cluster.log(1), cluster.log(1))
+        expect("warning node=1 group=counter --restore ignored" in cluster.log(1), cluster.log(1))
 
 
 def test_a_directory_that_was_begun_empty_does_not_pass_for_a_restored_one():
     with backed_up(nodes=1) as (old, restore), unstarted(flags=old.flags) as new:
         new.start(1)
-        wait_for(lambda: all(node["role"] in ("follower", "candidate") for group in
-                             ("counter", "stock") for node in new.status("--group", group)[:1]),
-                 "node 1 runs")
-        wait_for(lambda: new.status()[0]["syncs"] and any(new.data(1).glob("*/wal-*1")), "a log")
+        wait_for(lambda: any(new.data(1).glob("*/wal-*1")), "a log")
         new.stop(1)
         new.start(1, *restore)
         expect("begun without a backup" in last_words(new, 1), new.log(1))

@@ -3,6 +3,7 @@
 
 import shutil
 import sys
+import time
 
 from cluster import Cluster, expect, run_tests, wait_for
 from identity_test import BIN, FAST, identity_of, last_words, wipe
@@ -115,6 +116,20 @@ def test_a_copy_that_lacks_one_increment_is_exposed():
         wait_until_logged(cluster, leader, "older copy")
 
 
+def test_a_peer_that_keeps_reconnecting_causes_few_writes_of_the_node_file():
+    with Cluster(BIN, flags=FAST, proxied=True) as cluster:
+        leader = cluster.wait_leader()
+        identity_of(cluster)
+        contents = set()
+        for _ in range(12):
+            inc(cluster, leader)
+            cluster.proxy(f"cut {leader % 3 + 1}-{leader}")
+            cluster.heal()
+            time.sleep(0.2)
+            contents.add((cluster.data(leader) / "NODE").read_text())
+        expect(len(contents) <= 6, f"NODE was written {len(contents)} times")
+
+
 def expect_that_two_stay_out(cluster):
     """Nodes 2 and 3 meet node 1, and are restarted while it is down. Then it returns."""
     for node in (2, 3):
@@ -177,6 +192,31 @@ def test_a_recovered_cluster_has_its_own_identity_and_the_lost_nodes_stay_out():
         expect(inc(cluster, 1, 2, 3) == 3, "one history")
 
 
+def test_emptied_former_members_are_told_to_join():
+    with Cluster(BIN, flags=FAST) as cluster:
+        def expect_advice_for(node):
+            cluster.start(1)
+            wait_for(lambda: cluster.status()[0].get("last_index"), "node 1 has read its log")
+            wipe(cluster, node)
+            cluster.join(node)
+            wait_until_logged(cluster, node, "refuses the connection")
+            expect("its group has no node" in cluster.log(node)[cluster.log_began[node]:] and
+                   "Restore" not in cluster.log(node), cluster.log(node))
+            cluster.stop(1)
+            cluster.kill(node)
+
+        inc(cluster, 1)
+        cluster.ctl("members", "remove", "3")
+        inc(cluster, 1)
+        for node in cluster.ids:
+            cluster.stop(node)
+        # Without an election, node 1 does not learn again what is committed.
+        cluster.flags = ["--election-timeout-ms", "60000", "--segment-bytes", "65536"]
+        expect_advice_for(3)
+        cluster.ctl("unsafe-recover", str(cluster.data(1)), "--accept-data-loss")
+        expect_advice_for(2)
+
+
 def test_a_node_file_from_before_a_recovery_is_refused():
     with Cluster(BIN, flags=FAST) as cluster:
         inc(cluster, 1)
@@ -190,7 +230,7 @@ def test_a_node_file_from_before_a_recovery_is_refused():
             cluster.ctl("unsafe-recover", str(cluster.data(1)), "--accept-data-loss")
             cluster.start(1)
             expect(inc(cluster, 1) == value and identity_of(cluster) != abandoned, "a new identity")
-            cluster.ctl("snapshot")
+            cluster.ctl("snapshot", peers=through(cluster, 1))
             cluster.stop(1)
             file.write_bytes(old)
             cluster.start(1)

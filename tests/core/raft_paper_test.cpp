@@ -614,6 +614,10 @@ TEST_F(RaftPaper, AnInvalidTransferRequestIsRefused) {
   EXPECT_TRUE(three.propose(1, "a"));
 }
 
+TEST(Notes, AHandoverWithoutASuccessorBlamesNoNode) {
+  EXPECT_EQ(note_text({.kind = NoteKind::transfer_refused}).find("n0"), std::string::npos);
+}
+
 TEST_F(RaftPaper, TimeoutNowIsIgnoredUnlessItIsFromTheCurrentLeader) {
   three.elect(1);
   send(three, 3, 2, TimeoutNow{Term(1)});
