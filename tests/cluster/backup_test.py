@@ -16,6 +16,8 @@ from tls_test import certificates
 
 BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
 GROUPS = (*FAST, "--groups", "counter=counters,metadata=records")
+# NODE and a snapshot fit into this limit.
+TOO_SMALL_FOR_A_LOG = ("sh", "-c", 'trap "" XFSZ; exec prlimit --fsize=20000 "$@"', "sh")
 
 
 def test_a_restored_cluster_has_the_data_of_all_groups_and_a_new_identity():
@@ -97,12 +99,19 @@ def test_a_directory_that_was_begun_empty_does_not_pass_for_a_restored_one():
 
 def test_a_survivor_whose_groups_have_only_the_backup_keeps_them():
     with backed_up(nodes=1) as (old, restore), unstarted(flags=old.flags) as new:
+        new.entry = TOO_SMALL_FOR_A_LOG
         new.start(1, *restore)
-        wait_for(lambda: new.status()[0]["role"] in ("follower", "candidate"), "the restore")
+        last_words(new, 1)
+        while_restoring = {file: file.read_bytes() for file in new.data(1).glob("*/NODE")}
+        new.entry = []
+        new.start(1, *restore)
+        wait_for(lambda: new.status()[0].get("last_index"), "the restore")
         new.stop(1)
+        for file, content in while_restoring.items():
+            file.write_bytes(content)
         recover = ("unsafe-recover", str(new.data(1)), "--accept-data-loss")
         new.ctl(*recover)
-        for file in new.data(1).glob("stock/wal-*"):
+        for file in new.data(1).glob("stock/[ws]*-*"):  # the log and the snapshot
             file.unlink()
         said = new.ctl("--group", "stock", *recover, code=3).stderr
         expect(f"Empty {new.data(1)}/stock," in said, said)
@@ -191,8 +200,7 @@ def test_an_interrupted_restore_begins_again():
     with Cluster(BIN, nodes=1, flags=FAST) as old, unstarted(nodes=1) as new:
         old.ctl("inc", "hits", "5")
         old.ctl("backup", str(new.home / "backup"))
-        # NODE and the snapshot fit into this limit, but the log does not.
-        new.entry = ["sh", "-c", 'trap "" XFSZ; exec prlimit --fsize=20000 "$@"', "sh"]
+        new.entry = TOO_SMALL_FOR_A_LOG
         new.start(1, "--restore", str(new.home / "backup"))
         expect("same flags" in last_words(new, 1), new.log(1))
         new.entry = []
