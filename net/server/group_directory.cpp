@@ -12,6 +12,7 @@
 #include "net/identity/refusal_text.h"
 #include "storage/log_format.h"
 #include "storage/migration/migration.h"
+#include "storage/recovery.h"
 
 namespace tally {
 namespace {
@@ -248,7 +249,11 @@ std::string GroupDirectory::check_files(Time at) {
 
 std::optional<std::string> GroupDirectory::restore(const WalConfig& config) {
   // If a peer remembers a log of this node, NODE is an early copy, and the log must be repaired.
-  if (to_restore_ && config.known_batch == 0) {
+  // The log itself gives such a copy away if it has been through a recovery.
+  LogTail tail;
+  if (to_restore_ && has_log())
+    recover_log(*disk_, identity_, segment_file_bytes(config.segment_bytes), 0, tail);
+  if (to_restore_ && config.known_batch == 0 && !node_file_.predates_recovery(tail.last_batch)) {
     has_files_ = true;
     first_term_ = to_restore_->last.term;
     restorer_ = std::make_unique<Restorer>(*disk_, config, identity_, std::move(*to_restore_));

@@ -180,6 +180,13 @@ std::string HostedGroup::start_node() {
     node_->set_leader_listener(options_.leader_listener);
   }
   node_->start();
+  if (node_file_.predates_recovery(wal_->durable_batch())) {
+    return fmt::format(
+        "{}/NODE is from before the last 'tallyctl unsafe-recover', and would bring the abandoned "
+        "cluster back. Restore a newer copy of that file. Without one, replace the node, or, if "
+        "its group has no majority without it, run 'tallyctl unsafe-recover' again",
+        directory_.path());
+  }
   if (options_.observer != nullptr) options_.observer->on_start(position_, *node_);
   if (!node_->running()) {
     // The start may have failed because a different state machine wrote the log. If the file NODE
@@ -189,13 +196,6 @@ std::string HostedGroup::start_node() {
                        may_be_other_kind ? ". Also check that --groups still gives the right "
                                            "kind (counters or records) for this group"
                                          : "");
-  }
-  if (node_file_.predates_recovery(wal_->durable_batch())) {
-    return fmt::format(
-        "{}/NODE is from before the last 'tallyctl unsafe-recover', and would bring the abandoned "
-        "cluster back. Restore a newer copy of that file. Without one, replace the node, or, if "
-        "its group has no majority without it, run 'tallyctl unsafe-recover' again",
-        directory_.path());
   }
   if (!node_->message().empty()) log_.line("warning", node_->message());
   started_ = true;

@@ -89,6 +89,13 @@ void TallyOracles::inherit(const std::vector<Entry>& log, const std::vector<Memb
   nodes_[0].member_lists = {{LogIndex(0), Members(founders)}, committed_members_.back()};
 }
 
+bool TallyOracles::has_led_since(NodeId node, LogIndex index) const {
+  const Term term =
+      index == LogIndex(0) ? Term(0) : committed_entries_[index.value() - 1].committed_in;
+  return std::any_of(leaders_.lower_bound(term), leaders_.end(),
+                     [&](const auto& each) { return each.second == node; });
+}
+
 void TallyOracles::on_start(const TallyHost& host) {
   ObservedNode& observed = nodes_[host.number()];
   observed.directory_id = host.directory_id();

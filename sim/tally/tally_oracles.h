@@ -115,6 +115,8 @@ class TallyOracles final : public RaftOracles {
   AnswerOracle& answers(size_t group = 0) { return answers_[group]; }
   // Call this after each step in another group. is_quorum() needs its members.
   void on_other_members(const RaftHost& host, size_t group, const Members& members);
+  // Returns true if `node` has led in the term that committed the entry `index`, or later.
+  bool has_led_since(NodeId node, LogIndex index) const;
   // The sum of all jumps of all clocks so far.
   Duration clock_jump_total() const { return clock_jump_total_; }
 

@@ -9,6 +9,7 @@
 #include "sim/tally/server/clients/monitor.h"
 #include "sim/tally/server/clients/quota_client.h"
 #include "sim/tally/server/clients/scripted_client.h"
+#include "sim/tally/server/clients/sentinel_client.h"
 #include "sim/tally/server/clients/table_client.h"
 #include "sim/tally/server/clients/tallyctl_client.h"
 #include "sim/tally/server/connections/server_clients.h"
@@ -46,6 +47,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
     monitor_->judge();
     careless_client_->stop();
     quota_client_->stop();
+    sentinel_client_->stop();
     table_client_->stop();
     tallyctl_client_->stop();
     scripted_client_->stop();
@@ -71,6 +73,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
     monitor_.emplace(clients_->own_machine(), hosts_);
     careless_client_.emplace(clients_->own_machine());
     quota_client_.emplace(clients_->own_machine(), hosts_, oracles_);
+    sentinel_client_.emplace(clients_->own_machine(), oracles_);
     table_client_.emplace(clients_->own_machine());
     tallyctl_client_.emplace(clients_->own_machine(), hosts_);
     scripted_client_.emplace(clients_->own_machine());
@@ -85,6 +88,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
     monitor_->on_wake();
     careless_client_->on_wake();
     quota_client_->on_wake();
+    sentinel_client_->on_wake();
     table_client_->on_wake();
     tallyctl_client_->on_wake();
     scripted_client_->on_wake();
@@ -177,6 +181,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
   std::optional<Monitor> monitor_;
   std::optional<CarelessClient> careless_client_;
   std::optional<QuotaClient> quota_client_;
+  std::optional<SentinelClient> sentinel_client_;
   std::optional<TableClient> table_client_;
   std::optional<TallyctlClient> tallyctl_client_;
   std::optional<ScriptedClient> scripted_client_;

@@ -154,7 +154,6 @@ void QuotaClient::send_batch() {
   if (!model_) take_new_names();
   replies_.clear();
   may_drop_zeros_ = may_be_below_level_3();
-  committed_ = oracles_.committed_index();
   sent_at_ = machine_.now();
   if (!connection_) {
     connection_.emplace(machine_, static_cast<uint32_t>(generator_.pick(hosts_.size())),
@@ -165,11 +164,8 @@ void QuotaClient::send_batch() {
   status_.emplace(static_cast<const ServerHost&>(*hosts_[connection_->host()]),
                   machine_.env().params);
   if (model_->may_write() && generator_.pick(200) == 0) put_too_many_names();
-  master_index_.reset();
   if (generator_.pick(6) == 0) {
-    master_index_ = batch_.size();
     put({"SENTINEL", "GET-MASTER-ADDR-BY-NAME", cluster_name(machine_.env().params)});
-    put({"ROLE"});
   }
   if (cursor_ != "0" || generator_.pick(4) == 0) {
     put({"SCAN", cursor_, "MATCH", generator_.prefix() + generator_.pick_of({"*", "?", "[0-1]"}),
@@ -239,33 +235,8 @@ bool QuotaClient::judge_batch() {
       return false;
     }
   }
-  if (master_index_) judge_master(replies_[*master_index_], replies_[*master_index_ + 1]);
   if (has_failed || has_quit() || !model_->may_write()) connection_.reset();
   return is_known;
-}
-
-// A node names no master, or itself. It has then applied all that was committed before the
-// question, and passes the check of its role, which it may fail only later or with redirection.
-void QuotaClient::judge_master(const RespReply& address, const RespReply& role) {
-  if (address.type != '*' || role.type != '*') return;
-  const SocketAddress own =
-      to_socket_address({connection_->host(), kRedisPort}, machine_.env().params.server().ipv6());
-  const bool is_own = address.items.size() == 2 && address.items[0].text == own.host() &&
-                      address.items[1].number() == own.port;
-  const bool is_master = role.items.size() == 3 && role.items[0].text == "master";
-  const bool may_be_replica =
-      role.items.size() == 5 && (machine_.env().params.server().redirect() ||
-                                 fastest_clock_ms() - batch_.front().sent_at_ms >= 10'000 - 1);
-  if (is_own && (is_master || may_be_replica) &&
-      role.items[is_master ? 1 : 4].number() >= static_cast<int64_t>(committed_.value())) {
-    return;
-  }
-  machine_.oracles().violate(
-      "commands", "SENTINEL names a node that is no working master",
-      fmt::format(
-          "n{} names {} as the master, and replies '{}' to ROLE; entry {} was committed before",
-          connection_->host() + 1, is_own ? "itself" : "another address", role.describe(),
-          committed_.value()));
 }
 
 void QuotaClient::end_batch(bool is_outcome_known) {

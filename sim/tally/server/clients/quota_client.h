@@ -1,7 +1,7 @@
 // QuotaClient is a Redis client with two counters of its own. It sends generated commands, alone,
 // in pipelines and in transactions, and RedisModel judges each reply. A command with an unknown
 // outcome may take effect at any time, so the client then takes new names. Meanwhile it scans for
-// its counters at changing nodes, and asks them for the master.
+// its counters at changing nodes.
 #pragma once
 
 #include <cstdint>
@@ -36,7 +36,6 @@ class QuotaClient {
   void put_dense_load();
   void send_batch();
   bool judge_batch();
-  void judge_master(const RespReply& address, const RespReply& role);
   void end_batch(bool is_outcome_known);
 
   ClientMachine& machine_;
@@ -48,12 +47,10 @@ class QuotaClient {
   std::optional<RedisModel> model_;
   int64_t named_at_ms_ = 0;  // when the client took its names
   std::optional<ByteConnection> connection_;
-  std::vector<RedisRequest> batch_;     // empty: no replies are expected
-  std::optional<size_t> master_index_;  // where `batch_` has SENTINEL and ROLE
+  std::vector<RedisRequest> batch_;  // empty: no replies are expected
   // What was true when the batch was sent.
   bool may_drop_zeros_ = true;
   std::optional<StatusModel> status_;
-  LogIndex committed_;
   VirtualTime sent_at_{};
   std::string cursor_ = "0";
   std::vector<RespReply> replies_;

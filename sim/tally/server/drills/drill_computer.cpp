@@ -103,6 +103,14 @@ void DrillComputer::lose_power() {
   disk_.crash();
 }
 
+void DrillComputer::empty_group(size_t group) {
+  trace_(fmt::format("n{} loses the directory of group {}", id().value(), group + 1));
+  SimDisk::Files kept = disk_.copy();
+  const std::string directory = directory_of_group(group) + "/";
+  std::erase_if(kept, [&](const auto& file) { return file.first.starts_with(directory); });
+  disk_.restore(kept);
+}
+
 void DrillComputer::end_process() {
   if (!failure_.empty() && platform_ != nullptr) {
     trace_(fmt::format("n{} exits with an error: {}", id().value(), failure_));

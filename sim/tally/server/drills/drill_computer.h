@@ -40,6 +40,8 @@ class DrillComputer final : private GroupObserver, private SimDiskHost {
   // Sends SIGTERM.
   void stop();
   void lose_power();
+  // Deletes the files of a group, which must not be the first. REQUIRES: !has_process()
+  void empty_group(size_t group);
   void on_event(const Event& event);
 
   bool has_process() const { return server_ != nullptr; }

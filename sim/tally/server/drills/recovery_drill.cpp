@@ -73,7 +73,10 @@ class RecoveryDrill {
     if (drill_.pick(2) == 0 && !let_others_go_on()) return;
     std::vector<const ServerHost*> returning = others_;
     std::erase_if(returning, [&](const ServerHost* host) { return !must_stop(*host); });
-    if (!recover() || !start_with_wrong_option() || !start_survivor()) return;
+    const std::string old_node_file = node_file_text();
+    if (!recover() || !start_with_wrong_option()) return;
+    if (drill_.pick(4) == 0 && !start_with_node_file(old_node_file)) return;
+    if (!start_survivor()) return;
     if (!bring_back(returning) || !drill_.expect_increment({survivor_.number()})) return;
     own_.on_node_receive = nullptr;
     if (are_all_groups_recovered_) run_growth_drill(drill_, survivor_.number());
@@ -134,10 +137,17 @@ class RecoveryDrill {
     return true;
   }
 
-  NodeFile node_file_of(DrillComputer& computer) {
+  std::string node_file_text() {
+    const SimDisk::Files files = own_.disk().copy();
+    const auto file = std::ranges::find(files, "NODE", &SimDisk::Files::value_type::first);
+    return file == files.end() ? "" : file->second;
+  }
+
+  NodeFile node_file_of(DrillComputer& computer, size_t group = 0) {
     SimPlatform platform(computer.platform_config());
     NodeFile file;
-    file.load(platform, main_directory_of(drill_.params()));
+    file.load(platform,
+              group == 0 ? main_directory_of(drill_.params()) : directory_of_group(group));
     computer.disk().detach_client();
     return file;
   }
@@ -172,20 +182,52 @@ class RecoveryDrill {
                             fmt::format("the files of n{} have changed", own_.id().value()));
     }
     if (plan.exit != 0) {
-      // A restored node has nothing but the backup until it takes part in an election.
-      const bool is_unused = !survivor_.options().restore.empty() && node_file_of(own_).is_new();
-      return is_settled(survivor_) && !is_unused && survivor_.members().all().size() > 1 &&
-             report_refusal(plan);
+      return is_settled(survivor_) && survivor_.members().all().size() > 1 && report_refusal(plan);
     }
     kept_index_ = LogIndex(static_cast<uint64_t>(*number_after(plan.text, "\"last_index\":")));
     kept_term_ = Term(static_cast<uint64_t>(*number_after(plan.text, "\"last_term\":")));
     if (!accept_data_loss(groups.front())) return false;
     for (size_t i = 1; i < groups.size(); ++i) {
-      are_all_groups_recovered_ &= unsafe_recover(groups[i], true, false).exit == 0;
+      const bool is_recovered = unsafe_recover(groups[i], true, false).exit == 0;
+      own_.lose_power();
+      // The manual's way on for a group that was still being restored.
+      const NodeFile file = node_file_of(own_, i);
+      if (!is_recovered && file.is_new() && file.restored_from() != 0) {
+        own_.empty_group(i);
+        own_.files = survivor_.files();
+        restores_ = true;
+      } else {
+        are_all_groups_recovered_ &= is_recovered;
+      }
     }
     own_.lose_power();
-    // The manual has no way on for a server that is recovered in one group, and restores another.
-    return are_all_groups_recovered_ || survivor_.options().restore.empty();
+    return true;
+  }
+
+  void start_recovered(DrillComputer::Flags flags = {}) {
+    if (!restores_) return start(survivor_, flags);
+    flags.insert({{"bootstrap", "true"}, {"restore", survivor_.options().restore}});
+    own_.start(drill_.peers_on({survivor_.number()}), flags);
+  }
+
+  bool start_with_node_file(const std::string& old) {
+    const SimDisk::Files recovered = own_.disk().copy();
+    SimDisk::Files files = recovered;
+    for (auto& [name, content] : files) {
+      if (name == "NODE") content = old;
+    }
+    own_.disk().restore(files);
+    drill_.trace("the operator restores the file NODE from before the recovery");
+    start_recovered();
+    drill_.run_until([&] { return !own_.has_process() || own_.node() != nullptr; });
+    if (own_.has_process()) {
+      return drill_.violate("recovery",
+                            "a survivor starts with a file NODE from before its recovery",
+                            fmt::format("n{} runs with its old identity", own_.id().value()));
+    }
+    own_.lose_power();
+    own_.disk().restore(recovered);
+    return true;
   }
 
   bool accept_data_loss(const std::string& group) {
@@ -259,7 +301,7 @@ class RecoveryDrill {
       if (!is_client(envelope.from))
         report_former(node_of(envelope.from), "is heard by the survivor");
     };
-    start(survivor_);
+    start_recovered();
     return drill_.expect_agreement({survivor_.number()});
   }
 
@@ -299,6 +341,7 @@ class RecoveryDrill {
   LogIndex kept_index_;
   Term kept_term_;
   bool are_all_groups_recovered_ = true;
+  bool restores_ = false;  // a group is restored again, with the survivor as its only founder
 };
 
 }  // namespace

@@ -40,6 +40,7 @@ class RestoreDrill {
     if (!first.has_process() && first.failure().empty()) start(0);
     if (is_last_late && !start_last_without_file()) return;
     if (!drill_.expect_agreement(founders_) || !drill_.expect_increment(founders_)) return;
+    if (saved_.size() > 1 && drill_.pick(2) == 0 && !restore_last_group_again()) return;
     if (founders_.size() == 1 && drill_.pick(4) == 0) run_growth_drill(drill_, 0);
   }
 
@@ -49,7 +50,7 @@ class RestoreDrill {
     DrillComputer& computer = drill_.computer(number);
     computer.files[kPath] = file;
     computer.on_node_start = [this, number](size_t group, const Node& node) {
-      check_start(number, group, node);
+      if (group >= first_restored_group_) check_start(number, group, node);
     };
     computer.start(drill_.peers_on(founders_), {{"bootstrap", "true"}, {"restore", kPath}});
   }
@@ -85,6 +86,16 @@ class RestoreDrill {
         0, fmt::format("a backup that is {} at offset {}", is_cut ? "cut" : "damaged", offset));
   }
 
+  bool restore_last_group_again() {
+    first_restored_group_ = saved_.size() - 1;
+    for (const uint32_t number : founders_) {
+      drill_.computer(number).lose_power();
+      drill_.computer(number).empty_group(first_restored_group_);
+    }
+    for (const uint32_t number : founders_) start(number);
+    return drill_.expect_agreement(founders_);
+  }
+
   bool start_last_without_file() {
     if (!drill_.expect_agreement({0, 1})) return false;
     // Until each of its groups has a leader, a founder cannot know that the newcomer is wrong.
@@ -99,6 +110,7 @@ class RestoreDrill {
   const std::string& file_;
   const Saved saved_;
   std::vector<uint32_t> founders_{0};
+  size_t first_restored_group_ = 0;  // those before it keep their data
 };
 
 }  // namespace

@@ -53,6 +53,7 @@ class ServerHost final : public TallyHost, private GroupObserver {
   // The options of the newest process.
   // REQUIRES: start_count() > 0
   const ServerOptions& options() const { return options_; }
+  const std::map<std::string, std::string>& files() const { return files_; }
   // Returns false if there is no process. A paused process gets the signal when it is resumed.
   bool send_signal(Signal signal);
   // Returns true if the server had this socket when it was asked to stop, and nothing has disturbed
