@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <span>
 #include <utility>
 
 #include "core/text.h"
@@ -108,6 +109,15 @@ std::optional<Conversation::Reply> Conversation::take_next_reply() {
   const std::optional<RespReply> reply = take_reply(bytes);
   if (!reply) return std::nullopt;
   in.erase(0, in.size() - bytes.size());
+  // A subscriber may get an announcement at any time. SentinelClient judges those.
+  const auto has_answered = [&](std::string_view command) {
+    return std::ranges::any_of(std::span(script_.steps).first(answered_count_),
+                               [&](const auto& step) { return step.request.starts_with(command); });
+  };
+  if (!reply->items.empty() && reply->items[0].text == "message" && has_answered("SUBSCRIBE") &&
+      !has_answered("UNSUBSCRIBE")) {
+    return take_next_reply();
+  }
   return Reply{reply->describe(), reply->is_unknown() || reply->is_not_applied(), reply->text};
 }
 
