@@ -146,6 +146,24 @@ def test_clients_with_tls_and_passwords_that_ask_a_follower_go_on():
                             ca=str(home / "ca/ca.crt"))
 
 
+def test_the_next_master_is_announced_after_the_last_answer_of_one_that_stops():
+    with Cluster(BIN, flags=SMALL_FILES, redis=True) as cluster:
+        leader = cluster.wait_leader()
+        follower = leader % 3 + 1
+        wait_for(lambda: master_at(cluster, follower), "a master")
+        with (Client(cluster.redis_ports[leader]) as client,
+              Client(cluster.redis_ports[follower]) as subscriber):
+            subscriber.ask("SUBSCRIBE +switch-master")
+            client.ask("INCR a\r\nPING\r\n" * 250)  # each increment needs a commit of its own
+            cluster.processes[leader].terminate()
+            subscriber.read()
+            client.socket.setblocking(False)
+            client.file.read()
+            client.socket.settimeout(PATIENCE)
+            late = client.file.read()
+            expect(not late, f"{len(late)} bytes of answers came after the announcement")
+
+
 def test_increments_without_keys_count_once_when_the_master_is_stopped():
     with Cluster(BIN, flags=SMALL_FILES, redis=True) as cluster:
         leader = cluster.wait_leader()

@@ -615,7 +615,9 @@ TEST_F(RaftPaper, AnInvalidTransferRequestIsRefused) {
 }
 
 TEST(Notes, AHandoverWithoutASuccessorBlamesNoNode) {
-  EXPECT_EQ(note_text({.kind = NoteKind::transfer_refused}).find("n0"), std::string::npos);
+  Note note{};
+  note.kind = NoteKind::transfer_refused;
+  EXPECT_EQ(note_text(note).find("n0"), std::string::npos);
 }
 
 TEST_F(RaftPaper, TimeoutNowIsIgnoredUnlessItIsFromTheCurrentLeader) {
