@@ -406,15 +406,15 @@ TEST_F(RedisTest, AFollowerNamesTheMasterAndStaysAReplica) {
 TEST_F(RedisTest, AQuestionWaitsASecondForTheNextMaster) {
   const std::string question = "SENTINEL GET-MASTER-ADDR-BY-NAME shop";
   EXPECT_EQ(ask(question), "");
-  clock_offset_ += kSentinelWaitMax;
-  serve();
-  EXPECT_EQ(receive(fds_.front()), "*-1\r\n");
-  const int fd = connect_and_send(1, question + "\n").front();
-  serve();
   master_ = {NodeId(2), "b:2"};
   clock_offset_ += std::chrono::milliseconds(20);
   serve();
-  EXPECT_EQ(receive(fd), "*2\r\n$1\r\nb\r\n$1\r\n2\r\n");
+  EXPECT_EQ(receive(fds_.front()), "*2\r\n$1\r\nb\r\n$1\r\n2\r\n");
+  master_ = {};
+  EXPECT_EQ(ask(question), "");
+  clock_offset_ += kSentinelWaitMax;
+  serve();
+  EXPECT_EQ(receive(fds_.front()), "*-1\r\n");
 }
 
 TEST_F(RedisTest, EachChangeOfTheMasterIsPublishedOnce) {
@@ -894,9 +894,11 @@ TEST_F(RedisTest, ChangedLimitsApplyToNewRequests) {
 TEST_F(RedisTest, WithoutForwardingClientsAreSentToTheLeader) {
   config_.forward = false;
   start();
-  EXPECT_EQ(ask("INCR foo"), ":1\r\n");
   leads_ = false;
   EXPECT_EQ(ask("INCR foo").substr(0, 13), "-CLUSTERDOWN ");
+  leads_ = true;
+  EXPECT_EQ(ask("INCR foo"), ":1\r\n");
+  leads_ = false;
   leader_address_ = "127.0.0.1:6380";
   EXPECT_EQ(ask("INCR foo"), "-MOVED 12182 127.0.0.1:6380\r\n");
   EXPECT_EQ(ask("TALLY.INCRBY foo 1 ONCE k"), "-MOVED 12182 127.0.0.1:6380\r\n");
