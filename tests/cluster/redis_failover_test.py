@@ -210,13 +210,13 @@ def test_advertised_addresses_are_named_and_a_leader_needs_no_redis_port():
         wait_for(lambda: cluster.leader() == 1, "node 1 leads")
         master = wait_for(lambda: common_master(2, 3, 4), "one master")
         expect(ask(cluster, master, "ROLE").startswith("master"), "it has that role")
-        cluster.kill(master)
         others = {2, 3, 4} - {master}
-        node = wait_for(lambda: common_master(*others), "the next master")
-        port = cluster.redis_ports[master]
-        said = ask(cluster, node, "SENTINEL SENTINELS tally")
-        expect(f"name localhost:{port} ip localhost" in said, said)
-        expect("slave,s_down,disconnected" in ask(cluster, node, "SENTINEL REPLICAS tally"), "down")
+        listed = f"name localhost:{cluster.redis_ports[master]} ip localhost"
+        wait_for(lambda: listed in ask(cluster, min(others), "SENTINEL SENTINELS tally"), "listed")
+        cluster.kill(master)
+        wait_for(lambda: common_master(*others), "the next master")
+        wait_for(lambda: "slave,s_down,disconnected" in
+                 ask(cluster, min(others), "SENTINEL REPLICAS tally"), "the old one is down")
 
 
 def test_a_node_that_serves_another_group_is_not_named():
