@@ -31,7 +31,8 @@ void record_refusal(RedisParts& parts, RedisConnection& connection, RedisRefusal
 }
 
 void send_elsewhere(RedisParts& parts, RedisConnection& connection) {
-  if (!connection.came_to_master || parts.is_master()) return;
+  const bool may_use_sentinel = connection.came_to_master && parts.owner.redis_master().has_clients;
+  if (!may_use_sentinel || parts.is_master()) return;
   connection.is_sent_elsewhere = true;
   connection.must_linger = true;
 }

@@ -18,7 +18,8 @@ void put_failure(RedisParts& parts, RedisConnection& connection, std::string_vie
 void record_refusal(RedisParts& parts, RedisConnection& connection, RedisRefusal why,
                     std::string_view text, size_t count = 1);
 // Call this if a command fails here that another node might execute. A former master closes the
-// connection after that reply, because many clients of Sentinel ask for the master only then.
+// connection after that reply, because many clients of Sentinel ask for the master only then. They
+// look like any other client, so only a group that nobody uses with Sentinel is spared this.
 void send_elsewhere(RedisParts& parts, RedisConnection& connection);
 
 // Returns the lower of the permissions of the client's user and of its certificate, if it has one.

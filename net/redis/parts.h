@@ -56,6 +56,7 @@ struct RedisMaster {
   NodeId id;  // kNoNode: there is none, as far as this node knows
   std::string address;
   bool is_disputed = false;  // there is none, because the members serve different groups
+  bool has_clients = false;  // some member has named a master to a client
 };
 
 // The functions that RedisServer needs from the node in which it runs.
@@ -80,6 +81,7 @@ class RedisOwner {
   // The same for any member, also for this node.
   virtual std::string redis_address_of(NodeId /*node*/) const { return {}; }
   virtual const RedisMaster& redis_master() const = 0;
+  virtual void on_master_named() {}
   // Fills in `status`, from which the server creates the reply to the command INFO.
   virtual void on_status_request(net::Status& status) = 0;
   // Writes a line to the node's text log. `text` has the form "event key=value ...".

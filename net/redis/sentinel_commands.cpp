@@ -111,6 +111,7 @@ HostAndPort address_in(const std::string& text) {
 
 void name_master(const RedisCall& call, SentinelQuestion question, const net::Status& status) {
   const RedisMaster& master = call.parts.owner.redis_master();
+  if (!master.has_clients) call.parts.owner.on_master_named();
   const HostAndPort address = address_in(master.address);
   if (question == SentinelQuestion::kAddress) {
     put_array(call.out(), 2);

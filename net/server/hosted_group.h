@@ -146,6 +146,10 @@ class HostedGroup final : private Clock,
     return node_->is_out_of_reach(index);
   }
   const RedisMaster& redis_master() const override { return ports_.master(); }
+  void on_master_named() override {
+    ports_.on_master_named();
+    has_new_input_ = true;
+  }
   std::string redis_leader_address() const override {
     return redis_address_of(node_->raft().leader());
   }

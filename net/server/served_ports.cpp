@@ -35,6 +35,7 @@ ServedPorts::ServedPorts(const ServerOptions& options, std::string group)
 }
 
 bool ServedPorts::on_progress(NodeId peer, const net::LogProgress& progress) {
+  master_.has_clients |= progress.ports().has_sentinel_clients();
   const auto old = reports_.extract(peer);
   if (progress.has_ports()) reports_.emplace(peer, progress.ports());
   has_new_report_ |= old.empty()
@@ -101,8 +102,10 @@ bool ServedPorts::step(const Raft& raft, const PeerLinks& links, net::Ports::Sta
   if (std::exchange(has_new_report_, false) || members_index_ != raft.members_index()) {
     count_groups(raft);
   }
-  const bool has_new_state = own_.state() != state;
+  const bool has_new_state =
+      own_.state() != state || own_.has_sentinel_clients() != master_.has_clients;
   own_.set_state(state);
+  own_.set_has_sentinel_clients(master_.has_clients);
   const auto told = reports_.find(raft.leader());
   if (master_.is_disputed || raft.leader() == kNoNode) {
     master_.id = kNoNode;

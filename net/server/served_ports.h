@@ -22,6 +22,7 @@ class ServedPorts {
 
   // Returns true if step() must be called.
   bool on_progress(NodeId peer, const net::LogProgress& progress);
+  void on_master_named() { master_.has_clients = true; }
   // Call this after each step. Returns true if own() has changed.
   bool step(const Raft& raft, const PeerLinks& links, net::Ports::State state);
 

@@ -176,7 +176,7 @@ def test_clients_leave_a_node_that_is_cut_off():
     with Cluster(BIN, flags=(*FAST, "--request-timeout-ms", "1000"), redis=True,
                  proxied=True) as cluster:
         leader = cluster.wait_leader()
-        with counting(cluster, ports_from(cluster, leader)) as wait_for_progress:
+        with counting(cluster, ports_from(cluster, leader % 3 + 1)) as wait_for_progress:
             for other in set(cluster.ids) - {leader}:
                 cluster.cut(leader, other)
             wait_for_progress()

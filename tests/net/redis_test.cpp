@@ -435,14 +435,16 @@ TEST_F(RedisTest, EachChangeOfTheMasterIsPublishedOnce) {
 }
 
 TEST_F(RedisTest, OnlyThoseWhoCameToTheMasterAreDisconnectedWithoutALeader) {
-  for (const bool was_master : {false, true}) {
+  for (const auto& [was_master, has_clients] :
+       {std::pair(false, true), {true, false}, {true, true}}) {
     leads_ = was_master;
+    master_.has_clients = has_clients;
     const int fd = connect_and_send(1, "GET a\n").front();
     step();
     leads_ = false;
     refuse_one(Outcome::kNotApplied, Reason::kNoMajority);
     EXPECT_EQ(receive(fd), fmt::format("-{}\r\n", kNoLeader));
-    EXPECT_EQ(is_closed(fd), was_master);
+    EXPECT_EQ(is_closed(fd), was_master && has_clients);
   }
 }
 
@@ -894,11 +896,9 @@ TEST_F(RedisTest, ChangedLimitsApplyToNewRequests) {
 TEST_F(RedisTest, WithoutForwardingClientsAreSentToTheLeader) {
   config_.forward = false;
   start();
-  leads_ = false;
-  EXPECT_EQ(ask("INCR foo").substr(0, 13), "-CLUSTERDOWN ");
-  leads_ = true;
   EXPECT_EQ(ask("INCR foo"), ":1\r\n");
   leads_ = false;
+  EXPECT_EQ(ask("INCR foo").substr(0, 13), "-CLUSTERDOWN ");
   leader_address_ = "127.0.0.1:6380";
   EXPECT_EQ(ask("INCR foo"), "-MOVED 12182 127.0.0.1:6380\r\n");
   EXPECT_EQ(ask("TALLY.INCRBY foo 1 ONCE k"), "-MOVED 12182 127.0.0.1:6380\r\n");
