@@ -8,6 +8,7 @@
 #include "core/check.h"
 #include "sim/plan/fault_kinds.h"
 #include "sim/plan/plan.h"
+#include "sim/world/sim_tcp.h"
 
 namespace tally::sim {
 namespace {

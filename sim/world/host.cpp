@@ -6,6 +6,7 @@
 #include "core/check.h"
 #include "core/draw.h"
 #include "sim/plan/streams.h"
+#include "sim/world/sim_tcp.h"
 
 namespace tally::sim {
 

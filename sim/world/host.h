@@ -28,9 +28,10 @@
 #include "sim/world/event_queue.h"
 #include "sim/world/sim_disk.h"
 #include "sim/world/sim_network.h"
-#include "sim/world/sim_tcp.h"
 
 namespace tally::sim {
+
+class SimTcp;
 
 class Workload;
 

@@ -6,6 +6,7 @@
 #include "core/draw.h"
 #include "sim/plan/streams.h"
 #include "sim/world/sim_network.h"
+#include "sim/world/sim_udp.h"
 
 namespace tally::sim {
 
@@ -15,8 +16,8 @@ namespace {
 // these bounds.
 constexpr Duration kRepeatMin = ms(200);
 constexpr Duration kRepeatMax = ms(1000);
-// An end whose peer has vanished silently sends a keep-alive probe after this time.
-constexpr Duration kKeepAlive = ms(10'000);
+// See leave_alone().
+constexpr Duration kLoneProbeDelay = ms(10'000);
 constexpr uint16_t kFirstClientPort = 32768;
 
 }  // namespace
@@ -27,7 +28,8 @@ SimTcp::SimTcp(uint64_t seed, const Params& params, EventQueue& queue, SimNetwor
       host_count_(static_cast<uint32_t>(params.nodes())),
       queue_(queue),
       network_(network),
-      machines_(network.endpoint_count()) {}
+      machines_(network.endpoint_count()),
+      udp_(std::make_unique<SimUdp>(seed, params, queue, network)) {}
 
 SimTcp::~SimTcp() = default;
 
@@ -42,6 +44,7 @@ SimTcp::Opened SimTcp::open_socket(uint32_t machine, End::State state) {
   own.state = state;
   own.machine = machine;
   own.has_descriptor = true;
+  connection(socket).capacity = capacity_of(machine);
   owner.sockets.push_back(socket);
   return {TcpStatus::kOk, socket};
 }
@@ -66,7 +69,7 @@ SimTcp::Opened SimTcp::accept(TcpSocket listener) {
   return {TcpStatus::kOk, socket};
 }
 
-SimTcp::Opened SimTcp::connect(uint32_t machine, TcpAddress to) {
+SimTcp::Opened SimTcp::connect(uint32_t machine, TcpAddress to, uint16_t from_port) {
   const Opened opened = open_socket(machine, End::State::kConnecting);
   if (opened.status != TcpStatus::kOk) return opened;
   const uint64_t count = ++machines_[machine].connect_count;
@@ -76,11 +79,10 @@ SimTcp::Opened SimTcp::connect(uint32_t machine, TcpAddress to) {
                    : to.ip < machines_.size() ? to.ip
                                               : kNoMachine;
   remote.address = to;
-  end(opened.socket).address = {machine, static_cast<uint16_t>(kFirstClientPort | count)};
+  if (from_port == 0) from_port = static_cast<uint16_t>(kFirstClientPort | count);
+  end(opened.socket).address = {machine, from_port};
   Connection& made = connection(opened.socket);
   made.key = draw(seed_, static_cast<uint64_t>(Stream::kTcp), machine, to.ip, to.port, count);
-  made.capacity = static_cast<size_t>(machine < host_count_ ? params_.buffer_bytes()
-                                                            : params_.client_buffer_bytes());
   transmit(opened.socket, Segment::Kind::kOpen);
   return opened;
 }
@@ -93,9 +95,17 @@ SimTcp::Moved SimTcp::send(TcpSocket socket, std::string_view bytes) {
   if (own.state != End::State::kOpen || own.sent_end) return {TcpStatus::kBrokenPipe};
   Connection& both = connection(socket);
   End& remote = end(other(socket));
-  const size_t room = both.capacity - (remote.stream.size() - remote.read_count);
+  const size_t asked = own.options.send_buffer_bytes;
+  const size_t capacity = (asked != 0 ? asked : both.capacity - both.capacity / 2) +
+                          receive_buffer_bytes(other(socket));
+  const size_t room = capacity - std::min(capacity, remote.stream.size() - remote.read_count);
   const size_t count = std::min(room, bytes.size());
-  if (count == room) own.is_full = true;
+  if (count == room && !std::exchange(own.is_full, true)) {
+    own.full_since = queue_.now();
+    if (own.options.is_user_timeout) {
+      schedule(socket, queue_.now() + own.options.timeout, Due::kStillFull);
+    }
+  }
   if (count == 0) return {bytes.empty() ? TcpStatus::kOk : TcpStatus::kWouldBlock};
   remote.stream.append(bytes.substr(0, count));
   const uint64_t bits = draw(++both.key, count);
@@ -167,7 +177,42 @@ void SimTcp::close(TcpSocket socket) {
   fail(socket, TcpStatus::kReset);
 }
 
-void SimTcp::set_timeout(TcpSocket socket, Duration timeout) { end(socket).timeout = timeout; }
+void SimTcp::abort(TcpSocket socket) {
+  if (end(socket).state == End::State::kOpen) {
+    transmit(socket, Segment::Kind::kReset);
+    fail(socket, TcpStatus::kReset);
+  }
+  close(socket);
+}
+
+void SimTcp::set_options(TcpSocket socket, const TcpOptions& options) {
+  const TcpOptions old = std::exchange(end(socket).options, options);
+  if (old.keep_alive != options.keep_alive) plan_probe(socket, queue_.now());
+}
+
+void SimTcp::set_timeout(TcpSocket socket, Duration timeout) {
+  end(socket).options.open_timeout = end(socket).options.timeout = timeout;
+}
+
+size_t SimTcp::capacity_of(uint32_t opener) const {
+  return static_cast<size_t>(opener < host_count_ ? params_.buffer_bytes()
+                                                  : params_.client_buffer_bytes());
+}
+
+size_t SimTcp::default_buffer_bytes(uint32_t machine, TcpSocket socket) const {
+  return (socket == TcpSocket::kNone ? capacity_of(machine) : connection(socket).capacity) / 2;
+}
+
+size_t SimTcp::receive_buffer_bytes(TcpSocket socket) const {
+  const size_t asked = end(socket).options.receive_buffer_bytes;
+  return asked != 0 ? asked : connection(socket).capacity / 2;
+}
+
+size_t SimTcp::unacknowledged_bytes(TcpSocket socket) const {
+  const End& remote = end(other(socket));
+  return remote.stream.size() -
+         std::min(remote.arrived_count, remote.read_count + receive_buffer_bytes(other(socket)));
+}
 
 TcpEvents SimTcp::readiness(TcpSocket socket) const {
   const End& own = end(socket);
@@ -191,6 +236,7 @@ std::optional<uint32_t> SimTcp::remote_machine(TcpSocket socket) const {
 // ---- Faults
 
 void SimTcp::heal() {
+  udp_->heal();
   const VirtualTime latest = queue_.now() + network_.normal_latency_max();
   for (size_t i = 2; i < 2 * connections_.size() + 2; ++i) {
     const auto socket = static_cast<TcpSocket>(i);
@@ -204,7 +250,13 @@ void SimTcp::end_process(uint32_t machine) {
   while (!machines_[machine].sockets.empty()) close(machines_[machine].sockets.front());
 }
 
+void SimTcp::power_on(uint32_t machine) {
+  machines_[machine].has_power = true;
+  udp_->set_power(machine, true);
+}
+
 void SimTcp::power_off(uint32_t machine) {
+  udp_->set_power(machine, false);
   if (!std::exchange(machines_[machine].has_power, false)) return;
   for (uint32_t each = 2; each < 2 * connections_.size() + 2; ++each) {
     const auto socket = static_cast<TcpSocket>(each);
@@ -261,8 +313,56 @@ void SimTcp::vanish(TcpSocket socket, TcpStatus error) {
   connection(socket).was_disturbed = true;
   fail(socket, error);
   const End& remote = end(other(socket));
-  if (remote.state != End::State::kOpen || remote.is_closed) return;
-  schedule(other(socket), queue_.now() + kKeepAlive, Due::kKeepAlive);
+  if (remote.state == End::State::kOpen && !remote.is_closed) leave_alone(other(socket));
+}
+
+// The other end is gone without a word. Unasked, Linux repeats only its opening, and probes only a
+// full stream. In all other cases, the connection stays half-open until the program sends.
+void SimTcp::leave_alone(TcpSocket socket) {
+  const End& own = end(socket);
+  if (own.options.probes_vanished_peer || own.is_full || own.state == End::State::kConnecting) {
+    schedule(socket, queue_.now() + kLoneProbeDelay, Due::kLoneProbe);
+  }
+}
+
+// ---- Keep-alive
+
+void SimTcp::plan_probe(TcpSocket socket, VirtualTime at) {
+  End& own = end(socket);
+  if (own.state != End::State::kOpen || own.is_closed || !own.options.keep_alive) return;
+  own.probe_at = at;
+  schedule(socket, at, Due::kKeepAlive);
+}
+
+// A probe and its answer take no time.
+void SimTcp::keep_alive(TcpSocket socket) {
+  End& own = end(socket);
+  const End& remote = end(other(socket));
+  const VirtualTime now = queue_.now();
+  if (own.probe_at != now || own.is_closed || !own.options.keep_alive) return;
+  const TcpOptions::KeepAlive how = *own.options.keep_alive;
+  // As in Linux, there are no probes while bytes are being repeated.
+  if (remote.stalled_since) return plan_probe(socket, now + how.idle);
+  if (now < own.heard_at + how.idle) {
+    own.unanswered_count = 0;
+    return plan_probe(socket, own.heard_at + how.idle);
+  }
+  const bool is_over = own.options.is_user_timeout
+                           ? own.unanswered_count > 0 && now >= own.heard_at + own.options.timeout
+                           : own.unanswered_count >= how.count;
+  if (is_over) return vanish(socket, TcpStatus::kTimedOut);
+  const bool is_answered = can_reach(own.machine, remote.machine) &&
+                           can_reach(remote.machine, own.machine) &&
+                           machines_[remote.machine].has_power &&
+                           connection(socket).silence.value_or(Fault::MUTE) == Fault::MUTE;
+  if (is_answered && remote.state != End::State::kAbsent) {
+    own.heard_at = now;
+    own.unanswered_count = 0;
+    return plan_probe(socket, now + how.idle);
+  }
+  if (is_answered) transmit(other(socket), Segment::Kind::kReset);
+  ++own.unanswered_count;
+  plan_probe(socket, now + how.interval);
 }
 
 // ---- Segments
@@ -289,12 +389,28 @@ bool SimTcp::can_reach(uint32_t from, uint32_t to) const {
   return from != kNoMachine && to != kNoMachine && !network_.is_cut(from, to);
 }
 
+// Linux drops the opening of a connection while the listener's backlog is full.
+bool SimTcp::is_refused_for_now(TcpSocket to, const Segment& segment) const {
+  if (segment.kind != Segment::Kind::kOpen) return false;
+  const auto& listeners = machines_[end(to).machine].listeners;
+  const auto listener = listeners.find(end(to).address.port);
+  return listener != listeners.end() &&
+         end(listener->second).backlog.size() >= end(listener->second).options.backlog_max;
+}
+
 bool SimTcp::on_segment(const Event& event) {
+  if (SimUdp::owns(event)) return udp_->on_event(event);
   const auto socket = static_cast<TcpSocket>(event.a & UINT32_MAX);
   const auto due = static_cast<Due>(event.a >> 32);
   has_notified_ = false;
   if (due == Due::kSegment) {
     deliver_due(socket);
+  } else if (due == Due::kKeepAlive) {
+    if (end(socket).state == End::State::kOpen) keep_alive(socket);
+  } else if (due == Due::kStillFull) {
+    const End& own = end(socket);
+    const bool is_over = own.is_full && queue_.now() >= own.full_since + own.options.timeout;
+    if (is_over && own.state == End::State::kOpen) vanish(socket, TcpStatus::kTimedOut);
   } else if (due == Due::kTimeout || end(socket).state == End::State::kConnecting) {
     vanish(socket, TcpStatus::kTimedOut);
   } else if (end(socket).state == End::State::kOpen) {
@@ -306,7 +422,7 @@ bool SimTcp::on_segment(const Event& event) {
 // Delivers the segments on their way to `to` whose time has come.
 void SimTcp::deliver_due(TcpSocket to) {
   End& own = end(to);
-  const End& sender = end(other(to));
+  End& sender = end(other(to));
   // reset_connections() and heal() leave events behind whose segments are gone.
   if (own.incoming.empty() || own.incoming.front().due > queue_.now()) return;
   while (!own.incoming.empty() && own.incoming.front().due <= queue_.now()) {
@@ -317,24 +433,26 @@ void SimTcp::deliver_due(TcpSocket to) {
       continue;
     }
     const bool gets_through = can_reach(sender.machine, own.machine) &&
-                              machines_[own.machine].has_power && !connection(to).silence;
+                              machines_[own.machine].has_power && !connection(to).silence &&
+                              !is_refused_for_now(to, segment);
     const bool is_repeated = segment.was_lost || own.stalled_since || !gets_through;
     if (is_repeated && sender.state == End::State::kAbsent) {
       // Nobody is left to repeat the segment, and what follows it cannot be used.
       own.incoming.clear();
       own.stalled_since.reset();
       connection(to).was_disturbed = true;
-      if (own.state != End::State::kAbsent)
-        schedule(to, queue_.now() + kKeepAlive, Due::kKeepAlive);
+      if (own.state != End::State::kAbsent) leave_alone(to);
       return;
     }
     if (!gets_through) return stall(to);
+    own.heard_at = queue_.now();
     arrive(to, segment);
     if (sender.state != End::State::kAbsent && !can_reach(own.machine, sender.machine)) {
       // The segment has arrived, but its acknowledgement cannot.
       own.incoming.front() = {Segment::Kind::kEmpty, segment.due};
       return stall(to);
     }
+    sender.heard_at = queue_.now();
     own.stalled_since.reset();
     own.incoming.erase(own.incoming.begin());
   }
@@ -346,7 +464,10 @@ void SimTcp::stall(TcpSocket to) {
   End& own = end(to);
   connection(to).was_disturbed = true;
   if (!own.stalled_since) own.stalled_since = queue_.now();
-  const VirtualTime ends_at = *own.stalled_since + end(other(to)).timeout;
+  const End& sender = end(other(to));
+  const bool is_opening = sender.state == End::State::kConnecting;
+  const VirtualTime ends_at =
+      *own.stalled_since + (is_opening ? sender.options.open_timeout : sender.options.timeout);
   if (queue_.now() >= ends_at) {
     own.incoming.clear();
     own.stalled_since.reset();
@@ -371,7 +492,10 @@ void SimTcp::arrive(TcpSocket to, const Segment& segment) {
     return;
   }
   switch (segment.kind) {
-    case Kind::kAccepted: own.state = End::State::kOpen; break;
+    case Kind::kAccepted:
+      own.state = End::State::kOpen;
+      plan_probe(to, queue_.now());
+      break;
     case Kind::kData: own.arrived_count += segment.bytes; break;
     case Kind::kEnd: own.got_end = true; break;
     case Kind::kRoom:
@@ -391,6 +515,7 @@ void SimTcp::on_open(TcpSocket to) {
   const auto listener = listeners.find(own.address.port);
   if (listener == listeners.end()) return transmit(to, Segment::Kind::kReset);
   own.state = End::State::kOpen;
+  set_options(to, end(listener->second).options);
   transmit(to, Segment::Kind::kAccepted);
   end(listener->second).backlog.push_back(to);
   notify(listener->second);

@@ -10,11 +10,12 @@
 //   tries again with growing pauses, until its timeout ends the connection.
 // - Half-open connections: a machine that loses its power tells nobody.
 // - Connections that stay dead or mute, although new ones work.
-// - A lack of descriptors.
+// - A lack of descriptors, and full backlogs.
+// - Keep-alive probes.
 // - Level-triggered and edge-triggered readiness (TcpPoller).
 //
-// It has no packet sizes, no congestion control and no limit for connections that wait for
-// accept(). tests/sim/socket_conformance_test.cpp compares it with real sockets.
+// It has no packet sizes and no congestion control. tests/sim/socket_conformance_test.cpp compares
+// it with real sockets.
 //
 // Machines have the numbers of SimNetwork::endpoint_number(): first the hosts, then the clients.
 #pragma once
@@ -34,6 +35,7 @@
 namespace tally::sim {
 
 class SimNetwork;
+class SimUdp;
 class TcpPoller;
 
 // A socket. Numbers are never used twice in a run.
@@ -66,6 +68,31 @@ inline constexpr TcpEvents kTcpPeerEnded = 4;  // the other end has stopped send
 inline constexpr TcpEvents kTcpBroken = 8;     // ended in both directions; always watched
 inline constexpr TcpEvents kTcpEdge = 16;      // report each change once, and not the state
 
+// The settings of a socket. A connection inherits those of its listener.
+struct TcpOptions {
+  struct KeepAlive {
+    Duration idle{0};
+    Duration interval{0};
+    int count = 0;
+
+    bool operator==(const KeepAlive&) const = default;
+  };
+
+  // The connection fails with kTimedOut if its opening, or something that it has sent, stays
+  // unacknowledged for this long.
+  Duration open_timeout = std::chrono::minutes(2);
+  Duration timeout = std::chrono::minutes(2);
+  // As TCP_USER_TIMEOUT: `timeout` also limits a full stream, and replaces KeepAlive::count.
+  bool is_user_timeout = false;
+  std::optional<KeepAlive> keep_alive = {};
+  // A stand-in for keep-alive without its events: one probe, 10 s after the other end has vanished.
+  bool probes_vanished_peer = true;
+  // A stream holds what both buffers hold. 0: half of the run's parameter.
+  size_t send_buffer_bytes = 0;
+  size_t receive_buffer_bytes = 0;
+  size_t backlog_max = SIZE_MAX;
+};
+
 class SimTcp {
  public:
   struct Opened {
@@ -87,8 +114,8 @@ class SimTcp {
   Opened listen(uint32_t machine, uint16_t port);
   Opened accept(TcpSocket listener);
   // Begins to connect. The socket becomes writable when this has succeeded or failed. error() says
-  // which.
-  Opened connect(uint32_t machine, TcpAddress to);
+  // which. With `from_port` 0, the simulator chooses a port.
+  Opened connect(uint32_t machine, TcpAddress to, uint16_t from_port = 0);
   Moved send(TcpSocket socket, std::string_view bytes);
   // Appends at most `bytes_max` bytes to `out`. Bytes that arrived before a reset are still read.
   Moved receive(TcpSocket socket, size_t bytes_max, std::string& out);
@@ -103,8 +130,10 @@ class SimTcp {
   void shutdown_receiving(TcpSocket socket);
   // Like shutdown(), but resets the connection if bytes are unread, or if more arrive.
   void close(TcpSocket socket);
-  // The connection fails with kTimedOut if something that it has sent stays unacknowledged for this
-  // long. The default is two minutes.
+  // Like close(), but always resets the connection.
+  void abort(TcpSocket socket);
+  void set_options(TcpSocket socket, const TcpOptions& options);
+  // Sets both timeouts of TcpOptions.
   void set_timeout(TcpSocket socket, Duration timeout);
 
   TcpEvents readiness(TcpSocket socket) const;
@@ -112,6 +141,13 @@ class SimTcp {
   TcpStatus error(TcpSocket socket) const { return end(socket).error; }
   TcpAddress local_address(TcpSocket socket) const { return end(socket).address; }
   TcpAddress remote_address(TcpSocket socket) const { return end(other(socket)).address; }
+
+  // The size of each buffer for which TcpOptions has none. `socket` may be kNone.
+  size_t default_buffer_bytes(uint32_t machine, TcpSocket socket) const;
+  // The bytes that were sent, and have not yet reached the other end's buffer.
+  size_t unacknowledged_bytes(TcpSocket socket) const;
+  // The datagrams of the same machines.
+  SimUdp& udp() { return *udp_; }
 
   // ---- For the simulator
 
@@ -123,7 +159,7 @@ class SimTcp {
   void end_process(uint32_t machine);
   // The machine forgets all its sockets without telling anybody, and is silent until power_on().
   void power_off(uint32_t machine);
-  void power_on(uint32_t machine) { machines_[machine].has_power = true; }
+  void power_on(uint32_t machine);
   // Resets all connections that `from` has opened to `to`, as a firewall might. Returns their
   // number.
   size_t reset_connections(uint32_t from, uint32_t to);
@@ -165,7 +201,7 @@ class SimTcp {
   static constexpr uint32_t kNoMachine = UINT32_MAX;
 
   // What is due at an end when its event comes.
-  enum class Due : uint8_t { kSegment, kKeepAlive, kTimeout };
+  enum class Due : uint8_t { kSegment, kLoneProbe, kTimeout, kKeepAlive, kStillFull };
 
   struct Segment {
     enum class Kind : uint8_t { kOpen, kAccepted, kData, kEnd, kReset, kRoom, kEmpty };
@@ -193,7 +229,11 @@ class SimTcp {
     bool got_end = false;
     bool is_full = false;         // send() has filled the stream, and no room was announced since
     bool announces_room = false;  // a segment kRoom is on its way from this end
-    Duration timeout = std::chrono::minutes(2);
+    TcpOptions options;
+    VirtualTime full_since{};
+    VirtualTime heard_at{};  // when the other end last sent or acknowledged something
+    VirtualTime probe_at{};  // other events of the kind kKeepAlive are outdated
+    int unanswered_count = 0;
     // The stream towards this end. The bytes before `read_count` were read, and those from
     // `arrived_count` on are still in flight.
     std::string stream;
@@ -237,6 +277,12 @@ class SimTcp {
   void transmit(TcpSocket from, Segment::Kind kind, size_t bytes = 0);
   void schedule(TcpSocket to, VirtualTime at, Due what = Due::kSegment);
   bool can_reach(uint32_t from, uint32_t to) const;
+  bool is_refused_for_now(TcpSocket to, const Segment& segment) const;
+  size_t capacity_of(uint32_t opener) const;
+  size_t receive_buffer_bytes(TcpSocket socket) const;
+  void plan_probe(TcpSocket socket, VirtualTime at);
+  void keep_alive(TcpSocket socket);
+  void leave_alone(TcpSocket socket);
   void deliver_due(TcpSocket to);
   void stall(TcpSocket to);
   void arrive(TcpSocket to, const Segment& segment);
@@ -253,6 +299,7 @@ class SimTcp {
   std::vector<Machine> machines_;
   std::map<uint32_t, std::optional<uint32_t>> routes_;
   std::vector<std::unique_ptr<Connection>> connections_;
+  const std::unique_ptr<SimUdp> udp_;
   bool has_notified_ = false;  // during on_segment(): a poller has something new to report
 };
 

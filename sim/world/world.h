@@ -24,6 +24,7 @@
 #include "sim/world/oracles.h"
 #include "sim/world/run.h"
 #include "sim/world/sim_network.h"
+#include "sim/world/sim_tcp.h"
 #include "sim/world/story.h"
 #include "sim/world/workload.h"
 
