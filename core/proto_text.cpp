@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -99,8 +100,13 @@ class Cleaner {
 
   void string_literal() {
     size_t end = 1;
-    while (end < rest_.size() && rest_[end] != rest_[0] && rest_[end] != '\n') {
-      end += rest_[end] == '\\' ? 2U : 1U;
+    std::string literal(1, rest_[0]);
+    while (end < rest_.size() && rest_[end] != '\n') {
+      const bool is_quote = rest_[end] == rest_[0];
+      if (is_quote && !is_empty_argument(end)) break;
+      const size_t size = is_quote || rest_[end] == '\\' ? 2 : 1;
+      for (const char c : rest_.substr(end, size)) literal.append(is_quote ? 1 : 0, '\\') += c;
+      end += size;
     }
     if (end >= rest_.size() || rest_[end] == '\n') {
       return fail("this text has no closing quote on its line");
@@ -110,7 +116,27 @@ class Cleaner {
       return fail(fmt::format("{}: write a number, without quotes", field->name()));
     }
     expects_value_ = false;
-    copy(end + 1);
+    replace(end + 1, enum_name(rest_.substr(1, end - 1)).value_or(literal + rest_[0]));
+  }
+
+  // In "a --save "" b", the parser would see two texts, and join them without the quotes.
+  bool is_empty_argument(size_t at) const {
+    const std::string_view around = rest_.substr(at - 1, 4);
+    if (around.size() < 4 || (around[0] != ' ' && around[0] != '=') || around[2] != around[1]) {
+      return false;
+    }
+    return around[3] == ' ' || around[3] == '\\' || around[3] == around[1];
+  }
+
+  // Returns the name that `word` is meant to be in capitals, if the field is an enum that has it.
+  std::optional<std::string> enum_name(std::string_view word) const {
+    const FieldDescriptor* field = blocks_.back().field;
+    if (field == nullptr || field->enum_type() == nullptr) return std::nullopt;
+    std::string name(word);
+    if (field->enum_type()->FindValueByName(name) != nullptr) return name;
+    for (char& c : name) c = c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
+    if (field->enum_type()->FindValueByName(name) == nullptr) return std::nullopt;
+    return name;
   }
 
   void field_name() {
@@ -143,6 +169,7 @@ class Cleaner {
     if (expects_value_ && field != nullptr && is_next_field(word)) return check_value_was_given();
     expects_value_ = false;
     if (field == nullptr) return copy(size);
+    if (const std::optional<std::string> name = enum_name(word)) return replace(size, *name);
     if (field->cpp_type() == FieldDescriptor::CPPTYPE_STRING) {
       return fail(fmt::format("{}: put {} in double quotes", field->name(), excerpt(word)));
     }

@@ -29,8 +29,9 @@ struct FieldAlias {
 };
 
 // Returns `text`, a message of the given type, with plain numbers (see plain_number()), plain
-// spaces, and today's names of fields. Every line keeps its number. An error begins with
-// "LINE:COLUMN: ". Mistakes that the parser explains well are left to the parser.
+// spaces, today's names of fields, and the values of enums in capitals. Every line keeps its
+// number. An error begins with "LINE:COLUMN: ". Mistakes that the parser explains well are left to
+// it.
 CleanText clean_proto_text(std::string_view text, const google::protobuf::Descriptor& type,
                            std::span<const FieldAlias> aliases = {});
 
