@@ -905,7 +905,7 @@ class CliTest(unittest.TestCase):
         # A second is enough for dozens of seeds.
         sweep = self.start_endless_sweep(*SMALL, busy_seconds=1)
         self.assertGreater(self.interrupt(sweep)["ok"], 0)
-        self.assertEqual(sweep.returncode, OK)
+        self.assertEqual(sweep.returncode, UNDECIDED)
 
     def test_a_sweep_interrupted_in_its_first_seed_is_undecided(self):
         sweep = self.start_endless_sweep(*LONG)

@@ -63,6 +63,8 @@ struct Subject {
   bool is_costly = false;
   // The absolute path of the file that describes this subject, or "" if it is built in.
   std::string cluster_file = {};
+  // What the cluster file may not mean as it is written, for the user.
+  std::vector<std::string> warnings = {};
 
   bool reports(NoteKind note) const { return std::ranges::count(notes, note) > 0; }
   bool has_counters(const Params& params) const {

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <chrono>
 #include <deque>
 #include <vector>
 
@@ -97,12 +98,26 @@ int try_without_faults(const SweepOptions& options, std::vector<sim::NodeActivit
   const bool shows_progress = isatty(STDERR_FILENO) != 0;
   if (shows_progress) fmt::print(stderr, "trying a run without faults");
   // Each run has its own process, whose id and addresses must not matter.
-  const RunForReport run = [](const sim::RunSpec& one) {
-    return ChildRunner(kNoWallLimitNs).run(one);
+  const auto until =
+      std::chrono::steady_clock::now() + std::chrono::nanoseconds(options.wall_ns_max);
+  bool is_late = false;
+  const RunForReport run = [&](const sim::RunSpec& one) {
+    ChildRunner runner(kNoWallLimitNs);
+    runner.is_cancelled = [&] {
+      return is_late = options.wall_ns_max > 0 && std::chrono::steady_clock::now() >= until;
+    };
+    return runner.run(one);
   };
   sim::SeedReport report = run(spec);
   if (report.verdict() != "unsupported") report = repeated_report(spec, report, run);
   if (shows_progress) fmt::print(stderr, "\r\x1b[K");
+  if (is_late) {
+    fmt::print(
+        stderr,
+        "{}: no seeds were swept, because the runs without faults need longer than --for allows\n",
+        program_name());
+    return kExitUndecided;
+  }
   activity.assign(report.activity().begin(), report.activity().end());
   if (!activity.empty() && (!options.json || report.verdict() != "ok")) {
     fmt::print(report.verdict() == "ok" ? stdout : stderr, "in a run without faults:\n{}",

@@ -155,7 +155,7 @@ int explain_command(const SubjectChoice& choice, const RunOptions& options, bool
           options.seed_given ? fmt::format("--seed {}", spec.seed) : shell_word(options.scenario),
           run_flags(choice.cluster_file, "", options.assignments));
     }
-    return kExitViolation;
+    return exit_code(result);
   });
 }
 

@@ -9,6 +9,7 @@
 #include <cstring>
 #include <fstream>
 #include <map>
+#include <set>
 #include <system_error>
 #include <utility>
 
@@ -75,6 +76,11 @@ std::string open_subject(const SubjectChoice& choice, const std::string& path, L
   if (const std::optional<sim::ClusterError> error = choice.open_cluster(path, loaded.subject)) {
     loaded.blames_computer = error->is_environment;
     return error->text;
+  }
+  static std::set<std::string> said;  // one command can open a file many times
+  for (const std::string& warning : loaded.subject.warnings) {
+    if (said.insert(warning).second)
+      fmt::print(stderr, "{}: warning: {}\n", program_name(), warning);
   }
   std::error_code ignored;
   const fs::path whole = fs::absolute(path, ignored);
@@ -262,6 +268,7 @@ std::string spec_of(const LoadedRun& loaded, uint64_t seed,
 bool may_write_file(const std::string& path) {
   std::error_code ignored;
   const bool is_there = fs::exists(path, ignored);
+  fs::create_directories(fs::path(path).parent_path(), ignored);
   std::FILE* file = std::fopen(path.c_str(), "ab");
   if (file == nullptr) {
     fmt::print(stderr, "{}: {}: {}\n", program_name(), path, std::strerror(errno));

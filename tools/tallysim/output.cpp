@@ -105,7 +105,10 @@ std::string advice_text(const RunResult& result, const sim::Subject& subject,
     return "this is a limit of the simulator, and says nothing about the programs\n"
            "hint: --calls shows their last system calls\n";
   }
-  if (subject.has_programs() && result.violation) return shrink_advice(result.seed, flags);
+  // There is nothing to shrink in an error of the cluster file.
+  if (subject.has_programs() && exit_code(result) == kExitViolation) {
+    return shrink_advice(result.seed, flags);
+  }
   if (subject.has_programs()) {
     return "hint: --trace text shows what the programs print, and --calls their system calls\n";
   }

@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <memory>
 #include <optional>
+#include <utility>
 
 #include "core/check.h"
 #include "core/counter/history.h"
@@ -231,10 +232,17 @@ std::string outcome_name(ReplayOutcome outcome) {
   return "?";
 }
 
+// The digest also covers the words of the verdict, which another release may choose otherwise.
+bool is_after_events(const sim::Divergence& divergence, const sim::Capsule& capsule,
+                     const RunResult& result) {
+  return std::cmp_equal(capsule.events(), result.event_count) &&
+         divergence.first > result.event_count;
+}
+
 // Explains the outcome of a replay in one or two sentences.
 std::string outcome_text(ReplayOutcome outcome, const sim::Divergence& divergence,
                          const sim::Capsule& capsule, const RunResult& result) {
-  const std::string differs = divergence.same
+  const std::string differs = divergence.same || is_after_events(divergence, capsule, result)
                                   ? std::string()
                                   : fmt::format("this run differs from the recorded one from {} on",
                                                 event_range(divergence));
@@ -278,6 +286,7 @@ int replay_exit_code(ReplayOutcome outcome) {
 // the original run. We cannot show what the original did there, because only its hashes were saved.
 std::string divergence_text(const sim::Divergence& divergence, const sim::Capsule& capsule,
                             const RunResult& result, EventTexts& events, const std::string& flags) {
+  if (is_after_events(divergence, capsule, result)) return {};
   const std::string run = flags.substr(1);
   if (divergence.first != divergence.last) {
     return fmt::format("  to see these events with the current code: {} run {} --trail {}..{}\n",

@@ -15,6 +15,7 @@
 #include <csignal>
 #include <cstdio>
 #include <cstring>
+#include <filesystem>
 #include <map>
 #include <new>
 
@@ -111,8 +112,9 @@ struct Worker {
 
 class Sweep {
  public:
-  Sweep(const SweepOptions& options, const std::vector<sim::NodeActivity>& activity)
-      : options_(options), activity_(activity) {}
+  Sweep(const SweepOptions& options, const std::vector<sim::NodeActivity>& activity,
+        WallClock::time_point began)
+      : options_(options), activity_(activity), began_(began) {}
 
   int run() {
     void* memory =
@@ -463,7 +465,7 @@ class Sweep {
       run_flags(options_.cluster_flag, options_.scenario_name, options_.assignments);
   Shared* shared_ = nullptr;
   std::vector<Worker> workers_;
-  const WallClock::time_point began_ = WallClock::now();
+  const WallClock::time_point began_;
   WallClock::time_point next_progress_ = began_;
   bool progress_shown_ = false;
   sim::ExcuseCounts excuses_;
@@ -497,6 +499,8 @@ int sweep(const SweepOptions& options) {
   // noticed at the first failure.
   if (!options.out_directory.empty()) {
     const std::string directory = options.out_directory + "/";
+    std::error_code ignored;  // the next line finds the same error
+    std::filesystem::create_directories(directory, ignored);
     const bool there = mkdir(directory.c_str(), 0777) == 0 || errno == EEXIST;
     if (!there || access(directory.c_str(), W_OK | X_OK) != 0) {
       fmt::print(stderr, "{}: --out {}: {}\n", program_name(), options.out_directory,
@@ -505,15 +509,18 @@ int sweep(const SweepOptions& options) {
     }
   }
   std::vector<sim::NodeActivity> activity;
+  const WallClock::time_point began = WallClock::now();
   if (options.subject.has_programs()) {
     if (const int code = try_without_faults(options, activity); code != kExitOk) return code;
   }
-  const int code = Sweep(options, activity).run();
+  const int code = Sweep(options, activity, began).run();
   if (interrupted != 0) {
     fmt::print(stderr, "{}: interrupted; the summary covers only the seeds that had finished\n",
                program_name());
   }
-  return interrupted == SIGTERM ? 128 + SIGTERM : code;
+  if (interrupted == SIGTERM) return 128 + SIGTERM;
+  // Seeds that have not run are no success.
+  return interrupted != 0 && code == kExitOk ? kExitUndecided : code;
 }
 
 }  // namespace tally::tools
