@@ -1,5 +1,5 @@
-// The calls that read and change the attributes of files. A file has one time, and a power loss
-// undoes no change of it or of the mode.
+// The calls that read and change the attributes of files. A power loss undoes no change of a
+// time or of the mode.
 #include <linux/magic.h>
 #include <sys/statfs.h>
 #include <unistd.h>
@@ -17,7 +17,7 @@ struct stat attributes_of(const Call& call, int directory, Text path, int flags)
   if (path.empty() && (flags & AT_EMPTY_PATH) && directory != AT_FDCWD &&
       !call.file(directory)->inode) {
     facts.st_mode = call.file(directory)->type() | 0600;
-    facts.st_ino = static_cast<ino_t>(directory) + 1;
+    facts.st_ino = call.kernel.inode_number(*call.file(directory));
     return facts;
   }
   const InodePtr inode = call.existing(directory, path, flags);
@@ -34,7 +34,11 @@ struct stat attributes_of(const Call& call, int directory, Text path, int flags)
                                      : inode->is_link()    ? inode->target.size()
                                                            : inode->size);
   facts.st_blocks = (facts.st_size + 4095) / 4096 * 8;
-  facts.st_atim = facts.st_mtim = facts.st_ctim = to_timespec(inode->modified_ns);
+  if (inode->is_regular() && inode->place == Inode::Place::kDisk) {
+    facts.st_blocks = static_cast<blkcnt_t>(inode->blocks.bytes() / 512);
+  }
+  facts.st_mtim = facts.st_ctim = to_timespec(inode->modified_ns);
+  facts.st_atim = to_timespec(inode->accessed_ns.value_or(inode->modified_ns));
   return facts;
 }
 
@@ -57,7 +61,9 @@ int sys_statx(const Call& call, int directory, Text path, int flags, uint32_t, A
   facts.stx_blocks = static_cast<uint64_t>(from.st_blocks);
   facts.stx_mtime.tv_sec = from.st_mtim.tv_sec;
   facts.stx_mtime.tv_nsec = static_cast<uint32_t>(from.st_mtim.tv_nsec);
-  facts.stx_atime = facts.stx_ctime = facts.stx_mtime;
+  facts.stx_ctime = facts.stx_mtime;
+  facts.stx_atime.tv_sec = from.st_atim.tv_sec;
+  facts.stx_atime.tv_nsec = static_cast<uint32_t>(from.st_atim.tv_nsec);
   facts.stx_dev_minor = static_cast<uint32_t>(from.st_dev);
   call.task.put(out, facts);
   return 0;
@@ -71,6 +77,8 @@ int64_t give_file_system(const Call& call, const InodePtr& inode, Address out) {
   facts.f_bsize = facts.f_frsize = kPageBytes;
   facts.f_blocks = Volume::kBytes / kPageBytes;
   facts.f_bfree = facts.f_bavail = inode ? call.kernel.volume.free_bytes(*inode) / kPageBytes : 0;
+  // A policy: servers may stop on purpose when less than a tenth is free.
+  if (inode && facts.f_bfree < facts.f_blocks / 10) call.kernel.note_disk_trouble();
   facts.f_files = facts.f_ffree = 1 << 20;
   facts.f_namelen = 255;
   facts.f_flags = 0x20;  // "the flags are valid"
@@ -104,10 +112,14 @@ int sys_fchownat(const Call& call, int directory, Text path, uint32_t user, uint
 
 int sys_utimensat(const Call& call, int directory, Text path, Address times, int flags) {
   const InodePtr inode = changeable(call, directory, path, flags | AT_EMPTY_PATH);
-  const auto time =
-      times == 0 ? timespec{0, UTIME_NOW} : call.task.get<timespec>(times + sizeof(timespec));
-  if (time.tv_nsec == UTIME_OMIT) return 0;
-  inode->modified_ns = time.tv_nsec == UTIME_NOW ? call.kernel.wall_ns() : to_ns(time);
+  const auto time_at = [&](size_t index, int64_t old_ns) {
+    const auto time = times == 0 ? timespec{0, UTIME_NOW}
+                                 : call.task.get<timespec>(times + index * sizeof(timespec));
+    if (time.tv_nsec == UTIME_OMIT) return old_ns;
+    return time.tv_nsec == UTIME_NOW ? call.kernel.wall_ns() : to_ns(time);
+  };
+  inode->accessed_ns = time_at(0, inode->accessed_ns.value_or(inode->modified_ns));
+  inode->modified_ns = time_at(1, inode->modified_ns);
   return 0;
 }
 

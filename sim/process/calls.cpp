@@ -43,9 +43,9 @@ const CallTable& CallTable::get() {
   static const CallTable table = [] {
     CallTable all;
     for (const auto add :
-         {add_attribute_calls, add_descriptor_calls, add_fact_calls, add_futex_calls, add_io_calls,
-          add_memory_calls, add_path_calls, add_poll_calls, add_process_calls, add_signal_calls,
-          add_socket_calls, add_time_calls}) {
+         {add_aio_calls, add_attribute_calls, add_descriptor_calls, add_fact_calls, add_futex_calls,
+          add_io_calls, add_memory_calls, add_path_calls, add_poll_calls, add_process_calls,
+          add_signal_calls, add_socket_calls, add_time_calls}) {
       add(all);
     }
     return all;
@@ -99,6 +99,7 @@ std::string CallTable::text_argument(const Call& call, size_t index) {
   const Address address = raw_argument(call, index);
   std::string text = address == 0 ? "" : call.task.read_text(address);
   call.kernel.digest = hash_bytes(text, call.kernel.digest);
+  call.thread.call_key = hash_bytes(text, call.thread.call_key);
   call.show(text);
   return text;
 }
@@ -127,12 +128,36 @@ int64_t Call::repeat(bool blocks, int64_t timeout_ns, std::function<int64_t()> s
                .signal_result = timeout_ns == 0 ? kRestarts : -EINTR});
 }
 
-int64_t Call::wait_for_sync(const InodePtr& inode, bool is_data_only, int64_t result) const {
-  const auto attempt = [result, sync = kernel.volume.begin_sync(inode, is_data_only)]() -> int64_t {
+std::function<int64_t()> Call::begin_sync(const InodePtr& inode, SyncScope scope,
+                                          std::shared_ptr<uint64_t> seen_error_count,
+                                          int64_t result) const {
+  return [=, seen = std::move(seen_error_count), is_of_program = process.command == 0,
+          &count = kernel.disk_trouble_count,
+          sync = kernel.volume.begin_sync(inode, scope)]() -> int64_t {
     if (!sync->has_value()) return kWaits;
-    return **sync == 0 ? result : **sync;
+    const bool has_unseen = inode && *seen != inode->stored.error_count;
+    if (is_of_program && (has_unseen || **sync != 0)) ++count;
+    if (!has_unseen) return **sync == 0 ? result : **sync;
+    *seen = inode->stored.error_count;
+    inode->stored.has_unseen_error = false;
+    return -EIO;
   };
-  return wait({.attempt = attempt, .signal_result = kWaits});
+}
+
+std::function<int64_t()> Call::finish_write(const std::shared_ptr<PlainFile>& file, uint64_t offset,
+                                            int64_t count, int write_flags) const {
+  const bool saves_all = (file->flags & O_SYNC) == O_SYNC || (write_flags & RWF_SYNC) != 0;
+  const bool saves_data = (file->flags & O_DSYNC) != 0 || (write_flags & RWF_DSYNC) != 0;
+  if (count <= 0 || !(saves_all || saves_data)) return [count] { return count; };
+  const auto size = static_cast<uint64_t>(count);
+  if (file->flags & O_APPEND) offset = file->inode->size - size;
+  return begin_sync(file->inode, {!saves_all, offset, offset + size},
+                    {file, &file->seen_error_count}, count);
+}
+
+void Call::resize(const InodePtr& file, uint64_t size) const {
+  if (size > file->size) kernel.file_size_max(size);
+  kernel.files.resize(file, size);
 }
 
 void Call::use_mask(Address mask) const {
@@ -179,6 +204,14 @@ size_t Buffers::size() const {
   return sum;
 }
 
+void Buffers::check_alignment(const OpenFile& file, uint64_t offset) const {
+  if ((file.flags & O_DIRECT) == 0 || !file.inode || file.inode->place != Inode::Place::kDisk)
+    return;
+  for (const Part& part : parts_) {
+    require(part.count == 0 || (offset | part.address | part.count) % kSectorBytes == 0, EINVAL);
+  }
+}
+
 std::string Buffers::gather(const Call& call) const {
   require(size() < INT32_MAX, EFAULT);
   std::string bytes(size(), '\0');
@@ -189,13 +222,13 @@ std::string Buffers::gather(const Call& call) const {
   }
   if (!is_padding(bytes)) call.kernel.digest = hash_bytes(bytes, call.kernel.digest);
   call.show(bytes);
-  call.kernel.empty_call_count = 0;
+  call.kernel.idle_call_count = 0;
   return bytes;
 }
 
 int64_t Buffers::scatter(const Call& call, std::string_view bytes) const {
   call.show(bytes);
-  call.kernel.empty_call_count = 0;
+  call.kernel.idle_call_count = 0;
   size_t done = 0;
   for (const Part& part : parts_) {
     const std::string_view piece = bytes.substr(done, part.count);

@@ -17,7 +17,20 @@ struct Call {
   int64_t wait(Wait how) const;
   // The same for a `step` that returns -EAGAIN while it cannot go on.
   int64_t repeat(bool blocks, int64_t timeout_ns, std::function<int64_t()> step) const;
-  int64_t wait_for_sync(const InodePtr& inode, bool is_data_only, int64_t result = 0) const;
+  // Begins a sync, and returns a Wait::attempt for it. `seen_error_count` is that of an open file.
+  std::function<int64_t()> begin_sync(const InodePtr& inode, SyncScope scope,
+                                      std::shared_ptr<uint64_t> seen_error_count,
+                                      int64_t result) const;
+  // Returns an attempt that gives `count` once these bytes, which were just written, are as durable
+  // as the file's flags and the RWF_ flags `write_flags` ask.
+  std::function<int64_t()> finish_write(const std::shared_ptr<PlainFile>& file, uint64_t offset,
+                                        int64_t count, int write_flags) const;
+  // No signal interrupts the disk.
+  int64_t wait_for_disk(std::function<int64_t()> attempt) const {
+    return wait({.attempt = std::move(attempt), .signal_result = kWaits});
+  }
+  // Obeys RLIMIT_FSIZE.
+  void resize(const InodePtr& file, uint64_t size) const;
   // Replaces the signal mask until the call ends, unless `mask` is 0.
   void use_mask(Address mask) const;
 
@@ -60,6 +73,8 @@ class Buffers {
   Buffers(Address address, size_t count) : parts_{{address, count}} {}
   Buffers(const Call& call, Address vector, size_t count);
   size_t size() const;
+  // Throws EINVAL if the file has O_DIRECT, and something is no multiple of a sector.
+  void check_alignment(const OpenFile& file, uint64_t offset) const;
   std::string gather(const Call& call) const;
   int64_t scatter(const Call& call, std::string_view bytes) const;
 
@@ -139,6 +154,7 @@ class CallTable {
 std::string call_name(uint64_t number);
 
 // Each is in the file of its name.
+void add_aio_calls(CallTable& table);
 void add_attribute_calls(CallTable& table);
 void add_descriptor_calls(CallTable& table);
 void add_fact_calls(CallTable& table);

@@ -1,4 +1,5 @@
 // The calls that make, copy, adjust, lock and close descriptors.
+#include <linux/sockios.h>
 #include <sys/eventfd.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
@@ -24,6 +25,7 @@ class EventFile final : public OpenFile {
     const uint64_t taken = is_semaphore_ ? 1 : value_;
     value_ -= taken;
     ++read_count_;
+    tell_watchers();
     out = bytes_of(taken);
     return 8;
   }
@@ -34,6 +36,7 @@ class EventFile final : public OpenFile {
     if (added >= UINT64_MAX - value_) return -EAGAIN;
     value_ += added;
     ++write_count_;
+    tell_watchers();
     return 8;
   }
   uint32_t events() override {
@@ -44,6 +47,8 @@ class EventFile final : public OpenFile {
   }
 
  private:
+  bool tells_watchers() const override { return true; }
+
   const bool is_semaphore_;
   uint64_t value_;
   uint64_t read_count_ = 0;
@@ -82,9 +87,28 @@ void unlock_range(Inode& file, const FileLock& range) {
   }
 }
 
+// Returns true if `holder` waits for a lock of `process`, perhaps by way of others.
+bool waits_for(const Kernel& kernel, const void* holder, const Process& process, int steps_left) {
+  if (holder == nullptr || holder == &process) return holder != nullptr;
+  return steps_left > 0 && std::ranges::any_of(kernel.threads, [&](const auto& thread) {
+           return thread->process.get() == holder && thread->lock_holder &&
+                  waits_for(kernel, thread->lock_holder(), process, steps_left - 1);
+         });
+}
+
 int64_t take_lock(const Call& call, const FilePtr& file, const FileLock& lock, bool blocks) {
+  // Linux finds deadlocks only among the locks of processes, and only up to this length.
+  constexpr int kDeadlockStepsMax = 10;
+  const auto holder = [=]() -> const void* {
+    const FileLock* held = conflicting_lock(*file->inode, lock);
+    return held == nullptr ? nullptr : held->owner;
+  };
+  if (blocks && lock.owner == &call.process) {
+    require(!waits_for(call.kernel, holder(), call.process, kDeadlockStepsMax), EDEADLK);
+    call.thread.lock_holder = holder;
+  }
   return call.repeat(blocks, 0, [=] {
-    if (conflicting_lock(*file->inode, lock) != nullptr) return -EAGAIN;
+    if (holder() != nullptr) return -EAGAIN;
     unlock_range(*file->inode, lock);
     file->inode->locks.push_back(lock);
     return 0;
@@ -161,9 +185,11 @@ int64_t sys_fcntl(const Call& call, int number, int command, uint64_t argument) 
     case F_OFD_SETLKW: return lock_range(call, number, command, argument);
     case F_SETPIPE_SZ:
     case F_GETPIPE_SZ: {
-      size_t& capacity = call.file<PipeEnd>(number, EBADF)->queue->capacity;
-      if (command == F_SETPIPE_SZ) capacity = std::clamp<size_t>(argument, kPageBytes, 1 << 20);
-      return static_cast<int64_t>(capacity);
+      Queue& queue = *call.file<PipeEnd>(number, EBADF)->queue;
+      if (command == F_GETPIPE_SZ) return static_cast<int64_t>(queue.capacity);
+      ++queue.writer_edges;
+      return static_cast<int64_t>(queue.capacity =
+                                      std::clamp<size_t>(argument, kPageBytes, 1 << 20));
     }
     case F_SETOWN:
     case F_SET_RW_HINT: return 0;
@@ -183,12 +209,32 @@ int64_t sys_ioctl(const Call& call, int number, uint32_t request, Address argume
     case FIOASYNC: call.kernel.lack("O_ASYNC", EINVAL);
     default: break;
   }
-  if (file->type() == S_IFSOCK && request == TIOCOUTQ) return call.give(argument, 0);
+  if (file->type() == S_IFSOCK && request == TIOCOUTQ) {
+    return call.give(argument, static_cast<int>(static_cast<Socket&>(*file).unsent_bytes()));
+  }
   // There are no terminals, and the file system has no special features.
   if (file->type() != S_IFSOCK || _IOC_TYPE(request) == 'T') return -ENOTTY;
   if (const auto result = interface_ioctl(call.kernel, call.task, request, argument))
     return *result;
+  if (request == SIOCETHTOOL) return call.kernel.refuse("ethtool", EOPNOTSUPP);
   call.kernel.lack(fmt::format("ioctl {:#x}", request), ENOTTY);
+}
+
+// With SO_LINGER, the last close() of a socket waits until its bytes are acknowledged.
+int64_t sys_close(const Call& call, int number) {
+  const auto socket = std::dynamic_pointer_cast<Socket>(call.file(number));
+  call.process.close(number);
+  if (!socket || socket.use_count() > 1 || socket->linger_seconds().value_or(0) == 0) return 0;
+  // An acknowledgement does not wake the machine.
+  const std::shared_ptr<Timer> alarm = call.kernel.make_timer();
+  alarm->interval_ns = kSecondNs / 1000;
+  alarm->next_ns = call.after_ns(alarm->interval_ns);
+  const auto attempt = [socket, alarm] {
+    return socket->family == AF_INET && socket->unsent_bytes() > 0 ? kWaits : 0;
+  };
+  return call.wait({.attempt = attempt,
+                    .deadline_ns = call.after_ns(*socket->linger_seconds() * kSecondNs),
+                    .signal_result = 0});
 }
 
 int sys_dup3(const Call& call, int from, int to, int flags) {
@@ -228,10 +274,7 @@ int sys_inotify_init1(const Call& call, int flags) {
 }  // namespace
 
 void add_descriptor_calls(CallTable& table) {
-  table.add("close", [](const Call& call, int number) {
-    call.process.close(number);
-    return 0;
-  });
+  table.add("close", sys_close);
   table.add("close_range", sys_close_range);
   table.add("dup",
             [](const Call& call, int from) { return call.process.add(call.file(from), false); });

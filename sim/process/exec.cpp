@@ -93,6 +93,7 @@ void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& p
   check_elf(kernel, *content);
   Tracee& task = *thread.task;
   task.exec(*content, arguments, environment, kernel.clock_file);
+  task.set_breakpoints(kernel.options.yield_points);
 
   for (const auto& other : kernel.threads) {
     if (other->process == thread.process && other.get() != &thread) kernel.end_thread(*other);
@@ -103,8 +104,10 @@ void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& p
       kernel, task, task.registers.rsp + 8 * (arguments.size() + environment.size() + 3));
   process.program = file->path();
   process.arguments = std::move(arguments);
+  process.environment = environment;
   process.memory_id = ++kernel.memory_count;
   process.has_shared_memory = false;
+  process.aio_contexts.clear();
   std::erase_if(process.timers, [](const auto& entry) { return entry.first >= 0; });
   for (SignalAction& action : process.actions) action = {action.is_ignored(), 0, 0, 0};
   for (const auto& [number, descriptor] : std::map(process.descriptors)) {

@@ -23,8 +23,8 @@ int64_t sys_sysinfo(const Call& call, Address out) {
   struct sysinfo facts;
   std::memset(&facts, 0, sizeof facts);
   facts.uptime = call.kernel.now_ns() / kSecondNs;
-  facts.totalram = kMemoryBytes;
-  facts.freeram = kMemoryBytes / 4 * 3;
+  facts.totalram = call.kernel.options.memory_bytes;
+  facts.freeram = call.kernel.options.memory_bytes / 4 * 3;
   facts.procs = static_cast<uint16_t>(call.kernel.threads.size());
   facts.mem_unit = 1;
   return call.give(out, facts);
@@ -48,6 +48,12 @@ int sys_capget(const Call& call, Address header, Address out) {
 template <int kError>
 int refuse_call(const Call& call) {
   return call.kernel.refuse("the system call " + call_name(call.thread.call_number), kError);
+}
+
+template <int kOfRealTime>
+int priority_bound(const Call&, int policy) {
+  if (policy == SCHED_FIFO || policy == SCHED_RR) return kOfRealTime;
+  return policy >= SCHED_OTHER && policy <= SCHED_DEADLINE ? 0 : -EINVAL;
 }
 
 template <class... Ids>
@@ -82,20 +88,22 @@ void add_fact_calls(CallTable& table) {
     return call.give(processor, 0);
   });
   table.add("sched_getparam", [](const Call& call, int, Address out) { return call.give(out, 0); });
-  table.add("sched_get_priority_min", [](const Call&, int policy) {
-    return policy == SCHED_FIFO || policy == SCHED_RR ? 1 : 0;
+  table.add("sched_get_priority_min", priority_bound<1>);
+  table.add("sched_get_priority_max", priority_bound<99>);
+  table.add("getpriority", [](const Call& call) { return 20 - call.process.niceness; });
+  // Linux keeps one for each thread, so a thread may set what another has exceeded.
+  table.add("setpriority", [](const Call& call, int, int, int niceness) {
+    require(niceness >= 0, EACCES);
+    call.process.niceness = std::min(niceness, 19);
+    return 0;
   });
-  table.add("sched_get_priority_max", [](const Call&, int policy) {
-    return policy == SCHED_FIFO || policy == SCHED_RR ? 99 : 0;
-  });
-  table.add("getpriority", [](const Call&) { return 20; });
   // Only one thread runs at a time, so every call is a barrier.
   table.add("membarrier",
             [](const Call&, int command) { return command == MEMBARRIER_CMD_QUERY ? 0x7f : 0; });
   // The seed alone decides who runs, and nothing is swapped.
   table.add(
       "getgroups sched_getscheduler sched_setscheduler sched_setparam sched_setaffinity "
-      "setpriority ioprio_get ioprio_set mlock mlock2 munlock mlockall munlockall",
+      "ioprio_get ioprio_set mlock mlock2 munlock mlockall munlockall",
       [](const Call&) { return 0; });
 
   // These need root on many real machines too.
@@ -107,8 +115,8 @@ void add_fact_calls(CallTable& table) {
   table.add("rseq clone3 fchmodat2", [](const Call&) { return -ENOSYS; });
   // Older or smaller kernels do not have these, so most programs can do without.
   table.add(
-      "io_uring_setup io_setup openat2 pidfd_open seccomp landlock_create_ruleset pkey_alloc "
-      "get_mempolicy set_mempolicy mbind copy_file_range name_to_handle_at",
+      "io_uring_setup openat2 seccomp landlock_create_ruleset pkey_alloc "
+      "get_mempolicy set_mempolicy mbind name_to_handle_at",
       refuse_call<ENOSYS>);
   table.add("splice", refuse_call<EINVAL>);
   table.add(

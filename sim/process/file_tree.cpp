@@ -6,6 +6,7 @@
 #include <climits>
 #include <cstdlib>
 
+#include "core/check.h"
 #include "sim/process/kernel.h"
 
 namespace tally::sim::os {
@@ -164,7 +165,8 @@ InodePtr FileTree::entry(const InodePtr& directory, const std::string& name) {
   if (directory->refresh) directory->refresh(directory);
   const auto known = directory->entries.find(name);
   if (known != directory->entries.end()) return known->second;
-  if (directory->real_path.empty()) return nullptr;
+  // Names such as /.dockerenv describe the real computer.
+  if (directory->real_path.empty() || (directory == root_ && name.starts_with('.'))) return nullptr;
   return add_real(directory, name, directory->real_path + "/" + name, directory->real_mount);
 }
 
@@ -270,6 +272,7 @@ InodePtr FileTree::create(const Found& at, mode_t mode) {
 void FileTree::link(const Found& at, const InodePtr& inode) {
   require(!at.inode, EEXIST);
   require(at.directory->link_count > 0, ENOENT);
+  require_writable(*at.directory);
   kernel_.volume.begin_change(*at.directory);
   require(inode->place == at.directory->place, EXDEV);
   set_entry(at, inode);
@@ -295,6 +298,8 @@ void FileTree::rename(const Found& from, const Found& to, bool exchanges) {
     require(at->name != "." && at->name != ".." && !is_mounted, EBUSY);
   }
   if (from.inode == to.inode) return;
+  require_writable(*from.directory);
+  require_writable(*to.directory);
   for (InodePtr up = to.directory; up; up = up->parent.lock()) require(up != from.inode, EINVAL);
   for (InodePtr up = from.directory; up; up = up->parent.lock()) {
     require(up != to.inode, exchanges ? EINVAL : ENOTEMPTY);
@@ -316,14 +321,23 @@ void FileTree::rename(const Found& from, const Found& to, bool exchanges) {
       replaces ? from.inode : nullptr);
 }
 
+uint64_t FileTree::reserve(const InodePtr& file, uint64_t begin, uint64_t end, bool wants_all) {
+  constexpr uint64_t kFileBytesMax = uint64_t{16} << 40;  // of ext4
+  require(end <= kFileBytesMax, EFBIG);
+  if (file->blocks.reach(begin, 0) >= end) return end;
+  const uint64_t reached =
+      std::min(end, file->blocks.reach(begin, kernel_.volume.free_bytes(*file)));
+  if (reached < end) kernel_.note_disk_trouble();
+  require(wants_all ? reached == end : reached > begin, ENOSPC);
+  file->blocks.add(begin, reached);
+  kernel_.volume.record_blocks(file);
+  return reached;
+}
+
 size_t FileTree::write(const InodePtr& file, uint64_t offset, std::string_view bytes) {
   if (bytes.empty()) return 0;
   kernel_.volume.begin_change(*file);
-  if (offset + bytes.size() > file->size) {
-    const uint64_t end_max = file->size + kernel_.volume.free_bytes(*file);
-    require(offset < end_max, ENOSPC);
-    bytes = bytes.substr(0, end_max - offset);
-  }
+  bytes = bytes.substr(0, reserve(file, offset, offset + bytes.size(), false) - offset);
   const size_t count = bytes.size();
   if (offset >= file->size && is_padding(bytes) && !file->stored.has_failed_sync) {
     must(ftruncate(file->data->get(), static_cast<off_t>(offset + count)), "resize a file");
@@ -345,6 +359,7 @@ void FileTree::resize(const InodePtr& file, uint64_t size) {
   file->stored.was_emptied |= size == 0;
   if (size == file->size) return;
   require(ftruncate(file->data->get(), static_cast<off_t>(size)) == 0, EFBIG);
+  if (size < file->size) file->blocks.cut(size);
   file->size = size;
   kernel_.volume.record_resize(file);
 }
@@ -352,11 +367,18 @@ void FileTree::resize(const InodePtr& file, uint64_t size) {
 // ---- PlainFile
 
 PlainFile::PlainFile(Kernel& kernel, int open_flags, const InodePtr& file)
-    : OpenFile(open_flags, file), kernel_(kernel) {
+    : OpenFile(open_flags, file),
+      seen_error_count(file->stored.error_count - (file->stored.has_unseen_error ? 1 : 0)),
+      kernel_(kernel) {
   if (file->is_regular() && (flags & O_PATH) == 0) content = kernel.files.content(*file);
+  ++file->open_count;
 }
 
-PlainFile::~PlainFile() { kernel_.volume.record_close(inode); }
+PlainFile::~PlainFile() {
+  CHECK(inode->open_count > 0);
+  --inode->open_count;
+  kernel_.volume.record_close(inode);
+}
 
 std::string PlainFile::read_at(uint64_t at, size_t count_max) const {
   require(content != nullptr, EISDIR);
@@ -366,7 +388,9 @@ std::string PlainFile::read_at(uint64_t at, size_t count_max) const {
 }
 
 size_t PlainFile::write_at(uint64_t at, std::string_view bytes) {
-  return kernel_.files.write(inode, (flags & O_APPEND) != 0 ? inode->size : at, bytes);
+  if (flags & O_APPEND) at = inode->size;
+  if (!bytes.empty()) bytes = bytes.substr(0, kernel_.file_size_max(at + 1) - at);
+  return kernel_.files.write(inode, at, bytes);
 }
 
 int64_t PlainFile::read(size_t count_max, std::string& out) {

@@ -43,6 +43,8 @@ class FileTree {
   // Writes as much as there is room for, or throws ENOSPC.
   size_t write(const InodePtr& file, uint64_t offset, std::string_view bytes);
   void resize(const InodePtr& file, uint64_t size);
+  // Takes blocks for as much of the range as there is room for, and returns where that ends.
+  uint64_t reserve(const InodePtr& file, uint64_t begin, uint64_t end, bool wants_all);
 
   // These add a read-only entry, in place of any other. The second makes missing directories.
   InodePtr add(const InodePtr& directory, const std::string& name, mode_t mode);
@@ -66,6 +68,11 @@ class FileTree {
   std::map<std::string, uint64_t> real_listings_read_;
 };
 
+// The only user owns all that is writable.
+inline void require_writable(const Inode& directory) {
+  require(directory.place == Inode::Place::kReadOnly || (directory.mode & S_IWUSR) != 0, EACCES);
+}
+
 // Adds /dev, /proc, /sys, and the files of /etc that describe the machine (system_files.cpp).
 void add_system_files(Kernel& kernel);
 
@@ -85,6 +92,7 @@ class PlainFile final : public OpenFile {
 
   std::shared_ptr<RealFd> content;
   uint64_t offset = 0;
+  uint64_t seen_error_count;                              // see Stored::error_count
   std::vector<std::pair<std::string, InodePtr>> listing;  // as it was when `offset` was last 0
 
  private:

@@ -34,12 +34,13 @@ bool install_filter() {
   load(offsetof(seccomp_data, arch));
   unless(AUDIT_ARCH_X86_64, SECCOMP_RET_KILL_PROCESS);
 
-  // The program manages its private memory.
+  // The program manages its private memory. One call with MAP_POPULATE could take all there is.
   load(offsetof(seccomp_data, nr));
   for (const int call : {SYS_brk, SYS_munmap, SYS_mprotect, SYS_mremap}) allow_if(call);
   skip(SYS_mmap, 0, 4);
   load(offsetof(seccomp_data, args[3]));
-  code[count++] = {BPF_ALU | BPF_AND | BPF_K, 0, 0, MAP_TYPE | MAP_ANONYMOUS | MAP_HUGETLB};
+  code[count++] = {BPF_ALU | BPF_AND | BPF_K, 0, 0,
+                   MAP_TYPE | MAP_ANONYMOUS | MAP_HUGETLB | MAP_POPULATE | MAP_LOCKED};
   allow_if(MAP_PRIVATE | MAP_ANONYMOUS);
 
   // The tracer makes these calls, with arguments of its own.

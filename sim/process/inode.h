@@ -33,6 +33,20 @@ struct SparseBytes {
   std::map<uint64_t, std::string> pages;  // by offset
 };
 
+// The pages of a file that take room on the disk. Ranges of bytes are widened to whole pages.
+class Blocks {
+ public:
+  void add(uint64_t begin, uint64_t end);
+  void cut(uint64_t size);
+  // Returns how far a write from `offset` gets with so many bytes of new blocks.
+  uint64_t reach(uint64_t offset, uint64_t free_bytes) const;
+  uint64_t bytes() const { return bytes_; }
+
+ private:
+  std::map<uint64_t, uint64_t> ends_;  // by the beginning; no two ranges touch
+  uint64_t bytes_ = 0;
+};
+
 // What Volume knows of a file or directory.
 struct Stored {
   struct Change {
@@ -49,6 +63,11 @@ struct Stored {
   uint64_t last_journal_ordinal = 0;  // of the last change of a name or length
   bool was_emptied = false;           // since it was last closed
   bool has_failed_sync = false;       // so the cache has data that the disk will never get
+  // As errseq_t in Linux: each open file learns of a failed sync once, and one that is opened later
+  // does too if nobody has learnt of it yet.
+  uint64_t error_count = 0;
+  bool has_unseen_error = false;
+  uint64_t errors_seen_by_mappings = 0;
   // Once a program has mapped the file for writing: its content after all recorded changes.
   std::optional<SparseBytes> recorded;
 };
@@ -75,8 +94,11 @@ struct Inode {
   Place place = Place::kReadOnly;
   uint32_t link_count = 0;
   uint64_t size = 0;
+  Blocks blocks;
+  uint32_t open_count = 0;
   int64_t modified_ns = 0;
-  std::weak_ptr<Inode> parent;  // with `name`: where it was last put
+  std::optional<int64_t> accessed_ns;  // if it was set; reads leave it alone, as with noatime
+  std::weak_ptr<Inode> parent;         // with `name`: where it was last put
   std::string name;
 
   std::map<std::string, InodePtr> entries;       // those of a real directory are added when needed
@@ -92,15 +114,15 @@ struct Inode {
   Stored stored;
 };
 
+// Is called when the events of a file may have changed. It must not change any file.
+using Watcher = std::function<void()>;
+
 // What a descriptor refers to. Nothing here waits: the functions return -EAGAIN instead.
 class OpenFile {
  public:
   explicit OpenFile(int open_flags, InodePtr file = nullptr)
       : flags(open_flags), inode(std::move(file)) {}
-  virtual ~OpenFile() {
-    if (inode)
-      std::erase_if(inode->locks, [&](const FileLock& lock) { return lock.owner == this; });
-  }
+  virtual ~OpenFile();
   OpenFile(const OpenFile&) = delete;
 
   // These return a count of bytes, or a negative errno. `out` must be empty.
@@ -113,6 +135,11 @@ class OpenFile {
   virtual uint64_t edge_count(uint32_t /*wanted*/) { return 0; }
   virtual mode_t type() const { return inode ? inode->mode & S_IFMT : 0; }
 
+  // Returns false if this kind of file does not tell of its changes, and must be asked each time.
+  // The watching ends with the watcher.
+  bool watch(const std::shared_ptr<Watcher>& watcher);
+  void tell_watchers();
+
   bool can_read() const { return (flags & O_ACCMODE) != O_WRONLY && (flags & O_PATH) == 0; }
   bool can_write() const { return (flags & O_ACCMODE) != O_RDONLY && (flags & O_PATH) == 0; }
   bool blocks() const { return (flags & O_NONBLOCK) == 0; }
@@ -122,6 +149,24 @@ class OpenFile {
   // SO_RCVTIMEO and SO_SNDTIMEO, or 0.
   int64_t read_timeout_ns = 0;
   int64_t write_timeout_ns = 0;
+  uint64_t own_number = 0;  // see Kernel::inode_number()
+
+ protected:
+  virtual bool tells_watchers() const { return false; }
+
+ private:
+  std::vector<std::weak_ptr<Watcher>> watchers_;
+};
+
+// Counts how often Linux would have woken those who wait for these files, and tells their watchers.
+struct Edges {
+  void operator++() {
+    ++count;
+    for (OpenFile* file : files) file->tell_watchers();
+  }
+
+  uint64_t count = 0;
+  std::vector<OpenFile*> files{};
 };
 
 }  // namespace tally::sim::os

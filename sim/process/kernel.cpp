@@ -2,6 +2,7 @@
 
 #include <sys/mman.h>
 
+#include "core/check.h"
 #include "sim/process/socket.h"
 
 namespace tally::sim::os {
@@ -38,6 +39,29 @@ std::string Kernel::random_bytes(size_t count) {
   while (bytes.size() < count) bytes += bytes_of(draw(Stream::kRandomBytes, ++random_count));
   bytes.resize(count);
   return bytes;
+}
+
+void Kernel::set_uptime(int64_t seconds) {
+  CHECK(processes.empty());
+  const int64_t shift_ns = (seconds - now_ns() / kSecondNs) * kSecondNs;
+  origin_ns += shift_ns;
+  clock->monotonic_ns += shift_ns;
+  clock->wall_offset_ns -= shift_ns;
+  for (auto& entry : first_refusals) entry.second.second += shift_ns;
+}
+
+uint64_t Kernel::inode_number(OpenFile& file) {
+  if (file.own_number == 0) file.own_number = ++own_number_count;
+  return file.own_number;
+}
+
+uint64_t Kernel::file_size_max(uint64_t needed) {
+  CHECK(current != nullptr);
+  Process& process = *current->process;
+  const uint64_t most = process.limit(RLIMIT_FSIZE).rlim_cur;
+  if (needed <= most) return most;
+  queue_signal(*this, process, current, signal_info(SIGXFSZ, SI_USER, process.pid));
+  throw Errno{EFBIG};
 }
 
 std::shared_ptr<Timer> Kernel::make_timer() {

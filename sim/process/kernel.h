@@ -5,6 +5,7 @@
 #include <sys/resource.h>
 
 #include <algorithm>
+#include <unordered_set>
 
 #include "core/draw.h"
 #include "sim/plan/streams.h"
@@ -18,12 +19,12 @@
 namespace tally::sim::os {
 
 class Sockets;
+struct AioContext;
 struct Queue;
 
 inline constexpr int64_t kSecondNs = 1'000'000'000;
 inline constexpr int64_t kForeverNs = INT64_MAX;
 // What programs are told.
-inline constexpr uint64_t kMemoryBytes = uint64_t{4} << 30;
 inline constexpr std::string_view kKernelRelease = "5.15.0";
 
 // Besides values and negative errnos, calls have these results.
@@ -46,6 +47,7 @@ struct Timer {
   int64_t next_ns = kForeverNs;
   int64_t interval_ns = 0;
   bool is_wall = false;
+  const int64_t* cpu_ns = nullptr;  // if set, the timer follows this clock of its process
   uint64_t expired_count = 0;
   std::function<void()> on_expired;
 };
@@ -78,9 +80,11 @@ struct Heritage {
   std::map<int, rlimit> limits;  // those that were set
   std::string program;
   std::vector<std::string> arguments;
+  std::vector<std::string> environment;
   std::string auxiliary_vector;
   uint64_t stack_address = 0;
   bool has_shared_memory = false;
+  int niceness = 0;  // only told back: the seed decides who runs
 };
 
 struct Process : Heritage {
@@ -95,10 +99,12 @@ struct Process : Heritage {
   int parent_death_signal = 0;
   uint64_t memory_id = 0;  // equal in processes that share their memory
   int64_t cpu_ns = 0;
+  bool is_out_of_memory = false;
   bool is_stopped = false;
   std::optional<int> exit_status;  // as wait() gives it
   std::vector<siginfo_t> signals;
   std::map<int, std::shared_ptr<Timer>> timers;  // those of setitimer() have negative ids
+  std::map<uint64_t, std::shared_ptr<AioContext>> aio_contexts;
 };
 
 struct FutexWait {
@@ -114,9 +120,11 @@ struct Thread {
   std::unique_ptr<Tracee> task;  // null once the thread has ended
 
   uint64_t call_number = 0;  // of its current or last call
+  uint64_t call_key = 0;     // a hash of its number, its first argument and its paths
   std::string call_text;     // only if calls are traced
   std::optional<Wait> wait;
   std::optional<FutexWait> futex;
+  std::function<const void*()> lock_holder;  // while it waits for a lock: who has that now
   bool is_stalled = false;
   int64_t parked_until_ns = 0;
   int fruitless_count = 0;  // how often in a row it has yielded, or was found spinning
@@ -142,6 +150,9 @@ struct Command {
   std::optional<ProgramExit> exit{};
 };
 
+// What the seed chooses once for a machine.
+enum class Trait : uint8_t { kUptime, kListing };
+
 struct Kernel {
   explicit Kernel(MachineOptions given);
   ~Kernel();
@@ -152,7 +163,16 @@ struct Kernel {
   uint64_t draw(Stream stream, uint64_t key) const {
     return tally::draw(options.seed, static_cast<uint64_t>(stream), options.number, key);
   }
+  uint64_t trait(Trait which) const {
+    return tally::draw(draw(Stream::kRandomBytes, 0), static_cast<uint64_t>(which));
+  }
   std::string random_bytes(size_t count);
+  // Moves the monotonic clock by whole seconds. REQUIRES: there are no processes.
+  void set_uptime(int64_t seconds);
+  // For a file without an inode.
+  uint64_t inode_number(OpenFile& file);
+  // Returns RLIMIT_FSIZE of the calling process. Fails the call if that is below `needed`.
+  uint64_t file_size_max(uint64_t needed);
   std::shared_ptr<Timer> make_timer();
   void remark(const std::string& text) const;
   MachineObserver& observer() const;
@@ -162,6 +182,10 @@ struct Kernel {
   // been refused `what`, then that counts as a lack.
   int refuse(const std::string& what, int error);
   void blame_recent_refusals();
+  // The current process learns that the disk is full or failing.
+  void note_disk_trouble() {
+    if (current != nullptr && current->process->command == 0) ++disk_trouble_count;
+  }
 
   // ---- scheduler.cpp
   // Runs threads until `until_ns`. Returns when there is more to do.
@@ -182,6 +206,7 @@ struct Kernel {
   MachineOptions options;
   RealFd clock_file;
   ClockPage* clock = nullptr;
+  int64_t origin_ns = 0;  // the monotonic clock at Time()
   Volume volume;
   FileTree files;
   std::shared_ptr<Sockets> sockets;
@@ -194,14 +219,21 @@ struct Kernel {
   Thread* current = nullptr;                          // whose call is being answered
   int last_id = 99;
   int first_pid = 0;
+  int stop_signal = 0;  // see Machine::send_signal()
+  uint64_t disk_trouble_count = 0;
   std::optional<ProgramExit> exit;
   std::shared_ptr<Queue> input;
   std::map<int, Command> commands;
   int command_count = 0;
 
-  int last_tid = 0;              // the thread that ran last
-  int64_t busy_call_count = 0;   // since all threads last waited
-  int64_t empty_call_count = 0;  // since then, or since a call last moved bytes
+  int last_tid = 0;             // the thread that ran last
+  int64_t busy_call_count = 0;  // since all threads last waited
+  int64_t idle_call_count = 0;  // since then, or since a call last moved bytes or was new
+  std::unordered_set<uint64_t> known_calls;  // see Thread::call_key
+  uint64_t polling_call_count = 0;
+  uint64_t spin_count = 0;
+  bool is_near_memory_limit = true;
+  uint64_t own_number_count = 0;
   uint64_t calls_until_stall = 0;
   uint64_t call_count = 0;
   uint64_t random_count = 0;
@@ -222,10 +254,21 @@ inline bool is_padding(std::string_view bytes) {
   return bytes.size() >= kPageBytes && bytes[0] == '\0' && bytes.starts_with(bytes.substr(1));
 }
 
+// ---- scheduler.cpp
+int64_t next_yield_ns(Thread& thread);
+
 // ---- exec.cpp
 // Replaces the program of the thread's process by `file`, which was named `path`.
 void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& path,
              std::vector<std::string> arguments, const std::vector<std::string>& environment);
+
+// ---- aio_calls.cpp
+void complete_requests(AioContext& context);
+
+// ---- memory_limit.cpp
+// Kills the largest processes while the machine needs more memory than it has. The current thread
+// is about to take `more_bytes`.
+void enforce_memory_limit(Kernel& kernel, uint64_t more_bytes = 0);
 
 // ---- damage.cpp
 std::string damage_file(Kernel& kernel, const FileDamage& damage);

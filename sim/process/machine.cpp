@@ -13,8 +13,6 @@ namespace tally::sim {
 namespace os {
 namespace {
 
-// The monotonic clock at Time(). Some programs take a small value for "never".
-constexpr int64_t kUptimeNs = 1000 * kSecondNs;
 constexpr int64_t kSliceNs = 200'000;
 
 // A pipe that is never full, whose reader is MachineOptions::on_line or Command::on_line.
@@ -124,8 +122,9 @@ std::string tracing_problem() {
 Machine::Machine(MachineOptions options)
     : kernel_(std::make_unique<os::Kernel>(std::move(options))) {
   CHECK(kernel_->options.processor_count >= 1 && kernel_->options.processor_count <= 64);
-  kernel_->clock->monotonic_ns = os::kUptimeNs;
-  kernel_->clock->wall_offset_ns = kernel_->options.epoch_s * os::kSecondNs - os::kUptimeNs;
+  kernel_->clock->wall_offset_ns = kernel_->options.epoch_s * os::kSecondNs;
+  // A policy: at first, a machine has been up for between a quarter of an hour and 12 days.
+  kernel_->set_uptime(1000 + static_cast<int64_t>(kernel_->trait(os::Trait::kUptime) % 1'000'000));
   try {
     kernel_->files.format_disk();
   } catch (const os::Errno& error) {
@@ -139,6 +138,7 @@ Machine::~Machine() = default;
 std::string Machine::start(const ProgramStart& start) {
   CHECK(!is_running() && !start.arguments.empty());
   kernel_->exit.reset();
+  kernel_->stop_signal = 0;
   try {
     if (kernel_->breakdown.empty()) os::start_program(*kernel_, 0, start);
   } catch (const os::Errno& error) {
@@ -179,18 +179,19 @@ void Machine::end_command(int number) {
   kernel_->commands.erase(number);
 }
 
+uint64_t Machine::disk_trouble_count() const { return kernel_->disk_trouble_count; }
 void Machine::sync() { kernel_->volume.sync_at_once(); }
 std::string Machine::damage(const FileDamage& damage) { return os::damage_file(*kernel_, damage); }
 
 Time Machine::run(Time now) {
   // Within a slice, the machine's clock runs ahead of the world's.
-  const int64_t now_ns = now.time_since_epoch().count() + os::kUptimeNs;
+  const int64_t now_ns = now.time_since_epoch().count() + kernel_->origin_ns;
   kernel_->clock->monotonic_ns = std::max(kernel_->now_ns(), now_ns);
   try {
     const int64_t next_ns = kernel_->run(now_ns + os::kSliceNs);
     // No run lasts a year, and the world's arithmetic has limits.
     if (next_ns - now_ns > int64_t{365} * 86'400 * os::kSecondNs) return kNever;
-    return Time(Duration(next_ns - os::kUptimeNs));
+    return Time(Duration(next_ns - kernel_->origin_ns));
   } catch (const os::Breakdown& failure) {
     kernel_->breakdown = failure.text;
     kill();
@@ -201,9 +202,10 @@ Time Machine::run(Time now) {
 void Machine::kill() { kernel_->end_all(); }
 
 void Machine::send_signal(int signal) {
+  kernel_->stop_signal = signal;
   for (const auto& [pid, process] : kernel_->processes) {
     if (process->parent != 1 || process->command != 0) continue;
-    return os::queue_signal(*kernel_, *process, nullptr, os::signal_info(signal, SI_USER, 1));
+    os::queue_signal(*kernel_, *process, nullptr, os::signal_info(signal, SI_USER, 1));
   }
 }
 
@@ -231,6 +233,14 @@ void Machine::jump_wall_clock(Duration by) { kernel_->clock->wall_offset_ns += b
 void Machine::set_seed(uint64_t seed) { kernel_->options.seed = seed; }
 uint64_t Machine::digest() const { return kernel_->digest; }
 uint64_t Machine::call_count() const { return kernel_->call_count; }
+
+bool Machine::is_restless() const {
+  // Finding out that a thread spins takes as long as about so many calls.
+  constexpr uint64_t kCallsPerSpin = 2000;
+  const uint64_t spent = kernel_->polling_call_count + kernel_->spin_count * kCallsPerSpin;
+  return spent > 10'000 && 2 * spent > kernel_->call_count;
+}
+
 const std::map<std::string, uint64_t>& Machine::lacks() const { return kernel_->lacks; }
 const std::map<std::string, uint64_t>& Machine::refusals() const { return kernel_->refusals; }
 const std::string& Machine::breakdown() const { return kernel_->breakdown; }

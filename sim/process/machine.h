@@ -49,8 +49,11 @@ struct MachineOptions {
   // False: a power loss does only what ext4 does with data=ordered. True: a file can also keep its
   // new length without the data, and only the sync of a directory makes names durable.
   bool has_harsh_disk = false;
-  uint32_t processor_count = 1;     // what programs are told
-  int64_t epoch_s = 1'893'456'000;  // the wall clock at Time(): 2030-01-01
+  uint32_t processor_count = 1;               // what programs are told
+  uint64_t memory_bytes = uint64_t{4} << 30;  // beyond this, the largest process is killed
+  int64_t epoch_s = 1'893'456'000;            // the wall clock at Time(): 2030-01-01
+  // Up to four addresses of instructions, before which a thread lets others run.
+  std::vector<uint64_t> yield_points{};
   // Real files and folders (the values) that programs can read under other absolute paths (the
   // keys), also below /tmp. Their real place, owner and times stay hidden.
   std::map<std::string, std::string> mounts{};
@@ -77,6 +80,7 @@ struct ProgramStart {
 struct ProgramExit {
   int code = 0;
   int signal = 0;  // 0 if the program has ended by itself
+  bool is_out_of_memory = false;
 };
 
 // Damage to a file below /data.
@@ -106,7 +110,7 @@ class Machine {
   Time run(Time now);
   // Ends all processes at once, also those of commands. The files stay as they are.
   void kill();
-  // Sends a signal to the started program.
+  // Sends a signal to the started program, and later to the processes that it leaves behind.
   void send_signal(int signal);
   // True while a process of the program exists. If the started program exits with 0, its children
   // run on, as a daemon does. Any other end of it ends them too.
@@ -123,6 +127,8 @@ class Machine {
   // Kills the command if it still runs, and forgets it.
   void end_command(int number);
 
+  // How often the program, and not a command, has learnt of a full or failing disk.
+  uint64_t disk_trouble_count() const;
   // Makes all of /data durable at once.
   void sync();
   // Changes the disk and the cache. Returns a sentence for the story, or "" if no file fits.
@@ -136,13 +142,16 @@ class Machine {
   // `choice` is any random number.
   void stall_thread(uint64_t choice);
   void release_threads();
-  // Moves CLOCK_REALTIME in either direction. The monotonic clocks follow `now` alone.
+  // Moves CLOCK_REALTIME in either direction. The monotonic clocks follow `now` alone, and
+  // begin anew after a power loss.
   void jump_wall_clock(Duration by);
   void set_seed(uint64_t seed);
 
   // A hash of all calls so far, with their times, their results and the bytes that they have sent.
   uint64_t digest() const;
   uint64_t call_count() const;
+  // Returns true if much of the machine's cost has gone into polling or spinning.
+  bool is_restless() const;
   // What programs have asked for and we lack, such as "the system call mq_open", and how often.
   // They got an error, and have gone on.
   const std::map<std::string, uint64_t>& lacks() const;

@@ -25,6 +25,10 @@ int64_t sys_mmap(const Call& call, Address address, size_t size, uint32_t protec
   if ((flags & MAP_ANONYMOUS) != 0 || call.file(number)->type() == S_IFCHR) {  // as /dev/zero
     call.process.has_shared_memory |= is_shared;
     arguments[3] |= MAP_ANONYMOUS;
+    if ((flags & MAP_POPULATE) != 0 && (protection & PROT_WRITE) != 0) {
+      enforce_memory_limit(call.kernel, size);
+      if (!call.thread.task) return 0;
+    }
     return call.task.inject(SYS_mmap, arguments);
   }
   const auto file = call.file<PlainFile>(number, ENODEV);
@@ -35,6 +39,7 @@ int64_t sys_mmap(const Call& call, Address address, size_t size, uint32_t protec
   if (may_write) {
     call.process.has_shared_memory = true;
     call.kernel.mapped_files[real_inode_number(*file->inode)] = file->inode;
+    file->inode->stored.errors_seen_by_mappings = file->seen_error_count;
     call.kernel.volume.watch_mapping(file->inode);
   }
   return call.task.map(*file->content, may_write, arguments);
@@ -48,13 +53,25 @@ std::optional<Mapping> mapping_at(const Call& call, Address address) {
   return std::nullopt;
 }
 
-// Syncs the whole file, which Linux is free to do.
-int64_t sys_msync(const Call& call, Address address, size_t, int flags) {
-  const std::optional<Mapping> mapping = mapping_at(call, address);
-  require(mapping.has_value(), ENOMEM);
-  if ((flags & MS_SYNC) == 0 || mapping->permissions[3] != 's') return 0;
-  const InodePtr file = call.kernel.mapped_files[mapping->inode].lock();
-  return file ? call.wait_for_sync(file, true) : 0;
+int64_t sys_msync(const Call& call, Address address, size_t size, int flags) {
+  require(mapping_at(call, address).has_value(), ENOMEM);
+  if ((flags & MS_SYNC) == 0) return 0;
+  std::vector<std::function<int64_t()>> syncs;
+  for (const Mapping& one : call.task.mappings()) {
+    const Address begin = std::max(address, one.begin);
+    const Address end = std::min(address + size, one.end);
+    if (begin >= end || one.permissions[3] != 's') continue;
+    const InodePtr file = call.kernel.mapped_files[one.inode].lock();
+    if (!file) continue;
+    const SyncScope scope{true, one.offset + begin - one.begin, one.offset + end - one.begin};
+    syncs.push_back(call.begin_sync(file, scope, {file, &file->stored.errors_seen_by_mappings}, 0));
+  }
+  return call.wait_for_disk([syncs]() mutable -> int64_t {
+    for (; !syncs.empty(); syncs.pop_back()) {
+      if (const int64_t result = syncs.back()()) return result;
+    }
+    return 0;
+  });
 }
 
 int64_t sys_madvise(const Call& call, Address address, size_t size, uint32_t advice) {

@@ -63,6 +63,13 @@ int64_t sys_getdents64(const Call& call, int number, Address out, uint32_t room)
   if (file->offset == 0) {
     file->listing = {{".", directory}, {"..", call.kernel.files.existing(directory, "..")}};
     for (const auto& entry : call.kernel.files.list(directory)) file->listing.emplace_back(entry);
+    // As ext4 does, by a hash of the name with a salt of the file system.
+    const auto place = [salt = call.kernel.trait(Trait::kListing)](const auto& entry) {
+      return hash_bytes(entry.first, salt);
+    };
+    if (directory->place != Inode::Place::kReadOnly) {
+      std::ranges::stable_sort(file->listing.begin() + 2, file->listing.end(), {}, place);
+    }
   }
   std::string bytes;
   for (; file->offset < file->listing.size(); ++file->offset) {
@@ -129,6 +136,7 @@ int sys_unlinkat(const Call& call, int directory, Text path, int flags) {
   const bool wants_directory = (flags & AT_REMOVEDIR) != 0;
   require(at.inode->is_directory() == wants_directory, wants_directory ? ENOTDIR : EISDIR);
   require(at.name != "." && at.name != "..", EINVAL);
+  require_writable(*at.directory);
   call.kernel.files.remove(at);
   return 0;
 }
@@ -202,7 +210,7 @@ void add_path_calls(CallTable& table) {
   table.add("truncate", [](const Call& call, Text path, int64_t size) {
     const InodePtr file = call.existing(AT_FDCWD, path, 0);
     require(file->is_regular() && size >= 0, file->is_directory() ? EISDIR : EINVAL);
-    call.kernel.files.resize(file, static_cast<uint64_t>(size));
+    call.resize(file, static_cast<uint64_t>(size));
     return 0;
   });
   table.add("chdir", [](const Call& call, Text path) {

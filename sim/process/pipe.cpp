@@ -2,6 +2,8 @@
 
 #include <climits>
 
+#include "core/check.h"
+
 namespace tally::sim::os {
 
 void Queue::push(Parcel parcel) {
@@ -11,6 +13,7 @@ void Queue::push(Parcel parcel) {
 }
 
 Parcel Queue::take_parcel(bool peeks) {
+  CHECK(!parcels.empty());
   if (peeks) return parcels.front();
   Parcel first = std::move(parcels.front());
   parcels.pop_front();
@@ -41,9 +44,13 @@ PipeEnd::PipeEnd(std::shared_ptr<Queue> shared, int open_flags)
   queue->reader_count += can_read();
   queue->writer_count += can_write();
   queue->had_writer |= can_write();
+  if (can_read()) queue->reader_edges.files.push_back(this);
+  if (can_write()) queue->writer_edges.files.push_back(this);
 }
 
 PipeEnd::~PipeEnd() {
+  std::erase(queue->reader_edges.files, this);
+  std::erase(queue->writer_edges.files, this);
   if (can_read() && --queue->reader_count == 0) ++queue->writer_edges;
   if (can_write() && --queue->writer_count == 0) ++queue->reader_edges;
 }

@@ -18,6 +18,8 @@ struct Parcel {
   std::string bytes{};
   std::vector<FilePtr> files{};  // SCM_RIGHTS
   SocketName sender{};
+  uint32_t to_ip = 0;   // of a datagram
+  int64_t wall_ns = 0;  // when it has arrived
 };
 
 struct Queue {
@@ -34,9 +36,8 @@ struct Queue {
   int writer_count = 0;
   bool had_writer = false;
   bool is_reset = false;  // the writer has closed its socket without reading everything
-  // How often Linux would have woken readers and writers.
-  uint64_t reader_edges = 0;
-  uint64_t writer_edges = 0;
+  Edges reader_edges{};
+  Edges writer_edges{};
 };
 
 class PipeEnd final : public OpenFile {
@@ -48,11 +49,14 @@ class PipeEnd final : public OpenFile {
   size_t readable_bytes() const override { return queue->byte_count; }
   uint32_t events() override;
   uint64_t edge_count(uint32_t) override {
-    return can_read() ? queue->reader_edges : queue->writer_edges;
+    return can_read() ? queue->reader_edges.count : queue->writer_edges.count;
   }
   mode_t type() const override { return S_IFIFO; }
 
   const std::shared_ptr<Queue> queue;
+
+ private:
+  bool tells_watchers() const override { return true; }
 };
 
 }  // namespace tally::sim::os

@@ -1,6 +1,8 @@
 // The calls that wait for one of several descriptors: poll, select and epoll.
 #include <sys/epoll.h>
 
+#include <deque>
+
 #include "sim/process/calls.h"
 
 namespace tally::sim::os {
@@ -25,69 +27,88 @@ class Epoll final : public OpenFile {
     require(file->inode == nullptr, EPERM);
     require(file.get() != this, EINVAL);
     require(!leads_here(*file), ELOOP);
-    std::erase_if(interests_, [](const Interest& one) { return one.life.expired(); });
-    const auto old = std::ranges::find_if(interests_, [&](const Interest& one) {
-      return one.number == number && one.file == file.get();
-    });
     require(operation >= EPOLL_CTL_ADD && operation <= EPOLL_CTL_MOD, EINVAL);
-    const bool is_new = old == interests_.end();
+    const Key key{number, file.get()};
+    const auto old = interests_.find(key);
+    const bool is_new = old == interests_.end() || old->second.life.expired();
     require(is_new == (operation == EPOLL_CTL_ADD), is_new ? ENOENT : EEXIST);
-    if (!is_new) interests_.erase(old);
-    if (operation != EPOLL_CTL_DEL) interests_.push_back({number, file.get(), file, event});
     ++change_count_;
+    if (old != interests_.end()) {
+      if (old->second.is_listed) std::erase(listed_, &old->second);
+      interests_.erase(old);
+    }
+    if (operation == EPOLL_CTL_DEL) return;
+    Interest& one = interests_[key] = {number, file.get(), file, event};
+    one.watcher = std::make_shared<Watcher>([this, &one] {
+      if (!std::exchange(one.is_listed, true)) listed_.push_back(&one);
+    });
+    one.is_told = file->watch(one.watcher);
+    (*one.watcher)();
   }
 
-  // Returns the bytes of at most `count_max` events.
+  // Returns the bytes of at most `count_max` events. As in Linux, what is reported goes to the end.
   std::string take(size_t count_max) {
     std::string bytes;
-    for (auto one = interests_.begin(); one != interests_.end(); ++one) {
-      const uint32_t ready = news(*one);
+    for (size_t left = listed_.size(); left > 0 && count_max > 0; --left) {
+      Interest& one = *listed_.front();
+      listed_.pop_front();
+      if (one.life.expired()) {
+        interests_.erase({one.number, one.file});
+        ++change_count_;
+        continue;
+      }
+      const uint32_t ready = news(&one);
+      one.is_listed = ready != 0 || !one.is_told;
+      if (one.is_listed) listed_.push_back(&one);
       if (ready == 0) continue;
-      bytes += bytes_of(epoll_event{ready, one->event.data});
-      one->is_armed = (one->event.events & EPOLLONESHOT) == 0;
-      if (one->event.events & EPOLLET)
-        one->reported_edges = one->file->edge_count(one->event.events);
-      if (--count_max > 0) continue;
-      std::rotate(interests_.begin(), one + 1,
-                  interests_.end());  // the others come first next time
-      break;
+      bytes += bytes_of(epoll_event{ready, one.event.data});
+      one.is_armed = (one.event.events & EPOLLONESHOT) == 0;
+      if (one.event.events & EPOLLET) one.reported_edges = one.file->edge_count(one.event.events);
+      --count_max;
     }
     return bytes;
   }
 
-  uint32_t events() override { return std::ranges::any_of(interests_, news) ? POLLIN : 0; }
+  uint32_t events() override { return std::ranges::any_of(listed_, news) ? POLLIN : 0; }
   uint64_t edge_count(uint32_t) override {
     uint64_t sum = change_count_ << 32;
-    for (const Interest& one : interests_) {
+    for (const auto& [key, one] : interests_) {
       sum += one.life.expired() ? uint64_t{1} << 48 : one.file->edge_count(one.event.events);
     }
     return sum;
   }
 
  private:
+  using Key = std::pair<int, const OpenFile*>;  // the order of these must never show
   struct Interest {
-    int number;
-    OpenFile* file;
-    std::weak_ptr<OpenFile> life;  // an interest ends with the last descriptor of its file
-    epoll_event event;
+    int number = 0;
+    OpenFile* file = nullptr;
+    std::weak_ptr<OpenFile> life{};  // an interest ends with the last descriptor of its file
+    epoll_event event{};
     bool is_armed = true;
     std::optional<uint64_t> reported_edges{};
+    std::shared_ptr<Watcher> watcher{};
+    bool is_told = false;  // see OpenFile::watch()
+    bool is_listed = false;
   };
 
-  static uint32_t news(const Interest& one) {
-    if (!one.is_armed || one.life.expired()) return 0;
-    if (one.reported_edges == one.file->edge_count(one.event.events)) return 0;
-    return wanted_events(*one.file, one.event.events);
+  static uint32_t news(const Interest* one) {
+    if (!one->is_armed || one->life.expired()) return 0;
+    if (one->reported_edges && one->reported_edges == one->file->edge_count(one->event.events)) {
+      return 0;
+    }
+    return wanted_events(*one->file, one->event.events);
   }
   bool leads_here(const OpenFile& file) const {
     const auto* inner = dynamic_cast<const Epoll*>(&file);
     if (inner == nullptr || inner == this) return inner == this;
-    return std::ranges::any_of(inner->interests_, [&](const Interest& one) {
-      return !one.life.expired() && leads_here(*one.file);
+    return std::ranges::any_of(inner->interests_, [&](const auto& one) {
+      return !one.second.life.expired() && leads_here(*one.second.file);
     });
   }
 
-  std::vector<Interest> interests_;
+  std::map<Key, Interest> interests_;
+  std::deque<Interest*> listed_;  // those that may have news, so that idle ones cost nothing
   uint64_t change_count_ = 0;
 };
 
@@ -104,11 +125,38 @@ int64_t wait_in_epoll(const Call& call, int number, Address out, int count_max, 
   return call.wait({attempt, deadline_ns});
 }
 
+// Knows whether the files of one poll() may have changed, without asking those that tell.
+class PollWatch {
+ public:
+  bool has_news() {
+    const auto is_ready = [](const auto& one) {
+      const FilePtr file = one.first.lock();
+      return !file || wanted_events(*file, one.second) != 0;
+    };
+    return !watcher_ || std::exchange(was_told_, false) || std::ranges::any_of(silent_, is_ready);
+  }
+  void begin(const Process& process, const std::vector<pollfd>& list) {
+    if (watcher_) return;
+    watcher_ = std::make_shared<Watcher>([this] { was_told_ = true; });
+    for (const pollfd& one : list) {
+      const auto found = process.descriptors.find(one.fd);
+      if (found == process.descriptors.end() || found->second.file->watch(watcher_)) continue;
+      silent_.emplace_back(found->second.file, static_cast<uint16_t>(one.events));
+    }
+  }
+
+ private:
+  std::shared_ptr<Watcher> watcher_;
+  bool was_told_ = false;
+  std::vector<std::pair<std::weak_ptr<OpenFile>, uint32_t>> silent_;
+};
+
 // Waits until an entry has events, or until the deadline. `report` then gives the call's result.
 int64_t wait_in_poll(const Call& call, std::vector<pollfd> list, int64_t deadline_ns, int always,
                      const std::function<int64_t(const std::vector<pollfd>&)>& report) {
-  const auto attempt = [=]() mutable {
+  const auto attempt = [=, watch = std::make_shared<PollWatch>()]() mutable {
     bool is_over = call.kernel.now_ns() >= deadline_ns;
+    if (!is_over && !watch->has_news()) return kWaits;
     for (pollfd& one : list) {
       const auto found = call.process.descriptors.find(one.fd);
       one.revents = one.fd < 0 ? 0 : POLLNVAL;
@@ -118,7 +166,9 @@ int64_t wait_in_poll(const Call& call, std::vector<pollfd> list, int64_t deadlin
       }
       is_over |= (one.revents & (one.events | always)) != 0;
     }
-    return is_over ? report(list) : kWaits;
+    if (is_over) return report(list);
+    watch->begin(call.process, list);
+    return kWaits;
   };
   return call.wait({attempt, deadline_ns});
 }

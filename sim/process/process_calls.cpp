@@ -9,17 +9,36 @@
 namespace tally::sim::os {
 namespace {
 
+// A pidfd.
+class ProcessFile final : public OpenFile {
+ public:
+  ProcessFile(const Kernel& kernel, int process_id, int open_flags)
+      : OpenFile(O_RDWR | open_flags), pid(process_id), kernel_(kernel) {}
+  uint32_t events() override {
+    const Process* process = kernel_.find_process(pid);
+    return process == nullptr || process->exit_status ? POLLIN : 0;
+  }
+  uint64_t edge_count(uint32_t) override { return events(); }
+
+  const int pid;  // no id is ever used twice
+
+ private:
+  const Kernel& kernel_;
+};
+
 int64_t sys_clone(const Call& call, uint32_t flags, Address stack, Address parent_tid,
                   Address child_tid, Address tls) {
   constexpr uint32_t kOfThread = CLONE_THREAD | CLONE_FS | CLONE_FILES | CLONE_SIGHAND;
   constexpr uint32_t kKnown = CSIGNAL | CLONE_VM | CLONE_VFORK | CLONE_SYSVSEM | CLONE_SETTLS |
                               CLONE_PARENT_SETTID | CLONE_CHILD_SETTID | CLONE_CHILD_CLEARTID |
-                              CLONE_DETACHED;
+                              CLONE_DETACHED | CLONE_PIDFD;
   Kernel& kernel = call.kernel;
   const bool is_thread = (flags & CLONE_THREAD) != 0;
   if ((flags & ~kKnown) != (is_thread ? kOfThread : 0)) {
     kernel.lack(fmt::format("clone with the flags {:#x}", flags), EINVAL);
   }
+  require(!is_thread || (flags & CLONE_PIDFD) == 0, EINVAL);
+  require(kernel.threads.size() < call.process.limit(RLIMIT_NPROC).rlim_cur, EAGAIN);
   std::unique_ptr<Tracee> task = call.task.clone(flags & CLONE_VM);
   task->registers.rax = 0;
   if (stack != 0) task->registers.rsp = stack;
@@ -36,6 +55,9 @@ int64_t sys_clone(const Call& call, uint32_t flags, Address stack, Address paren
   }
   if (flags & CLONE_VM) process->memory_id = call.process.memory_id;
   if (flags & CLONE_PARENT_SETTID) call.give(parent_tid, tid);
+  if (flags & CLONE_PIDFD) {
+    call.give(parent_tid, call.process.add(std::make_shared<ProcessFile>(kernel, tid, 0), true));
+  }
   if (flags & CLONE_CHILD_SETTID) child.task->put(child_tid, tid);
   if (flags & CLONE_CHILD_CLEARTID) child.clear_tid_address = child_tid;
   if ((flags & CLONE_VFORK) == 0) return tid;
@@ -105,9 +127,13 @@ int64_t sys_wait4(const Call& call, int pid, Address out, int options, Address u
 }
 
 int64_t sys_waitid(const Call& call, int kind, int id, Address out, int options) {
-  require((kind == P_ALL || kind == P_PID || kind == P_PGID) && id >= 0, EINVAL);
-  const int pid = kind == P_ALL ? -1 : kind == P_PID ? id : -id;
+  require(kind >= P_ALL && kind <= P_PIDFD && id >= 0, EINVAL);
+  const auto file = kind == P_PIDFD ? call.file<ProcessFile>(id, EBADF) : nullptr;
+  const int pid = file ? file->pid : kind == P_ALL ? -1 : kind == P_PID ? id : -id;
+  const bool fails_soon = file && !file->blocks() && (options & WNOHANG) == 0;
+  if (fails_soon) options |= WNOHANG;
   return wait_for_child(call, pid, options, [=](int child, int status) {
+    require(child != 0 || !fails_soon, EAGAIN);
     siginfo_t info = signal_info(SIGCHLD, WIFEXITED(status) ? CLD_EXITED : CLD_KILLED, child);
     info.si_status = WEXITSTATUS(status) | WTERMSIG(status);
     return call.give(out, child == 0 ? signal_info(0, 0, 0) : info);
@@ -120,6 +146,20 @@ Process& named_process(const Call& call, int pid) {
   return *process;
 }
 
+int sys_pidfd_open(const Call& call, int pid, int flags) {
+  require(pid > 0 && (flags & ~O_NONBLOCK) == 0, EINVAL);
+  const auto file = std::make_shared<ProcessFile>(call.kernel, named_process(call, pid).pid, flags);
+  return call.process.add(file, true);
+}
+
+int sys_pidfd_send_signal(const Call& call, int number, int signal, Address info) {
+  Process& process = named_process(call, call.file<ProcessFile>(number, EBADF)->pid);
+  queue_signal(
+      call.kernel, process, nullptr,
+      info != 0 ? call.task.get<siginfo_t>(info) : signal_info(signal, SI_USER, call.process.pid));
+  return 0;
+}
+
 int64_t sys_prlimit(const Call& call, int pid, int resource, Address limit, Address old) {
   Process& process = named_process(call, pid);
   require(resource >= 0 && resource < RLIM_NLIMITS, EINVAL);
@@ -128,6 +168,11 @@ int64_t sys_prlimit(const Call& call, int pid, int resource, Address limit, Addr
     const auto given = call.task.get<rlimit>(limit);
     require(given.rlim_cur <= given.rlim_max, EINVAL);
     require(given.rlim_max <= before.rlim_max, EPERM);
+    const bool is_unwatched =
+        resource == RLIMIT_AS || resource == RLIMIT_DATA || resource == RLIMIT_CPU;
+    if (is_unwatched && given.rlim_cur != RLIM_INFINITY) {
+      return call.kernel.refuse("limits for the memory or the time of a process", EPERM);
+    }
     process.limits[resource] = given;
   }
   return call.give(old, before);
@@ -176,11 +221,8 @@ int64_t sys_arch_prctl(const Call& call, int option, Address value) {
   }
 }
 
-// A thread that keeps yielding waits for something, so it pauses for longer each time.
 int64_t sys_sched_yield(const Call& call) {
-  int& count = call.thread.fruitless_count;
-  count = std::min(count + 1, 10);
-  return call.wait({.deadline_ns = call.after_ns(int64_t{1000} << count), .signal_result = 0});
+  return call.wait({.deadline_ns = call.after_ns(next_yield_ns(call.thread)), .signal_result = 0});
 }
 
 }  // namespace
@@ -199,6 +241,8 @@ void add_process_calls(CallTable& table) {
   table.add("exit_group", sys_exit_group);
   table.add("wait4", sys_wait4);
   table.add("waitid", sys_waitid);
+  table.add("pidfd_open", sys_pidfd_open);
+  table.add("pidfd_send_signal", sys_pidfd_send_signal);
   table.add("sched_yield", sys_sched_yield);
   table.add("prctl", sys_prctl);
   table.add("arch_prctl", sys_arch_prctl);

@@ -1,6 +1,7 @@
 // The beginning and the end of processes and threads, and their descriptors.
 #include <sys/wait.h>
 
+#include "core/check.h"
 #include "sim/process/kernel.h"
 
 namespace tally::sim::os {
@@ -53,6 +54,7 @@ Thread& Kernel::add_thread(std::shared_ptr<Process> process, std::unique_ptr<Tra
   thread.tid = tid;
   thread.process = std::move(process);
   thread.task = std::move(task);
+  thread.task->set_breakpoints(options.yield_points);
   return thread;
 }
 
@@ -72,23 +74,29 @@ void Kernel::end_thread(Thread& thread) {
   if (!thread.task) return;
   thread.wait.reset();
   thread.futex.reset();
+  thread.lock_holder = nullptr;
   if (breakdown.empty()) release_futexes(*this, thread);
   thread.task.reset();
 }
 
 void Kernel::end_process(Process& process, int status) {
+  CHECK(!process.exit_status);
   for (const auto& thread : threads) {
     if (thread->process.get() == &process) end_thread(*thread);
   }
   while (!process.descriptors.empty()) process.close(process.descriptors.begin()->first);
   process.timers.clear();
+  process.aio_contexts.clear();
   process.exit_status = status;
   for (const auto& [pid, child] : processes) {
     if (child->parent != process.pid) continue;
     child->parent = 1;
     queue_signal(*this, *child, nullptr, signal_info(child->parent_death_signal, SI_USER, 0));
+    if (process.parent == 1 && process.command == 0) {
+      queue_signal(*this, *child, nullptr, signal_info(stop_signal, SI_USER, 1));
+    }
   }
-  const ProgramExit how{WEXITSTATUS(status), WTERMSIG(status)};
+  const ProgramExit how{WEXITSTATUS(status), WTERMSIG(status), process.is_out_of_memory};
   if (Process* parent = find_process(process.parent)) {
     siginfo_t info = signal_info(SIGCHLD, how.signal == 0 ? CLD_EXITED : CLD_KILLED, process.pid);
     info.si_status = how.code | how.signal;
@@ -106,6 +114,11 @@ void Kernel::end_process(Process& process, int status) {
     return end_all(process.command);
   }
   if (process.pid == first_pid && status != 0) end_all();
+  if (process.pid == first_pid && has_program()) {
+    const auto left =
+        std::ranges::find(processes, 0, [](const auto& one) { return one.second->command; });
+    remark(fmt::format("its first process exits with 0, and {} runs on", left->second->program));
+  }
   if (has_program()) return;
   exit = how;
   if (status != 0) blame_recent_refusals();
@@ -130,6 +143,7 @@ void Kernel::end_all(std::optional<int> command) {
     processes.erase(pid);
     while (!process->descriptors.empty()) process->close(process->descriptors.begin()->first);
     process->timers.clear();
+    process->aio_contexts.clear();
     process->directory.reset();
   }
   for (auto& [number, one] : commands) {

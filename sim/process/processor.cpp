@@ -133,4 +133,17 @@ std::optional<Tracee::Stop> park_if_spinning(Tracee& task, size_t steps_max) {
   return std::nullopt;
 }
 
+std::optional<uint64_t> address_in_loop(Tracee& task) {
+  constexpr int kLoopStepsMax = 50'000;
+  // By the depth of the stack, and then by the address.
+  std::map<std::pair<uint64_t, uint64_t>, int> counts;
+  for (int i = 0; i < kLoopStepsMax && task.step() == Tracee::Stop::kStepped; ++i) {
+    ++counts[{~task.registers.rsp, task.registers.rip}];
+  }
+  for (const auto& [place, count] : counts) {
+    if (count > 1) return place.second;
+  }
+  return std::nullopt;
+}
+
 }  // namespace tally::sim::os

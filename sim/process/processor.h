@@ -18,6 +18,8 @@ uint64_t processor_hash();
 // only another thread can end the loop: returns nullopt, and leaves the task at a place that does
 // not depend on where the stepping began. Otherwise returns the task's last stop.
 std::optional<Tracee::Stop> park_if_spinning(Tracee& task, size_t steps_max);
+// Steps the task, and returns the address of an instruction that its outermost function repeats.
+std::optional<uint64_t> address_in_loop(Tracee& task);
 
 uint64_t hash_bytes(std::string_view bytes, uint64_t seed = 0);
 

@@ -4,6 +4,7 @@
 #include <bit>
 #include <cstring>
 
+#include "core/check.h"
 #include "sim/process/calls.h"
 #include "sim/process/socket.h"
 
@@ -21,14 +22,31 @@ std::string thread_text(const Thread& thread) {
 }
 
 // A call takes a microsecond. But then a program that polls would need a million calls for each
-// second. So calls slow down on a machine that never rests, and sooner if they move no bytes.
+// second. So calls slow down to a millisecond on a machine that never rests. The numbers are
+// policies: it polls if it only repeats calls that move no bytes, or makes very many of any kind.
 void charge_call(Kernel& kernel, Thread& thread) {
+  // A loop that reads the clock makes a call only after its last reading.
+  const int64_t count = kernel.clock->readings_left < 0 ? kClockReadingsPerTurn : 1;
+  kernel.busy_call_count += count;
   const int64_t excess =
-      std::max(++kernel.empty_call_count - 2000, ++kernel.busy_call_count - 300'000);
+      std::max(++kernel.idle_call_count - 2000, kernel.busy_call_count - 300'000);
   const int64_t cost_ns = 1000 + std::clamp<int64_t>(excess, 0, 20'000) * 50;
   kernel.clock->monotonic_ns += cost_ns;
   thread.process->cpu_ns += cost_ns;
   ++kernel.call_count;
+  if (excess > 0) ++kernel.polling_call_count;
+}
+
+int64_t answer_call(Kernel& kernel, Thread& thread) {
+  constexpr size_t kKnownCallsMax = 4096;
+  // Addresses depend on the real kernel. A call without arguments has rubbish in this register,
+  // which at worst delays the slowing down.
+  const uint64_t first = thread.task->registers.rdi;
+  thread.call_key = draw(thread.call_number, first <= INT32_MAX ? first : 0);
+  const int64_t result = CallTable::get().answer({kernel, thread, *thread.process, *thread.task});
+  if (kernel.known_calls.size() == kKnownCallsMax) kernel.known_calls.clear();
+  if (kernel.known_calls.insert(thread.call_key).second) kernel.idle_call_count = 0;
+  return result;
 }
 
 // Returns when the next timer expires.
@@ -37,15 +55,15 @@ int64_t expire_timers(Kernel& kernel) {
   for (const auto& each : kernel.timers) {
     const std::shared_ptr<Timer> timer = each.lock();
     if (!timer) continue;
-    if (timer->next_ns <= kernel.now_ns()) {
+    const int64_t now_ns = timer->cpu_ns != nullptr ? *timer->cpu_ns : kernel.now_ns();
+    if (timer->next_ns <= now_ns) {
       const int64_t interval_ns = timer->interval_ns;
-      const int64_t count =
-          interval_ns == 0 ? 1 : 1 + (kernel.now_ns() - timer->next_ns) / interval_ns;
+      const int64_t count = interval_ns == 0 ? 1 : 1 + (now_ns - timer->next_ns) / interval_ns;
       timer->next_ns = interval_ns == 0 ? kForeverNs : timer->next_ns + count * interval_ns;
       timer->expired_count += static_cast<uint64_t>(count);
       if (timer->on_expired) timer->on_expired();
     }
-    next_ns = std::min(next_ns, timer->next_ns);
+    if (timer->cpu_ns == nullptr) next_ns = std::min(next_ns, timer->next_ns);
   }
   return next_ns;
 }
@@ -71,6 +89,9 @@ int64_t find_ready_threads(Kernel& kernel, std::vector<Thread*>& ready) {
     std::erase_if(kernel.threads, [](const auto& thread) { return !thread->task; });
     ready.clear();
     kernel.sockets->poll();
+    for (const auto& [pid, process] : kernel.processes) {
+      for (const auto& [id, context] : process->aio_contexts) complete_requests(*context);
+    }
     int64_t next_ns = expire_timers(kernel);
     const uint64_t moved_before = kernel.moved_count;
     bool has_signalled = false;
@@ -107,21 +128,30 @@ int64_t at_next_tick(const Kernel& kernel, int64_t ns) {
   return ns == kForeverNs ? ns : (ns + tick_ns - 1) / tick_ns * tick_ns;
 }
 
-// Returns nullopt if the thread spins.
-std::optional<Tracee::Stop> run_to_stop(Thread& thread) {
+// Returns nullopt if the thread spins, or was killed.
+std::optional<Tracee::Stop> run_to_stop(Kernel& kernel, Thread& thread) {
   using Stop = Tracee::Stop;
   for (unsigned ticks = 1; ticks * Tracee::kTickMs < kSilentSecondsMax * 1000; ++ticks) {
     std::optional<Stop> stop = thread.task->resume();
+    if (stop == Stop::kTick || kernel.is_near_memory_limit) enforce_memory_limit(kernel);
+    if (!thread.task) return std::nullopt;
     if (stop == Stop::kTick && ticks > 1 && std::has_single_bit(ticks)) {
       stop = park_if_spinning(*thread.task, size_t{32} * ticks);
     }
     if (stop != Stop::kTick && stop != Stop::kStepped) return stop;
   }
-  throw Breakdown{fmt::format("{} has computed for {} seconds without a system call",
-                              thread_text(thread), kSilentSecondsMax)};
+  // Only the processor's counters could end this turn at a place that repeats, so the user must.
+  const std::optional<uint64_t> address = address_in_loop(*thread.task);
+  throw Breakdown{fmt::format(
+      "{} has computed for {} seconds without a system call{}", thread_text(thread),
+      kSilentSecondsMax,
+      address ? fmt::format(". If it waits for another thread, give its nodes yields_at: {:#x}",
+                            *address)
+              : "")};
 }
 
 void take_turn(Kernel& kernel, Thread& thread) {
+  CHECK(thread.task && !thread.wait);
   kernel.current = &thread;
   kernel.last_tid = thread.tid;
   kernel.clock->readings_left = kClockReadingsPerTurn;
@@ -129,12 +159,14 @@ void take_turn(Kernel& kernel, Thread& thread) {
   Instruction instruction = Instruction::kCpuid;
   // How often a program asks CPUID depends on the processor, so that normally takes no turn.
   for (int count = 0; instruction == Instruction::kCpuid && count < 10'000; ++count) {
-    stop = run_to_stop(thread);
+    stop = run_to_stop(kernel, thread);
     if (stop != Tracee::Stop::kFault) break;
     instruction = emulate_instruction(*thread.task, kernel.now_ns());
   }
   charge_call(kernel, thread);
+  if (!thread.task) return;
   if (!stop) {
+    ++kernel.spin_count;
     // It may well wait for a thread that we have stalled.
     const bool has_stall = std::ranges::any_of(kernel.threads, &Thread::is_stalled);
     if (has_stall) thread.fruitless_count = std::min(thread.fruitless_count, kParkingsMax - 3);
@@ -144,13 +176,17 @@ void take_turn(Kernel& kernel, Thread& thread) {
     thread.parked_until_ns = kernel.now_ns() + (kFirstParkingNs << thread.fruitless_count++);
     return;
   }
+  if (stop == Tracee::Stop::kBreakpoint) {
+    thread.parked_until_ns = kernel.now_ns() + next_yield_ns(thread);
+    return;
+  }
   if (stop == Tracee::Stop::kFault) {
     if (instruction == Instruction::kOther) deliver_fault(kernel, thread);
     return;
   }
   thread.call_number = thread.task->registers.orig_rax;
   if (thread.call_number != SYS_sched_yield) thread.fruitless_count = 0;
-  const int64_t result = CallTable::get().answer({kernel, thread, *thread.process, *thread.task});
+  const int64_t result = answer_call(kernel, thread);
   if (!thread.wait) kernel.finish_call(thread, result);
   if (kernel.calls_until_stall > 0 && --kernel.calls_until_stall == 0) {
     thread.is_stalled = true;
@@ -161,9 +197,16 @@ void take_turn(Kernel& kernel, Thread& thread) {
 
 }  // namespace
 
+// A thread that keeps yielding waits for something, so it pauses for longer each time.
+int64_t next_yield_ns(Thread& thread) {
+  thread.fruitless_count = std::min(thread.fruitless_count + 1, 10);
+  return int64_t{1000} << thread.fruitless_count;
+}
+
 void Kernel::finish_call(Thread& thread, int64_t result) {
   thread.wait.reset();
   thread.futex.reset();
+  thread.lock_holder = nullptr;
   if (thread.mask_after_call) thread.mask = *std::exchange(thread.mask_after_call, std::nullopt);
   if (thread.task) thread.task->registers.rax = static_cast<uint64_t>(result);
   // Addresses depend on the real kernel, and a listing on files that the program may never use.
@@ -184,8 +227,8 @@ int64_t Kernel::run(int64_t until_ns) {
   while (options.disk == nullptr || !options.disk->frozen()) {
     const int64_t next_ns = find_ready_threads(*this, ready);
     if (ready.empty()) {
-      busy_call_count = empty_call_count = 0;
-      return at_next_tick(*this, next_ns);
+      busy_call_count = idle_call_count = 0;
+      return at_next_tick(*this, std::min(next_ns, volume.next_write_back_ns()));
     }
     if (now_ns() >= until_ns) break;
     take_turn(*this, choose_thread(*this, ready));

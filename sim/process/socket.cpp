@@ -1,16 +1,17 @@
 #include "sim/process/socket.h"
 
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 
 #include <climits>
 
+#include "core/check.h"
 #include "sim/process/kernel.h"
 #include "sim/world/sim_tcp.h"
+#include "sim/world/sim_udp.h"
 
 namespace tally::sim::os {
 namespace {
-
-constexpr size_t kSocketBufferBytes = 212'992;
 
 int errno_of(TcpStatus status) {
   switch (status) {
@@ -39,35 +40,74 @@ std::string ip_text(uint32_t ip) {
   return fmt::format("{}.{}.{}.{}", ip >> 24, ip >> 16 & 0xff, ip >> 8 & 0xff, ip & 0xff);
 }
 
-Sockets::Sockets(Kernel& kernel) : poller_(std::make_unique<TcpPoller>(*kernel.options.tcp)) {}
+Sockets::Sockets(Kernel& kernel)
+    : kernel_(kernel), poller_(std::make_unique<TcpPoller>(*kernel.options.tcp)) {}
 Sockets::~Sockets() = default;
 
 void Sockets::poll() {
   std::vector<TcpPoller::Ready> ready;
   poller_->poll(ready);
-  for (const TcpPoller::Ready& one : ready) {
-    ++(*std::ranges::find(all_, one.socket, &Socket::wire_))->wire_edges_;
+  for (const TcpPoller::Ready& one : ready) ++by_wire_.at(one.socket)->own_edges_;
+  receive_datagrams();
+  std::erase_if(knocking_, [](Socket* socket) {
+    if (socket->connect_locally(*socket->knocks_at_)) socket->knocks_at_.reset();
+    return !socket->knocks_at_;
+  });
+}
+
+std::string Sockets::table(int kind) const {
+  std::string text =
+      "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout "
+      "inode\n";
+  int row = 0;
+  for (Socket* one : all_) {
+    if (one->family != AF_INET || one->kind != kind || one->local.port == 0) continue;
+    const bool has_ended = one->has_connections() && (one->raw_events() & POLLRDHUP) != 0;
+    const int state = one->is_listening     ? TCP_LISTEN
+                      : one->is_connected() ? (has_ended ? TCP_CLOSE_WAIT : TCP_ESTABLISHED)
+                      : one->is_connecting_ ? TCP_SYN_SENT
+                                            : TCP_CLOSE;
+    if (state == TCP_CLOSE && one->has_connections()) continue;
+    const SocketName peer = one->peer.value_or(SocketName());
+    text += fmt::format(
+        "{:4}: {:08X}:{:04X} {:08X}:{:04X} {:02X} {:08X}:{:08X} 00:00000000 00000000 {:5} {:8} {} "
+        "1 "
+        "0000000000000000 100 0 0 10 0\n",
+        row++, htonl(one->local.ip), one->local.port, htonl(peer.ip), peer.port, state,
+        one->unsent_bytes(), one->readable_bytes(), kUserId, 0, kernel_.inode_number(*one));
   }
+  return text;
 }
 
 Socket::Socket(Kernel& kernel, int socket_family, int socket_kind, int open_flags)
     : OpenFile(O_RDWR | (open_flags & O_NONBLOCK)),
       family(socket_family),
       kind(socket_kind),
-      owner_pid(kernel.current->process->pid),
+      owner_pid(kernel.current != nullptr ? kernel.current->process->pid : 0),
       kernel_(kernel),
       incoming_(std::make_shared<Queue>(Queue{.capacity = kSocketBufferBytes, .reader_count = 1})) {
   kernel_.sockets->all_.push_back(this);
+  incoming_->reader_edges.files.push_back(this);
 }
 
 Socket::~Socket() {
   std::erase(kernel_.sockets->all_, this);
-  if (has_wire()) kernel_.options.tcp->close(wire_);
+  std::erase(kernel_.sockets->knocking_, this);
+  incoming_->reader_edges.files.clear();
+  if (outgoing_) outgoing_->writer_edges.files.clear();
+  if (has_udp_port()) kernel_.options.tcp->udp().unbind({kernel_.options.number, local.port});
+  const bool resets = (family == AF_INET && linger_seconds() == 0) || readable_bytes() > 0;
+  // The end that closes first keeps its name for a minute, in FIN_WAIT2 and TIME_WAIT.
+  if (family == AF_INET && has_connections() && is_connected() && !resets && !has_ephemeral_port_ &&
+      (has_ended_first_ || (raw_events() & POLLRDHUP) == 0)) {
+    kernel_.sockets->time_waits_[claim()] = kernel_.now_ns() + 60 * kSecondNs;
+  }
+  if (has_wire()) close_wire();
   incoming_->reader_count = 0;
   ++incoming_->writer_edges;
   incoming_->parcels.clear();
   if (!outgoing_ || !has_connections()) return;
-  outgoing_->is_reset = incoming_->byte_count > 0;
+  outgoing_->is_reset = resets;
   outgoing_->writer_count = 0;
   ++outgoing_->reader_edges;
 }
@@ -80,38 +120,56 @@ bool Socket::is_on_this_machine(uint32_t ip) const {
   return ip == 0 || ip == own_ip() || (ip >> 24 == 127 && ip >> 16 != kFirstMachineIp >> 16);
 }
 
+Sockets::Claim Socket::claim() const {
+  return {local.ip, local.port, option(SOL_SOCKET, SO_REUSEADDR) != 0,
+          option(SOL_SOCKET, SO_REUSEPORT) != 0};
+}
+
+bool Socket::is_taken(const SocketName& name) const {
+  const auto forbids = [own = claim()](const Sockets::Claim& other, bool is_listener) {
+    const bool share_address = std::get<2>(own) && std::get<2>(other) && !is_listener;
+    return !share_address && !(std::get<3>(own) && std::get<3>(other));
+  };
+  for (const Socket* other : kernel_.sockets->all_) {
+    if (other->family != family || other->kind != kind) continue;
+    if (names_overlap(other->local, name) && forbids(other->claim(), other->is_listening))
+      return true;
+  }
+  if (family != AF_INET || !has_connections()) return false;
+  return std::ranges::any_of(kernel_.sockets->time_waits_, [&](const auto& entry) {
+    const SocketName held{std::get<0>(entry.first), std::get<1>(entry.first)};
+    return entry.second > kernel_.now_ns() && names_overlap(held, name) &&
+           forbids(entry.first, false);
+  });
+}
+
+bool Socket::has_udp_port() const {
+  return family == AF_INET && !has_connections() && local.port != 0;
+}
+
 void Socket::bind(SocketName name) {
   require(local.port == 0 && local.path.empty(), EINVAL);
-  require(is_on_this_machine(name.ip), EADDRNOTAVAIL);
-  const auto is_taken = [&] {
-    return std::ranges::any_of(kernel_.sockets->all_, [&](const Socket* other) {
-      const auto both_have = [&](int option) {
-        return options.contains({SOL_SOCKET, option}) &&
-               other->options.contains({SOL_SOCKET, option});
-      };
-      return other->family == family && other->kind == kind && names_overlap(other->local, name) &&
-             !both_have(SO_REUSEPORT) && (other->is_listening || !both_have(SO_REUSEADDR));
-    });
-  };
+  require(is_on_this_machine(name.ip) || option(IPPROTO_IP, IP_FREEBIND) != 0, EADDRNOTAVAIL);
   if (is_file_name(name)) {
     const Process& process = *kernel_.current->process;
     const Found at = kernel_.files.find(process.directory, name.path, false);
     require(!at.inode, EADDRINUSE);
     kernel_.files.create(at, S_IFSOCK | (0777 & ~process.umask))->socket = weak_from_this();
   } else if (name.port != 0 || !name.path.empty()) {
-    require(!is_taken(), EADDRINUSE);
+    require(!is_taken(name), EADDRINUSE);
   } else {
     constexpr int kPortCount = 20'000;
-    for (int tries = 0; tries == 0 || is_taken(); ++tries) {
+    for (int tries = 0; tries == 0 || is_taken(name); ++tries) {
       require(tries < kPortCount, EADDRINUSE);
       name.port = static_cast<uint16_t>(41'000 + kernel_.sockets->port_count_++ % kPortCount);
     }
     if (family == AF_UNIX) name = {.path = '\0' + std::to_string(name.port)};
   }
   local = std::move(name);
+  if (has_udp_port()) kernel_.options.tcp->udp().bind({kernel_.options.number, local.port});
 }
 
-Socket* Socket::find_receiver(const SocketName& name) const {
+Socket* Socket::find_receiver(const SocketName& name, const SocketName& from) const {
   FilePtr bound;
   if (is_file_name(name)) {
     bound = kernel_.files.existing(kernel_.current->process->directory, name.path)->socket.lock();
@@ -119,6 +177,8 @@ Socket* Socket::find_receiver(const SocketName& name) const {
   for (Socket* other : kernel_.sockets->all_) {
     if (other->family != family || other->kind != kind) continue;
     if (has_connections() && !other->is_listening) continue;
+    // A connected socket of UDP hears only its peer.
+    if (family == AF_INET && other->peer && !names_overlap(*other->peer, from)) continue;
     if (is_file_name(name) ? other == bound.get() : names_overlap(other->local, name)) return other;
   }
   return nullptr;
@@ -127,37 +187,45 @@ Socket* Socket::find_receiver(const SocketName& name) const {
 // ---- Connections
 
 void Socket::use_wire(TcpSocket wire) {
+  CHECK(!has_wire());
   wire_ = wire;
+  kernel_.sockets->by_wire_[wire] = this;
+  apply_options();
   kernel_.sockets->poller_->watch(wire, kTcpReadable | kTcpWritable | kTcpPeerEnded | kTcpEdge);
   if (is_listening) return;
   local = name_of(kernel_.options.tcp->local_address(wire));
   peer = name_of(kernel_.options.tcp->remote_address(wire));
-  set_user_timeout(user_timeout_ms_);
 }
 
-void Socket::set_user_timeout(int timeout_ms) {
-  user_timeout_ms_ = timeout_ms;
-  if (has_wire() && timeout_ms > 0) kernel_.options.tcp->set_timeout(wire_, ms(timeout_ms));
+void Socket::close_wire() {
+  kernel_.sockets->by_wire_.erase(wire_);
+  if (linger_seconds() == 0) return kernel_.options.tcp->abort(std::exchange(wire_, {}));
+  kernel_.options.tcp->close(std::exchange(wire_, {}));
 }
 
 void Socket::join(Socket& one, Socket& other) {
   for (const auto& [from, to] : {std::pair(&one, &other), std::pair(&other, &one)}) {
     from->outgoing_ = to->incoming_;
     from->outgoing_->writer_count = 1;
+    from->outgoing_->writer_edges.files = {from};
+    from->apply_options();
     from->peer = to->local;
     from->peer_pid = to->owner_pid;
-    ++from->wire_edges_;
+    ++from->own_edges_;
   }
 }
 
-void Socket::listen() {
+void Socket::listen(int backlog) {
+  constexpr uint32_t kBacklogMax = 4096;  // somaxconn
   require(has_connections(), EOPNOTSUPP);
   require(!peer, EINVAL);
-  if (is_listening) return;
+  // Linux takes one more than it is told.
+  backlog_max_ = std::min(static_cast<uint32_t>(backlog), kBacklogMax) + 1;
+  if (is_listening) return apply_options();
   if (family == AF_INET && local.port == 0) bind({});
   // Of several listeners at one port, the first gets all connections.
   const bool is_first = family != AF_INET || find_receiver(local) == nullptr;
-  require(is_first || options.contains({SOL_SOCKET, SO_REUSEPORT}), EADDRINUSE);
+  require(is_first || option(SOL_SOCKET, SO_REUSEPORT) != 0, EADDRINUSE);
   is_listening = true;
   if (!is_first || family != AF_INET || (local.ip != 0 && local.ip != own_ip())) return;
   const SimTcp::Opened opened = kernel_.options.tcp->listen(kernel_.options.number, local.port);
@@ -176,33 +244,45 @@ std::shared_ptr<Socket> Socket::accept() {
     if (opened.status == TcpStatus::kWouldBlock) return nullptr;
     require(opened.status == TcpStatus::kOk, errno_of(opened.status));
     accepted = std::make_shared<Socket>(kernel_, family, kind, 0);
-    accepted->user_timeout_ms_ = user_timeout_ms_;
+    accepted->options_ = options_;
     accepted->use_wire(opened.socket);
   }
-  if (accepted) accepted->options = options;
   return accepted;
 }
 
-void Socket::begin_connecting(const SocketName& name) {
+// Returns false if a Unix socket must try again.
+bool Socket::begin_connecting(const SocketName& name) {
   if (!is_on_this_machine(name.ip)) {
     kernel_.observer().on_connect(name.ip - kFirstMachineIp);
     const SimTcp::Opened opened = kernel_.options.tcp->connect(
-        kernel_.options.number, {name.ip - kFirstMachineIp, name.port});
+        kernel_.options.number, {name.ip - kFirstMachineIp, name.port}, local.port);
     require(opened.status == TcpStatus::kOk, errno_of(opened.status));
-    return use_wire(opened.socket);
+    use_wire(opened.socket);
+    return true;
   }
+  if (connect_locally(name)) return true;
+  if (family != AF_INET) return false;
+  knocks_at_ = name;
+  kernel_.sockets->knocking_.push_back(this);
+  return true;
+}
+
+bool Socket::connect_locally(const SocketName& name) {
   Socket* listener = find_receiver(name);
   if (listener == nullptr) {
     error_ = ECONNREFUSED;
-    ++wire_edges_;
-    return;
+    ++own_edges_;
+    return true;
   }
+  if (listener->backlog_.size() >= listener->backlog_max_) return false;
   Socket& other =
       *listener->backlog_.emplace_back(std::make_shared<Socket>(kernel_, family, kind, 0));
   other.local = name;
+  other.options_ = listener->options_;
   join(*this, other);
   peer_pid = listener->owner_pid;
-  ++listener->wire_edges_;
+  ++listener->own_edges_;
+  return true;
 }
 
 int Socket::connect(SocketName name) {
@@ -211,6 +291,7 @@ int Socket::connect(SocketName name) {
     if (family == AF_INET) {
       if (name.ip == 0) name.ip = INADDR_LOOPBACK;
       require(name.ip >> 24 == 127, ENETUNREACH);
+      has_ephemeral_port_ |= local.port == 0;
       if (local.port == 0) bind({});
       if (local.ip == 0) local.ip = name.ip >> 16 == own_ip() >> 16 ? own_ip() : INADDR_LOOPBACK;
     }
@@ -219,16 +300,16 @@ int Socket::connect(SocketName name) {
       peer = name;
       return 0;
     }
-    begin_connecting(name);
+    if (!begin_connecting(name)) return -EAGAIN;
     is_connecting_ = true;
     if (family == AF_INET) return -EINPROGRESS;
   }
-  if (has_wire() && kernel_.options.tcp->readiness(wire_) == 0) return -EALREADY;
+  if (knocks_at_ || (has_wire() && kernel_.options.tcp->readiness(wire_) == 0)) return -EALREADY;
   is_connecting_ = false;
   if (is_connected()) return 0;
   // The socket can be used for another try.
   const int error = take_error();
-  if (has_wire()) kernel_.options.tcp->close(std::exchange(wire_, {}));
+  if (has_wire()) close_wire();
   peer.reset();
   has_reported_error_ = false;
   return error == 0 ? -ECONNABORTED : -error;
@@ -243,15 +324,16 @@ bool Socket::is_connected() const {
 void Socket::shutdown(int how) {
   require(how >= SHUT_RD && how <= SHUT_RDWR, EINVAL);
   SimTcp& tcp = *kernel_.options.tcp;
-  ++wire_edges_;
+  ++own_edges_;
   if (is_listening) {
     if (how == SHUT_WR) return;
-    if (has_wire()) tcp.close(std::exchange(wire_, {}));
+    if (has_wire()) close_wire();
     backlog_.clear();
     is_listening = false;
     return;
   }
   require(is_connected(), ENOTCONN);
+  has_ended_first_ |= how != SHUT_RD && (raw_events() & POLLRDHUP) == 0;
   if (how != SHUT_WR) incoming_->writer_count = 0;
   if (how != SHUT_WR && has_wire()) tcp.shutdown_receiving(wire_);
   if (how != SHUT_RD && has_wire()) tcp.shutdown(wire_);
@@ -275,35 +357,6 @@ int Socket::take_error() {
 
 // ---- Bytes
 
-int64_t Socket::send_datagram(Parcel parcel, const SocketName* to) {
-  const int64_t count = std::ssize(parcel.bytes);
-  if (family != AF_UNIX && local.port == 0) bind({});
-  if (family == AF_NETLINK) {
-    for (std::string& answer : answer_netlink(kernel_, parcel.bytes, local.port)) {
-      incoming_->push({std::move(answer)});
-    }
-    return count;
-  }
-  require(to != nullptr || peer, family == AF_UNIX ? ENOTCONN : EDESTADDRREQ);
-  require(parcel.bytes.size() <= (family == AF_UNIX ? kSocketBufferBytes : 65'507), EMSGSIZE);
-  const SocketName& name = to != nullptr ? *to : *peer;
-  require(name.ip == 0 || name.ip >> 24 == 127, ENETUNREACH);
-  if (!is_on_this_machine(name.ip)) kernel_.lack("UDP between machines", ENETUNREACH);
-  std::shared_ptr<Queue> queue = outgoing_;
-  if (const Socket* receiver = queue ? nullptr : find_receiver(name)) queue = receiver->incoming_;
-  if (!queue || queue->reader_count == 0) {
-    if (family == AF_UNIX) return -ECONNREFUSED;
-    if (peer) error_ = ECONNREFUSED;
-    ++wire_edges_;
-    return count;
-  }
-  if (queue->room() == 0) return family == AF_UNIX ? -EAGAIN : count;
-  parcel.sender = local;
-  if (local.ip == 0) parcel.sender.ip = name.ip;
-  queue->push(std::move(parcel));
-  return count;
-}
-
 int64_t Socket::send(std::string_view bytes, std::vector<FilePtr> files, const SocketName* to) {
   if (has_wire() && peer) {
     if (is_connected()) is_connecting_ = false;
@@ -313,6 +366,7 @@ int64_t Socket::send(std::string_view bytes, std::vector<FilePtr> files, const S
     return moved.status == TcpStatus::kWouldBlock || take_error() != 0 ? -errno_of(moved.status)
                                                                        : -EPIPE;
   }
+  if (knocks_at_) return -EAGAIN;
   if (const int error = family == AF_INET ? take_error() : 0) return -error;
   if (!has_connections()) return send_datagram({std::string(bytes), std::move(files)}, to);
   if (!outgoing_) return family == AF_UNIX ? -ENOTCONN : -EPIPE;
@@ -320,7 +374,9 @@ int64_t Socket::send(std::string_view bytes, std::vector<FilePtr> files, const S
   if (outgoing_->reader_count == 0) {
     // TCP learns only from the answer to these bytes that nobody reads them.
     outgoing_->writer_count = 0;
-    return family == AF_UNIX || incoming_->is_reset ? -EPIPE : std::ssize(bytes);
+    ++own_edges_;
+    if (family == AF_UNIX || incoming_->is_reset) return -EPIPE;
+    return std::ssize(bytes.substr(0, outgoing_->capacity));
   }
   if (outgoing_->room() == 0) return -EAGAIN;
   if (kind == SOCK_STREAM) bytes = bytes.substr(0, outgoing_->room());
@@ -344,12 +400,13 @@ int64_t Socket::receive(size_t count_max, bool peeks, Parcel& out) {
     return std::ssize(out.bytes);
   }
   if (const int error = take_error()) return -error;
-  if (has_connections() && !peer) return -ENOTCONN;
+  if (has_connections() && !peer) return knocks_at_ ? -EAGAIN : -ENOTCONN;
   return has_connections() && incoming_->writer_count == 0 ? 0 : -EAGAIN;
 }
 
 int64_t Socket::read(size_t count_max, std::string& out) {
   if (count_max == 0) return 0;
+  if (blocks() && lacks_bytes(std::min(count_max, low_water_bytes()))) return -EAGAIN;
   Parcel parcel;
   const int64_t result = receive(count_max, false, parcel);
   out = parcel.bytes.substr(0, count_max);
@@ -362,7 +419,31 @@ size_t Socket::readable_bytes() const {
   return incoming_->parcels.front().bytes.size();
 }
 
+bool Socket::lacks_bytes(size_t count) {
+  if (count <= 1 || kind != SOCK_STREAM) return false;
+  // More than the buffer holds can never come.
+  const size_t ready = readable_bytes();
+  return ready > 0 && ready < std::min(count, buffer_bytes(SO_RCVBUF)) &&
+         (raw_events() & (POLLRDHUP | POLLHUP | POLLERR)) == 0;
+}
+
+size_t Socket::unsent_bytes() const {
+  if (!is_connected()) return 0;
+  if (has_wire()) return kernel_.options.tcp->unacknowledged_bytes(wire_);
+  if (!outgoing_ || outgoing_->reader_count == 0) return 0;
+  // Half of a queue stands for the other end's buffer. Unix sockets have none.
+  const size_t received = family == AF_UNIX ? 0 : outgoing_->capacity / 2;
+  return outgoing_->byte_count - std::min(outgoing_->byte_count, received);
+}
+
 uint32_t Socket::events() {
+  // As in Linux, poll() knows the low-water mark only for TCP.
+  const bool is_low = family == AF_INET && lacks_bytes(low_water_bytes());
+  return raw_events() & ~(is_low ? uint32_t{POLLIN} : 0);
+}
+
+uint32_t Socket::raw_events() {
+  if (knocks_at_) return 0;
   uint32_t all = pending_error() != 0 ? POLLERR : 0;
   if (!backlog_.empty() || !incoming_->parcels.empty()) all |= POLLIN;
   if (has_wire()) {
@@ -383,7 +464,8 @@ uint32_t Socket::events() {
 
 uint64_t Socket::edge_count(uint32_t wanted) {
   const bool counts_room = outgoing_ && (wanted & POLLOUT) != 0;
-  return wire_edges_ + incoming_->reader_edges + (counts_room ? outgoing_->writer_edges : 0);
+  return own_edges_.count + incoming_->reader_edges.count +
+         (counts_room ? outgoing_->writer_edges.count : 0);
 }
 
 }  // namespace tally::sim::os

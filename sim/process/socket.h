@@ -1,8 +1,10 @@
-// Sockets of the families AF_INET, AF_UNIX and AF_NETLINK. A connection to another machine runs on
-// SimTcp. Everything else stays within the machine, takes no time and meets no faults.
+// Sockets of the families AF_INET, AF_UNIX and AF_NETLINK. Bytes for another machine cross SimTcp
+// or SimUdp. Everything else stays within the machine, takes no time and meets no faults.
 #pragma once
 
 #include <sys/socket.h>
+
+#include <tuple>
 
 #include "sim/process/pipe.h"
 
@@ -19,6 +21,8 @@ class Socket;
 // Machine N has this address plus N. All are loopback addresses, as a second line of defence.
 inline constexpr uint32_t kFirstMachineIp = 0x7f01'0001;
 std::string ip_text(uint32_t ip);
+// The default of Linux for the buffers of sockets within a machine, and its limit for all.
+inline constexpr size_t kSocketBufferBytes = 212'992;
 
 // All sockets of a machine.
 class Sockets {
@@ -27,11 +31,23 @@ class Sockets {
   ~Sockets();
   // Takes note of what has arrived from other machines.
   void poll();
+  // The text of /proc/net/tcp for SOCK_STREAM, and of /proc/net/udp for SOCK_DGRAM.
+  std::string table(int kind) const;
+  void lose_power() { time_waits_.clear(); }
 
  private:
   friend class Socket;
+  // What keeps others from a name: the address, the port, SO_REUSEADDR and SO_REUSEPORT.
+  using Claim = std::tuple<uint32_t, uint16_t, bool, bool>;
+
+  void receive_datagrams();
+
+  Kernel& kernel_;
   std::unique_ptr<TcpPoller> poller_;
   std::vector<Socket*> all_;
+  std::map<TcpSocket, Socket*> by_wire_;
+  std::vector<Socket*> knocking_;        // they connect to a full backlog of this machine
+  std::map<Claim, int64_t> time_waits_;  // of closed connections, with their ends
   uint16_t port_count_ = 0;
 };
 
@@ -43,7 +59,7 @@ class Socket final : public OpenFile, public std::enable_shared_from_this<Socket
 
   // These throw Errno.
   void bind(SocketName name);
-  void listen();
+  void listen(int backlog);
   std::shared_ptr<Socket> accept();  // null if nobody waits
   void shutdown(int how);
   // As the call does without blocking. So it is repeated to learn the outcome.
@@ -54,7 +70,16 @@ class Socket final : public OpenFile, public std::enable_shared_from_this<Socket
   int64_t receive(size_t count_max, bool peeks, Parcel& out);
   int take_error();
   bool is_connected() const;
-  void set_user_timeout(int timeout_ms);
+  // Returns true if a stream has some bytes but fewer than `count`, and more may come.
+  bool lacks_bytes(size_t count);
+  size_t unsent_bytes() const;
+
+  // ---- socket_options.cpp
+  void set_option(int level, int name, const std::string& bytes);
+  std::string option_bytes(int level, int name);
+  int option(int level, int name) const;  // one that is a number
+  std::optional<int64_t> linger_seconds() const;
+  size_t low_water_bytes() const;
 
   int64_t read(size_t count_max, std::string& out) override;
   int64_t write(std::string_view bytes) override { return send(bytes, {}, nullptr); }
@@ -70,7 +95,6 @@ class Socket final : public OpenFile, public std::enable_shared_from_this<Socket
   bool is_listening = false;
   SocketName local;
   std::optional<SocketName> peer;
-  std::map<std::pair<int, int>, std::string> options;  // by level and name, as they were set
 
  private:
   friend class Sockets;
@@ -79,19 +103,35 @@ class Socket final : public OpenFile, public std::enable_shared_from_this<Socket
   bool has_wire() const { return wire_ != TcpSocket{}; }
   uint32_t own_ip() const;
   bool is_on_this_machine(uint32_t ip) const;
-  Socket* find_receiver(const SocketName& name) const;
+  Socket* find_receiver(const SocketName& name, const SocketName& from = {}) const;
+  bool tells_watchers() const override { return true; }
+  uint32_t raw_events();
+  Sockets::Claim claim() const;
+  bool is_taken(const SocketName& name) const;
+  bool has_udp_port() const;
+  void apply_options();
+  size_t buffer_bytes(int name) const;
   void use_wire(TcpSocket wire);
-  void begin_connecting(const SocketName& name);
+  void close_wire();
+  // Returns false if the listener's backlog is full.
+  bool connect_locally(const SocketName& name);
+  bool begin_connecting(const SocketName& name);
+  void take_datagram(Parcel parcel);
+  void take_refusal();
   int64_t send_datagram(Parcel parcel, const SocketName* to);
   int pending_error() const;
 
   Kernel& kernel_;
   TcpSocket wire_{};
-  uint64_t wire_edges_ = 0;
-  int user_timeout_ms_ = 0;
+  Edges own_edges_{.files = {this}};
+  std::map<std::pair<int, int>, std::string> options_;  // by level and name
   const std::shared_ptr<Queue> incoming_;
   std::shared_ptr<Queue> outgoing_;
   std::deque<std::shared_ptr<Socket>> backlog_;
+  size_t backlog_max_ = 0;
+  std::optional<SocketName> knocks_at_;
+  bool has_ephemeral_port_ = false;
+  bool has_ended_first_ = false;
   bool is_connecting_ = false;  // the program has not yet learnt the outcome from connect()
   int error_ = 0;
   bool has_reported_error_ = false;

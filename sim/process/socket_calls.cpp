@@ -1,7 +1,6 @@
 // The calls for sockets: they translate between the program's memory and the class Socket.
 #include <linux/netlink.h>
 #include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <sys/un.h>
 
 #include <cstring>
@@ -105,6 +104,10 @@ int64_t sys_connect(const Call& call, int number, Address address, uint32_t size
     return 0;
   }
   const SocketName name = read_name(call, *socket, address, size);
+  if (socket->family == AF_UNIX) {
+    return call.repeat(socket->blocks(), socket->write_timeout_ns,
+                       [=] { return socket->connect(name); });
+  }
   const int first = socket->connect(name);
   if (!socket->blocks() || (first != -EINPROGRESS && first != -EALREADY)) return first;
   const int64_t result = call.repeat(true, socket->write_timeout_ns, [=] {
@@ -160,45 +163,69 @@ int64_t sys_sendmmsg(const Call& call, int number, Address address, uint32_t cou
 }
 
 // Completes the msghdr at `address`.
-void give_control(const Call& call, Address address, const Parcel& parcel, int flags, bool is_cut) {
+void give_control(const Call& call, const Socket& socket, Address address, const Parcel& parcel,
+                  int flags, bool is_cut) {
   const auto header = call.task.get<MessageHeader>(address);
   int result_flags = is_cut ? MSG_TRUNC : 0;
   std::string control;
+  const auto fits = [&](size_t size) {
+    const bool has_room = control.size() + CMSG_LEN(size) <= header.control_size;
+    if (!has_room) result_flags |= MSG_CTRUNC;
+    return has_room;
+  };
+  const auto add = [&](int level, int type, std::string_view data) {
+    if (!fits(data.size())) return;
+    control.append(bytes_of(CMSG_LEN(data.size()))).append(bytes_of(std::array{level, type}));
+    control.append(data).resize(std::min(CMSG_ALIGN(control.size()), header.control_size));
+  };
+  const auto add_if = [&](int level, int option, int type, const auto& value) {
+    if (socket.kind == SOCK_DGRAM && socket.option(level, option) != 0)
+      add(level, type, bytes_of(value));
+  };
+  const in_addr to{htonl(parcel.to_ip)};
+  add_if(SOL_SOCKET, SO_TIMESTAMP, SCM_TIMESTAMP, to_timeval(parcel.wall_ns));
+  add_if(SOL_SOCKET, SO_TIMESTAMPNS, SCM_TIMESTAMPNS, to_timespec(parcel.wall_ns));
+  // The interfaces lo and eth0 have the numbers 1 and 2.
+  add_if(IPPROTO_IP, IP_PKTINFO, IP_PKTINFO,
+         in_pktinfo{parcel.to_ip >> 16 == kFirstMachineIp >> 16 ? 2 : 1, to, to});
+  add_if(IPPROTO_IP, IP_RECVTTL, IP_TTL, 64);
+  add_if(IPPROTO_IP, IP_RECVTOS, IP_TOS, uint8_t{0});  // as after a router that clears it
+  std::string numbers;
   for (const FilePtr& file : parcel.files) {
-    if (CMSG_LEN(control.size() + 4) > header.control_size) {
-      result_flags |= MSG_CTRUNC;
-      break;
-    }
-    control += bytes_of(call.process.add(file, flags & MSG_CMSG_CLOEXEC));
+    if (!fits(numbers.size() + sizeof(int))) break;
+    numbers += bytes_of(call.process.add(file, flags & MSG_CMSG_CLOEXEC));
   }
-  size_t size = 0;
-  if (!control.empty()) {
-    call.give<size_t>(header.control, CMSG_LEN(control.size()));
-    call.give(header.control + 8, std::array<int, 2>{SOL_SOCKET, SCM_RIGHTS});
-    call.task.write(header.control + sizeof(cmsghdr), control);
-    size = std::min(header.control_size, CMSG_SPACE(control.size()));
-  }
-  call.give(address + offsetof(MessageHeader, control_size), size);
+  if (!numbers.empty()) add(SOL_SOCKET, SCM_RIGHTS, numbers);
+  call.task.write(header.control, control);
+  call.give(address + offsetof(MessageHeader, control_size), control.size());
   call.give(address + offsetof(MessageHeader, flags), result_flags);
 }
 
-// `header` is the address of a msghdr, or 0.
+// `header` is the address of a msghdr, or 0. With `is_of_many`, it is that of a mmsghdr.
 int64_t receive_buffers(const Call& call, int number, const Buffers& buffers, int flags,
-                        Address name, Address name_size, Address header) {
+                        Address name, Address name_size, Address header, bool is_of_many) {
   const auto socket = socket_of(call, number);
   if (flags & (MSG_OOB | MSG_ERRQUEUE)) return flags & MSG_OOB ? -EINVAL : -EAGAIN;
   const bool blocks = socket->blocks() && (flags & MSG_DONTWAIT) == 0;
   const bool is_stream = socket->kind == SOCK_STREAM;
   const bool wants_all = blocks && is_stream && (flags & (MSG_WAITALL | MSG_PEEK)) == MSG_WAITALL;
+  const size_t least = (flags & MSG_WAITALL) != 0
+                           ? buffers.size()
+                           : std::min(buffers.size(), socket->low_water_bytes());
   const auto got = std::make_shared<Parcel>();
-  const auto finish = [=](int64_t result) {
+  const auto finish = [=](int64_t result) -> int64_t {
     if (result < 0 && got->bytes.empty()) return result;
     const int64_t count = buffers.scatter(call, got->bytes);
-    give_name(call, is_stream ? "" : name_bytes(*socket, got->sender), name, name_size);
-    if (header != 0) give_control(call, header, *got, flags, count < std::ssize(got->bytes));
-    return flags & MSG_TRUNC ? std::ssize(got->bytes) : count;
+    const bool is_named = !is_stream && (socket->family != AF_UNIX || !got->sender.path.empty());
+    give_name(call, !is_named ? "" : name_bytes(*socket, got->sender), name, name_size);
+    if (header != 0)
+      give_control(call, *socket, header, *got, flags, count < std::ssize(got->bytes));
+    const int64_t length = flags & MSG_TRUNC ? std::ssize(got->bytes) : count;
+    if (is_of_many) call.give(header + sizeof(MessageHeader), static_cast<uint32_t>(length));
+    return is_of_many ? 1 : length;
   };
   const int64_t result = call.repeat(blocks, socket->read_timeout_ns, [=]() -> int64_t {
+    if (blocks && !wants_all && socket->lacks_bytes(least)) return -EAGAIN;
     for (;;) {
       Parcel next;
       const int64_t count =
@@ -215,55 +242,21 @@ int64_t receive_buffers(const Call& call, int number, const Buffers& buffers, in
   return result;
 }
 
-// ---- Options. Most only tune, so they are stored and have no effect.
-
-int sys_setsockopt(const Call& call, int number, int level, int name, Address value,
-                   uint32_t size) {
-  const auto socket = socket_of(call, number);
-  require(level == SOL_SOCKET || socket->family != AF_UNIX, EOPNOTSUPP);
-  require(level != IPPROTO_IPV6, ENOPROTOOPT);
-  require(size <= kPageBytes, EINVAL);
-  const auto is = [&](int wanted_level, int wanted) {
-    return level == wanted_level && name == wanted;
-  };
-  require(!is(IPPROTO_TCP, TCP_ULP), ENOENT);  // no TLS in the kernel
-  require(!is(SOL_SOCKET, SO_ZEROCOPY), ENOPROTOOPT);
-  if (is(SOL_SOCKET, SO_PASSCRED)) call.kernel.lack("SO_PASSCRED", ENOPROTOOPT);
-  if (is(SOL_SOCKET, SO_RCVTIMEO)) socket->read_timeout_ns = to_ns(call.task.get<timeval>(value));
-  if (is(SOL_SOCKET, SO_SNDTIMEO)) socket->write_timeout_ns = to_ns(call.task.get<timeval>(value));
-  if (is(IPPROTO_TCP, TCP_USER_TIMEOUT)) socket->set_user_timeout(call.task.get<int>(value));
-  const std::string& bytes = socket->options[{level, name}] = call.task.read(value, size);
-  if (bytes == bytes_of(0)) socket->options.erase({level, name});
-  return 0;
+int64_t receive_message(const Call& call, int number, Address address, int flags, bool is_of_many) {
+  const auto header = call.task.get<MessageHeader>(address);
+  return receive_buffers(call, number, Buffers(call, header.vector, header.vector_size), flags,
+                         header.name, address + offsetof(MessageHeader, name_size), address,
+                         is_of_many);
 }
 
-std::string option_value(Socket& socket, int level, int name) {
-  const auto of = [](const auto& value) { return std::string(bytes_of(value)); };
-  const auto set = socket.options.find({level, name});
-  if (set != socket.options.end()) return set->second;
-  if (level == IPPROTO_TCP && name == TCP_MAXSEG) return of(1460);
-  if (level == IPPROTO_TCP && name == TCP_INFO) {
-    return static_cast<char>(socket.is_connected() ? TCP_ESTABLISHED : TCP_CLOSE) +
-           std::string(231, '\0');
+// Takes only one message, which the call may do unless it is to wait for all.
+int64_t sys_recvmmsg(const Call& call, int number, Address address, uint32_t count, int flags,
+                     Address timeout) {
+  const bool blocks = call.file(number)->blocks() && (flags & MSG_DONTWAIT) == 0;
+  if (blocks && (timeout != 0 || (count > 1 && (flags & MSG_WAITFORONE) == 0))) {
+    call.kernel.lack("recvmmsg that waits for several messages", ENOSYS);
   }
-  if (level != SOL_SOCKET) return of(0);
-  switch (name) {
-    case SO_ERROR: return of(socket.take_error());
-    case SO_TYPE: return of(socket.kind);
-    case SO_DOMAIN: return of(socket.family);
-    case SO_PROTOCOL:
-      return of(socket.family != AF_INET     ? 0
-                : socket.kind == SOCK_STREAM ? IPPROTO_TCP
-                                             : IPPROTO_UDP);
-    case SO_ACCEPTCONN: return of(int{socket.is_listening});
-    case SO_PEERCRED: return of(ucred{socket.peer_pid, kUserId, kUserId});
-    case SO_LINGER: return of(linger{});
-    case SO_RCVTIMEO:
-    case SO_SNDTIMEO: return of(timeval{});
-    case SO_RCVBUF:
-    case SO_SNDBUF: return of(212'992);
-    default: return of(0);
-  }
+  return count == 0 ? 0 : receive_message(call, number, address, flags, true);
 }
 
 }  // namespace
@@ -278,8 +271,8 @@ void add_socket_calls(CallTable& table) {
     socket->bind(read_name(call, *socket, name, size));
     return 0;
   });
-  table.add("listen", [](const Call& call, int number) {
-    socket_of(call, number)->listen();
+  table.add("listen", [](const Call& call, int number, int backlog) {
+    socket_of(call, number)->listen(backlog);
     return 0;
   });
   table.add("accept4", sys_accept4);
@@ -308,17 +301,21 @@ void add_socket_calls(CallTable& table) {
   table.add("sendmmsg", sys_sendmmsg);
   table.add("recvfrom", [](const Call& call, int number, Address out, size_t count, int flags,
                            Address name, Address size) {
-    return receive_buffers(call, number, {out, count}, flags, name, size, 0);
+    return receive_buffers(call, number, {out, count}, flags, name, size, 0, false);
   });
   table.add("recvmsg", [](const Call& call, int number, Address address, int flags) {
-    const auto header = call.task.get<MessageHeader>(address);
-    return receive_buffers(call, number, Buffers(call, header.vector, header.vector_size), flags,
-                           header.name, address + offsetof(MessageHeader, name_size), address);
+    return receive_message(call, number, address, flags, false);
   });
-  table.add("setsockopt", sys_setsockopt);
+  table.add("recvmmsg", sys_recvmmsg);
+  table.add("setsockopt",
+            [](const Call& call, int number, int level, int name, Address value, uint32_t size) {
+              require(size <= kPageBytes, EINVAL);
+              socket_of(call, number)->set_option(level, name, call.task.read(value, size));
+              return 0;
+            });
   table.add("getsockopt",
             [](const Call& call, int number, int level, int name, Address out, Address size) {
-              const std::string value = option_value(*socket_of(call, number), level, name);
+              const std::string value = socket_of(call, number)->option_bytes(level, name);
               return give_name(call, value.substr(0, call.task.get<uint32_t>(size)), out, size);
             });
 }

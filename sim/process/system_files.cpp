@@ -83,9 +83,13 @@ void fill_process_directory(Kernel& kernel, const InodePtr& directory, int pid) 
   const auto add = [&](const char* name, std::string_view text) {
     files.add(directory, name, S_IFREG | 0444)->text = [copy = std::string(text)] { return copy; };
   };
-  std::string command;
-  for (const std::string& argument : process.arguments) command += argument + '\0';
-  add("cmdline", command);
+  const auto add_list = [&](const char* name, const std::vector<std::string>& texts) {
+    std::string all;
+    for (const std::string& text : texts) all += text + '\0';
+    add(name, all);
+  };
+  add_list("cmdline", process.arguments);
+  add_list("environ", process.environment);
   add("comm", first.name + "\n");
   add("auxv", process.auxiliary_vector);
   add("cgroup", "0::/\n");
@@ -105,6 +109,7 @@ void fill_process_directory(Kernel& kernel, const InodePtr& directory, int pid) 
     const std::vector<const Thread*> now = threads_of(kernel, pid);
     return now.empty() ? "" : maps_text(*now.front()->task);
   };
+  files.add(directory, "net", S_IFLNK | 0777)->target = "../net";
   files.add(directory, "exe", S_IFLNK | 0777)->target = process.program;
   files.add(directory, "cwd", S_IFLNK | 0777)->target = process.directory->path();
   const InodePtr tasks = files.add(directory, "task", S_IFDIR | 0555);
@@ -116,10 +121,10 @@ void fill_process_directory(Kernel& kernel, const InodePtr& directory, int pid) 
     for (const auto& [number, descriptor] : kernel.find_process(pid)->descriptors) {
       const FilePtr& file = descriptor.file;
       const InodePtr link = kernel.files.add(list, std::to_string(number), S_IFLNK | 0700);
-      link->target =
-          file->inode
-              ? file->inode->path()
-              : fmt::format("{}:[{}]", file->type() == S_IFSOCK ? "socket" : "pipe", number + 1);
+      link->target = file->inode
+                         ? file->inode->path()
+                         : fmt::format("{}:[{}]", file->type() == S_IFSOCK ? "socket" : "pipe",
+                                       kernel.inode_number(*file));
       link->open = [weak = std::weak_ptr(file)](int) {
         require(!weak.expired(), ENOENT);
         return weak.lock();
@@ -172,17 +177,20 @@ std::map<std::string, std::string> fixed_texts(const Kernel& kernel) {
       {"/etc/localtime", utc},
       {"/etc/timezone", "Etc/UTC\n"},
       {"/proc/cpuinfo", processors},
-      {"/proc/stat", fmt::format("{}btime {}\n", statistics, options.epoch_s)},
+      {"/proc/stat",
+       fmt::format("{}btime {}\n", statistics, kernel.clock->wall_offset_ns / kSecondNs)},
       {"/proc/loadavg", "0.00 0.00 0.00 1/1 1\n"},
       {"/proc/mounts", std::string(kMounts)},
       {"/proc/meminfo",
        fmt::format("MemTotal: {0} kB\nMemFree: {1} kB\nMemAvailable: {1} kB\nBuffers: 0 kB\n"
                    "Cached: 0 kB\nSwapTotal: 0 kB\nSwapFree: 0 kB\n",
-                   kMemoryBytes / 1024, kMemoryBytes / 4096 * 3)},
+                   options.memory_bytes / 1024, options.memory_bytes / 4096 * 3)},
       {"/proc/version", fmt::format("Linux version {}\n", kKernelRelease)},
       {"/proc/sys/kernel/osrelease", fmt::format("{}\n", kKernelRelease)},
       {"/proc/sys/kernel/hostname", kernel.host_name() + "\n"},
       {"/proc/sys/net/core/somaxconn", "4096\n"},
+      {"/proc/sys/fs/aio-max-nr", "65536\n"},
+      {"/proc/sys/fs/aio-nr", "0\n"},
       {"/proc/sys/vm/overcommit_memory", "1\n"},
       {"/proc/sys/vm/max_map_count", "65530\n"},
       {"/sys/devices/system/cpu/online", online},
@@ -217,6 +225,12 @@ void add_system_files(Kernel& kernel) {
   files.add("/proc/sys/kernel/random/uuid", S_IFREG | 0444)->text = [&kernel] {
     return random_uuid(kernel);
   };
+  for (const auto& [path, kind] :
+       {std::pair("/proc/net/tcp", SOCK_STREAM), {"/proc/net/udp", SOCK_DGRAM}}) {
+    files.add(path, S_IFREG | 0444)->text = [&kernel, wanted = kind] {
+      return kernel.sockets->table(wanted);
+    };
+  }
   files.add("/proc/uptime", S_IFREG | 0444)->text = [&kernel] {
     return fmt::format("{}.00 0.00\n", kernel.now_ns() / kSecondNs);
   };

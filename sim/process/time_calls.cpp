@@ -39,14 +39,17 @@ int64_t sys_clock_nanosleep(const Call& call, int clock, int flags, Address time
   return call.wait({.deadline_ns = end_ns + kTimerSlackNs, .on_give_up = on_give_up});
 }
 
+int64_t now_for(const Call& call, const Timer& timer) {
+  return timer.cpu_ns != nullptr ? *timer.cpu_ns : call.kernel.now_ns();
+}
+
 int64_t time_left_ns(const Call& call, const Timer& timer) {
-  return timer.next_ns == kForeverNs
-             ? 0
-             : std::max<int64_t>(timer.next_ns - call.kernel.now_ns(), 1000);
+  if (timer.next_ns == kForeverNs) return 0;
+  return std::max<int64_t>(timer.next_ns - now_for(call, timer), 1000);
 }
 
 void start_timer(const Call& call, Timer& timer, int64_t value_ns, int64_t interval_ns) {
-  timer.next_ns = value_ns == 0 ? kForeverNs : call.after_ns(value_ns);
+  timer.next_ns = value_ns == 0 ? kForeverNs : now_for(call, timer) + value_ns;
   timer.interval_ns = interval_ns;
 }
 
@@ -60,7 +63,7 @@ int set_timer(const Call& call, Timer& timer, int flags, Address setting, Addres
   get_timer(call, timer, old);
   start_timer(call, timer, to_ns(given.it_value), to_ns(given.it_interval));
   if ((flags & TIMER_ABSTIME) != 0 && timer.next_ns != kForeverNs) {
-    timer.next_ns -= timer.is_wall ? call.kernel.wall_ns() : call.kernel.now_ns();
+    timer.next_ns -= timer.is_wall ? call.kernel.wall_ns() : now_for(call, timer);
   }
   return 0;
 }
@@ -92,12 +95,13 @@ Timer& add_signal_timer(const Call& call, int id, const siginfo_t& info, int tid
   return timer;
 }
 
-// Computing takes no time, so the timers of profilers send nothing.
 Timer& interval_timer(const Call& call, int which) {
   require(which >= ITIMER_REAL && which <= ITIMER_PROF, EINVAL);
   if (call.process.timers.contains(~which)) return *call.process.timers[~which];
-  return add_signal_timer(call, ~which,
-                          signal_info(which == ITIMER_REAL ? SIGALRM : 0, SI_KERNEL, 0), 0);
+  constexpr int kSignals[] = {SIGALRM, SIGVTALRM, SIGPROF};
+  Timer& timer = add_signal_timer(call, ~which, signal_info(kSignals[which], SI_KERNEL, 0), 0);
+  if (which != ITIMER_REAL) timer.cpu_ns = &call.process.cpu_ns;
+  return timer;
 }
 
 int64_t sys_getitimer(const Call& call, int which, Address out) {
@@ -113,13 +117,15 @@ int64_t sys_timer_create(const Call& call, int clock, Address event, Address out
   how.sigev_signo = SIGALRM;
   how.sigev_value.sival_int = id;
   if (event != 0) how = call.task.get<sigevent>(event);
-  if (how.sigev_notify == SIGEV_NONE || is_processor_clock(clock)) how.sigev_signo = 0;
+  if (how.sigev_notify == SIGEV_NONE) how.sigev_signo = 0;
   require(how.sigev_signo >= 0 && how.sigev_signo <= 64, EINVAL);
   siginfo_t info = signal_info(how.sigev_signo, SI_TIMER, 0);
   info.si_timerid = id;
   info.si_value = how.sigev_value;
   const int tid = how.sigev_notify == SIGEV_THREAD_ID ? how._sigev_un._tid : 0;
-  add_signal_timer(call, id, info, tid).is_wall = is_wall_clock(clock);
+  Timer& timer = add_signal_timer(call, id, info, tid);
+  timer.is_wall = is_wall_clock(clock);
+  if (is_processor_clock(clock)) timer.cpu_ns = &call.process.cpu_ns;
   return call.give(out, id);
 }
 

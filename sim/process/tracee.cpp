@@ -186,6 +186,18 @@ void Tracee::start_ticks() {
   must_succeed(inject(SYS_setitimer, {ITIMER_PROF, kScratchAddress}), "set a timer");
 }
 
+void Tracee::set_breakpoints(const std::vector<uint64_t>& addresses) const {
+  const auto set = [&](size_t index, uint64_t value) {
+    must(ptrace(PTRACE_POKEUSER, pid_, offsetof(user, u_debugreg) + 8 * index, value),
+         "set a breakpoint for yields_at");
+  };
+  uint64_t enabled = 0;
+  for (size_t i = 0; i < addresses.size(); ++i) {
+    set(i, addresses[i]);
+    set(7, enabled |= uint64_t{1} << 2 * i);
+  }
+}
+
 // ---- Running
 
 int Tracee::wait() {
@@ -204,7 +216,11 @@ int Tracee::wait() {
 }
 
 Tracee::Stop Tracee::go_on(Registers& state, bool is_step) {
+  constexpr uint64_t kTrapFlag = 0x100;
+  constexpr uint64_t kResumeFlag = 0x10000;
+  const bool is_injected = &state != &registers;
   state.orig_rax = ~uint64_t{0};
+  if (state.rip == passed_rip_) state.eflags |= kResumeFlag;
   // If this failed and we went on, Linux would execute the program's call.
   must(ptrace(PTRACE_SETREGS, pid_, 0, &state), "set a program's registers");
   for (;;) {
@@ -213,13 +229,11 @@ Tracee::Stop Tracee::go_on(Registers& state, bool is_step) {
     const int status = wait();
     must(ptrace(PTRACE_GETREGS, pid_, 0, &state), "read a program's registers");
     // Steps and ticks come at real times, so they must leave no trace in the flags.
-    constexpr uint64_t kTrapFlag = 0x100;
-    constexpr uint64_t kResumeFlag = 0x10000;
+    if (!is_injected) passed_rip_ = (state.eflags & kResumeFlag) != 0 ? state.rip : 0;
     state.eflags &= ~(kTrapFlag | kResumeFlag);
     if (is_step && static_cast<int64_t>(state.orig_rax) >= 0) state.r11 &= ~kTrapFlag;
     if (status >> 16 == PTRACE_EVENT_SECCOMP) return Stop::kCall;
     const int signal = WSTOPSIG(status);
-    const bool is_injected = &state != &registers;
     if (signal == SIGPROF && !is_step && !is_injected) return Stop::kTick;
     if (signal == SIGTRAP && is_injected) return Stop::kStepped;
     if (signal != SIGTRAP && signal != SIGSEGV && signal != SIGBUS && signal != SIGILL &&
@@ -229,6 +243,7 @@ Tracee::Stop Tracee::go_on(Registers& state, bool is_step) {
     ptrace(PTRACE_GETSIGINFO, pid_, 0, &fault_);
     if (fault_.si_code <= 0) continue;  // another process has sent it
     if (signal != SIGTRAP || fault_.si_code == SI_KERNEL) return Stop::kFault;
+    if (fault_.si_code == TRAP_HWBKPT) return Stop::kBreakpoint;
     if (is_step) return Stop::kStepped;
   }
 }
@@ -314,6 +329,23 @@ std::string Tracee::vector_state() const {
 void Tracee::set_vector_state(std::string state) const {
   iovec buffer{state.data(), state.size()};
   require(ptrace(PTRACE_SETREGSET, pid_, NT_X86_XSTATE, &buffer) == 0, EFAULT);
+}
+
+uint64_t Tracee::resident_bytes() const {
+  uint64_t pages = 0;
+  std::ifstream(fmt::format("/proc/{}/statm", pid_)) >> pages >> pages;
+  return pages * kPageBytes;
+}
+
+uint64_t Tracee::own_bytes() const {
+  uint64_t kib = 0;
+  std::ifstream file(fmt::format("/proc/{}/smaps_rollup", pid_));
+  for (std::string name; file >> name;) {
+    uint64_t value = 0;
+    if ((name == "Pss_Anon:" || name == "Pss_Shmem:") && file >> value) kib += value;
+  }
+  // Linux has these lines since 5.3.
+  return kib > 0 ? kib << 10 : resident_bytes();
 }
 
 std::vector<Mapping> Tracee::mappings() const {

@@ -68,6 +68,7 @@ class Tracee {
     kFault,    // the processor has refused an instruction; see fault()
     kTick,     // the task has used another kTickMs of processor time
     kStepped,  // only after step()
+    kBreakpoint,
   };
   static constexpr int kTickMs = 10;
 
@@ -86,6 +87,9 @@ class Tracee {
   int64_t map(const RealFd& file, bool is_writable, Arguments arguments);
   // Makes the task execute a call that filter.cpp allows. Leaves `registers` alone.
   int64_t inject(long number, const Arguments& arguments);
+
+  // Uses the processor's four registers for that, which exec() clears and clone() does not copy.
+  void set_breakpoints(const std::vector<uint64_t>& addresses) const;
 
   // Continues with `registers`, and updates them. A call at which the task has stopped is skipped.
   Stop resume() { return go_on(registers, false); }
@@ -112,6 +116,9 @@ class Tracee {
   std::string vector_state() const;
   void set_vector_state(std::string state) const;
   std::vector<Mapping> mappings() const;
+  // The first is quick. The second leaves out files, and divides what several processes share.
+  uint64_t resident_bytes() const;
+  uint64_t own_bytes() const;
 
   Registers registers{};
 
@@ -125,6 +132,7 @@ class Tracee {
 
   pid_t pid_;  // 0 once the task has been reaped
   siginfo_t fault_{};
+  uint64_t passed_rip_ = 0;  // a breakpoint here has already stopped the task
 };
 
 template <class T>

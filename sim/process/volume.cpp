@@ -4,7 +4,9 @@
 
 #include <algorithm>
 
+#include "core/check.h"
 #include "sim/process/kernel.h"
+#include "sim/process/socket.h"
 
 namespace tally::sim::os {
 namespace {
@@ -22,6 +24,42 @@ uint64_t make_durable(Stored& file, uint64_t last_ordinal) {
     bytes += change->bytes.size();
   }
   file.unsynced.erase(file.unsynced.begin(), change);
+  return bytes;
+}
+
+// The same for the pages of `scope` alone. Unless `leaves_holes`, a file grows only over data.
+uint64_t make_durable(Stored& file, uint64_t last_ordinal, SyncScope scope, bool leaves_holes) {
+  if (scope.end == UINT64_MAX) return make_durable(file, last_ordinal);
+  // Linux is free to save more, and no write may overtake a truncation.
+  uint64_t resize_ordinal = 0;
+  uint64_t size = 0;
+  for (const Stored::Change& change : file.unsynced) {
+    if (change.ordinal > last_ordinal) break;
+    if (change.is_resize) resize_ordinal = change.ordinal;
+    size = change.size_after;
+  }
+  uint64_t bytes = make_durable(file, resize_ordinal);
+  const uint64_t end = std::min(scope.end + -scope.end % kPageBytes, size);
+  uint64_t begin = leaves_holes ? scope.begin : std::min(scope.begin, file.durable.size);
+  begin -= begin % kPageBytes;
+  if (end > file.durable.size) file.durable.resize(end);
+  for (Stored::Change& change : std::exchange(file.unsynced, {})) {
+    if (change.ordinal > last_ordinal || begin >= end) {
+      file.unsynced.push_back(std::move(change));
+      continue;
+    }
+    const std::string all = std::exchange(change.bytes, {});
+    const uint64_t offset = change.offset;
+    const uint64_t first = std::clamp(begin, offset, offset + all.size()) - offset;
+    const uint64_t last = std::clamp(end, offset, offset + all.size()) - offset;
+    file.durable.write(offset + first, std::string_view(all).substr(first, last - first));
+    bytes += last - first;
+    change.size_after = std::max(change.size_after, file.durable.size);
+    if (first > 0) file.unsynced.emplace_back(change).bytes = all.substr(0, first);
+    if (last == all.size() && (!all.empty() || change.size_after == file.durable.size)) continue;
+    change.offset += last;
+    file.unsynced.emplace_back(change).bytes = all.substr(last);
+  }
   return bytes;
 }
 
@@ -97,6 +135,7 @@ void Volume::end_change(const Inode& inode) {
 
 void Volume::add_change(const InodePtr& file, uint64_t offset, std::string_view bytes,
                         bool is_resize) {
+  CHECK(file->is_regular() && (bytes.empty() || offset + bytes.size() <= file->size));
   files_.try_emplace(file->number, file);
   Stored& stored = file->stored;
   stored.unsynced.push_back(
@@ -163,6 +202,8 @@ void Volume::find_mapped_writes(const InodePtr& file) {
     size_t end = page.size();
     while (page[begin] == old[begin]) ++begin;
     while (page[end - 1] == old[end - 1]) --end;
+    file->blocks.add(at, at + 1);
+    file->modified_ns = kernel_.wall_ns();
     add_change(file, at + begin, page.substr(begin, end - begin), false);
   });
 }
@@ -181,7 +222,7 @@ void Volume::commit_journal(uint64_t last_ordinal) {
   }
 }
 
-Volume::SyncResult Volume::begin_sync(const InodePtr& inode, bool is_data_only) {
+Volume::SyncResult Volume::begin_sync(const InodePtr& inode, SyncScope scope) {
   if (inode ? !holds(*inode) : !disk_) return std::make_shared<std::optional<int>>(0);
   std::vector<InodePtr> synced = inode ? std::vector{inode} : files();
   for (const InodePtr& file : synced) find_mapped_writes(file);
@@ -191,25 +232,28 @@ Volume::SyncResult Volume::begin_sync(const InodePtr& inode, bool is_data_only) 
     const Stored& stored = inode->stored;
     const bool changes_inode = std::ranges::any_of(stored.unsynced, [&](const auto& change) {
       const uint64_t last = change.offset + change.bytes.size() - 1;
-      return !is_data_only || change.size_after != stored.durable.size ||
+      return !scope.is_data_only || change.size_after != stored.durable.size ||
              !stored.durable.pages.contains(last - last % kPageBytes);
     });
     if (!changes_inode) journal_ordinal = stored.last_journal_ordinal;
     if (is_harsh_) journal_ordinal = 0;
   }
   auto result = std::make_shared<std::optional<int>>();
-  syncs_.push_back({std::move(synced), ordinal_, journal_ordinal, result});
+  syncs_.push_back({std::move(synced), ordinal_, journal_ordinal, result, scope});
   disk_->sync_directory(0);
   return result;
 }
 
 void Volume::on_synced(DiskStatus status) {
+  CHECK(!syncs_.empty());
   const Sync sync = std::move(syncs_.front());
   syncs_.pop_front();
   *sync.result = status == DiskStatus::kOk ? 0 : -EIO;
   if (status == DiskStatus::kOk) {
     uint64_t bytes = 0;
-    for (const InodePtr& file : sync.files) bytes += make_durable(file->stored, sync.data_ordinal);
+    for (const InodePtr& file : sync.files) {
+      bytes += make_durable(file->stored, sync.data_ordinal, sync.scope, is_harsh_);
+    }
     kernel_.observer().on_synced(bytes);
     return commit_journal(sync.journal_ordinal);
   }
@@ -220,7 +264,9 @@ void Volume::on_synced(DiskStatus status) {
       lost_bytes += change.bytes.size();
       return true;
     });
-    file->stored.has_failed_sync = true;
+    if (lost_bytes == 0 && sync.files.size() > 1) continue;
+    file->stored.has_failed_sync = file->stored.has_unseen_error = true;
+    ++file->stored.error_count;
     kernel_.remark(fmt::format("the sync of {} fails: {} bytes will never reach the disk",
                                file->path(), lost_bytes));
   }
@@ -258,6 +304,14 @@ void Volume::write_back() {
     make_durable(file->stored, ordinal_);
     commit_journal(ordinal_);
   }
+  const auto is_saved = [](const InodePtr& file) { return file->stored.unsynced.empty(); };
+  if (journal_.empty() && std::ranges::all_of(files(), is_saved)) {
+    clean_call_count_ = kernel_.call_count;
+  }
+}
+
+int64_t Volume::next_write_back_ns() const {
+  return !disk_ || clean_call_count_ == kernel_.call_count ? kForeverNs : next_write_back_ns_;
 }
 
 void Volume::prepare(const std::function<void()>& fill) {
@@ -287,6 +341,7 @@ void Volume::overwrite(const InodePtr& file, uint64_t offset, std::string_view b
 void Volume::cut(const InodePtr& file, uint64_t size) {
   find_mapped_writes(file);
   file->size = size;
+  file->blocks.cut(size);
   must(ftruncate(file->data->get(), static_cast<off_t>(size)), "cut a file");
   add_change(file, 0, {}, true);
   make_durable(file->stored, ordinal_);
@@ -295,13 +350,15 @@ void Volume::cut(const InodePtr& file, uint64_t size) {
 // ---- Sizes
 
 uint64_t Volume::free_bytes(const Inode& inode) const {
-  if (!holds(inode) || is_preparing_) return kBytes - std::min(kBytes, inode.size);
+  if (!holds(inode) || is_preparing_) return kBytes - std::min(kBytes, inode.blocks.bytes());
   return std::min(disk_->free_bytes(), kBytes - std::min(kBytes, used_bytes()));
 }
 
 uint64_t Volume::used_bytes() const {
   uint64_t sum = 0;
-  for (const InodePtr& file : files()) sum += file->link_count > 0 ? file->size : 0;
+  for (const InodePtr& file : files()) {
+    if (file->link_count > 0 || file->open_count > 0) sum += file->blocks.bytes();
+  }
   return sum;
 }
 
@@ -335,6 +392,7 @@ void Volume::lose_power(DiskLosses& losses) {
   for (const InodePtr& file : files()) {
     find_mapped_writes(file);
     file->stored.recorded.reset();
+    file->stored.has_unseen_error = false;
     file->link_count = 0;
   }
   // Most often, Linux has not begun to write anything.
@@ -356,11 +414,17 @@ void Volume::lose_power(DiskLosses& losses) {
     Stored& stored = file->stored;
     if (!std::exchange(stored.has_failed_sync, false) && stored.unsynced.empty()) continue;
     lose_changes(*file, loses_all, losses);
+    if (stored.durable.size < file->size) file->blocks.cut(stored.durable.size);
     file->size = stored.durable.size;
+    for (const auto& page : stored.durable.pages) file->blocks.add(page.first, page.first + 1);
     fill_cache(*file, stored.durable);
   }
   committed_ordinal_ = ordinal_;
   kernel_.shared_segments.clear();
+  kernel_.sockets->lose_power();
+  // A policy: a machine takes 10 to 100 seconds from its boot to the start of its programs.
+  kernel_.set_uptime(10 + static_cast<int64_t>(draw_up_to(90, 2)));
+  next_write_back_ns_ = 0;
   kernel_.files.boot();
 }
 

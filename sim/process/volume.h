@@ -7,6 +7,7 @@
 //   each sector keeps any number. A file grows only over data that is there, by writes or pages.
 // - A rename that replaces a file is not durable before the new data is. The same holds for
 //   closing a file that was emptied (auto_da_alloc).
+// - msync() and writes with O_DSYNC save only their pages, and the length that these need.
 // - A failed sync loses its data, which stays readable until the cache drops it.
 //
 // A harsh volume keeps only the order of names and the time limits.
@@ -20,6 +21,13 @@
 namespace tally::sim::os {
 
 struct Kernel;
+
+// What a sync of one file must save.
+struct SyncScope {
+  bool is_data_only = false;
+  uint64_t begin = 0;
+  uint64_t end = UINT64_MAX;
+};
 
 class Volume final : private DiskContent {
  public:
@@ -42,19 +50,24 @@ class Volume final : private DiskContent {
   void begin_change(const Inode& inode);
   void record_write(const InodePtr& file, uint64_t offset, std::string_view bytes);
   void record_resize(const InodePtr& file);
+  void record_blocks(const InodePtr& file) {
+    if (holds(*file)) files_.try_emplace(file->number, file);
+  }
   void record_close(const InodePtr& file);
   // `changes` survive together. `replacement` is a file that is renamed over another one.
   void record_names(std::vector<NameChange> changes, std::string text, InodePtr replacement);
   // The file can now change without any call.
   void watch_mapping(const InodePtr& file);
   // A null `inode` stands for all files.
-  SyncResult begin_sync(const InodePtr& inode, bool is_data_only);
+  SyncResult begin_sync(const InodePtr& inode, SyncScope scope);
   // Forgets what only the cache has, because its sync has failed.
   void drop_clean_pages(const InodePtr& file);
   uint64_t free_bytes(const Inode& inode) const;
 
   // Makes old changes durable, as Linux does unasked.
   void write_back();
+  // When that is due again, even if no program runs. INT64_MAX if nothing can be unsaved.
+  int64_t next_write_back_ns() const;
   // Runs `fill`, whose changes are durable at once and meet no faults.
   void prepare(const std::function<void()>& fill);
   void sync_at_once();
@@ -77,6 +90,7 @@ class Volume final : private DiskContent {
     uint64_t data_ordinal;
     uint64_t journal_ordinal;
     SyncResult result;
+    SyncScope scope;
   };
 
   uint64_t used_bytes() const override;
@@ -104,6 +118,7 @@ class Volume final : private DiskContent {
   uint64_t committed_ordinal_ = 0;  // the journal is durable up to here
   uint64_t power_loss_count_ = 0;
   int64_t next_write_back_ns_ = 0;
+  uint64_t clean_call_count_ = 0;  // Kernel::call_count when write_back() last left nothing
   std::map<uint64_t, std::weak_ptr<Inode>> files_;  // that were ever changed, by number
   std::deque<JournalEntry> journal_;
   std::deque<Sync> syncs_;

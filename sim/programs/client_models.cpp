@@ -92,15 +92,27 @@ bool has_more_to_read(const ClientOperation& operation, const std::string& reply
   return call_for(operation).function == "dequeue" && reply != kCallReplyMark + std::string("nil");
 }
 
-std::optional<std::string> expected_instead(const ClientOperation& operation,
-                                            const std::string& answer) {
+std::optional<std::string> expected_instead(const ClientModel& model,
+                                            const ClientOperation& operation,
+                                            const std::string& answer, std::string_view letters) {
   const std::string function = call_for(operation).function;
   if (operation.has_counter()) {
     if (!whole_number_in(answer)) return "the value of the counter";
   } else if (function == "cas" || function == "acquire" || function == "release") {
     if (answer != "true" && answer != "false") return "'true' or 'false'";
-  } else if (function != "read" && function != "get" && function != "dequeue" && answer != "ok") {
-    return "'ok'";
+  } else if (function != "read" && function != "get" && function != "dequeue") {
+    if (answer != "ok") return "'ok'";
+  } else {
+    // A wrong value is the server's fault, as long as it could be one.
+    const bool is_single =
+        model.sequential == &register_model() || model.sequential == &queue_model();
+    if (is_single && answer == "nil") return std::nullopt;
+    std::string allowed = std::string(letters) + "-0123456789";
+    if (model.sequential == &kv_model()) allowed += 'v';
+    if (model.sequential == &set_model()) allowed += " \t";
+    if (answer.find_first_not_of(allowed) != std::string::npos || (is_single && answer.empty())) {
+      return is_single ? "a value or 'nil'" : "what was written, or an empty line";
+    }
   }
   return std::nullopt;
 }

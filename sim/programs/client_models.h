@@ -5,6 +5,7 @@
 #include <set>
 #include <span>
 #include <string>
+#include <string_view>
 
 #include "sim/plan/subject.h"
 #include "sim/workload/model_workload.h"
@@ -31,8 +32,10 @@ ClientOperation final_read_of(const ClientModel& model, const std::string& key);
 bool has_more_to_read(const ClientOperation& operation, const std::string& reply);
 
 // If no state of the model could give `answer`, returns what can be, such as "'true' or 'false'".
-std::optional<std::string> expected_instead(const ClientOperation& operation,
-                                            const std::string& answer);
+// `letters` are those of all values that clients have sent.
+std::optional<std::string> expected_instead(const ClientModel& model,
+                                            const ClientOperation& operation,
+                                            const std::string& answer, std::string_view letters);
 // Returns `answer` as OperationResult::reply.
 // REQUIRES: !expected_instead(operation, answer)
 std::string reply_for(const ClientModel& model, const ClientOperation& operation,

@@ -55,6 +55,7 @@ class ClusterReader {
     read_model();
     setup_.harmless_lacks = {file_.harmless_lacks().begin(), file_.harmless_lacks().end()};
     setup_.mounts = real_.mounts();
+    setup_.warnings.insert(real_.warnings().begin(), real_.warnings().end());
     return error_;
   }
 
@@ -231,6 +232,10 @@ class ClusterReader {
 
   std::string filled(const std::string& field, const std::string& text) {
     if (text.find('\0') != std::string::npos) refuse(field, "the text contains a zero byte");
+    for (const std::string& name : placeholders_in_capitals(text, values_)) {
+      setup_.warnings.insert(fmt::format("{}{} stays as it is; placeholders have small letters",
+                                         locations_.of(field), name));
+    }
     CleanText result = fill_placeholders(text, values_);
     refuse(field, result.error);
     return std::move(result.text);
@@ -239,7 +244,8 @@ class ClusterReader {
   std::vector<std::string> words(const std::string& field, const std::string& command) {
     CommandWords split = split_command(command);
     refuse(field, split.error);
-    for (std::string& word : split.words) word = filled(field, word);
+    for (std::string& word : split.words)
+      word = filled(field, with_small_placeholders(word, values_));
     return std::move(split.words);
   }
 
@@ -249,16 +255,20 @@ class ClusterReader {
                                               {"HOME", "/data"},
                                               {"LANG", "C.UTF-8"},
                                               {"TZ", "UTC0"},
-                                              {"PYTHONUNBUFFERED", "1"}};
+                                              {"PYTHONUNBUFFERED", "1"},
+                                              // The search for leaks needs ptrace.
+                                              {"ASAN_OPTIONS", "detect_leaks=0"}};
     for (int i = 0; i < kind.environment_size(); ++i) {
       const std::string field = fmt::format("{}.environment[{}]", group, i);
-      const std::string text = filled(field, kind.environment(i));
-      const size_t equals = text.find('=');
-      if (equals == 0 || equals == std::string::npos) {
-        refuse(field, excerpt(text) + " must have the form NAME=VALUE");
+      const std::optional<Variable> variable = read_variable(kind.environment(i));
+      if (!variable) {
+        refuse(field, excerpt(kind.environment(i)) + " must have the form NAME=VALUE");
+        continue;
       }
-      all[text.substr(0, equals)] = text.substr(equals + 1);
-      real_.show(text);
+      const std::string name = filled(field, variable->name);
+      const std::string value = filled(field, with_small_placeholders(variable->value, values_));
+      all[name] = name == "ASAN_OPTIONS" ? all[name] + ":" + value : value;
+      real_.show(value);
     }
     return all;
   }
@@ -335,7 +345,16 @@ class ClusterReader {
       launch.actions[file_.action(i).name()] =
           command_of(fmt::format("action[{}].run", i), file_.action(i).run(), launch);
     }
+    launch.yield_points = {kind.yields_at().begin(), kind.yields_at().end()};
+    const auto is_address = [](uint64_t value) {
+      return value >= 4096 && value < 0x7fff'ffff'f000;
+    };
+    if (kind.yields_at_size() > 4 || !std::ranges::all_of(launch.yield_points, is_address)) {
+      refuse(group + ".yields_at", "yields_at takes up to four addresses that verdicts have named");
+    }
     launch.may_exit = kind.may_exit();
+    launch.memory_bytes =
+        static_cast<uint64_t>(within(group + ".memory_mb", kind.memory_mb(), 16, 1 << 20)) << 20;
     launch.processor_count =
         static_cast<uint32_t>(within(group + ".processors", kind.processors(), 1, 64));
     setup_.nodes.push_back(std::move(launch));

@@ -19,10 +19,12 @@ struct Launch {
   ProgramStart start;
   std::map<std::string, std::string> files;
   uint32_t processor_count = 1;
+  uint64_t memory_bytes = MachineOptions().memory_bytes;
   // The rest is only for nodes.
   std::vector<std::string> first_start;
   std::string leads_when;
   bool may_exit = false;
+  std::vector<uint64_t> yield_points;
   std::string ready_when;
   std::optional<ProgramStart> prepare;
   std::optional<ProgramStart> probe;
@@ -47,6 +49,7 @@ struct ClusterSetup {
   std::set<FaultKind> faults;
   std::set<std::string> harmless_lacks;
   std::map<std::string, std::string> mounts;
+  std::set<std::string> warnings;
   uint64_t hash = 0;  // of the file, without its comments and layout
 
   // Returns true if the programs show when the cluster is ready.

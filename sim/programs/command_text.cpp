@@ -9,6 +9,12 @@ namespace {
 
 bool is_among(char c, std::string_view all) { return all.find(c) != std::string_view::npos; }
 
+std::string in_small_letters(std::string_view text) {
+  std::string small(text);
+  for (char& c : small) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+  return small;
+}
+
 // Returns "name" if `text` begins with "{name}", and otherwise "".
 std::string placeholder_at(std::string_view text) {
   if (text.size() < 3 || text[0] != '{' || text[1] < 'a' || text[1] > 'z') return {};
@@ -33,6 +39,10 @@ CommandWords split_command(std::string_view command) {
   bool is_in_word = false;
   for (size_t at = 0; at < command.size(); ++at) {
     const char c = command[at];
+    if (quote != '\'' && c == '\\' && command.substr(at + 1).starts_with('\n')) {
+      ++at;  // the line is continued
+      continue;
+    }
     if (quote == 0 && is_among(c, " \t\r\n")) {
       is_in_word = false;
       continue;
@@ -55,6 +65,38 @@ CommandWords split_command(std::string_view command) {
   }
   if (quote != 0) return {.error = fmt::format("the quote {} is not closed", quote)};
   return split;
+}
+
+std::optional<Variable> read_variable(std::string_view text) {
+  const size_t equals = text.find('=');
+  if (equals == std::string_view::npos) return std::nullopt;
+  std::string_view name = trimmed(text.substr(0, equals));
+  if (name.starts_with("export ")) name = trimmed(name.substr(7));
+  if (name.empty() || name.find_first_of(" \t\n") != std::string_view::npos) return std::nullopt;
+  const std::string_view value = text.substr(equals + 1);
+  return Variable{std::string(name), std::string(text[equals - 1] == ' ' ? trimmed(value) : value)};
+}
+
+std::vector<std::string> placeholders_in_capitals(std::string_view text,
+                                                  const Placeholders& values) {
+  std::vector<std::string> found;
+  for (size_t at = text.find('{'); at != std::string_view::npos; at = text.find('{', at + 1)) {
+    constexpr size_t kPlaceholderBytesMax = 8;
+    const std::string_view head = text.substr(at, kPlaceholderBytesMax);
+    const std::string name = placeholder_at(in_small_letters(head));
+    if (!values.contains(name) || placeholder_at(head) == name) continue;
+    if (at == 0 || !is_among(text[at - 1], "${"))
+      found.emplace_back(head.substr(0, name.size() + 2));
+  }
+  return found;
+}
+
+std::string with_small_placeholders(std::string word, const Placeholders& values) {
+  if (word.find_first_of(" \t\n'\"$") != std::string::npos) return word;
+  for (const std::string& typed : placeholders_in_capitals(word, values)) {
+    word.replace(word.find(typed), typed.size(), in_small_letters(typed));
+  }
+  return word;
 }
 
 CleanText fill_placeholders(std::string_view text, const Placeholders& values) {

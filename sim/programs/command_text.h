@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -19,10 +20,22 @@ struct CommandWords {
 // such as a pipe, is an error.
 CommandWords split_command(std::string_view command);
 
+struct Variable {
+  std::string name;
+  std::string value;
+};
+// Reads NAME=VALUE, also in the forms `NAME = VALUE` and `export NAME=VALUE`.
+std::optional<Variable> read_variable(std::string_view text);
+
 using Placeholders = std::map<std::string, std::string>;
 
 // Replaces each {name} by its value, and {{name}} by {name}. An unknown name is an error. Other
 // braces stay, such as those of JSON or of ${NAME}.
 CleanText fill_placeholders(std::string_view text, const Placeholders& values);
+// Returns the likes of "{IP}" in the text.
+std::vector<std::string> placeholders_in_capitals(std::string_view text,
+                                                  const Placeholders& values);
+// Corrects those in a plain word. In a script, which has spaces or quotes, they may be its own.
+std::string with_small_placeholders(std::string word, const Placeholders& values);
 
 }  // namespace tally::sim

@@ -109,7 +109,20 @@ class DrivenClients final : public ProgramClients {
     const ClientOperation& operation = one.requests.front().operation;
     one.sent_at = programs_.now();
     programs_.say(programs_.node_count() + client, "asks: " + text_of(operation));
+    for (const std::string& argument : call_for(operation).arguments) {
+      for (const char letter : argument) {
+        if (sent_letters_.find(letter) == std::string::npos) sent_letters_ += letter;
+      }
+    }
     one.driver->send(call_for(operation));
+  }
+
+  std::optional<std::string> expected_of(const Request& request,
+                                         const Driver::Answer& answer) const {
+    // The built-in client passes on exactly what the server has said.
+    const bool is_built_in = programs_.setup.clients.empty();
+    return expected_instead(*programs_.setup.model, request.operation, answer.text,
+                            is_built_in ? answer.text : sent_letters_);
   }
 
   void end_request(uint32_t client, const Driver::Answer& answer) {
@@ -121,7 +134,7 @@ class DrivenClients final : public ProgramClients {
       if (answer.status == Call::Status::kFailed) result.status = Operation::Status::kFailed;
       outcome = answer.status == Call::Status::kFailed ? "failed" : "unknown";
       add_to_list(outcome, ": ", answer.text);
-    } else if (const auto expected = expected_instead(request.operation, answer.text)) {
+    } else if (const auto expected = expected_of(request, answer)) {
       programs_.oracles.violate(
           "client", "a client prints something that is no answer",
           fmt::format("client {} answers {} with {}; expected {}, or else 'failed' or 'unknown'",
@@ -173,6 +186,7 @@ class DrivenClients final : public ProgramClients {
   Workload& workload_;
   std::vector<Driven> all_;  // the last one makes the final requests
   std::set<std::string> changed_keys_;
+  std::string sent_letters_;
   VirtualTime recovered_by_ = VirtualTime::max();
   uint64_t final_count_ = 0;
   bool is_done_ = false;

@@ -23,6 +23,7 @@ std::optional<ClusterError> open_cluster(const std::string& path, Subject& subje
   // Free clients ask the workload for nothing, so any will do.
   subject.requests = requests_for(setup->model != nullptr ? *setup->model : client_models().front(),
                                   setup->operations);
+  subject.warnings = {setup->warnings.begin(), setup->warnings.end()};
   subject.is_costly = true;
   plan_for_programs(subject, setup);
   return std::nullopt;

@@ -169,6 +169,12 @@ void ProcessCluster::finish(Digest& /*digest*/) {
   if (programs_.election_count == 0 && std::ranges::any_of(programs_.setup.nodes, can_lead)) {
     ++programs_.remarks["no line of any log contains the text of leads_when"];
   }
+  for (const Program* program : programs_.all) {
+    if (!program->machine().is_restless()) continue;
+    ++programs_.remarks[programs_.who(program->number()) +
+                        " mostly polls or spins, which makes runs slow; let it wait or sleep if it "
+                        "has an option for that"];
+  }
   result.remarks = programs_.remarks;
   for (const Program* program : programs_.all) program->recorder().add_to(result);
   result.inputs["the cluster file"] = programs_.setup.hash;

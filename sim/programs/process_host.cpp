@@ -8,6 +8,7 @@
 #include "core/text.h"
 #include "core/user_text.h"
 #include "sim/plan/failure_id.h"
+#include "sim/world/sim_tcp.h"
 
 namespace tally::sim {
 namespace {
@@ -85,7 +86,7 @@ void ProcessHost::start_program() {
                            launch.first_start.end());
   }
   life_ = {.started_at = programs_.now(),
-           .earlier_disk_error_count = disk_.io_error_count(),
+           .earlier_disk_trouble_count = program_.machine().disk_trouble_count(),
            .has_said_ready = launch.ready_when.empty()};
   has_been_up_ |= life_.has_said_ready;
   notes_ = {{NoteKind::recovered, kNoNode, 0, 0}};
@@ -109,9 +110,7 @@ void ProcessHost::run_soon() {
 }
 
 void ProcessHost::run_node() {
-  constexpr uint64_t kUnlimitedBytes = uint64_t{1} << 50;
   notes_.clear();
-  life_.had_full_disk |= disk_.free_bytes() < kUnlimitedBytes;
   if (now() >= life_.killed_at) {
     exit_text_ = "is killed by its operator";
     return program_.machine().kill();
@@ -135,6 +134,8 @@ Time ProcessHost::continue_errands() {
   const std::optional<ProgramStart>& probe = program_.launch().probe;
   if (!is_checked_ || !is_up()) return next;
   if (!probe) {
+    const Duration left = failed_start_count_ > 0 ? settling_time_left() : Duration(0);
+    if (left > Duration(0)) return std::min(next, now() + left);
     is_checked_ = false;
     return next;
   }
@@ -153,6 +154,14 @@ Time ProcessHost::continue_errands() {
 
 void ProcessHost::read_log(std::string_view line) {
   const Launch& launch = program_.launch();
+  // A sanitizer's report is a bug, in whichever process and however that ends.
+  const size_t summary = line.find("SUMMARY: ");
+  if (summary != std::string_view::npos &&
+      line.substr(summary + 9, 28).find("Sanitizer: ") != std::string_view::npos) {
+    programs_.oracles.violate(
+        "process", "a sanitizer reports an error",
+        fmt::format("n{} prints {}", id().value(), printable(line.substr(summary, 300))));
+  }
   if (!life_.has_said_ready && line.find(launch.ready_when) != std::string_view::npos) {
     life_.has_said_ready = has_been_up_ = true;
   }
@@ -179,7 +188,7 @@ bool ProcessHost::is_up() const {
 
 void ProcessHost::check() {
   probe_.reset();
-  is_checked_ = program_.launch().probe || !is_up();
+  is_checked_ = program_.launch().probe || !is_up() || failed_start_count_ > 0;
   if (is_checked_) run_soon();
 }
 
@@ -187,13 +196,16 @@ std::string ProcessHost::complaint() const {
   std::string text;
   if (preparing_) {
     text = "is not prepared: " + preparing_->failure_text();
+  } else if (failed_start_count_ > 1 && (!has_node() || settling_time_left() > Duration(0))) {
+    text = fmt::format("has failed at its last {} starts: it {}{}", failed_start_count_, exit_text_,
+                       program_.last_words());
   } else if (!has_node()) {
     text = fmt::format("is down: it {}{}", exit_text_, program_.last_words());
   } else if (life_.was_asked_to_stop && !is_up()) {
     text = "has not ended after SIGTERM" + program_.last_words();
   } else if (!life_.has_said_ready) {
-    text = fmt::format("has not printed {} (ready_when){}", excerpt(program_.launch().ready_when),
-                       program_.last_words());
+    text = fmt::format("has not printed {} (ready_when) in a whole line{}",
+                       excerpt(program_.launch().ready_when), program_.last_words());
   } else {
     text = "is no working member: " + (probe_ ? probe_->failure_text() : "its probe has not run");
   }
@@ -201,7 +213,14 @@ std::string ProcessHost::complaint() const {
 }
 
 bool ProcessHost::has_met_disk_error() const {
-  return life_.had_full_disk || disk_.io_error_count() > life_.earlier_disk_error_count;
+  return program_.machine().disk_trouble_count() > life_.earlier_disk_trouble_count;
+}
+
+// Without a probe, only time tells a start that works from one that will fail again.
+Duration ProcessHost::settling_time_left() const {
+  const ClusterSetup& setup = programs_.setup;
+  return life_.started_at + std::min(setup.starts_within, setup.recovers_within / 3) -
+         programs_.now();
 }
 
 void ProcessHost::judge_exit() {
@@ -219,7 +238,12 @@ void ProcessHost::judge_exit() {
     ++programs_.remarks["a server stops after damage, and gets a new disk"];
     return;
   }
-  if (may_exit) return;
+  if (may_exit) {
+    const bool has_failed = exit->code != 0 || exit->signal != 0;
+    failed_start_count_ =
+        has_failed && settling_time_left() > Duration(0) ? failed_start_count_ + 1 : 0;
+    return;
+  }
   const Duration age = programs_.now() - life_.started_at;
   std::string_view clause = "a process ends without a cause";
   if (age < programs_.setup.starts_within) {

@@ -38,7 +38,10 @@ class ProcessHost final : public Host {
   bool has_passed() const { return !is_checked_; }
   // Says why the node is not prepared, not up, or has not passed, without its name.
   std::string complaint() const;
-  bool runs_action() const { return !actions_.empty(); }
+  // Returns true during an action, and while the operator waits for the program to end.
+  bool occupies_operator() const {
+    return !actions_.empty() || (has_node() && life_.killed_at != kNever);
+  }
 
   const Program& program() const { return program_; }
   bool leads() const { return life_.election != 0 && life_.election == programs_.election_count; }
@@ -59,8 +62,7 @@ class ProcessHost final : public Host {
   // What is known about the program since its last start.
   struct Life {
     VirtualTime started_at{};
-    uint64_t earlier_disk_error_count = 0;
-    bool had_full_disk = false;
+    uint64_t earlier_disk_trouble_count = 0;
     bool was_asked_to_stop = false;
     bool has_said_ready = false;
     Time killed_at = kNever;  // by the operator, unless it has ended by then
@@ -77,6 +79,7 @@ class ProcessHost final : public Host {
   Time continue_errands();
   void read_log(std::string_view line);
   bool has_met_disk_error() const;
+  Duration settling_time_left() const;
   void judge_exit();
   void run_soon();
 
@@ -85,6 +88,7 @@ class ProcessHost final : public Host {
   std::vector<Note> notes_;
   std::string exit_text_;
   uint64_t disk_count_ = 1;
+  uint64_t failed_start_count_ = 0;  // in a row; only with `may_exit`
   bool needs_preparing_;
   bool has_damaged_disk_ = false;  // since it was last new
   bool has_noticed_damage_ = false;

@@ -52,7 +52,7 @@ const ProcessHost* ProcessCluster::late_node() const {
   for (const auto& node : nodes_) {
     const bool is_late = phase_ == Phase::kPrepare   ? node->is_unprepared()
                          : phase_ == Phase::kComeUp  ? !node->is_up()
-                         : phase_ == Phase::kActions ? node->runs_action()
+                         : phase_ == Phase::kActions ? node->occupies_operator()
                                                      : !node->has_passed();
     if (is_late) return node.get();
   }

@@ -63,6 +63,7 @@ void draw_data_centre(const ParamDrawer& drawer, int64_t election_ms, Params& pa
       std::min(slowest_us, drawer.one_of("network.latency", {200, 1000, 1000, 10'000})));
   network.set_latency_us_min(network.latency_us_max() / 4);
   network.set_loss_ppm(drawer.one_of("network.loss_ppm", {0, 0, 0, 1000}));
+  network.set_duplicate_ppm(drawer.one_of("network.duplicate_ppm", {0, 0, 1000, 50000}));
   network.set_heavy_tail_ppm(drawer.one_of("network.heavy_tail_ppm", {0, 0, 1000, 20000}));
   Params::Tcp& tcp = *params.mutable_tcp();
   tcp.set_buffer_bytes(drawer.one_of("tcp.buffer_bytes", {16'384, 262'144, 1'048'576}));
@@ -222,11 +223,11 @@ class ProgramPlanner final : public Planner {
     if (fault.kind() == BIT_ROT && fault.has_aim()) {
       return {"has aim, which needs the files of Tally", "aim"};
     }
-    if (fault.trigger().first_start() &&
-        (!fault.trigger().has_at_ms() || fault.kind() == UPGRADE ||
-         !(has_end(fault) || traits_of(fault.kind()).is_instant))) {
-      return {"has first_start, so it needs at_ms and duration_ms, and can be no UPGRADE",
-              "trigger.first_start"};
+    if (!fault.trigger().first_start()) return {};
+    if (fault.kind() == UPGRADE) return {"cannot have first_start", "trigger.first_start"};
+    if (!fault.trigger().has_at_ms()) return {"has first_start, so it needs at_ms", "trigger"};
+    if (!has_end(fault) && !traits_of(fault.kind()).is_instant) {
+      return {"has first_start, so it needs duration_ms", "trigger.first_start"};
     }
     return {};
   }
@@ -277,7 +278,7 @@ class ProgramPlanner final : public Planner {
 void plan_for_programs(Subject& subject, const std::shared_ptr<const ClusterSetup>& setup) {
   subject.planner = std::make_shared<ProgramPlanner>(setup);
   declare_world(subject);
-  declare(subject, {"disk.harsh"});
+  declare(subject, {"disk.harsh", "network.duplicate_ppm"});
   if (setup->shows_readiness()) declare(subject, {"faults.first_start"});
   for (const FaultKind kind : setup->faults) {
     // A scenario may have a partition of a single node, to cut off the clients.

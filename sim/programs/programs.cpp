@@ -8,6 +8,7 @@
 #include "core/text.h"
 #include "core/user_text.h"
 #include "sim/plan/streams.h"
+#include "sim/world/sim_tcp.h"
 
 namespace tally::sim {
 
@@ -49,6 +50,8 @@ MachineOptions Program::options(SimDisk* disk) {
                         .disk = disk,
                         .has_harsh_disk = env.params.disk().harsh(),
                         .processor_count = launch_.processor_count,
+                        .memory_bytes = launch_.memory_bytes,
+                        .yield_points = launch_.yield_points,
                         .mounts = programs_.setup.mounts,
                         .files = launch_.files};
   for (uint32_t number = 0; number < env.tcp->machine_count(); ++number) {
@@ -91,6 +94,7 @@ std::string Program::exit_text() const {
 }
 
 std::string exit_text_of(const ProgramExit& exit) {
+  if (exit.is_out_of_memory) return "is killed for lack of memory";
   return exit.signal != 0 ? fmt::format("dies of the signal {}", exit.signal)
                           : fmt::format("exits with the code {}", exit.code);
 }
@@ -102,6 +106,7 @@ VirtualTime Program::end_began_at() const {
 }
 
 std::string Program::symptom() const {
+  if (machine_.exit() && machine_.exit()->is_out_of_memory) return exit_text();
   const std::string error = log_.symptom(end_began_at());
   return error.empty() ? exit_text() : error;
 }

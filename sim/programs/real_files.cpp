@@ -51,6 +51,28 @@ std::vector<fs::path> real_entries(const fs::path& folder) {
   return entries;
 }
 
+// Returns why Linux would not run this script, or "".
+std::string script_error(const std::string& path) {
+  std::string line(256, '\0');
+  std::ifstream(path, std::ios::binary).read(line.data(), std::ssize(line));
+  line = line.substr(0, line.find('\n'));
+  if (line.starts_with("\xef\xbb\xbf#!")) {
+    return fmt::format("the script {} begins with a byte order mark; save it without",
+                       printable(path));
+  }
+  if (!line.starts_with("#!") || !line.ends_with('\r')) return {};
+  return fmt::format("the script {} has the line ends of Windows (CRLF); save it with LF",
+                     printable(path));
+}
+
+// Returns the file that a shell with this PATH would run, or "".
+std::string first_in_path(const std::string& name, std::string_view search_path) {
+  for (const std::string& folder : pieces_between(search_path, ":")) {
+    if (is_real_program(fs::path(folder) / name)) return fs::path(folder) / name;
+  }
+  return {};
+}
+
 // Python lists the folder of its script. If it saw the capsules that a sweep writes there, none of
 // them would replay.
 bool is_by_product(const fs::path& path) {
@@ -139,7 +161,7 @@ CleanText RealFiles::find_program(const std::string& name, std::string_view sear
     const std::string path = (fs::path(here_) / name).lexically_normal();
     const std::string real = real_path(path);
     show_if_hidden(path);
-    if (is_real_program(real)) return {path, {}};
+    if (is_real_program(real)) return {path, script_error(real)};
     return {{},
             fmt::format("the program {} {}", printable(real),
                         fs::exists(real_status(real)) ? "is not executable" : "does not exist")};
@@ -151,9 +173,17 @@ CleanText RealFiles::find_program(const std::string& name, std::string_view sear
   for (const std::string& folder : pieces_between(all, ":")) {
     const std::string path = fs::path(folder) / name;
     if (!path.starts_with('/')) continue;
-    if (!is_real_program(mounts_.contains(path) ? mounts_[path] : real_path(path))) continue;
+    const std::string real = mounts_.contains(path) ? mounts_[path] : real_path(path);
+    if (!is_real_program(real)) continue;
+    const std::string usual = first_in_path(name, callers_path ? callers_path : "");
+    if (std::error_code ignored;
+        !usual.empty() && search_path == kProgramPath && !fs::equivalent(usual, real, ignored)) {
+      warnings_.insert(
+          fmt::format("{} runs as {}, although your PATH has {} first; give a whole path to choose",
+                      printable(name), printable(real), printable(usual)));
+    }
     show_if_hidden(path);
-    return {path, {}};
+    return {path, script_error(real)};
   }
   std::string advice = "install it, or give its path";
   if (name.find('=') != std::string::npos) advice = "variables belong into the field `environment`";

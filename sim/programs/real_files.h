@@ -3,6 +3,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -25,6 +26,8 @@ class RealFiles {
   const std::string& here() const { return here_; }
   // See MachineOptions::mounts.
   const std::map<std::string, std::string>& mounts() const { return mounts_; }
+  // About programs of which the caller's shell would run another file.
+  const std::set<std::string>& warnings() const { return warnings_; }
 
   // Returns the path of a program in the simulation. A plain name is sought in `search_path`,
   // beside the simulator, and in the caller's PATH. A relative path begins at here().
@@ -40,6 +43,7 @@ class RealFiles {
   std::string real_top_;  // the folder that is /cluster
   std::string here_;
   std::map<std::string, std::string> mounts_;
+  std::set<std::string> warnings_;
 };
 
 }  // namespace tally::sim

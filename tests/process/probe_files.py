@@ -144,4 +144,53 @@ def probe_mappings():
     show(call("mlockall", 2), call("munlockall"))
 
 
+def probe_copies_and_times():
+    source, target = make("a", b"abcdef"), os.open("b", os.O_RDWR | os.O_CREAT | os.O_DSYNC)
+    show(os.copy_file_range(source, target, 3, 1), os.copy_file_range(source, target, 9, 4, 5))
+    show(os.sendfile(target, source, 0, 1), os.pread(target, 9, 0))
+    show(attempt(os.copy_file_range, source, source, 3, 0, 1))
+    show(attempt(os.sendfile, os.pipe()[1], source, -1, 3))
+    show(attempt(os.fsync, os.open(".", os.O_PATH)))
+    show(os.utime("a", (1, 2)), os.stat("a").st_atime, os.stat("a").st_mtime)
+    with mmap.mmap(source, 0) as memory:
+        memory[0] = 1
+        memory.flush()
+    show(os.stat("a").st_mtime > 2)
+    reader, other = os.pipe()[0], os.pipe()[0]
+    show(os.path.sameopenfile(reader, os.dup(reader)), os.path.sameopenfile(reader, other))
+
+
+def probe_a_deadlock():
+    file, (reader, writer) = make("a"), os.pipe()
+
+    def take_both(first):
+        fcntl.lockf(file, fcntl.LOCK_EX, 1, first)
+        os.write(writer, b"x")
+        while call("access", b"go", 0) != 0:
+            time.sleep(0.01)
+        return attempt(fcntl.lockf, file, fcntl.LOCK_EX, 1, 1 - first) is not None
+
+    children = [start(lambda: take_both(0)), start(lambda: take_both(1))]
+    show(os.read(reader, 1), os.read(reader, 1), make("go") > 0, sorted(map(status_of, children)))
+
+
+def probe_asynchronous_calls():
+    file, counter, context, data = make("a", b"abc"), os.eventfd(0), words(), words(0x4241)
+    show(call("io_setup", 0, context), call("io_setup", 4, context))
+
+    def submit(command, count, offset, number=file):
+        block = words(7, 0, command | number << 32, ctypes.addressof(data) if count else 0, count,
+                      offset, 0, 1 | counter << 32)
+        result, event = call("io_submit", context[0], 1, words(ctypes.addressof(block))), words()
+        if result != 1:
+            return result
+        taken = os.eventfd_read(counter), call("io_getevents", context[0], 1, 1, event)
+        return taken, event[0], event[1] == ctypes.addressof(block), event[2]
+
+    show(submit(1, 2, 2), submit(3, 0, 0), submit(0, 8, 1), hex(data[0]))
+    show(submit(1, 2, 0, 99), submit(1, 2, -1), call("io_cancel", context[0], words(), words()))
+    show(call("io_getevents", context[0], 1, 1, words(), words(0, 1000)))
+    show(call("io_destroy", context[0]), call("io_destroy", context[0]))
+
+
 run_all(globals())

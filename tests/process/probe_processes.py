@@ -150,4 +150,30 @@ def probe_facts():
     show(call("dup", 1), call("dup", 1), resource.getrlimit(7), call("setrlimit", 7, words(9, 4)))
 
 
+def probe_limits():
+    show(attempt(os.sched_get_priority_min, -23), os.setpriority(0, 0, 19), os.getpriority(0, 0))
+    signal.signal(signal.SIGXFSZ, lambda *_: show("too large"))
+    file = os.open("f", os.O_WRONLY | os.O_CREAT)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (10, -1))
+    show(os.write(file, bytes(99)), attempt(os.write, file, b"x"), attempt(os.ftruncate, file, 11))
+
+
+def probe_timers_of_processor_time():
+    for timer, number in (signal.ITIMER_PROF, signal.SIGPROF), (signal.ITIMER_VIRTUAL, 26):
+        signal.pthread_sigmask(signal.SIG_BLOCK, [number])
+        signal.setitimer(timer, 0.02)
+        time.sleep(0.05)
+        show(number in signal.sigpending())
+        while number not in signal.sigpending():
+            pass
+
+
+def probe_descriptors_of_processes():
+    child = start(lambda: time.sleep(99))
+    file = os.pidfd_open(child)
+    show(select.select([file], [], [], 0)[0], signal.pidfd_send_signal(file, signal.SIGKILL))
+    show(select.select([file], [], [])[0] == [file], os.waitid(os.P_PIDFD, file, os.WEXITED)[2:])
+    show(attempt(signal.pidfd_send_signal, file, 0), attempt(os.pidfd_open, child))
+
+
 run_all(globals())

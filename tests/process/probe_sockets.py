@@ -2,11 +2,13 @@
 connections: this machine, or in the simulator one that runs this program too."""
 
 import ctypes
+import fcntl
 import os
 import select
 import socket
 import struct
 import sys
+import termios
 import threading
 import time
 
@@ -19,6 +21,10 @@ def obey(connection):
         connection.sendall(data)
     if order == b"r":
         connection.recv(1, socket.MSG_PEEK)  # an unread byte makes the end a reset
+    if order == b"w":
+        time.sleep(99)
+    if order == b"l":
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     connection.close()
 
 
@@ -137,6 +143,85 @@ def probe_local_sockets():
     message = words(0, 0, ctypes.addressof(vector), 1)
     show(call("sendmmsg", one.fileno(), message, 1), message[7], other.recv(9))
     show(other.close(), one.send(b"x"), attempt(one.recv, 9))
+
+
+def probe_options():
+    one, tcp = socket.socket(), socket.IPPROTO_TCP
+    for level, name, value in [(tcp, socket.TCP_KEEPIDLE, 0), (tcp, socket.TCP_KEEPCNT, 3),
+                               (1, socket.SO_SNDBUF, 1), (1, socket.SO_RCVBUF, 50000),
+                               (1, socket.SO_SNDLOWAT, 2), (1, 999, 1), (tcp, 999, 1)]:
+        show(attempt(one.setsockopt, level, name, value) or one.getsockopt(level, name))
+    one = connect(b"l")
+    show(attempt(one.recv, 1))
+    one = connect(b"e")
+    one.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, 3)
+    show(one.send(b"a"), select.select([one], [], [], 0.1)[0])
+    threading.Timer(0.1, one.send, [b"bc"]).start()
+    show(one.recv(9, socket.MSG_PEEK), events(one))
+    threading.Timer(0.1, one.send, [b"d"]).start()
+    show(one.recv(4, socket.MSG_PEEK | socket.MSG_WAITALL))
+
+
+def probe_a_full_stream():
+    one = connect(b"w")
+    one.setblocking(False)
+    while attempt(one.send, bytes(65536)) != "EAGAIN":
+        pass
+    show(fcntl.ioctl(one, termios.TIOCOUTQ, b"....") != bytes(4))
+    one = connect(b"c")
+    show(one.recv(1), attempt(one.sendall, bytes(64 << 20)) in ("EPIPE", "ECONNRESET"))
+
+
+def probe_a_full_backlog():
+    listener, clients = socket.create_server(("127.0.0.1", 0), backlog=1), []
+    for _ in range(3):
+        clients.append(one := socket.socket())
+        one.setblocking(False)
+        one.connect_ex(listener.getsockname())
+        show(bool(select.select([], [one], [], 0.1)[1]))
+    show(bool(listener.accept()), events(one, select.POLLOUT))
+    listener = socket.socket(socket.AF_UNIX)
+    show(listener.bind("s"), listener.listen(0))
+    clients = [socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+               for _ in range(2)]
+    show([attempt(one.connect, "s") for one in clients])
+
+
+def probe_time_wait():
+    for reuses, closes_first in (0, True), (1, True), (0, False):
+        def bound(address):
+            made = socket.socket()
+            made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, reuses)
+            made.bind(address)
+            return made
+        with bound(("127.0.0.1", 0)) as listener:
+            listener.listen()
+            client = socket.create_connection(address := listener.getsockname())
+            ends = [listener.accept()[0], client][::1 if closes_first else -1]
+        ends[0].close(), ends[1].recv(1), ends[1].close(), time.sleep(0.1)
+        show(attempt(bound, address) == "EADDRINUSE")
+
+
+def probe_datagrams():
+    one, other = socket.socketpair(type=socket.SOCK_DGRAM)
+    show(one.send(b"x"), other.recvfrom(1))
+    one, other = socket.socket(type=socket.SOCK_DGRAM), socket.socket(type=socket.SOCK_DGRAM)
+    other.bind(("127.0.0.1", 0))
+    for name in 8, socket.IP_RECVTOS:  # the first is IP_PKTINFO
+        other.setsockopt(socket.IPPROTO_IP, name, 1)
+    show(one.sendto(b"a", other.getsockname()), other.recvmsg(9, 99)[:3])
+    data = words()
+    vector = words(ctypes.addressof(data), 8)
+    message = words(0, 0, ctypes.addressof(vector), 1)
+    show(one.sendto(b"bc", other.getsockname()), call("recvmmsg", other.fileno(), message, 1))
+    show(message[7], hex(data[0]))
+
+
+def probe_the_table_of_sockets():
+    listener = socket.create_server(("127.0.0.1", 0))
+    number = os.readlink(f"/proc/self/fd/{listener.fileno()}")[8:-1]
+    (row,) = [row for row in map(str.split, open("/proc/net/tcp")) if row[9] == number]
+    show(row[1] == f"0100007F:{listener.getsockname()[1]:04X}", row[2:4])
 
 
 def probe_names():

@@ -21,9 +21,9 @@ PYTHON = ["/usr/bin/python3", "-BSu"]
 FIXED_ANSWERS = {
     "EPERM": "setgroups capset chroot mount umount2 unshare setns sethostname settimeofday "
              "clock_settime reboot bpf perf_event_open userfaultfd ptrace",
-    "ENOSYS": "rseq clone3 io_uring_setup io_setup openat2 fchmodat2 pidfd_open seccomp "
+    "ENOSYS": "rseq clone3 io_uring_setup openat2 fchmodat2 seccomp "
               "landlock_create_ruleset pkey_alloc get_mempolicy set_mempolicy mbind "
-              "copy_file_range name_to_handle_at",
+              "name_to_handle_at",
     "ENOTSUP": " ".join(f"{form}{verb}xattr" for form in ("", "l", "f")
                         for verb in ("get", "set", "list", "remove")),
     "0": "sync",
@@ -89,6 +89,17 @@ class Conformance(unittest.TestCase):
         later = simulate(["sh", "-c", f"python3 -Sc '{need}'; sleep 1; exit 1"])
         self.assertNotIn("lacks", later.stderr)
 
+    def test_what_a_test_as_root_cannot_compare(self):
+        result = python("""
+            import mmap, resource
+            os.mkdir("d", 0o500)
+            direct = os.open("f", os.O_WRONLY | os.O_CREAT | os.O_DIRECT)
+            resource.setrlimit(resource.RLIMIT_NPROC, (0, 0))
+            print(attempt(open, "d/f", "w"), attempt(os.write, direct, b"abc"),
+                  os.write(direct, mmap.mmap(-1, 512)), attempt(os.fork),
+                  [name for name in os.listdir("/") if name.startswith(".")])""")
+        self.assertEqual(result.stdout, "EACCES EINVAL 512 EAGAIN []\n")
+
     def test_a_lack_is_named(self):
         result = python("print(call('mq_open'))")
         self.assertEqual(result.stdout, "ENOSYS\n")
@@ -134,6 +145,17 @@ class NothingGetsOut(unittest.TestCase):
             self.assertEqual(select.select([local, listener], [], [], 0)[0], [])
             self.assertIsNone(bystander.poll())
 
+    def test_real_datagram_sockets_are_out_of_reach(self):
+        with socket.socket(type=socket.SOCK_DGRAM) as real:
+            real.bind(("127.0.0.1", 0))
+            result = python(f"""
+                import socket
+                one = socket.socket(type=socket.SOCK_DGRAM)
+                one.connect({real.getsockname()})
+                print(one.send(b"x"), attempt(one.recv, 1))""")
+            self.assertEqual(result.stdout, "1 ECONNREFUSED\n")
+            self.assertEqual(select.select([real], [], [], 0)[0], [])
+
     def test_programs_die_with_the_simulator(self):
         def living_parents():
             for pid in filter(str.isdigit, os.listdir("/proc")):
@@ -176,6 +198,37 @@ class Threads(unittest.TestCase):
     def test_an_endless_loop_is_named(self):
         self.assertIn("breakdown: thread 100 (static) is in a loop that never yields",
                       simulate(["/static", "forever"]).stderr)
+
+    def test_only_polling_is_slowed(self):
+        result = python("""
+            for step in (lambda n: call("close", n + 9), lambda n: call("access", b"%d" % n, 0),
+                         lambda n: call("close", 9)):
+                begin = time.monotonic()
+                for number in range(6000):
+                    step(number)
+                print(time.monotonic() - begin < 0.01)""")
+        self.assertEqual(result.stdout.split(), ["True", "True", "False"])
+
+    def test_idle_connections_cost_nothing(self):
+        def cpu_seconds(count):
+            before = sum(os.times()[2:4])
+            python(f"""
+                import select, socket, threading
+                pairs = [socket.socketpair() for _ in range({count})]
+                for waiter in select.epoll(), select.poll():
+                    for pair in pairs:
+                        waiter.register(pair[0], select.POLLIN)
+                    threading.Thread(target=waiter.poll, daemon=True).start()
+                for _ in range(30000):
+                    os.getppid()""")
+            return sum(os.times()[2:4]) - before
+        self.assertLess(cpu_seconds(2000), 4 * cpu_seconds(1))
+
+    def test_the_seed_orders_listings_and_sets_the_uptime(self):
+        script = "touch a b c d e f; ls -U | tr -d '\\n'; echo; cat /proc/uptime"
+        found = [simulate(["sh", "-c", script], f"seed={seed}").stdout.split() for seed in range(4)]
+        self.assertEqual({"".join(sorted(one[0])) for one in found}, {"abcdef"})
+        self.assertEqual([len({one[i] for one in found}) for i in (0, 1)], [4, 4])
 
     def test_one_thread_stalls_and_the_wall_clock_jumps(self):
         result = python("""
@@ -256,13 +309,53 @@ class PowerLoss(unittest.TestCase):
         rewritten = f"{steps}; printf x >> f; sync f"
         self.assertEqual(self.outcomes(rewritten, boots=1), {"new", "newx"})
 
-    def test_a_full_disk_takes_what_fits(self):
+    def test_a_failed_sync_reaches_every_open_file_once(self):
         result = python("""
+            files = [os.open("f", os.O_CREAT | os.O_WRONLY) for _ in range(2)]
+            for first in lambda: os.fsync(files[1]), os.sync:
+                os.write(files[0], b"x")
+                print("!fail sync")
+                time.sleep(1)
+                print(attempt(first), attempt(os.fsync, os.open("f", os.O_RDONLY)),
+                      attempt(os.fsync, files[0]), attempt(os.fsync, files[0]))""")
+        self.assertEqual(result.stdout, "EIO None EIO None\nNone EIO EIO None\n")
+
+    def test_a_sync_of_a_range_saves_only_its_pages(self):
+        start = (f"printf {'a' * 8192} > f; sync; python3 -Sc \"import mmap, os; "
+                 "m = mmap.mmap(os.open('f', 2), 0); m[4096] = 98; {}\"")
+        for step in ("m[0] = 99; m.flush(0, 1)", "os.write(os.open('f', 1 | os.O_DSYNC), b'c')"):
+            found = self.outcomes(start.format(step), boots=12)
+            self.assertEqual({one[::4096] for one in found}, {"ca", "cb"})
+
+    def test_an_append_with_o_dsync_saves_the_length(self):
+        steps = "printf a >> f; printf b | dd of=f oflag=append,dsync conv=notrunc status=none"
+        self.assertEqual(self.outcomes(steps, "harsh=1", boots=8), {"oldab"})
+
+    def test_asynchronous_writes_need_a_sync(self):
+        steps = ("python3 -SBc \"import os, sys, ctypes; sys.path.append('/probes'); "
+                 "from probe import *; c, d = words(), words(79); call('io_setup', 1, c); "
+                 "b = words(0, {} << 32, 1 | os.open('f', 1) << 32, ctypes.addressof(d), 1); "
+                 "call('io_submit', c[0], 1, words(ctypes.addressof(b))); "
+                 "call('io_getevents', c[0], 1, 1, words())\"")
+        self.assertIn("old", self.outcomes(steps.format(0), boots=4))
+        self.assertEqual(self.outcomes(steps.format(os.RWF_DSYNC), boots=4), {"Old"})
+
+    def test_the_monotonic_clock_begins_anew(self):
+        script = ("echo $(date +%s) $(cut -d. -f1 /proc/uptime); [ $BOOT = 1 ] && exit; "
+                  "echo '!lose power'; read -r never")
+        wall, up, next_wall, next_up = map(int, simulate(["sh", "-c", script]).stdout.split())
+        self.assertEqual((next_wall - wall, up >= 1000, next_up <= 100), (0, True, True))
+
+    def test_a_full_disk_counts_blocks(self):
+        result = python("""
+            begun, reserved, sparse = [os.open(name, os.O_CREAT | os.O_WRONLY) for name in "abc"]
+            os.write(begun, b"x"), call("fallocate", reserved, 1, 0, 9999), os.ftruncate(sparse, 99)
             print("!fill disk")
             time.sleep(1)
-            file = os.open("f", os.O_CREAT | os.O_WRONLY)
-            print(*[attempt(os.pwrite, file, b"12345678", at) for at in (0, 8, 10, 0)])""")
-        self.assertEqual(result.stdout, "8 2 ENOSPC 8\n")
+            print(*[attempt(os.write, file, b"y" * 9999) for file in (begun, begun, reserved)])
+            os.unlink("b")
+            print(attempt(os.write, sparse, b"y"), os.close(reserved), os.write(sparse, b"y"))""")
+        self.assertEqual(result.stdout, "4095 ENOSPC 9999\nENOSPC None 1\n")
 
 
 if __name__ == "__main__" and platform.machine() == "x86_64":

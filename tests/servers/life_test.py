@@ -233,6 +233,32 @@ class LifeTest(ClusterTest):
         slow = fault("SLOW_DISK", more="factor: 2")
         self.assertNotIn("restarts it", self.trace(cluster("true"), slow))
 
+    def test_a_disk_error_of_an_action_excuses_no_crash(self):
+        cluster = (nodes(1, "mkdir /tmp/once && { sleep 0.4; exit 2; }; " + IDLE) + WAITING +
+                   f'action {{ name: "dump" {sh("run", "echo x > file")} }}')
+        plan = fault("DISK_FULL", 50, "duration_ms: 200 room_bytes: 0") + \
+            fault("ACTION", 100, 'action: "dump"')
+        trace = self.trace(cluster, plan, 1)
+        self.assertIn("exits with the code 2", trace)
+        self.assertIn("the action dump fails", trace)
+
+    def test_sigterm_reaches_what_a_server_leaves_behind(self):
+        cluster = nodes(1, 'trap "exit 0" TERM; sleep 999 & echo up; wait', 'ready_when: "up"')
+        self.assertEqual(self.trace(cluster + WAITING + SOON, fault("STOP")).count("| up"), 2)
+
+    def test_a_node_that_may_exit_must_start_in_the_end(self):
+        def cluster(run):
+            return nodes(1, run, "may_exit: true") + WAITING + SOON
+        self.assertIn("has failed at its last", self.trace(cluster("exit 1"), code=1))
+        self.trace(cluster("sleep 0.01"))
+        self.trace(cluster("mkdir a || mkdir b || exec sleep 999; exit 1"))
+
+    def test_the_time_to_recover_begins_when_an_upgrade_has_ended_the_old_program(self):
+        run = 'trap "" TERM; sleep 2.2; echo up; exec sleep 999'
+        cluster = nodes(1, run, 'ready_when: "up"', upgrade=run) + WAITING + SOON
+        self.assertIn("is killed by its operator", self.trace(
+            cluster, "params { duration_ms: 300 }" + fault("UPGRADE", 200, "period_ms: 10")))
+
     def test_a_node_that_waits_for_what_the_simulator_lacks_is_no_success(self):
         self.write("waits.py", "import socket, time\nwhile True:\n  try: socket.socket(16, 3, 4)\n"
                                "  except OSError: time.sleep(0.01)\n")
