@@ -242,11 +242,12 @@ class FilesAsTyped(ClusterTest):
                         "no-faults", "--trace", "text", codes=(code,), **how)
 
     def test_commands_and_variables(self):
-        self.write("show", '#!/bin/sh\nprintf "<%s>" "$@" "$E"; echo; exec sleep 999\n').chmod(0o755)
+        script = '#!/bin/sh\nprintf "<%s>" "$@" "$E"; echo; exec sleep 999\n'
+        self.write("show", script).chmod(0o755)
         for arguments, variable, shown in [
                 ('--save "" x', "E=1", "<--save><><x><1>"), ('--save ""', "E= 1", "<--save><>< 1>"),
-                (r"a \\\n b", "E = 1", "<a><b><1>"), ("{IP}:1", "export E={ID}", "<127.1.0.1:1><1>"),
-                ("'a {IP}'", "E=", "<a {IP}><>")]:
+                (r"a \\\n b", "E = 1", "<a><b><1>"), ("'a {IP}'", "E=", "<a {IP}><>"),
+                ("{IP}:1", "export E={ID}", "<127.1.0.1:1><1>")]:
             said = self.run_file(f'nodes {{ count: 1 run: "{{here}}/show {arguments}" environment: '
                                  f'"{variable}" }} survives: [crash, "KILL"] {WAITING}')
             self.assertIn(shown, said)
