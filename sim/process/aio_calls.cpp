@@ -56,7 +56,9 @@ int64_t sys_io_destroy(const Call& call, Address id) {
 std::function<int64_t()> begin_request(const Call& call, const iocb& block) {
   const auto file = call.file<PlainFile>(static_cast<int>(block.aio_fildes), EINVAL);
   const int command = block.aio_lio_opcode;
+  require(block.aio_reserved2 == 0, EINVAL);
   if (command == IOCB_CMD_FSYNC || command == IOCB_CMD_FDSYNC) {
+    require(block.aio_buf == 0 && block.aio_nbytes == 0 && block.aio_offset == 0, EINVAL);
     return call.begin_sync(file->inode, {command == IOCB_CMD_FDSYNC},
                            {file, &file->seen_error_count}, 0);
   }
@@ -77,6 +79,10 @@ std::function<int64_t()> begin_request(const Call& call, const iocb& block) {
   try {
     buffers.check_alignment(*file, offset);
     if (!reads) {
+      // ext4 would have to wait for new blocks, and for a new length.
+      const uint64_t ready_end = std::min(file->inode->size, file->inode->blocks.reach(offset, 0));
+      require((block.aio_rw_flags & RWF_NOWAIT) == 0 || offset + buffers.size() <= ready_end,
+              EAGAIN);
       const auto count = static_cast<int64_t>(file->write_at(offset, buffers.gather(call)));
       return call.finish_write(file, offset, count, block.aio_rw_flags);
     }

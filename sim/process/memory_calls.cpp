@@ -54,23 +54,26 @@ std::optional<Mapping> mapping_at(const Call& call, Address address) {
 }
 
 int64_t sys_msync(const Call& call, Address address, size_t size, int flags) {
-  require(mapping_at(call, address).has_value(), ENOMEM);
-  if ((flags & MS_SYNC) == 0) return 0;
+  const int how = flags & ~MS_INVALIDATE;
+  require(address % kPageBytes == 0 && (how == 0 || how == MS_SYNC || how == MS_ASYNC), EINVAL);
+  size_t mapped_bytes = 0;
   std::vector<std::function<int64_t()>> syncs;
   for (const Mapping& one : call.task.mappings()) {
     const Address begin = std::max(address, one.begin);
     const Address end = std::min(address + size, one.end);
-    if (begin >= end || one.permissions[3] != 's') continue;
+    if (begin >= end) continue;
+    mapped_bytes += end - begin;
+    if (how != MS_SYNC || one.permissions[3] != 's') continue;
     const InodePtr file = call.kernel.mapped_files[one.inode].lock();
     if (!file) continue;
     const SyncScope scope{true, one.offset + begin - one.begin, one.offset + end - one.begin};
     syncs.push_back(call.begin_sync(file, scope, {file, &file->stored.errors_seen_by_mappings}, 0));
   }
-  return call.wait_for_disk([syncs]() mutable -> int64_t {
+  return call.wait_for_disk([syncs, is_whole = mapped_bytes == size]() mutable -> int64_t {
     for (; !syncs.empty(); syncs.pop_back()) {
       if (const int64_t result = syncs.back()()) return result;
     }
-    return 0;
+    return is_whole ? 0 : -ENOMEM;
   });
 }
 

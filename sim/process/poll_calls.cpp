@@ -28,6 +28,7 @@ class Epoll final : public OpenFile {
     require(file.get() != this, EINVAL);
     require(!leads_here(*file), ELOOP);
     require(operation >= EPOLL_CTL_ADD && operation <= EPOLL_CTL_MOD, EINVAL);
+    require((event.events & EPOLLEXCLUSIVE) == 0 || (event.events & EPOLLONESHOT) == 0, EINVAL);
     const Key key{number, file.get()};
     const auto old = interests_.find(key);
     const bool is_new = old == interests_.end() || old->second.life.expired();

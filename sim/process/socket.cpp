@@ -62,11 +62,7 @@ std::string Sockets::table(int kind) const {
   int row = 0;
   for (Socket* one : all_) {
     if (one->family != AF_INET || one->kind != kind || one->local.port == 0) continue;
-    const bool has_ended = one->has_connections() && (one->raw_events() & POLLRDHUP) != 0;
-    const int state = one->is_listening     ? TCP_LISTEN
-                      : one->is_connected() ? (has_ended ? TCP_CLOSE_WAIT : TCP_ESTABLISHED)
-                      : one->is_connecting_ ? TCP_SYN_SENT
-                                            : TCP_CLOSE;
+    const int state = one->tcp_state();
     if (state == TCP_CLOSE && one->has_connections()) continue;
     const SocketName peer = one->peer.value_or(SocketName());
     text += fmt::format(
@@ -96,7 +92,8 @@ Socket::~Socket() {
   incoming_->reader_edges.files.clear();
   if (outgoing_) outgoing_->writer_edges.files.clear();
   if (has_udp_port()) kernel_.options.tcp->udp().unbind({kernel_.options.number, local.port});
-  const bool resets = (family == AF_INET && linger_seconds() == 0) || readable_bytes() > 0;
+  const bool resets =
+      (family == AF_INET && linger_seconds() == 0) || is_queued_ || readable_bytes() > 0;
   // The end that closes first keeps its name for a minute, in FIN_WAIT2 and TIME_WAIT.
   if (family == AF_INET && has_connections() && is_connected() && !resets && !has_ephemeral_port_ &&
       (has_ended_first_ || (raw_events() & POLLRDHUP) == 0)) {
@@ -239,6 +236,7 @@ std::shared_ptr<Socket> Socket::accept() {
   if (!backlog_.empty()) {
     accepted = std::move(backlog_.front());
     backlog_.pop_front();
+    accepted->is_queued_ = false;
   } else if (has_wire()) {
     const SimTcp::Opened opened = kernel_.options.tcp->accept(wire_);
     if (opened.status == TcpStatus::kWouldBlock) return nullptr;
@@ -278,6 +276,7 @@ bool Socket::connect_locally(const SocketName& name) {
   Socket& other =
       *listener->backlog_.emplace_back(std::make_shared<Socket>(kernel_, family, kind, 0));
   other.local = name;
+  other.is_queued_ = true;
   other.options_ = listener->options_;
   join(*this, other);
   peer_pid = listener->owner_pid;
@@ -321,6 +320,15 @@ bool Socket::is_connected() const {
   return tcp.error(wire_) == TcpStatus::kOk && (!is_connecting_ || tcp.readiness(wire_) != 0);
 }
 
+int Socket::tcp_state() {
+  if (is_listening) return TCP_LISTEN;
+  const uint32_t ready = raw_events();
+  if (!is_connected()) return is_connecting_ && ready == 0 ? TCP_SYN_SENT : TCP_CLOSE;
+  if (ready & POLLHUP) return TCP_CLOSE;
+  if (ready & POLLRDHUP) return TCP_CLOSE_WAIT;
+  return has_ended_first_ ? TCP_FIN_WAIT2 : TCP_ESTABLISHED;
+}
+
 void Socket::shutdown(int how) {
   require(how >= SHUT_RD && how <= SHUT_RDWR, EINVAL);
   SimTcp& tcp = *kernel_.options.tcp;
@@ -332,9 +340,17 @@ void Socket::shutdown(int how) {
     is_listening = false;
     return;
   }
+  if (!has_connections()) {
+    // Linux reports the error, and still wakes those who wait. Programs stop threads in this way.
+    has_stopped_reading_ |= how != SHUT_WR;
+    has_stopped_sending_ |= how != SHUT_RD;
+    return require(peer || family == AF_UNIX, ENOTCONN);
+  }
   require(is_connected(), ENOTCONN);
   has_ended_first_ |= how != SHUT_RD && (raw_events() & POLLRDHUP) == 0;
-  if (how != SHUT_WR) incoming_->writer_count = 0;
+  has_stopped_reading_ |= how != SHUT_WR;
+  // Only with a Unix socket does the other end notice this.
+  if (how != SHUT_WR && family == AF_UNIX) incoming_->writer_count = 0;
   if (how != SHUT_WR && has_wire()) tcp.shutdown_receiving(wire_);
   if (how != SHUT_RD && has_wire()) tcp.shutdown(wire_);
   if (how == SHUT_RD || !outgoing_) return;
@@ -344,7 +360,11 @@ void Socket::shutdown(int how) {
 
 int Socket::pending_error() const {
   if (error_ != 0 || has_reported_error_) return error_;
-  if (has_wire()) return errno_of(kernel_.options.tcp->error(wire_));
+  if (has_wire()) {
+    SimTcp& tcp = *kernel_.options.tcp;
+    // A reset after the other end's orderly close counts as a broken pipe.
+    return tcp.error(wire_) == TcpStatus::kOk ? 0 : errno_of(tcp.send(wire_, {}).status);
+  }
   return incoming_->is_reset ? ECONNRESET : 0;
 }
 
@@ -367,6 +387,7 @@ int64_t Socket::send(std::string_view bytes, std::vector<FilePtr> files, const S
                                                                        : -EPIPE;
   }
   if (knocks_at_) return -EAGAIN;
+  if (has_stopped_sending_) return -EPIPE;
   if (const int error = family == AF_INET ? take_error() : 0) return -error;
   if (!has_connections()) return send_datagram({std::string(bytes), std::move(files)}, to);
   if (!outgoing_) return family == AF_UNIX ? -ENOTCONN : -EPIPE;
@@ -376,6 +397,7 @@ int64_t Socket::send(std::string_view bytes, std::vector<FilePtr> files, const S
     outgoing_->writer_count = 0;
     ++own_edges_;
     if (family == AF_UNIX || incoming_->is_reset) return -EPIPE;
+    error_ = EPIPE;
     return std::ssize(bytes.substr(0, outgoing_->capacity));
   }
   if (outgoing_->room() == 0) return -EAGAIN;
@@ -399,7 +421,9 @@ int64_t Socket::receive(size_t count_max, bool peeks, Parcel& out) {
                               : incoming_->take_parcel(peeks);
     return std::ssize(out.bytes);
   }
+  if (error_ == EPIPE) return 0;  // the end came before it
   if (const int error = take_error()) return -error;
+  if (has_stopped_reading_ && (has_connections() || blocks())) return 0;
   if (has_connections() && !peer) return knocks_at_ ? -EAGAIN : -ENOTCONN;
   return has_connections() && incoming_->writer_count == 0 ? 0 : -EAGAIN;
 }
@@ -455,7 +479,8 @@ uint32_t Socket::raw_events() {
   }
   if (is_listening) return all;
   if (!outgoing_ || outgoing_->room() >= PIPE_BUF || outgoing_->reader_count == 0) all |= POLLOUT;
-  if (!has_connections() || incoming_->writer_count > 0) return all;
+  if (has_stopped_reading_) all |= POLLIN | POLLRDHUP | (has_stopped_sending_ ? POLLHUP : 0);
+  if (!has_connections() || (incoming_->writer_count > 0 && !has_stopped_reading_)) return all;
   if (outgoing_ || is_connecting_) all |= POLLIN | POLLRDHUP;
   const bool can_send = outgoing_ && outgoing_->writer_count > 0 && !incoming_->is_reset &&
                         (family == AF_INET || outgoing_->reader_count > 0);

@@ -106,6 +106,7 @@ class Socket final : public OpenFile, public std::enable_shared_from_this<Socket
   Socket* find_receiver(const SocketName& name, const SocketName& from = {}) const;
   bool tells_watchers() const override { return true; }
   uint32_t raw_events();
+  int tcp_state();
   Sockets::Claim claim() const;
   bool is_taken(const SocketName& name) const;
   bool has_udp_port() const;
@@ -132,6 +133,10 @@ class Socket final : public OpenFile, public std::enable_shared_from_this<Socket
   std::optional<SocketName> knocks_at_;
   bool has_ephemeral_port_ = false;
   bool has_ended_first_ = false;
+  // After shutdown(), where no queue or wire knows of it.
+  bool has_stopped_reading_ = false;
+  bool has_stopped_sending_ = false;
+  bool is_queued_ = false;      // in a backlog
   bool is_connecting_ = false;  // the program has not yet learnt the outcome from connect()
   int error_ = 0;
   bool has_reported_error_ = false;

@@ -124,6 +124,8 @@ int64_t send_buffers(const Call& call, int number, const Buffers& buffers, int f
                      uint32_t size, std::vector<FilePtr> files) {
   const auto socket = socket_of(call, number);
   if (flags & (MSG_OOB | MSG_FASTOPEN)) call.kernel.lack("MSG_OOB and MSG_FASTOPEN", EOPNOTSUPP);
+  if ((flags & MSG_MORE) != 0 && socket->kind == SOCK_DGRAM)
+    call.kernel.lack("MSG_MORE for UDP", EINVAL);
   std::optional<SocketName> to;
   if (name != 0 && size != 0 && socket->kind == SOCK_DGRAM)
     to = read_name(call, *socket, name, size);
@@ -141,6 +143,7 @@ int64_t sys_sendmsg(const Call& call, int number, Address address, int flags) {
     const auto size = call.task.get<size_t>(header.control + at);
     require(size >= sizeof(cmsghdr) && size <= header.control_size - at, EINVAL);
     const auto [level, type] = call.task.get<std::array<int, 2>>(header.control + at + 8);
+    if (level == IPPROTO_UDP) return call.kernel.refuse("UDP_SEGMENT", EINVAL);
     for (size_t i = sizeof(cmsghdr); level == SOL_SOCKET && type == SCM_RIGHTS && i < size;
          i += 4) {
       files.push_back(call.file(call.task.get<int>(header.control + at + i)));

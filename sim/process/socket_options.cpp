@@ -20,36 +20,41 @@ struct NumberOption {
   int initial = 0;
   int least = INT_MIN;
   int most = INT_MAX;
+  bool is_flag = false;
 };
+
+constexpr NumberOption flag(int level, int name, int initial = 0) {
+  return {.level = level, .name = name, .initial = initial, .is_flag = true};
+}
 
 constexpr NumberOption kNumberOptions[] = {
     // These act.
-    {SOL_SOCKET, SO_REUSEADDR},
-    {SOL_SOCKET, SO_REUSEPORT},
-    {SOL_SOCKET, SO_KEEPALIVE},
+    flag(SOL_SOCKET, SO_REUSEADDR),
+    flag(SOL_SOCKET, SO_REUSEPORT),
+    flag(SOL_SOCKET, SO_KEEPALIVE),
     {SOL_SOCKET, SO_SNDBUF},
     {SOL_SOCKET, SO_RCVBUF},
     {SOL_SOCKET, SO_RCVLOWAT, 1},
-    {SOL_SOCKET, SO_TIMESTAMP},
-    {SOL_SOCKET, SO_TIMESTAMPNS},
+    flag(SOL_SOCKET, SO_TIMESTAMP),
+    flag(SOL_SOCKET, SO_TIMESTAMPNS),
     {IPPROTO_TCP, TCP_KEEPIDLE, 7200, 1, 32767},
     {IPPROTO_TCP, TCP_KEEPINTVL, 75, 1, 32767},
     {IPPROTO_TCP, TCP_KEEPCNT, 9, 1, 127},
     {IPPROTO_TCP, TCP_SYNCNT, 6, 1, 127},
     {IPPROTO_TCP, TCP_USER_TIMEOUT, 0, 0},
-    {IPPROTO_IP, IP_FREEBIND},
-    {IPPROTO_IP, IP_PKTINFO},
-    {IPPROTO_IP, IP_RECVERR},
-    {IPPROTO_IP, IP_RECVTOS},
-    {IPPROTO_IP, IP_RECVTTL},
+    flag(IPPROTO_IP, IP_FREEBIND),
+    flag(IPPROTO_IP, IP_PKTINFO),
+    flag(IPPROTO_IP, IP_RECVERR),
+    flag(IPPROTO_IP, IP_RECVTOS),
+    flag(IPPROTO_IP, IP_RECVTTL),
     // These only decide when bytes travel, and in which packets. The seed decides that here.
     {SOL_SOCKET, SO_PRIORITY},
     {SOL_SOCKET, SO_BUSY_POLL},
     {SOL_SOCKET, SO_INCOMING_CPU},
     {SOL_SOCKET, SO_MAX_PACING_RATE, -1},
-    {IPPROTO_TCP, TCP_NODELAY},
-    {IPPROTO_TCP, TCP_CORK},
-    {IPPROTO_TCP, TCP_QUICKACK, 1},
+    flag(IPPROTO_TCP, TCP_NODELAY),
+    flag(IPPROTO_TCP, TCP_CORK),
+    flag(IPPROTO_TCP, TCP_QUICKACK, 1),
     {IPPROTO_TCP, TCP_DEFER_ACCEPT},
     {IPPROTO_TCP, TCP_MAXSEG, 1460},
     {IPPROTO_TCP, TCP_WINDOW_CLAMP},
@@ -59,19 +64,19 @@ constexpr NumberOption kNumberOptions[] = {
     {IPPROTO_TCP, TCP_FASTOPEN_CONNECT},
     {IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS},
     {IPPROTO_IP, IP_TOS},
-    {IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT},
+    flag(IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT),
     // These concern what the network does not have: routers, small links, checksums that fail,
     // broadcast, multicast and urgent data.
-    {SOL_SOCKET, SO_DONTROUTE},
-    {SOL_SOCKET, SO_NO_CHECK},
-    {SOL_SOCKET, SO_BROADCAST},
-    {SOL_SOCKET, SO_OOBINLINE},
+    flag(SOL_SOCKET, SO_DONTROUTE),
+    flag(SOL_SOCKET, SO_NO_CHECK),
+    flag(SOL_SOCKET, SO_BROADCAST),
+    flag(SOL_SOCKET, SO_OOBINLINE),
     {SOL_SOCKET, SO_BSDCOMPAT},
-    {IPPROTO_IP, IP_TTL, 64},
+    {IPPROTO_IP, IP_TTL, 64, -1, 255},
     {IPPROTO_IP, IP_MINTTL},
-    {IPPROTO_IP, IP_MTU_DISCOVER, IP_PMTUDISC_WANT},
+    {IPPROTO_IP, IP_MTU_DISCOVER, IP_PMTUDISC_WANT, IP_PMTUDISC_DONT, IP_PMTUDISC_OMIT},
     {IPPROTO_IP, IP_MULTICAST_TTL, 1},
-    {IPPROTO_IP, IP_MULTICAST_LOOP, 1},
+    flag(IPPROTO_IP, IP_MULTICAST_LOOP, 1),
     {IPPROTO_IP, IP_MULTICAST_ALL, 1},
     {IPPROTO_IP, IP_MULTICAST_IF},
 };
@@ -170,7 +175,7 @@ void Socket::set_option(int level, int name, const std::string& bytes) {
   require(!is(SOL_SOCKET, SO_MARK) && !is(IPPROTO_IP, IP_TRANSPARENT), EPERM);
   require(!is(SOL_SOCKET, SO_SNDLOWAT), ENOPROTOOPT);
   require(!is(IPPROTO_TCP, TCP_ULP), ENOENT);
-  if (is(SOL_SOCKET, SO_PASSCRED)) kernel_.lack("SO_PASSCRED", ENOPROTOOPT);
+  if (is(SOL_SOCKET, SO_PASSCRED) && family == AF_UNIX) kernel_.lack("SO_PASSCRED", ENOPROTOOPT);
   std::string kept = bytes;
   if (const NumberOption* known = number_option(level, name)) {
     // The options of IP also take a single byte.
@@ -182,7 +187,7 @@ void Socket::set_option(int level, int name, const std::string& bytes) {
       const size_t doubled = 2 * std::min<size_t>(static_cast<uint32_t>(value), kSocketBufferBytes);
       value = std::max(static_cast<int>(doubled), name == SO_SNDBUF ? 4608 : 2304);
     }
-    kept = text_of(value);
+    kept = text_of(known->is_flag ? int{value != 0} : value);
   } else if (is(SOL_SOCKET, SO_LINGER)) {
     kept = text_of(value_in<linger>(bytes));
   } else if (is(SOL_SOCKET, SO_RCVTIMEO) || is(SOL_SOCKET, SO_SNDTIMEO)) {
@@ -224,9 +229,7 @@ std::string Socket::option_bytes(int level, int name) {
   if (level == IPPROTO_IP && name == IP_MTU) return text_of(65535);
   if (level == IPPROTO_TCP && name == TCP_CONGESTION) return "cubic" + std::string(11, '\0');
   if (level != IPPROTO_TCP || name != TCP_INFO) refuse_option(kernel_, level, name);
-  const int connected = (raw_events() & POLLRDHUP) != 0 ? TCP_CLOSE_WAIT : TCP_ESTABLISHED;
-  const int state = is_listening ? TCP_LISTEN : is_connected() ? connected : TCP_CLOSE;
-  return static_cast<char>(state) + std::string(231, '\0');  // there are no statistics
+  return static_cast<char>(tcp_state()) + std::string(231, '\0');  // there are no statistics
 }
 
 }  // namespace tally::sim::os

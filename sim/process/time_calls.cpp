@@ -79,7 +79,8 @@ class TimerFile final : public OpenFile {
     return 8;
   }
   uint32_t events() override { return timer->expired_count > read_count ? POLLIN : 0; }
-  uint64_t edge_count(uint32_t) override { return timer->expired_count; }
+  // As in Linux, only a read lets the next period wake anybody.
+  uint64_t edge_count(uint32_t) override { return 2 * read_count + (events() != 0 ? 1 : 0); }
 
   const std::shared_ptr<Timer> timer;
   uint64_t read_count = 0;

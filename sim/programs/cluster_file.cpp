@@ -68,6 +68,10 @@ class ClusterReader {
     error_ = (place.empty() ? path_ + ": " : place) + reason;
   }
 
+  void warn(const std::string& field, const std::string& text) {
+    setup_.warnings.insert(locations_.of(field) + text);
+  }
+
   int64_t within(const std::string& field, int64_t value, int64_t low, int64_t high) {
     if (value >= low && value <= high) return value;
     refuse(field, fmt::format("{} is {}; it must lie within {} .. {}",
@@ -233,8 +237,7 @@ class ClusterReader {
   std::string filled(const std::string& field, const std::string& text) {
     if (text.find('\0') != std::string::npos) refuse(field, "the text contains a zero byte");
     for (const std::string& name : placeholders_in_capitals(text, values_)) {
-      setup_.warnings.insert(fmt::format("{}{} stays as it is; placeholders have small letters",
-                                         locations_.of(field), name));
+      warn(field, name + " stays as it is; placeholders have small letters");
     }
     CleanText result = fill_placeholders(text, values_);
     refuse(field, result.error);
@@ -244,6 +247,7 @@ class ClusterReader {
   std::vector<std::string> words(const std::string& field, const std::string& command) {
     CommandWords split = split_command(command);
     refuse(field, split.error);
+    if (std::ranges::count(split.words, "#") > 0) warn(field, "'#' begins no comment in a command");
     for (std::string& word : split.words)
       word = filled(field, with_small_placeholders(word, values_));
     return std::move(split.words);
@@ -267,6 +271,10 @@ class ClusterReader {
       }
       const std::string name = filled(field, variable->name);
       const std::string value = filled(field, with_small_placeholders(variable->value, values_));
+      if (value.starts_with('"') || value.starts_with('\'') ||
+          value.find('$') != std::string::npos) {
+        warn(field, excerpt(value) + " stays as it is, because no shell reads it");
+      }
       all[name] = name == "ASAN_OPTIONS" ? all[name] + ":" + value : value;
       real_.show(value);
     }

@@ -39,8 +39,9 @@ CommandWords split_command(std::string_view command) {
   bool is_in_word = false;
   for (size_t at = 0; at < command.size(); ++at) {
     const char c = command[at];
-    if (quote != '\'' && c == '\\' && command.substr(at + 1).starts_with('\n')) {
-      ++at;  // the line is continued
+    const std::string_view rest = command.substr(at);
+    if (quote != '\'' && (rest.starts_with("\\\n") || rest.starts_with("\\\r\n"))) {
+      at += rest.find('\n');  // the line is continued
       continue;
     }
     if (quote == 0 && is_among(c, " \t\r\n")) {

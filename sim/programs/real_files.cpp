@@ -51,18 +51,26 @@ std::vector<fs::path> real_entries(const fs::path& folder) {
   return entries;
 }
 
-// Returns why Linux would not run this script, or "".
-std::string script_error(const std::string& path) {
+std::string first_line_of(const std::string& path) {
   std::string line(256, '\0');
   std::ifstream(path, std::ios::binary).read(line.data(), std::ssize(line));
-  line = line.substr(0, line.find('\n'));
-  if (line.starts_with("\xef\xbb\xbf#!")) {
-    return fmt::format("the script {} begins with a byte order mark; save it without",
-                       printable(path));
-  }
-  if (!line.starts_with("#!") || !line.ends_with('\r')) return {};
+  return line.substr(0, line.find('\n'));
+}
+
+std::string crlf_text(const std::string& path) {
   return fmt::format("the script {} has the line ends of Windows (CRLF); save it with LF",
                      printable(path));
+}
+
+// Returns why Linux would not run this file, or "".
+std::string script_error(const std::string& path) {
+  const std::string line = first_line_of(path);
+  if (line.starts_with("\177ELF")) return {};
+  if (line.starts_with("#!")) return line.ends_with('\r') ? crlf_text(path) : "";
+  return fmt::format("the script {} {}", printable(path),
+                     line.starts_with("\xef\xbb\xbf#!")
+                         ? "begins with a byte order mark; save it without"
+                         : "needs a first line such as #!/bin/sh");
 }
 
 // Returns the file that a shell with this PATH would run, or "".
@@ -144,6 +152,10 @@ std::string RealFiles::show(const std::string& word) {
       word.find('*') == std::string::npos && !fs::exists(real_status(real_path(word)))) {
     return fmt::format("{} does not exist. Programs can create files only in /data and /tmp",
                        printable(real_path(word)));
+  }
+  if (word.ends_with(".sh") && lies_within(word, kClusterFolder) &&
+      first_line_of(real_path(word)).ends_with('\r')) {
+    warnings_.insert(crlf_text(real_path(word)));
   }
   pieces.push_back(word);
   for (const std::string& piece : pieces) {

@@ -26,7 +26,7 @@ class RealFiles {
   const std::string& here() const { return here_; }
   // See MachineOptions::mounts.
   const std::map<std::string, std::string>& mounts() const { return mounts_; }
-  // About programs of which the caller's shell would run another file.
+  // About scripts with CRLF, and programs of which the caller's shell would run another file.
   const std::set<std::string>& warnings() const { return warnings_; }
 
   // Returns the path of a program in the simulation. A plain name is sought in `search_path`,

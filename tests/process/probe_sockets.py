@@ -116,6 +116,9 @@ def probe_waiting():
     show(epoll.poll(0), os.eventfd_write(counter, 3), epoll.poll(0), os.eventfd_read(counter))
     show(attempt(os.read, counter, 8))
     show(call("epoll_pwait2", epoll.fileno(), words(), 1, words(0, 9)))
+    timer = call("timerfd_create", 1)
+    epoll.register(timer, select.EPOLLIN | select.EPOLLET)
+    show(call("timerfd_settime", timer, 0, words(0, 10**6, 0, 1)), epoll.poll(), epoll.poll(0.1))
     reader, writer = os.pipe()
     bits, left = words(1 << reader), words(0, 1000)
     show(call("select", 64, bits, 0, 0, left), bits[0], left[1], events(reader), events(writer))
@@ -149,6 +152,7 @@ def probe_options():
     one, tcp = socket.socket(), socket.IPPROTO_TCP
     for level, name, value in [(tcp, socket.TCP_KEEPIDLE, 0), (tcp, socket.TCP_KEEPCNT, 3),
                                (1, socket.SO_SNDBUF, 1), (1, socket.SO_RCVBUF, 50000),
+                               (1, socket.SO_KEEPALIVE, 300), (0, socket.IP_TTL, 300),
                                (1, socket.SO_SNDLOWAT, 2), (1, 999, 1), (tcp, 999, 1)]:
         show(attempt(one.setsockopt, level, name, value) or one.getsockopt(level, name))
     one = connect(b"l")
@@ -215,6 +219,19 @@ def probe_datagrams():
     message = words(0, 0, ctypes.addressof(vector), 1)
     show(one.sendto(b"bc", other.getsockname()), call("recvmmsg", other.fileno(), message, 1))
     show(message[7], hex(data[0]))
+
+
+def probe_shutdowns():
+    one = socket.socket(type=socket.SOCK_DGRAM)
+    threading.Timer(0.1, attempt, [one.shutdown, socket.SHUT_RDWR]).start()
+    show(one.bind(("127.0.0.1", 0)), one.recv(1), events(one))
+    listener = socket.create_server(("127.0.0.1", 0))
+    one, queued = [socket.create_connection(listener.getsockname()) for _ in range(2)]
+    other = listener.accept()[0]
+    show(other.shutdown(socket.SHUT_RD), other.recv(1), one.send(b"x"), time.sleep(0.1))
+    show(other.recv(1), listener.close(), attempt(queued.recv, 1))
+    one = connect(b"c")
+    show(one.recv(1), one.send(b"x"), events(one, select.POLLHUP), one.getsockopt(1, 4))
 
 
 def probe_the_table_of_sockets():

@@ -256,10 +256,18 @@ class FilesAsTyped(ClusterTest):
             f'nodes {{ count: 1 run: "true" environment: "set E=1" }} {WAITING}', 2))
 
     def test_a_script_that_linux_would_not_run(self):
-        for text, reason in ("#!/bin/sh\r\n", "CRLF"), ("\ufeff#!/bin/sh\n", "byte order mark"):
+        for text, reason in [("#!/bin/sh\r\n", "CRLF"), ("\ufeff#!/bin/sh\n", "byte order mark"),
+                             ("sleep 9\n", "a first line such as #!/bin/sh")]:
             self.write("start", text).chmod(0o755)
             self.assertIn(reason, self.run_file(
                 f'nodes {{ count: 1 run: "{{here}}/start" }} {WAITING}', 2))
+
+    def test_what_only_a_shell_would_read_gets_a_warning(self):
+        self.write("start.sh", "sleep 999 # a comment\r\n")
+        said = self.run_file('nodes { count: 1 run: "sh {here}/start.sh # why" '
+                             f'environment: "E=$E:x" }} {WAITING}')
+        for warning in "(CRLF)", "'#' begins no comment", "'$E:x' stays as it is":
+            self.assertRegex(said, "warning: .*" + re.escape(warning))
 
     def test_another_program_of_the_same_name(self):
         self.write("bin/sleep", "#!/bin/sh\n").chmod(0o755)
