@@ -160,7 +160,8 @@ TEST_F(ServerLevelTest, ARunBuildsOnTheOperationsOfARestoredOrRecoveredCluster) 
 
 TEST_F(ServerLevelTest, APastThatCannotHappenIsAnErrorUnlessTheSeedHasDrawnIt) {
   RunSpec spec;
-  EXPECT_THAT(error_of("params { server { past: 1 } }", spec), HasSubstr("the level 'server'"));
+  EXPECT_THAT(error_of("params { level: NODE server { past: 1 } }", spec),
+              HasSubstr("the level 'server'"));
   EXPECT_THAT(error_of("params { level: SERVER server { past: 2 } }", spec), HasSubstr("spares"));
   EXPECT_THAT(error_of("params { level: SERVER workload { map: true } server { past: 1 } }", spec),
               HasSubstr("needs counters"));
