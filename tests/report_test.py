@@ -157,8 +157,13 @@ class Command(unittest.TestCase):
             done = tallysim("report", *arguments)
             self.assertEqual(done.returncode, 2)
             self.assertIn(told, done.stderr)
-        done = tallysim("report", "--seed", "1", "--out", self.out.parent / "none" / "run.html")
+        done = tallysim("report", "--seed", "1", "--out", "/proc/none/run.html")
         self.assertEqual(done.returncode, 3)
+
+    def test_missing_folders_are_created(self):
+        out = self.out.parent / "a" / "b" / "run.html"
+        self.assertEqual(tallysim("report", "--seed", "1", "--out", out).returncode, 0)
+        self.assertTrue(out.is_file())
 
 
 class Formats(unittest.TestCase):

@@ -94,7 +94,7 @@ bool has_more_to_read(const ClientOperation& operation, const std::string& reply
 
 std::optional<std::string> expected_instead(const ClientModel& model,
                                             const ClientOperation& operation,
-                                            const std::string& answer, std::string_view letters) {
+                                            const std::string& answer, const std::string* letters) {
   const std::string function = call_for(operation).function;
   if (operation.has_counter()) {
     if (!whole_number_in(answer)) return "the value of the counter";
@@ -102,12 +102,12 @@ std::optional<std::string> expected_instead(const ClientModel& model,
     if (answer != "true" && answer != "false") return "'true' or 'false'";
   } else if (function != "read" && function != "get" && function != "dequeue") {
     if (answer != "ok") return "'ok'";
-  } else {
+  } else if (letters != nullptr) {
     // A wrong value is the server's fault, as long as it could be one.
     const bool is_single =
         model.sequential == &register_model() || model.sequential == &queue_model();
     if (is_single && answer == "nil") return std::nullopt;
-    std::string allowed = std::string(letters) + "-0123456789";
+    std::string allowed = *letters + "-0123456789";
     if (model.sequential == &kv_model()) allowed += 'v';
     if (model.sequential == &set_model()) allowed += " \t";
     if (answer.find_first_not_of(allowed) != std::string::npos || (is_single && answer.empty())) {

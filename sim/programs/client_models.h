@@ -5,7 +5,6 @@
 #include <set>
 #include <span>
 #include <string>
-#include <string_view>
 
 #include "sim/plan/subject.h"
 #include "sim/workload/model_workload.h"
@@ -32,10 +31,10 @@ ClientOperation final_read_of(const ClientModel& model, const std::string& key);
 bool has_more_to_read(const ClientOperation& operation, const std::string& reply);
 
 // If no state of the model could give `answer`, returns what can be, such as "'true' or 'false'".
-// `letters` are those of all values that clients have sent.
+// `letters` are those of all values that clients have sent. Null: a read may answer anything.
 std::optional<std::string> expected_instead(const ClientModel& model,
                                             const ClientOperation& operation,
-                                            const std::string& answer, std::string_view letters);
+                                            const std::string& answer, const std::string* letters);
 // Returns `answer` as OperationResult::reply.
 // REQUIRES: !expected_instead(operation, answer)
 std::string reply_for(const ClientModel& model, const ClientOperation& operation,

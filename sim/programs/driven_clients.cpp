@@ -119,10 +119,10 @@ class DrivenClients final : public ProgramClients {
 
   std::optional<std::string> expected_of(const Request& request,
                                          const Driver::Answer& answer) const {
-    // The built-in client passes on exactly what the server has said.
-    const bool is_built_in = programs_.setup.clients.empty();
+    // The built-in client passes on what the server has said, and damage explains any garbage.
+    const bool may_be_any = programs_.setup.clients.empty() || programs_.has_damaged_file;
     return expected_instead(*programs_.setup.model, request.operation, answer.text,
-                            is_built_in ? answer.text : sent_letters_);
+                            may_be_any ? nullptr : &sent_letters_);
   }
 
   void end_request(uint32_t client, const Driver::Answer& answer) {

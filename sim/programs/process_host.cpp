@@ -281,6 +281,7 @@ std::string ProcessHost::damage(const Fault& fault) {
   } else {
     what = printable(program_.machine().damage(file_damage_of(fault)));
     has_damaged_disk_ |= !what.empty();
+    programs_.has_damaged_file |= has_damaged_disk_;
   }
   // A program does not say when it has made up for a loss, so this mark stays.
   if (!what.empty()) first_start_after_damage_ = start_count() + 1;

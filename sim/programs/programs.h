@@ -32,6 +32,7 @@ struct Programs {
   std::map<std::string, uint64_t> remarks = {};
   uint64_t election_count = 0;  // how often a line has matched `leads_when`
   bool has_client_printed = false;
+  bool has_damaged_file = false;
   VirtualTime test_begin{};  // when the cluster was ready
 
   VirtualTime now() const { return env.queue.now(); }

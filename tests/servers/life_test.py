@@ -223,7 +223,7 @@ class LifeTest(ClusterTest):
 
     def test_a_node_that_has_met_a_disk_error_is_restarted_at_healing(self):
         def cluster(start):
-            run = (f"{start}; touch /tmp/member; while echo x > file && sync file; do sleep 0.05; "
+            run = (f"{start}; touch /tmp/member; while seq 2000 >> f && sync f; do sleep 0.05; "
                    f"done; rm /tmp/member; {IDLE}")
             return nodes(1, run, probe="test -e /tmp/member") + WAITING + SOON
         for kind in "SYNC_FAILS", "DISK_FULL":
