@@ -96,7 +96,7 @@ int64_t sys_copy_file_range(const Call& call, int from, Address from_position, i
 
 int64_t sys_sendfile(const Call& call, int to, int from, Address position, size_t count) {
   const auto source = call.file<PlainFile>(from, EINVAL);
-  const FilePtr target = call.file(to);
+  const FilePtr& target = call.file(to);
   require(source->can_read() && target->can_write(), EBADF);
   require((target->flags & O_APPEND) == 0, EINVAL);
   if (target->type() == S_IFREG) return sys_copy_file_range(call, from, position, to, 0, count, 0);

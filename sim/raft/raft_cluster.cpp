@@ -10,6 +10,7 @@
 #include "sim/plan/progress.h"
 #include "sim/raft/liveness.h"
 #include "sim/world/fault_runner.h"
+#include "sim/world/sim_tcp.h"
 
 namespace tally::sim {
 

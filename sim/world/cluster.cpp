@@ -4,6 +4,7 @@
 
 #include "sim/plan/plan.h"
 #include "sim/world/fault_runner.h"
+#include "sim/world/sim_tcp.h"
 
 namespace tally::sim {
 

@@ -5,6 +5,7 @@
 
 #include <gtest/gtest.h>
 
+#include "sim/plan/declared.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "tests/effort.h"
@@ -82,7 +83,14 @@ TEST(Capsule, StoresTheParametersAndFaultsOfARandomRunExplicitly) {
     ASSERT_EQ(make_run_spec(swarm_scenario(), seed, {}, drawn), "");
     const Scenario spelled = capsule_of(drawn).scenario();
     EXPECT_FALSE(spelled.swarm());
-    EXPECT_EQ(params_error(spelled.params()), "") << "some parameter is left to the calm values";
+    // A capsule leaves out what means nothing to its subject.
+    Subject rest;
+    for (const Parameter& one : all_parameters()) {
+      if (!drawn.subject.parameters.contains(one.path)) rest.parameters.insert(one.path);
+    }
+    Params params = spelled.params();
+    take_declared(rest, calm_params(), params);
+    EXPECT_EQ(params_error(params), "") << "some parameter is left to the calm values";
     EXPECT_EQ(spelled.params().faults().interval_ms(), 0);
     EXPECT_EQ(spelled.fault_size(), static_cast<int>(drawn.plan.size()));
     EXPECT_GT(spelled.healed_size(), 0) << "the healed nodes would be drawn";
