@@ -84,13 +84,11 @@ TEST(Capsule, StoresTheParametersAndFaultsOfARandomRunExplicitly) {
     const Scenario spelled = capsule_of(drawn).scenario();
     EXPECT_FALSE(spelled.swarm());
     // A capsule leaves out what means nothing to its subject.
-    Subject rest;
-    for (const Parameter& one : all_parameters()) {
-      if (!drawn.subject.parameters.contains(one.path)) rest.parameters.insert(one.path);
-    }
-    Params params = spelled.params();
-    take_declared(rest, calm_params(), params);
-    EXPECT_EQ(params_error(params), "") << "some parameter is left to the calm values";
+    Params declared;
+    take_declared(drawn.subject, calm_params(), declared);
+    declared.MergeFrom(spelled.params());
+    EXPECT_EQ(declared.DebugString(), spelled.params().DebugString())
+        << "some parameter is left to the calm values";
     EXPECT_EQ(spelled.params().faults().interval_ms(), 0);
     EXPECT_EQ(spelled.fault_size(), static_cast<int>(drawn.plan.size()));
     EXPECT_GT(spelled.healed_size(), 0) << "the healed nodes would be drawn";
