@@ -7,8 +7,10 @@ const play = JSON.parse(byId("play").textContent);
 const planOfRun = () =>
   structuredClone(play.faults).map(([isOn, text, fault]) => ({ isOn, text, fault }));
 let plan = planOfRun();
+// The times of faults count from here. Real programs have booted before.
+const testBegin = play.test_begin_us;
 // Faults can begin only before this time. Afterwards, the simulator checks that the nodes recover.
-const faultsEnd = play.scenario.params.duration_ms * 1000;
+const faultsEnd = testBegin + play.scenario.params.duration_ms * 1000;
 
 // After a click on "back", the browser may show this page as the user left it, with a changed plan.
 addEventListener("pageshow", (event) => event.persisted && location.reload());
@@ -197,7 +199,7 @@ function endDrag(event) {
   if (moved && isClick) return select(thing);
   if (moved) {
     const begin = faults[thing.slice(1)].begin + timeAt(endX) - timeAt(x);
-    moved.fault.trigger = { at_ms: msOf(begin) };
+    moved.fault.trigger = { at_ms: msOf(begin - testBegin) };
     return repeat();
   }
   if (!nodes.length)
@@ -207,7 +209,7 @@ function endDrag(event) {
   const fault = {
     id: Math.max(0, ...plan.map((one) => Number(one.fault.id))) + 1,
     kind: tool.kind,
-    trigger: { at_ms: msOf(begin) },
+    trigger: { at_ms: msOf(begin - testBegin) },
     duration_ms: Math.max(msOf(isClick ? usual : end - begin), 1),
     target: nodes.map((node) => ({ node: node + 1 })),
   };

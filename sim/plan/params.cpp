@@ -367,6 +367,7 @@ Params draw_params(uint64_t seed, Params::Level level, int64_t groups) {
   params.set_nodes(drawer.one_of("nodes", {3, 3, 3, 5, 5, 4, 2, 7, 1}) + params.spares());
   params.set_event_count_max(2'000'000);
   params.set_steady_ms(0);
+  params.set_boot_seed(0);
   params.set_groups(groups);
   draw_raft(drawer, level, *params.mutable_raft());
   const int64_t election_ms = params.raft().election_timeout_ms();

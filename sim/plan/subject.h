@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "core/note.h"
+#include "core/types.h"
 #include "sim/plan/scenario.pb.h"
 
 namespace tally::sim {
@@ -37,12 +38,20 @@ struct Requests {
   std::function<std::string(const std::string& request)> error = {};
 };
 
+// Lets a process that runs real programs fork. sim/process/machine.h explains the functions.
+struct ProgramForks {
+  int (*with_programs)(std::string& problem) = nullptr;
+  int (*without_programs)() = nullptr;
+  Duration (*running_cpu_time)() = nullptr;
+};
+
 struct Subject {
   // ---- How a run is built. The cluster also has the run's phases.
 
   std::function<std::unique_ptr<Cluster>(const RunEnv&)> make_cluster = {};
   Requests requests = {};
   std::shared_ptr<const Planner> planner = {};
+  ProgramForks forks = {};  // only if has_programs()
 
   // ---- What it has. Nothing else is drawn, shown, or accepted from --set.
 
@@ -59,8 +68,6 @@ struct Subject {
 
   // What a sweep must find in RunResult::reached.
   std::vector<std::string> required_states = {};
-  // True if a run takes seconds, so that shrinking can afford only a few hundred.
-  bool is_costly = false;
   // The absolute path of the file that describes this subject, or "" if it is built in.
   std::string cluster_file = {};
   // What the cluster file may not mean as it is written, for the user.

@@ -92,7 +92,9 @@ void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& p
   }
   check_elf(kernel, *content);
   Tracee& task = *thread.task;
-  task.exec(*content, arguments, environment, kernel.clock_file);
+  kernel.note_mapping(content);
+  kernel.note_mapping(kernel.clock_file);
+  task.exec(*content, arguments, environment, *kernel.clock_file);
   task.set_breakpoints(kernel.options.yield_points);
 
   for (const auto& other : kernel.threads) {

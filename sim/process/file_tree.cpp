@@ -79,6 +79,7 @@ void FileTree::boot() {
   for (const char* path : kMemoryDirectories) {
     add(path, S_IFDIR | 01777)->place = Inode::Place::kMemory;
   }
+  add_sdk_files(kernel_);
   for (const auto& [path, real_path] : kernel_.options.mounts) {
     const Found at = make_way(path);
     const std::string resolved = resolved_real_path(real_path);
@@ -340,7 +341,7 @@ size_t FileTree::write(const InodePtr& file, uint64_t offset, std::string_view b
   bytes = bytes.substr(0, reserve(file, offset, offset + bytes.size(), false) - offset);
   const size_t count = bytes.size();
   if (offset >= file->size && is_padding(bytes) && !file->stored.has_failed_sync) {
-    must(ftruncate(file->data->get(), static_cast<off_t>(offset + count)), "resize a file");
+    must(file->data->resize(offset + count), "resize a file");
     bytes = {};
   }
   if ((written_bytes_ += bytes.size()) > uint64_t{2} << 30) {
@@ -358,7 +359,7 @@ void FileTree::resize(const InodePtr& file, uint64_t size) {
   file->modified_ns = kernel_.wall_ns();
   file->stored.was_emptied |= size == 0;
   if (size == file->size) return;
-  require(ftruncate(file->data->get(), static_cast<off_t>(size)) == 0, EFBIG);
+  require(file->data->resize(size) == 0, EFBIG);
   if (size < file->size) file->blocks.cut(size);
   file->size = size;
   kernel_.volume.record_resize(file);
@@ -377,6 +378,7 @@ PlainFile::PlainFile(Kernel& kernel, int open_flags, const InodePtr& file)
 PlainFile::~PlainFile() {
   CHECK(inode->open_count > 0);
   --inode->open_count;
+  if (!sdk_line_.empty() && kernel_.options.on_sdk_line) kernel_.options.on_sdk_line(sdk_line_);
   kernel_.volume.record_close(inode);
 }
 
@@ -390,7 +392,13 @@ std::string PlainFile::read_at(uint64_t at, size_t count_max) const {
 size_t PlainFile::write_at(uint64_t at, std::string_view bytes) {
   if (flags & O_APPEND) at = inode->size;
   if (!bytes.empty()) bytes = bytes.substr(0, kernel_.file_size_max(at + 1) - at);
-  return kernel_.files.write(inode, at, bytes);
+  const size_t count = kernel_.files.write(inode, at, bytes);
+  if (!is_sdk_output(kernel_, *inode)) return count;
+  for (const char byte : bytes.substr(0, count)) {
+    byte == '\n' ? kernel_.options.on_sdk_line(std::exchange(sdk_line_, {}))
+                 : sdk_line_.push_back(byte);
+  }
+  return count;
 }
 
 int64_t PlainFile::read(size_t count_max, std::string& out) {

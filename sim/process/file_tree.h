@@ -97,6 +97,7 @@ class PlainFile final : public OpenFile {
 
  private:
   Kernel& kernel_;
+  std::string sdk_line_;  // what has been written to kSdkOutput since the last end of a line
 };
 
 }  // namespace tally::sim::os

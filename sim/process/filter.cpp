@@ -51,9 +51,12 @@ bool install_filter() {
   unless(kAfterGate >> 32, SECCOMP_RET_TRACE);
   load(offsetof(seccomp_data, nr));
   for (const int call : {SYS_open, SYS_close, SYS_mmap, SYS_madvise, SYS_clone, SYS_execveat,
-                         SYS_arch_prctl, SYS_setitimer}) {
+                         SYS_arch_prctl, SYS_setitimer, SYS_pause}) {
     allow_if(call);
   }
+  unless(SYS_prctl, SECCOMP_RET_TRACE);
+  load(offsetof(seccomp_data, args[0]));
+  for (const int option : {PR_SET_PDEATHSIG, PR_SET_PTRACER}) allow_if(option);
   answer(SECCOMP_RET_TRACE);
 
   const sock_fprog program{count, code.data()};

@@ -8,13 +8,15 @@ namespace {
 
 using FutexKey = decltype(FutexWait::key);
 
-FutexKey futex_key(const Thread& thread, Address address, bool is_private) {
+FutexKey futex_key(const Kernel& kernel, const Thread& thread, Address address, bool is_private) {
   require(address % 4 == 0, EINVAL);
   if (!is_private && thread.process->has_shared_memory) {
     for (const Mapping& mapping : thread.task->mappings()) {
-      if (address < mapping.begin || address >= mapping.end || mapping.permissions[3] != 's')
-        continue;
-      return {~mapping.inode, mapping.offset + address - mapping.begin};
+      if (address < mapping.begin || address >= mapping.end || !mapping.is_shared()) continue;
+      // A copy of the machine has other inodes, but the same addresses.
+      const MappedFile* file = kernel.file_of(mapping);
+      return {file != nullptr ? reinterpret_cast<uintptr_t>(file->data.get()) : ~mapping.inode,
+              mapping.offset + address - mapping.begin};
     }
   }
   return {thread.process->memory_id, address};
@@ -59,7 +61,7 @@ int64_t sys_futex(const Call& call, Address address, int operation, int value, A
                   Address second, uint32_t third) {
   Kernel& kernel = call.kernel;
   const bool is_private = (operation & FUTEX_PRIVATE_FLAG) != 0;
-  const FutexKey key = futex_key(call.thread, address, is_private);
+  const FutexKey key = futex_key(kernel, call.thread, address, is_private);
   const int second_count = static_cast<int>(timeout);
   switch (const int command = operation & FUTEX_CMD_MASK) {
     case FUTEX_WAIT:
@@ -80,13 +82,14 @@ int64_t sys_futex(const Call& call, Address address, int operation, int value, A
     case FUTEX_REQUEUE: {
       const int64_t woken = wake_futex(kernel, key, value);
       const std::vector<Thread*> moved = futex_waiters(kernel, key, second_count, ~0U);
-      for (Thread* waiter : moved) waiter->futex->key = futex_key(call.thread, second, is_private);
+      for (Thread* waiter : moved)
+        waiter->futex->key = futex_key(kernel, call.thread, second, is_private);
       return woken + std::ssize(moved);
     }
     case FUTEX_WAKE_OP: {
       const int count = apply_futex_operation(call, second, third) ? second_count : 0;
       const int64_t woken = wake_futex(kernel, key, value);
-      return woken + wake_futex(kernel, futex_key(call.thread, second, is_private), count);
+      return woken + wake_futex(kernel, futex_key(kernel, call.thread, second, is_private), count);
     }
     default: kernel.lack("futexes with priority inheritance", ENOSYS);
   }
@@ -102,7 +105,7 @@ void release_robust_mutexes(Kernel& kernel, Thread& thread) {
     const auto word = task.get<uint32_t>(address);
     if ((word & FUTEX_TID_MASK) != static_cast<uint32_t>(thread.tid)) continue;
     task.put<uint32_t>(address, (word & FUTEX_WAITERS) | FUTEX_OWNER_DIED);
-    wake_futex(kernel, futex_key(thread, address, false), 1);
+    wake_futex(kernel, futex_key(kernel, thread, address, false), 1);
   }
 }
 
@@ -112,7 +115,7 @@ void release_futexes(Kernel& kernel, Thread& thread) {
   try {
     if (thread.clear_tid_address != 0) {
       thread.task->put(thread.clear_tid_address, 0);
-      wake_futex(kernel, futex_key(thread, thread.clear_tid_address, true), 1);
+      wake_futex(kernel, futex_key(kernel, thread, thread.clear_tid_address, true), 1);
     }
     if (thread.robust_list_address != 0) release_robust_mutexes(kernel, thread);
   } catch (const Errno&) {

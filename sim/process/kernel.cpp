@@ -8,25 +8,42 @@
 namespace tally::sim::os {
 
 Kernel::Kernel(MachineOptions given)
-    : options(std::move(given)), clock_file(RealFd::in_memory()), volume(*this), files(*this) {
+    : options(std::move(given)),
+      clock_file(std::make_shared<RealFd>(RealFd::in_memory())),
+      volume(*this),
+      files(*this) {
   // Each simulated file takes a descriptor of the simulator.
   rlimit descriptors{};
   getrlimit(RLIMIT_NOFILE, &descriptors);
   descriptors.rlim_cur = std::min<rlim_t>(descriptors.rlim_max, 1 << 20);
   setrlimit(RLIMIT_NOFILE, &descriptors);
 
-  clock_file.write(0, std::string(kPageBytes, '\0'));
-  void* page = mmap(nullptr, kPageBytes, PROT_READ | PROT_WRITE, MAP_SHARED, clock_file.get(), 0);
-  must(reinterpret_cast<long>(page), "map its clock");
-  clock = static_cast<ClockPage*>(page);
+  clock_file->write(0, std::string(kPageBytes, '\0'));
+  map_clock();
   sockets = std::make_shared<Sockets>(*this);
+  all_kernels().push_back(this);
 }
 
 Kernel::~Kernel() {
   options.on_line = nullptr;  // its owner may be half destroyed
+  options.on_sdk_line = nullptr;
   commands.clear();
   end_all();
   munmap(clock, kPageBytes);
+  std::erase(all_kernels(), this);
+}
+
+std::vector<Kernel*>& all_kernels() {
+  static std::vector<Kernel*> all;
+  return all;
+}
+
+void Kernel::map_clock() {
+  clock_file->make_own();
+  void* page = mmap(clock, kPageBytes, PROT_READ | PROT_WRITE,
+                    MAP_SHARED | (clock != nullptr ? MAP_FIXED : 0), clock_file->get(), 0);
+  must(reinterpret_cast<long>(page), "map its clock");
+  clock = static_cast<ClockPage*>(page);
 }
 
 std::string Kernel::host_name() const {
@@ -47,7 +64,7 @@ void Kernel::set_uptime(int64_t seconds) {
   origin_ns += shift_ns;
   clock->monotonic_ns += shift_ns;
   clock->wall_offset_ns -= shift_ns;
-  for (auto& entry : first_refusals) entry.second.second += shift_ns;
+  for (auto& entry : first_refusals) entry.second.ns += shift_ns;
 }
 
 uint64_t Kernel::inode_number(OpenFile& file) {
@@ -87,13 +104,15 @@ void Kernel::lack(const std::string& what, int error) {
 
 int Kernel::refuse(const std::string& what, int error) {
   ++refusals[what];
-  first_refusals.try_emplace(what, call_count, now_ns());
+  first_refusals.try_emplace(what, Moment{call_count, now_ns(), disk_trouble_count});
   return -error;
 }
 
 void Kernel::blame_recent_refusals() {
   for (const auto& [what, when] : first_refusals) {
-    if (call_count > when.first + 1000 || now_ns() > when.second + kSecondNs / 10) continue;
+    if (call_count > when.call_count + 1000 || now_ns() > when.ns + kSecondNs / 10 ||
+        disk_trouble_count > when.disk_trouble_count)
+      continue;
     ++lacks[what];
     remark("the program fails just after it has found that the simulator lacks " + what);
   }

@@ -143,6 +143,12 @@ struct SharedSegment {
   InodePtr file;
 };
 
+// A file in memory that programs have mapped. It may live only in their mappings.
+struct MappedFile {
+  std::shared_ptr<RealFd> data;
+  std::weak_ptr<Inode> written{};  // if a mapping can change a simulated file
+};
+
 // See Machine::start_command().
 struct Command {
   std::function<void(std::string_view)> on_line;
@@ -156,6 +162,8 @@ enum class Trait : uint8_t { kUptime, kListing };
 struct Kernel {
   explicit Kernel(MachineOptions given);
   ~Kernel();
+  // Lets `clock` show `clock_file`.
+  void map_clock();
 
   int64_t now_ns() const { return clock->monotonic_ns; }
   int64_t wall_ns() const { return clock->monotonic_ns + clock->wall_offset_ns; }
@@ -179,13 +187,18 @@ struct Kernel {
   // Notes that we lack `what`, and fails the call.
   [[noreturn]] void lack(const std::string& what, int error);
   // Fails a call that programs normally do without. If the program fails soon after it has first
-  // been refused `what`, then that counts as a lack.
+  // been refused `what`, and has not met a failing disk since, then that counts as a lack.
   int refuse(const std::string& what, int error);
   void blame_recent_refusals();
   // The current process learns that the disk is full or failing.
   void note_disk_trouble() {
     if (current != nullptr && current->process->command == 0) ++disk_trouble_count;
   }
+
+  // ---- memory_calls.cpp
+  // Call the first before a task maps `data`. Both return null for a file of the real computer.
+  MappedFile* note_mapping(const std::shared_ptr<RealFd>& data);
+  const MappedFile* file_of(const Mapping& mapping) const;
 
   // ---- scheduler.cpp
   // Runs threads until `until_ns`. Returns when there is more to do.
@@ -204,14 +217,15 @@ struct Kernel {
   bool has_program() const;
 
   MachineOptions options;
-  RealFd clock_file;
+  std::shared_ptr<RealFd> clock_file;
   ClockPage* clock = nullptr;
   int64_t origin_ns = 0;  // the monotonic clock at Time()
   Volume volume;
   FileTree files;
   std::shared_ptr<Sockets> sockets;
   std::vector<std::weak_ptr<Timer>> timers;
-  std::map<uint64_t, std::weak_ptr<Inode>> mapped_files;  // by the real number of their inode
+  std::map<uint64_t, MappedFile> mapped_files;  // by the real number of their inode
+  size_t mapped_count_after_cleaning = 0;
   std::map<int, SharedSegment> shared_segments;
 
   std::map<int, std::shared_ptr<Process>> processes;  // also those that nobody has waited for
@@ -233,6 +247,7 @@ struct Kernel {
   uint64_t polling_call_count = 0;
   uint64_t spin_count = 0;
   bool is_near_memory_limit = true;
+  uint64_t inherited_bytes = 0;  // of the programs that ours are copies of
   uint64_t own_number_count = 0;
   uint64_t calls_until_stall = 0;
   uint64_t call_count = 0;
@@ -242,7 +257,12 @@ struct Kernel {
   uint64_t memory_count = 0;
   uint64_t digest = 0;
   std::map<std::string, uint64_t> lacks;
-  std::map<std::string, std::pair<uint64_t, int64_t>> first_refusals;  // call_count and now_ns()
+  struct Moment {
+    uint64_t call_count;
+    int64_t ns;
+    uint64_t disk_trouble_count;
+  };
+  std::map<std::string, Moment> first_refusals;
   std::map<std::string, uint64_t> refusals;
   std::string breakdown;
 };
@@ -253,6 +273,14 @@ std::string excerpt(std::string_view bytes);
 inline bool is_padding(std::string_view bytes) {
   return bytes.size() >= kPageBytes && bytes[0] == '\0' && bytes.starts_with(bytes.substr(1));
 }
+
+// ---- kernel.cpp
+// The kernels of all machines of this process.
+std::vector<Kernel*>& all_kernels();
+
+// ---- sdk_files.cpp
+void add_sdk_files(Kernel& kernel);
+bool is_sdk_output(const Kernel& kernel, const Inode& file);
 
 // ---- scheduler.cpp
 int64_t next_yield_ns(Thread& thread);

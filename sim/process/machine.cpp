@@ -68,7 +68,11 @@ std::string find_in_path(Kernel& kernel, const InodePtr& directory, const Progra
 
 // `command` is 0 for the program itself.
 void start_program(Kernel& kernel, int command, const ProgramStart& start) {
-  if (kernel.processes.empty()) kernel.volume.forget_syncs();
+  if (kernel.processes.empty()) {
+    kernel.volume.forget_syncs();
+    kernel.mapped_files.clear();
+    kernel.inherited_bytes = 0;
+  }
   const std::shared_ptr<Process> process = kernel.add_process({});
   process->command = command;
   (command == 0 ? kernel.first_pid : kernel.commands.at(command).first_pid) = process->pid;

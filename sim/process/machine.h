@@ -36,6 +36,18 @@ std::string tracing_problem();
 // The processor time of all programs of this process's machines that are still running. Those that
 // have ended count as children in getrusage(). A signal handler may call this.
 Duration running_programs_cpu_time();
+// Like fork(). The child gets copies of all machines of this process, with their programs and
+// files, and they run on exactly as the originals would. Returns -1, and why in `problem`, if this
+// computer does not allow that. Until the child has ended, the parent must leave its machines
+// alone. The copies are children of the process that has started the first programs, so it must
+// reap them.
+int fork_with_machines(std::string& problem);
+// The same for a child that will neither use nor destroy any machine that exists now.
+int fork_without_machines();
+
+// Where programs can write the lines of Antithesis's SDKs.
+inline constexpr std::string_view kSdkDirectory = "/run/antithesis";
+inline constexpr std::string_view kSdkOutput = "/run/antithesis/sdk.jsonl";
 
 struct MachineOptions {
   uint64_t seed = 0;
@@ -67,6 +79,9 @@ struct MachineOptions {
   std::function<void(const std::string& text)> on_remark{};
   // If set, gets each system call as text.
   std::function<void(const std::string& text)> on_call{};
+  // If set, the machine has /usr/lib/libvoidstar.so, which Antithesis's SDKs look for. This gets
+  // what they pass to it, each line that is written to kSdkOutput, and "" if the library is opened.
+  std::function<void(std::string_view line)> on_sdk_line{};
   MachineObserver* observer = nullptr;  // must outlive the machine
 };
 

@@ -4,17 +4,12 @@
 #include <sys/syscall.h>
 
 #include <cstring>
+#include <set>
 
 #include "sim/process/calls.h"
 
 namespace tally::sim::os {
 namespace {
-
-uint64_t real_inode_number(const Inode& file) {
-  struct stat facts {};
-  must(fstat(file.data->get(), &facts), "look at a file");
-  return facts.st_ino;
-}
 
 int64_t sys_mmap(const Call& call, Address address, size_t size, uint32_t protection,
                  uint32_t flags, int number, uint64_t offset) {
@@ -23,22 +18,30 @@ int64_t sys_mmap(const Call& call, Address address, size_t size, uint32_t protec
   Arguments arguments{address,      size,  protection, flags & ~uint32_t{MAP_LOCKED},
                       ~uint64_t{0}, offset};
   if ((flags & MAP_ANONYMOUS) != 0 || call.file(number)->type() == S_IFCHR) {  // as /dev/zero
-    call.process.has_shared_memory |= is_shared;
-    arguments[3] |= MAP_ANONYMOUS;
     if ((flags & MAP_POPULATE) != 0 && (protection & PROT_WRITE) != 0) {
       enforce_memory_limit(call.kernel, size);
       if (!call.thread.task) return 0;
     }
-    return call.task.inject(SYS_mmap, arguments);
+    arguments[3] |= MAP_ANONYMOUS;
+    if (!is_shared) return call.task.inject(SYS_mmap, arguments);
+    // With a file behind it, a copy of the machine can get memory of its own.
+    call.process.has_shared_memory = true;
+    const auto memory = std::make_shared<RealFd>(RealFd::in_memory());
+    require(memory->resize(size + -size % kPageBytes) == 0, ENOMEM);
+    call.kernel.note_mapping(memory);
+    arguments[3] &= ~uint64_t{MAP_ANONYMOUS};
+    arguments[5] = offset % kPageBytes;
+    return call.task.map(*memory, true, arguments);
   }
   const auto file = call.file<PlainFile>(number, ENODEV);
   require(file->content != nullptr, ENODEV);
   require(file->can_read(), EACCES);
   // mprotect() can make the mapping writable later, without our knowledge.
   const bool may_write = is_shared && file->can_write();
-  if (may_write) {
+  MappedFile* mapped = call.kernel.note_mapping(file->content);
+  if (may_write && mapped != nullptr) {
     call.process.has_shared_memory = true;
-    call.kernel.mapped_files[real_inode_number(*file->inode)] = file->inode;
+    mapped->written = file->inode;
     file->inode->stored.errors_seen_by_mappings = file->seen_error_count;
     call.kernel.volume.watch_mapping(file->inode);
   }
@@ -63,8 +66,9 @@ int64_t sys_msync(const Call& call, Address address, size_t size, int flags) {
     const Address end = std::min(address + size, one.end);
     if (begin >= end) continue;
     mapped_bytes += end - begin;
-    if (how != MS_SYNC || one.permissions[3] != 's') continue;
-    const InodePtr file = call.kernel.mapped_files[one.inode].lock();
+    if (how != MS_SYNC || !one.is_shared()) continue;
+    const MappedFile* mapped = call.kernel.file_of(one);
+    const InodePtr file = mapped != nullptr ? mapped->written.lock() : nullptr;
     if (!file) continue;
     const SyncScope scope{true, one.offset + begin - one.begin, one.offset + end - one.begin};
     syncs.push_back(call.begin_sync(file, scope, {file, &file->stored.errors_seen_by_mappings}, 0));
@@ -132,6 +136,7 @@ int64_t sys_shmat(const Call& call, int id, Address address, int flags) {
   call.process.has_shared_memory = true;
   const uint64_t protection = PROT_READ | ((flags & SHM_RDONLY) != 0 ? 0 : PROT_WRITE);
   const uint64_t how = MAP_SHARED | (address != 0 ? MAP_FIXED_NOREPLACE : 0);
+  call.kernel.note_mapping(file.data);
   return call.task.map(*file.data, true, {address, file.size, protection, how});
 }
 
@@ -146,17 +151,42 @@ int64_t sys_shmctl(const Call& call, int id, int command, Address out) {
   std::memset(&facts, 0, sizeof facts);
   facts.shm_perm.uid = facts.shm_perm.gid = facts.shm_perm.cuid = facts.shm_perm.cgid = kUserId;
   facts.shm_segsz = segment.file->size;
-  const uint64_t number = real_inode_number(*segment.file);
+  const uint64_t number = segment.file->data->inode_number();
   for (const auto& thread : call.kernel.threads) {
     if (!thread->task || thread->tid != thread->process->pid) continue;
     for (const Mapping& mapping : thread->task->mappings()) {
-      facts.shm_nattch += mapping.inode == number && mapping.permissions[3] == 's';
+      facts.shm_nattch += mapping.inode == number && mapping.is_shared();
     }
   }
   return call.give(out, facts);
 }
 
 }  // namespace
+
+MappedFile* Kernel::note_mapping(const std::shared_ptr<RealFd>& data) {
+  if (!data->is_in_memory()) return nullptr;
+  // munmap() does not reach us, so we look from time to time which files are still mapped.
+  if (mapped_files.size() > 2 * mapped_count_after_cleaning + 16) {
+    std::set<uint64_t> seen_memories;
+    std::set<uint64_t> numbers;
+    for (const auto& thread : threads) {
+      if (!thread->task || !seen_memories.insert(thread->process->memory_id).second) continue;
+      for (const Mapping& mapping : thread->task->mappings()) numbers.insert(mapping.inode);
+    }
+    std::erase_if(mapped_files, [&](const auto& entry) {
+      return !numbers.contains(entry.first) && entry.second.data.use_count() == 1;
+    });
+    mapped_count_after_cleaning = mapped_files.size();
+  }
+  data->make_own();
+  return &mapped_files.try_emplace(data->inode_number(), MappedFile{data}).first->second;
+}
+
+const MappedFile* Kernel::file_of(const Mapping& mapping) const {
+  const auto found = mapped_files.find(mapping.inode);
+  return found == mapped_files.end() || !mapping.name.starts_with("/memfd:") ? nullptr
+                                                                             : &found->second;
+}
 
 void add_memory_calls(CallTable& table) {
   table.add("mmap", sys_mmap);

@@ -41,9 +41,12 @@ void enforce_memory_limit(Kernel& kernel, uint64_t more_bytes) {
   const uint64_t limit = kernel.options.memory_bytes;
   more_bytes = std::min(more_bytes, limit);
   for (;;) {
-    const uint64_t bound = measure_memory(kernel, more_bytes, &Tracee::resident_bytes).bytes;
+    const uint64_t bound =
+        kernel.inherited_bytes + measure_memory(kernel, more_bytes, &Tracee::resident_bytes).bytes;
     kernel.is_near_memory_limit = bound + std::min(kNearBytes, limit / 2) > limit;
     if (bound + kRoughBytes <= limit) return;
+    // Linux counts a page that a copy shares with its original only in part, or not at all.
+    if (kernel.inherited_bytes > 0) throw Breakdown{"the memory of a copy cannot be measured"};
     const MemoryUse use = measure_memory(kernel, more_bytes, &Tracee::own_bytes);
     if (use.bytes <= limit) return;
     kernel.remark(fmt::format("the machine's {} MiB of memory are used up, so Linux kills {}",

@@ -178,7 +178,7 @@ int64_t sys_prlimit(const Call& call, int pid, int resource, Address limit, Addr
   return call.give(old, before);
 }
 
-int64_t sys_prctl(const Call& call, int option, uint64_t value) {
+int64_t sys_prctl(const Call& call, int option, uint64_t value, uint64_t size) {
   constexpr int kSetVma = 0x53564d41;
   constexpr int kGetAuxv = 0x41555856;
   switch (option) {
@@ -187,6 +187,10 @@ int64_t sys_prctl(const Call& call, int option, uint64_t value) {
     case PR_SET_PDEATHSIG:
       require(value <= 64, EINVAL);
       call.process.parent_death_signal = static_cast<int>(value);
+      return 0;
+    case kSdkMessageOption:
+      require(call.kernel.options.on_sdk_line != nullptr, EINVAL);
+      call.kernel.options.on_sdk_line(call.task.read(value, size));
       return 0;
     case PR_GET_DUMPABLE: return 1;
     case PR_CAPBSET_READ: return value <= 40 ? 1 : -EINVAL;

@@ -3,6 +3,7 @@
 #include <elf.h>
 
 #include <cstddef>
+#include <initializer_list>
 #include <string_view>
 
 #include "sim/process/tracee.h"
@@ -76,10 +77,35 @@ tally_time:
   mov %rax, (%rdi)
 5:ret
 tally_gate_end:
+
+  .globl tally_sdk_message, tally_sdk_random, tally_sdk_nothing, tally_sdk_end
+  .hidden tally_sdk_message, tally_sdk_random, tally_sdk_nothing, tally_sdk_end
+tally_sdk_message:
+  mov %rsi, %rdx
+  mov %rdi, %rsi
+  mov $0x54414c59, %edi
+  mov $157, %eax  # prctl
+  syscall
+  ret
+
+tally_sdk_random:
+  push %rax
+  mov %rsp, %rdi
+  mov $8, %esi
+  xor %edx, %edx
+  mov $318, %eax  # getrandom
+  syscall
+  pop %rax
+  ret
+
+tally_sdk_nothing:
+  xor %eax, %eax
+  ret
+tally_sdk_end:
   .popsection
 )");
 extern "C" const char tally_gate[], tally_gettime[], tally_gettimeofday[], tally_time[],
-    tally_gate_end[];
+    tally_gate_end[], tally_sdk_message[], tally_sdk_random[], tally_sdk_nothing[], tally_sdk_end[];
 
 namespace tally::sim::os {
 namespace {
@@ -88,78 +114,107 @@ constexpr uint64_t kGateOffset = kGateAddress - kRuntimeAddress;
 static_assert(kClockAddress - kGateAddress == 0x800);
 
 // The least shared library that glibc, musl and Go accept.
-struct Vdso {
+struct Library {
   Elf64_Ehdr header;
-  Elf64_Phdr segments[2];
+  Elf64_Phdr segments[3];
   Elf64_Dyn dynamic[10];
-  Elf64_Sym symbols[4];
-  Elf64_Versym symbol_versions[4];
+  Elf64_Sym symbols[6];
+  Elf64_Versym symbol_versions[6];
   Elf64_Verdef version;
   Elf64_Verdaux version_name;
-  Elf32_Word hash[7];
+  Elf32_Word hash[9];
 };
 
-std::string make_runtime_code() {
+struct Function {
+  std::string_view name;
+  const char* label;
+};
+
+// Returns a page with the code from `begin` to `end` at kGateOffset.
+// REQUIRES: there are at most five functions.
+std::string make_library(std::string_view soname, const char* begin, const char* end,
+                         std::initializer_list<Function> functions) {
   std::string names(1, '\0');
   const auto name = [&](std::string_view text) {
     const auto offset = static_cast<Elf64_Word>(names.size());
     names.append(text).push_back('\0');
     return offset;
   };
-  const auto offset_of = [](const char* label) {
-    return kGateOffset + reinterpret_cast<uintptr_t>(label) -
-           reinterpret_cast<uintptr_t>(tally_gate);
+  const auto offset_of = [&](const char* label) {
+    return reinterpret_cast<uintptr_t>(label) - reinterpret_cast<uintptr_t>(begin);
   };
-  const auto function = [&](std::string_view text, const char* label) {
-    return Elf64_Sym{name(text), ELF64_ST_INFO(STB_GLOBAL, STT_FUNC), 0, 1, offset_of(label), 0};
-  };
-  constexpr uint64_t kDynamic = offsetof(Vdso, dynamic);
-  constexpr uint64_t kDynamicBytes = sizeof(Vdso::dynamic);
-  Vdso vdso{.header = {.e_ident = {ELFMAG0, ELFMAG1, ELFMAG2, ELFMAG3, ELFCLASS64, ELFDATA2LSB, 1},
-                       .e_type = ET_DYN,
-                       .e_machine = EM_X86_64,
-                       .e_version = EV_CURRENT,
-                       .e_entry = 0,
-                       .e_phoff = offsetof(Vdso, segments),
-                       .e_shoff = 0,
-                       .e_flags = 0,
-                       .e_ehsize = sizeof(Elf64_Ehdr),
-                       .e_phentsize = sizeof(Elf64_Phdr),
-                       .e_phnum = 2,
-                       .e_shentsize = sizeof(Elf64_Shdr),
-                       .e_shnum = 0,
-                       .e_shstrndx = 0},
-            .segments = {{PT_LOAD, PF_R | PF_X, 0, 0, 0, kPageBytes, kPageBytes, kPageBytes},
-                         {PT_DYNAMIC, PF_R, kDynamic, kDynamic, kDynamic, kDynamicBytes,
-                          kDynamicBytes, 8}},
-            .dynamic = {{DT_SONAME, {name("linux-vdso.so.1")}},
-                        {DT_HASH, {offsetof(Vdso, hash)}},
-                        {DT_SYMTAB, {offsetof(Vdso, symbols)}},
-                        {DT_SYMENT, {sizeof(Elf64_Sym)}},
-                        {DT_STRTAB, {sizeof(Vdso)}},
-                        {DT_STRSZ, {kGateOffset - sizeof(Vdso)}},
-                        {DT_VERSYM, {offsetof(Vdso, symbol_versions)}},
-                        {DT_VERDEF, {offsetof(Vdso, version)}},
-                        {DT_VERDEFNUM, {1}},
-                        {DT_NULL, {0}}},
-            .symbols = {{},
-                        function("__vdso_clock_gettime", tally_gettime),
-                        function("__vdso_gettimeofday", tally_gettimeofday),
-                        function("__vdso_time", tally_time)},
-            .symbol_versions = {0, 2, 2, 2},
-            .version = {VER_DEF_CURRENT, 0, 2, 1, /*hash of the name*/ 0x3ae75f6,
-                        sizeof(Elf64_Verdef), 0},
-            .version_name = {name("LINUX_2.6"), 0},
-            .hash = {1, 4, 1, 0, 2, 3, 0}};  // one bucket, whose chain has all symbols
-  std::string page = std::string(bytes_of(vdso)) + names;
+  constexpr uint64_t kDynamic = offsetof(Library, dynamic);
+  constexpr uint64_t kDynamicBytes = sizeof(Library::dynamic);
+  Library head{
+      .header = {.e_ident = {ELFMAG0, ELFMAG1, ELFMAG2, ELFMAG3, ELFCLASS64, ELFDATA2LSB, 1},
+                 .e_type = ET_DYN,
+                 .e_machine = EM_X86_64,
+                 .e_version = EV_CURRENT,
+                 .e_entry = 0,
+                 .e_phoff = offsetof(Library, segments),
+                 .e_shoff = 0,
+                 .e_flags = 0,
+                 .e_ehsize = sizeof(Elf64_Ehdr),
+                 .e_phentsize = sizeof(Elf64_Phdr),
+                 .e_phnum = 3,
+                 .e_shentsize = sizeof(Elf64_Shdr),
+                 .e_shnum = 0,
+                 .e_shstrndx = 0},
+      .segments = {{PT_LOAD, PF_R | PF_W | PF_X, 0, 0, 0, kPageBytes, kPageBytes, kPageBytes},
+                   {PT_DYNAMIC, PF_R, kDynamic, kDynamic, kDynamic, kDynamicBytes, kDynamicBytes,
+                    8},
+                   {PT_GNU_STACK, PF_R | PF_W, 0, 0, 0, 0, 0, 16}},
+      .dynamic = {{DT_SONAME, {name(soname)}},
+                  {DT_HASH, {offsetof(Library, hash)}},
+                  {DT_SYMTAB, {offsetof(Library, symbols)}},
+                  {DT_SYMENT, {sizeof(Elf64_Sym)}},
+                  {DT_STRTAB, {sizeof(Library)}},
+                  {DT_STRSZ, {kGateOffset - sizeof(Library)}},
+                  {DT_VERSYM, {offsetof(Library, symbol_versions)}},
+                  {DT_VERDEF, {offsetof(Library, version)}},
+                  {DT_VERDEFNUM, {1}},
+                  {DT_NULL, {0}}},
+      .symbols = {},
+      .symbol_versions = {},
+      .version = {VER_DEF_CURRENT, 0, 2, 1, /*hash of the name*/ 0x3ae75f6, sizeof(Elf64_Verdef),
+                  0},
+      .version_name = {name("LINUX_2.6"), 0},
+      .hash = {1, static_cast<Elf32_Word>(functions.size() + 1)}};
+  // The hash table has one bucket, whose chain has all symbols.
+  for (Elf32_Word index = 1; const Function& function : functions) {
+    head.symbols[index] = {name(function.name),
+                           ELF64_ST_INFO(STB_GLOBAL, STT_FUNC),
+                           0,
+                           1,
+                           kGateOffset + offset_of(function.label),
+                           0};
+    head.symbol_versions[index] = 2;
+    head.hash[index == 1 ? 2 : 2 + index] = index;
+    ++index;
+  }
+  std::string page = std::string(bytes_of(head)) + names;
   page.resize(kGateOffset);
-  return page.append(tally_gate, offset_of(tally_gate_end) - kGateOffset);
+  page.append(begin, offset_of(end)).resize(kPageBytes);
+  return page;
 }
 
 }  // namespace
 
 const std::string& runtime_code() {
-  static const std::string code = make_runtime_code();
+  static const std::string code = make_library("linux-vdso.so.1", tally_gate, tally_gate_end,
+                                               {{"__vdso_clock_gettime", tally_gettime},
+                                                {"__vdso_gettimeofday", tally_gettimeofday},
+                                                {"__vdso_time", tally_time}});
+  return code;
+}
+
+const std::string& voidstar_library() {
+  static const std::string code = make_library("libvoidstar.so", tally_sdk_message, tally_sdk_end,
+                                               {{"fuzz_json_data", tally_sdk_message},
+                                                {"fuzz_get_random", tally_sdk_random},
+                                                {"fuzz_flush", tally_sdk_nothing},
+                                                {"init_coverage_module", tally_sdk_nothing},
+                                                {"notify_coverage", tally_sdk_nothing}});
   return code;
 }
 

@@ -25,6 +25,10 @@ struct ClockPage {
 
 // The page at kRuntimeAddress.
 const std::string& runtime_code();
+// A shared library with the five functions of Antithesis's libvoidstar.so. It passes each message
+// to prctl(kSdkMessageOption, text, size), and gets random numbers from getrandom().
+const std::string& voidstar_library();
+inline constexpr int kSdkMessageOption = 0x54414c59;
 // From now on, the calling task stops at its tracer for every call that could reach beyond its own
 // memory. Without a tracer, such calls fail. Returns false on an error.
 bool install_filter();

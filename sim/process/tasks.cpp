@@ -67,6 +67,11 @@ void remove_task(pid_t pid) {
   processor_claim = RealFd();
 }
 
+void forget_tasks() {
+  std::ranges::fill(task_pids, 0);
+  task_count = 0;
+}
+
 }  // namespace os
 
 Duration running_programs_cpu_time() {

@@ -10,5 +10,7 @@ namespace tally::sim::os {
 void check_room_for_task();
 void add_task(pid_t pid);
 void remove_task(pid_t pid);
+// For a fork of the simulator, which traces none of them.
+void forget_tasks();
 
 }  // namespace tally::sim::os

@@ -16,16 +16,20 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <fstream>
 #include <sstream>
+#include <utility>
 
 #include "sim/process/runtime.h"
 #include "sim/process/tasks.h"
 
 namespace tally::sim::os {
 namespace {
+
+constexpr int kTraceOptions = PTRACE_O_EXITKILL | PTRACE_O_TRACESECCOMP;
 
 // A new task exits with the position of what it could not do.
 constexpr std::string_view kSetupFailures[] = {
@@ -45,7 +49,7 @@ constexpr std::string_view kSetupFailures[] = {
   sigprocmask(SIG_SETMASK, &none, nullptr);
   if (ptrace(PTRACE_TRACEME, 0, 0, 0) != 0) _exit(0);
   if (personality(ADDR_NO_RANDOMIZE) < 0) _exit(1);
-  if (chdir(tracer_descriptors) != 0) _exit(2);
+  if (access(tracer_descriptors, X_OK) != 0 || chdir("/proc/self") != 0) _exit(2);
   // The limit of the stack decides where Linux puts mappings.
   const rlimit stack{8 << 20, 8 << 20};
   const rlimit core{0, 0};
@@ -64,37 +68,6 @@ uint64_t must_succeed(int64_t result, std::string_view what) {
 }
 
 }  // namespace
-
-long must(long result, std::string_view what) {
-  if (result >= 0) return result;
-  throw Breakdown{fmt::format("the simulator cannot {}: {}", what, std::strerror(errno))};
-}
-
-// ---- RealFd
-
-RealFd::~RealFd() {
-  if (number_ >= 0) close(number_);
-}
-
-RealFd RealFd::in_memory() {
-  return RealFd(must(memfd_create("simulated", MFD_CLOEXEC), "make a file in memory"));
-}
-
-std::string RealFd::read(uint64_t offset, uint64_t count) const {
-  std::string bytes(count, '\0');
-  const ssize_t got = pread(number_, bytes.data(), count, static_cast<off_t>(offset));
-  bytes.resize(static_cast<size_t>(must(got, "read a file")));
-  return bytes;
-}
-
-void RealFd::write(uint64_t offset, std::string_view bytes) const {
-  while (!bytes.empty()) {
-    const auto count = static_cast<size_t>(must(
-        pwrite(number_, bytes.data(), bytes.size(), static_cast<off_t>(offset)), "write a file"));
-    bytes.remove_prefix(count);
-    offset += count;
-  }
-}
 
 // ---- Life
 
@@ -116,20 +89,54 @@ std::unique_ptr<Tracee> Tracee::create() {
   if (pid == 0) become_tracee(descriptors.c_str());
   auto made = std::make_unique<Tracee>(pid);
   while (WSTOPSIG(made->wait()) != SIGTRAP) ptrace(PTRACE_CONT, pid, 0, 0);
-  must(ptrace(PTRACE_SETOPTIONS, pid, 0, PTRACE_O_EXITKILL | PTRACE_O_TRACESECCOMP), "trace");
+  must(ptrace(PTRACE_SETOPTIONS, pid, 0, kTraceOptions), "trace");
   made->install_runtime();
   return made;
 }
 
-std::unique_ptr<Tracee> Tracee::clone(bool shares_memory) {
+pid_t Tracee::clone_task(bool shares_memory) {
   check_room_for_task();
   const uint64_t flags = CLONE_PARENT | CLONE_PTRACE | (shares_memory ? CLONE_VM : 0);
-  const auto pid = static_cast<pid_t>(must_succeed(inject(SYS_clone, {flags}), "start a thread"));
-  auto made = std::make_unique<Tracee>(pid);
+  return static_cast<pid_t>(must_succeed(inject(SYS_clone, {flags}), "start a thread"));
+}
+
+std::unique_ptr<Tracee> Tracee::clone(bool shares_memory) {
+  auto made = std::make_unique<Tracee>(clone_task(shares_memory));
   made->wait();
   made->registers = registers;
   made->start_ticks();
   return made;
+}
+
+pid_t Tracee::park_copy() {
+  Tracee copy(clone_task(/*shares_memory=*/false));
+  copy.wait();
+  Registers& state = copy.registers = registers;
+  must_succeed(copy.inject(SYS_prctl, {PR_SET_PDEATHSIG, SIGKILL}), "bind a copy to its own life");
+  // Yama then lets our descendants attach. Without Yama, this fails and is not needed.
+  copy.inject(SYS_prctl, {PR_SET_PTRACER, static_cast<uint64_t>(getpid())});
+  state.rip = kGateAddress;
+  state.rax = SYS_pause;
+  state.orig_rax = ~uint64_t{0};
+  must(ptrace(PTRACE_SETREGS, copy.pid_, 0, &state), "set a program's registers");
+  must(ptrace(PTRACE_DETACH, copy.pid_, 0, 0), "let go of a copy");
+  remove_task(copy.pid_);
+  return std::exchange(copy.pid_, 0);
+}
+
+// exec() relies on a signal that PTRACE_SEIZE would switch off.
+void Tracee::take_over(pid_t parked) {
+  must(ptrace(PTRACE_ATTACH, parked, 0, 0), "attach to a copy of a program");
+  add_task(pid_ = parked);
+  while (WSTOPSIG(wait()) != SIGSTOP) ptrace(PTRACE_CONT, pid_, 0, 0);
+  must(ptrace(PTRACE_SETOPTIONS, pid_, 0, kTraceOptions), "trace");
+  start_ticks();
+}
+
+void Tracee::take_over_beside(Tracee& first) {
+  add_task(pid_ = first.clone_task(/*shares_memory=*/true));
+  wait();
+  start_ticks();
 }
 
 void Tracee::exec(const RealFd& program, const std::vector<std::string>& arguments,
@@ -268,9 +275,8 @@ int64_t Tracee::inject(long number, const Arguments& arguments) {
   return call_at(kGateAddress, number, arguments);
 }
 
-// The real working directory of a task lists the descriptors of the simulator.
 uint64_t Tracee::open(const RealFd& file, int flags) {
-  write(kScratchAddress, std::to_string(file.get()) + '\0');
+  write(kScratchAddress, fmt::format("/proc/{}/fd/{}", getpid(), file.get()) + '\0');
   return must_succeed(inject(SYS_open, {kScratchAddress, static_cast<uint64_t>(flags | O_CLOEXEC)}),
                       "pass a file to a program");
 }
@@ -348,10 +354,12 @@ uint64_t Tracee::own_bytes() const {
   return kib > 0 ? kib << 10 : resident_bytes();
 }
 
-std::vector<Mapping> Tracee::mappings() const {
+std::vector<Mapping> Tracee::mappings(bool with_flags) const {
   std::vector<Mapping> all;
-  std::ifstream file(fmt::format("/proc/{}/maps", pid_));
+  std::ifstream file(fmt::format("/proc/{}/{}", pid_, with_flags ? "smaps" : "maps"));
   for (std::string line; std::getline(file, line);) {
+    if (line.starts_with("VmFlags:")) all.back().flags = line.substr(line.find(' ')) + " ";
+    if (line[0] >= 'A' && line[0] <= 'Z') continue;
     std::istringstream fields(line);
     Mapping& one = all.emplace_back();
     char dash = 0;
@@ -360,6 +368,27 @@ std::vector<Mapping> Tracee::mappings() const {
         std::dec >> one.inode >> one.name;
   }
   return all;
+}
+
+std::vector<uint64_t> Tracee::changed_pages(const Mapping& mapping) const {
+  // The bits of pagemap in proc(5).
+  constexpr uint64_t kPresentOrSwapped = uint64_t{3} << 62;
+  constexpr uint64_t kOfFile = uint64_t{1} << 61;
+  constexpr uint64_t kPieceBytes = 1 << 30;
+  const RealFd file(must(::open(fmt::format("/proc/{}/pagemap", pid_).c_str(), O_RDONLY),
+                         "list the pages of a program"));
+  std::vector<uint64_t> pages;
+  for (uint64_t begin = mapping.begin; begin < mapping.end; begin += kPieceBytes) {
+    const uint64_t count = std::min(kPieceBytes, mapping.end - begin) / kPageBytes;
+    const std::string entries = file.read(begin / kPageBytes * 8, count * 8);
+    for (size_t i = 0; i < entries.size() / 8; ++i) {
+      uint64_t entry = 0;
+      std::memcpy(&entry, &entries[8 * i], 8);
+      if ((entry & kPresentOrSwapped) == 0 || (entry & kOfFile) != 0) continue;
+      pages.push_back(begin + i * kPageBytes);
+    }
+  }
+  return pages;
 }
 
 }  // namespace tally::sim::os

@@ -1,6 +1,7 @@
 // Tracee is a real task of Linux that runs only when we say so. It has memory and registers, and
 // nothing else: no descriptors, no signal handlers, no children. Each simulated thread is one.
-// All are children of the simulator, and those of one process share their memory.
+// All are children of the simulator, or of the one that it is a copy of. Those of one process share
+// their memory.
 #pragma once
 
 #include <signal.h>
@@ -12,45 +13,11 @@
 #include <memory>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
+#include "sim/process/real_fd.h"
+
 namespace tally::sim::os {
-
-// Thrown to make the program's current call fail.
-struct Errno {
-  int value;
-};
-inline void require(bool condition, int error) {
-  if (!condition) throw Errno{error};
-}
-// Thrown if a machine cannot go on.
-struct Breakdown {
-  std::string text;
-};
-// Throws Breakdown with the text of errno if a call of the simulator itself has failed.
-long must(long result, std::string_view what);
-
-// A descriptor of the simulator itself.
-class RealFd {
- public:
-  explicit RealFd(long number = -1) : number_(static_cast<int>(number)) {}
-  RealFd(RealFd&& other) noexcept : number_(std::exchange(other.number_, -1)) {}
-  RealFd& operator=(RealFd other) noexcept {
-    std::swap(number_, other.number_);
-    return *this;
-  }
-  ~RealFd();
-  static RealFd in_memory();
-
-  int get() const { return number_; }
-  // Returns fewer bytes only at the end of the file.
-  std::string read(uint64_t offset, uint64_t count) const;
-  void write(uint64_t offset, std::string_view bytes) const;
-
- private:
-  int number_;
-};
 
 using Registers = user_regs_struct;
 using Arguments = std::array<uint64_t, 6>;
@@ -59,6 +26,9 @@ inline constexpr uint64_t kPageBytes = 4096;
 struct Mapping {
   uint64_t begin, end, offset, inode;
   std::string permissions, name;
+  std::string flags;  // VmFlags of proc(5), each between spaces; only if asked for
+
+  bool is_shared() const { return permissions[3] == 's'; }
 };
 
 class Tracee {
@@ -80,6 +50,12 @@ class Tracee {
 
   // Makes a task with the same registers.
   std::unique_ptr<Tracee> clone(bool shares_memory);
+  // Makes a copy of the memory in a process that sleeps, and that no one traces. Returns its id.
+  pid_t park_copy();
+  // In a fork of the simulator, these make this object stand for a copy of its task: for the parked
+  // one, or for a new one that shares the memory of `first`.
+  void take_over(pid_t parked);
+  void take_over_beside(Tracee& first);
   // Replaces the memory by the ELF file `program`, with our runtime (runtime.h) beside it.
   void exec(const RealFd& program, const std::vector<std::string>& arguments,
             const std::vector<std::string>& environment, const RealFd& clock_page);
@@ -115,7 +91,9 @@ class Tracee {
   // The floating-point and vector registers, in the format of XSAVE.
   std::string vector_state() const;
   void set_vector_state(std::string state) const;
-  std::vector<Mapping> mappings() const;
+  std::vector<Mapping> mappings(bool with_flags = false) const;
+  // The addresses of the pages that the program has changed in a private mapping of a file.
+  std::vector<uint64_t> changed_pages(const Mapping& mapping) const;
   // The first is quick. The second leaves out files, and divides what several processes share.
   uint64_t resident_bytes() const;
   uint64_t own_bytes() const;
@@ -124,6 +102,7 @@ class Tracee {
 
  private:
   int wait();
+  pid_t clone_task(bool shares_memory);
   Stop go_on(Registers& state, bool is_step);
   int64_t call_at(uint64_t address, long number, const Arguments& arguments);
   uint64_t open(const RealFd& file, int flags);

@@ -1,7 +1,5 @@
 #include "sim/process/volume.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 
 #include "core/check.h"
@@ -70,9 +68,9 @@ void tell_loss(const Kernel& kernel, const std::vector<std::string>& paths,
 }
 
 void fill_cache(const Inode& file, const SparseBytes& content) {
-  must(ftruncate(file.data->get(), 0), "empty a file");
+  must(file.data->resize(0), "empty a file");
   for (const auto& [at, page] : content.pages) file.data->write(at, page);
-  must(ftruncate(file.data->get(), static_cast<off_t>(file.size)), "resize a file");
+  must(file.data->resize(file.size), "resize a file");
 }
 
 // Calls `use(offset, piece)` for the parts of `bytes` between multiples of `unit`.
@@ -342,7 +340,7 @@ void Volume::cut(const InodePtr& file, uint64_t size) {
   find_mapped_writes(file);
   file->size = size;
   file->blocks.cut(size);
-  must(ftruncate(file->data->get(), static_cast<off_t>(size)), "cut a file");
+  must(file->data->resize(size), "cut a file");
   add_change(file, 0, {}, true);
   make_durable(file->stored, ordinal_);
 }

@@ -11,6 +11,7 @@
 
 #include "core/counter/operations.h"
 #include "core/draw.h"
+#include "sim/programs/log_judge.h"
 #include "sim/workload/call_workload.h"
 #include "sim/workload/counters.h"
 
@@ -29,6 +30,28 @@ std::vector<std::string> draw_arguments(const std::string& function, uint64_t ra
   return {};
 }
 
+}  // namespace
+
+std::span<const ClientModel> client_models() {
+  using enum ClientModel::Shape;
+  static const ClientModel kModels[] = {
+      {"counter", kCounter, "get", {"add"}, nullptr, false, "add {key} {small}"},
+      {"register",
+       kValue,
+       "read",
+       {"write", "cas"},
+       &register_model(),
+       false,
+       "write {key} {unique}"},
+      {"kv", kValue, "get", {"put", "append"}, &kv_model(), false, "put {key} v{unique}"},
+      {"set", kSet, "read", {"add"}, &set_model(), false, "add {key} {unique}"},
+      {"queue", kOther, "dequeue", {"enqueue"}, &queue_model(), true},
+      {"mutex", kOther, "acquire", {"release"}, &mutex_model(), true},
+      {"log", kLog, "read", {"append"}, nullptr, false, "append {key} {unique}"},
+  };
+  return kModels;
+}
+
 std::optional<int64_t> whole_number_in(const std::string& text) {
   int64_t value = 0;
   const char* end = text.data() + text.size();
@@ -36,19 +59,12 @@ std::optional<int64_t> whole_number_in(const std::string& text) {
   return code == std::errc() && stop == end ? std::optional(value) : std::nullopt;
 }
 
-}  // namespace
-
-std::span<const ClientModel> client_models() {
-  static const ClientModel kModels[] = {
-      {"counter", "get", {"add"}, nullptr},
-      {"register", "read", {"write", "cas"}, &register_model()},
-      {"kv", "get", {"put", "append"}, &kv_model()},
-      {"set", "read", {"add"}, &set_model()},
-      {"queue", "dequeue", {"enqueue"}, &queue_model(), true},
-      {"mutex", "acquire", {"release"}, &mutex_model(), true},
-  };
-  return kModels;
+std::vector<std::string> words_in(const std::string& text) {
+  std::istringstream stream(text);
+  return {std::istream_iterator<std::string>(stream), {}};
 }
+
+Call call_in(const std::string& line) { return decode_call(line).value_or(Call()); }
 
 Requests requests_for(const ClientModel& model, const std::set<std::string>& operations) {
   if (model.sequential == nullptr) return counter_requests();
@@ -69,35 +85,41 @@ Requests requests_for(const ClientModel& model, const std::set<std::string>& ope
   return model_requests(workload);
 }
 
+std::string request_error(const ClientModel* model, const std::string& line) {
+  if (words_in(line).empty() || line.find_first_of("\r\n") != std::string::npos)
+    return "a request is one line of text";
+  if (model == nullptr) return {};
+  const Call call = call_in(line);
+  const std::string command = words_in(model->plain_command)[0];
+  if (call.function == model->reader && call.arguments.empty()) return {};
+  const bool is_counter = model->shape == ClientModel::Shape::kCounter;
+  if (call.function == command && call.arguments.size() == 1 &&
+      line.find('%') == std::string::npos && !call.arguments[0].empty() &&
+      (!is_counter || whole_number_in(call.arguments[0]))) {
+    return {};
+  }
+  return fmt::format("a request is '{} KEY' or '{} KEY {}'", model->reader, command,
+                     is_counter ? "NUMBER" : "WORD");
+}
+
 Call call_for(const ClientOperation& operation) {
-  if (!operation.has_counter()) return decode_call(operation.request()).value_or(Call());
+  if (!operation.has_counter()) return call_in(operation.request());
   if (operation.get()) return {.key = operation.counter(), .function = "get"};
   return {.key = operation.counter(),
           .function = "add",
           .arguments = {std::to_string(operation.add())}};
 }
 
-ClientOperation final_read_of(const ClientModel& model, const std::string& key) {
-  ClientOperation operation;
-  operation.set_get(!model.reader_changes_state);
-  if (model.sequential == nullptr) {
-    operation.set_counter(key);
-  } else {
-    operation.set_request(encode_call({.key = key, .function = model.reader}));
-  }
-  return operation;
-}
-
-bool has_more_to_read(const ClientOperation& operation, const std::string& reply) {
-  return call_for(operation).function == "dequeue" && reply != kCallReplyMark + std::string("nil");
-}
-
 std::optional<std::string> expected_instead(const ClientModel& model,
                                             const ClientOperation& operation,
                                             const std::string& answer, const std::string* letters) {
   const std::string function = call_for(operation).function;
-  if (operation.has_counter()) {
-    if (!whole_number_in(answer)) return "the value of the counter";
+  if (model.shape == ClientModel::Shape::kCounter) {
+    const bool needs_no_value = !operation.has_counter() && function == "add" && answer == "ok";
+    if (!whole_number_in(answer) && !needs_no_value) return "the value of the counter";
+  } else if (model.shape == ClientModel::Shape::kLog) {
+    if (function == "append" && !whole_number_in(answer)) return "the position of the item";
+    if (function == "read" && !log_items_in(answer)) return "words such as 1=5, or an empty line";
   } else if (function == "cas" || function == "acquire" || function == "release") {
     if (answer != "true" && answer != "false") return "'true' or 'false'";
   } else if (function != "read" && function != "get" && function != "dequeue") {
@@ -125,8 +147,8 @@ std::string reply_for(const ClientModel& model, const ClientOperation& operation
     return reply;
   }
   if (model.sequential != &set_model()) return kCallReplyMark + answer;
-  std::istringstream text(answer);
-  const std::multiset<std::string> words{std::istream_iterator<std::string>(text), {}};
+  std::vector<std::string> words = words_in(answer);
+  std::ranges::sort(words);
   return fmt::format("{}{}", kCallReplyMark, fmt::join(words, " "));
 }
 

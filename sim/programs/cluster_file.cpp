@@ -8,12 +8,14 @@
 
 #include "core/text.h"
 #include "sim/plan/fault_kinds.h"
+#include "sim/plan/oracle_list.h"
 #include "sim/plan/text_format.h"
 #include "sim/programs/cluster.pb.h"
 #include "sim/programs/command_text.h"
 #include "sim/programs/real_files.h"
 #include "sim/world/digest.h"
 #include "sim/world/narrator.h"
+#include "sim/world/stages.h"
 
 namespace tally::sim {
 namespace {
@@ -50,9 +52,13 @@ class ClusterReader {
     read_faults();
     list_nodes();
     for (size_t number = 0; number < kinds_.size(); ++number) read_node(number);
+    read_consistency();
     read_clients();
     read_setup();
+    read_check();
     read_model();
+    if (error_.empty()) read_requests();
+    read_admissions();
     setup_.harmless_lacks = {file_.harmless_lacks().begin(), file_.harmless_lacks().end()};
     setup_.mounts = real_.mounts();
     setup_.warnings.insert(real_.warnings().begin(), real_.warnings().end());
@@ -102,6 +108,7 @@ class ClusterReader {
       return ms(is_given ? within(field, given, 1, 1'000'000) : otherwise);
     };
     setup_.election_timeout = ms(unit);
+    setup_.has_given_start_time = file_.has_starts_within_ms();
     setup_.starts_within =
         span("starts_within_ms", file_.has_starts_within_ms(), file_.starts_within_ms(), 3 * unit);
     setup_.answers_within = span("answers_within_ms", file_.has_answers_within_ms(),
@@ -183,9 +190,13 @@ class ClusterReader {
   }
 
   void read_model() {
-    if (file_.model() == "none") {
-      if (!setup_.has_free_clients)
-        refuse("model", "the model none needs clients with `free: true`");
+    if (file_.model() == "none" ||
+        (!file_.has_model() && (file_.has_check() || file_.request_size() > 0))) {
+      if (!setup_.has_free_clients && file_.request().empty()) {
+        refuse(file_.has_model() ? "model" : "check",
+               "the model none needs clients with `free: true`, or a `request`");
+      }
+      if (setup_.is_eventual) refuse("consistency", "eventual consistency needs a `model`");
       return;
     }
     std::string names;
@@ -194,21 +205,88 @@ class ClusterReader {
       if (model.name == file_.model()) setup_.model = &model;
     }
     if (setup_.model == nullptr) {
-      return refuse("model", fmt::format("{}; choose among {}, or none for free clients",
+      return refuse("model", fmt::format("{}; choose among {}, or none",
                                          file_.has_model() ? excerpt(file_.model()) + " is no model"
                                                            : "the file needs a `model`",
                                          names));
     }
     std::set<std::string> all = setup_.model->commands;
+    if (!setup_.is_linearizable()) {
+      if (setup_.model->plain_command.empty())
+        return refuse("consistency", "eventual consistency is not for queues and mutexes");
+      if (setup_.has_free_clients)
+        return refuse("clients.free",
+                      "logs and eventual consistency need clients that answer requests");
+      all = {words_in(setup_.model->plain_command)[0]};
+    }
     all.insert(setup_.model->reader);
     setup_.operations = {file_.operations().begin(), file_.operations().end()};
     if (setup_.operations.empty()) setup_.operations = all;
     if (!std::ranges::includes(all, setup_.operations) || setup_.operations.size() < 2 ||
         !setup_.operations.contains(setup_.model->reader)) {
-      refuse("operations",
-             fmt::format("the operations of this model are {} and one or more of: {}",
-                         setup_.model->reader, fmt::join(setup_.model->commands, ", ")));
+      all.erase(setup_.model->reader);
+      refuse("operations", fmt::format("the operations of this model are {} and one or more of: {}",
+                                       setup_.model->reader, fmt::join(all, ", ")));
     }
+  }
+
+  void read_consistency() {
+    setup_.is_eventual = file_.consistency() == "eventual";
+    if (!setup_.is_eventual && file_.consistency() != "linearizable") {
+      refuse("consistency", excerpt(file_.consistency()) +
+                                " is no consistency; choose among linearizable, eventual");
+    }
+    if (!setup_.data_nodes.empty()) return;
+    refuse("nodes", "some nodes must have data");
+    setup_.data_nodes = {0};
+  }
+
+  // The file's own rules and assertions can have any name, so a strange one is no error.
+  void read_admissions() {
+    setup_.admitted = {file_.admits().begin(), file_.admits().end()};
+    const bool has_log = setup_.model != nullptr && setup_.model->shape == ClientModel::Shape::kLog;
+    std::vector<std::string> built_in;
+    std::vector<std::string> judged;
+    for (const OracleDescription& oracle : all_oracles()) {
+      built_in.insert(built_in.end(), oracle.clauses.begin(), oracle.clauses.end());
+      if ((oracle.name == "log" && has_log) ||
+          (oracle.name == "eventual consistency" && setup_.is_eventual))
+        judged.insert(judged.end(), oracle.clauses.begin(), oracle.clauses.end());
+    }
+    for (int i = 0; i < file_.admits_size(); ++i) {
+      const std::string& rule = file_.admits(i);
+      if (std::ranges::count(judged, rule) > 0 ||
+          (closest_word(rule, built_in).empty() && std::ranges::count(built_in, rule) == 0))
+        continue;
+      warn(fmt::format("admits[{}]", i),
+           fmt::format("{} is no built-in rule that this file can admit{}{}", excerpt(rule),
+                       judged.empty() ? "" : "; those are: ", fmt::join(judged, "; ")));
+    }
+  }
+
+  void read_requests() {
+    if (file_.has_keys()) setup_.key_count = within("keys", file_.keys(), 1, 256);
+    if (file_.request().empty()) return;
+    const ClientModel* model = setup_.model;
+    if (setup_.has_free_clients) return refuse("request[0]", "free clients take no requests");
+    if (setup_.is_linearizable() && model->sequential == nullptr)
+      return refuse("request[0]", "the linearizable counter takes no `request`");
+    if (file_.operations_size() > 0)
+      return refuse("operations", "give either `operations` or `request`");
+    for (int i = 0; i < file_.request_size(); ++i) {
+      const ClusterFile::Request& request = file_.request(i);
+      const std::string field = fmt::format("request[{}]", i);
+      const CleanText sample = final_request_from(request.text(), "k0");
+      setup_.requests.push_back(
+          {.text = request.text(),
+           .weight = within(field + ".weight", request.weight(), 0, 1'000'000),
+           .is_read = model != nullptr && !model->reader_changes_state &&
+                      call_in(sample.text).function == model->reader,
+           .is_sent_at_end = request.at_end()});
+      refuse(field, sample.ok() ? requests_of(setup_).error(sample.text) : sample.error);
+    }
+    if (std::ranges::max(setup_.requests, {}, &RequestTemplate::weight).weight == 0)
+      refuse("request[0]", "some request needs a `weight` above 0");
   }
 
   // Sets the placeholders that are the same on all machines.
@@ -232,6 +310,7 @@ class ClusterReader {
     values_["id"] = std::to_string(id);
     values_["ip"] = machine_ip(static_cast<uint32_t>(number));
     values_["name"] = machine_name(number, kinds_.size());
+    if (number >= kinds_.size()) values_["node"] = machine_ip(setup_.node_of_client(id));
   }
 
   std::string filled(const std::string& field, const std::string& text) {
@@ -255,13 +334,16 @@ class ClusterReader {
 
   template <class Kind>
   std::map<std::string, std::string> environment_of(const std::string& group, const Kind& kind) {
-    std::map<std::string, std::string> all = {{"PATH", std::string(kProgramPath)},
-                                              {"HOME", "/data"},
-                                              {"LANG", "C.UTF-8"},
-                                              {"TZ", "UTC0"},
-                                              {"PYTHONUNBUFFERED", "1"},
-                                              // The search for leaks needs ptrace.
-                                              {"ASAN_OPTIONS", "detect_leaks=0"}};
+    std::map<std::string, std::string> all = {
+        {"PATH", std::string(kProgramPath)},
+        {"HOME", "/data"},
+        {"LANG", "C.UTF-8"},
+        {"TZ", "UTC0"},
+        {"PYTHONUNBUFFERED", "1"},
+        {"ANTITHESIS_OUTPUT_DIR", std::string(kSdkDirectory)},
+        {"ANTITHESIS_SDK_LOCAL_OUTPUT", std::string(kSdkOutput)},
+        // The search for leaks needs ptrace.
+        {"ASAN_OPTIONS", "detect_leaks=0"}};
     for (int i = 0; i < kind.environment_size(); ++i) {
       const std::string field = fmt::format("{}.environment[{}]", group, i);
       const std::optional<Variable> variable = read_variable(kind.environment(i));
@@ -360,6 +442,7 @@ class ClusterReader {
     if (kind.yields_at_size() > 4 || !std::ranges::all_of(launch.yield_points, is_address)) {
       refuse(group + ".yields_at", "yields_at takes up to four addresses that verdicts have named");
     }
+    if (kind.has_data()) setup_.data_nodes.push_back(static_cast<uint32_t>(number));
     launch.may_exit = kind.may_exit();
     launch.memory_bytes =
         static_cast<uint64_t>(within(group + ".memory_mb", kind.memory_mb(), 16, 1 << 20)) << 20;
@@ -374,9 +457,15 @@ class ClusterReader {
     setup_.redis_port =
         static_cast<uint16_t>(within("clients.redis_port", kind.redis_port(), 1, 65535));
     setup_.has_free_clients = kind.free();
+    // Then the servers' own assertions and exits are all that is judged.
+    if (!file_.has_clients() && file_.model() == "none" && file_.request().empty()) {
+      setup_.has_free_clients = true;
+      setup_.client_count = 0;
+      return;
+    }
     if (!kind.has_run()) {
       const bool has_extras = kind.environment_size() > 0 || kind.files_size() > 0;
-      if (kind.free() || (has_extras && !file_.has_setup())) {
+      if (kind.free() || (has_extras && !file_.has_setup() && !file_.has_check())) {
         refuse("clients", "clients with `free`, `environment` or `files` need a command in `run`");
       }
       return;
@@ -384,11 +473,22 @@ class ClusterReader {
     if (kind.has_redis_port()) {
       refuse("clients.redis_port", "redis_port is for the built-in client; remove it or `run`");
     }
+    if (setup_.is_eventual) {
+      setup_.readers.resize(setup_.data_nodes.size());
+      if (print_text(kind).find("{node}") == std::string::npos) {
+        refuse("clients",
+               "for eventual consistency, each client must read at its own node: give it {node}");
+      }
+    }
     // One more client makes the final reads.
     for (size_t client = 0; client <= kProgramClientsMax; ++client) {
       enter_machine(kinds_.size() + client, client);
       if (!error_.empty()) return;
       setup_.clients.push_back(launch_of("clients", kind, "clients.run", kind.run()));
+      for (size_t i = 0; i < setup_.readers.size(); ++i) {
+        values_["node"] = machine_ip(setup_.data_nodes[i]);
+        setup_.readers[i].push_back(launch_of("clients", kind, "clients.run", kind.run()));
+      }
       // A file such as {here}/key{id} need not exist for clients that only --set can add.
       if (std::cmp_greater(client, setup_.client_count - (kind.free() ? 1 : 0))) error_.clear();
     }
@@ -399,6 +499,13 @@ class ClusterReader {
     const auto client = static_cast<size_t>(setup_.client_count);
     enter_machine(kinds_.size() + client, client);
     setup_.setup = launch_of("clients", file_.clients(), "setup", file_.setup());
+  }
+
+  void read_check() {
+    if (!file_.has_check()) return;
+    enter_machine(kinds_.size(), 0);
+    values_["history"] = kHistoryPath;
+    setup_.check = launch_of("clients", file_.clients(), "check", file_.check());
   }
 
   const std::string path_;
@@ -421,6 +528,29 @@ bool ClusterSetup::shows_readiness() const {
 bool ClusterSetup::has_first_start() const {
   const auto prepares = [](const Launch& node) { return node.prepare.has_value(); };
   return shows_readiness() || std::ranges::any_of(nodes, prepares);
+}
+
+Duration ClusterSetup::calm_start(const Params& params) const {
+  if (has_stages(params)) return election_timeout / 4;
+  return shows_readiness() ? election_timeout / 2 : starts_within;
+}
+
+bool ClusterSetup::is_linearizable() const {
+  return model != nullptr && model->shape != ClientModel::Shape::kLog && !is_eventual;
+}
+
+Requests requests_of(const ClusterSetup& setup) {
+  const ClientModel* model = setup.model;
+  if (setup.is_linearizable()) {
+    const Requests usual = requests_for(*model, setup.operations);
+    return setup.requests.empty() ? usual : template_requests(setup.requests, usual);
+  }
+  // Free clients ask the workload for nothing, so any will do.
+  if (setup.has_free_clients) return requests_for(client_models().front(), {});
+  const Requests judge{
+      .error = [model](const std::string& line) { return request_error(model, line); }};
+  if (!setup.requests.empty()) return template_requests(setup.requests, judge);
+  return template_requests({{model->plain_command}, {model->reader + " {key}", 1, true}}, judge);
 }
 
 std::string machine_name(size_t number, size_t node_count) {

@@ -6,13 +6,18 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "sim/plan/scenario.pb.h"
 #include "sim/process/machine.h"
 #include "sim/programs/client_models.h"
+#include "sim/programs/request_templates.h"
 
 namespace tally::sim {
+
+// Where the `check` program finds the history in EDN.
+inline constexpr std::string_view kHistoryPath = "/run/history.edn";
 
 // What runs on one machine. All placeholders are filled in.
 struct Launch {
@@ -37,11 +42,20 @@ struct ClusterSetup {
   // One for each client that any run can have. Empty for the built-in Redis client.
   std::vector<Launch> clients;
   std::optional<Launch> setup;  // runs on the machine of the last client
+  std::optional<Launch> check;
+  std::vector<uint32_t> data_nodes;  // the numbers of those that {node} can be
+  // For eventual consistency: like `clients`, but for each of data_nodes, and all at that node.
+  std::vector<std::vector<Launch>> readers;
   int64_t client_count = 0;
   bool has_free_clients = false;
   uint16_t redis_port = 0;
-  const ClientModel* model = nullptr;  // null: free clients that print no history
+  const ClientModel* model = nullptr;  // null: no built-in judge
   std::set<std::string> operations;    // the functions that are drawn
+  bool is_eventual = false;
+  std::vector<RequestTemplate> requests;  // the file's own
+  std::optional<int64_t> key_count;
+  std::set<std::string> admitted;  // clauses that are only remarks, once a fault has begun
+  bool has_given_start_time = false;
   Duration election_timeout{0};
   Duration starts_within{0};
   Duration answers_within{0};
@@ -57,8 +71,14 @@ struct ClusterSetup {
   // Returns true if the test does not begin with the run.
   bool has_first_start() const;
   // When random faults and free clients begin, counted from the beginning of the test.
-  Duration calm_start() const { return shows_readiness() ? election_timeout / 2 : starts_within; }
+  Duration calm_start(const Params& params) const;
+  // Returns true if sim/checker judges the answers.
+  bool is_linearizable() const;
+  uint32_t node_of_client(size_t client) const { return data_nodes[client % data_nodes.size()]; }
 };
+
+// What the clients of this cluster ask, and how that is judged.
+Requests requests_of(const ClusterSetup& setup);
 
 // The host name of a machine: n1, n2 and so on, and then client0, client1 and so on.
 std::string machine_name(size_t number, size_t node_count);

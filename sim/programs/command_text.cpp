@@ -100,7 +100,8 @@ std::string with_small_placeholders(std::string word, const Placeholders& values
   return word;
 }
 
-CleanText fill_placeholders(std::string_view text, const Placeholders& values) {
+CleanText fill_placeholders(std::string_view text, const Placeholders& values,
+                            const std::function<std::string(const std::string&)>& value_of) {
   std::string filled;
   while (!text.empty()) {
     const std::string name = placeholder_at(text);
@@ -109,7 +110,7 @@ CleanText fill_placeholders(std::string_view text, const Placeholders& values) {
     if (!name.empty()) {
       const auto found = values.find(name);
       if (found == values.end()) return {{}, unknown_placeholder_text(name, values)};
-      filled += found->second;
+      filled += value_of ? value_of(name) : found->second;
       taken = name.size() + 2;
     } else if (!inner.empty() && text.starts_with("{{" + inner + "}}")) {
       filled += "{" + inner + "}";

@@ -1,6 +1,7 @@
 // The syntax of commands in a cluster file: quotes as in a shell, and placeholders such as {ip}.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -31,7 +32,9 @@ using Placeholders = std::map<std::string, std::string>;
 
 // Replaces each {name} by its value, and {{name}} by {name}. An unknown name is an error. Other
 // braces stay, such as those of JSON or of ${NAME}.
-CleanText fill_placeholders(std::string_view text, const Placeholders& values);
+// If `value_of` is given, it is asked for each placeholder in turn, and `values` only names them.
+CleanText fill_placeholders(std::string_view text, const Placeholders& values,
+                            const std::function<std::string(const std::string&)>& value_of = {});
 // Returns the likes of "{IP}" in the text.
 std::vector<std::string> placeholders_in_capitals(std::string_view text,
                                                   const Placeholders& values);

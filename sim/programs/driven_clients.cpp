@@ -2,13 +2,18 @@
 
 #include <algorithm>
 #include <deque>
-#include <set>
+#include <map>
 #include <utility>
 
 #include "core/text.h"
 #include "core/user_text.h"
 #include "sim/programs/driver.h"
+#include "sim/programs/eventual_judge.h"
+#include "sim/programs/final_requests.h"
+#include "sim/programs/log_judge.h"
+#include "sim/programs/own_rules.h"
 #include "sim/programs/program_clients.h"
+#include "sim/workload/call_workload.h"
 
 namespace tally::sim {
 namespace {
@@ -16,16 +21,28 @@ namespace {
 class DrivenClients final : public ProgramClients {
  public:
   DrivenClients(Programs& programs, ClientSchedule& clients, Workload& workload)
-      : programs_(programs), clients_(clients), workload_(workload), all_(clients.client_count()) {
-    const auto make = programs.setup.clients.empty() ? make_redis_driver : make_line_driver;
-    for (uint32_t client = 0; client < all_.size(); ++client) {
-      all_[client].driver = make(programs, client);
+      : programs_(programs), clients_(clients), workload_(workload) {
+    const ClusterSetup& setup = programs.setup;
+    const auto make = setup.clients.empty() ? make_redis_driver : make_line_driver;
+    for (uint32_t client = 0; client < prober(); ++client) {
+      Driven& one = all_.emplace_back(client, make(programs, client, std::nullopt));
       for (uint64_t lane = 0; lane < kLanesPerClient; ++lane) {
-        all_[client].lanes.emplace_back().id.lane = client * kLanesPerClient + lane + 1;
+        one.lanes.emplace_back().id.lane = client * kLanesPerClient + lane + 1;
       }
+    }
+    if (!setup.is_eventual) all_.emplace_back(prober(), make(programs, prober(), std::nullopt));
+    for (size_t reader = 0; setup.is_eventual && reader < setup.data_nodes.size(); ++reader) {
+      all_.emplace_back(prober(), make(programs, prober(), reader));
     }
   }
 
+  // The last client is to meet the healed nodes with new connections.
+  void boot() override {
+    for (uint32_t client = 0; client < prober(); ++client) {
+      all_[client].driver->boot();
+      all_[client].alarm.set(programs_.env.queue, client, programs_.now());
+    }
+  }
   void start() override { clients_.start(); }
   bool is_done() const override { return is_done_; }
 
@@ -36,32 +53,34 @@ class DrivenClients final : public ProgramClients {
     if (operation.has_lower() || operation.has_upper()) {
       programs_.oracles.give_up("the counters of real programs have no bounds");
     }
-    if (!operation.get()) changed_keys_.insert(call_for(operation).key);
     all_[client].requests.push_back({lane, operation});
     wake(client);
   }
 
   void probe() override {
-    Driven& last = all_.back();
-    for (const std::string& key : changed_keys_) {
-      last.requests.push_back({0, final_read_of(*programs_.setup.model, key)});
-    }
-    workload_.choose_probe(last.requests.emplace_back().operation);
-    last.rests_until = programs_.now() + programs_.setup.election_timeout / 10;
-    last.alarm.set(programs_.env.queue, prober(), last.rests_until);
-    recovered_by_ = programs_.now() + programs_.setup.recovers_within;
-    programs_.env.queue.push(recovered_by_, EventKind::kClientWake, prober());
+    final_requests_ = make_final_requests(programs_, workload_);
+    choose_final_request(std::nullopt);
   }
 
   void wake(uint32_t client) override {
-    Driven& one = all_[client];
-    const VirtualTime now = programs_.now();
-    if (!one.sent_at && due_at(one) <= now) send_next(client);
-    Driver::Step step = one.driver->step();
-    if (!step.answer && one.sent_at && due_at(one) <= now) step.answer = one.driver->abandon();
-    if (step.answer) end_request(client, *step.answer);
-    one.alarm.set(programs_.env.queue, client, std::min(step.next, due_at(one)));
-    if (client == prober() && now >= recovered_by_ && !one.requests.empty()) report_no_recovery();
+    if (client < prober()) return step(all_[client]);
+    for (size_t i = prober(); i < all_.size(); ++i) step(all_[i]);
+    if (programs_.now() >= recovered_by_ && !is_done_) report_no_recovery();
+  }
+
+  void judge(RunResult& result) override {
+    const ClusterSetup& setup = programs_.setup;
+    const HistoryText history = jepsen_history_of(programs_.exchanges, setup.model != nullptr,
+                                                  programs_.now().time_since_epoch().count());
+    result.jepsen_history = history.json;
+    if (programs_.oracles.violation() || programs_.oracles.limit()) return;
+    remark_on_failing_requests();
+    if (setup.is_eventual) {
+      programs_.report(judge_old_reads(*setup.model, programs_.exchanges));
+    } else if (setup.model != nullptr && !setup.is_linearizable()) {
+      programs_.report(judge_log(programs_.exchanges, /*allows_old_reads=*/false));
+    }
+    run_check(programs_, history, result);
   }
 
   void finish() override {
@@ -79,15 +98,34 @@ class DrivenClients final : public ProgramClients {
     ClientOperation operation;
   };
   struct Driven {
+    Driven(uint32_t number, std::unique_ptr<Driver> made)
+        : client(number), driver(std::move(made)) {}
+
+    uint32_t client;
     std::unique_ptr<Driver> driver;
     std::vector<ClientSchedule::Lane> lanes;
     std::deque<Request> requests;
     std::optional<VirtualTime> sent_at;  // of the first request, while it is open
+    size_t exchange = 0;                 // its position in Programs::exchanges
     VirtualTime rests_until{};
     ClientAlarm alarm;
   };
 
-  uint32_t prober() const { return static_cast<uint32_t>(all_.size() - 1); }
+  uint32_t prober() const { return clients_.client_count() - 1; }
+
+  void step(Driven& one) {
+    const VirtualTime now = programs_.now();
+    if (!one.sent_at && due_at(one) <= now) send_next(one);
+    Driver::Step step = one.driver->step();
+    if (!step.answer && one.sent_at && due_at(one) <= now) step.answer = one.driver->abandon();
+    if (step.answer) end_request(one, *step.answer);
+    one.alarm.set(programs_.env.queue, one.client, std::min(step.next, due_at(one)));
+  }
+
+  std::string line_of(const ClientOperation& operation) const {
+    return programs_.setup.model != nullptr ? encode_call(call_for(operation))
+                                            : operation.request();
+  }
 
   // Returns when the open request times out, or else when the next one begins.
   VirtualTime due_at(const Driven& one) const {
@@ -99,34 +137,38 @@ class DrivenClients final : public ProgramClients {
 
   // `tallysim explain` finds the lines of a request by the workload's words for it.
   std::string text_of(const ClientOperation& operation) const {
-    std::string line = encode_call(call_for(operation));
+    std::string line = line_of(operation);
     if (!operation.has_add()) return line;
     return fmt::format("{} ({})", workload_.command_text(workload_.request({}, operation)), line);
   }
 
-  void send_next(uint32_t client) {
-    Driven& one = all_[client];
+  void send_next(Driven& one) {
     const ClientOperation& operation = one.requests.front().operation;
     one.sent_at = programs_.now();
-    programs_.say(programs_.node_count() + client, "asks: " + text_of(operation));
+    programs_.say(programs_.node_count() + one.client, "asks: " + text_of(operation));
     for (const std::string& argument : call_for(operation).arguments) {
       for (const char letter : argument) {
         if (sent_letters_.find(letter) == std::string::npos) sent_letters_ += letter;
       }
     }
-    one.driver->send(call_for(operation));
+    one.driver->send(line_of(operation));
+    one.exchange = programs_.exchanges.size();
+    programs_.exchanges.push_back({one.client, line_of(operation),
+                                   programs_.now().time_since_epoch().count(), one.driver->node()});
   }
 
   std::optional<std::string> expected_of(const Request& request,
                                          const Driver::Answer& answer) const {
+    if (programs_.setup.model == nullptr) return std::nullopt;
     // The built-in client passes on what the server has said, and damage explains any garbage.
     const bool may_be_any = programs_.setup.clients.empty() || programs_.has_damaged_file;
     return expected_instead(*programs_.setup.model, request.operation, answer.text,
                             may_be_any ? nullptr : &sent_letters_);
   }
 
-  void end_request(uint32_t client, const Driver::Answer& answer) {
-    Driven& one = all_[client];
+  void end_request(Driven& one, const Driver::Answer& answer) {
+    const uint32_t client = one.client;
+    const ClientModel* model = programs_.setup.model;
     const Request request = one.requests.front();
     OperationResult result;
     std::string outcome = excerpt(answer.text);
@@ -138,41 +180,68 @@ class DrivenClients final : public ProgramClients {
       programs_.oracles.violate(
           "client", "a client prints something that is no answer",
           fmt::format("client {} answers {} with {}; expected {}, or else 'failed' or 'unknown'",
-                      client, excerpt(encode_call(call_for(request.operation))), outcome,
-                      *expected));
+                      client, excerpt(line_of(request.operation)), outcome, *expected));
     } else {
       result = {.status = Operation::Status::kOk,
-                .reply = reply_for(*programs_.setup.model, request.operation, answer.text)};
+                .reply = model != nullptr ? reply_for(*model, request.operation, answer.text)
+                                          : kCallReplyMark + answer.text};
     }
-    const std::string text = text_of(request.operation) + " -> " + outcome;
+    Exchange& exchange = programs_.exchanges[one.exchange];
+    if (result.status != Operation::Status::kUnknown) exchange.status = answer.status;
+    exchange.answer = answer.text;
+    exchange.return_ns = programs_.now().time_since_epoch().count();
+    const bool names_node = programs_.setup.is_eventual && exchange.node;
+    const std::string text =
+        fmt::format("{}{} -> {}", text_of(request.operation),
+                    names_node ? fmt::format(" at n{}", *exchange.node + 1) : "", outcome);
     programs_.say(programs_.node_count() + client, text);
     const VirtualTime sent_at = *std::exchange(one.sent_at, {});
-    if (client == prober()) {
-      last_attempt_ = text;
-      return end_final_request(sent_at, std::move(result));
-    }
     one.requests.pop_front();
-    clients_.end(one.lanes[request.lane], sent_at, std::move(result));
+    if (client < prober()) return clients_.end(one.lanes[request.lane], sent_at, std::move(result));
+    last_attempt_ = text;
+    if (exchange.is_answered())
+      last_attempt_ += ". If the last reads only take that long, allow more time";
+    result.invoke_ns = exchange.invoke_ns;
+    result.return_ns = exchange.return_ns;
+    workload_.record({prober() * kLanesPerClient + 1, ++final_count_}, request.operation,
+                     std::move(result));
+    choose_final_request(one.exchange);
   }
 
-  void end_final_request(VirtualTime sent_at, OperationResult result) {
-    Driven& last = all_.back();
-    const bool is_answered = result.status == Operation::Status::kOk;
-    const bool has_more = has_more_to_read(last.requests.front().operation, result.reply);
-    result.invoke_ns = sent_at.time_since_epoch().count();
-    result.return_ns = programs_.now().time_since_epoch().count();
-    workload_.record({prober() * kLanesPerClient + 1, ++final_count_},
-                     last.requests.front().operation, std::move(result));
-    // To the checker, operations that touch in time are concurrent.
-    last.rests_until =
-        programs_.now() + (is_answered ? us(1) : programs_.setup.election_timeout / 4);
-    if (is_answered && !has_more) last.requests.pop_front();
-    is_done_ = last.requests.empty();
+  void choose_final_request(std::optional<size_t> last) {
+    const std::optional<FinalRequests::Next> next = final_requests_->next(last);
+    is_done_ = !next;
     // Only one answer counts, so that final reads alone leave a run vacuous.
-    if (is_done_) clients_.count_answers(1);
+    if (!next) return clients_.count_answers(1);
+    Driven& one = all_[prober() + next->reader];
+    one.requests.push_back({0, next->operation});
+    one.rests_until = programs_.now() + next->pause;
+    one.alarm.set(programs_.env.queue, prober(), due_at(one));
+    if (last && !next->restarts_time) return;
+    recovered_by_ = programs_.now() + programs_.setup.recovers_within;
+    programs_.env.queue.push(recovered_by_, EventKind::kClientWake, prober());
+  }
+
+  // The answers of a kind of request that never works are not judged.
+  void remark_on_failing_requests() {
+    constexpr int kAttemptCountMin = 10;  // fewer may all meet faults
+    std::map<std::string, int> failure_counts;
+    for (const Exchange& one : programs_.exchanges) {
+      int& count = failure_counts[one.request.substr(0, one.request.find(' '))];
+      count = one.is_answered() || count < 0 ? -1 : count + 1;
+    }
+    for (const auto& [word, count] : failure_counts) {
+      if (count >= kAttemptCountMin)
+        ++programs_.remarks["no request " + excerpt(word) + " has an answer"];
+    }
   }
 
   void report_no_recovery() {
+    if (std::optional<Finding> finding = final_requests_->complaint()) {
+      finding->message.insert(0, fmt::format("after {} ms (recovers_within_ms) without faults, ",
+                                             programs_.setup.recovers_within / ms(1)));
+      return programs_.report({*finding});
+    }
     programs_.oracles.violate(
         "liveness", "the healed nodes do not execute commands",
         fmt::format("client {} is not served within {} ms (recovers_within_ms), although no fault "
@@ -184,8 +253,9 @@ class DrivenClients final : public ProgramClients {
   Programs& programs_;
   ClientSchedule& clients_;
   Workload& workload_;
-  std::vector<Driven> all_;  // the last one makes the final requests
-  std::set<std::string> changed_keys_;
+  // From prober() on, they share the last client's machine, and make the final requests.
+  std::deque<Driven> all_;
+  std::unique_ptr<FinalRequests> final_requests_;
   std::string sent_letters_;
   VirtualTime recovered_by_ = VirtualTime::max();
   uint64_t final_count_ = 0;

@@ -24,18 +24,27 @@ class Driver {
 
   virtual ~Driver() = default;
 
+  // Gets ready for the first request.
+  virtual void boot() {}
+  // The node that gets the open request, if that is known.
+  virtual std::optional<uint32_t> node() const = 0;
   // The earliest time for send().
   virtual VirtualTime ready_at() const { return {}; }
   // REQUIRES: the last request has got its Answer.
-  virtual void send(const Call& call) = 0;
+  virtual void send(const std::string& request) = 0;
   virtual Step step() = 0;
   // Ends the open request, whose time is over.
   virtual Answer abandon() = 0;
 };
 
+// For eventual consistency, `reader` is the position in ClusterSetup::data_nodes of the node at
+// which a driver reads, if that is not the client's own.
+
 // Runs the user's program, which reads a line for each request and prints a line for each answer.
-std::unique_ptr<Driver> make_line_driver(Programs& programs, uint32_t client);
+std::unique_ptr<Driver> make_line_driver(Programs& programs, uint32_t client,
+                                         std::optional<size_t> reader);
 // Speaks the protocol of Redis.
-std::unique_ptr<Driver> make_redis_driver(Programs& programs, uint32_t client);
+std::unique_ptr<Driver> make_redis_driver(Programs& programs, uint32_t client,
+                                          std::optional<size_t> reader);
 
 }  // namespace tally::sim

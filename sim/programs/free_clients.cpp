@@ -5,6 +5,7 @@
 
 #include "core/text.h"
 #include "sim/checker/check_text.h"
+#include "sim/programs/own_rules.h"
 #include "sim/programs/program_clients.h"
 
 namespace tally::sim {
@@ -18,8 +19,7 @@ class FreeClients final : public ProgramClients {
       all_[client].program =
           std::make_unique<Program>(programs, programs.node_count() + client, nullptr,
                                     [this](int descriptor, std::string_view line) {
-                                      if (descriptor == 1 && programs_.setup.model != nullptr)
-                                        record(line);
+                                      if (descriptor == 1 && has_history()) record(line);
                                       return true;
                                     });
     }
@@ -61,8 +61,9 @@ class FreeClients final : public ProgramClients {
   void judge(RunResult& result) override {
     if (programs_.oracles.violation() || programs_.oracles.limit()) return;
     if (programs_.setup.model != nullptr) judge_history(result);
+    run_check(programs_, {history_, history_}, result);
     if (result.verdict != RunResult::Verdict::kOk || programs_.oracles.violation()) return;
-    if (last_exit_event_ > result.first_fault_event) return;
+    if (all_.empty() || last_exit_event_ > result.first_fault_event) return;
     result.verdict = RunResult::Verdict::kVacuous;
     result.reason =
         "all clients ended before the first fault; let them work until their input ends";
@@ -76,7 +77,8 @@ class FreeClients final : public ProgramClients {
     ClientAlarm alarm;
   };
 
-  VirtualTime begin_at() const { return programs_.test_begin + programs_.setup.calm_start(); }
+  VirtualTime begin_at() const { return programs_.calm_until(); }
+  bool has_history() const { return programs_.setup.model != nullptr || programs_.setup.check; }
 
   void record(std::string_view line) {
     constexpr size_t kHistoryBytesMax = 64 << 20;

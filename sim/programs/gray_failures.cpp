@@ -16,7 +16,7 @@ int64_t add_gray_failure(const ParamDrawer& drawer, const Params& params, bool k
   Target victim;
   Target other;
   const int64_t pick = drawer.between("other", 0, params.nodes() - 2);
-  if (knows_leader && drawer.chance("leader", 75)) {
+  if (knows_leader && drawer.chance("leader", 85)) {
     victim.set_role(LEADER);
     other.set_role(RANDOM_FOLLOWER);
     other.set_pick(pick);
@@ -42,9 +42,11 @@ int64_t add_gray_failure(const ParamDrawer& drawer, const Params& params, bool k
   if (drawer.chance("inbound", 60)) slow.mutable_target()->Swap(slow.mutable_peer());
   at_ms += slow.duration_ms();
 
-  // Enough to be replaced.
-  const int64_t gone_ms = std::min({drawer.between("gone", 2 * timeout_ms, 5 * timeout_ms),
-                                    params.faults().length_ms_max(), end_ms - at_ms});
+  // Enough to be replaced, and mostly also for the successor to do some work.
+  const int64_t gone_ms =
+      std::min({std::max(drawer.between("gone", 2 * timeout_ms, 5 * timeout_ms),
+                         drawer.between("longer", 2 * timeout_ms, 5 * timeout_ms)),
+                params.faults().length_ms_max(), end_ms - at_ms});
   const bool is_cut = drawer.chance("cut", 80);
   if (is_cut) add(PARTITION, gone_ms);
   if (!is_cut || drawer.chance("hangs", 80)) add(PAUSE, gone_ms);
@@ -58,7 +60,7 @@ std::vector<Fault> draw_gray_failures(uint64_t seed, const Params& params, bool 
   const int64_t timeout_ms = params.raft().election_timeout_ms();
   const auto is_off = [&](FaultKind kind) { return weight_of(faults, kind) == 0; };
   if (faults.interval_ms() == 0 || faults.length_ms_max() < 2 * timeout_ms || params.nodes() < 2 ||
-      std::ranges::any_of(kGrayFailureKinds, is_off) || !ParamDrawer(seed).chance("gray", 75)) {
+      std::ranges::any_of(kGrayFailureKinds, is_off) || !ParamDrawer(seed).chance("gray", 90)) {
     return {};
   }
   std::vector<Fault> plan;

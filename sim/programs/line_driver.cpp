@@ -8,24 +8,30 @@
 namespace tally::sim {
 namespace {
 
-// The program starts with its first request, and again after it has ended or hung.
+// The program starts in the boot or with its first request, and again after it has ended or hung.
 class LineDriver final : public Driver {
  public:
-  LineDriver(Programs& programs, uint32_t client)
+  LineDriver(Programs& programs, uint32_t client, std::optional<size_t> reader)
       : programs_(programs),
         client_(client),
-        program_(programs, programs.node_count() + client, nullptr,
-                 [this](int descriptor, std::string_view line) {
+        node_(programs.setup.node_of_client(reader.value_or(client))),
+        program_(programs, programs.node_count() + client,
+                 (reader ? programs.setup.readers[*reader] : programs.setup.clients)[client],
+                 nullptr, [this](int descriptor, std::string_view line) {
                    if (descriptor == 1) on_output(line);
                    return descriptor != 1;
                  }) {}
 
+  void boot() override { program_.start(); }
+  std::optional<uint32_t> node() const override {
+    return programs_.setup.is_eventual ? std::optional(node_) : std::nullopt;
+  }
   VirtualTime ready_at() const override { return ready_at_; }
 
-  void send(const Call& call) override {
+  void send(const std::string& request) override {
     is_waiting_ = true;
     if (!program_.machine().is_running() && !program_.start()) return;
-    program_.machine().write_input(encode_call(call) + "\n");
+    program_.machine().write_input(request + "\n");
   }
 
   Step step() override {
@@ -60,7 +66,7 @@ class LineDriver final : public Driver {
   // While the servers start, even a working client may die of a refused connection.
   void check_if_broken() {
     if (++exit_count_ < 3 || programs_.has_client_printed ||
-        programs_.now() < programs_.test_begin + programs_.setup.calm_start()) {
+        programs_.now() < programs_.calm_until()) {
       return;
     }
     programs_.oracles.violate("client", "a client fails",
@@ -89,6 +95,7 @@ class LineDriver final : public Driver {
 
   Programs& programs_;
   const uint32_t client_;
+  const uint32_t node_;
   VirtualTime ready_at_{};
   bool is_waiting_ = false;
   bool is_being_killed_ = false;
@@ -99,8 +106,9 @@ class LineDriver final : public Driver {
 
 }  // namespace
 
-std::unique_ptr<Driver> make_line_driver(Programs& programs, uint32_t client) {
-  return std::make_unique<LineDriver>(programs, client);
+std::unique_ptr<Driver> make_line_driver(Programs& programs, uint32_t client,
+                                         std::optional<size_t> reader) {
+  return std::make_unique<LineDriver>(programs, client, reader);
 }
 
 }  // namespace tally::sim

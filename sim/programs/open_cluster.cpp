@@ -20,11 +20,9 @@ std::optional<ClusterError> open_cluster(const std::string& path, Subject& subje
   subject.make_cluster = [setup](const RunEnv& run) {
     return std::make_unique<ProcessCluster>(*setup, run);
   };
-  // Free clients ask the workload for nothing, so any will do.
-  subject.requests = requests_for(setup->model != nullptr ? *setup->model : client_models().front(),
-                                  setup->operations);
+  subject.requests = requests_of(*setup);
   subject.warnings = {setup->warnings.begin(), setup->warnings.end()};
-  subject.is_costly = true;
+  subject.forks = {fork_with_machines, fork_without_machines, running_programs_cpu_time};
   plan_for_programs(subject, setup);
   return std::nullopt;
 }

@@ -14,7 +14,8 @@
 namespace tally::sim {
 
 ProcessCluster::ProcessCluster(const ClusterSetup& setup, const RunEnv& run)
-    : Cluster(run), programs_{.setup = setup, .env = run.hosts, .tracing = run.tracing} {
+    : Cluster(run),
+      programs_{.setup = setup, .env = run.hosts, .tracing = run.tracing, .faults = run.faults} {
   CHECK(run.hosts.params.nodes() == std::ssize(setup.nodes));
   if (run.narrator.is_enabled()) programs_.narrator = &run.narrator;
   for (uint32_t number = 0; number < programs_.node_count(); ++number) {
@@ -121,9 +122,9 @@ bool ProcessCluster::is_left_out(const ProcessHost& node) const {
     return client->number() >= programs_.node_count() &&
            client->recorder().has_tried_to_reach(node.number());
   };
-  // The built-in client asks every node.
+  const bool asks_all = programs_.setup.clients.empty() && !programs_.setup.has_free_clients;
   return !node.program().launch().probe && !node.program().recorder().has_answered() &&
-         (programs_.setup.clients.empty() || std::ranges::any_of(programs_.all, has_asked));
+         (asks_all || std::ranges::any_of(programs_.all, has_asked));
 }
 
 void ProcessCluster::report_lacks() {
@@ -175,6 +176,12 @@ void ProcessCluster::finish(Digest& /*digest*/) {
                         " mostly polls or spins, which makes runs slow; let it wait or sleep if it "
                         "has an option for that"];
   }
+  const ClusterSetup& setup = programs_.setup;
+  const bool clients_judge = setup.has_free_clients && !setup.clients.empty();
+  if (setup.model == nullptr && !setup.check && !clients_judge && programs_.properties.empty()) {
+    ++programs_.remarks["there is no model, check or assertion, so no answer is judged"];
+  }
+  for (const auto& [key, property] : programs_.properties) result.properties.push_back(property);
   result.remarks = programs_.remarks;
   for (const Program* program : programs_.all) program->recorder().add_to(result);
   result.inputs["the cluster file"] = programs_.setup.hash;

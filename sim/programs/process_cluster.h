@@ -40,13 +40,15 @@ class ProcessCluster final : public Cluster {
   bool may_damage(const Host& host) override;
 
  private:
-  // A run goes through these in order. Without a set-up, it begins with kTest.
+  // A run goes through these in order. Without a set-up or a boot, it begins with kTest.
   enum class Phase : uint8_t {
     kPrepare,     // until the disks of all nodes are prepared
     kFirstStart,  // until the faults with Trigger.first_start are over
     kComeUp,      // until all nodes are up
     kSetUp,       // until `setup` has succeeded
     kJoin,        // until all probes have passed
+    kSettle,      // in a boot, if nothing shows readiness: for starts_within_ms
+    kClients,     // in a boot: the clients' programs start
     kTest,        // clients work and faults happen, for Params.duration_ms
     kActions,     // the nodes are healed; until the last action has ended
     kRejoin,      // until all probes have passed again
@@ -58,6 +60,9 @@ class ProcessCluster final : public Cluster {
   bool is_complete() const;
   const ProcessHost* late_node() const;
   void on_deadline();
+  VirtualTime settled_at() const;
+  void begin_stage(uint64_t stage);
+  void take_own_seed();
   void begin_clients();
   void heal();
   void run_setup();
@@ -69,9 +74,11 @@ class ProcessCluster final : public Cluster {
   std::vector<std::unique_ptr<ProcessHost>> nodes_;
   std::unique_ptr<ProgramClients> clients_;
   Phase phase_ = Phase::kPrepare;
+  VirtualTime entered_at_{};
   VirtualTime deadline_{};  // of the phase
   std::optional<Program> setup_machine_;
   std::optional<Errand> setup_;
+  bool has_setup_said_complete_ = false;
   ClientAlarm setup_alarm_;
   const ProcessHost* upgraded_last_ = nullptr;
 };

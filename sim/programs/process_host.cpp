@@ -38,7 +38,9 @@ ProcessHost::ProcessHost(Programs& programs, uint32_t number)
       program_(programs, number, &disk_, [this](int /*descriptor*/, std::string_view line) {
         read_log(line);
         return true;
-      }) {}
+      }) {
+  program_.on_setup_complete([this] { life_.has_said_ready = has_been_up_ = true; });
+}
 
 // ---- Starts
 

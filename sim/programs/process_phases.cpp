@@ -2,15 +2,18 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "core/check.h"
 #include "sim/programs/process_cluster.h"
 #include "sim/world/fault_runner.h"
+#include "sim/world/sim_tcp.h"
+#include "sim/world/stages.h"
 
 namespace tally::sim {
 
 void ProcessCluster::start() {
-  if (programs_.setup.has_first_start()) {
+  if (programs_.setup.has_first_start() || has_stages(run_.spec.params)) {
     enter(Phase::kPrepare);
     after_event();
     return power_on();
@@ -23,9 +26,10 @@ void ProcessCluster::start() {
 
 void ProcessCluster::on_event(const Event& event) {
   if (event.kind == EventKind::kPhase) return on_deadline();
+  if (event.kind == EventKind::kStage) return begin_stage(event.a);
   if (event.kind == EventKind::kClientOperation) return clients_->on_operation(event.who, event.a);
   CHECK(event.kind == EventKind::kClientWake, "programs use only sockets");
-  if (phase_ >= Phase::kTest) return clients_->wake(event.who);
+  if (phase_ >= Phase::kClients) return clients_->wake(event.who);
   if (phase_ == Phase::kSetUp) run_setup();
 }
 
@@ -39,12 +43,24 @@ void ProcessCluster::after_event() {
 
 bool ProcessCluster::is_complete() const {
   switch (phase_) {
-    case Phase::kFirstStart: return programs_.now() >= deadline_;
-    case Phase::kSetUp: return !setup_ || setup_->has_succeeded();
+    case Phase::kFirstStart:
+    case Phase::kClients: return programs_.now() >= deadline_;
+    case Phase::kSetUp: return !setup_ || setup_->has_succeeded() || has_setup_said_complete_;
+    case Phase::kSettle: return programs_.now() >= settled_at();
     case Phase::kTest: return false;  // on_deadline() ends it
     case Phase::kLastWork: return clients_->is_done();
     default: return late_node() == nullptr;
   }
+}
+
+// A program with Antithesis's SDK can say when it is ready, so it gets more time, unless the file
+// has decided on one.
+VirtualTime ProcessCluster::settled_at() const {
+  const ClusterSetup& setup = programs_.setup;
+  if (!has_stages(run_.spec.params) || setup.shows_readiness() || programs_.is_setup_complete)
+    return entered_at_;
+  const bool waits = programs_.has_seen_sdk && !setup.has_given_start_time;
+  return entered_at_ + setup.starts_within + (waits ? setup.recovers_within : ms(0));
 }
 
 // Returns a node for which the phase waits, or null.
@@ -63,6 +79,7 @@ void ProcessCluster::enter(Phase phase) {
   const ClusterSetup& setup = programs_.setup;
   const VirtualTime now = programs_.now();
   phase_ = phase;
+  const VirtualTime last_entered_at = std::exchange(entered_at_, now);
   deadline_ = now + setup.recovers_within + (phase < Phase::kTest ? setup.starts_within : ms(0));
   switch (phase) {
     case Phase::kPrepare:
@@ -82,15 +99,33 @@ void ProcessCluster::enter(Phase phase) {
                              *setup.setup, nullptr, nullptr);
       setup_.emplace(programs_, *setup_machine_, setup.setup->start,
                      Errand::Rules{"setup", setup.recovers_within / 2});
+      setup_machine_->on_setup_complete([this] { has_setup_said_complete_ = true; });
       setup_alarm_.set(run_.hosts.queue, run_.clients.client_count() - 1, now);
       break;
     case Phase::kJoin:
     case Phase::kRejoin:
+      setup_.reset();
       for (const auto& node : nodes_) node->check();
+      break;
+    case Phase::kSettle:
+      if (!is_complete()) run_.hosts.queue.push(now + setup.starts_within, EventKind::kPhase, 0);
+      break;
+    case Phase::kClients:
+      deadline_ = now;
+      if (!has_stages(run_.spec.params)) break;
+      if (now - last_entered_at >= setup.starts_within + setup.recovers_within) {
+        ++programs_.remarks
+              ["the boot has waited in vain for setup_complete; give ready_when or "
+               "starts_within_ms"];
+      }
+      deadline_ += setup.election_timeout / 10;
+      clients_->boot();
       break;
     case Phase::kTest:
       run_.narrator.write_line(now, "phase",
                                "the cluster is ready; faults and operations count from here");
+      deadline_ = VirtualTime::max();
+      if (has_stages(run_.spec.params)) return run_.hosts.queue.push(now, EventKind::kStage, 0);
       run_.faults.schedule();
       return begin_clients();
     case Phase::kActions: heal(); break;
@@ -99,11 +134,42 @@ void ProcessCluster::enter(Phase phase) {
   if (!is_complete()) run_.hosts.queue.push(deadline_, EventKind::kPhase, 0);
 }
 
+// The run may have become another one just before, so all that is planned is read only here.
+void ProcessCluster::begin_stage(uint64_t stage) {
+  const Params& params = run_.spec.params;
+  const VirtualTime begin = entered_at_;
+  const Duration end = ms(stage_ms(params)) * static_cast<int64_t>(stage + 1);
+  if (stage == 0) take_own_seed();
+  run_.faults.schedule_stage(begin, stage);
+  run_.clients.release_until(begin + end);
+  if (stage == 0) begin_clients();
+  if (end < ms(params.duration_ms())) {
+    return run_.hosts.queue.push(begin + end, EventKind::kStage, 0, stage + 1);
+  }
+  deadline_ = begin + ms(params.duration_ms());
+  run_.hosts.queue.push(deadline_, EventKind::kPhase, 0);
+}
+
+void ProcessCluster::take_own_seed() {
+  const RunSpec& spec = run_.spec;
+  const bool is_redrawn = spec.redraw && programs_.now() >= spec.redraw->from;
+  const uint64_t seed = is_redrawn ? spec.redraw->seed : spec.seed;
+  run_.hosts.network.set_seed(seed);
+  run_.hosts.tcp->set_seed(seed);
+  for (Host* host : all_hosts_) host->set_seed(seed);
+  for (Program* program : programs_.all) {
+    program->machine().set_seed(machine_seed(seed, program->number()));
+  }
+  run_.clients.set_seed(spec.seed);
+  run_.workload.redraw(spec.seed, spec.params);
+}
+
 void ProcessCluster::begin_clients() {
   phase_ = Phase::kTest;
   programs_.test_begin = programs_.now();
   run_.result.test_begin = programs_.now().time_since_epoch();
   clients_->start();
+  if (has_stages(run_.spec.params)) return;
   deadline_ = programs_.now() + ms(run_.spec.params.duration_ms());
   run_.hosts.queue.push(deadline_, EventKind::kPhase, 0);
 }

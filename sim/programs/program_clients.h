@@ -14,6 +14,8 @@ class ProgramClients {
  public:
   virtual ~ProgramClients() = default;
 
+  // The boot is nearly over. Programs that only wait for requests can start.
+  virtual void boot() {}
   // The test begins.
   virtual void start() = 0;
   // These handle the events kClientOperation and kClientWake.
@@ -29,7 +31,7 @@ class ProgramClients {
 };
 
 // The simulator chooses and times the operations, and a Driver executes them. After the faults, one
-// more client reads every key and sends a command, until each has an answer.
+// more client makes the FinalRequests.
 std::unique_ptr<ProgramClients> make_driven_clients(Programs& programs, ClientSchedule& clients,
                                                     Workload& workload);
 // Each client runs once, and does what it likes. Its input ends with the faults, and it must then

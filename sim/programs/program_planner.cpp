@@ -16,6 +16,7 @@
 #include "sim/plan/param_drawer.h"
 #include "sim/plan/plan.h"
 #include "sim/programs/gray_failures.h"
+#include "sim/world/stages.h"
 
 namespace tally::sim {
 namespace {
@@ -75,8 +76,8 @@ void draw_data_centre(const ParamDrawer& drawer, int64_t election_ms, Params& pa
   params.mutable_clock()->set_rate_ppm_max(drawer.one_of("clock.rate_ppm_max", {0, 100, 500}));
 }
 
-// Each seed switches about half of the kinds off.
-void draw_weights(const Subject& subject, const ParamDrawer& drawer, Params& params) {
+// Each seed switches about half of the kinds off. Returns true if it favours gray failures.
+bool draw_weights(const Subject& subject, const ParamDrawer& drawer, Params& params) {
   const auto has = [&](FaultKind kind) { return can_be_drawn(subject, params, kind); };
   Params::Faults& faults = *params.mutable_faults();
   std::vector<FaultKind> sure;
@@ -96,10 +97,22 @@ void draw_weights(const Subject& subject, const ParamDrawer& drawer, Params& par
   }
   // Replicas hide a missing sync from every other fault.
   if (has(CRASH_ALL) && drawer.chance("faults.crash_all", 25)) faults.set_crash_all(10);
-  if (std::ranges::all_of(kGrayFailureKinds, has) && drawer.chance("faults.gray", 25)) {
-    for (const FaultKind kind : kGrayFailureKinds) set_weight(faults, kind, 1);
-    faults.set_length_ms_max(5 * params.raft().election_timeout_ms());
-  }
+  if (!std::ranges::all_of(kGrayFailureKinds, has) || !drawer.chance("faults.gray", 33))
+    return false;
+  for (const FaultKind kind : kGrayFailureKinds) set_weight(faults, kind, 1);
+  faults.set_length_ms_max(5 * params.raft().election_timeout_ms());
+  return true;
+}
+
+// The times in a scenario that names no boot count as they do without one. And faults in the first
+// start make it a boot of its own.
+int64_t boot_seed_for(const Scenario& asked, uint64_t seed, int64_t first_start_count) {
+  const Params& given = asked.params();
+  if (given.has_boot_seed()) return given.boot_seed();
+  if (given.faults().has_first_start()) first_start_count = given.faults().first_start();
+  const bool has_times = asked.has_seed() || !asked.fault().empty() || !asked.operation().empty();
+  if (first_start_count > 0 || (has_times && !asked.swarm())) return 0;
+  return static_cast<int64_t>(seed / kSeedsPerBoot + 1);
 }
 
 // A first start has few steps, and they come soon. So these faults are short, and most are early.
@@ -146,7 +159,7 @@ class ProgramPlanner final : public Planner {
 
   void adjust(Params& params) const override {
     params.set_nodes(node_count());
-    params.set_duration_ms(setup_->calm_start() / ms(1) + 7 * election_ms());
+    params.set_duration_ms(calm_start_ms(params) + 7 * election_ms());
     params.mutable_raft()->set_election_timeout_ms(election_ms());
     params.mutable_raft()->set_heartbeat_ms(std::max<int64_t>(1, election_ms() / 10));
     params.mutable_clock()->set_offset_ms_max(20);
@@ -155,32 +168,42 @@ class ProgramPlanner final : public Planner {
     workload.set_attempt_timeout_ms(setup_->answers_within / ms(1));
     workload.set_operation_timeout_ms(setup_->answers_within / ms(1));
     workload.set_think_us_max(election_ms() * 500);
+    obey_requests(workload);
   }
 
   // Runs are costly, so they are short and dense.
   Params draw(const Subject& subject, const Scenario& asked, uint64_t seed) const override {
     Params params = calm();
-    if (!asked.swarm()) return params;
     const ParamDrawer drawer(seed);
-    draw_data_centre(drawer, election_ms(), params);
-    int64_t window_ms = election_ms() * drawer.between("duration_ms", 6, 12);
     Params::Faults& faults = *params.mutable_faults();
-    faults.set_calm_start_ms(setup_->calm_start() / ms(1));
-    faults.set_calm_end_ms(election_ms());
-    faults.set_interval_ms(window_ms / drawer.one_of("faults.interval_ms", {3, 5, 8}));
+    if (asked.swarm() && setup_->shows_readiness()) {
+      faults.set_first_start(drawer.chance("faults.first_start", 12) ? drawer.between("count", 1, 2)
+                                                                     : 0);
+    }
+    params.set_boot_seed(boot_seed_for(asked, seed, faults.first_start()));
+    if (!asked.swarm()) {
+      if (!asked.params().has_boot_seed()) adjust(params);
+      return params;
+    }
+    draw_data_centre(
+        has_stages(params) ? ParamDrawer(static_cast<uint64_t>(params.boot_seed())) : drawer,
+        election_ms(), params);
+    int64_t window_ms = election_ms() * drawer.one_of("duration_ms", {3, 4, 4, 5, 6, 6, 8, 12});
+    faults.set_calm_start_ms(calm_start_ms(params));
+    faults.set_calm_end_ms(election_ms() / 2);
+    faults.set_interval_ms(election_ms() * drawer.one_of("faults.interval_ms", {6, 10, 16}) / 10);
     faults.set_length_ms_max(election_ms() * drawer.one_of("faults.length_ms_max", {1, 3, 4}));
     faults.set_aimed_percent(drawer.one_of("faults.aimed_percent", {0, 0, 30}));
-    draw_weights(subject, drawer, params);
+    if (draw_weights(subject, drawer, params)) window_ms = std::max(window_ms, 6 * election_ms());
     if (faults.upgrade() > 0) window_ms += election_ms() * node_count();
-    if (setup_->shows_readiness()) {
-      faults.set_first_start(drawer.one_of("faults.first_start", {0, 0, 0, 0, 0, 0, 1, 2}));
-    }
     params.set_duration_ms(faults.calm_start_ms() + window_ms + faults.calm_end_ms());
     Params::Workload& workload = *params.mutable_workload();
     workload.set_names(drawer.one_of("workload.names", {1, 2, 4}));
     workload.set_get_percent(drawer.one_of("workload.get_percent", {30, 50}));
     workload.set_think_us_max(election_ms() *
-                              drawer.one_of("workload.think_us_max", {200, 400, 800}));
+                              drawer.one_of("workload.think_us_max", {100, 200, 400}));
+    if (!setup_->requests.empty()) workload.set_names(workload.names() + 1);
+    obey_requests(workload);
     return params;
   }
 
@@ -206,6 +229,8 @@ class ProgramPlanner final : public Planner {
 
   std::string error_in(const Subject& /*subject*/, const Params& params) const override {
     if (is_server_level(params)) return "level has no meaning with --cluster";
+    if (setup_->has_free_clients && setup_->clients.empty() && params.workload().clients() > 0)
+      return "workload.clients must be 0, because the cluster file has no clients";
     if (params.nodes() == node_count() && params.spares() == 0) return only_for_tally_error(params);
     return fmt::format("nodes must be {}, without spares, because the cluster file says so",
                        node_count());
@@ -235,6 +260,14 @@ class ProgramPlanner final : public Planner {
  private:
   int64_t node_count() const { return std::ssize(setup_->nodes); }
   int64_t election_ms() const { return setup_->election_timeout / ms(1); }
+
+  int64_t calm_start_ms(const Params& params) const { return setup_->calm_start(params) / ms(1); }
+
+  // The weights of the file's own requests also decide how many are reads.
+  void obey_requests(Params::Workload& workload) const {
+    if (setup_->key_count) workload.set_names(*setup_->key_count);
+    if (!setup_->requests.empty()) workload.set_get_percent(0);
+  }
 
   void add_details(uint64_t seed, const FaultDrawer& drawer, uint64_t fault_id,
                    Fault& fault) const {
@@ -278,7 +311,7 @@ class ProgramPlanner final : public Planner {
 void plan_for_programs(Subject& subject, const std::shared_ptr<const ClusterSetup>& setup) {
   subject.planner = std::make_shared<ProgramPlanner>(setup);
   declare_world(subject);
-  declare(subject, {"disk.harsh", "network.duplicate_ppm"});
+  declare(subject, {"boot_seed", "disk.harsh", "network.duplicate_ppm"});
   if (setup->shows_readiness()) declare(subject, {"faults.first_start"});
   for (const FaultKind kind : setup->faults) {
     // A scenario may have a partition of a single node, to cut off the clients.

@@ -2,12 +2,17 @@
 
 #include <fmt/format.h>
 
+#include <set>
 #include <utility>
 
 #include "core/draw.h"
 #include "core/text.h"
 #include "core/user_text.h"
+#include "sim/checker/cell.h"
 #include "sim/plan/streams.h"
+#include "sim/programs/assertions.h"
+#include "sim/programs/own_rules.h"
+#include "sim/world/fault_runner.h"
 #include "sim/world/sim_tcp.h"
 
 namespace tally::sim {
@@ -19,6 +24,45 @@ std::string Programs::who(uint32_t number) const {
 
 void Programs::say(uint32_t number, std::string_view text) const {
   if (narrator != nullptr) narrator->write_line(now(), who(number), printable(text));
+}
+
+std::string shortened(std::string_view text) {
+  constexpr size_t kBytesMax = 2000;
+  return printable(text.substr(0, kBytesMax)) + (text.size() > kBytesMax ? "..." : "");
+}
+
+std::string clause_from(std::string_view text) {
+  constexpr size_t kBytesMax = 300;
+  return printable(trimmed(text).substr(0, kBytesMax));
+}
+
+bool Programs::is_admitted(const Finding& finding) const {
+  return faults.has_begun() && setup.admitted.contains(finding.clause);
+}
+
+void Programs::report(const std::vector<Finding>& findings) {
+  constexpr size_t kQuotedMax = 8;
+  for (const Finding& finding : findings) {
+    if (is_admitted(finding)) {
+      remarks[fmt::format("the file admits '{}'", finding.clause)] = 1;
+      continue;
+    }
+    std::string message = shortened(finding.message);
+    std::vector<InvolvedRequest> involved;
+    for (const size_t index : std::set(finding.exchanges.begin(), finding.exchanges.end())) {
+      const Exchange& one = exchanges[index];
+      involved.push_back({one.client, one.invoke_ns, one.return_ns, one.request});
+      if (involved.size() > kQuotedMax) continue;
+      const char* outcome = one.status == Call::Status::kFailed ? "failed" : "unknown";
+      message += printable(fmt::format(
+          "{} client {}'s {}{} → {} ({} to {} ms)", involved.size() == 1 ? ":" : ";", one.client,
+          one.request, setup.is_eventual && one.node ? fmt::format(" at n{}", *one.node + 1) : "",
+          one.is_answered() ? '"' + checker::abridged(one.answer) + '"' : outcome,
+          ms_text(one.invoke_ns),
+          ms_text(one.return_ns.value_or(now().time_since_epoch().count()))));
+    }
+    return oracles.violate(finding.oracle, finding.clause, message, {}, std::move(involved));
+  }
 }
 
 uint64_t machine_seed(uint64_t seed, uint32_t number) {
@@ -60,12 +104,29 @@ MachineOptions Program::options(SimDisk* disk) {
   chosen.on_line = [this](int descriptor, std::string_view line) { on_line(descriptor, line); };
   chosen.on_remark = [this](const std::string& text) { programs_.say(number_, text); };
   if (programs_.tracing == Tracing::kCalls) chosen.on_call = chosen.on_remark;
+  chosen.on_sdk_line = [this](std::string_view line) {
+    if (!read_sdk_line(programs_, number_, line)) return;
+    const bool is_late = programs_.test_begin > VirtualTime() &&
+                         !programs_.setup.shows_readiness() && !programs_.faults.has_begun() &&
+                         number_ < programs_.node_count();
+    if (!std::exchange(programs_.is_setup_complete, true) && is_late) {
+      ++programs_.remarks["setup_complete comes after the boot; raise starts_within_ms"];
+    }
+    if (setup_listener_) setup_listener_();
+  };
   chosen.observer = &recorder_;
   return chosen;
 }
 
 void Program::on_line(int descriptor, std::string_view line) {
   if (line.ends_with('\r')) line.remove_suffix(1);
+  if (number_ >= programs_.node_count()) {
+    if (std::optional<Finding> finding = broken_rule_in(line)) {
+      programs_.say(number_, "finds a rule broken: " + finding->clause);
+      finding->message.insert(0, programs_.who(number_) + ": ");
+      return programs_.report({*finding});
+    }
+  }
   if (!reader_(descriptor, line) || trimmed(line).empty()) return;
   log_.add(programs_.now(), line);
   if (programs_.narrator == nullptr) return;

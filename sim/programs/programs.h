@@ -7,40 +7,57 @@
 #include <map>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "sim/plan/subject.h"
 #include "sim/process/machine.h"
 #include "sim/programs/cluster_file.h"
+#include "sim/programs/exchanges.h"
 #include "sim/programs/recorder.h"
 #include "sim/replay/program_log.h"
+#include "sim/replay/properties.h"
 #include "sim/world/host.h"
 #include "sim/world/narrator.h"
 #include "sim/world/oracles.h"
 
 namespace tally::sim {
 
+class FaultRunner;
 class Program;
 
 struct Programs {
   const ClusterSetup& setup;
   const HostEnv env;
   const Tracing tracing;
+  const FaultRunner& faults;
   Oracles oracles = {};
   Narrator* narrator = nullptr;  // null if the run is not traced
-  std::vector<const Program*> all = {};
+  std::vector<Program*> all = {};
   std::map<std::string, uint64_t> remarks = {};
   uint64_t election_count = 0;  // how often a line has matched `leads_when`
   bool has_client_printed = false;
   bool has_damaged_file = false;
   VirtualTime test_begin{};  // when the cluster was ready
+  Exchanges exchanges = {};
+  Properties properties = {};
+  bool has_seen_sdk = false;
+  bool is_setup_complete = false;  // as a program has said through Antithesis's SDK
 
   VirtualTime now() const { return env.queue.now(); }
   uint32_t node_count() const { return static_cast<uint32_t>(setup.nodes.size()); }
   // "n1" or "client 0", by the number of the machine.
   std::string who(uint32_t number) const;
   void say(uint32_t number, std::string_view text) const;
+  VirtualTime calm_until() const { return test_begin + setup.calm_start(env.params); }
+  bool is_admitted(const Finding& finding) const;
+  // The first finding that the cluster file does not admit ends the run. The others are remarks.
+  void report(const std::vector<Finding>& findings);
 };
+
+// These make a program's own words fit for a verdict, and for the name of a failure.
+std::string shortened(std::string_view text);
+std::string clause_from(std::string_view text);
 
 // The command of one node or client, on its machine. It must live as long as the run.
 class Program {
@@ -70,6 +87,8 @@ class Program {
   // What tells this exit from others, in words that other runs share.
   std::string symptom() const;
   const Recorder& recorder() const { return recorder_; }
+  // `listener` is called when a process says through Antithesis's SDK that its set-up is complete.
+  void on_setup_complete(std::function<void()> listener) { setup_listener_ = std::move(listener); }
 
  private:
   MachineOptions options(SimDisk* disk);
@@ -80,6 +99,7 @@ class Program {
   const uint32_t number_;
   const Launch& launch_;
   const LineReader reader_;
+  std::function<void()> setup_listener_;
   ProgramLog log_;
   Recorder recorder_{programs_, number_};
   Machine machine_;

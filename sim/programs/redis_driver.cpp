@@ -12,6 +12,10 @@ namespace tally::sim {
 namespace {
 
 std::vector<std::string> redis_words(const ClientModel& model, const Call& call) {
+  if (model.shape == ClientModel::Shape::kLog) {
+    if (call.function == "read") return {"LRANGE", call.key, "0", "-1"};
+    return {"RPUSH", call.key, call.arguments[0]};
+  }
   const bool is_set = model.sequential == &set_model();
   const std::map<std::string, std::vector<std::string>> commands = {
       {"get", {"GET"}},
@@ -37,18 +41,29 @@ std::vector<std::string> redis_words(const ClientModel& model, const Call& call)
   return words;
 }
 
+std::string plain_answer(const RespReply& reply) {
+  if (reply.type != '*') return reply.type == '_' ? "nil" : reply.text;
+  std::string words;
+  for (const RespReply& item : reply.items) add_to_list(words, " ", plain_answer(item));
+  return words;
+}
+
 // Returns what a client program would print for this reply.
 std::string redis_answer(const ClientModel& model, const Call& call, const RespReply& reply) {
+  if (model.shape == ClientModel::Shape::kLog && reply.type == '*') {
+    std::string words;
+    for (size_t i = 0; i < reply.items.size(); ++i) {
+      add_to_list(words, " ", fmt::format("{}={}", i + 1, reply.items[i].text));
+    }
+    return words;
+  }
   if (model.sequential == nullptr) return reply.type == '_' ? "0" : reply.text;
   if (call.function == "cas" || model.sequential == &mutex_model()) {
     return reply.text == "1" ? "true" : reply.text == "0" ? "false" : reply.describe();
   }
   if (call.function != model.reader) return "ok";
   if (reply.type == '_') return model.sequential == &kv_model() ? "" : "nil";
-  if (reply.type != '*') return reply.text;
-  std::string words;
-  for (const RespReply& item : reply.items) add_to_list(words, " ", item.text);
-  return words;
+  return plain_answer(reply);
 }
 
 bool denies_execution(const RespReply& error) {
@@ -59,28 +74,37 @@ bool denies_execution(const RespReply& error) {
          std::ranges::any_of(kRefusals, [&](auto word) { return error.text.starts_with(word); });
 }
 
-// It stays with one node until a request fails, and then turns to the next. It repeats nothing.
+// It stays with one node until a request fails, and then turns to the next. It repeats nothing. For
+// eventual consistency, its reads always go to its own node.
 class RedisDriver final : public Driver {
  public:
-  RedisDriver(Programs& programs, uint32_t client)
+  RedisDriver(Programs& programs, uint32_t client, std::optional<size_t> reader)
       : programs_(programs),
         tcp_(*programs.env.tcp),
         poller_(tcp_),
         machine_(programs.node_count() + client),
-        node_(client % programs.node_count()) {}
+        own_node_(programs.setup.node_of_client(reader.value_or(client))),
+        turn_(reader.value_or(client)) {}
   ~RedisDriver() override { hang_up(); }
 
-  void send(const Call& call) override {
-    if (socket_ != TcpSocket::kNone &&
-        (tcp_.readiness(socket_) & (kTcpPeerEnded | kTcpBroken)) != 0) {
+  std::optional<uint32_t> node() const override { return node_; }
+
+  void send(const std::string& request) override {
+    const ClusterSetup& setup = programs_.setup;
+    call_ = call_in(request);
+    const bool stays = setup.is_eventual && call_->function == setup.model->reader;
+    const uint32_t wanted = stays ? own_node_ : setup.node_of_client(turn_);
+    if (std::exchange(node_, wanted) != wanted ||
+        (socket_ != TcpSocket::kNone &&
+         (tcp_.readiness(socket_) & (kTcpPeerEnded | kTcpBroken)) != 0)) {
       hang_up();
     }
     if (socket_ == TcpSocket::kNone) {
       socket_ = tcp_.connect(machine_, {node_, programs_.setup.redis_port}).socket;
       poller_.watch(socket_, kTcpReadable | kTcpWritable | kTcpPeerEnded | kTcpEdge);
     }
-    call_ = call;
-    unsent_ = resp_command(redis_words(*programs_.setup.model, call));
+    unsent_ = resp_command(setup.model != nullptr ? redis_words(*setup.model, *call_)
+                                                  : words_in(request));
   }
 
   Step step() override {
@@ -104,8 +128,10 @@ class RedisDriver final : public Driver {
       return {fail("this is not the protocol of Redis: " + excerpt(received_))};
     if (reply->type == '-') return {fail(reply->text.substr(0, 150), denies_execution(*reply))};
     received_ = std::string(rest);
-    return {
-        Answer{.text = redis_answer(*programs_.setup.model, *std::exchange(call_, {}), *reply)}};
+    const Call call = *std::exchange(call_, {});
+    const ClientModel* model = programs_.setup.model;
+    return {Answer{.text = model != nullptr ? redis_answer(*model, call, *reply)
+                                            : plain_answer(*reply)}};
   }
 
   Answer abandon() override { return fail("no answer in time"); }
@@ -116,7 +142,7 @@ class RedisDriver final : public Driver {
                   fmt::format("n{}: {}", node_ + 1, why)};
     hang_up();
     call_.reset();
-    node_ = (node_ + 1) % programs_.node_count();
+    if (node_ == programs_.setup.node_of_client(turn_)) ++turn_;
     return answer;
   }
 
@@ -129,7 +155,9 @@ class RedisDriver final : public Driver {
   SimTcp& tcp_;
   TcpPoller poller_;
   const uint32_t machine_;
-  uint32_t node_;
+  const uint32_t own_node_;
+  size_t turn_;
+  uint32_t node_ = own_node_;
   TcpSocket socket_ = TcpSocket::kNone;
   std::optional<Call> call_;  // the open request
   std::string unsent_;
@@ -138,8 +166,9 @@ class RedisDriver final : public Driver {
 
 }  // namespace
 
-std::unique_ptr<Driver> make_redis_driver(Programs& programs, uint32_t client) {
-  return std::make_unique<RedisDriver>(programs, client);
+std::unique_ptr<Driver> make_redis_driver(Programs& programs, uint32_t client,
+                                          std::optional<size_t> reader) {
+  return std::make_unique<RedisDriver>(programs, client, reader);
 }
 
 }  // namespace tally::sim

@@ -15,6 +15,7 @@
 #include "sim/replay/shrink_cuts.h"
 #include "sim/replay/shrink_list.h"
 #include "sim/replay/shrink_numbers.h"
+#include "sim/replay/shrink_programs.h"
 #include "sim/replay/shrink_restage.h"
 #include "sim/replay/shrink_times.h"
 
@@ -124,13 +125,7 @@ class Shrinker {
     best_.record = false;
     run_count_ = 1;
     fingerprint_ = fingerprint(result.before);
-    if (result.before.verdict() != "violation") {
-      result.error = fmt::format("the verdict of the run is {}, so there is no failure to shrink",
-                                 fingerprint_);
-    } else if (!expected.empty() && !is_expected_failure(expected, fingerprint_)) {
-      result.error = fmt::format("the run fails with '{}', not with the expected '{}'",
-                                 fingerprint_, expected);
-    }
+    result.error = why_not_shrinkable(result.before, expected);
     if (!result.error.empty()) return result;
     const int64_t full_budget = best_.params.event_count_max();
     const bool lowers_budget = is_hang() && best_report_.events() > kHangEvents;
@@ -138,11 +133,7 @@ class Shrinker {
       step_ = "event limit";
       accept_change([](RunSpec& spec) { spec.params.set_event_count_max(kHangEvents); });
     }
-    if (is_costly()) {
-      shrink_frugally(result.before.record());
-    } else {
-      shrink_thoroughly(result.before.record());
-    }
+    shrink_thoroughly(result.before.record());
     result.minimal = reduce_to_minimum();
     result.without = try_each_removal();
     if (lowers_budget) result.warning = confirm_hang(full_budget);
@@ -194,67 +185,7 @@ class Shrinker {
            (is_server_level(best_.params) ? kServerEventCost : 1);
   }
 
-  // ---- Runs of real programs, which take seconds. Big cuts come first, and make the rest cheaper.
-
-  bool is_costly() const { return best_.subject.is_costly; }
-
-  void shrink_frugally(const RunRecord& record) {
-    step_ = "record choices";
-    accept_change([&](RunSpec& spec) {
-      spec.operations.assign(record.operation().begin(), record.operation().end());
-    });
-    accept_change([&](RunSpec& spec) { keep_begun_faults(spec, record, failed_at_ms()); });
-    for (int round = 0; round < kCoarseRounds; ++round) {
-      cut_around_culprits();
-      if (failed_at_ms() > best_.params.duration_ms() && best_.plan.size() > 1)
-        trim_start_and_end();
-      reduce_faults(Thoroughness::kOneMinimal);
-      reset_params_to_defaults();
-      cut_around_culprits();
-      reduce_operations(Thoroughness::kCoarse);
-      if (time_points(best_).size() <= kTimesMax) shorten_idle_periods();
-    }
-    if (best_.params.disk().harsh()) {
-      RunSpec mild = best_;
-      mild.params.mutable_disk()->set_harsh(false);
-      accept_with_any_seed(mild, kReseedCount);
-    }
-    if (std::ranges::any_of(best_.plan,
-                            [](const Fault& one) { return one.trigger().has_when(); })) {
-      replace_random_with_recorded(record_best_run());
-    }
-    simplify_faults();
-    reduce_to_minimum();
-    reduce_clients();
-    shorten_run();
-    if (time_points(best_).size() <= kTimesMax) round_times();
-    accept_change(end_faults_with_run);
-  }
-
-  int64_t failed_at_ms() const {
-    const SeedReport& report = best_report_;
-    const int64_t end_ns = report.sim_ns() - report.test_begin_ns();
-    return (report.has_culprits_end_ns() ? report.culprits_end_ns() : end_ns) / 1'000'000 + 1;
-  }
-
-  // The checker names the operations that contradict each other. Often no others are needed.
-  void cut_around_culprits() {
-    step_ = "trim the run";
-    const int64_t end_ms = std::min(failed_at_ms(), best_.params.duration_ms());
-    accept_change([&](RunSpec& spec) {
-      restrict_to_period(spec, 0, end_ms);
-      spec.params.set_duration_ms(end_ms);
-    });
-    if (best_.operations.size() < kManyOperations || best_report_.culprit_ns().empty() ||
-        is_out_of_time_)
-      return;
-    step_ = "operations";
-    // A listed operation begins late if its client is busy, so only a record has the true times.
-    for (const std::vector<ClientOperation>& fewer : suspects_of(best_report_, record_best_run())) {
-      if (fewer.empty() || fewer.size() >= best_.operations.size()) continue;
-      if (accept_change([&](RunSpec& spec) { spec.operations = fewer; })) return;
-    }
-  }
+  int64_t failed_at_ms() const { return best_report_.sim_ns() / 1'000'000 + 1; }
 
   // ---- Running smaller variants of the failing run
 
@@ -312,7 +243,6 @@ class Shrinker {
   // true if there is one.
   bool accept_with_any_seed(const RunSpec& candidate, uint64_t seeds) {
     if (accept(candidate)) return true;
-    if (is_costly()) seeds = std::min(seeds, kCostlyReseedCountMax);
     if (is_server_level(best_.params)) {
       const auto affordable = static_cast<uint64_t>(4 * kReseedEventsMax / cost_of(best_report_));
       seeds = std::min(seeds, std::max(kCostlyReseedCountMax, affordable));
@@ -756,14 +686,6 @@ class Shrinker {
         thoroughness);
   }
 
-  // Removes all clients, so that the run has no client operations. An empty list of operations
-  // would not achieve this: it tells the clients to choose their operations at random.
-  static void leave_out_clients(RunSpec& spec) {
-    spec.params.mutable_workload()->set_clients(0);
-    spec.params.mutable_workload()->set_pipeline(1);
-    std::erase_if(spec.noise, [](const NoiseEvent& noise) { return noise.has_client(); });
-  }
-
   bool reduce_noise(Thoroughness thoroughness) {
     step_ = "remove noise";
     std::vector<NoiseEvent> noise = best_.noise;
@@ -843,12 +765,6 @@ class Shrinker {
     // run's operations only work on the state machine that they were written for.
     calm.mutable_workload()->set_map(workload.map());
     calm.mutable_workload()->set_records(workload.records());
-    if (is_costly()) {
-      // Programs keep their own pace, whatever the parameters say.
-      *calm.mutable_raft() = best_.params.raft();
-      calm.mutable_workload()->set_operation_timeout_ms(workload.operation_timeout_ms());
-      calm.mutable_disk()->set_harsh(best_.params.disk().harsh());
-    }
     // First, check whether the bug still appears if we reset almost all parameters to their
     // defaults at once.
     RunSpec candidate = best_;
@@ -905,7 +821,7 @@ class Shrinker {
     const bool reset_all = accept_change([&](RunSpec& spec) {
       for (int i = 0; i < fields->field_count(); ++i) set_field(spec, *fields->field(i));
     });
-    if (reset_all || is_costly()) return;
+    if (reset_all) return;
     // Setting all these parameters to their defaults at once made the failure disappear. So try the
     // default for one parameter at a time.
     for (int i = 0; i < fields->field_count(); ++i) {
@@ -1036,10 +952,7 @@ class Shrinker {
     std::vector<RemovalTrial> all;
     const auto outcome_text = [&](const RunSpec& candidate) -> std::string {
       RunSpec completed;
-      const SeedReport* report = run_candidate(candidate, completed);
-      if (report == nullptr) return "not tried";
-      if (report->verdict() == "ok" || report->verdict() == "vacuous") return "passes";
-      return "ends differently: " + fingerprint(*report);
+      return removal_outcome(run_candidate(candidate, completed));
     };
     for (size_t i = 0; i < best_.plan.size(); ++i) {
       RunSpec candidate = best_;
@@ -1079,7 +992,23 @@ std::string fingerprint(const SeedReport& report) {
   return fmt::format("{}: {}", report.oracle(), report.clause());
 }
 
+std::string why_not_shrinkable(const SeedReport& report, const std::string& expected) {
+  const std::string found = fingerprint(report);
+  if (report.verdict() != "violation") {
+    return fmt::format("the verdict of the run is {}, so there is no failure to shrink", found);
+  }
+  if (expected.empty() || is_expected_failure(expected, found)) return {};
+  return fmt::format("the run fails with '{}', not with the expected '{}'", found, expected);
+}
+
+std::string removal_outcome(const SeedReport* report) {
+  if (report == nullptr) return "not tried";
+  if (report->verdict() == "ok" || report->verdict() == "vacuous") return "passes";
+  return "ends differently: " + fingerprint(*report);
+}
+
 ShrinkResult shrink(const RunSpec& spec, const std::string& expected, const ShrinkHooks& hooks) {
+  if (spec.subject.has_programs()) return shrink_programs(spec, expected, hooks);
   return Shrinker(spec, hooks).run(expected);
 }
 

@@ -37,6 +37,11 @@ struct ShrinkHooks {
   // REQUIRES: if the simulation crashes, this callback must return a report of the crash. It must
   // not let the crash end the calling process.
   std::function<SeedReport(const RunSpec&)> run;
+  // Only for real programs, and optional: simulates up to `job_count` runs at once, and returns
+  // their reports in order. They are variations of `base`, whose beginning they may share.
+  std::function<std::vector<SeedReport>(const std::vector<RunSpec>&, const RunSpec& base)>
+      run_together = nullptr;
+  size_t job_count = 1;
   // Called before each run, to ask whether the time is up. If it returns true, shrink() stops and
   // returns the simplest failing run that it has found so far.
   std::function<bool()> out_of_time = [] { return false; };
@@ -75,6 +80,10 @@ struct ShrinkResult {
 // `spec` should fail, as a text from fingerprint(). If `spec` fails differently, the function
 // returns an error. An empty `expected` accepts any failure.
 ShrinkResult shrink(const RunSpec& spec, const std::string& expected, const ShrinkHooks& hooks);
+
+// These give ShrinkResult::error and RemovalTrial::outcome. A run that was not tried has no report.
+std::string why_not_shrinkable(const SeedReport& report, const std::string& expected);
+std::string removal_outcome(const SeedReport* report);
 
 // Returns the text of a scenario file that reproduces the simplified failing run. The file lists
 // the failure as its expected result. `origin` says where the failure was found, such as "seed 9 at

@@ -1,10 +1,6 @@
 #include "sim/replay/shrink_cuts.h"
 
 #include <algorithm>
-#include <set>
-#include <string>
-
-#include "sim/workload/model_workload.h"
 
 namespace tally::sim {
 namespace {
@@ -28,11 +24,6 @@ bool renumber_condition(Fault& fault, Renumber renumber) {
     return when.note().node() > 0;
   }
   return true;
-}
-
-std::string key_of_operation(const ClientOperation& operation) {
-  const std::optional<Call> call = decode_call(operation.request());
-  return call ? call->key : operation.counter();
 }
 
 }  // namespace
@@ -112,24 +103,10 @@ void end_faults_with_run(RunSpec& spec) {
   }
 }
 
-std::vector<std::vector<ClientOperation>> suspects_of(const SeedReport& report,
-                                                      const RunRecord& record) {
-  std::vector<ClientOperation> named;
-  std::set<std::string> keys;
-  for (const ClientOperation& operation : record.operation()) {
-    const int64_t at_ns = operation.at_us() * 1000 + operation.plus_ns();
-    if (std::count(report.culprit_ns().begin(), report.culprit_ns().end(), at_ns) == 0) continue;
-    named.push_back(operation);
-    keys.insert(key_of_operation(operation));
-  }
-  std::vector<ClientOperation> later;
-  std::vector<ClientOperation> all;
-  for (const ClientOperation& operation : record.operation()) {
-    if (!keys.contains(key_of_operation(operation))) continue;
-    all.push_back(operation);
-    if (operation.at_us() >= named.front().at_us()) later.push_back(operation);
-  }
-  return {named, later, all};
+void leave_out_clients(RunSpec& spec) {
+  spec.params.mutable_workload()->set_clients(0);
+  spec.params.mutable_workload()->set_pipeline(1);
+  std::erase_if(spec.noise, [](const NoiseEvent& noise) { return noise.has_client(); });
 }
 
 }  // namespace tally::sim

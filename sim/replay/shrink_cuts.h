@@ -24,9 +24,8 @@ void keep_begun_faults(RunSpec& spec, const RunRecord& record, int64_t end_ms);
 // Shortens the faults that the end of the safety phase would cut off, so that their texts are true.
 void end_faults_with_run(RunSpec& spec);
 
-// Returns ever longer selections of the recorded operations: those that the violation names, all on
-// their keys from then on, and all on their keys.
-std::vector<std::vector<ClientOperation>> suspects_of(const SeedReport& report,
-                                                      const RunRecord& record);
+// Removes all clients, so that the run has no client operations. An empty list of operations would
+// not achieve this: it tells the clients to choose their operations at random.
+void leave_out_clients(RunSpec& spec);
 
 }  // namespace tally::sim

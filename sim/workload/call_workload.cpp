@@ -30,6 +30,10 @@ class CallWorkload final : public Workload {
   std::unique_ptr<StateMachine> make_machine() const override {
     return std::make_unique<ModelStore>(*calls_.model);
   }
+  void redraw(uint64_t seed, const Params& params) override {
+    seed_ = seed;
+    key_count_ = static_cast<uint64_t>(params.workload().names());
+  }
   void draw_command(const OperationId& id, ClientOperation& operation) const override {
     const auto stream = static_cast<uint64_t>(Stream::kWorkload);
     choose(calls_.command, draw(seed_, stream, id.lane, id.sequence, kCommandAspect), operation);
@@ -149,8 +153,8 @@ class CallWorkload final : public Workload {
           *refusal);
   }
 
-  const uint64_t seed_;
-  const uint64_t key_count_;
+  uint64_t seed_;
+  uint64_t key_count_;
   const ModelWorkload& calls_;
   std::vector<Call> history_;
   std::vector<Seen> seen_;  // one for each call of history_

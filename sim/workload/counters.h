@@ -33,6 +33,7 @@ class CounterWorkload final : public Workload {
 
   std::unique_ptr<StateMachine> make_machine() const override;
   bool has_counters() const override { return true; }
+  void redraw(uint64_t seed, const Params& params) override { *this = {seed, params}; }
   void draw_command(const OperationId& id, ClientOperation& operation) const override;
   void draw_query(uint64_t random, ClientOperation& operation) const override;
   void choose_probe(ClientOperation& operation) const override;
@@ -68,8 +69,8 @@ class CounterWorkload final : public Workload {
   bool blame_denial(const std::string& name, __int128 excess, Oracles& oracles) const;
   void check_sums(const StateMachine& final_state, Oracles& oracles, RunResult& result) const;
 
-  const uint64_t seed_;
-  const Params::Workload params_;
+  uint64_t seed_;
+  Params::Workload params_;
   std::vector<CounterSpec> counter_specs_;
   History history_;
   // The increments that have a denial, as positions in history_.

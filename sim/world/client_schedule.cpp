@@ -8,10 +8,24 @@ ClientSchedule::ClientSchedule(uint64_t seed, const Params& params,
                                const std::vector<ClientOperation>& given, EventQueue& queue,
                                Workload& workload)
     : seed_(seed), params_(params), queue_(queue), workload_(workload) {
-  if (!given.empty()) given_.resize(last_ordinary_lane(params.workload()) + 1);
+  give(given);
+}
+
+void ClientSchedule::give(const std::vector<ClientOperation>& given) {
+  given_.clear();
+  if (!given.empty()) given_.resize(last_ordinary_lane(params_.workload()) + 1);
   for (const ClientOperation& operation : given) {
     const auto first_lane = static_cast<uint64_t>(operation.client()) * kLanesPerClient + 1;
     given_[first_lane + static_cast<uint64_t>(operation.lane())].push_back(operation);
+  }
+}
+
+void ClientSchedule::release_until(VirtualTime end) {
+  released_until_ = end;
+  Lane lane;
+  for (const OperationId& id : std::exchange(held_, {})) {
+    lane.id = id;
+    schedule_next(lane);
   }
 }
 
@@ -56,9 +70,14 @@ void ClientSchedule::schedule_next(const Lane& lane) {
                 (lane.id.lane - 1) % kLanesPerClient);
   };
   if (!given_.empty()) {
-    if (lane.id.sequence == given_[lane.id.lane].size()) return;
-    const ClientOperation& next = given_[lane.id.lane][lane.id.sequence];
-    return push(std::max(started_at_ + us(next.at_us()) + Duration(next.plus_ns()), queue_.now()));
+    VirtualTime at = VirtualTime::max();
+    if (lane.id.sequence < given_[lane.id.lane].size()) {
+      const ClientOperation& next = given_[lane.id.lane][lane.id.sequence];
+      at = started_at_ + us(next.at_us()) + Duration(next.plus_ns());
+    }
+    if (at < released_until_.value_or(VirtualTime::max())) return push(std::max(at, queue_.now()));
+    if (released_until_) held_.insert(lane.id);
+    return;
   }
   Duration pause = think_time(lane);
   if (percent_chance(bits(lane.id.lane, lane.id.sequence + 1, ClientAspect::kIdle),

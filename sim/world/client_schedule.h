@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -107,6 +108,12 @@ class ClientSchedule {
                  EventQueue& queue, Workload& workload);
   void set_details(AddDetails add) { add_details_ = std::move(add); }
 
+  // These are for runs with stages (see sim/world/stages.h). The first two replace arguments of the
+  // constructor. After the third, given operations are scheduled only if they are due before `end`.
+  void set_seed(uint64_t seed) { seed_ = seed; }
+  void give(const std::vector<ClientOperation>& given);
+  void release_until(VirtualTime end);
+
   // Schedules the first operations. The times of given operations count from now.
   void start();
   // Prevents all lanes from beginning new operations. Operations in flight continue.
@@ -147,12 +154,14 @@ class ClientSchedule {
   void choose(const OperationId& id, ClientOperation& operation) const;
   Duration think_time(const Lane& lane) const;
 
-  const uint64_t seed_;
+  uint64_t seed_;
   const Params& params_;
   EventQueue& queue_;
   Workload& workload_;
   // The operations of each lane, by its number. Empty if they are chosen at random.
   std::vector<std::vector<ClientOperation>> given_;
+  std::optional<VirtualTime> released_until_;
+  std::set<OperationId> held_;  // the last operations of the lanes that wait for a later stage
   AddDetails add_details_;
   VirtualTime started_at_{};
   bool is_stopped_ = false;

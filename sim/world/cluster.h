@@ -49,7 +49,7 @@ class Cluster {
   virtual void start() = 0;
   // Returns false if an event kClientTimer is out of date. It then does not count as an event.
   virtual bool take_timer(const Event& /*event*/) { return true; }
-  // Handles kPhase, kDeliver, kLocalRead and the events of clients.
+  // Handles kPhase, kStage, kDeliver, kLocalRead and the events of clients.
   virtual void on_event(const Event& event) = 0;
   // Called each time that the host's node has run.
   virtual void after_step(Host& host) = 0;

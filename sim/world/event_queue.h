@@ -96,6 +96,8 @@ enum class EventKind : uint8_t {
   kSocketsReady,
   // A timer of a program on a client's machine expires, at the server level. `who` is the client.
   kClientWake,
+  // The stage with the number `a` begins (see sim/world/stages.h).
+  kStage,
 };
 
 // Events are small and cheap to copy. They do not contain messages or disk calls, only their ids.

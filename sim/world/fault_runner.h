@@ -48,6 +48,10 @@ class FaultRunner {
   // becomes true. Their times count from now. Only the faults with this Trigger.first_start are
   // affected.
   void schedule(bool in_first_start = false);
+  // The same for the faults of one stage, whose times count from `origin`.
+  void schedule_stage(VirtualTime origin, uint64_t stage);
+  // Call this if the faults of later stages have changed.
+  void on_new_plan() { fault_states_.resize(env_.plan.size()); }
   // The simulator calls begin() when a fault starts, and end() when it is over. If the fault
   // repeats, step() is called for each repetition. `position` is the fault's index in the list of
   // faults.
@@ -92,7 +96,9 @@ class FaultRunner {
   // already down. The count is complete after stop().
   uint64_t no_effect_count() const { return no_effect_count_; }
   // The first fault whose condition has not become true in time, or null. Valid after stop().
-  const Fault* first_untriggered() const { return first_untriggered_; }
+  const Fault* first_untriggered() const {
+    return first_untriggered_ ? &env_.plan[*first_untriggered_] : nullptr;
+  }
   // Returns true once any fault has begun.
   bool has_begun() const { return has_begun_; }
   // Returns since when nothing has changed, and no fault has acted except by keeping nodes down or
@@ -143,6 +149,7 @@ class FaultRunner {
   };
 
   // ---- Deciding when a fault begins and which hosts it affects (defined in fault_triggers.cpp)
+  void schedule_fault(size_t position, VirtualTime origin);
   void count_note(const Host& host, NoteKind kind);
   void check_conditions();
   bool is_condition_met(size_t position);
@@ -183,7 +190,7 @@ class FaultRunner {
   bool stopped_ = false;
   bool has_begun_ = false;
   uint64_t no_effect_count_ = 0;
-  const Fault* first_untriggered_ = nullptr;
+  std::optional<size_t> first_untriggered_;
   // How many times damage_disk() has really changed a disk.
   uint64_t damage_count_ = 0;
   // When a fault last began or ended, or a node went down by itself.

@@ -7,28 +7,40 @@
 
 #include "sim/plan/plan.h"
 #include "sim/world/fault_runner.h"
+#include "sim/world/stages.h"
 
 namespace tally::sim {
 
 void FaultRunner::schedule(bool in_first_start) {
   for (size_t position = 0; position < env_.plan.size(); ++position) {
-    const Trigger& trigger = env_.plan[position].trigger();
-    if (trigger.first_start() != in_first_start) continue;
-    FaultState& state = fault_states_[position];
-    state.origin = env_.queue.now();
-    if (trigger.has_at_ms()) {
-      env_.queue.push(state.origin + ms(trigger.at_ms()), EventKind::kFault, 0, position);
-      continue;
-    }
-    state.armed = true;
-    if (trigger.when().has_note()) {
-      const NoteSeen& note = trigger.when().note();
-      state.note = parse_note_kind(note.name());
-      state.notes_left = static_cast<uint64_t>(std::max<int64_t>(1, note.count()));
-      ++note_waiter_counts_[static_cast<size_t>(*state.note)];
-    } else {
-      ++condition_waiter_count_;
-    }
+    if (env_.plan[position].trigger().first_start() != in_first_start) continue;
+    schedule_fault(position, env_.queue.now());
+  }
+}
+
+void FaultRunner::schedule_stage(VirtualTime origin, uint64_t stage) {
+  for (size_t position = 0; position < env_.plan.size(); ++position) {
+    const Fault& fault = env_.plan[position];
+    const bool is_due = std::cmp_equal(earliest_ms(fault) / stage_ms(env_.params), stage);
+    if (is_due && !fault.trigger().first_start()) schedule_fault(position, origin);
+  }
+}
+
+void FaultRunner::schedule_fault(size_t position, VirtualTime origin) {
+  const Trigger& trigger = env_.plan[position].trigger();
+  FaultState& state = fault_states_[position];
+  state.origin = origin;
+  if (trigger.has_at_ms()) {
+    return env_.queue.push(origin + ms(trigger.at_ms()), EventKind::kFault, 0, position);
+  }
+  state.armed = true;
+  if (trigger.when().has_note()) {
+    const NoteSeen& note = trigger.when().note();
+    state.note = parse_note_kind(note.name());
+    state.notes_left = static_cast<uint64_t>(std::max<int64_t>(1, note.count()));
+    ++note_waiter_counts_[static_cast<size_t>(*state.note)];
+  } else {
+    ++condition_waiter_count_;
   }
 }
 
@@ -104,7 +116,7 @@ void FaultRunner::cancel_fault(size_t position, const std::string& reason) {
   disarm(position);
   ++no_effect_count_;
   const Fault& fault = env_.plan[position];
-  if (first_untriggered_ == nullptr) first_untriggered_ = &fault;
+  if (!first_untriggered_) first_untriggered_ = position;
   if (!env_.narrator.is_enabled()) return;
   env_.narrator.write_line(
       env_.queue.now(), "fault",

@@ -142,6 +142,10 @@ struct RunResult {
   // One item per node of a cluster file. The records are empty unless the run is traced.
   std::vector<NodeActivity> activity;
   std::vector<ProgramRecord> programs;
+  // The assertions of these programs.
+  std::vector<Property> properties;
+  // The requests of their clients and the answers, as lines of JSON in Jepsen's format.
+  std::string jepsen_history;
   // The final values of all counters that the clients have incremented.
   std::map<std::string, int64_t> values;
   // How many messages the network has corrupted on purpose. The receivers must reject them.

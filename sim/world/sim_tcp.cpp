@@ -33,6 +33,11 @@ SimTcp::SimTcp(uint64_t seed, const Params& params, EventQueue& queue, SimNetwor
 
 SimTcp::~SimTcp() = default;
 
+void SimTcp::set_seed(uint64_t seed) {
+  seed_ = seed;
+  udp_->set_seed(seed);
+}
+
 // ---- For programs
 
 SimTcp::Opened SimTcp::open_socket(uint32_t machine, End::State state) {

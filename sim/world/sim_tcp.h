@@ -107,6 +107,8 @@ class SimTcp {
   // `queue` and `network` must outlive this object.
   SimTcp(uint64_t seed, const Params& params, EventQueue& queue, SimNetwork& network);
   ~SimTcp();
+  // For new connections, and for datagrams.
+  void set_seed(uint64_t seed);
 
   // ---- For programs. Every socket counts as a descriptor of its machine until close().
 
@@ -291,7 +293,7 @@ class SimTcp {
   void vanish(TcpSocket socket, TcpStatus error);
   void notify(TcpSocket socket);
 
-  const uint64_t seed_;
+  uint64_t seed_;
   const Params::Tcp params_;
   const uint32_t host_count_;
   EventQueue& queue_;

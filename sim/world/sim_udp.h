@@ -41,6 +41,8 @@ class SimUdp {
   void set_power(uint32_t machine, bool has_power) { machines_[machine].has_power = has_power; }
   void heal() { duplicate_ppm_ = 0; }
 
+  void set_seed(uint64_t seed) { seed_ = seed; }
+
  private:
   static constexpr uint64_t kFirstEvent = uint64_t{1} << 63;
 
@@ -52,7 +54,7 @@ class SimUdp {
 
   void transmit(const Datagram& datagram);
 
-  const uint64_t seed_;
+  uint64_t seed_;
   int64_t duplicate_ppm_;
   EventQueue& queue_;
   SimNetwork& network_;

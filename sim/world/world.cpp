@@ -4,6 +4,7 @@
 
 #include "core/check.h"
 #include "core/draw.h"
+#include "sim/world/stages.h"
 
 namespace tally::sim {
 namespace {
@@ -14,6 +15,10 @@ Tracing tracing_of(const RunSpec& spec) {
   if (spec.traces_calls) return Tracing::kCalls;
   const bool is_traced = spec.explain || spec.trace != nullptr || spec.trail != nullptr;
   return is_traced ? Tracing::kSteps : Tracing::kNone;
+}
+
+uint64_t first_seed_of(const RunSpec& spec) {
+  return has_stages(spec.params) ? static_cast<uint64_t>(spec.params.boot_seed()) : spec.seed;
 }
 
 }  // namespace
@@ -31,10 +36,10 @@ std::string to_string(RunResult::Verdict verdict) {
 
 World::World(const RunSpec& spec)
     : spec_(spec),
-      network_(spec.seed, spec.params.network(), spec.params.steady_ms(),
+      network_(first_seed_of(spec), spec.params.network(), spec.params.steady_ms(),
                static_cast<uint32_t>(spec.params.nodes()),
                static_cast<uint32_t>(spec.params.workload().clients() + 1), kGroup, queue_),
-      tcp_(spec.seed, spec.params, queue_, network_),
+      tcp_(first_seed_of(spec), spec.params, queue_, network_),
       workload_(spec_.subject.requests.make_workload(spec.seed, spec.params)),
       clients_(spec.seed, spec_.params, spec.operations, queue_, *workload_),
       story_(spec.explain ? std::make_unique<Story>(static_cast<uint32_t>(spec.params.nodes()),
@@ -42,7 +47,7 @@ World::World(const RunSpec& spec)
                           : nullptr),
       narrator_(spec.trace, story_.get()),
       cluster_(spec_.subject.make_cluster(
-          {.hosts = {spec.seed, spec_.params, queue_, network_, *workload_, &tcp_},
+          {.hosts = {first_seed_of(spec), spec_.params, queue_, network_, *workload_, &tcp_},
            .spec = spec_,
            .workload = *workload_,
            .clients = clients_,
@@ -75,29 +80,54 @@ World::World(const RunSpec& spec)
 World::~World() = default;
 
 RunResult World::run() {
-  cluster_->start();
-  const auto limit = static_cast<uint64_t>(spec_.params.event_count_max());
-  while (!is_over()) {
-    CHECK(!queue_.empty());
-    const Event event = queue_.pop();
-    if (!dispatch(event)) continue;
-    faults_.after_event();
-    cluster_->after_event();
-    if (event_count_ >= limit) {
-      const std::string text = fmt::format(
-          "the run has not ended after {} events; if it is just long and "
-          "not stuck, raise the limit with --set event_count_max=N",
-          event_count_);
-      cluster_->on_breakdown(text);
-      oracles_.violate("hang", "the run has too many events", text);
-    }
-    if (!network_.codec_error().empty()) {
-      oracles_.violate("codec", "the wire codec failed", network_.codec_error());
-    }
-  }
+  run_to_stage(UINT64_MAX);
   running_event_ = 0;
   cluster_->finish(digest_);
   return result();
+}
+
+bool World::run_to_stage(uint64_t stage) {
+  if (!std::exchange(has_started_, true)) cluster_->start();
+  if (paused_at_ && paused_at_->a >= stage) return true;
+  if (const std::optional<Event> event = std::exchange(paused_at_, std::nullopt)) step(*event);
+  while (!is_over()) {
+    CHECK(!queue_.empty());
+    const Event event = queue_.pop();
+    if (event.kind == EventKind::kStage && event.a >= stage) {
+      paused_at_ = event;
+      return true;
+    }
+    step(event);
+  }
+  return false;
+}
+
+void World::switch_to(const RunSpec& spec) {
+  CHECK(paused_at_ && last_common_stage(spec_, spec) >= paused_at_->a);
+  result_.seed = spec_.seed = spec.seed;
+  take_test_params(spec.params, spec_.params);
+  spec_.plan = spec.plan;
+  spec_.operations = spec.operations;
+  spec_.record = spec.record;
+  faults_.on_new_plan();
+  clients_.give(spec_.operations);
+}
+
+void World::step(const Event& event) {
+  if (!dispatch(event)) return;
+  faults_.after_event();
+  cluster_->after_event();
+  if (event_count_ >= static_cast<uint64_t>(spec_.params.event_count_max())) {
+    const std::string text = fmt::format(
+        "the run has not ended after {} events; if it is just long and "
+        "not stuck, raise the limit with --set event_count_max=N",
+        event_count_);
+    cluster_->on_breakdown(text);
+    oracles_.violate("hang", "the run has too many events", text);
+  }
+  if (!network_.codec_error().empty()) {
+    oracles_.violate("codec", "the wire codec failed", network_.codec_error());
+  }
 }
 
 // Gives the network and the hosts a new random seed in the middle of the run. From here on, the run

@@ -11,6 +11,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "sim/plan/scenario.pb.h"
@@ -37,8 +38,15 @@ class World {
   World(const World&) = delete;
   World& operator=(const World&) = delete;
 
-  // Simulates the whole run and checks its results. Call this only once.
+  // Simulates the whole run, or the rest of it, and checks its results. Call this only once.
   RunResult run();
+  // Simulates until this stage or a later one is about to begin (see sim/world/stages.h). Returns
+  // false if the run ends first.
+  bool run_to_stage(uint64_t stage);
+  // Makes a paused run go on as `spec`.
+  // REQUIRES: last_common_stage(spec(), spec) is at least the stage at which the run is paused.
+  void switch_to(const RunSpec& spec);
+  const RunSpec& spec() const { return spec_; }
   // If RunSpec::explain is true, the simulator records all events and their causes. This function
   // returns that record. Do not call it if the option is off.
   const Story& story() const { return *story_; }
@@ -55,6 +63,7 @@ class World {
 
  private:
   // ---- world.cpp: the main loop, and the result
+  void step(const Event& event);
   void redraw();
   bool dispatch(const Event& event);
   void dispatch_to_host(const Event& event);
@@ -69,7 +78,7 @@ class World {
   std::string describe(const Event& event) const;
   void print_trail();
 
-  const RunSpec spec_;
+  RunSpec spec_;
   EventQueue queue_;
   SimNetwork network_;
   SimTcp tcp_;
@@ -87,6 +96,8 @@ class World {
   // A run can switch to another random seed partway through, to see how else it could have
   // continued. This flag is true after that switch.
   bool is_redrawn_ = false;
+  bool has_started_ = false;
+  std::optional<Event> paused_at_;
   uint64_t event_count_ = 0;
   volatile uint64_t running_event_ = 0;
   // The current event, described as text. Filled only if the user wants the events written to a

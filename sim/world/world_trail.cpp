@@ -26,6 +26,7 @@ std::string_view kind_name(EventKind kind) {
     case EventKind::kFaultStep: return "takes its next step";
     case EventKind::kFaultEnd: return "ends";
     case EventKind::kPhase: return "ends";
+    case EventKind::kStage: return "begins";
     case EventKind::kLocalRead: return "gets a read from its local client";
     case EventKind::kSegment: return "gets a segment of a connection";
     case EventKind::kSocketsReady: return "finds its sockets ready";
@@ -66,6 +67,7 @@ std::string World::describe(const Event& event) const {
     case EventKind::kFault:
     case EventKind::kFaultStep:
     case EventKind::kFaultEnd: who = fault_text(spec_.plan[event.a]); break;
+    case EventKind::kStage: who = fmt::format("stage {}", event.a); break;
     case EventKind::kPhase: who = "a phase of the run"; break;
     default: break;
   }

@@ -35,7 +35,7 @@ class ClusterFileTest(ClusterTest):
             ("", "needs nodes"),
             (IDLE, "needs a `model`"),
             (IDLE + 'model: "map"', ":2:1: 'map' is no model"),
-            (IDLE + 'model: "none"', "needs clients with `free: true`"),
+            (IDLE + 'model: "none" clients { run: "cat" }', "needs clients with `free: true`"),
             (IDLE + KV + "survives: []", ":3:1: the list is empty"),
             (IDLE + KV + "survives: PARTITION", "can happen with 1 node"),
             (IDLE + KV + 'operations: ["put"]', ":3:1: the operations"),

@@ -141,7 +141,7 @@ class CommandsTest(ClusterTest):
                 headers = {"Origin": url.rstrip("/"), "Content-Type": "application/json"}
                 opener.open(urllib.request.Request(url + "run/0", b'{"seed": 2}', headers)).close()
                 for path, text in (("run/0", "Ready to accept"), ("run/1", "Ready to accept"),
-                                   ("run/1.txtpb", CLUSTER)):
+                                   ("run/0", '"test_begin_us":310000'), ("run/1.txtpb", CLUSTER)):
                     with opener.open(url + path) as answer:
                         self.assertIn(text, answer.read().decode())
             finally:

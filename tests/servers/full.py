@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Runs many seeds of the examples in examples/servers, for `./dev check --full`."""
 
-import concurrent.futures
 import os
 import re
 import shutil
@@ -15,35 +14,49 @@ NOBODY = 65534
 
 class FullTest(ClusterTest):
     def check_digests(self, name):
-        """Repeats 50 seeds with two jobs, under load, without root, and from another folder."""
-        def digests(examples, **how):
-            with concurrent.futures.ThreadPoolExecutor(2) as pool:
-                return list(pool.map(
-                    lambda seed: self.digest(examples / name / "cluster.txtpb", seed, **how),
-                    range(1, 51)))
-        first = digests(EXAMPLES)
-        self.assertEqual(len(set(first)), len(first))
+        """Compares 50 seeds alone with their sweep under load, without root, in another folder."""
         shutil.copytree(EXAMPLES, self.folder / "elsewhere")
-        for program in "tallysim", "tallyd":
+        for program in "tallysim", "tallyd", "tallyctl":
             shutil.copy(BIN / program, self.folder)
         self.folder.chmod(0o755)
         user = {"user": NOBODY, "group": NOBODY, "extra_groups": []} if os.geteuid() == 0 else {}
         load = self.enterContext(subprocess.Popen(["nice", "sh", "-c", "while :; do :; done"]))
         self.addCleanup(load.kill)
-        self.assertEqual(
-            first, digests(self.folder / "elsewhere", programs=self.folder, env={}, **user))
+        summary = self.check_sharing(EXAMPLES / f"{name}.txtpb", range(1, 51), programs=self.folder,
+                                     copy=self.folder / f"elsewhere/{name}.txtpb", env={}, **user)
+        self.assertNotRegex(str(summary["remarks"]), "boots anew|copy of its boot")
+        self.assertEqual(summary["unsupported"], 0)
+        return summary
 
     def test_etcd_repeats(self):
-        self.check_digests("etcd")
+        self.check_digests("etcd/cluster")
 
     def test_redis_repeats(self):
-        self.check_digests("redis")
+        self.check_digests("redis/cluster")
+
+    def test_redis_sentinel_repeats_and_passes(self):
+        self.assertEqual(self.check_digests("redis/sentinel")["ok"], 50)
 
     def test_pysyncobj_repeats(self):
-        self.check_digests("pysyncobj")
+        self.check_digests("pysyncobj/cluster")
+
+    def test_nats_repeats(self):
+        self.check_digests("nats/cluster")
+
+    def test_nats_log_repeats(self):
+        self.check_digests("nats/log")
+
+    def test_zookeeper_repeats(self):
+        self.check_digests("zookeeper/cluster")
 
     def test_tallyd_repeats(self):
-        self.check_digests("tallyd")
+        self.check_digests("tallyd/cluster")
+
+    def test_postgresql_repeats_and_passes(self):
+        self.assertEqual(self.check_digests("postgresql/cluster")["ok"], 50)
+
+    def test_postgresql_bank_repeats_and_passes(self):
+        self.assertEqual(self.check_digests("postgresql/bank")["ok"], 50)
 
     def test_a_lost_write_of_pysyncobj_is_found_and_shrunk(self):
         story = self.shrunken_loss(EXAMPLES / "pysyncobj/cluster.txtpb", "1..60", "5m")
@@ -69,14 +82,10 @@ class FullTest(ClusterTest):
                      "the action add succeeds", "the action remove succeeds"):
             self.assertIn(what, summary["remarks"])
 
-    def test_postgresql_passes(self):
-        self.sim("sweep", "--cluster", EXAMPLES / "postgresql/cluster.txtpb", "--seeds", "1..10")
-
-    def test_zookeeper_runs(self):
-        summary = self.results("sweep", "--cluster", EXAMPLES / "zookeeper/cluster.txtpb",
-                               "--seeds", "1..6", codes=(0, 1))[-1]
-        self.assertEqual((summary["seeds"], summary["unsupported"]), (6, 0))
-        self.assertGreater(summary["ok"], 0)
+    def test_a_bank_without_transactions_is_caught_and_shrunk(self):
+        story = self.shrunken_loss(EXAMPLES / "postgresql/broken-bank.txtpb", "1..8", "5m",
+                                   "rule: the total stays the same")
+        self.assertLessEqual(story.count("operation {"), 6, story)
 
     def test_a_lost_write_of_nats_is_found(self):
         self.shrunken_loss(EXAMPLES / "nats/cluster.txtpb", "1..30", "1m")

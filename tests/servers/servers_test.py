@@ -36,6 +36,13 @@ class ServersTest(ClusterTest):
     def test_nats(self):
         self.sweep("nats/cluster", "1..1", codes=(0, 1))
 
+    def test_the_power_loss_of_nats(self):
+        output = self.sim("run", "--scenario", EXAMPLES / "nats/one-power-loss.txtpb")
+        self.assertIn("as expected: log: ", output)
+
+    def test_redis_with_sentinel(self):
+        self.sweep("redis/sentinel", "1..2")
+
     def test_pysyncobj(self):
         self.sweep("pysyncobj/cluster", "1..1", codes=(0, 1))
 

@@ -1,5 +1,6 @@
 """What the tests of cluster files share."""
 
+import concurrent.futures
 import json
 import os
 import pathlib
@@ -41,11 +42,21 @@ class ClusterTest(unittest.TestCase):
         return self.results("run", "--cluster", cluster, "--seed", seed, "--trace", "off",
                             codes=(0, 1), **how)[-1]["digest"]
 
-    def shrunken_loss(self, cluster, seeds, time):
+    def check_sharing(self, cluster, seeds, copy=None, **how):
+        """Checks that a sweep, perhaps of a copy of the file, has the runs of its seeds alone."""
+        summary = self.results("sweep", "--cluster", copy or cluster, "--jobs", 2, "--seeds",
+                               f"{seeds[0]}..{seeds[-1]}", codes=(0, 1), **how)[-1]
+        with concurrent.futures.ThreadPoolExecutor(2) as pool:
+            alone = set(pool.map(lambda seed: self.digest(cluster, seed), seeds))
+        self.assertEqual(len(alone), len(seeds))
+        self.assertEqual(int(summary["digest"], 16), sum(int(one, 16) for one in alone) % 2**64)
+        return summary
+
+    def shrunken_loss(self, cluster, seeds, time, words=LOST_WRITE):
         """Sweeps, shrinks the first wrong answer into story.txtpb, and returns that text."""
         found = self.results("sweep", "--cluster", cluster, "--seeds", seeds, "--out", "found",
                              codes=(1,))
-        losses = [one["seed"] for one in found if "seed" in one and LOST_WRITE in str(one)]
+        losses = [one["seed"] for one in found if "seed" in one and words in str(one)]
         self.assertTrue(losses, found)
         self.sim("shrink", f"found/seed-{min(losses)}.capsule", "--for", time,
                  "--out", "story.txtpb")

@@ -68,7 +68,8 @@ TEST(RandomPlan, TheGeneratorCoversTheFaultAndParameterFields) {
       // - `level`, `server`, `group` and `silence` are for whole servers, and these plans are for
       // nodes.
       // - `permanent` could leave a disk too full for any progress.
-      // - `action` and `first_start` are for cluster files.
+      // - `action`, `first_start` and `boot_seed` are for cluster files.
+      if (name == "tally.sim.Params.boot_seed") continue;
       if (name == "tally.sim.Fault.action" || name == "tally.sim.Trigger.first_start") continue;
       if (name == "tally.sim.Fault.permanent" || name == "tally.sim.Params.level" ||
           name == "tally.sim.Params.server" || name == "tally.sim.Fault.id" ||

@@ -80,6 +80,24 @@ def missing_shards(summaries):
             for part in sorted(set(range(1, count + 1)) - parts)]
 
 
+def merged_properties(summaries: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Sums the runs of each assertion, and judges it anew as sim/replay/properties.cpp does."""
+    sums: dict[tuple[str, str], tuple[int, int]] = {}
+    for one in (one for summary in summaries for one in summary.get("properties", ())):
+        true, false = sums.get((one["message"], one["kind"]), (0, 0))
+        sums[one["message"], one["kind"]] = true + one["true_runs"], false + one["false_runs"]
+
+    def state(kind: str, true: int, false: int) -> str:
+        if false and kind != "sometimes":
+            return "failed"
+        if true or kind == "unreachable":
+            return "held"
+        return "untested" if kind == "sometimes" else "never reached"
+    return [{"message": message, "kind": kind, "state": state(kind, true, false),
+             "true_runs": true, "false_runs": false}
+            for (message, kind), (true, false) in sorted(sums.items())]
+
+
 def merge(sweeps):
     total = dict.fromkeys(SUMMED + SUMMED_IF_PRESENT, 0)
     seen, coincided, excused, remarks, kinds = {}, {}, {}, {}, {}
@@ -106,6 +124,7 @@ def merge(sweeps):
     total["coincided"] = dict(sorted(coincided.items()))
     total["excused"] = dict(sorted(excused.items()))
     total["remarks"] = dict(sorted(remarks.items()))
+    total["properties"] = merged_properties([summary for summary, _ in sweeps])
     total["missing"] = missing_shards(summary for summary, _ in sweeps)
     return total, kinds
 
@@ -124,6 +143,9 @@ def report(paths: list[str]) -> int:
         print(json.dumps({"fingerprint": kind, "count": len(failures), "seed": smallest["seed"],
                           "events": smallest.get("events", 0), "replay": smallest.get("replay")}))
     print(json.dumps(total))
+    for one in total["properties"]:
+        print(f"{one['state']:13}  {one['true_runs']:9} true  {one['false_runs']:9} false  "
+              f"{one['kind']}: {one['message']}", file=sys.stderr)
     for shard in total["missing"]:
         print(f"merge: shard {shard} is missing", file=sys.stderr)
     if total["violations"]:

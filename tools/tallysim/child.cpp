@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <malloc.h>
 #include <poll.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
@@ -53,6 +54,7 @@ SeedReport to_report(const RunResult& result) {
   if (result.violation && is_emulating) {
     for (const sim::InvolvedRequest& request : involved_requests(result)) {
       const int64_t begin_ns = result.test_begin.count();
+      report.add_culprit_client(request.client);
       report.add_culprit_ns(request.invoke_ns - begin_ns);
       report.set_culprits_end_ns(std::max(
           report.culprits_end_ns(), request.return_ns.value_or(request.invoke_ns) - begin_ns));
@@ -98,6 +100,7 @@ SeedReport to_report(const RunResult& result) {
     remark.set_count(count);
   }
   report.mutable_activity()->Assign(result.activity.begin(), result.activity.end());
+  report.mutable_property()->Assign(result.properties.begin(), result.properties.end());
   report.set_first_fault_event(static_cast<int64_t>(result.first_fault_event));
   if (result.verdict != RunResult::Verdict::kOk || is_emulating) {
     *report.mutable_input() = inputs_of(result);
@@ -106,6 +109,13 @@ SeedReport to_report(const RunResult& result) {
   }
   *report.mutable_record() = result.record;
   return report;
+}
+
+void blame_failed_checks_on(const sim::Scenario& scenario, sim::World& world) {
+  is_emulating = world.spec().subject.has_programs();
+  current_seed = world.spec().seed;
+  current_scenario = &scenario;
+  current_world = &world;
 }
 
 void report_failed_check(const std::string& message) {
@@ -123,36 +133,6 @@ void report_failed_check(const std::string& message) {
   result.seed = current_seed;
   write_report(report_pipe, to_report(result));
   _exit(kExitViolation);
-}
-
-SeedReport report_of_crash(uint64_t seed, std::string clause) {
-  SeedReport report;
-  report.set_seed(static_cast<int64_t>(seed));
-  report.set_verdict("violation");
-  report.set_oracle("crash");
-  report.set_clause(std::move(clause));
-  report.set_message("the process that ran this seed ended before it reached a verdict");
-  return report;
-}
-
-enum class Read { kSomeBytes, kClosed, kTimeIsUp };
-
-// Waits for bytes from the other process, and appends them to `received`. Gives up at `until`.
-Read read_some(int fd, WallClock::time_point until, std::string& received) {
-  for (;;) {
-    const auto left =
-        std::chrono::duration_cast<std::chrono::milliseconds>(until - WallClock::now());
-    pollfd polled{fd, POLLIN, 0};
-    const int ready =
-        poll(&polled, 1, static_cast<int>(std::clamp<int64_t>(left.count(), 0, INT_MAX)));
-    if (ready == 0) return Read::kTimeIsUp;
-    char buffer[65536];
-    const ssize_t count = ready < 0 ? -1 : read(fd, buffer, sizeof buffer);
-    if (count < 0 && errno == EINTR) continue;
-    if (count <= 0) return Read::kClosed;
-    received.append(buffer, static_cast<size_t>(count));
-    return Read::kSomeBytes;
-  }
 }
 
 // Returns the bytes of `message`, preceded by their number.
@@ -207,20 +187,6 @@ sim::RunSpec spec_for(const sim::Subject& subject, const sim::RunRequest& reques
   return spec;
 }
 
-// The main loop of a ChildRunner's process. Executes the runs that the parent asks for, until the
-// parent closes the socket.
-[[noreturn]] void serve_runs(const sim::Subject& subject, int socket) {
-  keep_freed_memory();
-  install_check_handler(socket);
-  std::string received;
-  while (read_some(socket, WallClock::time_point::max(), received) != Read::kClosed) {
-    sim::RunRequest request;
-    if (!take_message(received, request)) continue;
-    write_report(socket, run_and_make_report(sim::Scenario(), spec_for(subject, request)));
-  }
-  _exit(kExitOk);
-}
-
 }  // namespace
 
 uint64_t cpu_ns(int who) {
@@ -245,31 +211,90 @@ void install_check_handler(int pipe_fd) {
 
 RunResult run_or_terminate(sim::World& world) noexcept { return world.run(); }
 
+std::optional<SeedReport> run_to_stage(const sim::Scenario& scenario,
+                                       std::unique_ptr<sim::World>& world, uint64_t stage) {
+  blame_failed_checks_on(scenario, *world);
+  if (![&]() noexcept { return world->run_to_stage(stage); }()) return finish_run(scenario, world);
+  current_world = nullptr;
+  return std::nullopt;
+}
+
+SeedReport finish_run(const sim::Scenario& scenario, std::unique_ptr<sim::World>& world) {
+  blame_failed_checks_on(scenario, *world);
+  std::optional<Watchdog> watchdog;
+  // Be generous: this formula gives about 50 times the CPU time that the longest normal run needs.
+  const int64_t seconds_max = 5 + world->spec().params.event_count_max() / 20'000;
+  if (!is_emulating) watchdog.emplace(&world->running_event(), seconds_max);
+  RunResult result = run_or_terminate(*world);
+  sim::apply_expectations(scenario, result);
+  current_world = nullptr;
+  watchdog.reset();
+  world.reset();
+  return to_report(result);
+}
+
 SeedReport run_and_make_report(const sim::Scenario& scenario, const sim::RunSpec& spec) {
-  const auto used_ns = [&] {
-    return cpu_ns(RUSAGE_SELF) + (is_emulating ? cpu_ns(RUSAGE_CHILDREN) : 0);
-  };
+  const uint64_t began = cpu_ns(RUSAGE_SELF);
   is_emulating = spec.subject.has_programs();
-  const uint64_t began = used_ns();
   current_seed = spec.seed;
-  current_scenario = &scenario;
-  SeedReport report;
-  {
-    sim::World world(spec);
-    current_world = &world;
-    std::optional<Watchdog> watchdog;
-    // Be generous: this formula gives about 50 times the CPU time that the longest normal run
-    // needs.
-    const int64_t seconds_max = 5 + spec.params.event_count_max() / 20'000;
-    if (!is_emulating) watchdog.emplace(&world.running_event(), seconds_max);
-    RunResult result = run_or_terminate(world);
-    sim::apply_expectations(scenario, result);
-    current_world = nullptr;
-    report = to_report(result);
-  }
-  // The time of programs counts only now that they have ended.
-  report.set_cpu_ns(static_cast<int64_t>(used_ns() - began));
+  auto world = std::make_unique<sim::World>(spec);
+  SeedReport report = finish_run(scenario, world);
+  report.set_cpu_ns(static_cast<int64_t>(cpu_ns(RUSAGE_SELF) - began));
   return report;
+}
+
+void serve_runs(
+    const sim::Subject& subject, int socket,
+    const std::function<SeedReport(const sim::RunSpec&, std::optional<uint64_t>)>& answer) {
+  keep_freed_memory();
+  install_check_handler(socket);
+  std::string received;
+  while (read_some(socket, WallClock::time_point::max(), received) != Read::kClosed) {
+    sim::RunRequest request;
+    if (!take_message(received, request)) continue;
+    const auto stage =
+        request.has_shared_stage() ? std::optional(request.shared_stage()) : std::nullopt;
+    write_report(socket, answer(spec_for(subject, request), stage));
+  }
+}
+
+pid_t fork_dependent() {
+  std::fflush(nullptr);
+  const pid_t parent = getpid();
+  const pid_t pid = fork();
+  if (pid == 0 && (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent))
+    _exit(kExitEnvironment);
+  return pid;
+}
+
+bool send_request(int socket, const sim::RunSpec& spec, std::optional<uint64_t> stage) {
+  sim::RunRequest request = request_for(spec);
+  if (stage) request.set_shared_stage(*stage);
+  const std::string bytes = with_size(request);
+  for (std::string_view rest = bytes; !rest.empty();) {
+    const ssize_t count = send(socket, rest.data(), rest.size(), MSG_NOSIGNAL);
+    if (count < 0 && errno == EINTR) continue;
+    if (count < 0) return false;
+    rest.remove_prefix(static_cast<size_t>(count));
+  }
+  return true;
+}
+
+Read read_some(int fd, WallClock::time_point until, std::string& received) {
+  for (;;) {
+    const auto left =
+        std::chrono::duration_cast<std::chrono::milliseconds>(until - WallClock::now());
+    pollfd polled{fd, POLLIN, 0};
+    const int ready =
+        poll(&polled, 1, static_cast<int>(std::clamp<int64_t>(left.count(), 0, INT_MAX)));
+    if (ready == 0) return Read::kTimeIsUp;
+    char buffer[65536];
+    const ssize_t count = ready < 0 ? -1 : read(fd, buffer, sizeof buffer);
+    if (count < 0 && errno == EINTR) continue;
+    if (count <= 0) return Read::kClosed;
+    received.append(buffer, static_cast<size_t>(count));
+    return Read::kSomeBytes;
+  }
 }
 
 void write_to_parent(int pipe_fd, std::string_view bytes) {
@@ -288,6 +313,16 @@ void write_report(int pipe_fd, const SeedReport& report) {
 
 bool take_report(std::string& received, SeedReport& report) {
   return take_message(received, report);
+}
+
+SeedReport report_of_crash(uint64_t seed, std::string clause) {
+  SeedReport report;
+  report.set_seed(static_cast<int64_t>(seed));
+  report.set_verdict("violation");
+  report.set_oracle("crash");
+  report.set_clause(std::move(clause));
+  report.set_message("the process that ran this seed ended before it reached a verdict");
+  return report;
 }
 
 SeedReport report_of_limit(uint64_t seed, const std::string& reason) {
@@ -315,8 +350,7 @@ SeedReport report_of_dead_child(const sim::Subject& subject, uint64_t seed, int 
 ChildOutput run_in_child(const std::function<void(int pipe_fd)>& work, uint64_t wall_ns_max) {
   int ends[2];
   CHECK(pipe(ends) == 0, "no pipe: {}", std::strerror(errno));
-  std::fflush(nullptr);
-  const pid_t pid = fork();
+  const pid_t pid = fork_dependent();
   CHECK(pid >= 0, "no process: {}", std::strerror(errno));
   if (pid == 0) {
     close(ends[0]);
@@ -334,73 +368,6 @@ ChildOutput run_in_child(const std::function<void(int pipe_fd)>& work, uint64_t 
   }
   close(ends[0]);
   return output;
-}
-
-void ChildRunner::start(const sim::Subject& subject) {
-  int ends[2];
-  CHECK(socketpair(AF_UNIX, SOCK_STREAM, 0, ends) == 0, "no socket: {}", std::strerror(errno));
-  std::fflush(nullptr);
-  pid_ = fork();
-  CHECK(pid_ >= 0, "no process: {}", std::strerror(errno));
-  if (pid_ == 0) {
-    close(ends[0]);
-    serve_runs(subject, ends[1]);
-  }
-  close(ends[1]);
-  socket_ = ends[0];
-}
-
-int ChildRunner::stop() {
-  int status = 0;
-  if (pid_ < 0) return status;
-  kill(pid_, SIGKILL);
-  while (waitpid(pid_, &status, 0) < 0 && errno == EINTR) {
-  }
-  close(socket_);
-  pid_ = -1;
-  return status;
-}
-
-SeedReport ChildRunner::run(const sim::RunSpec& spec) {
-  const bool is_reused = pid_ >= 0;
-  const SeedReport report = run_once(spec);
-  // Several runs share one child process, so an earlier run may have corrupted its memory
-  // unnoticed. If a reused process crashes, repeat the run in a new process to confirm the crash.
-  return is_reused && report.oracle() == "crash" ? run_once(spec) : report;
-}
-
-SeedReport ChildRunner::run_once(const sim::RunSpec& spec) {
-  if (pid_ < 0) start(spec.subject);
-  const std::string request = with_size(request_for(spec));
-  for (std::string_view rest = request; !rest.empty();) {
-    const ssize_t count = send(socket_, rest.data(), rest.size(), MSG_NOSIGNAL);
-    if (count < 0 && errno == EINTR) continue;
-    if (count < 0) return report_of_dead_child(spec.subject, spec.seed, stop());
-    rest.remove_prefix(static_cast<size_t>(count));
-  }
-  const auto until = WallClock::now() + std::chrono::nanoseconds(wall_ns_max_);
-  std::string received;
-  SeedReport report;
-  ProgramsWatch watch(pid_);
-  while (!take_report(received, report)) {
-    const bool is_watched = spec.subject.has_programs();
-    const Read read = read_some(
-        socket_, is_watched ? WallClock::now() + std::chrono::seconds(1) : until, received);
-    if (read == Read::kSomeBytes) continue;
-    if (read == Read::kTimeIsUp && is_watched) {
-      const std::optional<std::string> complaint = is_cancelled() ? "cancelled" : watch.complaint();
-      if (!complaint) continue;
-      stop();
-      return report_of_limit(spec.seed, *complaint);
-    }
-    const int status = stop();
-    return read == Read::kClosed ? report_of_dead_child(spec.subject, spec.seed, status)
-                                 : report_of_crash(spec.seed, "no verdict in time");
-  }
-  // Do not reuse the child process after a failed run. It may have exited, or its memory may be
-  // corrupt.
-  if (report.verdict() == (spec.subject.has_programs() ? "unsupported" : "violation")) stop();
-  return report;
 }
 
 }  // namespace tally::tools

@@ -5,8 +5,11 @@
 
 #include <sys/types.h>
 
+#include <chrono>
 #include <cstdint>
 #include <functional>
+#include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -34,6 +37,16 @@ sim::RunResult run_or_terminate(sim::World& world) noexcept;
 // Simulates the run `spec` in this process, and then checks whether the result is what `scenario`
 // expects.
 sim::SeedReport run_and_make_report(const sim::Scenario& scenario, const sim::RunSpec& spec);
+// The same in two steps, for a world that may be paused in between. Each returns the report if the
+// run has ended, and then destroys the world.
+std::optional<sim::SeedReport> run_to_stage(const sim::Scenario& scenario,
+                                            std::unique_ptr<sim::World>& world, uint64_t stage);
+sim::SeedReport finish_run(const sim::Scenario& scenario, std::unique_ptr<sim::World>& world);
+// Calls `answer` for each run that the parent asks for, until it has no more, and sends the report.
+// `stage` is RunRequest.shared_stage.
+void serve_runs(const sim::Subject& subject, int socket,
+                const std::function<sim::SeedReport(const sim::RunSpec&,
+                                                    std::optional<uint64_t> stage)>& answer);
 // Sends bytes to the parent process. Ends this process if the parent has stopped reading.
 void write_to_parent(int pipe_fd, std::string_view bytes);
 // Sends a report to the parent process.
@@ -41,12 +54,21 @@ void write_report(int pipe_fd, const sim::SeedReport& report);
 
 // ---- Functions that are called in the parent process
 
+// Like fork(), but the child is killed when this process ends.
+pid_t fork_dependent();
+// Asks a child in serve_runs() for a run. Returns false if it is gone.
+bool send_request(int socket, const sim::RunSpec& spec, std::optional<uint64_t> stage);
+enum class Read : uint8_t { kSomeBytes, kClosed, kTimeIsUp };
+// Waits for bytes from the other process, and appends them to `received`. Gives up at `until`.
+Read read_some(int fd, std::chrono::steady_clock::time_point until, std::string& received);
 // Extracts the first report from `received`, the buffer of bytes that a child has sent, and removes
 // it from there. Returns false if the report is not complete yet.
 bool take_report(std::string& received, sim::SeedReport& report);
 // Creates a report for a child process that ended without sending one. `status` is the child's exit
 // status from waitpid().
 sim::SeedReport report_of_dead_child(const sim::Subject& subject, uint64_t seed, int status);
+// Creates a report of a violation that the oracle "crash" has found.
+sim::SeedReport report_of_crash(uint64_t seed, std::string clause);
 // Creates a report with the verdict "unsupported".
 sim::SeedReport report_of_limit(uint64_t seed, const std::string& reason);
 
@@ -60,35 +82,5 @@ struct ChildOutput {
 // with write_to_parent(). The child is killed if it runs for more than `wall_ns_max` nanoseconds of
 // real time.
 ChildOutput run_in_child(const std::function<void(int pipe_fd)>& work, uint64_t wall_ns_max);
-
-// Simulations run in a child process, because they may crash. Starting a process takes longer than
-// a short simulation. So this class reuses the same process until a simulation fails.
-class ChildRunner {
- public:
-  // A run that takes more than `wall_ns_max` nanoseconds of real time is reported as a crash.
-  // Real programs have a ProgramsWatch instead.
-  explicit ChildRunner(uint64_t wall_ns_max) : wall_ns_max_(wall_ns_max) {}
-  ChildRunner(const ChildRunner&) = delete;
-  ChildRunner& operator=(const ChildRunner&) = delete;
-  ~ChildRunner() { stop(); }
-
-  // Simulates `spec` in the child process, without a trace, and returns the report. A scenario file
-  // can state an expected result, but this function ignores it.
-  // REQUIRES: all runs have the same subject.
-  sim::SeedReport run(const sim::RunSpec& spec);
-  // A run of real programs ends as "unsupported" within a second after this has become true.
-  std::function<bool()> is_cancelled = [] { return false; };
-  // Ends the child process, if there is one, and returns its exit status from waitpid().
-  // cpu_ns(RUSAGE_CHILDREN) includes the child's CPU time only after this call.
-  int stop();
-
- private:
-  void start(const sim::Subject& subject);
-  sim::SeedReport run_once(const sim::RunSpec& spec);
-
-  const uint64_t wall_ns_max_;
-  pid_t pid_ = -1;   // -1 while there is no child process
-  int socket_ = -1;  // carries requests to the child, and reports back
-};
 
 }  // namespace tally::tools

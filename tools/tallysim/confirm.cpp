@@ -11,7 +11,7 @@
 #include "sim/replay/activity.h"
 #include "sim/replay/capsule.h"
 #include "sim/replay/shrink.h"
-#include "tools/tallysim/child.h"
+#include "tools/tallysim/child_runner.h"
 #include "tools/tallysim/load.h"
 #include "tools/tallysim/output.h"
 
@@ -57,10 +57,21 @@ std::string last_log_lines(sim::RunSpec spec) {
 
 }  // namespace
 
-sim::SeedReport run_confirmed(const sim::RunSpec& spec, const RunForReport& run) {
-  sim::SeedReport report = run(spec);
+sim::SeedReport run_confirmed(const sim::RunSpec& spec, const RunForReport& run,
+                              const RunForReport& run_shared) {
+  sim::SeedReport report = run_shared ? run_shared(spec) : run(spec);
   if (!spec.subject.has_programs() || report.verdict() != "violation") return report;
   report = repeated_report(spec, report, run);
+  if (run_shared && report.verdict() != "violation") {
+    const int64_t wasted_ns = report.cpu_ns();
+    report = run_confirmed(spec, run);
+    report.set_cpu_ns(report.cpu_ns() + wasted_ns);
+    if (report.verdict() == "unsupported") return report;
+    sim::SeedReport::ExcuseCount& remark = *report.add_remarks();
+    remark.set_reason("a run differs from that on a copy of its boot, and only the first counts");
+    remark.set_count(1);
+    return report;
+  }
   if (!spec.params.disk().harsh() || report.verdict() != "violation") return report;
   const sim::SeedReport mild = run(without_harsh_disk(spec));
   report.set_cpu_ns(report.cpu_ns() + mild.cpu_ns());
@@ -82,7 +93,7 @@ std::string harsh_disk_text(const std::string& failure, const sim::SeedReport& m
                      fingerprint(mild));
 }
 
-int try_without_faults(const SweepOptions& options, std::vector<sim::NodeActivity>& activity) {
+Trial try_without_faults(const SweepOptions& options) {
   // Every shard makes the same trial.
   constexpr uint64_t kSeed = 1;
   std::vector<std::string> assignments = options.assignments;
@@ -93,7 +104,7 @@ int try_without_faults(const SweepOptions& options, std::vector<sim::NodeActivit
   if (!make_run_spec(options.subject, {}, kSeed, assignments, spec).empty()) {
     assignments.clear();  // they fit only the sweep's own parameters
     const std::string error = make_run_spec(options.subject, {}, kSeed, {}, spec);
-    if (!error.empty()) return usage_error(error);
+    if (!error.empty()) return {usage_error(error)};
   }
   const bool shows_progress = isatty(STDERR_FILENO) != 0;
   if (shows_progress) fmt::print(stderr, "trying a run without faults");
@@ -101,30 +112,39 @@ int try_without_faults(const SweepOptions& options, std::vector<sim::NodeActivit
   const auto until =
       std::chrono::steady_clock::now() + std::chrono::nanoseconds(options.wall_ns_max);
   bool is_late = false;
-  const RunForReport run = [&](const sim::RunSpec& one) {
+  const auto run_once = [&](std::optional<uint64_t> stage) {
     ChildRunner runner(kNoWallLimitNs);
     runner.is_cancelled = [&] {
       return is_late = options.wall_ns_max > 0 && std::chrono::steady_clock::now() >= until;
     };
-    return runner.run(one);
+    runner.begin(spec, stage);
+    return runner.finish(spec);
   };
-  sim::SeedReport report = run(spec);
-  if (report.verdict() != "unsupported") report = repeated_report(spec, report, run);
+  Trial trial;
+  sim::SeedReport report = run_once(std::nullopt);
+  if (report.verdict() != "unsupported") {
+    const sim::SeedReport copied = run_once(0);
+    if (copied.digest() != report.digest() || fingerprint(copied) != fingerprint(report)) {
+      report = repeated_report(spec, report,
+                               [&](const sim::RunSpec&) { return run_once(std::nullopt); });
+      trial.sharing_problem = "a copy of these programs does not run as they do";
+    }
+  }
   if (shows_progress) fmt::print(stderr, "\r\x1b[K");
   if (is_late) {
     fmt::print(
         stderr,
         "{}: no seeds were swept, because the runs without faults need longer than --for allows\n",
         program_name());
-    return kExitUndecided;
+    return {kExitUndecided};
   }
-  activity.assign(report.activity().begin(), report.activity().end());
-  if (!activity.empty() && (!options.json || report.verdict() != "ok")) {
+  trial.activity.assign(report.activity().begin(), report.activity().end());
+  if (!trial.activity.empty() && (!options.json || report.verdict() != "ok")) {
     fmt::print(report.verdict() == "ok" ? stdout : stderr, "in a run without faults:\n{}",
-               sim::activity_text(activity));
+               sim::activity_text(trial.activity));
     std::fflush(stdout);
   }
-  if (report.verdict() == "ok") return kExitOk;
+  if (report.verdict() == "ok") return trial;
   const bool is_violation = report.verdict() == "violation";
   const bool is_limit = report.verdict() == "unsupported";
   const std::string log = report.has_digest() ? last_log_lines(spec) : "";
@@ -139,8 +159,8 @@ int try_without_faults(const SweepOptions& options, std::vector<sim::NodeActivit
                       : "Check the commands, the ports and the model in the cluster file, and the "
                         "answers of its clients.",
              run_command_line(kSeed, run_flags(cluster, std::string(kNoFaults), assignments)));
-  if (is_violation) return violation_exit_code(report.oracle());
-  return is_limit ? kExitUnsupported : kExitUndecided;
+  if (is_violation) return {violation_exit_code(report.oracle())};
+  return {is_limit ? kExitUnsupported : kExitUndecided};
 }
 
 }  // namespace tally::tools

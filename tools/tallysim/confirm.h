@@ -13,16 +13,24 @@ namespace tally::tools {
 using RunForReport = std::function<sim::SeedReport(const sim::RunSpec&)>;
 
 // Returns run(spec). A violation of real programs is repeated first, and becomes "unsupported" if
-// the second run differs. On a harsh disk, its message gets harsh_disk_text().
-sim::SeedReport run_confirmed(const sim::RunSpec& spec, const RunForReport& run);
+// the second run differs. On a harsh disk, its message gets harsh_disk_text(). If there is
+// `run_shared`, it makes the first run.
+sim::SeedReport run_confirmed(const sim::RunSpec& spec, const RunForReport& run,
+                              const RunForReport& run_shared = nullptr);
 
 sim::RunSpec without_harsh_disk(sim::RunSpec spec);
 // Says whether the failure with this fingerprint needs the harsh disk. `mild` is how the run ends
 // without it. The text continues the violation's message.
 std::string harsh_disk_text(const std::string& failure, const sim::SeedReport& mild);
 
-// Runs the programs twice without faults. If they fail or the runs differ, explains this on stderr.
-// Returns the exit code, and in `activity` what the nodes have done.
-int try_without_faults(const SweepOptions& options, std::vector<sim::NodeActivity>& activity);
+struct Trial {
+  int exit_code = 0;
+  std::vector<sim::NodeActivity> activity = {};  // what the nodes have done
+  std::string sharing_problem = {};              // see SharedRuns
+};
+
+// Runs the programs twice without faults: from nothing, and from a copy of their boot. If they fail
+// or do not repeat, explains this on stderr.
+Trial try_without_faults(const SweepOptions& options);
 
 }  // namespace tally::tools

@@ -11,6 +11,7 @@
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "sim/replay/activity.h"
+#include "sim/replay/properties.h"
 #include "tally_commit.h"
 
 namespace tally::tools {
@@ -86,6 +87,12 @@ std::string run_header_json(const RunSpec& spec) {
 }
 
 namespace {
+
+sim::Properties properties_of(const RunResult& result) {
+  sim::Properties all;
+  for (const sim::Property& property : result.properties) add_property(property, all);
+  return all;
+}
 
 // Returns a line with the kinds of faults that had an effect, and how often. It may be empty.
 std::string faults_text(const RunResult& result) {
@@ -167,6 +174,7 @@ std::string result_text(const RunResult& result, const sim::Subject& subject,
       with_commas(result.ops.ok), with_commas(result.ops.unknown), with_commas(result.ops.rejected),
       with_commas(result.ops.failed));
   if (fired == 0) text += sim::activity_text(result.activity);
+  text += properties_text(properties_of(result));
   if (result.violation) {
     const Violation& violation = *result.violation;
     text += fmt::format("VIOLATION of {} at event {}: {}\n  {}\n", violation.oracle,
@@ -193,13 +201,14 @@ std::string result_json(const RunResult& result, const std::string& replay, uint
       R"({{"verdict":"{}","seed":{},"digest":"{:016x}","events":{},"sim_ns":{},"wall_ns":{},)"
       R"("ops":{{"ok":{},"unknown":{},"rejected":{},"failed":{}}},"violation":{},"reason":{},)"
       R"("faults":{{"fired":{},"idle":{}}},"excused":{},"remarks":{},"activity":{},)"
-      R"("replay":{}}})"
+      R"("properties":{},"replay":{}}})"
       "\n",
       sim::to_string(result.verdict), result.seed, result.digest, result.event_count,
       result.sim_time.count(), wall_ns, result.ops.ok, result.ops.unknown, result.ops.rejected,
       result.ops.failed, violation, result.reason.empty() ? "null" : json_string(result.reason),
       fired, result.faults_without_effect, counts_json(result.excuses), counts_json(result.remarks),
-      sim::activity_json(result.activity), json_string(replay));
+      sim::activity_json(result.activity), properties_json(properties_of(result)),
+      json_string(replay));
 }
 
 std::string run_flags(const std::string& cluster, const std::string& scenario,

@@ -32,7 +32,7 @@
 #include "sim/replay/report.h"
 #include "sim/replay/shrink.h"
 #include "tally_commit.h"
-#include "tools/tallysim/child.h"
+#include "tools/tallysim/child_runner.h"
 #include "tools/tallysim/load.h"
 #include "tools/tallysim/output.h"
 #include "tools/tallysim/web_server.h"
@@ -130,7 +130,7 @@ class Debugger {
           run_in_this_process(spec, [&](const sim::World& world, const sim::RunResult& result,
                                         uint64_t) {
             write_to_parent(pipe_fd, report_html(spec, result, world.story(), runs_[number].title,
-                                                 replay, controls_json(number)));
+                                                 replay, controls_json(number, result)));
             return kExitOk;
           });
         },
@@ -147,7 +147,7 @@ class Debugger {
 
   // Returns the settings and faults of run `number` as JSON, so that the user can edit them in the
   // browser (sim/page/play.js).
-  std::string controls_json(size_t number) const {
+  std::string controls_json(size_t number, const sim::RunResult& result) const {
     // Maps the id of each fault to a pair: whether the fault is switched on, and the fault itself.
     std::map<int64_t, std::pair<bool, const sim::Fault*>> faults;
     // Each edit by the user creates a new run. Collect the faults of the earlier runs too, so that
@@ -168,9 +168,10 @@ class Debugger {
     scenario.clear_fault();
     scenario.set_story(runs_[number].title);
     const std::optional<size_t> before = runs_[number].before;
-    return fmt::format(R"({{"run":{},"before":{},"tour":{},"scenario":{},"faults":[{}]}})", number,
-                       before ? std::to_string(*before) : "null", has_tour_ && number == 0,
-                       json_of(scenario), rows);
+    return fmt::format(
+        R"({{"run":{},"before":{},"tour":{},"scenario":{},"faults":[{}],"test_begin_us":{}}})",
+        number, before ? std::to_string(*before) : "null", has_tour_ && number == 0,
+        json_of(scenario), rows, result.test_begin.count() / 1000);
   }
 
   // Adds a new run, which `body` describes in JSON. If the user has created it by editing an

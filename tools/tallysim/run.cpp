@@ -16,7 +16,7 @@
 #include "core/text.h"
 #include "sim/replay/capsule.h"
 #include "tally_commit.h"
-#include "tools/tallysim/child.h"
+#include "tools/tallysim/child_runner.h"
 #include "tools/tallysim/confirm.h"
 #include "tools/tallysim/crash_reports.h"
 #include "tools/tallysim/load.h"
@@ -116,10 +116,10 @@ std::string run_title(const RunOptions& options, const sim::Scenario& scenario) 
 
 namespace {
 
-bool write_history(const std::string& path, const History& history) {
+bool write_history(const std::string& path, const RunResult& result) {
   std::string text;
-  for (const Operation& operation : history) write_history_line(operation, text);
-  return write_text_file(path, text);
+  for (const Operation& operation : result.history) write_history_line(operation, text);
+  return write_text_file(path, text.empty() ? result.jepsen_history : text);
 }
 
 // Writes a scenario file that contains all random choices of the run explicitly. The user can then
@@ -147,7 +147,8 @@ int prepare(const SubjectChoice& choice, const RunOptions& options, LoadedRun& l
   const uint64_t seed = seed_of(options, loaded.scenario);
   error = spec_of(loaded, seed, options.assignments, spec);
   if (!error.empty()) return load_error(loaded, error);
-  if (!options.history.empty() && !spec.subject.has_counters(spec.params)) {
+  if (!options.history.empty() && !spec.subject.has_counters(spec.params) &&
+      !spec.subject.has_programs()) {
     return usage_error(
         "--history works only with counters. To see the requests of this run, use --trace text");
   }
@@ -362,9 +363,8 @@ int run_command(const SubjectChoice& choice, const RunOptions& options) {
   return run_in_this_process(spec, [&](const sim::World& world, RunResult& result,
                                        uint64_t wall_ns) {
     sim::apply_expectations(loaded.scenario, result);
-    const bool written =
-        (options.history.empty() || write_history(options.history, result.history)) &&
-        save_files(options, world) == kExitOk;
+    const bool written = (options.history.empty() || write_history(options.history, result)) &&
+                         save_files(options, world) == kExitOk;
     fmt::print("{}", options.json
                          ? result_json(result, replay, wall_ns)
                          : result_text(result, spec.subject, flags_of(choice, options), wall_ns));
@@ -413,7 +413,7 @@ int replay_command(const SubjectChoice& choice, const std::string& what, RunOpti
     sim::apply_expectations(loaded.scenario, result);
     sim::Divergence divergence;
     const ReplayOutcome outcome = judge_replay(*loaded.capsule, result, divergence);
-    if (!options.history.empty() && !write_history(options.history, result.history)) {
+    if (!options.history.empty() && !write_history(options.history, result)) {
       return kExitEnvironment;
     }
     if (const int code = save_files(options, world); code != kExitOk) return code;

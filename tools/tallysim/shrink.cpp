@@ -7,17 +7,20 @@
 #include <chrono>
 #include <csignal>
 #include <cstdio>
+#include <deque>
 #include <filesystem>
 #include <utility>
 
 #include "core/text.h"
 #include "sim/replay/capsule.h"
 #include "sim/replay/shrink.h"
+#include "sim/world/stages.h"
 #include "tally_commit.h"
-#include "tools/tallysim/child.h"
+#include "tools/tallysim/child_runner.h"
 #include "tools/tallysim/confirm.h"
 #include "tools/tallysim/load.h"
 #include "tools/tallysim/output.h"
+#include "tools/tallysim/shared_runs.h"
 
 namespace tally::tools {
 namespace {
@@ -61,6 +64,18 @@ class Progress {
   WallClock::time_point next_ = WallClock::now();
   bool shown_ = false;
 };
+
+// Runs variations of real programs side by side. Each job has a boot of its own.
+std::vector<sim::SeedReport> run_together(std::deque<ChildRunner>& runners,
+                                          const std::vector<RunSpec>& specs, const RunSpec* base) {
+  for (size_t i = 0; i < specs.size(); ++i) {
+    runners[i].begin(specs[i],
+                     base != nullptr ? last_common_stage(*base, specs[i]).value_or(0) : 0);
+  }
+  std::vector<sim::SeedReport> reports;
+  for (size_t i = 0; i < specs.size(); ++i) reports.push_back(runners[i].finish(specs[i]));
+  return reports;
+}
 
 // How many faults, nodes, operations and so on a run has. These numbers are printed before and
 // after shrinking, to show how much simpler the run has become.
@@ -153,23 +168,35 @@ int shrink_command(const SubjectChoice& choice, const ShrinkOptions& options) {
       options.wall_ns_max.value_or(spec.subject.has_programs() ? 5 * kMinuteNs : kMinuteNs);
   const auto until = WallClock::now() + std::chrono::nanoseconds(wall_ns_max);
   sim::ShrinkHooks hooks;
-  ChildRunner runner(kRunWallNsMax);
+  std::deque<ChildRunner> runners;
+  while (runners.size() < options.jobs) runners.emplace_back(kRunWallNsMax);
+  ChildRunner& runner = runners.front();
+  bool has_failing_run = false;
+  // From then on, there is something to write.
+  const auto allow_interruptions = [&] {
+    if (std::exchange(has_failing_run, true)) return;
+    for (ChildRunner& one : runners) one.is_cancelled = hooks.out_of_time;
+    for (const int signal : {SIGINT, SIGTERM})
+      static_cast<void>(std::signal(signal, stop_shrinking));
+  };
   bool has_lost_a_run = false;
   hooks.out_of_time = [&] {
     return is_shrink_interrupted != 0 || (wall_ns_max > 0 && WallClock::now() >= until);
   };
-  hooks.run = [&, is_first = true](const RunSpec& candidate) mutable {
+  hooks.run = [&](const RunSpec& candidate) {
     sim::SeedReport report = runner.run(candidate);
-    if (std::exchange(is_first, false)) {
-      // From now on, there is something to write.
-      runner.is_cancelled = hooks.out_of_time;
-      for (const int signal : {SIGINT, SIGTERM})
-        static_cast<void>(std::signal(signal, stop_shrinking));
-    } else if (hooks.out_of_time()) {
+    if (has_failing_run && hooks.out_of_time()) {
       has_lost_a_run = true;  // the signal may have hit it too
       report = report_of_limit(candidate.seed, "cancelled");
     }
+    allow_interruptions();
     return report;
+  };
+  hooks.job_count = options.jobs;
+  hooks.run_together = [&](const std::vector<RunSpec>& candidates, const RunSpec& base) {
+    auto reports = run_together(runners, candidates, has_failing_run ? &base : nullptr);
+    allow_interruptions();
+    return reports;
   };
   hooks.progress = [&](std::string_view step, const RunSpec& best, uint64_t run_count) {
     progress.show(step, best, run_count);
@@ -181,9 +208,14 @@ int shrink_command(const SubjectChoice& choice, const ShrinkOptions& options) {
     for (sim::RemovalTrial& trial : result.without) trial.outcome = "not tried";
   }
   if (result.error.empty() && spec.subject.has_programs()) {
-    if (!hooks.out_of_time()) {
-      const sim::SeedReport confirmed = run_confirmed(result.spec, hooks.run);
-      if (!has_lost_a_run) result.after = confirmed;
+    progress.show("confirm", result.spec, result.run_count);
+    if (is_shrink_interrupted == 0) {
+      // The run is known from a copy of its boot. It must be the same from nothing.
+      runner.is_cancelled = [] { return is_shrink_interrupted != 0; };
+      const sim::SeedReport confirmed = run_confirmed(
+          result.spec, [&](const RunSpec& one) { return runner.run(one); },
+          [&](const RunSpec&) { return result.after; });
+      if (is_shrink_interrupted == 0) result.after = confirmed;
     }
     if (fingerprint(result.after) != fingerprint(result.before)) {
       progress.clear();
@@ -194,8 +226,11 @@ int shrink_command(const SubjectChoice& choice, const ShrinkOptions& options) {
     }
     result.spec.subject.cluster_file = cluster_path_in(options.out, spec.subject);
   }
-  runner.stop();
+  for (ChildRunner& one : runners) one.stop();
   progress.clear();
+  if (result.before.has_sharing_problem()) {
+    fmt::print(stderr, "remark: {}\n", boots_anew_text(result.before.sharing_problem()));
+  }
   if (!result.error.empty()) {
     fmt::print(stderr, "{}: {}\n", program_name(), result.error);
     if (loaded.capsule) {

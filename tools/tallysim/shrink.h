@@ -21,6 +21,7 @@ struct ShrinkOptions {
   // Shrinking stops after this many nanoseconds of real time. Its result is then the smallest
   // failing run that it has found so far. 0 means no limit. The default suits the subject.
   std::optional<uint64_t> wall_ns_max;
+  unsigned jobs = 1;  // only real programs use more than one
   bool json = false;
 };
 

@@ -378,6 +378,12 @@ int run_program(int argc, char** argv, const Program& program) {
                   "Stop after this time, and keep the smallest run that was found [default: 60s, "
                   "or 5m with a cluster file]")
       ->type_name("TIME");
+  shrink.jobs = sweep_options.jobs;
+  shrink_app.add_option("--jobs", shrink.jobs, "With a cluster file: how many runs to try at once")
+      ->type_name("N")
+      ->transform(as_plain_number())
+      ->check(with_advice(CLI::Range(1u, 256u), "give a number from 1 to 256"))
+      ->capture_default_str();
   shrink_app.add_flag("--json", shrink.json, "Print JSON, one object per line");
 
   RunOptions explain;

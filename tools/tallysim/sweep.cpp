@@ -24,13 +24,17 @@
 #include "sim/plan/plan.h"
 #include "sim/replay/activity.h"
 #include "sim/replay/capsule.h"
+#include "sim/replay/properties.h"
 #include "sim/replay/shrink.h"
+#include "sim/world/stages.h"
 #include "tally_commit.h"
 #include "tools/tallysim/child.h"
 #include "tools/tallysim/confirm.h"
 #include "tools/tallysim/coverage.h"
 #include "tools/tallysim/load.h"
 #include "tools/tallysim/output.h"
+#include "tools/tallysim/seed_queue.h"
+#include "tools/tallysim/shared_runs.h"
 #include "tools/tallysim/watchdog.h"
 
 namespace tally::tools {
@@ -39,16 +43,14 @@ namespace {
 using sim::SeedReport;
 using WallClock = std::chrono::steady_clock;
 
-constexpr unsigned kJobsMax = 256;
 constexpr uint64_t kNoSeed = ~uint64_t{0};
 
 // Data in shared memory, through which the main process and its worker processes keep track of the
 // seeds to simulate.
 struct Shared {
-  // The next seed to simulate. Each worker process increments this number to get its next seed.
-  std::atomic<uint64_t> next_seed;
+  SeedQueue seeds;
   // The seed that each worker is currently running, or kNoSeed if the worker is idle.
-  std::atomic<uint64_t> running[kJobsMax];
+  std::atomic<uint64_t> running[kJobsMax] = {};
 };
 
 volatile std::sig_atomic_t interrupted = 0;
@@ -69,13 +71,16 @@ extern "C" void __gcov_dump();
 
 // Runs one seed after the other, and sends a report on each of them through the pipe. Ends the
 // process when no seeds are left.
-[[noreturn]] void work(const SweepOptions& options, Shared& shared, unsigned worker, int pipe_fd) {
+[[noreturn]] void work(const SweepOptions& options, const Trial& trial, Shared& shared,
+                       unsigned worker, int pipe_fd) {
   std::signal(SIGINT, SIG_IGN);  // ignore Ctrl-C; the parent process stops the workers
   install_check_handler(pipe_fd);
   keep_freed_memory();
-  for (;;) {
-    const uint64_t seed = shared.next_seed.fetch_add(1);
-    if (seed > options.last_seed) end_worker();
+  SharedRuns runs(options.scenario, trial.sharing_problem);
+  const auto run_alone = [&](const sim::RunSpec& spec) { return runs.run_alone(spec); };
+  const auto run_shared = [&](const sim::RunSpec& spec) { return runs.run(spec); };
+  while (const std::optional<uint64_t> taken = shared.seeds.take(worker)) {
+    const uint64_t seed = *taken;
     shared.running[worker].store(seed);
     sim::RunSpec spec;
     const std::string error =
@@ -91,12 +96,11 @@ extern "C" void __gcov_dump();
       shared.running[worker].store(kNoSeed);
       continue;
     }
-    const auto run = [&](const sim::RunSpec& one) {
-      return run_and_make_report(options.scenario, one);
-    };
-    write_report(pipe_fd, run_confirmed(spec, run));
+    write_report(pipe_fd, run_confirmed(spec, run_alone, run_shared));
     shared.running[worker].store(kNoSeed);
   }
+  runs.forget_boot();
+  end_worker();
 }
 
 // ---- Code of the parent process, which controls the worker processes
@@ -112,9 +116,8 @@ struct Worker {
 
 class Sweep {
  public:
-  Sweep(const SweepOptions& options, const std::vector<sim::NodeActivity>& activity,
-        WallClock::time_point began)
-      : options_(options), activity_(activity), began_(began) {}
+  Sweep(const SweepOptions& options, const Trial& trial, WallClock::time_point began)
+      : options_(options), trial_(trial), began_(began) {}
 
   int run() {
     void* memory =
@@ -124,8 +127,8 @@ class Sweep {
                  std::strerror(errno));
       return kExitEnvironment;
     }
-    shared_ = new (memory) Shared{};
-    shared_->next_seed.store(options_.first_seed);
+    shared_ = new (memory) Shared{{options_.first_seed, options_.last_seed,
+                                   options_.subject.has_programs() ? sim::kSeedsPerBoot : 1}};
     struct sigaction action {};
     action.sa_handler = on_interrupt;
     sigaction(SIGINT, &action, nullptr);
@@ -154,8 +157,7 @@ class Sweep {
       return false;
     }
     shared_->running[number].store(kNoSeed);
-    std::fflush(stdout);
-    const pid_t pid = fork();
+    const pid_t pid = fork_dependent();
     if (pid < 0) {
       fmt::print(stderr, "{}: cannot start a worker process: {}\n", program_name(),
                  std::strerror(errno));
@@ -163,7 +165,7 @@ class Sweep {
     }
     if (pid == 0) {
       close(ends[0]);
-      work(options_, *shared_, number, ends[1]);
+      work(options_, trial_, *shared_, number, ends[1]);
     }
     close(ends[1]);
     workers_[number] = Worker{pid, ends[0], {}};
@@ -173,7 +175,7 @@ class Sweep {
   void stop_worker(Worker& worker) {
     if (worker.pid < 0) return;
 #ifdef TALLY_COVERAGE
-    shared_->next_seed.store(options_.last_seed + 1);  // it must live to write its counters
+    shared_->seeds.close();  // it must live to write its counters
 #else
     kill(worker.pid, SIGKILL);
 #endif
@@ -262,6 +264,7 @@ class Sweep {
 
   void add_report(const SeedReport& report) {
     ++seed_count_;
+    digest_sum_ += report.digest();
     event_count_ += static_cast<uint64_t>(report.events());
     events_.push_back(static_cast<uint64_t>(report.events()));
     cpu_ns_ += static_cast<uint64_t>(report.cpu_ns());
@@ -269,8 +272,10 @@ class Sweep {
     answers_.judged += report.answers_judged();
     for (const auto& excuse : report.excuses()) excuses_[excuse.reason()] += excuse.count();
     for (const auto& remark : report.remarks()) remarks_[remark.reason()] += remark.count();
+    if (report.has_sharing_problem()) ++remarks_[boots_anew_text(report.sharing_problem())];
     sim_ms_ += static_cast<uint64_t>(report.sim_ns()) / 1'000'000;
     coverage_.add(report);
+    for (const sim::Property& property : report.property()) add_property(property, properties_);
     for (const sim::FaultPair& pair : report.faults_coincided()) {
       ++coincided_[sim::fault_name(pair.first()) + "+" + sim::fault_name(pair.second())];
     }
@@ -408,12 +413,14 @@ class Sweep {
         R"("seeds":{},"ok":{},"violations":{},"vacuous":{},"undecided":{},"events":{},)"
         R"("events_median":{},"wall_ns":{},"cpu_ns":{},"seen":{{{}}},"never_seen":[{}],)"
         R"("coincided":{{{}}},"excused":{},"unsupported":{},"remarks":{},)"
-        R"("answers":{},"answers_judged":{},"activity":{}}})"
+        R"("answers":{},"answers_judged":{},"activity":{},"properties":{},)"
+        R"("digest":"{:016x}"}})"
         "\n",
         json_string(flags_), options_.first_seed, options_.last_seed, shard, seed_count_, ok_count_,
         violation_count_, vacuous_count_, undecided_count_, event_count_, median, elapsed_ns(),
         cpu_ns_, seen_json, never_json, coincided_json, counts_json(excuses_), unsupported_count_,
-        counts_json(remarks_), answers_.all, answers_.judged, sim::activity_json(activity_)));
+        counts_json(remarks_), answers_.all, answers_.judged, sim::activity_json(trial_.activity),
+        properties_json(properties_), digest_sum_));
     // A shard that a scheduler has ended must not look finished.
     const bool is_cancelled = interrupted == SIGTERM && !options_.shard.empty();
     if (!options_.out_directory.empty() && !is_cancelled) {
@@ -447,7 +454,8 @@ class Sweep {
       fmt::print("{}.{} % of {} were judged\n", permille / 10, permille % 10,
                  counted(answers_.all, "answer"));
     }
-    fmt::print("{}{}", excuses_text(excuses_), remarks_text(remarks_));
+    fmt::print("{}{}{}", properties_text(properties_), excuses_text(excuses_),
+               remarks_text(remarks_));
     // After an early stop, the list would be long, and would only distract from the violation.
     const bool stopped_early = options_.stop_at_first && violation_count_ > 0;
     if (!never_text.empty() && !stopped_early) {
@@ -460,7 +468,7 @@ class Sweep {
   }
 
   const SweepOptions& options_;
-  const std::vector<sim::NodeActivity>& activity_;  // in the run without faults
+  const Trial& trial_;
   const std::string flags_ =
       run_flags(options_.cluster_flag, options_.scenario_name, options_.assignments);
   Shared* shared_ = nullptr;
@@ -471,6 +479,7 @@ class Sweep {
   sim::ExcuseCounts excuses_;
   sim::AnswerCounts answers_;
   uint64_t seed_count_ = 0;
+  uint64_t digest_sum_ = 0;
   uint64_t ok_count_ = 0;
   uint64_t violation_count_ = 0;
   uint64_t first_violation_ = kNoSeed;
@@ -479,6 +488,7 @@ class Sweep {
   uint64_t unsupported_count_ = 0;
   uint64_t sim_ms_ = 0;
   std::map<std::string, uint64_t> remarks_;
+  sim::Properties properties_;
   Coverage coverage_{options_.subject};
   uint64_t event_count_ = 0;
   uint64_t cpu_ns_ = 0;
@@ -508,12 +518,10 @@ int sweep(const SweepOptions& options) {
       return kExitEnvironment;
     }
   }
-  std::vector<sim::NodeActivity> activity;
   const WallClock::time_point began = WallClock::now();
-  if (options.subject.has_programs()) {
-    if (const int code = try_without_faults(options, activity); code != kExitOk) return code;
-  }
-  const int code = Sweep(options, activity, began).run();
+  const Trial trial = options.subject.has_programs() ? try_without_faults(options) : Trial();
+  if (trial.exit_code != kExitOk) return trial.exit_code;
+  const int code = Sweep(options, trial, began).run();
   if (interrupted != 0) {
     fmt::print(stderr, "{}: interrupted; the summary covers only the seeds that had finished\n",
                program_name());

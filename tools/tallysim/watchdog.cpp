@@ -7,7 +7,9 @@
 #include <csignal>
 #include <filesystem>
 #include <fstream>
+#include <map>
 #include <sstream>
+#include <vector>
 
 namespace tally::tools {
 namespace {
@@ -36,28 +38,31 @@ void on_tick(int /*signal*/) {
   static_cast<void>(std::raise(SIGVTALRM));
 }
 
-bool is_traced_by(const std::filesystem::path& process, const std::string& tracer) {
-  std::ifstream status(process / "status");
-  for (std::string line; std::getline(status, line);) {
-    if (line.starts_with("TracerPid:")) return line == "TracerPid:\t" + tracer;
-  }
-  return false;
-}
-
-// Returns the processor time of a process, of those that it traces, and of all their dead children.
-std::chrono::milliseconds cpu_time_with_tracees(pid_t pid) {
-  const std::string tracer = std::to_string(pid);
-  int64_t ticks = 0;
+// Returns the processor time of a process and of all its descendants, dead or alive.
+std::chrono::milliseconds cpu_time_with_descendants(pid_t pid) {
+  std::multimap<pid_t, pid_t> children;
+  std::map<pid_t, int64_t> own_ticks;
   std::error_code error;
   for (const auto& entry : std::filesystem::directory_iterator("/proc", error)) {
-    if (entry.path().filename() != tracer && !is_traced_by(entry, tracer)) continue;
     std::string line;
     std::getline(std::ifstream(entry.path() / "stat"), line, '\0');
-    // proc(5): field 2 is a name in parentheses, and fields 14 to 17 are the times.
+    // proc(5): field 2 is a name in parentheses, 4 the parent, and 14 to 17 are the times.
+    pid_t own = 0;
+    pid_t parent = 0;
+    if (!(std::istringstream(entry.path().filename()) >> own)) continue;
     std::istringstream fields(line.substr(line.rfind(')') + 1));
-    for (int field = 3; field < 14; ++field) fields >> line;
+    fields >> line >> parent;
+    children.emplace(parent, own);
+    for (int field = 5; field < 14; ++field) fields >> line;
     int64_t time = 0;
-    for (int field = 14; field <= 17 && fields >> time; ++field) ticks += time;
+    for (int field = 14; field <= 17 && fields >> time; ++field) own_ticks[own] += time;
+  }
+  int64_t ticks = 0;
+  for (std::vector<pid_t> open = {pid}; !open.empty();) {
+    const pid_t next = open.back();
+    open.pop_back();
+    ticks += own_ticks[next];
+    while (auto child = children.extract(next)) open.push_back(child.mapped());
   }
   return std::chrono::milliseconds(ticks * 1000 / sysconf(_SC_CLK_TCK));
 }
@@ -89,7 +94,7 @@ std::optional<std::string> ProgramsWatch::complaint() {
   const auto now = std::chrono::steady_clock::now();
   if (now < looked_at_ + limits_.period) return std::nullopt;
   looked_at_ = now;
-  const std::chrono::milliseconds cpu = cpu_time_with_tracees(tracer_);
+  const std::chrono::milliseconds cpu = cpu_time_with_descendants(tracer_);
   if (!first_cpu_) first_cpu_ = cpu;
   idle_periods_ = cpu == last_cpu_ ? idle_periods_ + 1 : 0;
   last_cpu_ = cpu;

@@ -1,0 +1,33 @@
+"""A client of JetStream for the model "log". Usage: log_client.py IP"""
+
+import base64
+import json
+import sys
+
+from jetstream import Connection, Refused
+
+
+def execute(link: Connection, function: str, key: str, item: str = "") -> str:
+    # JetStream does not promise fresh reads. So a read appends a mark, and reads up to that.
+    ack = link.request("s." + key, item or "mark")
+    if "error" in ack:
+        raise ValueError(ack["error"])
+    if function == "append":
+        return str(ack["seq"])
+    words, position = [], 0
+    while position < ack["seq"]:
+        asked = json.dumps({"seq": position + 1, "next_by_subj": "s." + key})
+        found = link.request("$JS.API.STREAM.MSG.GET.S", asked)["message"]
+        position, item = found["seq"], base64.b64decode(found["data"]).decode()
+        words += [f"{position}={item}"] if item != "mark" else []
+    return " ".join(words)
+
+
+connection = None
+for line in sys.stdin:
+    try:
+        connection = connection or Connection(sys.argv[1])
+        print(execute(connection, *line.split()))
+    except (OSError, ValueError, KeyError, Refused) as error:
+        print("failed:" if connection is None else "unknown:", repr(error))
+        connection = None

@@ -1,0 +1,59 @@
+// The simulator's own descriptors, and how failures travel in this folder.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace tally::sim::os {
+
+// Thrown to make the program's current call fail.
+struct Errno {
+  int value;
+};
+inline void require(bool condition, int error) {
+  if (!condition) throw Errno{error};
+}
+// Thrown if a machine cannot go on.
+struct Breakdown {
+  std::string text;
+};
+// Throws Breakdown with the text of errno if a call of the simulator itself has failed.
+long must(long result, std::string_view what);
+
+// A descriptor of the simulator itself.
+class RealFd {
+ public:
+  explicit RealFd(long number = -1) : number_(static_cast<int>(number)) {}
+  RealFd(RealFd&& other) noexcept
+      : number_(std::exchange(other.number_, -1)), generation_(other.generation_) {}
+  RealFd& operator=(RealFd other) noexcept {
+    std::swap(number_, other.number_);
+    std::swap(generation_, other.generation_);
+    return *this;
+  }
+  ~RealFd();
+  static RealFd in_memory();
+
+  int get() const { return number_; }
+  // Returns fewer bytes only at the end of the file.
+  std::string read(uint64_t offset, uint64_t count) const;
+  void write(uint64_t offset, std::string_view bytes) const;
+  // Returns what ftruncate() does.
+  int resize(uint64_t size) const;
+  uint64_t inode_number() const;
+
+  // A fork of the simulator must leave the files in memory to its parent. It calls this, and each
+  // of them is then copied before it first changes.
+  static void borrow_all();
+  bool is_in_memory() const { return generation_ != 0; }
+  // Makes that copy now. It gets the same descriptor, but another inode.
+  void make_own() const;
+
+ private:
+  int number_;
+  mutable uint64_t generation_ = 0;  // of the process that owns this file in memory
+};
+
+}  // namespace tally::sim::os

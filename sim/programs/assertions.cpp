@@ -1,0 +1,106 @@
+#include "sim/programs/assertions.h"
+
+#include <fmt/format.h>
+
+#include "core/text.h"
+#include "core/user_text.h"
+#include "sim/programs/program_data.h"
+#include "sim/replay/properties.h"
+
+namespace tally::sim {
+namespace {
+
+std::string text_in(const Datum& object, std::string_view name) {
+  const Datum* value = object.find(name);
+  return value == nullptr || value->is_atom("null") ? "" : value->text;
+}
+
+// The SDKs write all fields. Lines that are made by hand may leave out those with a usual value.
+std::optional<Property::Kind> kind_in(const Datum& assertion) {
+  const std::string type = text_in(assertion, "assert_type");
+  const std::string must_hit = text_in(assertion, "must_hit");
+  if (type == "always")
+    return must_hit == "false" ? Property::ALWAYS_OR_UNREACHABLE : Property::ALWAYS;
+  if (type == "sometimes") return Property::SOMETIMES;
+  if (type == "reachable") return Property::REACHABLE;
+  if (type == "unreachable") return Property::UNREACHABLE;
+  if (type != "reachability") return std::nullopt;
+  const bool is_forbidden = must_hit.empty()
+                                ? text_in(assertion, "display_type") == "Unreachable" ||
+                                      text_in(assertion, "condition") == "false"
+                                : must_hit == "false";
+  return is_forbidden ? Property::UNREACHABLE : Property::REACHABLE;
+}
+
+std::string place_and_details(const Datum& assertion) {
+  std::string text;
+  if (const Datum* location = assertion.find("location")) {
+    const auto add = [&](const char* before, const char* name) {
+      if (!text_in(*location, name).empty()) text.append(before).append(text_in(*location, name));
+    };
+    add(" at ", "file");
+    add(":", "begin_line");
+    add(" in ", "function");
+  }
+  const Datum* details = assertion.find("details");
+  if (details == nullptr || (details->items.empty() && text_in(assertion, "details").empty()))
+    return text;
+  return text + ", with " + datum_text(*details, Syntax::kJson);
+}
+
+// Returns false if it lacks something.
+bool read_assertion(Programs& programs, uint32_t number, const Datum& assertion) {
+  const std::optional<Property::Kind> kind = kind_in(assertion);
+  std::string message = text_in(assertion, "message");
+  if (message.empty()) message = text_in(assertion, "id");
+  if (!kind) return false;
+  message = clause_from(trimmed(message).empty() ? "(no message)" : message);
+  const bool is_hit = text_in(assertion, "hit") != "false";
+  const bool has_condition = kind != Property::REACHABLE && kind != Property::UNREACHABLE;
+  const std::string condition = text_in(assertion, "condition");
+  if (is_hit && has_condition && condition != "true" && condition != "false") return false;
+  Property& property = programs.properties[{message, *kind}];
+  property.set_message(message);
+  property.set_kind(*kind);
+  if (!is_hit) return true;  // it is only announced
+  const bool is_true = has_condition ? condition == "true" : kind == Property::REACHABLE;
+  is_true ? property.set_true_runs(1) : property.set_false_runs(1);
+  if (is_true || kind == Property::SOMETIMES) return true;
+  const std::string text =
+      fmt::format("{} '{}' is {}{}", kind_name(*kind), message, has_condition ? "false" : "reached",
+                  place_and_details(assertion));
+  programs.say(number, shortened(text));
+  programs.report({{"assertion", message, fmt::format("{}: {}", programs.who(number), text)}});
+  return true;
+}
+
+}  // namespace
+
+bool read_sdk_line(Programs& programs, uint32_t number, std::string_view line) {
+  programs.has_seen_sdk = true;
+  if (trimmed(line).empty()) return false;
+  const std::optional<Datum> object = object_in(line);
+  const Datum* assertion = object ? object->find("antithesis_assert") : nullptr;
+  if (!object || (assertion != nullptr && !read_assertion(programs, number, *assertion))) {
+    // A program that is killed can leave half a line. But a whole one may hide a false assertion.
+    if (line.find("antithesis_assert") != std::string_view::npos &&
+        (object || trimmed(line).ends_with("}}"))) {
+      programs.oracles.give_up(
+          fmt::format("{} reports an assertion that is no JSON, or lacks a known assert_type, or a "
+                      "condition of true or false: {}",
+                      programs.who(number), shortened(line)));
+    }
+    ++programs.remarks["a line for Antithesis is no object of JSON"];
+    return false;
+  }
+  if (const Datum* setup = object->find("antithesis_setup")) {
+    programs.say(number, "says that the set-up is complete");
+    return text_in(*setup, "status") == "complete";
+  }
+  if (!object->items.empty() && !object->items[0].text.starts_with("antithesis_")) {
+    programs.say(number, "reports the event " + shortened(line));
+  }
+  return false;
+}
+
+}  // namespace tally::sim

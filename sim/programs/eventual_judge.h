@@ -1,0 +1,22 @@
+// Judges `consistency: "eventual"`: reads may be old, but in the end all nodes must agree.
+//
+// REQUIRES, for both functions: all requests and answers have the forms of the model.
+#pragma once
+
+#include <optional>
+#include <vector>
+
+#include "sim/programs/client_models.h"
+#include "sim/programs/exchanges.h"
+
+namespace tally::sim {
+
+// Finds reads that show something which was not written before.
+std::vector<Finding> judge_old_reads(const ClientModel& model, const Exchanges& all);
+
+// `reads` are answered reads of one key, one at each node, oldest first. Says how they differ, or
+// else which acknowledged write their value has lost.
+std::optional<Finding> judge_agreement(const ClientModel& model, const Exchanges& all,
+                                       const std::vector<size_t>& reads);
+
+}  // namespace tally::sim

@@ -1,0 +1,34 @@
+// FinalRequests chooses what is asked after the nodes are healed, one request at a time.
+#pragma once
+
+#include <memory>
+#include <optional>
+
+#include "sim/programs/programs.h"
+#include "sim/world/workload.h"
+
+namespace tally::sim {
+
+class FinalRequests {
+ public:
+  struct Next {
+    ClientOperation operation;
+    Duration pause;              // before it
+    size_t reader = 0;           // for eventual consistency: a position in ClusterSetup::data_nodes
+    bool restarts_time = false;  // of recovers_within_ms
+  };
+
+  virtual ~FinalRequests() = default;
+
+  // `last` is the position in Programs::exchanges of the previous final request, which has ended.
+  // Returns nullopt if nothing more is needed.
+  virtual std::optional<Next> next(std::optional<size_t> last) = 0;
+  // What is wrong if the time is over now. Nullopt if it is only that a request gets no answer.
+  virtual std::optional<Finding> complaint() const { return std::nullopt; }
+};
+
+// Usually, these read every key and send a command, until each has an answer. For eventual
+// consistency, they read each key at all nodes until these agree, send a command, and do so again.
+std::unique_ptr<FinalRequests> make_final_requests(Programs& programs, const Workload& workload);
+
+}  // namespace tally::sim

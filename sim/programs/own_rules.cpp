@@ -1,0 +1,115 @@
+#include "sim/programs/own_rules.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "core/text.h"
+#include "core/user_text.h"
+#include "sim/programs/program_data.h"
+#include "sim/world/sim_tcp.h"
+
+namespace tally::sim {
+namespace {
+
+Finding failed_check(std::string message) {
+  return {"client", "the check program fails", std::move(message)};
+}
+
+// The numbers in `operations` are indexes in `history`.
+std::optional<Finding> broken_rule_of(const Datum& object, const HistoryText& history) {
+  const Datum* rule = object.find("broken");
+  if (rule == nullptr || !rule->is_name() || trimmed(rule->text).empty()) return std::nullopt;
+  Finding finding{"rule", clause_from(rule->text), "this rule is broken"};
+  if (const Datum* details = object.find("details")) {
+    finding.message = details->is_name() ? details->text : datum_text(*details, Syntax::kJson);
+  }
+  const Datum* operations = object.find("operations");
+  if (operations == nullptr || history.exchanges.empty()) return finding;
+  for (const Datum& item :
+       operations->is_collection() ? operations->items : std::vector{*operations}) {
+    const int64_t index = item.integer().value_or(-1);
+    if (index < 0 || index >= std::ssize(history.exchanges)) {
+      return failed_check(fmt::format("it names the operation {}, but no event has that index",
+                                      excerpt(item.canonical())));
+    }
+    finding.exchanges.push_back(history.exchanges[static_cast<size_t>(index)]);
+  }
+  return finding;
+}
+
+// Output that we do not understand may be meant as a finding, so it is no success.
+std::vector<Finding> findings_in(const std::string& output, const HistoryText& history) {
+  const Finding nonsense = failed_check(fmt::format(
+      R"(it prints {}, and not objects such as {{"broken": "RULE"}}. Print all else to stderr)",
+      excerpt(trimmed(output))));
+  const std::optional<std::vector<Datum>> data = data_in(output, syntax_of(output));
+  if (!data) return {nonsense};
+  std::vector<Finding> findings;
+  for (const Datum& datum : *data) {
+    const Datum* validity = datum.find("valid?");  // as Jepsen's checkers say it
+    if (datum.is_atom("ok") || (validity != nullptr && validity->is_atom("true"))) continue;
+    if (validity == nullptr || !validity->is_atom("false")) {
+      findings.push_back(broken_rule_of(datum, history).value_or(nonsense));
+      continue;
+    }
+    const Datum* types = datum.find("anomaly-types");
+    const bool has_type = types != nullptr && !types->items.empty() && types->items[0].is_name();
+    findings.push_back({"rule",
+                        has_type ? clause_from(types->items[0].text) : "the history is valid",
+                        datum_text(datum, Syntax::kJson)});
+  }
+  return findings;
+}
+
+}  // namespace
+
+std::optional<Finding> broken_rule_in(std::string_view line) {
+  if (line.find("\"broken\"") == std::string_view::npos) return std::nullopt;
+  const std::optional<Datum> object = object_in(line);
+  return object ? broken_rule_of(*object, {}) : std::nullopt;
+}
+
+void run_check(Programs& programs, const HistoryText& history, RunResult& result) {
+  constexpr Duration kCheckTimeMax = ms(600'000);
+  const std::optional<Launch>& launch = programs.setup.check;
+  if (!launch || programs.oracles.violation() || programs.oracles.limit()) return;
+  std::string output;
+  ProgramLog log;
+  // The machine is alone in a world of its own.
+  EventQueue queue;
+  SimNetwork network(0, programs.env.params.network(), 0, 1, 1, {}, queue);
+  SimTcp tcp(0, programs.env.params, queue, network);
+  MachineOptions options{.tcp = &tcp, .mounts = programs.setup.mounts, .files = launch->files};
+  options.files[std::string(kHistoryPath)] = history.edn;
+  options.on_line = [&](int descriptor, std::string_view line) {
+    if (descriptor == 1) output.append(line).push_back('\n');
+    if (!trimmed(line).empty()) log.add({}, line);
+  };
+  Machine machine(std::move(options));
+  const std::string error = machine.start(launch->start);
+  machine.write_input(history.json);
+  machine.close_input();
+  for (Time now{}; machine.is_running() && now < Time(kCheckTimeMax);) now = machine.run(now);
+  result.inputs.merge(machine.inputs());
+  if (!error.empty() || !machine.breakdown().empty()) {
+    return programs.oracles.give_up("the check program: " +
+                                    (error.empty() ? machine.breakdown() : error));
+  }
+  const std::optional<ProgramExit> exit = machine.exit();
+  const bool has_succeeded = exit && exit->code == 0 && exit->signal == 0;
+  std::vector<Finding> findings = findings_in(output, history);
+  // A check that has failed is better described by its end than by what it has printed.
+  if (!has_succeeded)
+    std::erase_if(findings, [](const Finding& one) { return one.oracle != "rule"; });
+  programs.report(findings);
+  if (has_succeeded || programs.oracles.violation()) return;
+  if (!machine.lacks().empty()) {
+    return programs.oracles.give_up("the check program fails, and the simulator lacks " +
+                                    json_string(machine.lacks().begin()->first));
+  }
+  programs.report({failed_check(
+      fmt::format("it {}{}", exit ? exit_text_of(*exit) : "does not end", log.last_words({})))});
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,158 @@
+#include "sim/programs/request_templates.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <memory>
+#include <numeric>
+#include <utility>
+
+#include "core/draw.h"
+#include "sim/checker/cell.h"
+#include "sim/plan/streams.h"
+#include "sim/programs/command_text.h"
+#include "sim/world/client_schedule.h"
+#include "sim/world/story.h"
+
+namespace tally::sim {
+namespace {
+
+// A shrunken scenario lists its numbers, and those of the last requests must not repeat them.
+constexpr uint64_t kFirstLateUnique = 1'000'000'000;
+constexpr uint64_t kSmallMax = 5;
+
+class TemplateWorkload final : public Workload {
+ public:
+  TemplateWorkload(std::vector<RequestTemplate> templates, std::unique_ptr<Workload> judge)
+      : templates_(std::move(templates)), judge_(std::move(judge)) {
+    for (const RequestTemplate& one : templates_) {
+      uint64_t count = 0;
+      fill_placeholders(one.text, names_, [&](const std::string& name) {
+        count += name == "unique" ? 1U : 0U;
+        return name;
+      });
+      uniques_per_request_ = std::max(uniques_per_request_, count);
+    }
+  }
+
+  void redraw(uint64_t seed, const Params& params) override {
+    seed_ = seed;
+    params_ = params.workload();
+  }
+  void draw_command(const OperationId& id, ClientOperation& operation) const override {
+    const auto lane_count = static_cast<uint64_t>(params_.pipeline());
+    const uint64_t lane = client_of_lane(id.lane) * lane_count + (id.lane - 1) % kLanesPerClient;
+    const uint64_t ordinal =
+        (id.sequence - 1) * static_cast<uint64_t>(params_.clients()) * lane_count + lane;
+    choose(draw(seed_, static_cast<uint64_t>(Stream::kWorkload), id.lane, id.sequence),
+           params_.get_percent() > 0 ? Wanted::kCommand : Wanted::kAny,
+           1 + ordinal * uniques_per_request_, operation);
+  }
+  void draw_query(uint64_t random, ClientOperation& operation) const override {
+    choose(random, Wanted::kRead, 2 * kFirstLateUnique + (random >> 16), operation);
+  }
+  // An attempt may have happened without an answer, so each one is a new request.
+  void choose_probe(ClientOperation& operation) const override {
+    ++probe_count_;
+    choose(draw(seed_, probe_count_), Wanted::kCommand,
+           kFirstLateUnique + probe_count_ * uniques_per_request_, operation);
+  }
+
+  Operation::Status record(const OperationId& id, const ClientOperation& operation,
+                           OperationResult result) override {
+    requests_.push_back({.lane = id.lane,
+                         .is_read = operation.get(),
+                         .status = result.status,
+                         .begin_ns = result.invoke_ns,
+                         .end_ns = result.return_ns,
+                         .text = operation.request(),
+                         .answer = reply_text(result.reply)});
+    return judge_ ? judge_->record(id, operation, result) : result.status;
+  }
+  void judge(const StateMachine* final_state, Oracles& oracles, RunResult& result) override {
+    if (judge_) judge_->judge(final_state, oracles, result);
+  }
+  void add_requests_to(Story& story) const override {
+    std::vector<Story::Request> requests = requests_;
+    std::ranges::stable_sort(requests, {}, &Story::Request::begin_ns);
+    for (Story::Request& request : requests) story.add_request(std::move(request));
+  }
+
+  std::unique_ptr<StateMachine> make_machine() const override { return nullptr; }
+  std::string request(const OperationId& /*id*/, const ClientOperation& operation) const override {
+    return operation.request();
+  }
+  std::string forged_command(const ClientOperation& /*operation*/) const override { return {}; }
+  std::string command_text(std::string_view command) const override { return std::string(command); }
+  std::string query_text(std::string_view query) const override { return std::string(query); }
+  std::string reply_text(std::string_view reply) const override {
+    return reply.empty() ? "" : fmt::format("\"{}\"", checker::abridged(reply.substr(1)));
+  }
+
+ private:
+  enum class Wanted : uint8_t { kAny, kRead, kCommand };
+
+  const RequestTemplate& choose_template(uint64_t random, Wanted wanted) const {
+    const auto weight_of = [&](const RequestTemplate& one) {
+      const bool fits = wanted == Wanted::kAny || one.is_read == (wanted == Wanted::kRead);
+      return fits ? static_cast<uint64_t>(one.weight) : 0;
+    };
+    uint64_t total = 0;
+    for (const RequestTemplate& one : templates_) total += weight_of(one);
+    if (total == 0) return choose_template(random, Wanted::kAny);
+    auto chosen = templates_.begin();
+    for (uint64_t left = scale(random, total); left >= weight_of(*chosen); ++chosen) {
+      left -= weight_of(*chosen);
+    }
+    return *chosen;
+  }
+
+  void choose(uint64_t random, Wanted wanted, uint64_t unique, ClientOperation& operation) const {
+    const RequestTemplate& chosen = choose_template(random, wanted);
+    std::vector<int64_t>
+        unused_keys;  // the keys of one request differ, as long as there are enough
+    const auto value_of = [&](const std::string& name) {
+      random = draw(random, 1);
+      if (name == "unique") return std::to_string(unique++);
+      if (name == "small") return std::to_string(1 + scale(random, kSmallMax));
+      if (unused_keys.empty()) {
+        unused_keys.resize(static_cast<size_t>(params_.names()));
+        std::iota(unused_keys.begin(), unused_keys.end(), 0);
+      }
+      const int64_t key = unused_keys[scale(random, unused_keys.size())];
+      std::erase(unused_keys, key);
+      return fmt::format("k{}", key);
+    };
+    operation.set_request(fill_placeholders(chosen.text, names_, value_of).text);
+    if (chosen.is_read) operation.set_get(true);
+  }
+
+  const Placeholders names_ = {{"key", ""}, {"small", ""}, {"unique", ""}};
+  const std::vector<RequestTemplate> templates_;
+  const std::unique_ptr<Workload> judge_;
+  uint64_t uniques_per_request_ = 1;
+  uint64_t seed_ = 0;
+  Params::Workload params_;
+  mutable uint64_t probe_count_ = 0;
+  std::vector<Story::Request> requests_;
+};
+
+}  // namespace
+
+CleanText final_request_from(const std::string& text, const std::string& key) {
+  return fill_placeholders(
+      text, {{"key", key}, {"small", "1"}, {"unique", std::to_string(kFirstLateUnique)}});
+}
+
+Requests template_requests(std::vector<RequestTemplate> templates, const Requests& judge) {
+  const auto make = [all = std::move(templates), make_judge = judge.make_workload](
+                        uint64_t seed, const Params& params) {
+    auto made =
+        std::make_unique<TemplateWorkload>(all, make_judge ? make_judge(seed, params) : nullptr);
+    made->redraw(seed, params);
+    return made;
+  };
+  return {.make_workload = make, .error = judge.error};
+}
+
+}  // namespace tally::sim

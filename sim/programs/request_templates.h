@@ -1,0 +1,28 @@
+// Requests that are drawn from templates, such as "transfer {key} {key} {small}". They serve a
+// cluster file's own requests, logs, and eventual consistency.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "core/user_text.h"
+#include "sim/plan/subject.h"
+
+namespace tally::sim {
+
+struct RequestTemplate {
+  std::string text;
+  int64_t weight = 1;
+  bool is_read = false;
+  bool is_sent_at_end = false;
+};
+
+// Fills the placeholders as for a request at the end of a run, or says which is unknown.
+CleanText final_request_from(const std::string& text, const std::string& key);
+
+// `judge` makes the workload that records and judges the answers, or is empty. Its `error` is kept.
+// REQUIRES: some template has a weight.
+Requests template_requests(std::vector<RequestTemplate> templates, const Requests& judge);
+
+}  // namespace tally::sim

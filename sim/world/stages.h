@@ -1,0 +1,36 @@
+// Runs with Params.boot_seed can share their beginnings.
+//
+// Such a run has a boot, which does not depend on its seed, its faults or its operations. Then
+// comes the test, in stages of equal length. Each stage takes only its own faults and operations
+// from the plan. So a run that is paused before a stage can go on as any other run that agrees up
+// to there, and nothing tells it from that run.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+
+#include "sim/world/run.h"
+
+namespace tally::sim {
+
+// So many consecutive random seeds have the same boot.
+inline constexpr uint64_t kSeedsPerBoot = 16;
+
+inline bool has_stages(const Params& params) { return params.boot_seed() > 0; }
+inline int64_t stage_ms(const Params& params) {
+  return std::max<int64_t>(1, params.raft().election_timeout_ms() / 2);
+}
+// No stage before this time needs to know the fault.
+inline int64_t earliest_ms(const Fault& fault) {
+  return fault.trigger().has_at_ms() ? fault.trigger().at_ms() : fault.trigger().from_ms();
+}
+
+// Returns the last stage before which two runs of one subject are the same. That is 0 if they share
+// only their boot, and nullopt if they share nothing.
+std::optional<uint64_t> last_common_stage(const RunSpec& a, const RunSpec& b);
+
+// Copies the parameters on which a boot does not depend.
+void take_test_params(const Params& from, Params& to);
+
+}  // namespace tally::sim
