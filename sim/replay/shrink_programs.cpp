@@ -379,13 +379,10 @@ class ProgramShrinker {
   void change_boot() {
     step_ = "parameters";
     const Change mild = [](RunSpec& spec) { spec.params.mutable_disk()->set_harsh(false); };
-    const bool may_need_none =
-        best_.operations.size() <= 1 && named_operations(best_, best_report_).empty();
-    if (!may_need_none ||
-        !try_first(Changes{both(remove_clients, calm_down_world), remove_clients})) {
-      if (try_first(Changes{both(remove_idle_clients, calm_down_world)})) return;
+    if (best_.operations.size() <= 1 && named_operations(best_, best_report_).empty()) {
+      try_first(Changes{remove_clients});
     }
-    try_first(Changes{calm_down_world, mild});
+    try_first(Changes{both(remove_idle_clients, calm_down_world), mild});
   }
 
   const ShrinkHooks& hooks_;
