@@ -52,7 +52,7 @@ RUN_FIELDS = {
     # "reason" is null unless the run was inconclusive, in which case it says why. "faults" looks
     # like {"fired": 5, "idle": 2}: five planned faults took effect, and two did not.
     "reason": (TEXT, OR_NULL), "faults": OBJECT, "excused": OBJECT, "remarks": OBJECT,
-    "activity": LIST,
+    "activity": LIST, "properties": LIST,
 }
 OPS_FIELDS = {"ok": NUMBER, "unknown": NUMBER, "rejected": NUMBER, "failed": NUMBER}
 VIOLATION_FIELDS = {"oracle": TEXT, "message": TEXT, "event": NUMBER, "fingerprint": TEXT,
@@ -62,7 +62,7 @@ SWEEP_FIELDS = {
     "events": NUMBER, "wall_ns": NUMBER, "cpu_ns": NUMBER, "seen": OBJECT, "never_seen": LIST,
     "events_median": NUMBER, "swept": OBJECT, "coincided": OBJECT, "excused": OBJECT,
     "answers": NUMBER, "answers_judged": NUMBER,
-    "unsupported": NUMBER, "remarks": OBJECT, "activity": LIST,
+    "unsupported": NUMBER, "remarks": OBJECT, "activity": LIST, "properties": LIST, "digest": TEXT,
 }
 REPLAY_FIELDS = {
     "outcome": TEXT, "seed": NUMBER, "fingerprint": TEXT, "recorded": TEXT,

@@ -12,6 +12,7 @@ import unittest
 from simulated import BIN, ClusterTest
 
 FAST = 'model: "none" election_timeout_ms: 100 survives: [PAUSE, CLOCK_JUMP, SLOW_DISK]\n'
+UNJUDGED = "there is no model, check or assertion, so no answer is judged"
 REDIS = """nodes { count: 1 run: "redis-server --protected-mode no --appendonly yes" }
 model: "kv" election_timeout_ms: 100
 """
@@ -114,7 +115,7 @@ class BootTest(ClusterTest):
         for name, code in PITFALLS.items():
             with self.subTest(name):
                 summary = self.check_sharing(self.python_server(HEAD + code + LOOP), range(14, 19))
-                self.assertEqual((summary["ok"], summary["remarks"]), (5, {}))
+                self.assertEqual((summary["ok"], list(summary["remarks"])), (5, [UNJUDGED]))
 
     def test_seeds_pay_for_one_boot(self):
         cluster = self.python_server("import time\nsum(range(30_000_000))\ntick = int" + LOOP)
@@ -128,7 +129,7 @@ class BootTest(ClusterTest):
         grow = "import time\nkept = [b'a' * (40 << 20)]\n"
         grow += "tick = lambda: kept.append(b'b' * (4 << 20))"
         cluster = self.python_server(grow + LOOP, "memory_mb: 64 may_exit: true")
-        self.assertEqual(self.check_sharing(cluster, range(1, 4))["remarks"], {})
+        self.assertEqual(list(self.check_sharing(cluster, range(1, 4))["remarks"]), [UNJUDGED])
 
     def test_without_copies_every_run_boots_and_a_line_says_so(self):
         cluster = self.write("cluster.txtpb", REDIS)
