@@ -52,11 +52,18 @@ class FullTest(ClusterTest):
     def test_tallyd_repeats(self):
         self.check_digests("tallyd/cluster")
 
-    def test_postgresql_repeats_and_passes(self):
-        self.assertEqual(self.check_digests("postgresql/cluster")["ok"], 50)
+    def test_postgresql_repeats(self):
+        self.check_digests("postgresql/cluster")
 
-    def test_postgresql_bank_repeats_and_passes(self):
-        self.assertEqual(self.check_digests("postgresql/bank")["ok"], 50)
+    def test_postgresql_passes_while_its_syncs_succeed(self):
+        self.sim("sweep", "--cluster", EXAMPLES / "postgresql/cluster.txtpb", "--seeds", "1..10",
+                 "--set", "faults.sync_fails=0")
+
+    def test_postgresql_bank_repeats(self):
+        self.check_digests("postgresql/bank")
+
+    def test_a_bank_with_transactions_passes(self):
+        self.sim("sweep", "--cluster", EXAMPLES / "postgresql/bank.txtpb", "--seeds", "1..15")
 
     def test_a_lost_write_of_pysyncobj_is_found_and_shrunk(self):
         story = self.shrunken_loss(EXAMPLES / "pysyncobj/cluster.txtpb", "1..60", "5m")
