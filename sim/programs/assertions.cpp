@@ -69,7 +69,7 @@ bool read_assertion(Programs& programs, uint32_t number, const Datum& assertion)
   const std::string text =
       fmt::format("{} '{}' is {}{}", kind_name(*kind), message, has_condition ? "false" : "reached",
                   place_and_details(assertion));
-  programs.say(number, shortened(text));
+  programs.say(number, fit_for_verdict(text));
   programs.report({{"assertion", message, fmt::format("{}: {}", programs.who(number), text)}});
   return true;
 }
@@ -88,7 +88,7 @@ bool read_sdk_line(Programs& programs, uint32_t number, std::string_view line) {
       programs.oracles.give_up(
           fmt::format("{} reports an assertion that is no JSON, or lacks a known assert_type, or a "
                       "condition of true or false: {}",
-                      programs.who(number), shortened(line)));
+                      programs.who(number), fit_for_verdict(line)));
     }
     ++programs.remarks["a line for Antithesis is no object of JSON"];
     return false;
@@ -98,7 +98,7 @@ bool read_sdk_line(Programs& programs, uint32_t number, std::string_view line) {
     return text_in(*setup, "status") == "complete";
   }
   if (!object->items.empty() && !object->items[0].text.starts_with("antithesis_")) {
-    programs.say(number, "reports the event " + shortened(line));
+    programs.say(number, "reports the event " + fit_for_verdict(line));
   }
   return false;
 }

@@ -26,7 +26,7 @@ void Programs::say(uint32_t number, std::string_view text) const {
   if (narrator != nullptr) narrator->write_line(now(), who(number), printable(text));
 }
 
-std::string shortened(std::string_view text) {
+std::string fit_for_verdict(std::string_view text) {
   constexpr size_t kBytesMax = 2000;
   return printable(text.substr(0, kBytesMax)) + (text.size() > kBytesMax ? "..." : "");
 }
@@ -47,7 +47,7 @@ void Programs::report(const std::vector<Finding>& findings) {
       remarks[fmt::format("the file admits '{}'", finding.clause)] = 1;
       continue;
     }
-    std::string message = shortened(finding.message);
+    std::string message = fit_for_verdict(finding.message);
     std::vector<InvolvedRequest> involved;
     for (const size_t index : std::set(finding.exchanges.begin(), finding.exchanges.end())) {
       const Exchange& one = exchanges[index];

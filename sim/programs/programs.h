@@ -56,7 +56,7 @@ struct Programs {
 };
 
 // These make a program's own words fit for a verdict, and for the name of a failure.
-std::string shortened(std::string_view text);
+std::string fit_for_verdict(std::string_view text);
 std::string clause_from(std::string_view text);
 
 // The command of one node or client, on its machine. It must live as long as the run.
