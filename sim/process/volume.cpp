@@ -497,7 +497,15 @@ void Volume::lose_changes(Inode& file, bool loses_all, DiskLosses& losses) {
               fmt::format("the power loss takes {} unsynced bytes of {}, beginning at {}",
                           lost_bytes, file.path(), first_lost));
   }
-  if (size != file.size && size + lost_bytes != file.size) {
+  // A block that is already on the disk needs no allocation, so its new length waits for no data.
+  if (!is_harsh_ && kept < kept_max && draw_up_to(1, key, 3) == 0) {
+    durable.resize(std::min(size + -size % kPageBytes, changes[kept_max - 1].size_after));
+  }
+  if (durable.size > size) {
+    tell_loss(kernel_, {file.path()},
+              fmt::format("the power loss leaves {} zeros at the end of {}, from offset {}",
+                          durable.size - size, file.path(), size));
+  } else if (size != file.size && size + lost_bytes != file.size) {
     tell_loss(kernel_, {file.path()},
               fmt::format("the power loss leaves {} with {} bytes instead of {}", file.path(), size,
                           file.size));

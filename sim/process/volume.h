@@ -4,7 +4,8 @@
 // - Changes of names, and truncations, reach the disk in the order in which they were made: within
 //   5 seconds, or with any sync that needs the journal.
 // - Data reaches the disk within 35 seconds, or with a sync of its file. Of unsynced overwrites,
-//   each sector keeps any number. A file grows only over data that is there, by writes or pages.
+//   each sector keeps any number. A file grows only over data that is there, by writes or pages;
+//   but its last block can end in zeros instead of what was appended.
 // - A rename that replaces a file is not durable before the new data is. The same holds for
 //   closing a file that was emptied (auto_da_alloc).
 // - msync() and writes with O_DSYNC save only their pages, and the length that these need.

@@ -262,9 +262,15 @@ class PowerLoss(unittest.TestCase):
 
     def test_appends_keep_a_prefix(self):
         steps = "printf a >> f; printf b >> f"
-        self.assertEqual(self.outcomes(steps), {"old", "olda", "oldab"})
+        self.assertEqual(self.outcomes(steps, boots=150),
+                         {"old", "olda", "oldab", "old0", "old00", "olda0"})
         self.assertIn('takes 2 unsynced bytes of /data/f, beginning at offset 3: "a"', self.story)
-        self.assertTrue(any("0" in one for one in self.outcomes(steps, "harsh=1")))
+        self.assertIn("leaves 2 zeros at the end of /data/f, from offset 3", self.story)
+
+    def test_only_a_harsh_disk_has_zeros_in_a_new_block(self):
+        steps = f"printf {'a' * 4090} >> f; sync; printf bbbbbb >> f"
+        self.assertEqual({one[4093:] for one in self.outcomes(steps)}, {"", "000", "bbb", "bbbbbb"})
+        self.assertTrue(any("0" in one[4096:] for one in self.outcomes(steps, "harsh=1")))
 
     def test_what_must_survive(self):
         for more, order in (("sync f", "lose power"), ("sleep 40", "lose power"), (":", "kill")):
