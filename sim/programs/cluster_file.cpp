@@ -340,6 +340,7 @@ class ClusterReader {
         {"LANG", "C.UTF-8"},
         {"TZ", "UTC0"},
         {"PYTHONUNBUFFERED", "1"},
+        {"NO_COLOR", "1"},
         {"ANTITHESIS_OUTPUT_DIR", std::string(kSdkDirectory)},
         {"ANTITHESIS_SDK_LOCAL_OUTPUT", std::string(kSdkOutput)},
         // The search for leaks needs ptrace.

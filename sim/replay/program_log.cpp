@@ -44,8 +44,9 @@ std::vector<std::string_view> words_of_line(std::string_view line) {
 }  // namespace
 
 bool is_error_line(std::string_view line) {
-  // Stack traces are indented, and quote source code.
-  if (line.starts_with(' ') || line.starts_with('\t')) return false;
+  // Stack traces are indented, and quote source code. Some logs are indented too, but have dates.
+  const bool has_year = trimmed(line).find_first_not_of(kDigitCharacters) == 4;
+  if ((line.starts_with(' ') || line.starts_with('\t')) && !has_year) return false;
   for (const std::string_view word : words_of_line(line)) {
     std::string lower(word);
     for (char& c : lower) c = is_letter(c) ? static_cast<char>(c | 0x20) : c;
