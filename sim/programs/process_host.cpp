@@ -344,4 +344,14 @@ void ProcessHost::restart_after_disk_error() {
   run_soon();
 }
 
+bool ProcessHost::replace_if_damaged() {
+  if (has_passed() || !has_damaged_disk_ || has_noticed_damage_) return false;
+  programs_.say(number(), complaint());
+  ++programs_.remarks["a server does not work after damage, and gets a new disk"];
+  has_noticed_damage_ = true;
+  life_.killed_at = now();
+  run_soon();
+  return true;
+}
+
 }  // namespace tally::sim

@@ -27,6 +27,8 @@ class ProcessHost final : public Host {
   bool can_upgrade() const { return program_.launch().upgrade && !is_upgraded_; }
   // Restarts a program that has met a full or failing disk. It may have shut itself down in part.
   void restart_after_disk_error();
+  // Gives a new disk to a damaged node that has not passed, and returns whether it is one.
+  bool replace_if_damaged();
 
   // Returns true until the newest disk is prepared.
   bool is_unprepared() const { return needs_preparing_; }

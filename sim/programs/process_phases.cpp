@@ -202,6 +202,11 @@ void ProcessCluster::on_deadline() {
   if (programs_.now() < deadline_ || phase_ == Phase::kLastWork || is_complete()) return;
   if (phase_ == Phase::kTest) return enter(Phase::kActions);
   if (phase_ == Phase::kActions) return enter(Phase::kRejoin);
+  if (phase_ == Phase::kRejoin) {
+    bool has_new_disk = false;
+    for (const auto& node : nodes_) has_new_disk |= node->replace_if_damaged();
+    if (has_new_disk) return enter(Phase::kRejoin);
+  }
   const ClusterSetup& setup = programs_.setup;
   const ProcessHost* node = late_node();
   std::string why = setup_ ? setup_->failure_text() : "";

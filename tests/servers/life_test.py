@@ -205,6 +205,17 @@ class LifeTest(ClusterTest):
                 self.assertIn("n1        gets a new disk", trace)
                 self.assertIn(LOST_WRITE, self.damaged(self.store("trusts"), plan, 1))
 
+    def test_a_damaged_node_that_fails_its_probe_gets_one_new_disk(self):
+        def cluster(first_disks):
+            return (nodes(3, IDLE, probe="grep -qx good file",
+                          prepare=f"[ $TALLY_DISK -gt {first_disks} ] || echo good > file") +
+                    WAITING + SOON + "also_survives: [BIT_ROT]\n")
+        rot = fault("BIT_ROT", more="restart: true duration_ms: 10")
+        self.assertIn("n1        gets a new disk", self.trace(cluster(2), rot))
+        trace = self.trace(cluster(1), rot, 1)
+        self.assertEqual(trace.count("n1        gets a new disk"), 1)
+        self.assertIn("a healed node does not work again", trace)
+
     def test_a_wiped_node_must_get_its_data_back(self):
         self.damaged(self.store("sums"), fault("WIPE", 300), 0)
         self.assertIn(LOST_WRITE,
