@@ -54,6 +54,7 @@ bool is_error_line(std::string_view line) {
     if (is_among(lower, kCalmWords) || is_among(word, " D I N W ")) return false;
     if (is_among(lower, kErrorWords) || is_among(word, " E F ")) return true;
     if (word.ends_with("Error") || word.ends_with("Exception")) return true;
+    if (word.ends_with(".error") && line.starts_with(word)) return true;  // as Python's struct.error
   }
   return false;
 }
