@@ -8,36 +8,25 @@ median. ">" marks a time that has met the limit.
 """
 
 import argparse
-import json
-import subprocess
 
-from servers_bench import LOST, TOP, Cost, adopt_orphans, cpu_seconds_of_descendants, median_text
+from servers_bench import LOST, TOP, adopt_orphans, find, median_text
 
 # For the scenario of each bug: what to sweep, and words of the verdict.
 BUGS = {
+    "consul/empty-node-id": ("consul/cluster", "Failed to setup node ID"),
+    "dqlite/lost-join": ("dqlite/cluster", "faults in its first start stop the cluster"),
+    "dqlite/stale-read": ("dqlite/cluster", LOST),
+    "etcd/early-answer": ("etcd/single", LOST),
     "etcd/stale-read": ("etcd/cluster", LOST),
     "nats/all-lose-power": ("nats/cluster", LOST),
     "nats/stream-is-gone": ("nats/log", "no responders"),
+    "nomad/empty-node-id": ("nomad/cluster", "node ID failed"),
     "pysyncobj/lost-write": ("pysyncobj/cluster", LOST),
-    "redis/zeros-in-the-log": ("redis/always --set disk.harsh=true", "Bad file format"),
+    "redis/unsynced-restart": ("redis/always", LOST),
+    "redis/zeros-in-the-log": ("redis/always", "Bad file format"),
+    "seaweedfs/cluster": ("seaweedfs/cluster", "DeadlineExceeded"),
     "zookeeper/empty-snapshot": ("zookeeper/cluster", "does not start again"),
 }
-
-
-def cost_of_finding(program: str, sweep: str, words: str, first: int, limit: int) -> Cost:
-    name, *options = sweep.split()
-    began = cpu_seconds_of_descendants()
-    with subprocess.Popen([program, "sweep", "--cluster", TOP / f"examples/servers/{name}.txtpb",
-                           *options, "--seeds", f"{first}..{first + 1023}", "--jobs", "1",
-                           "--for", f"{limit}s", "--json"],
-                          stdout=subprocess.PIPE, text=True) as process:
-        is_found = any(words in str(json.loads(line).get("violation"))
-                       for line in process.stdout or ())
-        process.terminate()
-        process.communicate()
-    if not is_found and process.returncode in (2, 3):
-        raise SystemExit(f"the sweep of {name} has failed")
-    return Cost(cpu_seconds_of_descendants() - began, is_found)
 
 
 def main() -> None:
@@ -55,8 +44,9 @@ def main() -> None:
         parser.error("--ranges and --limit must be at least 1")
     adopt_orphans()
     for name in names:
-        costs = [cost_of_finding(options.program, *BUGS[name], 1024 * (i + 1), options.limit)
-                 for i in range(options.ranges)]
+        cluster, words = BUGS[name]
+        costs = [find(options.program, f"{TOP}/examples/servers/{cluster}.txtpb", words,
+                      1024 * (i + 1), options.limit)[1] for i in range(options.ranges)]
         each = "".join(f"{median_text([cost]):>9}" for cost in costs)
         print(f"{name:28}{each}{median_text(costs):>12}", flush=True)
 

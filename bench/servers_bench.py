@@ -70,26 +70,38 @@ def sweep_cost(program: str, cluster: str, count: int, limit: int) -> tuple[floa
     return summary["seeds"] * 60e9 / summary["cpu_ns"], peak - before
 
 
-def bug_cost(program: str, cluster: str, words: str, first: int, limit: int) -> list[Cost]:
-    """Returns the costs of finding, and of shrinking if that was possible."""
+def find(program: str, cluster: str, words: str, first: int, limit: int) -> tuple[str, Cost]:
+    """Sweeps with one job until a line has `words`. Returns that line, or "", and the cost."""
     began = cpu_seconds_of_descendants()
-    with subprocess.Popen([program, "sweep", "--cluster", cluster, "--seeds",
-                           f"{first}..{first + 999}", "--jobs", "1", "--for", f"{limit}s",
-                           "--json"], stdout=subprocess.PIPE, text=True) as sweep:
-        failures = (json.loads(line) for line in sweep.stdout or ())
-        seed = next((one["seed"] for one in failures if words in str(one.get("violation"))), None)
+    with subprocess.Popen([program, "sweep", "--cluster", cluster, "--jobs", "1", "--json",
+                           "--seeds", f"{first}..{first + 1023}", "--for", f"{limit}s"],
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as sweep:
+        lines = []
+        for line in sweep.stdout or ():
+            lines.append(line)
+            if words in line:
+                break
         sweep.terminate()
         sweep.communicate()
+    is_found = words in lines[-1]
+    if not is_found and sweep.returncode in (2, 3):
+        raise SystemExit("".join(lines))
+    return lines[-1] * is_found, Cost(cpu_seconds_of_descendants() - began, is_found)
+
+
+def bug_cost(program: str, cluster: str, words: str, first: int, limit: int) -> list[Cost]:
+    """Returns the costs of finding, and of shrinking if that was possible."""
+    line, finding = find(program, cluster, words, first, limit)
+    if not line:
+        return [finding]
+    seed = json.loads(line)["seed"]
     found = cpu_seconds_of_descendants()
-    if seed is None:
-        return [Cost(found - began, False)]
     has_jobs = "--jobs" in subprocess.check_output([program, "shrink", "--help"], text=True)
     with tempfile.TemporaryDirectory() as folder:
         shrunk = json.loads(subprocess.check_output(
             [program, "shrink", "--cluster", cluster, "--seed", str(seed), "--for", f"{limit}s",
              "--json", "--out", f"{folder}/story.txtpb", *["--jobs", "1"] * has_jobs]))
-    costs = [Cost(found - began, True),
-             Cost(cpu_seconds_of_descendants() - found, shrunk["minimal"])]
+    costs = [finding, Cost(cpu_seconds_of_descendants() - found, shrunk["minimal"])]
     print(f"{program} {cluster}: seed {seed}, {costs}, {shrunk['runs']} runs, {shrunk['after']}",
           file=sys.stderr)
     return costs

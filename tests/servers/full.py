@@ -7,7 +7,7 @@ import shutil
 import subprocess
 import unittest
 
-from simulated import BIN, EXAMPLES, ClusterTest
+from simulated import BIN, EXAMPLES, LOST_WRITE, TOP, ClusterTest
 
 NOBODY = 65534
 
@@ -71,8 +71,8 @@ class FullTest(ClusterTest):
         self.assertLessEqual(story.count("fault {"), 3, story)
         self.assertLessEqual(story.count("operation {"), 10, story)
 
-    def test_redis_loses_nothing_if_it_always_syncs(self):
-        self.sim("sweep", "--cluster", EXAMPLES / "redis/always.txtpb", "--seeds", "1..500")
+    def test_redis_loses_nothing_if_it_always_syncs_and_its_start_repairs(self):
+        self.sim("sweep", "--cluster", TOP / "examples/ci/cluster.txtpb", "--seeds", "1..500")
 
     def test_tallyd_passes(self):
         for name in "cluster", "tls":
@@ -95,9 +95,29 @@ class FullTest(ClusterTest):
                                    "rule: the total stays the same")
         self.assertLessEqual(story.count("operation {"), 6, story)
 
-    def test_the_empty_snapshot_of_zookeeper(self):
-        scenario = EXAMPLES / "zookeeper/empty-snapshot.txtpb"
-        self.assertIn("Unable to load database", self.sim("run", "--scenario", scenario))
+    def test_the_scenarios_of_the_gallery(self):
+        for name, program, words in (
+                ("consul/empty-node-id", "consul", "Failed to setup node ID"),
+                ("dqlite/lost-join", "sh", "server ID already in use"),
+                ("dqlite/stale-read", "sh", LOST_WRITE),
+                ("etcd/early-answer", "etcd-3.4.16", LOST_WRITE),
+                ("nomad/empty-node-id", "nomad", "node ID failed"),
+                ("zookeeper/empty-log", "sh", "FileHeader.deserialize"),
+                ("zookeeper/empty-snapshot", "sh", "No snapshot found")):
+            with self.subTest(name):
+                if not shutil.which(program):
+                    self.skipTest(f"{program} comes from conda-forge")
+                self.assertIn(words, self.sim("run", "--scenario", EXAMPLES / f"{name}.txtpb",
+                                              "--trace", "text"))
+
+    @unittest.skipUnless(shutil.which("weed"), "weed comes from conda-forge")
+    def test_seaweedfs_works_only_with_different_ports(self):
+        equal = EXAMPLES / "seaweedfs/cluster.txtpb"
+        run = "run", "--scenario", "no-faults", "--cluster"
+        self.assertIn("DeadlineExceeded", self.sim(*run, equal, codes=(2,)))
+        ports = " -master.port 933{id} -volume.port 808{id} -filer "
+        text = equal.read_text().replace(" -filer ", ports).replace(":9333", ":933{id}")
+        self.sim(*run, self.write("different.txtpb", text))
 
     def test_a_lost_write_of_nats_is_found(self):
         self.shrunken_loss(EXAMPLES / "nats/cluster.txtpb", "1..30", "1m")

@@ -21,8 +21,8 @@ class ServersTest(ClusterTest):
         self.assertLessEqual(story.count("operation {"), 2, story)
         self.assertIn("incr.aof", self.sim("explain", "story.txtpb", codes=(0, 1)))
 
-    def test_redis_loses_nothing_if_it_always_syncs(self):
-        self.sweep("redis/always", "1..12")
+    def test_redis_loses_nothing_if_it_always_syncs_and_its_start_repairs(self):
+        self.sweep("../ci/cluster", "1..12")
 
     def test_etcd(self):
         self.sweep("etcd/cluster", "1..1")
@@ -44,6 +44,7 @@ class ServersTest(ClusterTest):
         for name, words in (("nats/all-lose-power", "an item is lost"),
                             ("nats/stream-is-gone", "no responders"),
                             ("pysyncobj/lost-write", "no order explains"),
+                            ("redis/unsynced-restart", "no order explains"),
                             ("redis/zeros-in-the-log", "Bad file format")):
             with self.subTest(name):
                 self.assertIn(words, self.sim("run", "--scenario", EXAMPLES / f"{name}.txtpb"))
