@@ -21,7 +21,7 @@ int64_t read_buffers(const Call& call, int number, const Buffers& buffers, int64
   const FilePtr file = call.file(number);
   require(file->can_read(), EBADF);
   check_alignment(*file, buffers, offset);
-  if (offset != kAtPosition) {
+  if (offset != kAtPosition && file->type() != S_IFCHR) {
     const auto plain = call.file<PlainFile>(number, ESPIPE);
     return buffers.scatter(call, plain->read_at(static_cast<uint64_t>(offset), buffers.size()));
   }
@@ -41,7 +41,7 @@ int64_t write_buffers(const Call& call, int number, const Buffers& buffers, int6
   require(file->can_write(), EBADF);
   check_alignment(*file, buffers, offset);
   std::string bytes = buffers.gather(call);
-  if (offset == kAtPosition && file->type() != S_IFREG) {
+  if (file->type() == S_IFCHR || (offset == kAtPosition && file->type() != S_IFREG)) {
     return write_all(call, file, std::move(bytes), 0,
                      [file](auto rest) { return file->write(rest); });
   }

@@ -13,6 +13,7 @@
 #include "core/text.h"
 #include "sim/replay/explain.h"
 #include "sim/replay/export.h"
+#include "sim/replay/json.h"
 
 namespace tally::sim {
 namespace {
@@ -68,15 +69,6 @@ std::vector<std::string> processes_of(const Story::Line& line, const Story& stor
     for (const uint32_t host : fault.targets) processes.push_back(fmt::format("n{}", host + 1));
   }
   return processes;
-}
-
-std::string json_of(const VectorClock& clock) {
-  std::string json;
-  for (const auto& [process, count] : clock) {
-    fmt::format_to(std::back_inserter(json), "{}\"{}\":{}", json.empty() ? "" : ",", process,
-                   count);
-  }
-  return "{" + json + "}";
 }
 
 // ---- Mermaid
@@ -277,7 +269,8 @@ std::string shiviz_log(const Story& story) {
       VectorClock& clock = newest_clock(clocks[process], line.at);
       ++clock[process];
       fmt::format_to(std::back_inserter(out), "{} ms {}\n{} {}\n",
-                     ms_text(line.at.time_since_epoch().count()), text, process, json_of(clock));
+                     ms_text(line.at.time_since_epoch().count()), text, process,
+                     Json::object_of(clock).text());
     }
   }
   return out;

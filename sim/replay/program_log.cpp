@@ -47,14 +47,19 @@ bool is_error_line(std::string_view line) {
   // Stack traces are indented, and quote source code. Some logs are indented too, but have dates.
   const bool has_year = trimmed(line).find_first_not_of(kDigitCharacters) == 4;
   if ((line.starts_with(' ') || line.starts_with('\t')) && !has_year) return false;
-  for (const std::string_view word : words_of_line(line)) {
+  for (std::string_view word : words_of_line(line)) {
+    // glog begins a line with the letter of its level, and the month and day.
+    if (word.data() == line.data() && word.size() == 5 &&
+        word.find_first_not_of(kDigitCharacters, 1) == word.npos) {
+      word = word.substr(0, 1);
+    }
     std::string lower(word);
     for (char& c : lower) c = is_letter(c) ? static_cast<char>(c | 0x20) : c;
     // Some loggers write only the first letter of the level.
     if (is_among(lower, kCalmWords) || is_among(word, " D I N W ")) return false;
     if (is_among(lower, kErrorWords) || is_among(word, " E F ")) return true;
     if (word.ends_with("Error") || word.ends_with("Exception")) return true;
-    if (word.ends_with(".error") && line.starts_with(word)) return true;  // as Python's struct.error
+    if (word.ends_with(".error") && line.starts_with(word)) return true;  // as struct.error
   }
   return false;
 }

@@ -43,7 +43,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <iterator>
 #include <map>
 #include <optional>
 #include <vector>
@@ -53,6 +52,7 @@
 #include "sim/page/page.h"
 #include "sim/plan/oracle_list.h"
 #include "sim/replay/explain.h"
+#include "sim/replay/json.h"
 #include "sim/replay/program_log.h"
 #include "sim/world/client_schedule.h"
 
@@ -75,17 +75,16 @@ class TextCompressor {
  public:
   // Appends `text` to `row` in compressed form. For example, "term 7" is split into the pattern
   // "term <number>" and the number 7. If this pattern has the index 3 in patterns_, the function
-  // appends "3,7".
-  void append(std::string_view text, std::string& row) {
+  // appends 3 and 7.
+  void append(std::string_view text, Json& row) {
     std::string pattern;
-    std::string numbers;
+    std::vector<std::string_view> numbers;
     while (!text.empty()) {
       const size_t digits = digit_count(text);
       const bool is_number = digits > 0 && digits <= kDigitsMax && (digits == 1 || text[0] != '0');
       if (is_number) {
         pattern += kNumberPlaceholder;
-        numbers += ',';
-        numbers += text.substr(0, digits);
+        numbers.push_back(text.substr(0, digits));
       } else {
         pattern +=
             text[0] == kNumberPlaceholder ? " " : text.substr(0, std::max<size_t>(digits, 1));
@@ -94,7 +93,8 @@ class TextCompressor {
     }
     const auto [found, is_new] = positions_.try_emplace(pattern, positions_.size());
     if (is_new) patterns_.push_back(pattern);
-    fmt::format_to(std::back_inserter(row), "{}{}", found->second, numbers);
+    row.push(found->second);
+    for (const std::string_view number : numbers) row.push(Json::verbatim(std::string(number)));
   }
 
   const std::vector<std::string>& patterns() const { return patterns_; }
@@ -121,37 +121,39 @@ class Report {
 
   // Returns the data of the run as JSON.
   std::string json(std::string_view title, std::string_view replay) {
-    field("title", title);
-    field("replay", replay);
-    field("verdict", to_string(result_.verdict));
-    field("reason", result_.reason);
-    append_violation();
-    append(R"("events":{},"end":{},"first":{},"last":{},"nodes":{},"clients":{},)",
-           result_.event_count, result_.sim_time.count() / 1000, first_event_, last_event_,
-           spec_.params.nodes(), spec_.params.workload().clients() + 1);
-    append(R"("has_log":{},)", spec_.subject.reports(NoteKind::committed));
+    data_ = Json::object({{"title", title},
+                          {"replay", replay},
+                          {"verdict", to_string(result_.verdict)},
+                          {"reason", result_.reason},
+                          {"violation", violation_json()},
+                          {"events", result_.event_count},
+                          {"end", result_.sim_time.count() / 1000},
+                          {"first", first_event_},
+                          {"last", last_event_},
+                          {"nodes", spec_.params.nodes()},
+                          {"clients", spec_.params.workload().clients() + 1},
+                          {"has_log", spec_.subject.reports(NoteKind::committed)},
+                          {"has_programs", !result_.programs.empty()}});
     append_rows("messages", visible_rows(story_.messages()), [this](const Story::Message& message) {
       append_moment(message.event, message.at);
-      append("{},{},{},{},{},", us_of(message.at) - us_of(message.sent_at), number_of(message.from),
+      append(us_of(message.at) - us_of(message.sent_at), number_of(message.from),
              number_of(message.to), type_of(message), static_cast<int>(message.fate));
-      texts_.append(message.text, out_);
+      texts_.append(message.text, row_);
     });
-    append_rows("names", names_,
-                [this](const std::string& name) { append_json_string(name, out_); });
-    append_rows("states", visible_states(story_.node_states()),
-                [this](const Story::NodeState& state) {
-                  append_moment(state.event, state.at);
-                  append("{},{},{},{},{},{},{},{},{},{},{},{}", state.host,
-                         static_cast<int>(state.host_state), role_of(state), state.term.value(),
-                         state.voted_for.value(), state.leader.value(), state.last_index.value(),
-                         state.durable_index.value(), state.commit_index.value(),
-                         state.applied_index.value(), state.session_count, state.unsynced_bytes);
-                });
+    append_rows("names", names_, [this](const std::string& name) { append(name); });
+    append_rows(
+        "states", visible_states(story_.node_states()), [this](const Story::NodeState& state) {
+          append_moment(state.event, state.at);
+          append(state.host, static_cast<int>(state.host_state), role_of(state), state.term.value(),
+                 state.voted_for.value(), state.leader.value(), state.last_index.value(),
+                 state.durable_index.value(), state.commit_index.value(),
+                 state.applied_index.value(), state.session_count, state.unsynced_bytes);
+        });
     const auto append_details = [this](std::string_view name, Story::Topic topic) {
       append_rows(name, visible_states(story_.details(topic)), [this](const Story::Detail& detail) {
         append_moment(detail.event, detail.at);
-        append("{},", detail.host);
-        texts_.append(detail.text, out_);
+        append(detail.host);
+        texts_.append(detail.text, row_);
       });
     };
     append_details("members", Story::Topic::kMembers);
@@ -160,14 +162,14 @@ class Report {
     append_details("unsynced", Story::Topic::kUnsyncedFiles);
     append_rows("log", visible_log(), [this](const Story::LogEntry& entry) {
       append_moment(entry.event, entry.at);
-      append("{},{},{},", entry.host, entry.index.value(), entry.term.value());
-      texts_.append(entry.text, out_);
+      append(entry.host, entry.index.value(), entry.term.value());
+      texts_.append(entry.text, row_);
     });
     append_rows("faults", story_.faults(), [this](const Story::FaultSpan& fault) {
       uint64_t hosts = 0;
       for (const uint32_t host : fault.targets) hosts |= uint64_t{1} << host;
-      append("{},{},{},", us_of(fault.begin), fault.end ? us_of(*fault.end) : -1, hosts);
-      texts_.append(fault.text, out_);
+      append(us_of(fault.begin), fault.end ? us_of(*fault.end) : -1, hosts);
+      texts_.append(fault.text, row_);
     });
     if (story_.requests().empty()) {
       append_operations();
@@ -176,54 +178,39 @@ class Report {
     }
     const auto write_line = [this](const Story::Line& line) {
       append_moment(line.event, line.at);
-      texts_.append(line.who + '\t' + line.text, out_);
+      texts_.append(line.who + '\t' + line.text, row_);
     };
     const std::vector<Story::Line> lines = visible_rows(lines_);
     append_rows("lines", lines, write_line);
     append_programs(lines);
     append_rows("outline", outline_of(spec_.subject, result_, story_, kOutlineCountMax).lines,
                 write_line);
-    out_ += "\"patterns\":[";
-    for (const std::string& pattern : texts_.patterns()) {
-      if (out_.back() != '[') out_ += ',';
-      append_json_string(pattern, out_);
-    }
-    return "{" + out_ + "]}";
+    return data_.add("patterns", Json::array_of(texts_.patterns())).text();
   }
 
  private:
-  template <class... Arguments>
-  void append(fmt::format_string<Arguments...> format, Arguments&&... arguments) {
-    fmt::format_to(std::back_inserter(out_), format, std::forward<Arguments>(arguments)...);
-  }
-
-  void field(std::string_view name, std::string_view text) {
-    append("\"{}\":", name);
-    append_json_string(text, out_);
-    out_ += ',';
-  }
+  void append(const auto&... values) { (row_.push(values), ...); }
 
   // Appends a JSON field called `name`, whose value is an array with one inner array for each row.
   // The callback `write` fills in the inner array.
   template <class Rows, class Write>
   void append_rows(std::string_view name, const Rows& rows, Write write) {
-    append("\"{}\":[", name);
+    Json all = Json::array();
     previous_event_ = 0;
     previous_us_ = 0;
     for (const auto& row : rows) {
-      if (out_.back() != '[') out_ += ",\n";
-      out_ += '[';
+      row_ = Json::array();
       write(row);
-      out_ += ']';
+      all.push(row_);
     }
-    out_ += "],\n";
+    data_.add(name, all);
   }
 
   // Writes an event's number and time to the HTML report. To save space, both are written as
   // differences from the previous event.
   void append_moment(uint64_t event, VirtualTime at) {
     const auto number = static_cast<int64_t>(event);
-    append("{},{},", number - previous_event_, us_of(at) - previous_us_);
+    append(number - previous_event_, us_of(at) - previous_us_);
     previous_event_ = number;
     previous_us_ = us_of(at);
   }
@@ -317,7 +304,6 @@ class Report {
   }
 
   void append_programs(const std::vector<Story::Line>& lines) {
-    append(R"("has_programs":{},)", !result_.programs.empty());
     std::vector<std::pair<size_t, ProgramRecord::Traffic>> traffic;
     for (size_t from = 0; from < result_.programs.size(); ++from) {
       for (const ProgramRecord::Traffic& one : result_.programs[from].traffic) {
@@ -326,28 +312,25 @@ class Report {
       }
     }
     append_rows("traffic", traffic, [this](const auto& row) {
-      append("{},{},{},{}", us_of(row.second.at), row.first, row.second.to, row.second.bytes);
+      append(us_of(row.second.at), row.first, row.second.to, row.second.bytes);
     });
     std::vector<size_t> errors;
     for (size_t i = 0; i < lines.size(); ++i) {
       if (is_error(lines[i])) errors.push_back(i);
     }
-    append_rows("errors", errors, [this](size_t position) { append("{}", position); });
+    append_rows("errors", errors, [this](size_t position) { append(position); });
   }
 
-  void append_violation() {
-    if (!result_.violation) {
-      out_ += "\"violation\":null,";
-      return;
-    }
+  Json violation_json() const {
+    if (!result_.violation) return {};
     const Violation& violation = *result_.violation;
-    out_ += "\"violation\":{";
-    field("promise", rule_of(violation.oracle));
-    field("message", violation.message);
-    append(R"("at":{},"entry":{},"is_stall":{},"is_hang":{}}},)",
-           violation_ns(result_, story_) / 1000, violation.entry.value(),
-           violation.oracle == "liveness" || violation.oracle == "convergence",
-           violation.oracle == "hang");
+    return Json::object(
+        {{"promise", rule_of(violation.oracle)},
+         {"message", violation.message},
+         {"at", violation_ns(result_, story_) / 1000},
+         {"entry", violation.entry.value()},
+         {"is_stall", violation.oracle == "liveness" || violation.oracle == "convergence"},
+         {"is_hang", violation.oracle == "hang"}});
   }
 
   void append_operations() {
@@ -357,13 +340,13 @@ class Report {
     size_t position = 0;
     append_rows("operations", result_.history, [&](const Operation& operation) {
       const bool is_culprit = std::binary_search(culprits.begin(), culprits.end(), position++);
-      append("{},{},{},{},", operation.client, operation.invoke_ns / 1000,
+      append(operation.client, operation.invoke_ns / 1000,
              operation.return_ns ? *operation.return_ns / 1000 : -1, is_culprit ? 1 : 0);
       texts_.append(fmt::format("{}\t{}\t{} {} of {}", checker_html::class_of(operation),
                                 checker_html::label_of(operation), owner_of(operation.client),
                                 operation.kind == Operation::Kind::kGet ? "get" : "increment",
                                 operation.counter),
-                    out_);
+                    row_);
     });
   }
 
@@ -371,8 +354,8 @@ class Report {
   // use append_operations() instead.
   void append_requests() {
     append_rows("operations", story_.requests(), [&](const Story::Request& request) {
-      append("{},{},{},{},", request.lane, request.begin_ns / 1000,
-             request.end_ns ? *request.end_ns / 1000 : -1, is_culprit(request) ? 1 : 0);
+      append(request.lane, request.begin_ns / 1000, request.end_ns ? *request.end_ns / 1000 : -1,
+             is_culprit(request) ? 1 : 0);
       Operation operation;
       operation.kind = request.is_read ? Operation::Kind::kGet : Operation::Kind::kAdd;
       operation.status = request.status;
@@ -385,7 +368,7 @@ class Report {
       }
       texts_.append(fmt::format("{}\t{}\t{} {}", checker_html::class_of(operation), label,
                                 owner_of(request.lane), request.is_read ? "query" : "command"),
-                    out_);
+                    row_);
     });
   }
 
@@ -421,7 +404,8 @@ class Report {
   int64_t previous_us_ = 0;
   TextCompressor texts_;
   std::vector<std::string> names_;
-  std::string out_;
+  Json data_;
+  Json row_;  // the one that append_rows() is filling
 };
 
 // Adds JSON data to the page. The scripts of the page find it by its id.

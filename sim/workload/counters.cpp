@@ -106,7 +106,11 @@ Requests counter_requests() {
                 return std::make_unique<CounterWorkload>(seed, params);
               },
           .has_counters = true,
-          .error = [](const std::string&) { return "only Tally's counters have lifetimes"; }};
+          .error =
+              [](const std::string&) {
+                return "these counters take no `request`, but `counter` with `add` or `get`; only "
+                       "Tally's counters have lifetimes";
+              }};
 }
 
 CounterWorkload::CounterWorkload(uint64_t seed, const Params& params, FindExtra find_extra)

@@ -41,6 +41,8 @@ def probe_reading_and_writing():
     os.unlink("a")
     show(os.pread(file, 2, 4), os.fstat(file).st_nlink, open(f"/proc/self/fd/{file}").read(1))
     show(open("/dev/null").read(), open("/dev/zero", "rb").read(2), len(os.urandom(9)))
+    zero = os.open("/dev/zero", os.O_RDWR)
+    show(os.pread(zero, 2, 7), os.pwrite(zero, b"x", 7))
 
 
 def probe_names():

@@ -33,12 +33,14 @@ TEST(ProgramLog, TellsErrorsFromOtherLines) {
        {"2030-01-01  0:00:11 0 [ERROR] InnoDB: Page 3 is short", "panic: tocommit(7) is too high",
         R"({"level":"fatal","msg":"no wal"})", "java.io.IOException: No snapshot found",
         "KeyError: 'a'", "1:M 01 Jan 2030 00:00:01.5 # Bad file format", "00:01 E | wal: short",
-        "    2030-01-01T00:00:05.610Z [ERROR] agent: no ID", "struct.error: too short"}) {
+        "    2030-01-01T00:00:05.610Z [ERROR] agent: no ID", "struct.error: too short",
+        "E0101 00:01 log.cpp:339] data lost"}) {
     EXPECT_TRUE(is_error_line(line)) << line;
   }
   for (const char* line :
        {"[Warning] Aborted connection", "00:01 W | rafthttp: failed to dial", "0 errors so far",
-        "opens /var/error/log", "    raise ValueError(a)", "  12: core::panic", "INFO error=nil", ""}) {
+        "opens /var/error/log", "    raise ValueError(a)", "  12: core::panic",
+        "W0101 00:01 node.cpp:9] Fail to dial", "INFO error=nil", ""}) {
     EXPECT_FALSE(is_error_line(line)) << line;
   }
 }
