@@ -12,16 +12,9 @@ from jetstream import Connection, Refused
 NO_MESSAGE = 10037
 
 
-def publish(link: Connection, key: str, value: str, after: int | None = None) -> None:
-    header = "" if after is None else f"Nats-Expected-Last-Subject-Sequence: {after}"
-    reply = link.request("s." + key, value, header)
-    if "error" in reply:
-        raise ValueError(reply["error"])
-
-
 def execute(link: Connection, function: str, key: str, *values: str) -> str:
     if function == "write":
-        publish(link, key, values[0])
+        link.publish("s." + key, values[0])
         return "ok"
     reply = link.request("$JS.API.STREAM.MSG.GET.S", json.dumps({"last_by_subj": "s." + key}))
     if "error" in reply and reply["error"].get("err_code") != NO_MESSAGE:
@@ -32,7 +25,8 @@ def execute(link: Connection, function: str, key: str, *values: str) -> str:
         value = base64.b64decode(reply["message"]["data"]).decode()
     swaps = function == "cas" and value == values[0]
     # JetStream does not promise fresh reads. A conditional write proves that this one was.
-    publish(link, key, values[1] if swaps else value, after=sequence)
+    link.publish("s." + key, values[1] if swaps else value,
+                 f"Nats-Expected-Last-Subject-Sequence: {sequence}")
     return value if function == "read" else "true" if swaps else "false"
 
 

@@ -27,11 +27,19 @@ class Connection:
     def send(self, *lines: str) -> None:
         self.socket.sendall("".join(line + "\r\n" for line in lines).encode())
 
-    def request(self, subject: str, body: str, header: str = "") -> dict[str, Any]:
+    def publish(self, subject: str, body: str, *headers: str) -> int:
+        """Returns the message's position in the stream."""
+        # Without an id, a change of leaders can store a message twice that was sent once.
+        ack = self.request(subject, body, f"Nats-Msg-Id: {self.inbox}.{self.count}", *headers)
+        if "error" in ack:
+            raise ValueError(ack["error"])
+        return ack["seq"]
+
+    def request(self, subject: str, body: str, *headers: str) -> dict[str, Any]:
         self.count += 1
         reply_to = f"{self.inbox}.{self.count}"
-        if header:
-            head = f"NATS/1.0\r\n{header}\r\n\r\n"
+        if headers:
+            head = "\r\n".join(("NATS/1.0", *headers, "", ""))
             self.send(f"HPUB {subject} {reply_to} {len(head)} {len(head + body)}", head + body)
         else:
             self.send(f"PUB {subject} {reply_to} {len(body)}", body)

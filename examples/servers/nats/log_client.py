@@ -9,13 +9,11 @@ from jetstream import Connection, Refused
 
 def execute(link: Connection, function: str, key: str, item: str = "") -> str:
     # JetStream does not promise fresh reads. So a read appends a mark, and reads up to that.
-    ack = link.request("s." + key, item or "mark")
-    if "error" in ack:
-        raise ValueError(ack["error"])
+    end = link.publish("s." + key, item or "mark")
     if function == "append":
-        return str(ack["seq"])
+        return str(end)
     words, position = [], 0
-    while position < ack["seq"]:
+    while position < end:
         asked = json.dumps({"seq": position + 1, "next_by_subj": "s." + key})
         found = link.request("$JS.API.STREAM.MSG.GET.S", asked)["message"]
         position, item = found["seq"], base64.b64decode(found["data"]).decode()
