@@ -15,7 +15,6 @@ from servers_bench import LOST, TOP, adopt_orphans, find, median_text
 BUGS = {
     "consul/empty-node-id": ("consul/cluster", "Failed to setup node ID"),
     "dqlite/lost-join": ("dqlite/cluster", "faults in its first start stop the cluster"),
-    "dqlite/stale-read": ("dqlite/cluster", LOST),
     "etcd/early-answer": ("etcd/single", LOST),
     "etcd/stale-read": ("etcd/cluster", LOST),
     "nats/all-lose-power": ("nats/cluster", LOST),
@@ -26,6 +25,7 @@ BUGS = {
     "redis/zeros-in-the-log": ("redis/always", "Bad file format"),
     "seaweedfs/cluster": ("seaweedfs/cluster", "DeadlineExceeded"),
     "zookeeper/empty-snapshot": ("zookeeper/cluster", "does not start again"),
+    "zookeeper/stale-read": ("zookeeper/cluster", LOST),
 }
 
 

@@ -99,11 +99,11 @@ class FullTest(ClusterTest):
         for name, program, words in (
                 ("consul/empty-node-id", "consul", "Failed to setup node ID"),
                 ("dqlite/lost-join", "sh", "server ID already in use"),
-                ("dqlite/stale-read", "sh", LOST_WRITE),
                 ("etcd/early-answer", "etcd-3.4.16", LOST_WRITE),
                 ("nomad/empty-node-id", "nomad", "node ID failed"),
                 ("zookeeper/empty-log", "sh", "FileHeader.deserialize"),
-                ("zookeeper/empty-snapshot", "sh", "No snapshot found")):
+                ("zookeeper/empty-snapshot", "sh", "No snapshot found"),
+                ("zookeeper/stale-read", "sh", LOST_WRITE)):
             with self.subTest(name):
                 if not shutil.which(program):
                     self.skipTest(f"{program} comes from conda-forge")

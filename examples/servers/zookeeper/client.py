@@ -16,7 +16,7 @@ connected = zk.start_async()
 
 
 def read(path: str) -> tuple[str, int | None]:
-    """Returns the value and its version. Without sync(), a follower may answer with old data."""
+    """Returns the value and its version. After sync(), only a deposed leader has old data."""
     zk.sync_async(path).get(timeout=WAIT_SECONDS)
     try:
         value, stat = zk.get_async(path).get(timeout=WAIT_SECONDS)
