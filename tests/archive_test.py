@@ -89,6 +89,14 @@ class Archive(unittest.TestCase):
         for path in runner / "summary", runner / "repository" / kept / "junit.xml":
             self.assertRegex(path.read_text("utf-8"), "(?s), shrunken: .*the power loss takes")
 
+    def test_the_workflow_says_why_a_server_does_not_start(self) -> None:
+        files = self.home / "source/broken"
+        files.mkdir(parents=True)
+        (files / "cluster.txtpb").write_text('nodes { count: 1 run: "ls /nowhere" } model: "kv"')
+        has_passed, runner = self.run_workflow(files)
+        self.assertFalse(has_passed)
+        self.assertIn("No such file", (runner / "summary").read_text("utf-8"))
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -34,12 +34,14 @@ jobs:
       - name: Sweep
         run: |
           tallysim sweep --cluster cluster.txtpb --seeds "$GITHUB_SHA+$SEEDS" --for "$SWEEP_TIME" \
-            --out found --shrink "$SHRINK_TIME" --junit found/junit.xml
+            --out found --shrink "$SHRINK_TIME" --junit found/junit.xml 2>&1 | tee "$RUNNER_TEMP/log"
 
       - name: Show the stories on the page of the run
         if: failure()
         run: |
-          { tallysim merge found 2>&1 || true; } | sed 's/^/    /' >> "$GITHUB_STEP_SUMMARY"
+          # Without results, the log says why the sweep has not begun.
+          if [ -e found/sweep.json ]; then tallysim merge found > "$RUNNER_TEMP/log" 2>&1 || true; fi
+          sed 's/^/    /' "$RUNNER_TEMP/log" >> "$GITHUB_STEP_SUMMARY"
 
       - name: Keep the report and the failing runs
         if: always()

@@ -173,6 +173,9 @@ class JunitTest(ClusterTest):
             old = self.write("junit.xml", "<testsuites/>")
             self.sim(*arguments, "--junit", old, codes=(2,))
             self.assertFalse(old.exists())
+        self.sim("sweep", "--seeds", "1..1", "--out", "found")
+        self.sim(*endless, "--cluster", "gone", "--out", "found", codes=(2,))
+        self.assertIn("no file sweep*.json", self.sim("merge", "found", codes=(2,)))
 
 
 if __name__ == "__main__":

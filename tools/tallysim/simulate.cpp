@@ -195,6 +195,8 @@ int sweep_command(const SubjectChoice& choice, const SweepFlags& flags, SweepOpt
   // This comes before load(), which lists the files that programs see.
   if (!options.junit_file.empty() && !prepare_junit_file(options.junit_file))
     return kExitEnvironment;
+  // If this sweep ends without results, `merge` must not take older ones for them.
+  if (!options.out_directory.empty()) std::remove(results_path(options).c_str());
   options.scenario_name = flags.scenario;
   LoadedRun loaded;
   error = load(choice, flags.scenario, loaded);

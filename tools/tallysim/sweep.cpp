@@ -256,11 +256,7 @@ class Sweep {
     const bool is_cancelled =
         record_.is_interrupted && interrupted == SIGTERM && !options_.shard.empty();
     if (options_.out_directory.empty() || is_cancelled) return;
-    // If a sweep is divided among several jobs, they may all write into the same directory. So each
-    // job uses a file name of its own, such as sweep-3-8.json for part 3 of 8.
-    std::string part = options_.shard.empty() ? "" : "-" + options_.shard;
-    std::replace(part.begin(), part.end(), '/', '-');
-    write_text_file(fmt::format("{}/sweep{}.json", options_.out_directory, part), json_lines_);
+    write_text_file(results_path(options_), json_lines_);
   }
 
   bool write_junit(const std::string& xml) const {
@@ -285,6 +281,14 @@ class Sweep {
 
 std::string capsule_path(const SweepOptions& options, uint64_t seed) {
   return fmt::format("{}/seed-{}.capsule", options.out_directory, seed);
+}
+
+std::string results_path(const SweepOptions& options) {
+  // If a sweep is divided among several jobs, they may all write into the same directory. So each
+  // job uses a file name of its own, such as sweep-3-8.json for part 3 of 8.
+  std::string part = options.shard.empty() ? "" : "-" + options.shard;
+  std::replace(part.begin(), part.end(), '/', '-');
+  return fmt::format("{}/sweep{}.json", options.out_directory, part);
 }
 
 int sweep(const SweepOptions& options) {

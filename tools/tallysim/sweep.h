@@ -36,6 +36,7 @@ struct SweepOptions {
 };
 
 std::string capsule_path(const SweepOptions& options, uint64_t seed);
+std::string results_path(const SweepOptions& options);
 
 // Runs the sweep, prints the summary to stdout, and returns the exit code.
 int sweep(const SweepOptions& options);
