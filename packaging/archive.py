@@ -23,7 +23,8 @@ START = """tallysim, from {version}
 It needs Linux on {machine} with glibc {glibc} or later. Keep bin and lib beside each other. A link
 to bin/tallysim works from anywhere. The servers that it tests are those of your system.
 
-docs/servers.md shows how to test a server, and docs/ci.md how to do so in CI.
+docs/your-server.md shows how to test a server, and docs/ci.md how to do so in CI. Where the pages
+say build/release/bin/tallysim, use bin/tallysim. ./dev and links to source files need a clone.
 """
 
 
