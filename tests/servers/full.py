@@ -115,9 +115,9 @@ class FullTest(ClusterTest):
         equal = EXAMPLES / "seaweedfs/cluster.txtpb"
         run = "run", "--scenario", "no-faults", "--cluster"
         self.assertIn("DeadlineExceeded", self.sim(*run, equal, codes=(2,)))
-        ports = " -master.port 933{id} -volume.port 808{id} -filer "
+        ports = " -master.port 933{id} -volume.port 808{id} -filer.port 888{id} -filer "
         text = equal.read_text().replace(" -filer ", ports).replace(":9333", ":933{id}")
-        self.sim(*run, self.write("different.txtpb", text))
+        self.sim(*run, self.write("different.txtpb", text.replace(":8888", ":8881")))
 
     def test_a_lost_write_of_nats_is_found(self):
         self.shrunken_loss(EXAMPLES / "nats/cluster.txtpb", "1..30", "1m")
