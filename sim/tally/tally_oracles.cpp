@@ -187,9 +187,16 @@ void TallyOracles::check_entries_recovered(const TallyHost& host, const DurableS
     // Don't look for entries that were compacted into a snapshot. check_applied() verifies the
     // snapshot's state.
     if (LogIndex(i) <= raft.log().base_index()) continue;
-    if (LogIndex(i) <= raft.log().last_index() &&
-        raft.log().term_at(LogIndex(i)) == before.terms[i - 1]) {
-      continue;
+    if (LogIndex(i) <= raft.log().last_index()) {
+      const Term found = raft.log().term_at(LogIndex(i));
+      if (found == before.terms[i - 1]) continue;
+      // As in Figure 8 of the paper, a leader may replace an entry that a later one commits. If the
+      // node was writing that replacement when it stopped, the write may have survived.
+      const std::vector<Term>& at_stop = nodes_[host.number()].terms;
+      if (i <= at_stop.size() && found == at_stop[i - 1] &&
+          found < committed_entries_[i - 1].committed_in) {
+        break;
+      }
     }
     violate(
         "durability", "a restart lost a committed entry",

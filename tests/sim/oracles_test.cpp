@@ -679,6 +679,16 @@ TEST_F(OraclesTest, ACommittedEntryLostInARestartIsReported) {
   expect_violation("durability", "a restart lost a committed entry");
 }
 
+TEST_F(OraclesTest, ARestartMayKeepOnlyAReplacementThatTheNodeWasWriting) {
+  mark_durable_on_quorum(0, {entry(1, 1)});
+  check_step(Actor(1).receive_entries(3, 2, {entry(1, 2)}));
+  check_step(Actor(3).receive_entries(2, 3, {entry(1, 1)}, 1));
+  check_start(Actor(1).receive_entries(3, 2, {entry(1, 2)}));
+  expect_no_violation();
+  check_start(Actor(2).receive_entries(3, 2, {entry(1, 2)}));
+  expect_violation("durability", "a restart lost a committed entry");
+}
+
 TEST_F(OraclesTest, ARestartMayLoseWhatWasNotCommitted) {
   mark_durable_on_quorum(0, {entry(1, 1)});
   check_start(Actor(1));
