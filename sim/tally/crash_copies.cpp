@@ -74,6 +74,7 @@ std::string TallyOracles::crash_copy_error(const ObservedNode& observed,
   }
   if (is_damaged) return {};
   const std::vector<Term>& terms = observed.on_disk.terms;
+  const uint64_t held = std::min<uint64_t>(terms.size(), unreplaced_count(observed));
   const uint64_t base = found.base.index.value();
   for (uint64_t i = base; i < committed_entries_.size(); ++i) {
     const Term term = committed_entries_[i].term;
@@ -82,7 +83,7 @@ std::string TallyOracles::crash_copy_error(const ObservedNode& observed,
     const std::vector<Term>& lost = observed.before_damage.terms;
     const bool was_lost = observed.repairing && i < observed.committed_at_repair_start &&
                           i < lost.size() && lost[i] == term;
-    const bool is_needed = was_lost || (i < terms.size() && terms[i] == term);
+    const bool is_needed = was_lost || (i < held && terms[i] == term);
     if (!is_needed) break;
     if (i - base >= found.entries.size() || found.entries[i - base].term != term) {
       return fmt::format("it would lack the committed entry {}", i + 1);

@@ -150,6 +150,7 @@ void TallyOracles::on_start(const TallyHost& host) {
   // Use |= rather than =, because `observed.repairing` must stay true until we have checked that
   // the repair brought back all committed entries.
   observed.repairing |= raft.is_repairing();
+  observed.replacements.clear();
   observed.votes_lost = raft.votes_lost();
   observed.promised_count = std::min(observed.promised_count, before.terms.size());
   observed.on_disk = DurableState{raft.hard_state(), committed_terms(raft.log().base_index())};
@@ -176,27 +177,35 @@ void TallyOracles::on_start(const TallyHost& host) {
   after_step(host);
 }
 
+// As in Figure 8 of the paper, a leader may replace an entry that a later one commits. While a node
+// writes such a replacement, its disk may come back with either. Returns how many entries precede
+// the first of these.
+uint64_t TallyOracles::unreplaced_count(const ObservedNode& observed) const {
+  uint64_t count = committed_entries_.size();
+  for (const Replacement& replacement : observed.replacements) {
+    const uint64_t before = replacement.index.value() - 1;
+    if (before >= count) continue;
+    const Committed& kept = committed_entries_[before];
+    if (replacement.term != kept.term && replacement.term < kept.committed_in) count = before;
+  }
+  return count;
+}
+
 // Checks a node that has started without reporting damage: it must have every committed entry that
 // was durable on its disk before the restart.
 void TallyOracles::check_entries_recovered(const TallyHost& host, const DurableState& before) {
   const Raft& raft = host.node().raft();
-  const size_t due = host.is_damaged() ? nodes_[host.number()].promised_count : SIZE_MAX;
-  const uint64_t held = std::min({due, before.terms.size(), committed_entries_.size()});
+  const ObservedNode& observed = nodes_[host.number()];
+  const size_t due = host.is_damaged() ? observed.promised_count : SIZE_MAX;
+  const uint64_t held = std::min<uint64_t>({due, before.terms.size(), unreplaced_count(observed)});
   for (uint64_t i = 1; i <= held; ++i) {
     if (before.terms[i - 1] != committed_entries_[i - 1].term) continue;
     // Don't look for entries that were compacted into a snapshot. check_applied() verifies the
     // snapshot's state.
     if (LogIndex(i) <= raft.log().base_index()) continue;
-    if (LogIndex(i) <= raft.log().last_index()) {
-      const Term found = raft.log().term_at(LogIndex(i));
-      if (found == before.terms[i - 1]) continue;
-      // As in Figure 8 of the paper, a leader may replace an entry that a later one commits. If the
-      // node was writing that replacement when it stopped, the write may have survived.
-      const std::vector<Term>& at_stop = nodes_[host.number()].terms;
-      if (i <= at_stop.size() && found == at_stop[i - 1] &&
-          found < committed_entries_[i - 1].committed_in) {
-        break;
-      }
+    if (LogIndex(i) <= raft.log().last_index() &&
+        raft.log().term_at(LogIndex(i)) == before.terms[i - 1]) {
+      continue;
     }
     violate(
         "durability", "a restart lost a committed entry",
@@ -565,6 +574,9 @@ void TallyOracles::after_step(const TallyHost& host) {
   const bool could_campaign = !campaigns || may_campaign(host, observed);
   if (node.last_output().persist.reset) reset_log_to_snapshot(host, observed);
   const LogIndex first = node.last_output().persist.first_index;
+  std::erase_if(observed.replacements, [&](const Replacement& replacement) {
+    return replacement.persist_number <= node.durable_persist_number();
+  });
   if (first != LogIndex(0)) check_log(host, observed, first);
   if (first != LogIndex(0) || node.last_output().persist.reset) check_members(host, observed);
   // Only voters may begin an election. The event just handled may have changed the membership, so
@@ -621,6 +633,10 @@ void TallyOracles::check_log(const TallyHost& host, ObservedNode& observed, LogI
     violate("leader append-only", "a leader replaced an entry of its log",
             fmt::format("{} replaces entry {} of its own log while it is the leader of term {}",
                         name_of(host), first.value(), observed.leading_term.value()));
+  }
+  if (first.value() <= observed.terms.size() && first <= log.last_index()) {
+    observed.replacements.push_back(
+        {first, log.term_at(first), host.node().last_output().persist_number});
   }
   while (observed.member_lists.back().index >= first) {
     const LogIndex index = observed.member_lists.back().index;

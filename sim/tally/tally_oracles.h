@@ -160,6 +160,12 @@ class TallyOracles final : public RaftOracles {
     // The terms of the log entries. The first element is the term of the entry at index 1.
     std::vector<Term> terms;
   };
+  // A write that replaces the log from `index` on, where it begins with an entry of `term`.
+  struct Replacement {
+    LogIndex index;
+    Term term;
+    uint64_t persist_number;
+  };
   // A list of the group's members, and the index of the log entry that introduced it.
   struct MembersAt {
     LogIndex index;
@@ -192,6 +198,7 @@ class TallyOracles final : public RaftOracles {
     // for each log entry that changes the members.
     std::vector<MembersAt> member_lists;
     DurableState on_disk;
+    std::vector<Replacement> replacements;  // that are not durable yet
     // Entries that a node finds at its start are no promise until its first write. Until then,
     // this many are.
     size_t promised_count = SIZE_MAX;
@@ -224,6 +231,7 @@ class TallyOracles final : public RaftOracles {
     std::vector<ObservedNode> earlier;
   };
 
+  uint64_t unreplaced_count(const ObservedNode& observed) const;
   std::string crash_copy_error(const ObservedNode& observed, const Recovered& found) const;
   void report_false_damage(const TallyHost& host, const std::string& message);
   void check_vote_really_lost(const TallyHost& host);

@@ -679,14 +679,64 @@ TEST_F(OraclesTest, ACommittedEntryLostInARestartIsReported) {
   expect_violation("durability", "a restart lost a committed entry");
 }
 
-TEST_F(OraclesTest, ARestartMayKeepOnlyAReplacementThatTheNodeWasWriting) {
-  mark_durable_on_quorum(0, {entry(1, 1)});
-  check_step(Actor(1).receive_entries(3, 2, {entry(1, 2)}));
-  check_step(Actor(3).receive_entries(2, 3, {entry(1, 1)}, 1));
+// As in Figure 8 of the paper: entry 1 of term 1 is on the disk of n1, which is replacing it for
+// the leader of term 2 when term 3 commits it.
+class ReplacedEntryTest : public OraclesTest {
+ protected:
+  ReplacedEntryTest() {
+    mark_durable_on_quorum(0, {entry(1, 1)});
+    mark_durable(3, {Term(0), kNoNode}, {entry(1, 1)});
+    check_step(n1_.receive_entries(2, 1, {entry(1, 1)}));
+    check_step(n1_.receive_entries(3, 2, {entry(1, 2)}));
+    check_step(Actor(3).receive_entries(2, 3, {entry(1, 1)}, 1));
+  }
+  void check_crash_copy(const Actor& actor, Term term, std::vector<Entry> entries) {
+    Recovered found;
+    found.outcome = Recovered::Outcome::kIntact;
+    found.hard_state.term = term;
+    found.entries = std::move(entries);
+    oracles_.check_crash_copy(actor.host(), found);
+  }
+
+  Actor n1_{1};
+};
+
+TEST_F(ReplacedEntryTest, ARestartMayKeepOnlyAReplacementThatTheNodeWasWriting) {
   check_start(Actor(1).receive_entries(3, 2, {entry(1, 2)}));
   expect_no_violation();
   check_start(Actor(2).receive_entries(3, 2, {entry(1, 2)}));
   expect_violation("durability", "a restart lost a committed entry");
+}
+
+TEST_F(ReplacedEntryTest, ACrashCopyMayKeepOnlyAReplacementThatTheNodeIsWriting) {
+  check_crash_copy(n1_, Term(2), {entry(1, 2)});
+  expect_no_violation();
+  check_crash_copy(Actor(2), Term(2), {entry(1, 2)});
+  expect_violation("durability", "a crash after a disk call would do harm");
+}
+
+TEST_F(ReplacedEntryTest, TheReplacementMaySurviveWhileTheOldEntryWaitsForItsWrite) {
+  check_step(n1_.receive_entries(2, 3, {entry(1, 1)}));
+  check_start(Actor(1).receive_entries(3, 2, {entry(1, 2)}));
+  expect_no_violation();
+}
+
+TEST_F(ReplacedEntryTest, TheOldEntryMustSurviveOnceItIsSyncedAgain) {
+  check_step(n1_.receive_entries(2, 3, {entry(1, 1)}));
+  mark_durable(1, {Term(3), kNoNode}, {entry(1, 1)});
+  check_step(n1_.wait_ms(50).run_idle_step());
+  expect_no_violation();
+  check_crash_copy(n1_, Term(3), {entry(1, 2)});
+  expect_violation("durability", "a crash after a disk call would do harm");
+}
+
+TEST_F(ReplacedEntryTest, AReplacementFromAfterTheCommitExcusesNothing) {
+  Actor n2(2);
+  check_step(n2.receive_entries(3, 1, {entry(1, 1)}));
+  check_step(n2.receive_entries(1, 4, {entry(1, 4)}));
+  expect_no_violation();
+  check_crash_copy(n2, Term(4), {entry(1, 4)});
+  expect_violation("durability", "a crash after a disk call would do harm");
 }
 
 TEST_F(OraclesTest, ARestartMayLoseWhatWasNotCommitted) {
