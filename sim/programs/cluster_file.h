@@ -70,6 +70,8 @@ struct ClusterSetup {
   bool shows_readiness() const;
   // Returns true if the test does not begin with the run.
   bool has_first_start() const;
+  // The time for one attempt of `prepare` or `setup` in the set-up: half of that for their step.
+  Duration set_up_attempt_max() const { return (starts_within + recovers_within) / 2; }
   // When random faults and free clients begin, counted from the beginning of the test.
   Duration calm_start(const Params& params) const;
   // Returns true if sim/checker judges the answers.

@@ -55,8 +55,9 @@ void ProcessHost::create_node() {
   if (!needs_preparing_ || !prepare) return start_program();
   ProgramStart start = *prepare;
   start.environment.push_back(fmt::format("TALLY_DISK={}", disk_count_));
-  preparing_.emplace(programs_, program_, std::move(start),
-                     Errand::Rules{"prepare", programs_.setup.recovers_within / 2});
+  const ClusterSetup& setup = programs_.setup;
+  const Duration limit = disk_count_ == 1 ? setup.set_up_attempt_max() : setup.recovers_within / 2;
+  preparing_.emplace(programs_, program_, std::move(start), Errand::Rules{"prepare", limit});
   is_shielded_ = true;
   run_soon();
 }

@@ -98,7 +98,7 @@ void ProcessCluster::enter(Phase phase) {
       setup_machine_.emplace(programs_, programs_.node_count() + run_.clients.client_count() - 1,
                              *setup.setup, nullptr, nullptr);
       setup_.emplace(programs_, *setup_machine_, setup.setup->start,
-                     Errand::Rules{"setup", setup.recovers_within / 2});
+                     Errand::Rules{"setup", setup.set_up_attempt_max()});
       setup_machine_->on_setup_complete([this] { has_setup_said_complete_ = true; });
       setup_alarm_.set(run_.hosts.queue, run_.clients.client_count() - 1, now);
       break;

@@ -110,12 +110,20 @@ class LifeTest(ClusterTest):
              "n1 is not prepared: prepare exits with the code 3. Its output: no initdb"),
             (nodes(more='ready_when: "up"'), "n1 has not printed 'up' (ready_when)"),
             (nodes() + sh("setup", "echo no table >&2; false"), "Its output: no table"),
-            (nodes() + sh("setup", IDLE), "setup is killed after 1500 ms"),
+            (nodes() + sh("setup", IDLE), "setup is killed after 1650 ms"),
             (nodes(2, probe="echo alone; test {id} = 1"), "n2 is no working member"),
         ]:
             with self.subTest(text):
                 self.assertIn(text, self.trace(cluster + WAITING + SOON, code=2))
                 self.assertIn(text, self.sweep(cluster + WAITING + SOON, "1..3", 2))
+
+    def test_starts_within_ms_gives_time_to_the_set_up_and_not_to_recovery(self):
+        cluster = (nodes(3, prepare="sleep 8", probe="true") + sh("setup", "sleep 8")
+                   + "also_survives: WIPE\n" + WAITING + SOON)
+        self.assertIn("prepare is killed after 1650 ms", self.trace(cluster, code=2))
+        cluster += "starts_within_ms: 20000\n"
+        self.trace(cluster)
+        self.assertIn("prepare is killed after 1500 ms", self.trace(cluster, fault("WIPE"), 1))
 
     def test_a_healed_node_must_pass_its_probe_again(self):
         for joins, code in ("touch /tmp/member", 0), ("mkdir once && touch /tmp/member", 1):
