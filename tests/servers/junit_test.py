@@ -125,6 +125,15 @@ class JunitTest(ClusterTest):
         self.assertEqual(self.report("merge", first, code=4)[COMPLETE].attrib["message"],
                          "shard 2/2 of seeds 1..2 is missing")
 
+    def test_a_merge_names_the_run_whose_story_it_tells(self) -> None:
+        runs = [{"verdict": "violation", "seed": seed, "events": seed, "replay": f"run {seed}",
+                 "violation": {"fingerprint": "x", "message": "y"}} for seed in (1, 2)]
+        told = {"stories": [{"fingerprint": "x", "seed": 2, "story": "z"}]}
+        for more, seed in ({}, 1), (told, 2):
+            path = self.results_file("a.json", *runs, {"seeds": 2, "violations": 2} | more)
+            self.assertIn(f"replay: run {seed}", self.sim("merge", path, codes=(1,)))
+            self.assertIn(f"replay: run {seed}", str(self.report("merge", path, code=1)["x"].text))
+
     def test_any_text_stays_text(self) -> None:
         text = "]]></failure>\"&\0\x1b\r\t\ufffe\uffffä\nnext"
         path = self.results_file("a.json", {"verdict": "violation", "seed": 1, "replay": text,

@@ -35,12 +35,10 @@ constexpr const char* kCompletion = "the sweep is complete";
 std::string first_line(const std::string& text) { return text.substr(0, text.find('\n')); }
 
 JunitCase violation_case(const sim::SweepRecord& record, const FailureKind& runs) {
-  const sim::FailedRun* shown = runs.front();
+  const sim::FailedRun* shown = &shown_run(record, runs);
   std::string story;
   if (const auto told = record.stories.find(shown->kind); told != record.stories.end()) {
     story = story_text(told->first, told->second);
-    const auto run = std::ranges::find(runs, told->second.seed, &sim::FailedRun::seed);
-    if (run != runs.end()) shown = *run;
   }
   return {"violations", shown->kind, JunitCase::kFailure, first_line(shown->message),
           fmt::format("{} of {} failed in this way.\nseed {}: {}\nreplay: {}\n{}",

@@ -71,10 +71,10 @@ void print_merged_json(const sim::SweepRecord& record) {
 void print_merged_text(const sim::SweepRecord& record) {
   std::string text = verdicts_text(record, false);
   for (const FailureKind& runs : kinds_of(record)) {
-    const sim::FailedRun& shortest = *runs.front();
-    text += fmt::format("{}, shortest with seed {}: {}\n  {}\n  replay: {}\n",
-                        counted(runs.size(), "time"), shortest.seed, shortest.kind,
-                        shortest.message, shortest.replay);
+    const sim::FailedRun& shown = shown_run(record, runs);
+    text +=
+        fmt::format("{}, as with seed {}: {}\n  {}\n  replay: {}\n", counted(runs.size(), "time"),
+                    shown.seed, shown.kind, shown.message, shown.replay);
   }
   text += checks_text(record) + untested_text(record);
   for (const auto& [kind, story] : record.stories) text += story_text(kind, story);

@@ -38,6 +38,13 @@ std::vector<FailureKind> kinds_of(const sim::SweepRecord& record) {
   return kinds;
 }
 
+const sim::FailedRun& shown_run(const sim::SweepRecord& record, const FailureKind& runs) {
+  const auto told = record.stories.find(runs.front()->kind);
+  if (told == record.stories.end()) return *runs.front();
+  const auto run = std::ranges::find(runs, told->second.seed, &sim::FailedRun::seed);
+  return run != runs.end() ? **run : *runs.front();
+}
+
 std::vector<std::string> missing_shards(const sim::SweepRecord& record) {
   std::map<std::tuple<std::string, uint64_t, uint64_t, uint64_t>, std::set<uint64_t>> present;
   for (const sim::SweepRecord::Part& part : record.parts) {

@@ -14,6 +14,8 @@ namespace tally::tools {
 using FailureKind = std::vector<const sim::FailedRun*>;
 // The most frequent kind comes first. The pointers lead into `record`.
 std::vector<FailureKind> kinds_of(const sim::SweepRecord& record);
+// Returns the run whose story `record` has, or else the shortest.
+const sim::FailedRun& shown_run(const sim::SweepRecord& record, const FailureKind& runs);
 
 // One shard is not to blame for what other shards may do.
 enum class SweepScope : uint8_t { kShard, kWhole };
