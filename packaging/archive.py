@@ -58,6 +58,14 @@ def add_licences(libraries: list[pathlib.Path], folder: pathlib.Path) -> None:
                     put(folder / name, text.read_bytes())
 
 
+def drop_dead_links(page: pathlib.Path) -> None:
+    """Leaves only the text of links to sources, which the archive lacks."""
+    link = re.compile(r"!?\[([^][]*)\]\(([^\s()#:]+)(#[^\s()]*)?\)")
+    text = link.sub(lambda found: found[0 if (page.parent / found[2]).exists() else 1],
+                    page.read_text("utf-8"))
+    page.write_text(text, "utf-8")
+
+
 def fill(root: pathlib.Path, built: pathlib.Path, version: str) -> None:
     program = root / "bin/tallysim"
     program.parent.mkdir(parents=True)
@@ -72,6 +80,8 @@ def fill(root: pathlib.Path, built: pathlib.Path, version: str) -> None:
         put(root / page.relative_to(TOP), page.read_bytes())
     for folder in "examples/ci", "examples/servers":
         shutil.copytree(TOP / folder, root / folder, ignore=shutil.ignore_patterns("__pycache__"))
+    for page in root.glob("**/*.md"):
+        drop_dead_links(page)
     glibc = oldest_glibc([program, *libraries.values()])
     put(root / "START.txt",
         START.format(version=version, machine=platform.machine(), glibc=glibc).encode())

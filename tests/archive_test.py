@@ -44,6 +44,12 @@ class Archive(unittest.TestCase):
         (self.home / "link").symlink_to(self.unpacked / "bin/tallysim")
         self.assertIn("verdict ok", output_of(self.home / "link", "run", "--scenario", "figure-8"))
 
+    def test_its_manual_links_only_to_what_it_has(self) -> None:
+        links = [page.parent / target for page in self.unpacked.glob("**/*.md")
+                 for target in re.findall(r"\]\(([^\s()#:]+)[#)]", page.read_text("utf-8"))]
+        self.assertIn(self.unpacked / "docs/servers.md", links)
+        self.assertEqual([link for link in links if not link.exists()], [])
+
     @unittest.skipUnless(platform.libc_ver()[1] == "2.36", "the manual is about Debian 12's build")
     def test_the_manual_names_the_oldest_glibc(self) -> None:
         (needed,) = re.findall(r"glibc \S+ or later", (self.unpacked / "START.txt").read_text())
