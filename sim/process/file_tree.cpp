@@ -392,6 +392,7 @@ std::string PlainFile::read_at(uint64_t at, size_t count_max) const {
 size_t PlainFile::write_at(uint64_t at, std::string_view bytes) {
   if (flags & O_APPEND) at = inode->size;
   if (!bytes.empty()) bytes = bytes.substr(0, kernel_.file_size_max(at + 1) - at);
+  if (flags & O_DIRECT) inode->stored.was_written_directly = true;
   const size_t count = kernel_.files.write(inode, at, bytes);
   if (!is_sdk_output(kernel_, *inode)) return count;
   for (const char byte : bytes.substr(0, count)) {

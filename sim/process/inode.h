@@ -63,6 +63,7 @@ struct Stored {
   uint64_t last_journal_ordinal = 0;  // of the last change of a name or length
   bool was_emptied = false;           // since it was last closed
   bool has_failed_sync = false;       // so the cache has data that the disk will never get
+  bool was_written_directly = false;  // with O_DIRECT
   // As errseq_t in Linux: each open file learns of a failed sync once, and one that is opened later
   // does too if nobody has learnt of it yet.
   uint64_t error_count = 0;

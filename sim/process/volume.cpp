@@ -267,6 +267,8 @@ void Volume::on_synced(DiskStatus status) {
     ++file->stored.error_count;
     kernel_.remark(fmt::format("the sync of {} fails: {} bytes will never reach the disk",
                                file->path(), lost_bytes));
+    // A direct write leaves no copy in the cache, and Linux is free to drop the other pages.
+    if (file->stored.was_written_directly) drop_clean_pages(file);
   }
 }
 

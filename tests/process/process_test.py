@@ -315,6 +315,20 @@ class PowerLoss(unittest.TestCase):
         rewritten = f"{steps}; printf x >> f; sync f"
         self.assertEqual(self.outcomes(rewritten, boots=1), {"new", "newx"})
 
+    def test_a_failed_direct_write_stays_in_no_cache(self):
+        for flags, expected in ("0", "b'b'"), ("os.O_DIRECT", "b'a'"):
+            result = python(f"""
+                import mmap
+                file = os.open("f", os.O_CREAT | os.O_WRONLY | os.O_DSYNC | {flags})
+                page = mmap.mmap(-1, 4096)
+                page[:1] = b"a"
+                os.pwrite(file, page, 0)
+                print("!fail sync")
+                time.sleep(1)
+                page[:1] = b"b"
+                print(attempt(os.pwrite, file, page, 0), open("f", "rb").read(1))""")
+            self.assertEqual(result.stdout, f"EIO {expected}\n")
+
     def test_a_failed_sync_reaches_every_open_file_once(self):
         result = python("""
             files = [os.open("f", os.O_CREAT | os.O_WRONLY) for _ in range(2)]
