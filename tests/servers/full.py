@@ -102,6 +102,7 @@ class FullTest(ClusterTest):
                 ("dqlite/lost-join", "sh", "server ID already in use"),
                 ("etcd/early-answer", "etcd-3.4.16", LOST_WRITE),
                 ("nomad/empty-node-id", "nomad", "node ID failed"),
+                ("redis/cancelled-migration", "redis-server-8.8.0", LOST_WRITE),
                 ("zookeeper/empty-log", "sh", "FileHeader.deserialize"),
                 ("zookeeper/empty-snapshot", "sh", "No snapshot found"),
                 ("zookeeper/stale-read", "sh", LOST_WRITE)):
