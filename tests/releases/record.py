@@ -57,6 +57,70 @@ election_timeout_ms: 100
 }
 KILL = ("params { duration_ms: 600 }\n"
         "fault { kind: KILL trigger { at_ms: 500 } target { node: 1 } duration_ms: 50 }\n")
+# These have the fields that came with 0.5.0, and fail after a kill too, each before another judge.
+FORGETFUL_REDIS = """nodes { count: 1 run: "redis-server --protected-mode no" }
+election_timeout_ms: 100
+recovers_within_ms: 2000
+"""
+PROMISES = {
+    "life.txtpb": """nodes {
+  count: 3
+  prepare: "touch format-1"
+  run: "sh {here}/life.sh 1"
+  upgrade: "sh {here}/life.sh 2"
+  ready_when: "is up"
+  probe: "test -e /tmp/lock"
+  memory_mb: 512
+  yields_at: 0x400000
+}
+setup: "true"
+action { name: "compact" run: "sync" }
+model: "none"
+election_timeout_ms: 100
+recovers_within_ms: 2000
+also_survives: [WIPE]
+does_not_survive: [DISK_FULL, SYNC_FAILS]
+""",
+    "life.sh": """[ -e format-1 ] || { echo "error: the disk is not prepared"; exit 1; }
+[ ! -e /tmp/lock ] || { echo "error: version $1 finds a lock"; exit 1; }
+trap 'rm /tmp/lock; exit 0' TERM
+touch /tmp/lock
+echo "version $1 is up"
+sleep 1000 &
+wait
+""",
+    "rule.txtpb": FORGETFUL_REDIS + """request { text: "incr {key}" weight: 3 }
+request { text: "set other {unique}" }
+request { text: "incrby {key} {small}" weight: 0 at_end: true }
+keys: 1
+check: "python3 -S {here}/check.py"
+""",
+    "check.py": """import json
+import sys
+
+seen = {}
+for event in map(json.loads, sys.stdin):
+    if event["type"] == "ok" and event["f"] == "incr":
+        first = seen.setdefault(event["value"], event)
+        if first is not event:
+            print(json.dumps({"broken": "ids are unique", "details": event["value"],
+                              "operations": [first["index"], event["index"]]}))
+""",
+    "log.txtpb": FORGETFUL_REDIS + 'model: "log"\n',
+    "eventual.txtpb": FORGETFUL_REDIS + """nodes { count: 1 run: "sleep 1000" has_data: false }
+model: "set"
+consistency: "eventual"
+admits: "the healed nodes do not agree"
+""",
+}
+# Sweeps whose shards are stored, with the exit code of their merge. The cluster file is that of
+# tests/servers/forgetful, whose server has assertions.
+SWEEPS = {
+    "assertions": ("--cluster forgetful/cluster.txtpb --seeds 1..12", 1),
+    "hangs": ("--level node --set event_count_max=1000 --seeds 1..4", 1),
+    "vacuous": ("--level node --set workload.clients=0 --seeds 1..4", 4),
+    "green": ("--seeds 1..4", 0),
+}
 
 
 def write_configuration(cluster, node, has_groups):
@@ -174,12 +238,10 @@ def record_simulator(programs, source, folder):
             shutil.copy(scenario.with_name("seed-1.capsule"), folder / f"capsules/{name}.capsule")
 
 
-def record_cluster_files(programs, source, folder):
+def record_cluster_files(programs, home, files):
     """Stores each failure beside its cluster file, which it then names by a relative path."""
-    pack(folder / "servers.tar.xz", sorted((source / "examples/servers").iterdir()))
-    home = folder / "programs"
     home.mkdir()
-    for name, text in PROGRAMS.items():
+    for name, text in files.items():
         (home / name).write_text(text, encoding="utf-8")
     for cluster in sorted(home.glob("*.txtpb")):
         with tempfile.TemporaryDirectory() as scratch:
@@ -194,6 +256,26 @@ def record_cluster_files(programs, source, folder):
             run(programs / "tallysim", "shrink", capsule, "--out", story, cwd=copy)
             for name in (capsule, story):
                 shutil.copy(copy / name, home)
+
+
+def record_sweeps(programs, source, home):
+    """Stores the shards of each sweep, and the results and the JUnit report of their merge."""
+    shutil.copytree(source / "tests/servers/forgetful", home / "forgetful")
+    for name, (arguments, code) in SWEEPS.items():
+        for shard in "1/2", "2/2":
+            run(programs / "tallysim", "sweep", *arguments.split(), "--shard", shard, "--out", name,
+                "--shrink", "20s", codes=(0, code), cwd=home)
+        for path in (home / name).iterdir():
+            if path.suffix == ".json":
+                written = path.read_text(encoding="utf-8")
+                path.write_text(written.replace(f"{home.resolve()}/", ""), encoding="utf-8")
+            else:
+                path.unlink()  # a merge needs no capsules
+        merged = run(programs / "tallysim", "merge", name, "--json", "--junit",
+                     f"{name}/junit.xml", codes=(code,), cwd=home)
+        (home / name / "merged.jsonl").write_text(merged.stdout, encoding="utf-8")
+    return {name: {"arguments": arguments, "code": code}
+            for name, (arguments, code) in SWEEPS.items()}
 
 
 def names_in_scenarios(programs, source):
@@ -233,8 +315,13 @@ def main():
     flags = all_flags(arguments.programs)
     facts = {"flags": flags, **record_cluster(arguments.programs, folder, flags)}
     record_simulator(arguments.programs, arguments.source, folder)
+    programs = arguments.programs.resolve()
     if "--cluster" in flags["tallysim run"]:
-        record_cluster_files(arguments.programs.resolve(), arguments.source, folder)
+        pack(folder / "servers.tar.xz", sorted((arguments.source / "examples/servers").iterdir()))
+        record_cluster_files(programs, folder / "programs", PROGRAMS)
+    if "tallysim merge" in flags:
+        record_cluster_files(programs, folder / "promises", PROMISES)
+        facts["sweeps"] = record_sweeps(programs, arguments.source, folder / "sweeps")
     facts["greeting"] = greeting(arguments.programs).hex()
     facts |= names_in_scenarios(arguments.programs, arguments.source)
     with tempfile.TemporaryDirectory() as scratch:

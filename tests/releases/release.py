@@ -4,6 +4,7 @@ names that the programs of a release offer to scripts.
 
 import json
 import pathlib
+import platform
 import re
 import socket
 import subprocess
@@ -18,6 +19,9 @@ from cluster import Cluster, expect, wait_for  # noqa: E402
 # was written. Whoever binds this port may use the forty ports after it.
 FIRST_PORT = 9700
 NET_HEADER_BYTES = 24
+KEYS_ARE_DATA = (".seen", ".coincided", ".excused", ".remarks", ".activity.refused",
+                 ".activity.sent_bytes")
+RUNS_PROGRAMS = platform.machine() == "x86_64"
 
 
 def releases():
@@ -122,7 +126,7 @@ def keys_in(output):
         if isinstance(value, list):
             for item in value:
                 yield from walk(item, path)
-        elif isinstance(value, dict) and path not in (".seen", ".coincided"):  # their keys are data
+        elif isinstance(value, dict) and path not in KEYS_ARE_DATA:
             for key, item in value.items():
                 yield f"{path}.{key}"
                 yield from walk(item, f"{path}.{key}")
@@ -133,6 +137,9 @@ def simulator_json_keys(binaries, release):
     """Returns the keys in the JSON output of tallysim, for each command."""
     commands = ("run --scenario figure-8", "sweep --scenario figure-8 --seeds 1..2", "list",
                 "check history.jsonl", "replay capsules/too-few-commits.capsule")
+    if RUNS_PROGRAMS and pathlib.Path(release, "promises").exists():
+        commands += ("run --scenario promises/log-shrunken.txtpb", "replay promises/life.capsule",
+                     "sweep --cluster sweeps/forgetful/cluster.txtpb --seeds 1..12")
     return {f"tallysim {command}": keys_in(run(binaries.resolve() / "tallysim", *command.split(),
                                                "--json", codes=(0, 1, 4), cwd=release).stdout)
             for command in commands}

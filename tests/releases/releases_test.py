@@ -6,21 +6,24 @@ stored opens, whole, and what they have written against the release keeps workin
 import json
 import os
 import pathlib
-import platform
 import shutil
 import socket
 import subprocess
 import sys
 import tarfile
 import tempfile
+from xml.etree import ElementTree
 
-from release import (NET_HEADER_BYTES, RecordedCluster, all_flags, expect, facts_of, net_frame,
-                     releases, run, simulator_json_keys)
+from release import (NET_HEADER_BYTES, RUNS_PROGRAMS, RecordedCluster, all_flags, expect, facts_of,
+                     net_frame, releases, run, simulator_json_keys)
 from cluster import Cluster, free_ports, run_tests, wait_for
 from native_client import fields
 
 BINARIES = pathlib.Path(os.environ["TALLY_BIN_DIR"]).resolve()
 PATIENT = ("--timeout-ms", "60000")
+COMPLETE = "the sweep is complete"
+RARE_SERVERS = ("consul", "counter_server", "dqlite-demo", "etcd-3.4.16", "nomad",
+                "redis-server-8.8.0", "weed")
 
 
 def unpack(archive, folder):
@@ -194,19 +197,22 @@ def test_capsules_are_reproduced():
             expect(json.loads(said.splitlines()[-1])["outcome"] == "reproduced", said)
 
 
-def releases_with_cluster_files():
-    if platform.machine() != "x86_64":
-        return []
-    found = [release for release in releases() if (release / "programs").exists()]
-    expect(found, "no release has cluster files")
+def releases_with(folder):
+    found = [release for release in releases() if (release / folder).exists()]
+    expect(found, f"no release has {folder}")
     return found
 
 
-def test_capsules_and_scenarios_of_cluster_files_run():
-    def last_result(*words):
-        said = run(BINARIES / "tallysim", *words, "--json", codes=(0, 1, 4)).stdout
-        return json.loads(said.splitlines()[-1])
+def releases_with_cluster_files(folder="programs"):
+    return releases_with(folder) if RUNS_PROGRAMS else []
 
+
+def last_result(*words):
+    said = run(BINARIES / "tallysim", *words, "--json", codes=(0, 1, 4)).stdout
+    return json.loads(said.splitlines()[-1])
+
+
+def test_capsules_and_scenarios_of_cluster_files_run():
     for release in releases_with_cluster_files():
         home = release / "programs"
         replayed = last_result("replay", home / "refuses.capsule")
@@ -223,6 +229,65 @@ def test_capsules_and_scenarios_of_cluster_files_run():
         expect(result["verdict"] == "ok" or result["violation"]["oracle"] == "expectation", result)
 
 
+def test_cluster_files_with_other_promises_fail_before_the_same_judge():
+    for release in releases_with_cluster_files("promises"):
+        for name, oracle in (("life", "process"), ("rule", "rule"), ("log", "log"),
+                             ("eventual", "eventual consistency")):
+            replayed = last_result("replay", release / f"promises/{name}.capsule")
+            expect(replayed["fingerprint"].startswith(f"{oracle}: "), replayed)
+            # The run of a seed may change, so that an operation misses the kill.
+            result = last_result("run", "--scenario", release / f"promises/{name}-shrunken.txtpb")
+            expect(f"as expected: {oracle}: " in result["reason"] if result["verdict"] == "ok"
+                   else name != "life" and result["violation"]["oracle"] == "expectation", result)
+
+
+def includes(present, recorded):
+    """Returns whether two values of JSON are equal, except that objects may have gained keys."""
+    if isinstance(recorded, dict):
+        return isinstance(present, dict) and all(
+            key in present and includes(present[key], value) for key, value in recorded.items())
+    if isinstance(recorded, list):
+        return (isinstance(present, list) and len(present) == len(recorded)
+                and all(map(includes, present, recorded)))
+    return present == recorded
+
+
+def junit_cases(path):
+    """Returns the outcome of each case, by the names with which a CI system follows it."""
+    return {(case.get("classname"), case.get("name")): case[0].tag
+            for case in ElementTree.parse(path).iter("testcase")}
+
+
+def test_results_of_sweeps_are_merged_as_before():
+    for release in releases_with("sweeps"):
+        for name, sweep in facts_of(release)["sweeps"].items():
+            home = release / "sweeps" / name
+            with tempfile.TemporaryDirectory() as folder:
+                said = run(BINARIES / "tallysim", "merge", home, "--json", "--junit", "junit.xml",
+                           codes=(sweep["code"],), cwd=folder).stdout
+                cases = junit_cases(pathlib.Path(folder, "junit.xml"))
+            expect(cases == junit_cases(home / "junit.xml"), f"{home} has the cases {cases}")
+            present, recorded = ([json.loads(line) for line in text.splitlines()]
+                                 for text in (said, (home / "merged.jsonl").read_text("utf-8")))
+            for summary in present[-1], recorded[-1]:
+                summary["never_seen"] = []  # there may be new notes
+            expect(includes(present, recorded), f"{home} is merged into {said}")
+
+
+def test_a_sweep_keeps_the_names_in_its_junit_report():
+    for release in releases_with_cluster_files("sweeps"):
+        for name, sweep in facts_of(release)["sweeps"].items():
+            with tempfile.TemporaryDirectory() as folder:
+                report = pathlib.Path(folder, "junit.xml")
+                run(BINARIES / "tallysim", "sweep", *sweep["arguments"].split(), "--junit", report,
+                    codes=(sweep["code"],), cwd=release / "sweeps")
+                cases = junit_cases(report)
+            # The last case is left out if no run is ok, and the runs of seeds may change.
+            lost = {case for case in junit_cases(release / "sweeps" / name / "junit.xml")
+                    if case not in cases and not (sweep["code"] and case[1] == COMPLETE)}
+            expect(not lost, f"the report of {name} of {release.name} had {lost}, and has {cases}")
+
+
 def test_cluster_files_of_the_examples_open():
     for release in releases_with_cluster_files():
         with tempfile.TemporaryDirectory() as folder:
@@ -230,8 +295,14 @@ def test_cluster_files_of_the_examples_open():
             files = [path for path in pathlib.Path(folder).glob("*/*.txtpb")
                      if "\nnodes {" in path.read_text(encoding="utf-8")]
             expect(len(files) >= 6, f"{release.name} has only {files}")
+            # A file opens only if its programs exist, although none is run.
+            stand_ins = pathlib.Path(folder, "bin")
+            stand_ins.mkdir()
+            for program in RARE_SERVERS:
+                (stand_ins / program).symlink_to(shutil.which("true"))
             for path in files:
-                run(BINARIES / "tallysim", "list", "--cluster", path)
+                run("env", f"PATH={os.environ['PATH']}:{stand_ins}", BINARIES / "tallysim", "list",
+                    "--cluster", path)
 
 
 def test_histories_are_checked():
