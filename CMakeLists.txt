@@ -90,10 +90,10 @@ target_include_directories(tally_flags INTERFACE ${PROJECT_SOURCE_DIR})
 
 # Neither a server nor a sweep spends much time in files whose paths begin like this.
 set(cold_paths
-  lib/cli/ lib/serve net/admin/ net/server/config sim/checker/html sim/page/ sim/plan/ sim/process/
-  sim/programs/ sim/replay/ sim/tally/plan/ sim/tally/server/ storage/dump storage/migration/
-  tools/tallyctl.cpp tools/tallyctl/backup tools/tallyctl/members tools/tallyctl/numbers
-  tools/tallyproxy tools/tallysim/)
+  lib/cli/ lib/serve lib/simulator/ net/admin/ net/server/config sim/checker/html sim/page/
+  sim/plan/ sim/process/ sim/programs/ sim/replay/ sim/tally/plan/ sim/tally/server/ storage/dump
+  storage/migration/ tools/tallyctl.cpp tools/tallyctl/backup tools/tallyctl/members
+  tools/tallyctl/numbers tools/tallyproxy)
 # These files join no unit. Add a file if one of its private names collides with a name in a header.
 set(lone_files
   core/raft/members.cpp  # the simulator of another system links only this part of core/raft
@@ -226,7 +226,7 @@ tally_library(tally_tools HEADERS core SOURCES lib/cli LIBRARIES tally_storage t
 tally_library(tally_server HEADERS core SOURCES lib/serve.cpp lib/client.cpp
   LIBRARIES tally_net tally_tools)
 # libevent is the HTTP server of `tallysim play`.
-tally_library(tally_simulator HEADERS sim SOURCES tools/tallysim
+tally_library(tally_simulator HEADERS sim SOURCES lib/simulator
   LIBRARIES tally_sim tally_tools Threads::Threads event_core event_extra)
 target_link_libraries(tally_simulator PRIVATE simdjson::simdjson)
 foreach(library tally_tools tally_server tally_simulator)

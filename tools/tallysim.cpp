@@ -1,7 +1,7 @@
 // tallysim: the simulator for Tally clusters that replicate counters. See lib/simulate.h.
+#include "lib/simulator/program.h"
 #include "sim/programs/open_cluster.h"
 #include "sim/tally/server/server_level.h"
-#include "tools/tallysim/program.h"
 
 int main(int argc, char** argv) {
   tally::sim::enable_server_level();

@@ -17,7 +17,7 @@ namespace tally::sim {
 // Returns an HTML report about one run.
 // - `title`: the page's heading. It will be escaped.
 // - `replay`: the shell command that repeats the run. It will be escaped.
-// - `debugger`: optional JSON data for the interactive debugger (tools/tallysim/play.h).
+// - `debugger`: optional JSON data for the interactive debugger (lib/simulator/play.h).
 // REQUIRES: `spec`, `result` and `story` describe the same run.
 std::string report_html(const RunSpec& spec, const RunResult& result, const Story& story,
                         std::string_view title, std::string_view replay,

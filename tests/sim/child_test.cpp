@@ -1,7 +1,7 @@
 // Tests ChildRunner, which executes simulated runs in a child process.
 #include <gtest/gtest.h>
 
-#include "tools/tallysim/child_runner.h"
+#include "lib/simulator/child_runner.h"
 
 namespace tally::tools {
 namespace {

@@ -7,9 +7,9 @@
 #include <string_view>
 #include <vector>
 
+#include "lib/simulator/watchdog.h"
 #include "sim/replay/scenario.h"
 #include "sim/world/world.h"
-#include "tools/tallysim/watchdog.h"
 
 namespace tally::sim {
 namespace {

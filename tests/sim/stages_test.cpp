@@ -7,9 +7,9 @@
 #include <set>
 #include <vector>
 
+#include "lib/simulator/child_runner.h"
+#include "lib/simulator/seed_queue.h"
 #include "sim/replay/scenario.h"
-#include "tools/tallysim/child_runner.h"
-#include "tools/tallysim/seed_queue.h"
 
 #if defined(__linux__) && defined(__x86_64__)
 #include "sim/programs/open_cluster.h"

@@ -11,6 +11,8 @@
 #include <set>
 #include <thread>
 
+#include "lib/simulator/confirm.h"
+#include "lib/simulator/watchdog.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "sim/programs/program_planner.h"
@@ -18,8 +20,6 @@
 #include "sim/replay/program_story.h"
 #include "sim/replay/shrink.h"
 #include "sim/tally/server/server_level.h"
-#include "tools/tallysim/confirm.h"
-#include "tools/tallysim/watchdog.h"
 
 namespace tally::sim {
 namespace {

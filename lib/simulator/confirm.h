@@ -1,0 +1,37 @@
+// A wrong emulation looks like a bug of the programs. These functions make the further runs that
+// tell the two apart (Subject::has_programs()).
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "lib/simulator/sweep.h"
+
+namespace tally::tools {
+
+using RunForReport = std::function<sim::SeedReport(const sim::RunSpec&)>;
+
+// Returns run(spec). A violation of real programs is repeated first, and becomes "unsupported" if
+// the second run differs. On a harsh disk, its message gets harsh_disk_text(). If there is
+// `run_shared`, it makes the first run.
+sim::SeedReport run_confirmed(const sim::RunSpec& spec, const RunForReport& run,
+                              const RunForReport& run_shared = nullptr);
+
+sim::RunSpec without_harsh_disk(sim::RunSpec spec);
+// Says whether the failure with this fingerprint needs the harsh disk. `mild` is how the run ends
+// without it. The text continues the violation's message.
+std::string harsh_disk_text(const std::string& failure, const sim::SeedReport& mild);
+
+struct Trial {
+  int exit_code = 0;
+  std::vector<sim::NodeActivity> activity = {};  // what the nodes have done
+  std::string sharing_problem = {};              // see SharedRuns
+  std::string failure = {};                      // why no seeds may be swept, in whole lines
+};
+
+// Runs the programs twice without faults: from nothing, and from a copy of their boot. They must
+// pass, and repeat.
+Trial try_without_faults(const SweepOptions& options);
+
+}  // namespace tally::tools

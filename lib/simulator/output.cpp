@@ -1,0 +1,268 @@
+#include "lib/simulator/output.h"
+
+#include <fmt/format.h>
+
+#include <string_view>
+
+#include "core/text.h"
+#include "sim/plan/declared.h"
+#include "sim/plan/failure_id.h"
+#include "sim/plan/levels.h"
+#include "sim/plan/params.h"
+#include "sim/plan/plan.h"
+#include "sim/replay/activity.h"
+#include "sim/replay/properties.h"
+#include "tally_commit.h"
+
+namespace tally::tools {
+
+using sim::RunResult;
+using sim::RunSpec;
+using sim::Violation;
+
+std::string& program_name() {
+  static std::string name = "tallysim";
+  return name;
+}
+
+int violation_exit_code(std::string_view oracle) {
+  return oracle == "setup" ? kExitUsage : kExitViolation;
+}
+
+int exit_code(const RunResult& result) {
+  switch (result.verdict) {
+    case RunResult::Verdict::kOk: return kExitOk;
+    case RunResult::Verdict::kViolation:
+      return violation_exit_code(result.violation ? result.violation->oracle : "");
+    case RunResult::Verdict::kVacuous:
+    case RunResult::Verdict::kUndecided: return kExitUndecided;
+    case RunResult::Verdict::kUnsupported: return kExitUnsupported;
+  }
+  return kExitEnvironment;
+}
+
+std::string fingerprint(const Violation& violation) {
+  return violation.oracle + ": " + violation.clause;
+}
+
+Json violation_json(const Violation& violation) {
+  return Json::object({{"oracle", violation.oracle},
+                       {"message", violation.message},
+                       {"event", violation.event},
+                       {"fingerprint", fingerprint(violation)},
+                       {"id", sim::failure_id(violation.oracle, violation.clause)}});
+}
+
+std::string level_text(const RunSpec& spec) {
+  return has_levels(spec.subject) ? fmt::format(", {} level", sim::level_name(spec.params)) : "";
+}
+
+std::string run_header_text(const RunSpec& spec) {
+  const std::string origin =
+      spec.variation_of.empty() ? "" : "; begins like the scenario " + printable(spec.variation_of);
+  const sim::Params& params = spec.params;
+  const int64_t loss_ppm = params.network().loss_ppm();
+  return fmt::format("seed {}, commit {}{}, {} planned{}\nsimulated: {} and {}{}\n", spec.seed,
+                     commit_id(), level_text(spec), counted(spec.plan.size(), "fault"), origin,
+                     counted(static_cast<uint64_t>(params.nodes()), "node"),
+                     counted(static_cast<uint64_t>(params.workload().clients()), "client"),
+                     loss_ppm == 0 ? ""
+                                   : fmt::format(", on a network that loses {:g} % of the messages",
+                                                 static_cast<double>(loss_ppm) / 10'000));
+}
+
+std::string parameters_text(const RunSpec& spec) {
+  std::string params = sim::params_text(shown_params(spec.subject, spec.params));
+  for (size_t end = params.find(" } "); end != std::string::npos; end = params.find(" } ", end)) {
+    params.replace(end, 3, " }\n  ");  // put each group of parameters on its own line
+  }
+  return fmt::format("parameters (explained in Tally's file scenario.proto):\n  {}\n", params);
+}
+
+std::string run_header_json(const RunSpec& spec) {
+  const Json header =
+      Json::object({{"seed", spec.seed},
+                    {"commit", commit_id()},
+                    {"level", sim::level_name(spec.params)},
+                    {"faults_planned", spec.plan.size()},
+                    {"parameters", sim::params_text(shown_params(spec.subject, spec.params))}});
+  return header.line();
+}
+
+namespace {
+
+sim::Properties properties_of(const RunResult& result) {
+  sim::Properties all;
+  for (const sim::Property& property : result.properties) add_property(property, all);
+  return all;
+}
+
+// Returns a line with the kinds of faults that had an effect, and how often. It may be empty.
+std::string faults_text(const RunResult& result) {
+  std::string text;
+  for (size_t kind = 0; kind < result.faults_fired.size(); ++kind) {
+    if (result.faults_fired[kind] == 0) continue;
+    text += fmt::format("{}{} x {}", text.empty() ? "faults: " : ", ", result.faults_fired[kind],
+                        sim::fault_name(static_cast<sim::FaultKind>(kind)));
+  }
+  return text.empty() ? text : text + "\n";
+}
+
+// Returns what a passing run has checked, and what the user can try next.
+std::string advice_text(const RunResult& result, const sim::Subject& subject,
+                        const std::string& flags) {
+  if (result.verdict == RunResult::Verdict::kUnsupported) {
+    return "this is a limit of the simulator, and says nothing about the programs\n"
+           "hint: --calls shows their last system calls\n";
+  }
+  // There is nothing to shrink in an error of the cluster file.
+  if (subject.has_programs() && exit_code(result) == kExitViolation) {
+    return shrink_advice(result.seed, flags);
+  }
+  if (subject.has_programs()) {
+    return "hint: --trace text shows what the programs print, and --calls their system calls\n";
+  }
+  if (result.violation) {
+    return fmt::format(
+        "next: `{0} shrink` makes this run small, and `{0} explain` shows what led to the "
+        "failure\n",
+        program_name());
+  }
+  const bool has_passed = result.verdict == RunResult::Verdict::kOk && result.reason.empty();
+  const std::string checked = fmt::format(
+      "checked: the nodes after every event, the answers to the clients{}{}\n",
+      result.liveness_excused ? "" : ", and the recovery from the faults",
+      result.answers.judged == 0
+          ? ""
+          : fmt::format(";\n         {} answers, in the last phase, also had to succeed",
+                        result.answers.judged));
+  return fmt::format(
+      "{}next: add --trace text to follow this run, or --parameters to see all its settings;\n"
+      "      `{} play` shows a run in your browser, and `{} sweep --seeds 1..1000` tries many\n",
+      has_passed ? checked : "", program_name(), program_name());
+}
+
+}  // namespace
+
+std::string excuses_text(const sim::ExcuseCounts& excuses) {
+  std::string text;
+  for (const auto& [reason, count] : excuses) {
+    sim::add_to_list(text, ", ", fmt::format("{} {}", reason, with_commas(count)));
+  }
+  return text.empty() ? text : "declined or excused: " + text + "\n";
+}
+
+std::string result_text(const RunResult& result, const sim::Subject& subject,
+                        const std::string& flags, uint64_t wall_ns) {
+  uint64_t fired = 0;
+  for (const uint64_t count : result.faults_fired) fired += count;
+  std::string text = faults_text(result);
+  text += fmt::format(
+      "{} in {} ms of simulated time ({} ms real), {}{}{}\n"
+      "operations: {} ok, {} with unknown outcome, {} refused by the state machine, {} not "
+      "applied\n",
+      counted(result.event_count, "event"), with_commas(result.sim_time.count() / 1'000'000),
+      with_commas(wall_ns / 1'000'000), counted(fired, "fault"),
+      result.faults_without_effect == 0
+          ? std::string()
+          : fmt::format(" ({} more had no effect)", result.faults_without_effect),
+      subject.reports(NoteKind::committed)
+          ? fmt::format(", {} {} committed", with_commas(result.committed_count),
+                        result.committed_count == 1 ? "entry" : "entries")
+          : "",
+      with_commas(result.ops.ok), with_commas(result.ops.unknown), with_commas(result.ops.rejected),
+      with_commas(result.ops.failed));
+  if (fired == 0) text += sim::activity_text(result.activity);
+  text += properties_text(properties_of(result));
+  if (result.violation) {
+    const Violation& violation = *result.violation;
+    text += fmt::format("VIOLATION of {} at event {}: {}\n  {}\n", violation.oracle,
+                        violation.event, violation.clause, violation.message);
+  }
+  if (!result.reason.empty()) text += fmt::format("{}\n", result.reason);
+  text += excuses_text(result.excuses);
+  if (result.liveness_excused) {
+    text +=
+        "liveness excused: the faults left the healed nodes unable to elect a leader, so their "
+        "lack of progress is not a violation\n";
+  }
+  text += remarks_text(result.remarks) + advice_text(result, subject, flags);
+  text += fmt::format("verdict {}, digest {:016x}\nreplay: {}\n", sim::to_string(result.verdict),
+                      result.digest, run_command_line(result.seed, flags));
+  return text;
+}
+
+std::string result_json(const RunResult& result, const std::string& replay, uint64_t wall_ns) {
+  uint64_t fired = 0;
+  for (const uint64_t count : result.faults_fired) fired += count;
+  const Json ops = Json::object({{"ok", result.ops.ok},
+                                 {"unknown", result.ops.unknown},
+                                 {"rejected", result.ops.rejected},
+                                 {"failed", result.ops.failed}});
+  const Json all = Json::object(
+      {{"verdict", sim::to_string(result.verdict)},
+       {"seed", result.seed},
+       {"digest", fmt::format("{:016x}", result.digest)},
+       {"events", result.event_count},
+       {"sim_ns", result.sim_time.count()},
+       {"wall_ns", wall_ns},
+       {"ops", ops},
+       {"violation", result.violation ? violation_json(*result.violation) : Json()},
+       {"reason", Json::null_if_empty(result.reason)},
+       {"faults", Json::object({{"fired", fired}, {"idle", result.faults_without_effect}})},
+       {"excused", Json::object_of(result.excuses)},
+       {"remarks", Json::object_of(result.remarks)},
+       {"activity", sim::activity_json(result.activity)},
+       {"properties", properties_json(properties_of(result))},
+       {"replay", replay}});
+  return all.line();
+}
+
+std::string run_flags(const std::string& cluster, const std::string& scenario,
+                      const std::vector<std::string>& assignments) {
+  std::string flags = cluster.empty() ? "" : " --cluster " + shell_word(cluster);
+  if (!scenario.empty()) flags += " --scenario " + shell_word(scenario);
+  for (const std::string& assignment : assignments) {
+    const bool is_level = assignment == "level=server" || assignment == "level=node";
+    flags += is_level ? " --level " + assignment.substr(6) : " --set " + shell_word(assignment);
+  }
+  return flags;
+}
+
+std::string run_command_line(uint64_t seed, const std::string& flags) {
+  return fmt::format("{} run --seed {}{}", program_name(), seed, flags);
+}
+
+std::string shrink_advice(uint64_t seed, const std::string& flags) {
+  return fmt::format(
+      "next: {0} shrink --seed {1}{2} --out story.txtpb\n      {0} explain story.txtpb\n",
+      program_name(), seed, flags);
+}
+
+std::string printable_lines(std::string_view text) {
+  std::string lines;
+  for (size_t end = 0; (end = text.find('\n')) != std::string_view::npos;
+       text.remove_prefix(end + 1)) {
+    lines += printable(text.substr(0, end)) + "\n";
+  }
+  return lines + printable(text);
+}
+
+std::string remarks_text(const std::map<std::string, uint64_t>& remarks) {
+  std::string text;
+  for (const auto& [remark, count] : remarks) {
+    text += fmt::format("remark: {} ({})\n", printable(remark), counted(count, "time"));
+  }
+  return text;
+}
+
+std::string changed_inputs_text(const std::vector<std::string>& changes) {
+  constexpr size_t kShownMax = 10;
+  std::string text;
+  for (size_t i = 0; i < std::min(kShownMax, changes.size()); ++i)
+    text += "input: " + changes[i] + "\n";
+  if (changes.size() <= kShownMax) return text;
+  return text + fmt::format("input: and {} more\n", changes.size() - kShownMax);
+}
+
+}  // namespace tally::tools

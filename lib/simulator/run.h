@@ -1,0 +1,69 @@
+// `tallysim run` and `tallysim replay`: run a single simulated cluster in this process, and report
+// the verdict.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "lib/simulator/load.h"
+#include "lib/simulator/trace.h"
+#include "sim/replay/scenario.h"
+#include "sim/world/world.h"
+
+namespace tally::tools {
+
+struct RunOptions {
+  uint64_t seed = 0;
+  bool seed_given = false;
+  std::string scenario;  // the name or file of a scenario; empty: random parameters and faults
+  std::vector<std::string> assignments;
+  std::string trace = "off";
+  TraceFilter trace_filter;  // which lines of the trace to print; any filter turns the trace on
+  std::string history;       // if not empty, write the history of client operations to this file
+  std::string emit_plan;     // if not empty, write a scenario with all random choices to this file
+  // If true, the run regularly prints a hash of everything that has happened so far. Comparing
+  // these hashes shows where two runs begin to differ.
+  bool trail = false;
+  // The first and last event number from --trail FIRST..LAST. After each event in this range, the
+  // simulator prints a hash of everything that has happened so far.
+  uint64_t trail_first = 0;
+  uint64_t trail_last = 0;
+  bool prints_parameters = false;  // JSON always contains them
+  bool traces_calls = false;
+  std::string files;  // if not empty, save the files of the nodes in this directory
+  bool json = false;
+};
+
+// Returns run_flags() for these options.
+std::string flags_of(const SubjectChoice& choice, const RunOptions& options);
+// For --files: the first creates the directory before the run, and the second fills it. Each prints
+// its error, and returns the exit code.
+int prepare_files(const RunOptions& options, const sim::Subject& subject);
+int save_files(const RunOptions& options, const sim::World& world);
+
+// Returns the seed to use. A seed in `options` wins over a seed in `scenario`. The default is 1.
+uint64_t seed_of(const RunOptions& options, const sim::Scenario& scenario);
+// Returns a title for the run: the scenario's own description if it has one, and otherwise a text
+// such as "a random run".
+std::string run_title(const RunOptions& options, const sim::Scenario& scenario);
+
+// A callback that shows the result of a run to the user, and returns the exit code. It is called
+// even if a failed CHECK has ended the run. `wall_ns` is how long the run took in real time.
+using ResultHandler =
+    std::function<int(const sim::World& world, sim::RunResult& result, uint64_t wall_ns)>;
+// Executes a run in this process, and passes the result to `on_result`. Returns the exit code that
+// `on_result` returns.
+int run_in_this_process(const sim::RunSpec& spec, const ResultHandler& on_result);
+
+int run_command(const SubjectChoice& choice, const RunOptions& options);
+
+// Implements `tallysim replay`. `what` is a seed, a scenario, or a file with a saved failure. For a
+// saved failure, the exit code is:
+// - 0: the failure is gone.
+// - 1: the failure happens again.
+// - 4: inconclusive, because the replay differs too much from the original.
+int replay_command(const SubjectChoice& choice, const std::string& what, RunOptions options);
+
+}  // namespace tally::tools

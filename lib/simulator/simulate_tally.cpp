@@ -1,0 +1,63 @@
+// The entry points that simulate Tally's own nodes. A program for another system calls none of
+// them, and so links neither Raft nor storage.
+#include <memory>
+#include <optional>
+
+#include "lib/cli/command_line.h"
+#include "lib/cli/dump_paths.h"
+#include "lib/simulate.h"
+#include "lib/simulator/load.h"
+#include "lib/simulator/output.h"
+#include "lib/simulator/program.h"
+#include "lib/testing.h"
+#include "sim/tally/tally_subject.h"
+#include "sim/workload/workload.h"
+
+namespace tally {
+namespace {
+
+std::optional<sim::ClusterError> refuse_cluster(const std::string& path,
+                                                sim::Subject& /*subject*/) {
+  return sim::ClusterError{path + ": the programs of a cluster file run only on x86-64 Linux",
+                           true};
+}
+
+}  // namespace
+
+int tools::simulate_tally(int argc, char** argv, sim::OpenCluster open_cluster) {
+  return run_and_flush(argc, argv,
+                       {.subject = sim::default_subject(),
+                        .open_cluster = open_cluster == nullptr ? refuse_cluster : open_cluster,
+                        .dump = dump_paths});
+}
+
+int simulate(int argc, char** argv) {
+  return tools::run_and_flush(argc, argv,
+                              {.subject = sim::default_subject(), .dump = tools::dump_paths});
+}
+
+int simulate(int argc, char** argv, const StateMachine& machine,
+             const sim::SimpleWorkload& workload) {
+  tools::program_name() = tools::file_name_of_program(argc, argv);
+  if (!workload.command || !workload.query) {
+    return tools::usage_error(
+        "the workload passed to simulate() must set both of the functions 'command' and 'query'");
+  }
+  return tools::run_and_flush(argc, argv,
+                              {.subject = tally_subject(machine_requests(machine, workload)),
+                               .dump = tools::dump_paths,
+                               .has_check = false});
+}
+
+Simulation::Simulation() : subject_([] { return tally_subject(sim::built_in_requests()); }) {}
+
+// NOLINTNEXTLINE(performance-unnecessary-value-param): the signature is public
+Simulation::Simulation(const StateMachine& machine, sim::SimpleWorkload workload)
+    : subject_(
+          [requests = machine_requests(machine, workload)] { return tally_subject(requests); }) {
+  if (!workload.command || !workload.query) {
+    error_ = "the workload must set both of the functions 'command' and 'query'";
+  }
+}
+
+}  // namespace tally

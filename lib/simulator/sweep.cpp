@@ -1,0 +1,311 @@
+#include "lib/simulator/sweep.h"
+
+#include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <chrono>
+#include <csignal>
+#include <cstdio>
+#include <cstring>
+#include <filesystem>
+
+#include "core/text.h"
+#include "lib/simulator/confirm.h"
+#include "lib/simulator/coverage.h"
+#include "lib/simulator/junit.h"
+#include "lib/simulator/output.h"
+#include "lib/simulator/shared_runs.h"
+#include "lib/simulator/sweep_progress.h"
+#include "lib/simulator/sweep_stories.h"
+#include "lib/simulator/sweep_summary.h"
+#include "lib/simulator/sweep_workers.h"
+#include "sim/plan/levels.h"
+#include "sim/plan/plan.h"
+#include "sim/replay/activity.h"
+#include "sim/replay/capsule.h"
+#include "tally_commit.h"
+
+namespace tally::tools {
+namespace {
+
+using sim::SeedReport;
+using WallClock = std::chrono::steady_clock;
+
+volatile std::sig_atomic_t interrupted = 0;
+void on_interrupt(int signal) { interrupted = signal; }
+
+uint64_t lowest_seed(const FailureKind& runs) {
+  return std::ranges::min(runs, {}, &sim::FailedRun::seed)->seed;
+}
+
+class Sweep {
+ public:
+  explicit Sweep(const SweepOptions& options) : options_(options) {}
+
+  int run() {
+    if (options_.subject.has_programs()) trial_ = try_without_faults(options_);
+    if (trial_.exit_code != kExitOk) {
+      fmt::print(stderr, "{}: {}", program_name(), trial_.failure);
+      write_junit(junit_xml_without_seeds(flags_, trial_.failure));
+      return trial_.exit_code;
+    }
+    struct sigaction action {};
+    action.sa_handler = on_interrupt;
+    sigaction(SIGINT, &action, nullptr);
+    sigaction(SIGTERM, &action, nullptr);
+    const WorkerHooks hooks{[&](const SeedReport& report) { add_report(report); },
+                            [&] { return should_stop(); },
+                            [&] { progress_.show([&] { return progress_text(); }); }};
+    if (!run_workers(options_, trial_.sharing_problem, hooks)) return kExitEnvironment;
+    progress_.clear();
+    complete_record();
+    if (!options_.json) print_summary();
+    if (options_.shrink_ns > 0 || !options_.junit_file.empty()) tell_stories();
+    save_json();
+    const SweepScope scope = options_.shard.empty() ? SweepScope::kWhole : SweepScope::kShard;
+    const bool is_written = write_junit(junit_xml(record_, scope));
+    if (record_.is_interrupted) {
+      fmt::print(stderr, "{}: interrupted; the summary covers only the seeds that had finished\n",
+                 program_name());
+    }
+    if (interrupted == SIGTERM) return 128 + SIGTERM;
+    return is_written ? exit_code(record_, scope) : kExitEnvironment;
+  }
+
+ private:
+  uint64_t elapsed_ns() const {
+    return static_cast<uint64_t>(
+        std::chrono::duration_cast<std::chrono::nanoseconds>(WallClock::now() - began_).count());
+  }
+
+  bool has_stopped_early() const { return options_.stop_at_first && record_.violation_count > 0; }
+
+  bool should_stop() const {
+    if (interrupted != 0 || has_stopped_early()) return true;
+    return options_.wall_ns_max > 0 && elapsed_ns() >= options_.wall_ns_max;
+  }
+
+  void add_report(const SeedReport& report) {
+    ++record_.seed_count;
+    digest_sum_ += report.digest();
+    record_.event_count += static_cast<uint64_t>(report.events());
+    events_.push_back(static_cast<uint64_t>(report.events()));
+    record_.cpu_ns += static_cast<uint64_t>(report.cpu_ns());
+    record_.answer_count += report.answers();
+    record_.judged_answer_count += report.answers_judged();
+    for (const auto& excuse : report.excuses()) record_.excused[excuse.reason()] += excuse.count();
+    for (const auto& remark : report.remarks()) record_.remarks[remark.reason()] += remark.count();
+    if (report.has_sharing_problem()) ++record_.remarks[boots_anew_text(report.sharing_problem())];
+    sim_ms_ += static_cast<uint64_t>(report.sim_ns()) / 1'000'000;
+    coverage_.add(report);
+    for (const sim::Property& property : report.property())
+      add_property(property, record_.properties);
+    for (const sim::FaultPair& pair : report.faults_coincided()) {
+      ++record_.coincided[sim::fault_name(pair.first()) + "+" + sim::fault_name(pair.second())];
+    }
+    const std::string& verdict = report.verdict();
+    ++(verdict == "ok"            ? record_.ok_count
+       : verdict == "violation"   ? record_.violation_count
+       : verdict == "vacuous"     ? record_.vacuous_count
+       : verdict == "unsupported" ? record_.unsupported_count
+                                  : record_.undecided_count);
+    if (verdict != "ok") add_failure(report);
+  }
+
+  void add_failure(const SeedReport& report) {
+    const bool is_violation = report.verdict() == "violation";
+    const sim::Violation violation{report.oracle(), report.clause(), report.message(),
+                                   static_cast<uint64_t>(report.violation_event())};
+    sim::FailedRun& run = record_.failures.emplace_back();
+    run.seed = static_cast<uint64_t>(report.seed());
+    run.event_count = static_cast<uint64_t>(report.events());
+    run.verdict = report.verdict();
+    run.kind = is_violation ? fingerprint(violation) : run.verdict;
+    run.message = is_violation ? violation.message : report.reason();
+    run.replay = run_command_line(run.seed, flags_);
+    sim::RunSpec spec;
+    const bool has_spec =
+        make_run_spec(options_.subject, options_.scenario, run.seed, options_.assignments, spec)
+            .empty();
+    progress_.clear();
+    output_json(Json::object({{"verdict", run.verdict},
+                              {"seed", run.seed},
+                              {"events", run.event_count},
+                              {"violation", is_violation ? violation_json(violation) : Json()},
+                              {"reason", Json::null_if_empty(report.reason())},
+                              {"replay", run.replay},
+                              {"commit", commit_id()},
+                              {"level", sim::level_name(spec.params)}}));
+    if (!options_.json) {
+      fmt::print("seed {}: {}: {}{}\n  commit {}{}\n  replay: {}\n", run.seed, run.verdict,
+                 is_violation ? run.kind + "\n  " : "", run.message, commit_id(), level_text(spec),
+                 run.replay);
+    }
+    std::fflush(stdout);
+    if (options_.out_directory.empty() || !has_spec) return;
+    write_text_file(
+        capsule_path(options_, run.seed),
+        sim::capsule_text(sim::make_capsule(spec, report, commit_id(), options_.scenario)));
+  }
+
+  // Outputs one line of JSON: to stdout if --json is set, and to sweep.json (written later) if
+  // there is an output directory.
+  void output_json(const Json& object) {
+    if (options_.json) fmt::print("{}", object.line());
+    if (!options_.out_directory.empty()) json_lines_ += object.line();
+  }
+
+  std::string progress_text() const {
+    const uint64_t done = record_.seed_count;
+    const uint64_t total = options_.last_seed - options_.first_seed + 1;
+    const uint64_t ns = std::max<uint64_t>(1, elapsed_ns());
+    const double rate = static_cast<double>(done) * 1e9 / static_cast<double>(ns);
+    std::optional<uint64_t> left_s;
+    if (done > 0) left_s = static_cast<uint64_t>(static_cast<double>(total - done) / rate);
+    if (options_.wall_ns_max > 0) {
+      const uint64_t to_limit =
+          options_.wall_ns_max > ns ? (options_.wall_ns_max - ns) / 1'000'000'000 : 0;
+      left_s = std::min(left_s.value_or(to_limit), to_limit);
+    }
+    return fmt::format("{} of {} seeds, {:.{}f} per second, {} failed{}", done, total, rate,
+                       rate < 10 ? 1 : 0, done - record_.ok_count,
+                       left_s ? fmt::format(", {} s left", *left_s) : "");
+  }
+
+  bool has_server_runs() const {
+    for (uint64_t offset = 0; offset < std::min<uint64_t>(record_.seed_count, 100); ++offset) {
+      sim::RunSpec spec;
+      sim::make_run_spec(options_.subject, options_.scenario, options_.first_seed + offset,
+                         options_.assignments, spec);
+      if (sim::is_server_level(spec.params)) return true;
+    }
+    return false;
+  }
+
+  void complete_record() {
+    record_.wall_ns = elapsed_ns();
+    record_.is_interrupted = interrupted != 0;
+    record_.parts.emplace_back().flags = flags_;
+    record_.seen = coverage_.counts(has_server_runs());
+    const std::vector<std::string>& required = options_.subject.required_states;
+    record_.required.insert(required.begin(), required.end());
+    std::sort(events_.begin(), events_.end());
+  }
+
+  uint64_t median_events() const { return events_.empty() ? 0 : events_[events_.size() / 2]; }
+
+  void print_summary() const {
+    const uint64_t cpu_ms = std::max<uint64_t>(1, record_.cpu_ns / 1'000'000);
+    const std::string wall_ms = with_commas(record_.wall_ns / 1'000'000);
+    const bool has_programs = options_.subject.has_programs();
+    fmt::print("{}", verdicts_text(record_, has_programs));
+    if (has_programs) {
+      fmt::print("{} simulated seconds in {} ms, with {} ms of CPU time\n",
+                 with_commas(sim_ms_ / 1000), wall_ms, with_commas(cpu_ms));
+    } else {
+      fmt::print("{} (median {} per seed) in {} ms, or {} events per CPU second\n",
+                 counted(record_.event_count, "event"), with_commas(median_events()), wall_ms,
+                 with_commas(record_.event_count * 1000 / cpu_ms));
+    }
+    uint64_t first_violation = kSeedMax;
+    for (const FailureKind& runs : kinds_of(record_)) {
+      const uint64_t first = lowest_seed(runs);
+      if (runs.front()->verdict == "violation") first_violation = std::min(first_violation, first);
+      fmt::print("{}, first with seed {}: {}\n", counted(runs.size(), "time"), first,
+                 printable(runs.front()->kind));
+    }
+    fmt::print("{}", checks_text(record_));
+    // After an early stop, the list would be long, and would only distract from the violation.
+    if (!has_stopped_early()) fmt::print("{}{}", untested_text(record_), coverage_.gaps_text());
+    if (has_programs && record_.violation_count > 0 && options_.shrink_ns == 0) {
+      fmt::print("{}", shrink_advice(first_violation, flags_));
+    }
+    std::fflush(stdout);
+  }
+
+  void tell_stories() {
+    const auto heartbeat = [&](const std::string& activity) {
+      progress_.show([&] { return activity; });
+      return interrupted == 0;
+    };
+    add_stories(options_, heartbeat, record_);
+    progress_.clear();
+    if (options_.json) return;
+    for (const auto& [kind, story] : record_.stories) fmt::print("{}", story_text(kind, story));
+    std::fflush(stdout);
+  }
+
+  void save_json() {
+    // With this, `tallysim merge` checks that parallel jobs have covered each seed exactly once.
+    const Json whole = Json::array({options_.whole_first_seed, options_.whole_last_seed});
+    const Json swept =
+        Json::object({{"flags", flags_},
+                      {"range", Json::array({options_.first_seed, options_.last_seed})},
+                      {"shard", options_.shard.empty()
+                                    ? Json()
+                                    : Json::object({{"part", options_.shard}, {"of", whole}})}});
+    Json summary = Json::object({{"swept", swept}});
+    add_totals(record_, summary);
+    output_json(summary.add({{"events_median", median_events()},
+                             {"activity", sim::activity_json(trial_.activity)},
+                             {"digest", fmt::format("{:016x}", digest_sum_)}}));
+    // A shard that a scheduler has ended must not look finished.
+    const bool is_cancelled =
+        record_.is_interrupted && interrupted == SIGTERM && !options_.shard.empty();
+    if (options_.out_directory.empty() || is_cancelled) return;
+    write_text_file(results_path(options_), json_lines_);
+  }
+
+  bool write_junit(const std::string& xml) const {
+    return options_.junit_file.empty() || write_text_file(options_.junit_file, xml);
+  }
+
+  const SweepOptions& options_;
+  const std::string flags_ =
+      run_flags(options_.choice.cluster_file, options_.scenario_name, options_.assignments);
+  const WallClock::time_point began_ = WallClock::now();
+  SweepProgress progress_{std::chrono::nanoseconds(options_.progress_ns)};
+  Trial trial_;
+  sim::SweepRecord record_;
+  Coverage coverage_{options_.subject};
+  uint64_t digest_sum_ = 0;
+  uint64_t sim_ms_ = 0;
+  std::vector<uint64_t> events_;  // of each run
+  std::string json_lines_;        // see output_json()
+};
+
+}  // namespace
+
+std::string capsule_path(const SweepOptions& options, uint64_t seed) {
+  return fmt::format("{}/seed-{}.capsule", options.out_directory, seed);
+}
+
+std::string results_path(const SweepOptions& options) {
+  // If a sweep is divided among several jobs, they may all write into the same directory. So each
+  // job uses a file name of its own, such as sweep-3-8.json for part 3 of 8.
+  std::string part = options.shard.empty() ? "" : "-" + options.shard;
+  std::replace(part.begin(), part.end(), '/', '-');
+  return fmt::format("{}/sweep{}.json", options.out_directory, part);
+}
+
+int sweep(const SweepOptions& options) {
+  // Create the directory before the first seed runs. Otherwise, an invalid path would only be
+  // noticed at the first failure.
+  if (!options.out_directory.empty()) {
+    const std::string directory = options.out_directory + "/";
+    std::error_code ignored;  // the next line finds the same error
+    std::filesystem::create_directories(directory, ignored);
+    const bool there = mkdir(directory.c_str(), 0777) == 0 || errno == EEXIST;
+    if (!there || access(directory.c_str(), W_OK | X_OK) != 0) {
+      fmt::print(stderr, "{}: --out {}: {}\n", program_name(), options.out_directory,
+                 std::strerror(errno));
+      return kExitEnvironment;
+    }
+  }
+  return Sweep(options).run();
+}
+
+}  // namespace tally::tools

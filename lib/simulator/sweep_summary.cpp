@@ -1,0 +1,155 @@
+#include "lib/simulator/sweep_summary.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <tuple>
+#include <utility>
+
+#include "core/text.h"
+#include "lib/simulator/output.h"
+
+namespace tally::tools {
+namespace {
+
+std::vector<std::string> never_seen(const sim::SweepRecord& record) {
+  std::vector<std::string> names;
+  for (const auto& [name, count] : record.seen) {
+    if (count == 0) names.push_back(name);
+  }
+  return names;
+}
+
+}  // namespace
+
+std::vector<FailureKind> kinds_of(const sim::SweepRecord& record) {
+  std::map<std::string, FailureKind> by_name;
+  for (const sim::FailedRun& run : record.failures) by_name[run.kind].push_back(&run);
+  std::vector<FailureKind> kinds;
+  for (auto& [name, runs] : by_name) {
+    std::ranges::sort(
+        runs, {}, [](const sim::FailedRun* run) { return std::pair(run->event_count, run->seed); });
+    kinds.push_back(std::move(runs));
+  }
+  std::ranges::stable_sort(kinds, std::greater(), &FailureKind::size);
+  return kinds;
+}
+
+const sim::FailedRun& shown_run(const sim::SweepRecord& record, const FailureKind& runs) {
+  const auto told = record.stories.find(runs.front()->kind);
+  if (told == record.stories.end()) return *runs.front();
+  const auto run = std::ranges::find(runs, told->second.seed, &sim::FailedRun::seed);
+  return run != runs.end() ? **run : *runs.front();
+}
+
+std::vector<std::string> missing_shards(const sim::SweepRecord& record) {
+  std::map<std::tuple<std::string, uint64_t, uint64_t, uint64_t>, std::set<uint64_t>> present;
+  for (const sim::SweepRecord::Part& part : record.parts) {
+    present[{part.flags, part.whole_first_seed, part.whole_last_seed, part.shard_count}].insert(
+        part.shard);
+  }
+  std::vector<std::string> missing;
+  for (const auto& [sweep, shards] : present) {
+    const auto& [flags, first, last, count] = sweep;
+    for (uint64_t shard = 1; shard <= count; ++shard) {
+      if (shards.contains(shard)) continue;
+      missing.push_back(fmt::format("{}/{} of seeds {}..{}", shard, count, first, last));
+    }
+  }
+  return missing;
+}
+
+std::vector<std::string> shortfalls_of(const sim::SweepRecord& record, SweepScope scope) {
+  std::vector<std::string> all;
+  if (record.seed_count == 0) all.emplace_back("no seed has finished");
+  if (record.is_interrupted) all.emplace_back("a signal has interrupted the sweep");
+  if (scope == SweepScope::kShard) return all;
+  for (const std::string& shard : missing_shards(record))
+    all.push_back(fmt::format("shard {} is missing", shard));
+  for (const std::string& name : never_seen(record)) {
+    if (record.required.contains(name)) all.push_back("no run has reached the required " + name);
+  }
+  return all;
+}
+
+int exit_code(const sim::SweepRecord& record, SweepScope scope) {
+  if (record.violation_count > 0) return kExitViolation;
+  if (record.unsupported_count > 0) return kExitUnsupported;
+  return record.ok_count == record.seed_count && shortfalls_of(record, scope).empty()
+             ? kExitOk
+             : kExitUndecided;
+}
+
+void add_totals(const sim::SweepRecord& record, Json& summary) {
+  Json seen = Json::object();
+  for (const auto& [name, count] : record.seen) {
+    if (count > 0) seen.add(name, count);
+  }
+  Json stories = Json::array();
+  for (const auto& [kind, story] : record.stories) {
+    stories.push(Json::object({{"fingerprint", kind},
+                               {"seed", story.seed},
+                               {"story", story.text},
+                               {"explain", Json::null_if_empty(story.explain)}}));
+  }
+  summary.add({{"seeds", record.seed_count},
+               {"ok", record.ok_count},
+               {"violations", record.violation_count},
+               {"vacuous", record.vacuous_count},
+               {"undecided", record.undecided_count},
+               {"unsupported", record.unsupported_count},
+               {"interrupted", record.is_interrupted},
+               {"events", record.event_count},
+               {"wall_ns", record.wall_ns},
+               {"cpu_ns", record.cpu_ns},
+               {"seen", seen},
+               {"never_seen", Json::array_of(never_seen(record))},
+               {"required", Json::array_of(record.required)},
+               {"coincided", Json::object_of(record.coincided)},
+               {"excused", Json::object_of(record.excused)},
+               {"remarks", Json::object_of(record.remarks)},
+               {"answers", record.answer_count},
+               {"answers_judged", record.judged_answer_count},
+               {"properties", sim::properties_json(record.properties)},
+               {"stories", stories}});
+}
+
+std::string verdicts_text(const sim::SweepRecord& record, bool always_shows_unsupported) {
+  return fmt::format("{}: {} ok, {}, {} vacuous, {} undecided{}\n",
+                     counted(record.seed_count, "seed"), record.ok_count,
+                     counted(record.violation_count, "violation"), record.vacuous_count,
+                     record.undecided_count,
+                     always_shows_unsupported || record.unsupported_count > 0
+                         ? fmt::format(", {} unsupported", record.unsupported_count)
+                         : "");
+}
+
+std::string checks_text(const sim::SweepRecord& record) {
+  std::string text;
+  if (record.answer_count > 0) {
+    text = fmt::format(
+        "{} {} checked for safety; {} of them, in the last phase, also had to succeed\n",
+        counted(record.answer_count, "answer"), record.answer_count == 1 ? "was" : "were",
+        with_commas(record.judged_answer_count));
+  }
+  return text + sim::properties_text(record.properties) + excuses_text(record.excused) +
+         remarks_text(record.remarks);
+}
+
+std::string untested_text(const sim::SweepRecord& record) {
+  const std::vector<std::string> names = never_seen(record);
+  if (names.empty()) return {};
+  return fmt::format("not tested, because it happened in no run: {}\n", fmt::join(names, ", "));
+}
+
+std::string story_text(const std::string& kind, const sim::FailureStory& story) {
+  return fmt::format(
+      "\nthe story of seed {}{}: {}\n{}{}", story.seed, story.explain.empty() ? "" : ", shrunken",
+      printable(kind), story.text,
+      story.explain.empty() ? "" : "to repeat the shrunken run: " + story.explain + "\n");
+}
+
+}  // namespace tally::tools
