@@ -1,94 +1,56 @@
 #include "lib/simulator/child_runner.h"
 
-#include <sys/socket.h>
-#include <sys/wait.h>
-#include <unistd.h>
-
-#include <cerrno>
-#include <chrono>
-#include <csignal>
-#include <cstring>
-#include <utility>
-
 #include "core/check.h"
 #include "lib/simulator/output.h"
 #include "lib/simulator/shared_runs.h"
-#include "lib/simulator/watchdog.h"
+#include "lib/simulator/supervisor.h"
 
 namespace tally::tools {
 
-void ChildRunner::start(const sim::Subject& subject) {
-  int ends[2];
-  CHECK(socketpair(AF_UNIX, SOCK_STREAM, 0, ends) == 0, "no socket: {}", std::strerror(errno));
-  pid_ = fork_dependent();
-  CHECK(pid_ >= 0, "no process: {}", std::strerror(errno));
-  if (pid_ == 0) {
-    close(ends[0]);
-    SharedRuns runs(scenario_);
-    serve_runs(subject, ends[1], [&](const sim::RunSpec& spec, std::optional<uint64_t> stage) {
-      return stage ? runs.run(spec, *stage) : runs.run_alone(spec);
-    });
-    runs.forget_boot();
-    _exit(kExitOk);
-  }
-  close(ends[1]);
-  socket_ = ends[0];
+void ChildRunner::stop() {
+  // An idle child may hold programs, whose time counts as its own if it ends them itself.
+  if (child_ && !is_busy_) child_->join();
+  child_.reset();
 }
 
-int ChildRunner::stop() {
-  int status = 0;
-  if (pid_ < 0) return status;
-  std::exchange(can_end_itself_, false) ? shutdown(socket_, SHUT_RDWR) : kill(pid_, SIGKILL);
-  while (waitpid(pid_, &status, 0) < 0 && errno == EINTR) {
-  }
-  close(socket_);
-  pid_ = -1;
-  return status;
-}
-
-sim::SeedReport ChildRunner::run(const sim::RunSpec& spec) {
-  const bool is_reused = pid_ >= 0;
-  begin(spec, std::nullopt);
-  sim::SeedReport report = finish(spec);
-  // Several runs share one child process, so an earlier run may have corrupted its memory
-  // unnoticed. If a reused process crashes, repeat the run in a new process to confirm the crash.
-  if (!is_reused || report.oracle() != "crash") return report;
+sim::RunResult ChildRunner::run(const sim::RunSpec& spec) {
   begin(spec, std::nullopt);
   return finish(spec);
 }
 
 void ChildRunner::begin(const sim::RunSpec& spec, std::optional<uint64_t> stage) {
-  if (pid_ < 0) start(spec.subject);
-  can_end_itself_ = false;
-  send_request(socket_, spec, stage);  // if the child is gone, finish() finds its socket closed
+  is_reused_ = child_.has_value();
+  if (!is_reused_) {
+    child_.emplace([&](Channel& parent) {
+      SharedRuns runs(scenario_);
+      serve_runs(spec.subject, parent, [&](const RunOrder& order) {
+        return order.stage ? runs.run(order.spec, *order.stage) : runs.run_alone(order.spec);
+      });
+      runs.forget_boot();
+      return kExitOk;
+    });
+    CHECK(child_->error().empty(), "{}", child_->error());
+  }
+  is_busy_ = true;
+  child_->send(packed(RunOrder{spec, stage}));
 }
 
-sim::SeedReport ChildRunner::finish(const sim::RunSpec& spec) {
-  using Clock = std::chrono::steady_clock;
-  const auto until = Clock::now() + std::chrono::nanoseconds(wall_ns_max_);
-  const bool is_watched = spec.subject.has_programs();
-  std::string received;
-  sim::SeedReport report;
-  ProgramsWatch watch(pid_);
-  while (!take_report(received, report)) {
-    const Read read =
-        read_some(socket_, is_watched ? Clock::now() + std::chrono::seconds(1) : until, received);
-    if (read == Read::kSomeBytes) continue;
-    if (read == Read::kTimeIsUp && is_watched) {
-      const std::optional<std::string> complaint = is_cancelled() ? "cancelled" : watch.complaint();
-      if (!complaint) continue;
-      stop();
-      return report_of_limit(spec.seed, *complaint);
-    }
-    const int status = stop();
-    return read == Read::kClosed ? report_of_dead_child(spec.subject, spec.seed, status)
-                                 : report_of_crash(spec.seed, "no verdict in time");
-  }
-  // Do not reuse the child process after a failed run. It may have exited, or its memory may be
-  // corrupt.
-  if (report.verdict() == (is_watched ? "unsupported" : "violation")) stop();
-  can_end_itself_ = is_watched && pid_ >= 0;
-  return report;
+sim::RunResult ChildRunner::finish(const sim::RunSpec& spec) {
+  const Supervisor& supervisor = supervisor_of(spec.subject);
+  const Supervisor::Watch watch = supervisor.watch(child_->pid(), wall_ns_max_);
+  std::optional<sim::RunResult> result;
+  const std::optional<std::string> bytes = child_->receive([&] {
+    result = is_cancelled() ? unsupported_run("cancelled") : watch();
+    return !result;
+  });
+  if (bytes) result = unpack_result(*bytes);
+  if (!result) result = supervisor.death(child_->kill());
+  result->seed = spec.seed;
+  is_busy_ = !bytes || supervisor.spoils_process(*result);
+  if (is_busy_) stop();
+  // An earlier run may have corrupted the memory unnoticed, so only a crash of a new process
+  // counts.
+  return is_reused_ && result->violates(sim::Oracle::kCrash) ? run(spec) : std::move(*result);
 }
 
 }  // namespace tally::tools

@@ -1,5 +1,5 @@
 // A wrong emulation looks like a bug of the programs. These functions make the further runs that
-// tell the two apart (Subject::has_programs()).
+// tell the two apart (see supervisor.h).
 #pragma once
 
 #include <functional>
@@ -10,18 +10,18 @@
 
 namespace tally::tools {
 
-using RunForReport = std::function<sim::SeedReport(const sim::RunSpec&)>;
+using RunForResult = std::function<sim::RunResult(const sim::RunSpec&)>;
 
-// Returns run(spec). A violation of real programs is repeated first, and becomes "unsupported" if
+// Returns run(spec). A violation is repeated first, and becomes "unsupported" if
 // the second run differs. On a harsh disk, its message gets harsh_disk_text(). If there is
 // `run_shared`, it makes the first run.
-sim::SeedReport run_confirmed(const sim::RunSpec& spec, const RunForReport& run,
-                              const RunForReport& run_shared = nullptr);
+sim::RunResult run_confirmed(const sim::RunSpec& spec, const RunForResult& run,
+                             const RunForResult& run_shared = nullptr);
 
 sim::RunSpec without_harsh_disk(sim::RunSpec spec);
 // Says whether the failure with this fingerprint needs the harsh disk. `mild` is how the run ends
 // without it. The text continues the violation's message.
-std::string harsh_disk_text(const std::string& failure, const sim::SeedReport& mild);
+std::string harsh_disk_text(const std::string& failure, const sim::RunResult& mild);
 
 struct Trial {
   int exit_code = 0;

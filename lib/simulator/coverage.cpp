@@ -14,24 +14,21 @@
 
 namespace tally::tools {
 
-void Coverage::add(const sim::SeedReport& report) {
-  for (size_t i = 0; const int64_t count : report.notes())
-    notes_[i++] += static_cast<uint64_t>(count);
-  for (size_t i = 0; const int64_t count : report.faults_fired())
-    faults_[i++] += static_cast<uint64_t>(count);
-  const std::pair<const char*, int64_t> effects[] = {
-      {"fault_corrupt_frame", report.frames_corrupted()},
-      {"fault_write_lost", report.writes_lost()},
-      {"fault_write_torn", report.writes_torn()},
-      {"fault_name_lost", report.names_lost()},
-      {"change_committed", report.changes_committed()},
-      {"change_rolled_back", report.changes_rolled_back()},
-      {"change_abandoned", report.changes_abandoned()}};
+void Coverage::add(const sim::RunResult& result) {
+  for (size_t i = 0; const uint64_t count : result.notes) notes_[i++] += count;
+  for (size_t i = 0; const uint64_t count : result.faults_fired) faults_[i++] += count;
+  const std::pair<const char*, uint64_t> effects[] = {
+      {"fault_corrupt_frame", result.frames_corrupted},
+      {"fault_write_lost", result.disk_losses.writes_lost},
+      {"fault_write_torn", result.disk_losses.writes_torn},
+      {"fault_name_lost", result.disk_losses.names_lost},
+      {"change_committed", result.member_changes.committed},
+      {"change_rolled_back", result.member_changes.rolled_back},
+      {"change_abandoned", result.member_changes.abandoned}};
   for (const auto& [name, count] : effects) {
-    if (count > 0 || has_levels(subject_)) others_[name] += static_cast<uint64_t>(count);
+    if (count > 0 || has_levels(subject_)) others_[name] += count;
   }
-  for (const sim::Reached& one : report.reached())
-    others_[one.name()] += static_cast<uint64_t>(one.count());
+  for (const auto& [name, count] : result.reached) others_[name] += count;
 }
 
 std::map<std::string, uint64_t> Coverage::counts(bool has_server_runs) const {
@@ -43,7 +40,7 @@ std::map<std::string, uint64_t> Coverage::counts(bool has_server_runs) const {
       all.emplace(kNoteNames[i], notes_[i]);
   }
   sim::Params largest = subject_.planner->calm();
-  if (!subject_.has_programs()) largest.set_nodes(7);
+  largest.set_nodes(7);
   subject_.planner->adjust(largest);
   for (const sim::FaultKind kind : subject_.faults) {
     const bool lacks_level = has_levels(subject_) && !has_server_runs &&
@@ -66,7 +63,7 @@ std::vector<std::string> Coverage::missed_states() const {
 // The simulator infers a foreign node's notes from its status. Returns the field that it would
 // need for this note if no run has shown that field, and otherwise null.
 const char* Coverage::missing_field(NoteKind note) const {
-  if (has_levels(subject_) || subject_.has_programs()) return nullptr;
+  if (!subject_.infers_notes) return nullptr;
   const auto lacks = [&](NoteKind one, NoteKind other) {
     return (note == one || note == other) && notes_[static_cast<size_t>(one)] == 0 &&
            notes_[static_cast<size_t>(other)] == 0;

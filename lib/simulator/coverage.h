@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/plan/subject.h"
+#include "sim/world/run.h"
 
 namespace tally::tools {
 
@@ -15,7 +15,7 @@ class Coverage {
   // `subject` must outlive this.
   explicit Coverage(const sim::Subject& subject) : subject_(subject) {}
 
-  void add(const sim::SeedReport& report);
+  void add(const sim::RunResult& result);
   // Returns how often each note, fault and marked state has occurred. The count is 0 for those that
   // could have occurred but did not.
   std::map<std::string, uint64_t> counts(bool has_server_runs) const;

@@ -5,13 +5,12 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <charconv>
 #include <cstdio>
-#include <cstring>
 #include <filesystem>
 
 #include "core/text.h"
+#include "lib/simulator/child.h"
 #include "lib/simulator/load.h"
 #include "lib/simulator/output.h"
 #include "sim/replay/capsule.h"
@@ -49,34 +48,20 @@ bool parse_step(std::string_view line, Step& step) {
 // Runs a program without a shell, and appends its standard output to `output`. Returns an empty
 // string on success, and otherwise an error message.
 std::string output_of(const std::vector<std::string>& arguments, std::string& output) {
-  int ends[2];
-  if (pipe(ends) != 0) return fmt::format("cannot create a pipe: {}", std::strerror(errno));
-  std::fflush(nullptr);
-  const pid_t pid = fork();
-  if (pid < 0) return fmt::format("cannot start a process: {}", std::strerror(errno));
-  if (pid == 0) {
-    dup2(ends[1], STDOUT_FILENO);
-    close(ends[0]);
-    close(ends[1]);
+  Child child([&](Channel& parent) {
+    dup2(parent.descriptor(), STDOUT_FILENO);
     std::vector<char*> words;
     for (const std::string& argument : arguments) {
       words.push_back(const_cast<char*>(argument.c_str()));
     }
     words.push_back(nullptr);
     execv(words[0], words.data());
-    _exit(127);
-  }
-  close(ends[1]);
-  char buffer[65536];
-  for (;;) {
-    const ssize_t count = read(ends[0], buffer, sizeof buffer);
-    if (count < 0 && errno == EINTR) continue;
-    if (count <= 0) break;
-    output.append(buffer, static_cast<size_t>(count));
-  }
-  close(ends[0]);
-  int status = 0;
-  waitpid(pid, &status, 0);
+    return 127;
+  });
+  if (!child.error().empty()) return child.error();
+  child.read_all(for_ns(kNoWallLimitNs));
+  output += child.received;
+  const int status = child.join();
   const int code = WIFEXITED(status) ? WEXITSTATUS(status) : -1;
   if (code == kExitOk || code == kExitViolation || code == kExitUndecided ||
       code == kExitUnsupported) {
@@ -212,7 +197,7 @@ int compare_capsules(const sim::Capsule& a, const sim::Capsule& b) {
   fmt::print("{}", scenario_difference_text(a, b));
   fmt::print("A: {} (commit {}, {} events)\nB: {} (commit {}, {} events)\n", fingerprint(a),
              a.commit(), a.events(), fingerprint(b), b.commit(), b.events());
-  fmt::print("{}", changed_inputs_text(sim::changed_inputs(a.input(), b.input())));
+  fmt::print("{}", changed_inputs_text(sim::changed_inputs(inputs_of(a), inputs_of(b))));
   const sim::Divergence divergence = find_divergence(trail_of(a), trail_of(b));
   if (divergence.same) {
     fmt::print("no difference\n");

@@ -9,7 +9,6 @@
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
-#include <fstream>
 #include <map>
 #include <numeric>
 #include <string>
@@ -17,9 +16,9 @@
 #include <vector>
 
 #include "core/text.h"
-#include "core/user_text.h"
 #include "lib/simulator/child.h"
 #include "lib/simulator/load.h"
+#include "lib/simulator/merge.h"
 #include "lib/simulator/output.h"
 #include "sim/plan/failure_id.h"
 #include "sim/replay/explain.h"
@@ -33,17 +32,13 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr size_t kLineCountMax = 60;
-// This is enough for the JSON lines of half a million failed runs.
-constexpr size_t kSweepBytesMax = size_t{256} << 20;
 
 // Turns the command-line options into a `spec` that the simulator can run. Returns an empty string
 // on success, and otherwise an error message.
 std::string prepare(const SubjectChoice& choice, const RunOptions& options, LoadedRun& loaded,
                     sim::RunSpec& spec) {
-  const std::string error = load(choice, options.scenario, loaded);
-  if (!error.empty()) return error;
   spec.explain = true;
-  return spec_of(loaded, seed_of(options, loaded.scenario), options.assignments, spec);
+  return load_spec(choice, options, loaded, spec);
 }
 
 // Adds the commands for the capsule of `run` in `directory`, and returns its path. Returns an empty
@@ -67,19 +62,19 @@ std::string picture_of(const SubjectChoice& choice, const fs::path& capsule,
   LoadedRun loaded;
   sim::RunSpec spec;
   if (!prepare(choice, options, loaded, spec).empty() || !loaded.capsule) return {};
-  const auto draw = [&](int pipe_fd) {
-    run_in_this_process(spec, [&](const sim::World& world, sim::RunResult& result, uint64_t) {
-      sim::apply_expectations(loaded.scenario, result);
-      if (!sim::is_expected_failure(fingerprint(*loaded.capsule), fingerprint(result))) {
-        return kExitUndecided;
-      }
-      write_to_parent(pipe_fd, report_html(spec, result, world.story(),
-                                           fmt::format("seed {}", spec.seed), replay));
-      return kExitOk;
-    });
+  const auto draw = [&](Channel& parent) {
+    return run_in_this_process(
+        spec, [&](const sim::World& world, sim::RunResult& result, uint64_t) {
+          sim::apply_expectations(loaded.scenario, result);
+          if (!sim::is_expected_failure(fingerprint(*loaded.capsule), fingerprint(result))) {
+            return kExitUndecided;
+          }
+          parent.write(
+              report_html(spec, result, world.story(), fmt::format("seed {}", spec.seed), replay));
+          return kExitOk;
+        });
   };
-  ChildOutput output = run_in_child(draw, kWallNsMax);
-  return output.in_time ? std::move(output.bytes) : "";
+  return output_of_child(draw, kWallNsMax).value_or("");
 }
 
 // Draws the shortest runs of each kind of failure into files next to `out`, and links them. A
@@ -124,9 +119,9 @@ int explain_command(const SubjectChoice& choice, const RunOptions& options, bool
     if (const int code = save_files(options, world); code != kExitOk) return code;
     if (loaded.capsule) {
       fmt::print("{}", changed_inputs_text(
-                           sim::changed_inputs(loaded.capsule->input(), inputs_of(result))));
+                           sim::changed_inputs(inputs_of(*loaded.capsule), result.inputs)));
     }
-    if (result.verdict == sim::RunResult::Verdict::kUnsupported) {
+    if (result.is_unsupported()) {
       fmt::print("the simulator has met a limit of its own: {}\n", result.reason);
       return kExitUnsupported;
     }
@@ -187,37 +182,14 @@ int report_command(const SubjectChoice& choice, const RunOptions& options,
 
 int sweep_report_command(const SubjectChoice& choice, const std::string& source,
                          const std::string& out) {
-  std::error_code error;
-  std::vector<fs::path> files;
-  if (fs::is_directory(source, error)) {
-    // `tallysim sweep` can divide its seeds into parts, and each part writes its own result file.
-    // So collect all of these files.
-    for (const auto& entry : fs::directory_iterator(source, error)) {
-      const std::string name = entry.path().filename().string();
-      if (name.starts_with("sweep") && name.ends_with(".json")) files.push_back(entry.path());
-    }
-    std::sort(files.begin(), files.end());
-    if (files.empty()) {
-      return usage_error(
-          fmt::format("{0} contains no file sweep.json. `{1} sweep --out {0}` writes this file "
-                      "when the sweep ends",
-                      source, program_name()));
-    }
-  } else {
-    files.push_back(source);
-  }
   sim::SweepRecord record;
   std::vector<fs::path> capsules;  // one for each failure
-  for (const fs::path& file : files) {
-    const CleanText lines = read_clean_text(std::ifstream(file), kSweepBytesMax);
-    if (!lines.ok()) return usage_error(fmt::format("{}: {}", file.string(), lines.error));
-    const size_t first = record.failures.size();
-    const std::string wrong = read_sweep(lines.text, file.string(), record);
-    if (!wrong.empty()) return usage_error(wrong);
-    for (size_t i = first; i < record.failures.size(); ++i) {
-      capsules.push_back(add_capsule(file.parent_path(), record.failures[i]));
-    }
-  }
+  const std::string error = read_results(source, record, [&](const fs::path& file) {
+    while (capsules.size() < record.failures.size())
+      capsules.push_back(add_capsule(file.parent_path(), record.failures[capsules.size()]));
+    return std::string();
+  });
+  if (!error.empty()) return usage_error(error);
   if (!may_write_file(out) || !add_pictures(choice, capsules, out, record.failures))
     return kExitEnvironment;
   if (!write_text_file(out, sweep_html(record, program_name()))) return kExitEnvironment;

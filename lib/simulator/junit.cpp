@@ -79,18 +79,19 @@ JunitCase property_case(const sim::Property& property) {
   return one;
 }
 
-std::vector<JunitCase> cases_of(const sim::SweepRecord& record, SweepScope scope) {
+std::vector<JunitCase> cases_of(const sim::SweepRecord& record, const SweepVerdict& verdict) {
   std::vector<JunitCase> cases;
   std::map<std::string, size_t> places;  // of the violations that no property has taken over
   for (const FailureKind& runs : kinds_of(record)) {
-    const bool is_violation = runs.front()->verdict == "violation";
-    if (is_violation) places[runs.front()->kind] = cases.size();
-    cases.push_back(is_violation ? violation_case(record, runs) : inconclusive_case(record, runs));
+    if (is_violation(runs)) places[runs.front()->kind] = cases.size();
+    cases.push_back(is_violation(runs) ? violation_case(record, runs)
+                                       : inconclusive_case(record, runs));
   }
-  const bool has_failed_case = !cases.empty();
+
   for (const auto& [key, property] : record.properties) {
     const JunitCase one = property_case(property);
-    const auto place = places.find("assertion: " + property.message());
+    const auto place =
+        places.find(fingerprint(sim::Violation{sim::Oracle::kAssertion, property.message(), {}}));
     if (sim::state_of(property) != sim::PropertyState::kFailed || place == places.end()) {
       cases.push_back(one);
       continue;
@@ -99,16 +100,13 @@ std::vector<JunitCase> cases_of(const sim::SweepRecord& record, SweepScope scope
     cases[place->second].name = one.name;
     places.erase(place);
   }
-  std::vector<std::string> shortfalls = shortfalls_of(record, scope);
-  if (!has_failed_case && record.ok_count < record.seed_count) {
-    shortfalls.emplace_back("some runs are not ok, but their lines are missing");
-  }
+  const std::vector<std::string>& shortfalls = verdict.shortfalls;
   const std::string totals =
       verdicts_text(record, false) + checks_text(record) + untested_text(record);
   if (!shortfalls.empty()) {
-    cases.push_back({"sweep", kCompletion, JunitCase::kError, shortfalls.front(),
+    cases.push_back({"sweep", kCompletion, JunitCase::kError, first_line(shortfalls.front()),
                      fmt::format("{}\n{}", fmt::join(shortfalls, "\n"), totals)});
-  } else if (record.ok_count > 0) {
+  } else if (record.count(sim::RunResult::Verdict::kOk) > 0) {
     cases.push_back({"sweep", kCompletion, JunitCase::kPassed, "", totals});
   }
   return cases;
@@ -156,16 +154,11 @@ bool prepare_junit_file(const std::string& path) {
   return true;
 }
 
-std::string junit_xml(const sim::SweepRecord& record, SweepScope scope) {
+std::string junit_xml(const sim::SweepRecord& record, const SweepVerdict& verdict) {
   std::set<std::string> flags;
   for (const sim::SweepRecord::Part& part : record.parts) flags.insert(part.flags);
-  return junit_document(flags.size() == 1 ? *flags.begin() : "", cases_of(record, scope),
+  return junit_document(flags.size() == 1 ? *flags.begin() : "", cases_of(record, verdict),
                         record.wall_ns);
-}
-
-std::string junit_xml_without_seeds(const std::string& flags, const std::string& why) {
-  return junit_document(flags, {{"sweep", kCompletion, JunitCase::kError, first_line(why), why}},
-                        0);
 }
 
 }  // namespace tally::tools

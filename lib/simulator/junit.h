@@ -12,8 +12,6 @@ namespace tally::tools {
 // a sweep that has ended early. Prints the error, and returns false, if that fails.
 bool prepare_junit_file(const std::string& path);
 
-std::string junit_xml(const sim::SweepRecord& record, SweepScope scope);
-// The report of a sweep that could not begin. The first line of `why` is the headline.
-std::string junit_xml_without_seeds(const std::string& flags, const std::string& why);
+std::string junit_xml(const sim::SweepRecord& record, const SweepVerdict& verdict);
 
 }  // namespace tally::tools

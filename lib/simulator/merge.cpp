@@ -16,38 +16,13 @@
 namespace tally::tools {
 namespace {
 
-// These two return an error message, or an empty string on success.
-std::string merge_file(const std::string& path, sim::SweepRecord& record) {
-  constexpr size_t kBytesMax = size_t{256} << 20;
+std::string inconsistency_in(const sim::SweepRecord& record, const std::string& path) {
   constexpr uint64_t kShardsMax = 1'000'000;  // each missing one is listed
-  const CleanText lines = read_clean_text(std::ifstream(path), kBytesMax);
-  if (!lines.ok()) return fmt::format("{}: {}", path, lines.error);
-  std::string error = read_sweep(lines.text, path, record);
-  if (!error.empty()) return error;
-  if (record.seed_count != record.ok_count + record.violation_count + record.vacuous_count +
-                               record.undecided_count + record.unsupported_count) {
+  if (record.seed_count != record.verdict_count())
     return path + ": the verdicts in the summary do not add up to its seeds";
-  }
   for (const sim::SweepRecord::Part& part : record.parts) {
     if (part.shard_count > kShardsMax)
       return fmt::format("{}: at most {} shards can be merged", path, with_commas(kShardsMax));
-  }
-  return {};
-}
-
-std::string merge_path(const std::string& path, sim::SweepRecord& record) {
-  std::error_code code;
-  if (!std::filesystem::is_directory(path, code)) return merge_file(path, record);
-  std::set<std::string> files;
-  for (const auto& entry : std::filesystem::directory_iterator(path, code)) {
-    const std::string name = entry.path().filename();
-    if (name.starts_with("sweep") && name.ends_with(".json")) files.insert(entry.path());
-  }
-  if (code) return fmt::format("{}: {}", path, code.message());
-  if (files.empty())
-    return path + " contains no file sweep*.json, which `sweep --out` writes when it ends";
-  for (const std::string& file : files) {
-    if (std::string error = merge_file(file, record); !error.empty()) return error;
   }
   return {};
 }
@@ -83,22 +58,53 @@ void print_merged_text(const sim::SweepRecord& record) {
 
 }  // namespace
 
+std::string read_results(
+    const std::string& path, sim::SweepRecord& record,
+    const std::function<std::string(const std::filesystem::path&)>& after_file) {
+  constexpr size_t kBytesMax = size_t{256} << 20;  // enough for half a million failed runs
+  std::set<std::string> files;
+  if (std::error_code code; std::filesystem::is_directory(path, code)) {
+    for (const auto& entry : std::filesystem::directory_iterator(path, code)) {
+      const std::string name = entry.path().filename();
+      if (name.starts_with("sweep") && name.ends_with(".json")) files.insert(entry.path());
+    }
+    if (code) return fmt::format("{}: {}", path, code.message());
+  } else {
+    files.insert(path);
+  }
+  if (files.empty())
+    return path +
+           " contains no file sweep.json, and no file sweep*.json of a shard; `sweep --out` writes "
+           "one when it ends";
+  for (const std::string& file : files) {
+    const CleanText lines = read_clean_text(std::ifstream(file), kBytesMax);
+    std::string error =
+        lines.ok() ? read_sweep(lines.text, file, record) : file + ": " + lines.error;
+    if (error.empty()) error = after_file(file);
+    if (!error.empty()) return error;
+  }
+  return {};
+}
+
 int merge_command(const MergeOptions& options) {
   const bool has_junit = !options.junit_file.empty();
   if (has_junit && !prepare_junit_file(options.junit_file)) return kExitEnvironment;
   sim::SweepRecord record;
   for (const std::string& path : options.paths) {
-    const std::string error = merge_path(path, record);
+    const std::string error = read_results(path, record, [&](const std::filesystem::path& file) {
+      return inconsistency_in(record, file);
+    });
     if (!error.empty()) return usage_error(error);
   }
   (options.json ? print_merged_json : print_merged_text)(record);
   std::fflush(stdout);
-  for (const std::string& shortfall : shortfalls_of(record, SweepScope::kWhole)) {
+  const SweepVerdict verdict = verdict_of(record, SweepScope::kWhole);
+  for (const std::string& shortfall : verdict.shortfalls) {
     fmt::print(stderr, "{}: {}\n", program_name(), printable(shortfall));
   }
-  if (has_junit && !write_text_file(options.junit_file, junit_xml(record, SweepScope::kWhole)))
+  if (has_junit && !write_text_file(options.junit_file, junit_xml(record, verdict)))
     return kExitEnvironment;
-  return exit_code(record, SweepScope::kWhole);
+  return verdict.exit_code;
 }
 
 }  // namespace tally::tools

@@ -25,15 +25,10 @@ std::string& program_name() {
   return name;
 }
 
-int violation_exit_code(std::string_view oracle) {
-  return oracle == "setup" ? kExitUsage : kExitViolation;
-}
-
-int exit_code(const RunResult& result) {
-  switch (result.verdict) {
+int exit_code(RunResult::Verdict verdict) {
+  switch (verdict) {
     case RunResult::Verdict::kOk: return kExitOk;
-    case RunResult::Verdict::kViolation:
-      return violation_exit_code(result.violation ? result.violation->oracle : "");
+    case RunResult::Verdict::kViolation: return kExitViolation;
     case RunResult::Verdict::kVacuous:
     case RunResult::Verdict::kUndecided: return kExitUndecided;
     case RunResult::Verdict::kUnsupported: return kExitUnsupported;
@@ -41,16 +36,23 @@ int exit_code(const RunResult& result) {
   return kExitEnvironment;
 }
 
-std::string fingerprint(const Violation& violation) {
-  return violation.oracle + ": " + violation.clause;
+// A set-up that fails is an error in the cluster file.
+int exit_code(const RunResult& result) {
+  return result.violates(sim::Oracle::kSetup) ? kExitUsage : exit_code(result.verdict);
 }
 
-Json violation_json(const Violation& violation) {
-  return Json::object({{"oracle", violation.oracle},
+const std::string& message_of(const RunResult& result) {
+  return result.violation ? result.violation->message : result.reason;
+}
+
+Json violation_json(const RunResult& result) {
+  if (!result.violation) return {};
+  const Violation& violation = *result.violation;
+  return Json::object({{"oracle", name_of(violation.oracle)},
                        {"message", violation.message},
                        {"event", violation.event},
                        {"fingerprint", fingerprint(violation)},
-                       {"id", sim::failure_id(violation.oracle, violation.clause)}});
+                       {"id", sim::failure_id(name_of(violation.oracle), violation.clause)}});
 }
 
 std::string level_text(const RunSpec& spec) {
@@ -111,15 +113,13 @@ std::string faults_text(const RunResult& result) {
 // Returns what a passing run has checked, and what the user can try next.
 std::string advice_text(const RunResult& result, const sim::Subject& subject,
                         const std::string& flags) {
-  if (result.verdict == RunResult::Verdict::kUnsupported) {
+  if (result.is_unsupported()) {
     return "this is a limit of the simulator, and says nothing about the programs\n"
            "hint: --calls shows their last system calls\n";
   }
-  // There is nothing to shrink in an error of the cluster file.
-  if (subject.has_programs() && exit_code(result) == kExitViolation) {
-    return shrink_advice(result.seed, flags);
-  }
   if (subject.has_programs()) {
+    // There is nothing to shrink in an error of the cluster file.
+    if (exit_code(result) == kExitViolation) return shrink_advice(result.seed, flags);
     return "hint: --trace text shows what the programs print, and --calls their system calls\n";
   }
   if (result.violation) {
@@ -128,7 +128,7 @@ std::string advice_text(const RunResult& result, const sim::Subject& subject,
         "failure\n",
         program_name());
   }
-  const bool has_passed = result.verdict == RunResult::Verdict::kOk && result.reason.empty();
+  const bool has_passed = result.is_ok() && result.reason.empty();
   const std::string checked = fmt::format(
       "checked: the nodes after every event, the answers to the clients{}{}\n",
       result.liveness_excused ? "" : ", and the recovery from the faults",
@@ -176,7 +176,7 @@ std::string result_text(const RunResult& result, const sim::Subject& subject,
   text += properties_text(properties_of(result));
   if (result.violation) {
     const Violation& violation = *result.violation;
-    text += fmt::format("VIOLATION of {} at event {}: {}\n  {}\n", violation.oracle,
+    text += fmt::format("VIOLATION of {} at event {}: {}\n  {}\n", name_of(violation.oracle),
                         violation.event, violation.clause, violation.message);
   }
   if (!result.reason.empty()) text += fmt::format("{}\n", result.reason);
@@ -207,7 +207,7 @@ std::string result_json(const RunResult& result, const std::string& replay, uint
        {"sim_ns", result.sim_time.count()},
        {"wall_ns", wall_ns},
        {"ops", ops},
-       {"violation", result.violation ? violation_json(*result.violation) : Json()},
+       {"violation", violation_json(result)},
        {"reason", Json::null_if_empty(result.reason)},
        {"faults", Json::object({{"fired", fired}, {"idle", result.faults_without_effect}})},
        {"excused", Json::object_of(result.excuses)},

@@ -29,20 +29,18 @@ inline constexpr int kExitEnvironment = 3;
 inline constexpr int kExitUndecided = 4;
 inline constexpr int kExitUnsupported = 5;
 
+int exit_code(sim::RunResult::Verdict verdict);
 int exit_code(const sim::RunResult& result);
-// A set-up that fails is an error in the cluster file.
-int violation_exit_code(std::string_view oracle);
 
 // The name by which this program calls itself in messages and in suggested commands. This is
 // "tallysim", except in programs that users build to simulate their own state machines (see
 // lib/simulate.h).
 std::string& program_name();
 
-// Returns the fingerprint of a violation: the name of the check that found it, and the name of the
-// rule that was broken. Violations with the same fingerprint are assumed to have the same cause.
-std::string fingerprint(const sim::Violation& violation);
-// Returns the violation as a JSON object.
-Json violation_json(const sim::Violation& violation);
+// Returns the message of the violation, or else the reason.
+const std::string& message_of(const sim::RunResult& result);
+// Returns the violation as a JSON object, or null.
+Json violation_json(const sim::RunResult& result);
 
 // Returns the first lines of a run's output: its seed, the git commit from which this program was
 // built, and what is simulated.

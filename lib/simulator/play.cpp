@@ -34,7 +34,6 @@
 #include "sim/plan/plan.h"
 #include "sim/replay/capsule.h"
 #include "sim/replay/report.h"
-#include "sim/replay/shrink.h"
 #include "tally_commit.h"
 
 namespace tally::tools {
@@ -131,24 +130,24 @@ class Debugger {
   WebResponse page(size_t number) const {
     const sim::RunSpec& spec = runs_[number].spec;
     const std::string replay = number == 0 ? replay_ : "";
-    const ChildOutput output = run_in_child(
-        [&](int pipe_fd) {
-          run_in_this_process(spec, [&](const sim::World& world, sim::RunResult& result, uint64_t) {
+    const auto draw = [&](Channel& parent) {
+      return run_in_this_process(
+          spec, [&](const sim::World& world, sim::RunResult& result, uint64_t) {
             if (number == 0 && !result.violation) sim::apply_expectations(scenario_, result);
-            write_to_parent(pipe_fd, report_html(spec, result, world.story(), runs_[number].title,
-                                                 replay, controls_json(number, result)));
+            parent.write(report_html(spec, result, world.story(), runs_[number].title, replay,
+                                     controls_json(number, result)));
             return kExitOk;
           });
-        },
-        kRunWallNsMax);
-    if (!output.in_time) return text(500, "The run was stopped, because it took over a minute.");
-    if (output.bytes.empty()) {
+    };
+    const std::optional<std::string> html = output_of_child(draw, kRunWallNsMax);
+    if (!html) return text(500, "The run was stopped, because it took over a minute.");
+    if (html->empty()) {
       return text(
           500, fmt::format("The process that simulated this run crashed. For details, download the "
                            "run from /run/{}.txtpb and pass it to `tallysim run --scenario`.",
                            number));
     }
-    return {.body = output.bytes};
+    return {.body = *html};
   }
 
   // Returns the settings and faults of run `number` as JSON, so that the user can edit them in the
@@ -231,8 +230,8 @@ class Debugger {
       // Run the simulation again, but from time `at_us` on, use a random seed that we have not
       // tried yet.
       spec.redraw = {sim::VirtualTime(std::chrono::microseconds(at_us)), spec.seed + first + count};
-      const sim::SeedReport report = runner.run(spec);
-      if (report.verdict() == "violation" && sim::fingerprint(report) == failure) ++failed_count;
+      const sim::RunResult result = runner.run(spec);
+      if (result.violation && sim::fingerprint(result) == failure) ++failed_count;
     } while (WallClock::now() < end);
     return json(200, {{"runs", count}, {"failed", failed_count}});
   }
@@ -240,14 +239,14 @@ class Debugger {
   WebResponse capsule(size_t number) const {
     sim::RunSpec spec = runs_[number].spec;
     spec.explain = false;
-    const sim::SeedReport report = ChildRunner(kRunWallNsMax, expectations_of(number)).run(spec);
-    if (report.verdict() == "ok") {
+    const sim::RunResult result = ChildRunner(kRunWallNsMax, expectations_of(number)).run(spec);
+    if (result.is_ok()) {
       return text(404,
                   "This run does not fail, and a capsule describes a failing run. You can save "
                   "the run as a scenario.");
     }
     return file(number, ".capsule",
-                capsule_text(make_capsule(spec, report, commit_id(), scenario_)));
+                capsule_text(make_capsule(spec, result, commit_id(), scenario_)));
   }
 
   const sim::Scenario scenario_;  // of the first run
@@ -261,10 +260,7 @@ class Debugger {
 int play_command(const SubjectChoice& choice, const RunOptions& options, uint16_t port) {
   LoadedRun loaded;
   sim::RunSpec spec;
-  std::string error = load(choice, options.scenario, loaded);
-  if (error.empty()) {
-    error = spec_of(loaded, seed_of(options, loaded.scenario), options.assignments, spec);
-  }
+  std::string error = load_spec(choice, options, loaded, spec);
   if (!error.empty()) return load_error(loaded, error);
   // Offer the beginners' tutorial only if the user has not chosen a scenario or a seed. The run
   // must also simulate Tally's counters, because the tutorial describes them.

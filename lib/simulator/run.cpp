@@ -19,7 +19,7 @@
 #include "lib/simulator/crash_reports.h"
 #include "lib/simulator/load.h"
 #include "lib/simulator/output.h"
-#include "lib/simulator/watchdog.h"
+#include "lib/simulator/supervisor.h"
 #include "sim/replay/capsule.h"
 #include "tally_commit.h"
 
@@ -52,15 +52,14 @@ void report_failed_check(const std::string& message) {
 RunResult run_for_story(sim::World& world, const sim::Subject& subject) {
   std::optional<CrashReports> crash_reports;
   if (has_levels(subject)) crash_reports.emplace();  // simulate() has them for any other
-  const Watchdog watchdog(&world.running_event(), INT32_MAX,
-                          [] { report_failed_check("one step of a node does not end"); });
-  return run_or_terminate(world);
+  return supervisor_of(subject).run(world, INT32_MAX,
+                                    [] { report_failed_check("one step of a node does not end"); });
 }
 
 }  // namespace
 
 int run_in_this_process(const RunSpec& spec, const ResultHandler& on_result) {
-  std::optional<sim::SeedReport> mild;
+  std::optional<RunResult> mild;
   if (spec.params.disk().harsh()) mild = ChildRunner(kNoWallLimitNs).run(without_harsh_disk(spec));
   const auto began = WallClock::now();
   sim::World world(spec);
@@ -68,9 +67,7 @@ int run_in_this_process(const RunSpec& spec, const ResultHandler& on_result) {
   current_result_handler = &on_result;
   set_check_handler(report_failed_check);
   // A run that prints throws if it cannot, and the caller handles that.
-  RunResult result = spec.explain && !spec.subject.has_programs()
-                         ? run_for_story(world, spec.subject)
-                         : world.run();
+  RunResult result = spec.explain ? run_for_story(world, spec.subject) : world.run();
   current_world = nullptr;
   if (mild && result.violation) {
     result.violation->message += harsh_disk_text(fingerprint(result), *mild);
@@ -86,8 +83,11 @@ std::string flags_of(const SubjectChoice& choice, const RunOptions& options) {
 }
 
 int prepare_files(const RunOptions& options, const sim::Subject& subject) {
+  if (!subject.has_programs() && (options.traces_calls || !options.files.empty())) {
+    return usage_error(fmt::format("--{} needs the programs of a cluster file",
+                                   options.traces_calls ? "calls" : "files"));
+  }
   if (options.files.empty()) return kExitOk;
-  if (!subject.has_programs()) return usage_error("--files needs the programs of a cluster file");
   std::error_code error;
   std::filesystem::create_directories(options.files, error);
   if (!error && std::filesystem::is_empty(options.files, error)) return kExitOk;
@@ -106,6 +106,13 @@ int save_files(const RunOptions& options, const sim::World& world) {
 uint64_t seed_of(const RunOptions& options, const sim::Scenario& scenario) {
   if (options.seed_given) return options.seed;
   return scenario.has_seed() ? static_cast<uint64_t>(scenario.seed()) : 1;
+}
+
+std::string load_spec(const SubjectChoice& choice, const RunOptions& options, LoadedRun& loaded,
+                      RunSpec& spec) {
+  const std::string error = load(choice, options.scenario, loaded);
+  if (!error.empty()) return error;
+  return spec_of(loaded, seed_of(options, loaded.scenario), options.assignments, spec);
 }
 
 std::string run_title(const RunOptions& options, const sim::Scenario& scenario) {
@@ -142,10 +149,7 @@ bool write_plan(const std::string& path, const RunSpec& spec, const sim::Scenari
 // the exit code for the error.
 int prepare(const SubjectChoice& choice, const RunOptions& options, LoadedRun& loaded,
             RunSpec& spec) {
-  std::string error = load(choice, options.scenario, loaded);
-  if (!error.empty()) return load_error(loaded, error);
-  const uint64_t seed = seed_of(options, loaded.scenario);
-  error = spec_of(loaded, seed, options.assignments, spec);
+  const std::string error = load_spec(choice, options, loaded, spec);
   if (!error.empty()) return load_error(loaded, error);
   if (!options.history.empty() && !spec.subject.has_counters(spec.params) &&
       !spec.subject.has_programs()) {
@@ -157,18 +161,13 @@ int prepare(const SubjectChoice& choice, const RunOptions& options, LoadedRun& l
     return usage_error(fmt::format("--node {}: this run has only {}", node,
                                    counted(static_cast<uint64_t>(spec.params.nodes()), "node")));
   }
-  if (options.traces_calls && !spec.subject.has_programs()) {
-    return usage_error("--calls needs the programs of a cluster file");
-  }
   spec.traces_calls = options.traces_calls;
   if (const int code = prepare_files(options, spec.subject); code != kExitOk) return code;
   if (options.trace == "text" || options.traces_calls || !options.trace_filter.selects_all()) {
     const auto printer =
         std::make_shared<TracePrinter>(options.trace_filter, options.json ? stderr : stdout);
     if (!printer->error().empty()) return usage_error(printer->error());
-    spec.trace = [printer](sim::VirtualTime at, std::string_view who, std::string_view text) {
-      printer->print(at, who, text);
-    };
+    spec.trace = [printer](const sim::TraceLine& line) { printer->print(line); };
   }
   spec.trail = options.trail ? stdout : nullptr;
   spec.trail_first = options.trail_first;
@@ -258,7 +257,7 @@ std::string outcome_text(ReplayOutcome outcome, const sim::Divergence& divergenc
           differs.empty() ? "; otherwise it matches the recorded run" : "; " + differs);
     case ReplayOutcome::kDiverged: break;
   }
-  if (result.verdict != RunResult::Verdict::kOk) {
+  if (!result.is_ok()) {
     return fmt::format("diverged: this run ends with '{}', but the recorded run ended with '{}'{}",
                        fingerprint(result), fingerprint(capsule),
                        differs.empty() ? "" : "; " + differs);
@@ -315,9 +314,9 @@ std::string divergence_text(const sim::Divergence& divergence, const sim::Capsul
 void print_replay(const SubjectChoice& choice, const RunOptions& options,
                   const sim::Capsule& capsule, const RunResult& result, ReplayOutcome outcome,
                   const sim::Divergence& divergence, EventTexts& events) {
-  const std::vector<std::string> changes = sim::changed_inputs(capsule.input(), inputs_of(result));
+  const std::vector<std::string> changes = sim::changed_inputs(inputs_of(capsule), result.inputs);
   if (!options.json) {
-    if (result.verdict == RunResult::Verdict::kUnsupported) fmt::print("  {}\n", result.reason);
+    if (result.is_unsupported()) fmt::print("  {}\n", result.reason);
     if (result.violation) fmt::print("  {}\n", result.violation->message);
     fmt::print("{} events, digest {:016x}; recorded at commit {}, replayed at commit {}\n",
                result.event_count, result.digest, printable(capsule.commit()), commit_id());
@@ -419,7 +418,7 @@ int replay_command(const SubjectChoice& choice, const std::string& what, RunOpti
     }
     if (const int code = save_files(options, world); code != kExitOk) return code;
     print_replay(choice, options, *loaded.capsule, result, outcome, divergence, events);
-    if (result.verdict == RunResult::Verdict::kUnsupported) return kExitUnsupported;
+    if (result.is_unsupported()) return kExitUnsupported;
     return replay_exit_code(outcome);
   });
 }

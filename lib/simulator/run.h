@@ -38,13 +38,16 @@ struct RunOptions {
 
 // Returns run_flags() for these options.
 std::string flags_of(const SubjectChoice& choice, const RunOptions& options);
-// For --files: the first creates the directory before the run, and the second fills it. Each prints
-// its error, and returns the exit code.
+// For --files: the first creates the directory before the run, and the second fills it. The first
+// also refuses what only programs have. Each prints its error, and returns the exit code.
 int prepare_files(const RunOptions& options, const sim::Subject& subject);
 int save_files(const RunOptions& options, const sim::World& world);
 
 // Returns the seed to use. A seed in `options` wins over a seed in `scenario`. The default is 1.
 uint64_t seed_of(const RunOptions& options, const sim::Scenario& scenario);
+// Calls load() and spec_of(), and returns their error.
+std::string load_spec(const SubjectChoice& choice, const RunOptions& options, LoadedRun& loaded,
+                      sim::RunSpec& spec);
 // Returns a title for the run: the scenario's own description if it has one, and otherwise a text
 // such as "a random run".
 std::string run_title(const RunOptions& options, const sim::Scenario& scenario);

@@ -1,17 +1,12 @@
 #include "lib/simulator/shared_runs.h"
 
-#include <sys/resource.h>
-#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
-#include <chrono>
-#include <cstring>
 
-#include "core/check.h"
 #include "lib/simulator/output.h"
+#include "lib/simulator/supervisor.h"
 #include "sim/world/stages.h"
 
 namespace tally::tools {
@@ -23,71 +18,63 @@ void reap_copies() {
   }
 }
 
-void wait_for_end(pid_t pid) {
-  while (waitpid(pid, nullptr, 0) < 0 && errno == EINTR) {
-  }
-  reap_copies();
-}
-
-// Returns nullopt if the other process has ended without a report.
-std::optional<sim::SeedReport> wait_for_report(int fd) {
-  std::string received;
-  sim::SeedReport report;
-  while (!take_report(received, report)) {
-    const auto soon = std::chrono::steady_clock::now() + std::chrono::milliseconds(200);
-    if (read_some(fd, soon, received) == Read::kClosed) return std::nullopt;
+// Returns nullopt if the child has ended without a result.
+std::optional<sim::RunResult> next_result(Child& child) {
+  const std::optional<std::string> bytes = child.receive([] {
     reap_copies();
-  }
-  return report;
+    return true;
+  });
+  return bytes ? std::optional(unpack_result(*bytes)) : std::nullopt;
 }
 
 // Calls `work` in the child that `fork` makes. Returns nullopt if there is none, or if it dies.
-std::optional<sim::SeedReport> report_of_fork(const std::function<int()>& fork,
-                                              const std::function<sim::SeedReport()>& work) {
-  int ends[2];
-  CHECK(pipe(ends) == 0, "no pipe: {}", std::strerror(errno));
-  const pid_t pid = fork();
-  if (pid == 0) {
-    install_check_handler(ends[1]);
-    write_report(ends[1], work());
-    _exit(kExitOk);
-  }
-  close(ends[1]);
-  std::optional<sim::SeedReport> report = wait_for_report(ends[0]);
-  close(ends[0]);
-  if (pid > 0) wait_for_end(pid);
-  return report;
+std::optional<sim::RunResult> result_of_fork(const sim::Subject& subject,
+                                             const std::function<pid_t()>& fork,
+                                             const std::function<sim::RunResult()>& work) {
+  Child child(
+      [&](Channel& parent) {
+        begin_runs_for(parent, subject);
+        parent.send(packed(work()));
+        return kExitOk;
+      },
+      fork);
+  std::optional<sim::RunResult> result = next_result(child);
+  child.join();
+  reap_copies();
+  return result;
 }
 
-int64_t used_cpu_ns(const sim::Subject& subject) {
-  return static_cast<int64_t>(cpu_ns(RUSAGE_SELF) + cpu_ns(RUSAGE_CHILDREN)) +
-         subject.forks.running_cpu_time().count();
+uint64_t cpu_ns_with(const sim::Subject& subject) {
+  return used_cpu_ns() + static_cast<uint64_t>(subject.forks.running_cpu_time().count());
 }
 
 }  // namespace
 
-sim::SeedReport SharedRuns::run(const sim::RunSpec& spec, uint64_t stage) {
-  if (!spec.subject.has_programs()) return run_alone(spec);
-  const int64_t began_ns = used_cpu_ns(spec.subject);
-  std::optional<sim::SeedReport> report = run_shared(spec, stage);
+sim::RunResult SharedRuns::run(const sim::RunSpec& spec, uint64_t stage) {
+  const uint64_t began_ns = cpu_ns_with(spec.subject);
+  std::optional<sim::RunResult> result = run_shared(spec, stage);
   if (!problem_.empty()) forget_boot();
   // A copy may meet a limit that the run alone does not have.
-  if (!report || report->verdict() == "unsupported") report = run_alone(spec);
-  if (!problem_.empty()) report->set_sharing_problem(problem_);
-  report->set_cpu_ns(used_cpu_ns(spec.subject) - began_ns);
-  return *report;
+  if (!result || result->is_unsupported()) result = run_from_nothing(spec);
+  result->sharing_problem = problem_;
+  result->cpu_ns = cpu_ns_with(spec.subject) - began_ns;
+  return std::move(*result);
 }
 
-sim::SeedReport SharedRuns::run_alone(const sim::RunSpec& spec) {
-  const auto work = [&] { return run_and_make_report(scenario_, spec); };
-  if (!spec.subject.has_programs()) return work();
-  const int64_t began_ns = used_cpu_ns(spec.subject);
-  sim::SeedReport report =
-      !paused_ ? work()
-               : report_of_fork(spec.subject.forks.without_programs, work)
-                     .value_or(report_of_limit(spec.seed, "the simulator has failed: it has died"));
-  report.set_cpu_ns(used_cpu_ns(spec.subject) - began_ns);
-  return report;
+sim::RunResult SharedRuns::run_alone(const sim::RunSpec& spec) {
+  const uint64_t began_ns = cpu_ns_with(spec.subject);
+  sim::RunResult result = run_from_nothing(spec);
+  result.cpu_ns = cpu_ns_with(spec.subject) - began_ns;
+  return result;
+}
+
+sim::RunResult SharedRuns::run_from_nothing(const sim::RunSpec& spec) {
+  const auto work = [&] { return run_here(scenario_, spec); };
+  if (!paused_) return work();
+  sim::RunResult result = result_of_fork(spec.subject, spec.subject.forks.without_programs, work)
+                              .value_or(unsupported_run("the simulator has failed: it has died"));
+  result.seed = spec.seed;
+  return result;
 }
 
 void SharedRuns::forget_boot() {
@@ -95,12 +82,12 @@ void SharedRuns::forget_boot() {
   paused_.reset();
 }
 
-std::optional<sim::SeedReport> SharedRuns::run_shared(const sim::RunSpec& spec, uint64_t stage) {
+std::optional<sim::RunResult> SharedRuns::run_shared(const sim::RunSpec& spec, uint64_t stage) {
   if (!problem_.empty() || !last_common_stage(spec, spec)) return std::nullopt;
   if (!paused_ || !last_common_stage(paused_->spec(), spec)) {
     forget_boot();
     paused_ = std::make_unique<sim::World>(spec);
-    if (auto report = run_to_stage(scenario_, paused_, 0)) return report;
+    if (auto result = run_to_stage(scenario_, paused_, 0)) return result;
   }
   if (!middle_ || last_common_stage(middle_->spec, spec) < middle_->stage) {
     if (stage == 0) return finish_in_fork(spec);
@@ -109,48 +96,47 @@ std::optional<sim::SeedReport> SharedRuns::run_shared(const sim::RunSpec& spec, 
   if (!middle_) return std::nullopt;
   middle_->spec = spec;
   middle_->stage = std::max(middle_->stage, stage);
-  send_request(middle_->socket, spec, middle_->stage);
-  std::optional<sim::SeedReport> report = wait_for_report(middle_->socket);
-  if (!report) end_middle();
-  return report;
+  middle_->child->send(packed(RunOrder{spec, middle_->stage}));
+  std::optional<sim::RunResult> result = next_result(*middle_->child);
+  if (!result) end_middle();
+  return result;
 }
 
-std::optional<sim::SeedReport> SharedRuns::finish_in_fork(const sim::RunSpec& spec) {
-  return report_of_fork([&] { return spec.subject.forks.with_programs(problem_); },
-                        [&] {
-                          paused_->switch_to(spec);
-                          return finish_run(scenario_, paused_);
-                        });
+std::optional<sim::RunResult> SharedRuns::finish_in_fork(const sim::RunSpec& spec) {
+  return result_of_fork(
+      spec.subject, [&] { return spec.subject.forks.with_programs(problem_); },
+      [&] {
+        paused_->switch_to(spec);
+        return finish_run(scenario_, paused_);
+      });
 }
 
 void SharedRuns::start_middle() {
   end_middle();
-  int ends[2];
-  CHECK(socketpair(AF_UNIX, SOCK_STREAM, 0, ends) == 0, "no socket: {}", std::strerror(errno));
   const sim::Subject subject = paused_->spec().subject;
-  const pid_t pid = subject.forks.with_programs(problem_);
-  if (pid == 0) {
-    serve_runs(subject, ends[1], [&](const sim::RunSpec& spec, std::optional<uint64_t> stage) {
-      if (!paused_) _exit(kExitOk);  // an earlier run has ended before its stage
-      paused_->switch_to(spec);
-      std::optional<sim::SeedReport> report = run_to_stage(scenario_, paused_, stage.value_or(0));
-      if (!report) report = finish_in_fork(spec);
-      if (!report) _exit(kExitEnvironment);
-      return *report;
-    });
+  const auto answer = [&](const RunOrder& order) {
+    if (!paused_) _exit(kExitOk);  // an earlier run has ended before its stage
+    paused_->switch_to(order.spec);
+    std::optional<sim::RunResult> result =
+        run_to_stage(scenario_, paused_, order.stage.value_or(0));
+    if (!result) result = finish_in_fork(order.spec);
+    if (!result) _exit(kExitEnvironment);
+    return *result;
+  };
+  const auto serve = [&](Channel& parent) {
+    serve_runs(subject, parent, answer);
     paused_.reset();
-    _exit(kExitOk);
-  }
-  close(ends[1]);
-  if (pid < 0) close(ends[0]);
-  if (pid > 0) middle_ = {pid, ends[0]};
+    return kExitOk;
+  };
+  auto child =
+      std::make_unique<Child>(serve, [&] { return subject.forks.with_programs(problem_); });
+  if (child->error().empty()) middle_ = Middle{std::move(child)};
 }
 
 void SharedRuns::end_middle() {
   if (!middle_) return;
-  shutdown(middle_->socket, SHUT_RDWR);
-  close(middle_->socket);
-  wait_for_end(middle_->pid);
+  middle_->child->join();
+  reap_copies();
   middle_.reset();
 }
 

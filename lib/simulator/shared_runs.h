@@ -3,10 +3,8 @@
 // fork. One more fork can pause in the middle of a run, and have forks of its own. So at most three
 // copies of a cluster exist at a time.
 //
-// This is only a cache: every report is that of the run alone, but for cpu_ns and sharing_problem.
+// This is only a cache: every result is that of the run alone, but for cpu_ns and sharing_problem.
 #pragma once
-
-#include <sys/types.h>
 
 #include <cstdint>
 #include <memory>
@@ -14,16 +12,16 @@
 #include <string>
 #include <utility>
 
-#include "lib/simulator/child.h"
+#include "lib/simulator/child_runs.h"
 
 namespace tally::tools {
 
-// A remark for SeedReport.sharing_problem.
+// A remark for RunResult::sharing_problem.
 inline std::string boots_anew_text(const std::string& problem) {
   return "every run boots anew, because " + problem;
 }
 
-// REQUIRES: the process has no other children, and has called install_check_handler().
+// REQUIRES: the process has no other children, and has called begin_runs_for().
 class SharedRuns {
  public:
   // `scenario` has the expectations, and must outlive this. With a `problem`, nothing is shared.
@@ -32,22 +30,22 @@ class SharedRuns {
   SharedRuns(const SharedRuns&) = delete;
 
   // Later runs will probably be the same as this one before `stage`.
-  sim::SeedReport run(const sim::RunSpec& spec, uint64_t stage = 0);
+  sim::RunResult run(const sim::RunSpec& spec, uint64_t stage = 0);
   // Simulates the run from nothing.
-  sim::SeedReport run_alone(const sim::RunSpec& spec);
+  sim::RunResult run_alone(const sim::RunSpec& spec);
   void forget_boot();
 
  private:
   // The fork that is paused in the middle.
   struct Middle {
-    pid_t pid;
-    int socket;
+    std::unique_ptr<Child> child;
     sim::RunSpec spec = {};
     uint64_t stage = 0;
   };
 
-  std::optional<sim::SeedReport> run_shared(const sim::RunSpec& spec, uint64_t stage);
-  std::optional<sim::SeedReport> finish_in_fork(const sim::RunSpec& spec);
+  std::optional<sim::RunResult> run_shared(const sim::RunSpec& spec, uint64_t stage);
+  std::optional<sim::RunResult> finish_in_fork(const sim::RunSpec& spec);
+  sim::RunResult run_from_nothing(const sim::RunSpec& spec);
   void start_middle();
   void end_middle();
 

@@ -5,19 +5,15 @@
 #include <cstdint>
 #include <optional>
 #include <string>
-#include <vector>
 
-#include "lib/simulator/load.h"
+#include "lib/simulator/run.h"
 
 namespace tally::tools {
 
 struct ShrinkOptions {
-  std::string source;    // a capsule or a scenario file; if empty, `seed` is used
-  std::string scenario;  // the scenario for `seed`; empty: random parameters and faults
-  uint64_t seed = 0;
-  bool seed_given = false;
-  std::vector<std::string> assignments;
-  std::string out;  // the scenario file to write
+  std::string source;  // a capsule or a scenario file
+  RunOptions run;      // its assignments, and without a source, its seed and scenario
+  std::string out;     // the scenario file to write
   // Shrinking stops after this many nanoseconds of real time. Its result is then the smallest
   // failing run that it has found so far. 0 means no limit. The default suits the subject.
   std::optional<uint64_t> wall_ns_max;

@@ -6,7 +6,7 @@
 #include <CLI/CLI.hpp>
 #include <chrono>
 #include <cstdio>
-#include <filesystem>
+#include <functional>
 #include <limits>
 #include <map>
 #include <optional>
@@ -36,7 +36,8 @@
 namespace tally::tools {
 namespace {
 
-namespace fs = std::filesystem;
+constexpr const char* kSeedHelp = "Use this seed, instead of a file";
+constexpr const char* kScenarioHelp = "A scenario: a file, or a name that 'list' prints";
 
 // Parses the value of a flag such as --for. Returns an empty string on success, and otherwise an
 // error message.
@@ -163,6 +164,19 @@ void add_junit(CLI::App& command, std::string& path) {
           "Write a report in JUnit's XML, with a case for each assertion and each kind of failure")
       ->type_name("FILE")
       ->check(with_advice(non_empty_name, "give the path of a file"));
+}
+
+void add_json(CLI::App& command, bool& json) {
+  command.add_flag("--json", json, "Print JSON, one object per line");
+}
+
+void add_jobs(CLI::App& command, unsigned& jobs, const char* help) {
+  jobs = std::max(1u, std::thread::hardware_concurrency());
+  command.add_option("--jobs", jobs, help)
+      ->type_name("N")
+      ->transform(as_plain_number())
+      ->check(with_advice(CLI::Range(1u, 256u), "give a number from 1 to 256"))
+      ->capture_default_str();
 }
 
 struct SweepFlags {
@@ -295,321 +309,350 @@ void add_run_flags(CLI::App& command, RunOptions& options) {
       .add_option("--emit-plan", options.emit_plan,
                   "Write the complete plan of the run to this file, as a scenario")
       ->type_name("FILE");
-  command.add_flag("--json", options.json, "Print JSON, one object per line");
+  add_json(command, options.json);
 }
 
 // Returns the command-line flags that reproduce this simulation, such as {"--seed=4"}.
-std::vector<std::string> run_arguments(const RunOptions& run, bool seed_given) {
+std::vector<std::string> run_arguments(const RunOptions& run, const SubjectChoice& choice) {
   std::vector<std::string> arguments;
-  if (seed_given) arguments.push_back(fmt::format("--seed={}", run.seed));
+  if (run.seed_given) arguments.push_back(fmt::format("--seed={}", run.seed));
   if (!run.scenario.empty()) arguments.push_back("--scenario=" + run.scenario);
   for (const std::string& assignment : run.assignments) arguments.push_back("--set=" + assignment);
+  if (!choice.cluster_file.empty()) arguments.push_back("--cluster=" + choice.cluster_file);
   return arguments;
 }
 
-// Parses the command line, runs the subcommand, and returns the exit code.
-int run_program(int argc, char** argv, const Program& program) {
-  SubjectChoice choice{program.subject, program.open_cluster};
-  CLI::App app(
-      program_name() +
-          ": runs nodes in a simulated world, breaks them on purpose, and replays what went "
-          "wrong",
-      program_name());
-  app.set_version_flag("--version", version_text(program_name()));
-  app.require_subcommand(1);
-  app.footer(fmt::format("Start with '{0} run --seed 4', or with '{0} sweep --seeds 1..1000'.",
-                         program_name()));
+// Each function of this class adds one subcommand, with what it does.
+class CommandLine {
+ public:
+  explicit CommandLine(const Program& program) : program_(program) {
+    app_.set_version_flag("--version", version_text(program_name()));
+    app_.require_subcommand(1);
+    app_.footer(fmt::format("Start with '{0} run --seed 4', or with '{0} sweep --seeds 1..1000'.",
+                            program_name()));
+    add_run();
+    add_sweep();
+    add_merge();
+    add_replay();
+    add_shrink();
+    add_explain();
+    add_report();
+    add_play();
+    add_diverge();
+    add_list();
+    if (program.dump != nullptr) add_dump();
+    if (program.has_check)
+      actions_[&add_check_command(app_, check_)] = [this] { return check_command(check_); };
+  }
 
-  RunOptions run;
-  CLI::App& run_app =
-      *app.add_subcommand("run", "Simulate a cluster once, and check that it behaved correctly");
-  auto* seed = add_seed(
-      run_app, run.seed,
-      "The number that determines everything in the run [default: the scenario's seed, or 1]");
-  add_scenario(run_app, run.scenario, "A scenario: a file, or a name that 'list' prints");
-  std::string trail;
-  run_app
-      .add_option("--trail", trail,
-                  "Print the digest (a hash of the run so far) at regular intervals, and after "
-                  "each event from number A to B")
-      ->type_name("A..B");
-  add_run_flags(run_app, run);
+  // Runs the subcommand, and returns the exit code.
+  int run(int argc, char** argv) {
+    if (const auto exit = parse_command_line(app_, argc, argv, kExitUsage)) return *exit;
+    return actions_.at(app_.get_subcommands().front())();
+  }
 
-  SweepFlags sweep_flags;
-  SweepOptions sweep_options;
-  sweep_options.jobs = std::max(1u, std::thread::hardware_concurrency());
-  CLI::App& sweep_app = *app.add_subcommand("sweep", "Run many seeds, and print a summary");
-  sweep_app
-      .add_option("--seeds", sweep_flags.seeds,
-                  "The first and the last seed. Or write ID+COUNT for COUNT seeds that are derived "
-                  "from a git commit ID. If ID is the word 'commit', it means the commit that this "
-                  "program was built from. 'sources' is like 'commit', but stays the same as long "
-                  "as the simulator's sources do")
-      ->type_name("A..B")
-      ->required();
-  sweep_app
-      .add_option("--shard", sweep_flags.shard,
-                  "Divide the seeds into N parts, and run only part I. 'auto' reads I and N from "
-                  "the environment of a Slurm array job. 'auto/N' reads only I, and also works in "
-                  "an indexed Kubernetes job")
-      ->type_name("I/N");
-  add_scenario(sweep_app, sweep_flags.scenario,
-               "Use this scenario for all runs, instead of random ones");
-  add_set(sweep_app, sweep_options.assignments);
-  sweep_app.add_option("--jobs", sweep_options.jobs, "How many runs to simulate in parallel")
-      ->type_name("N")
-      ->transform(as_plain_number())
-      ->check(with_advice(CLI::Range(1u, 256u), "give a number from 1 to 256"))
-      ->capture_default_str();
-  sweep_app
-      .add_option("--for", sweep_flags.duration, "Stop after this time, for example 60s or 10m")
-      ->type_name("TIME");
-  sweep_app
-      .add_option(
-          "--out", sweep_options.out_directory,
-          "Save each failing run in this directory as a file (a capsule) that 'replay' can repeat")
-      ->type_name("DIR");
-  sweep_app
-      .add_option_function<std::string>(
-          "--shrink", [&](const std::string& time) { sweep_flags.shrink = time; },
-          "Afterwards, spend up to this time on shrinking a run of each kind of violation, and "
-          "print their stories. Needs --out")
-      ->type_name("TIME");
-  add_junit(sweep_app, sweep_options.junit_file);
-  sweep_app
-      .add_option_function<std::string>(
-          "--progress", [&](const std::string& time) { sweep_flags.progress = time; },
-          "If stderr is no terminal, print a line of progress there this often [default: 30s]")
-      ->type_name("TIME");
-  sweep_app.add_flag("--stop-at-first", sweep_options.stop_at_first, "Stop at the first violation");
-  sweep_app.add_flag("--json", sweep_options.json, "Print JSON, one object per line");
+ private:
+  CLI::App& add(const char* name, const char* help, std::function<int()> action) {
+    CLI::App* command = app_.add_subcommand(name, help);
+    actions_[command] = std::move(action);
+    return *command;
+  }
 
-  MergeOptions merge;
-  CLI::App& merge_app = *app.add_subcommand(
-      "merge", "Sum up several sweeps, such as the shards of one, and list each failure once");
-  merge_app
-      .add_option(
-          "results", merge.paths,
-          "Directories that 'sweep --out' has written, or files with the output of 'sweep --json'")
-      ->required()
-      ->type_name("DIR|FILE");
-  add_junit(merge_app, merge.junit_file);
-  merge_app.add_flag("--json", merge.json, "Print JSON, one object per line");
+  void add_seed_of_run(CLI::App& command, const std::string& help) {
+    add_seed(command, run_.seed, help)->each([this](const std::string&) {
+      run_.seed_given = true;
+    });
+  }
 
-  std::string replayed;
-  CLI::App& replay_app =
-      *app.add_subcommand("replay",
-                          "Repeat a failing run. The exit code is 1 if the failure happens again, "
-                          "0 if it is gone, and 4 if the run went differently");
-  replay_app.add_option("capsule", replayed, "A file that a sweep has written, or a seed")
-      ->required()
-      ->type_name("CAPSULE|SEED");
-  add_run_flags(replay_app, run);
+  // These come last in the help of each subcommand that simulates.
+  void add_subject_flags(CLI::App& command, bool has_files = false, bool has_calls = false) {
+    CLI::Option* level = command.get_option_no_throw("--level");
+    if (level != nullptr && !has_levels(program_.subject)) level->group("");
+    if (program_.open_cluster == nullptr) return;
+    add_cluster(command, choice_.cluster_file);
+    if (has_files) add_files(command, run_.files);
+    if (!has_calls) return;
+    command.add_flag("--calls", run_.traces_calls,
+                     "With a cluster file: print the trace, with all system calls");
+  }
 
-  ShrinkOptions shrink;
-  std::string shrink_time;
-  CLI::App& shrink_app = *app.add_subcommand(
-      "shrink", "Make a failing run as small as possible, and write it as a scenario");
-  shrink_app
-      .add_option("capsule", shrink.source,
-                  "A file that a sweep has written, or a failing scenario")
-      ->type_name("CAPSULE");
-  auto* shrink_seed = add_seed(shrink_app, shrink.seed, "Use this seed, instead of a file");
-  add_scenario(shrink_app, shrink.scenario, "The scenario to run with --seed");
-  add_set(shrink_app, shrink.assignments);
-  shrink_app.add_option("--out", shrink.out, "The scenario file to write")
-      ->type_name("FILE")
-      ->required();
-  shrink_app
-      .add_option("--for", shrink_time,
-                  "Stop after this time, and keep the smallest run that was found [default: 60s, "
-                  "or 5m with a cluster file]")
-      ->type_name("TIME");
-  shrink.jobs = sweep_options.jobs;
-  shrink_app.add_option("--jobs", shrink.jobs, "With a cluster file: how many runs to try at once")
-      ->type_name("N")
-      ->transform(as_plain_number())
-      ->check(with_advice(CLI::Range(1u, 256u), "give a number from 1 to 256"))
-      ->capture_default_str();
-  shrink_app.add_flag("--json", shrink.json, "Print JSON, one object per line");
+  void add_run() {
+    CLI::App& command =
+        add("run", "Simulate a cluster once, and check that it behaved correctly", [this] {
+          SeedRange events;
+          run_.trail = !argument_.empty();
+          if (run_.trail && !parse_seeds(argument_, events).empty())
+            return usage_error(
+                fmt::format("--trail {}: give a range of events, as in 1..64", argument_));
+          run_.trail_first = events.first;
+          run_.trail_last = events.last;
+          return run_command(choice_, run_);
+        });
+    add_seed_of_run(
+        command,
+        "The number that determines everything in the run [default: the scenario's seed, or 1]");
+    add_scenario(command, run_.scenario, kScenarioHelp);
+    command
+        .add_option("--trail", argument_,
+                    "Print the digest (a hash of the run so far) at regular intervals, and after "
+                    "each event from number A to B")
+        ->type_name("A..B");
+    add_run_flags(command, run_);
+    add_subject_flags(command, /*has_files=*/true, /*has_calls=*/true);
+  }
 
-  RunOptions explain;
-  bool explain_all = false;
-  CLI::App& explain_app =
-      *app.add_subcommand("explain", "Print the events that led to a violation");
-  explain_app
-      .add_option("capsule", explain.scenario, "A file that a sweep has written, or a scenario")
-      ->type_name("CAPSULE");
-  auto* explain_seed = add_seed(explain_app, explain.seed, "Use this seed, instead of a file");
-  add_set(explain_app, explain.assignments);
-  explain_app.add_flag(
-      "--all", explain_all,
-      "Do not fold repeated or less important lines. For the whole trace, use 'run --trace text'");
+  void add_sweep() {
+    CLI::App& command = add("sweep", "Run many seeds, and print a summary",
+                            [this] { return sweep_command(choice_, sweep_flags_, sweep_); });
+    command
+        .add_option(
+            "--seeds", sweep_flags_.seeds,
+            "The first and the last seed. Or write ID+COUNT for COUNT seeds that are derived "
+            "from a git commit ID. If ID is the word 'commit', it means the commit that this "
+            "program was built from. 'sources' is like 'commit', but stays the same as long "
+            "as the simulator's sources do")
+        ->type_name("A..B")
+        ->required();
+    command
+        .add_option(
+            "--shard", sweep_flags_.shard,
+            "Divide the seeds into N parts, and run only part I. 'auto' reads I and N from "
+            "the environment of a Slurm array job. 'auto/N' reads only I, and also works in "
+            "an indexed Kubernetes job")
+        ->type_name("I/N");
+    add_scenario(command, sweep_flags_.scenario,
+                 "Use this scenario for all runs, instead of random ones");
+    add_set(command, sweep_.assignments);
+    add_jobs(command, sweep_.jobs, "How many runs to simulate in parallel");
+    command
+        .add_option("--for", sweep_flags_.duration, "Stop after this time, for example 60s or 10m")
+        ->type_name("TIME");
+    command
+        .add_option("--out", sweep_.out_directory,
+                    "Save each failing run in this directory as a file (a capsule) that 'replay' "
+                    "can repeat")
+        ->type_name("DIR");
+    command
+        .add_option_function<std::string>(
+            "--shrink", [this](const std::string& time) { sweep_flags_.shrink = time; },
+            "Afterwards, spend up to this time on shrinking a run of each kind of violation, and "
+            "print their stories. Needs --out")
+        ->type_name("TIME");
+    add_junit(command, sweep_.junit_file);
+    command
+        .add_option_function<std::string>(
+            "--progress", [this](const std::string& time) { sweep_flags_.progress = time; },
+            "If stderr is no terminal, print a line of progress there this often [default: 30s]")
+        ->type_name("TIME");
+    command.add_flag("--stop-at-first", sweep_.stop_at_first, "Stop at the first violation");
+    add_json(command, sweep_.json);
+    add_subject_flags(command);
+  }
 
-  RunOptions report;
-  std::string report_out;
-  std::string report_format = "html";
-  std::string reported_sweep;
-  CLI::App& report_app = *app.add_subcommand(
-      "report", "Show a run or a sweep as a web page, or export a run for other programs");
-  auto* report_capsule =
-      report_app
-          .add_option("capsule", report.scenario, "A file that 'sweep' or 'shrink' has written")
-          ->type_name("CAPSULE")
-          ->check(non_empty_name);
-  auto* report_seed = add_seed(report_app, report.seed, "Use this seed, instead of a file");
-  auto* report_scenario =
-      add_scenario(report_app, report.scenario, "A scenario: a file, or a name that 'list' prints");
-  report_scenario->excludes(report_capsule);
-  auto* report_set = add_set(report_app, report.assignments);
-  auto* report_format_option =
-      report_app
-          .add_option(
-              "--format", report_format,
-              "What to write: a web page (html), one JSON object per line (jsonl), a file "
-              "for Perfetto (chrome) or ShiViz (shiviz), or a diagram for Markdown (mermaid)")
-          ->type_name("FORMAT")
-          ->check(is_one_of({"html", "jsonl", "chrome", "shiviz", "mermaid"}))
-          ->capture_default_str();
-  report_app
-      .add_option(
-          "--sweep", reported_sweep,
-          "Report on a whole sweep. Give the directory that 'sweep --out' has written, or a "
-          "file with the output of 'sweep --json'")
-      ->type_name("DIR|FILE")
-      ->check(non_empty_name)
-      ->excludes(report_capsule)
-      ->excludes(report_seed)
-      ->excludes(report_scenario)
-      ->excludes(report_set)
-      ->excludes(report_format_option);
-  report_app.add_option("--out", report_out, "The file to write")->type_name("FILE")->required();
+  void add_merge() {
+    CLI::App& command =
+        add("merge", "Sum up several sweeps, such as the shards of one, and list each failure once",
+            [this] { return merge_command(merge_); });
+    command
+        .add_option("results", merge_.paths,
+                    "Directories that 'sweep --out' has written, or files with the output of "
+                    "'sweep --json'")
+        ->required()
+        ->type_name("DIR|FILE");
+    add_junit(command, merge_.junit_file);
+    add_json(command, merge_.json);
+  }
 
-  RunOptions play;
-  std::string played;
-  uint16_t play_port = 0;
-  CLI::App& play_app = *app.add_subcommand(
-      "play", "Open a run in the browser, change it, and see the effect immediately");
-  auto* play_run = play_app
-                       .add_option("run", played,
-                                   "A seed, or a file that 'sweep' or 'shrink' has "
-                                   "written [default: a guided tour]")
-                       ->type_name("SEED|CAPSULE")
-                       ->check(non_empty_name);
-  add_scenario(play_app, play.scenario, "A scenario: a file, or a name that 'list' prints")
-      ->excludes(play_run);
-  add_set(play_app, play.assignments);
-  play_app.add_option("--port", play_port, "The local port to listen on [default: any free port]")
-      ->type_name("PORT")
-      ->transform(as_plain_number());
+  void add_replay() {
+    CLI::App& command =
+        add("replay",
+            "Repeat a failing run. The exit code is 1 if the failure happens again, "
+            "0 if it is gone, and 4 if the run went differently",
+            [this] { return replay_command(choice_, argument_, run_); });
+    command.add_option("capsule", argument_, "A file that a sweep has written, or a seed")
+        ->required()
+        ->type_name("CAPSULE|SEED");
+    add_run_flags(command, run_);
+    add_subject_flags(command, /*has_files=*/true, /*has_calls=*/true);
+  }
 
-  DivergeOptions diverge;
-  CLI::App& diverge_app = *app.add_subcommand(
-      "diverge",
-      "Find the first event in which two versions of the program, or two recorded runs, differ");
-  diverge_app
-      .add_option("a", diverge.a,
-                  "A program such as another build of this one, or a file that a sweep has written")
-      ->required()
-      ->type_name("A");
-  diverge_app.add_option("b", diverge.b, "The program or file to compare it with")
-      ->required()
-      ->type_name("B");
-  RunOptions diverge_run;
-  auto* diverge_seed = add_seed(diverge_app, diverge_run.seed, "The seed that both programs run");
-  add_scenario(diverge_app, diverge_run.scenario, "The scenario that both programs run");
-  add_set(diverge_app, diverge_run.assignments);
+  void add_shrink() {
+    CLI::App& command = add(
+        "shrink", "Make a failing run as small as possible, and write it as a scenario", [this] {
+          shrink_.run = run_;
+          const std::string error =
+              shrink_time_ ? parse_duration("--for", *shrink_time_, shrink_.wall_ns_max.emplace())
+                           : "";
+          return error.empty() ? shrink_command(choice_, shrink_) : usage_error(error);
+        });
+    command
+        .add_option("capsule", shrink_.source,
+                    "A file that a sweep has written, or a failing scenario")
+        ->type_name("CAPSULE");
+    add_seed_of_run(command, kSeedHelp);
+    add_scenario(command, run_.scenario, "The scenario to run with --seed");
+    add_set(command, run_.assignments);
+    command.add_option("--out", shrink_.out, "The scenario file to write")
+        ->type_name("FILE")
+        ->required();
+    command
+        .add_option_function<std::string>(
+            "--for", [this](const std::string& time) { shrink_time_ = time; },
+            "Stop after this time, and keep the smallest run that was found [default: 60s, "
+            "or 5m with a cluster file]")
+        ->type_name("TIME");
+    add_jobs(command, shrink_.jobs, "With a cluster file: how many runs to try at once");
+    add_json(command, shrink_.json);
+    add_subject_flags(command);
+  }
 
-  bool list_json = false;
-  CLI::App& list_app = *app.add_subcommand("list", "List the scenarios");
-  list_app.add_flag("--json", list_json, "Print JSON, one object per line");
+  void add_explain() {
+    CLI::App& command = add("explain", "Print the events that led to a violation", [this] {
+      if (run_.scenario.empty() == !run_.seed_given)
+        return usage_error("explain needs exactly one of these: a file (CAPSULE) or --seed N");
+      return explain_command(choice_, run_, explains_all_);
+    });
+    command.add_option("capsule", run_.scenario, "A file that a sweep has written, or a scenario")
+        ->type_name("CAPSULE");
+    add_seed_of_run(command, kSeedHelp);
+    add_set(command, run_.assignments);
+    command.add_flag("--all", explains_all_,
+                     "Do not fold repeated or less important lines. For the whole trace, use 'run "
+                     "--trace text'");
+    add_subject_flags(command, /*has_files=*/true);
+  }
 
-  std::vector<std::string> dumped;
-  CLI::App* dump_app = nullptr;
-  if (program.dump != nullptr) {
-    dump_app = app.add_subcommand(
-        "dump", "Print the log and the snapshots of a node as text. Errors are marked with !!");
-    dump_app->add_option("path", dumped, "Data directories, or files in them")
+  void add_report() {
+    CLI::App& command =
+        add("report", "Show a run or a sweep as a web page, or export a run for other programs",
+            [this] {
+              if (!argument_.empty()) return sweep_report_command(choice_, argument_, out_);
+              if (run_.scenario.empty() && !run_.seed_given)
+                return usage_error(
+                    "report needs a file (CAPSULE), --scenario NAME, --seed N or --sweep DIR");
+              return report_command(choice_, run_, format_, out_);
+            });
+    auto* capsule =
+        command.add_option("capsule", run_.scenario, "A file that 'sweep' or 'shrink' has written")
+            ->type_name("CAPSULE")
+            ->check(non_empty_name);
+    add_seed_of_run(command, kSeedHelp);
+    auto* scenario = add_scenario(command, run_.scenario, kScenarioHelp);
+    scenario->excludes(capsule);
+    auto* set = add_set(command, run_.assignments);
+    auto* format_option =
+        command
+            .add_option(
+                "--format", format_,
+                "What to write: a web page (html), one JSON object per line (jsonl), a file "
+                "for Perfetto (chrome) or ShiViz (shiviz), or a diagram for Markdown (mermaid)")
+            ->type_name("FORMAT")
+            ->check(is_one_of({"html", "jsonl", "chrome", "shiviz", "mermaid"}))
+            ->capture_default_str();
+    command
+        .add_option(
+            "--sweep", argument_,
+            "Report on a whole sweep. Give the directory that 'sweep --out' has written, or a "
+            "file with the output of 'sweep --json'")
+        ->type_name("DIR|FILE")
+        ->check(non_empty_name)
+        ->excludes(capsule)
+        ->excludes("--seed")
+        ->excludes(scenario)
+        ->excludes(set)
+        ->excludes(format_option);
+    command.add_option("--out", out_, "The file to write")->type_name("FILE")->required();
+    add_subject_flags(command);
+  }
+
+  void add_play() {
+    CLI::App& command =
+        add("play", "Open a run in the browser, change it, and see the effect immediately", [this] {
+          run_.seed_given = parse_seed(argument_, run_.seed);
+          if (!argument_.empty() && !run_.seed_given) run_.scenario = argument_;
+          return play_command(choice_, run_, port_);
+        });
+    auto* play_run = command
+                         .add_option("run", argument_,
+                                     "A seed, or a file that 'sweep' or 'shrink' has "
+                                     "written [default: a guided tour]")
+                         ->type_name("SEED|CAPSULE")
+                         ->check(non_empty_name);
+    add_scenario(command, run_.scenario, kScenarioHelp)->excludes(play_run);
+    add_set(command, run_.assignments);
+    command.add_option("--port", port_, "The local port to listen on [default: any free port]")
+        ->type_name("PORT")
+        ->transform(as_plain_number());
+    add_subject_flags(command);
+  }
+
+  void add_diverge() {
+    CLI::App& command = add(
+        "diverge",
+        "Find the first event in which two versions of the program, or two recorded runs, differ",
+        [this] {
+          diverge_.run_arguments = run_arguments(run_, choice_);
+          return diverge_command(diverge_);
+        });
+    command
+        .add_option(
+            "a", diverge_.a,
+            "A program such as another build of this one, or a file that a sweep has written")
+        ->required()
+        ->type_name("A");
+    command.add_option("b", diverge_.b, "The program or file to compare it with")
+        ->required()
+        ->type_name("B");
+    add_seed_of_run(command, "The seed that both programs run");
+    add_scenario(command, run_.scenario, "The scenario that both programs run");
+    add_set(command, run_.assignments);
+    add_subject_flags(command);
+  }
+
+  void add_list() {
+    CLI::App& command =
+        add("list", "List the scenarios", [this] { return list_command(choice_, run_.json); });
+    add_json(command, run_.json);
+    add_subject_flags(command);
+  }
+
+  void add_dump() {
+    CLI::App& command =
+        add("dump", "Print the log and the snapshots of a node as text. Errors are marked with !!",
+            [this] {
+              size_t problem_count = 0;
+              const std::string error = program_.dump(dumped_, problem_count);
+              if (!error.empty()) return usage_error(error);
+              return problem_count == 0 ? kExitOk : kExitViolation;
+            });
+    command.add_option("path", dumped_, "Data directories, or files in them")
         ->required()
         ->type_name("FILE");
   }
 
-  CheckFlags check;
-  const CLI::App* check_app = program.has_check ? &add_check_command(app, check) : nullptr;
-
-  for (CLI::App* command : {&run_app, &sweep_app, &replay_app, &shrink_app, &explain_app,
-                            &report_app, &play_app, &diverge_app, &list_app}) {
-    if (program.open_cluster != nullptr) add_cluster(*command, choice.cluster_file);
-    if (!has_levels(program.subject) && command != &list_app)
-      command->get_option("--level")->group("");
-  }
-  if (program.open_cluster != nullptr) {
-    for (CLI::App* command : {&run_app, &replay_app}) {
-      add_files(*command, run.files);
-      command->add_flag("--calls", run.traces_calls,
-                        "With a cluster file: print the trace, with all system calls");
-    }
-    add_files(explain_app, explain.files);
-  }
-
-  if (const auto exit = parse_command_line(app, argc, argv, kExitUsage)) return *exit;
-  if (sweep_app.parsed()) return sweep_command(choice, sweep_flags, sweep_options);
-  if (merge_app.parsed()) return merge_command(merge);
-  if (diverge_app.parsed()) {
-    diverge.run_arguments = run_arguments(diverge_run, diverge_seed->count() > 0);
-    if (!choice.cluster_file.empty())
-      diverge.run_arguments.push_back("--cluster=" + choice.cluster_file);
-    return diverge_command(diverge);
-  }
-  if (explain_app.parsed()) {
-    explain.seed_given = explain_seed->count() > 0;
-    if (explain.scenario.empty() == !explain.seed_given) {
-      return usage_error("explain needs exactly one of these: a file (CAPSULE) or --seed N");
-    }
-    return explain_command(choice, explain, explain_all);
-  }
-  if (report_app.parsed()) {
-    report.seed_given = report_seed->count() > 0;
-    if (!reported_sweep.empty()) return sweep_report_command(choice, reported_sweep, report_out);
-    if (report.scenario.empty() && !report.seed_given) {
-      return usage_error("report needs a file (CAPSULE), --scenario NAME, --seed N or --sweep DIR");
-    }
-    return report_command(choice, report, report_format, report_out);
-  }
-  if (play_app.parsed()) {
-    play.seed_given = parse_seed(played, play.seed);
-    if (!played.empty() && !play.seed_given) play.scenario = played;
-    return play_command(choice, play, play_port);
-  }
-  if (shrink_app.parsed()) {
-    shrink.seed_given = shrink_seed->count() > 0;
-    const std::string error =
-        shrink_app.count("--for") == 0
-            ? ""
-            : parse_duration("--for", shrink_time, shrink.wall_ns_max.emplace());
-    return error.empty() ? shrink_command(choice, shrink) : usage_error(error);
-  }
-  if (list_app.parsed()) return list_command(choice, list_json);
-  if (check_app != nullptr && check_app->parsed()) return check_command(check);
-  if (dump_app != nullptr && dump_app->parsed()) {
-    size_t problem_count = 0;
-    const std::string error = program.dump(dumped, problem_count);
-    if (!error.empty()) return usage_error(error);
-    return problem_count == 0 ? kExitOk : kExitViolation;
-  }
-  run.seed_given = seed->count() > 0;
-  if (!trail.empty()) {
-    SeedRange events;
-    if (!parse_seeds(trail, events).empty()) {
-      return usage_error(fmt::format("--trail {}: give a range of events, as in 1..64", trail));
-    }
-    run.trail = true;
-    run.trail_first = events.first;
-    run.trail_last = events.last;
-  }
-  if (replay_app.parsed()) return replay_command(choice, replayed, run);
-  return run_command(choice, run);
-}
+  const Program& program_;
+  SubjectChoice choice_{program_.subject, program_.open_cluster};
+  CLI::App app_{
+      program_name() +
+          ": runs nodes in a simulated world, breaks them on purpose, and replays what went wrong",
+      program_name()};
+  std::map<const CLI::App*, std::function<int()>> actions_;
+  // Only one subcommand is parsed, so they share these.
+  RunOptions run_;
+  std::string argument_;
+  std::string out_;
+  bool explains_all_ = false;
+  std::string format_ = "html";
+  uint16_t port_ = 0;
+  SweepFlags sweep_flags_;
+  SweepOptions sweep_;
+  MergeOptions merge_;
+  ShrinkOptions shrink_;
+  std::optional<std::string> shrink_time_;
+  DivergeOptions diverge_;
+  std::vector<std::string> dumped_;
+  CheckFlags check_;
+};
 
 }  // namespace
 
@@ -617,7 +660,7 @@ int run_and_flush(int argc, char** argv, const Program& program) {
   int code = kExitEnvironment;
   bool written = true;
   try {
-    code = run_program(argc, argv, program);
+    code = CommandLine(program).run(argc, argv);
     // fmt::print throws this exception if it cannot write to stdout, for example because stdout is
     // closed or the disk is full.
   } catch (const std::system_error&) {

@@ -26,8 +26,7 @@ namespace {
 // Learns the habits of the nodes from a run in a child process. If that fails, the real runs will
 // show why.
 sim::Subject observed_subject(const sim::MakeSystem& make, const sim::Requests& requests) {
-  // NOLINTNEXTLINE(bugprone-exception-escape): CrashReports handles std::terminate()
-  const auto observe = [&](int pipe_fd) noexcept {
+  const auto observe = [&](tools::Channel& parent) {
     const tools::CrashReports crash_reports;
     set_check_handler([](const std::string&) { _exit(tools::kExitViolation); });
     const int nowhere = open("/dev/null", O_WRONLY | O_CLOEXEC);
@@ -35,10 +34,10 @@ sim::Subject observed_subject(const sim::MakeSystem& make, const sim::Requests& 
     const rlimit cpu_seconds{2, 2};
     setrlimit(RLIMIT_CPU, &cpu_seconds);
     const sim::NodeHabits habits = observe_habits(make, requests);
-    tools::write_to_parent(
-        pipe_fd, std::string{habits.has_status ? '1' : '0', habits.reads_params ? '1' : '0'});
+    parent.write(std::string{habits.has_status ? '1' : '0', habits.reads_params ? '1' : '0'});
+    return tools::kExitOk;
   };
-  const std::string seen = tools::run_in_child(observe, tools::kNoWallLimitNs).bytes;
+  const std::string seen = tools::output_of_child(observe, tools::kNoWallLimitNs).value_or("");
   if (seen.size() != 2) return foreign_subject(make, requests);
   return foreign_subject(make, requests, {seen[0] == '1', seen[1] == '1'});
 }

@@ -13,11 +13,11 @@
 #include <filesystem>
 
 #include "core/text.h"
-#include "lib/simulator/confirm.h"
 #include "lib/simulator/coverage.h"
 #include "lib/simulator/junit.h"
 #include "lib/simulator/output.h"
 #include "lib/simulator/shared_runs.h"
+#include "lib/simulator/supervisor.h"
 #include "lib/simulator/sweep_progress.h"
 #include "lib/simulator/sweep_stories.h"
 #include "lib/simulator/sweep_summary.h"
@@ -31,7 +31,7 @@
 namespace tally::tools {
 namespace {
 
-using sim::SeedReport;
+using sim::RunResult;
 using WallClock = std::chrono::steady_clock;
 
 volatile std::sig_atomic_t interrupted = 0;
@@ -46,17 +46,18 @@ class Sweep {
   explicit Sweep(const SweepOptions& options) : options_(options) {}
 
   int run() {
-    if (options_.subject.has_programs()) trial_ = try_without_faults(options_);
+    record_.parts.emplace_back().flags = flags_;
+    trial_ = supervisor_of(options_.subject).before_sweep(options_);
     if (trial_.exit_code != kExitOk) {
       fmt::print(stderr, "{}: {}", program_name(), trial_.failure);
-      write_junit(junit_xml_without_seeds(flags_, trial_.failure));
+      write_junit({trial_.exit_code, {trial_.failure}});
       return trial_.exit_code;
     }
     struct sigaction action {};
     action.sa_handler = on_interrupt;
     sigaction(SIGINT, &action, nullptr);
     sigaction(SIGTERM, &action, nullptr);
-    const WorkerHooks hooks{[&](const SeedReport& report) { add_report(report); },
+    const WorkerHooks hooks{[&](const RunResult& result) { add_result(result); },
                             [&] { return should_stop(); },
                             [&] { progress_.show([&] { return progress_text(); }); }};
     if (!run_workers(options_, trial_.sharing_problem, hooks)) return kExitEnvironment;
@@ -65,14 +66,15 @@ class Sweep {
     if (!options_.json) print_summary();
     if (options_.shrink_ns > 0 || !options_.junit_file.empty()) tell_stories();
     save_json();
-    const SweepScope scope = options_.shard.empty() ? SweepScope::kWhole : SweepScope::kShard;
-    const bool is_written = write_junit(junit_xml(record_, scope));
+    const SweepVerdict verdict =
+        verdict_of(record_, options_.shard.empty() ? SweepScope::kWhole : SweepScope::kShard);
+    const bool is_written = write_junit(verdict);
     if (record_.is_interrupted) {
       fmt::print(stderr, "{}: interrupted; the summary covers only the seeds that had finished\n",
                  program_name());
     }
     if (interrupted == SIGTERM) return 128 + SIGTERM;
-    return is_written ? exit_code(record_, scope) : kExitEnvironment;
+    return is_written ? verdict.exit_code : kExitEnvironment;
   }
 
  private:
@@ -81,74 +83,66 @@ class Sweep {
         std::chrono::duration_cast<std::chrono::nanoseconds>(WallClock::now() - began_).count());
   }
 
-  bool has_stopped_early() const { return options_.stop_at_first && record_.violation_count > 0; }
+  bool has_violation() const { return record_.count(RunResult::Verdict::kViolation) > 0; }
+  bool has_stopped_early() const { return options_.stop_at_first && has_violation(); }
 
   bool should_stop() const {
     if (interrupted != 0 || has_stopped_early()) return true;
     return options_.wall_ns_max > 0 && elapsed_ns() >= options_.wall_ns_max;
   }
 
-  void add_report(const SeedReport& report) {
+  void add_result(const RunResult& result) {
     ++record_.seed_count;
-    digest_sum_ += report.digest();
-    record_.event_count += static_cast<uint64_t>(report.events());
-    events_.push_back(static_cast<uint64_t>(report.events()));
-    record_.cpu_ns += static_cast<uint64_t>(report.cpu_ns());
-    record_.answer_count += report.answers();
-    record_.judged_answer_count += report.answers_judged();
-    for (const auto& excuse : report.excuses()) record_.excused[excuse.reason()] += excuse.count();
-    for (const auto& remark : report.remarks()) record_.remarks[remark.reason()] += remark.count();
-    if (report.has_sharing_problem()) ++record_.remarks[boots_anew_text(report.sharing_problem())];
-    sim_ms_ += static_cast<uint64_t>(report.sim_ns()) / 1'000'000;
-    coverage_.add(report);
-    for (const sim::Property& property : report.property())
+    ++record_.verdicts[result.verdict];
+    digest_sum_ += result.digest;
+    record_.event_count += result.event_count;
+    events_.push_back(result.event_count);
+    record_.cpu_ns += result.cpu_ns;
+    record_.answer_count += result.answers.all;
+    record_.judged_answer_count += result.answers.judged;
+    for (const auto& [reason, count] : result.excuses) record_.excused[reason] += count;
+    for (const auto& [remark, count] : result.remarks) record_.remarks[printable(remark)] += count;
+    if (!result.sharing_problem.empty()) ++record_.remarks[boots_anew_text(result.sharing_problem)];
+    sim_ms_ += static_cast<uint64_t>(result.sim_time / sim::ms(1));
+    coverage_.add(result);
+    for (const sim::Property& property : result.properties)
       add_property(property, record_.properties);
-    for (const sim::FaultPair& pair : report.faults_coincided()) {
-      ++record_.coincided[sim::fault_name(pair.first()) + "+" + sim::fault_name(pair.second())];
-    }
-    const std::string& verdict = report.verdict();
-    ++(verdict == "ok"            ? record_.ok_count
-       : verdict == "violation"   ? record_.violation_count
-       : verdict == "vacuous"     ? record_.vacuous_count
-       : verdict == "unsupported" ? record_.unsupported_count
-                                  : record_.undecided_count);
-    if (verdict != "ok") add_failure(report);
+    for (const auto& [first, second] : result.faults_coincided)
+      ++record_.coincided[sim::fault_name(first) + "+" + sim::fault_name(second)];
+    if (!result.is_ok()) add_failure(result);
   }
 
-  void add_failure(const SeedReport& report) {
-    const bool is_violation = report.verdict() == "violation";
-    const sim::Violation violation{report.oracle(), report.clause(), report.message(),
-                                   static_cast<uint64_t>(report.violation_event())};
+  void add_failure(const RunResult& result) {
     sim::FailedRun& run = record_.failures.emplace_back();
-    run.seed = static_cast<uint64_t>(report.seed());
-    run.event_count = static_cast<uint64_t>(report.events());
-    run.verdict = report.verdict();
-    run.kind = is_violation ? fingerprint(violation) : run.verdict;
-    run.message = is_violation ? violation.message : report.reason();
+    run.seed = result.seed;
+    run.event_count = result.event_count;
+    run.verdict = result.verdict;
+    run.kind = fingerprint(result);
+    run.message = message_of(result);
     run.replay = run_command_line(run.seed, flags_);
     sim::RunSpec spec;
     const bool has_spec =
         make_run_spec(options_.subject, options_.scenario, run.seed, options_.assignments, spec)
             .empty();
     progress_.clear();
-    output_json(Json::object({{"verdict", run.verdict},
+    output_json(Json::object({{"verdict", to_string(run.verdict)},
                               {"seed", run.seed},
                               {"events", run.event_count},
-                              {"violation", is_violation ? violation_json(violation) : Json()},
-                              {"reason", Json::null_if_empty(report.reason())},
+                              {"violation", violation_json(result)},
+                              {"reason", Json::null_if_empty(result.reason)},
                               {"replay", run.replay},
                               {"commit", commit_id()},
                               {"level", sim::level_name(spec.params)}}));
     if (!options_.json) {
-      fmt::print("seed {}: {}: {}{}\n  commit {}{}\n  replay: {}\n", run.seed, run.verdict,
-                 is_violation ? run.kind + "\n  " : "", run.message, commit_id(), level_text(spec),
-                 run.replay);
+      fmt::print("seed {}: {}: {}{}\n  commit {}{}\n  replay: {}\n", run.seed,
+                 to_string(run.verdict), result.violation ? run.kind + "\n  " : "", run.message,
+                 commit_id(), level_text(spec), run.replay);
     }
     std::fflush(stdout);
     if (options_.out_directory.empty() || !has_spec) return;
     write_text_file(
         capsule_path(options_, run.seed),
-        sim::capsule_text(sim::make_capsule(spec, report, commit_id(), options_.scenario)));
+        sim::capsule_text(sim::make_capsule(spec, result, commit_id(), options_.scenario)));
   }
 
   // Outputs one line of JSON: to stdout if --json is set, and to sweep.json (written later) if
@@ -171,7 +165,7 @@ class Sweep {
       left_s = std::min(left_s.value_or(to_limit), to_limit);
     }
     return fmt::format("{} of {} seeds, {:.{}f} per second, {} failed{}", done, total, rate,
-                       rate < 10 ? 1 : 0, done - record_.ok_count,
+                       rate < 10 ? 1 : 0, record_.failures.size(),
                        left_s ? fmt::format(", {} s left", *left_s) : "");
   }
 
@@ -188,7 +182,6 @@ class Sweep {
   void complete_record() {
     record_.wall_ns = elapsed_ns();
     record_.is_interrupted = interrupted != 0;
-    record_.parts.emplace_back().flags = flags_;
     record_.seen = coverage_.counts(has_server_runs());
     const std::vector<std::string>& required = options_.subject.required_states;
     record_.required.insert(required.begin(), required.end());
@@ -213,14 +206,14 @@ class Sweep {
     uint64_t first_violation = kSeedMax;
     for (const FailureKind& runs : kinds_of(record_)) {
       const uint64_t first = lowest_seed(runs);
-      if (runs.front()->verdict == "violation") first_violation = std::min(first_violation, first);
+      if (is_violation(runs)) first_violation = std::min(first_violation, first);
       fmt::print("{}, first with seed {}: {}\n", counted(runs.size(), "time"), first,
                  printable(runs.front()->kind));
     }
     fmt::print("{}", checks_text(record_));
     // After an early stop, the list would be long, and would only distract from the violation.
     if (!has_stopped_early()) fmt::print("{}{}", untested_text(record_), coverage_.gaps_text());
-    if (has_programs && record_.violation_count > 0 && options_.shrink_ns == 0) {
+    if (has_programs && has_violation() && options_.shrink_ns == 0) {
       fmt::print("{}", shrink_advice(first_violation, flags_));
     }
     std::fflush(stdout);
@@ -259,8 +252,9 @@ class Sweep {
     write_text_file(results_path(options_), json_lines_);
   }
 
-  bool write_junit(const std::string& xml) const {
-    return options_.junit_file.empty() || write_text_file(options_.junit_file, xml);
+  bool write_junit(const SweepVerdict& verdict) const {
+    return options_.junit_file.empty() ||
+           write_text_file(options_.junit_file, junit_xml(record_, verdict));
   }
 
   const SweepOptions& options_;

@@ -2,14 +2,11 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <chrono>
 #include <csignal>
-#include <cstring>
 #include <optional>
 
 #include "core/text.h"
@@ -43,10 +40,10 @@ class StoryTeller {
     if (shrink_time) {
       const std::string path = fmt::format("{}/story-{}.txtpb", options_.out_directory, run_.seed);
       Step step = take_step("shrinking", *shrink_time + kStoryRunTimeMax,
-                            [&](int) { return shrink_to(path, *shrink_time); });
+                            [&](Channel&) { return shrink_to(path, *shrink_time); });
       if (step.is_done)
         step = take_step("explaining", kStoryRunTimeMax,
-                         [&](int fd) { return explain_file(path, fd); });
+                         [&](Channel& parent) { return explain_file(path, parent); });
       if (step.is_done) {
         return {{run_.seed, step.text,
                  fmt::format("{} explain {}{}", program_name(), shell_word(path),
@@ -54,8 +51,8 @@ class StoryTeller {
       }
       remarks = "the run could not be shrunk: " + step.text;
     }
-    const Step step =
-        take_step("explaining", kStoryRunTimeMax, [&](int fd) { return explain_seed(fd); });
+    const Step step = take_step("explaining", kStoryRunTimeMax,
+                                [&](Channel& parent) { return explain_seed(parent); });
     if (is_ended_) return std::nullopt;
     return {{run_.seed, remarks + (step.is_done ? "" : "there is no story: ") + step.text, ""}};
   }
@@ -66,36 +63,27 @@ class StoryTeller {
     std::string text;  // what it has written, or else why it has failed
   };
 
-  // `work` writes its result or its error to a descriptor, and returns an exit code.
+  // `work` writes its result or its error to the channel, and returns an exit code.
   Step take_step(const char* verb, std::chrono::nanoseconds time_max,
-                 const std::function<int(int fd)>& work) {
+                 const std::function<int(Channel& parent)>& work) {
     const std::string activity = fmt::format("{} seed {}", verb, run_.seed);
     const auto goes_on = [&] { return !(is_ended_ = is_ended_ || !heartbeat_(activity)); };
     if (!goes_on()) return {};
-    int ends[2];
-    if (pipe(ends) != 0) return {false, fmt::format("no pipe: {}\n", std::strerror(errno))};
-    const pid_t pid = fork_dependent();
-    if (pid == 0) {
+    Child child([&](Channel& parent) {
       for (const int signal : {SIGINT, SIGTERM}) std::signal(signal, SIG_DFL);
       dup2(open("/dev/null", O_WRONLY | O_CLOEXEC), STDOUT_FILENO);
-      dup2(ends[1], STDERR_FILENO);
-      _exit([&]() noexcept { return work(ends[1]); }());
-    }
-    close(ends[1]);
-    std::string text = pid < 0 ? "cannot start a process\n" : "";
+      dup2(parent.descriptor(), STDERR_FILENO);
+      return work(parent);
+    });
+    if (!child.error().empty()) return {false, child.error() + "\n"};
+    std::string& text = child.received;
     const auto until = WallClock::now() + time_max;
-    Read read = Read::kSomeBytes;
-    while (read != Read::kClosed && WallClock::now() < until && goes_on()) {
-      read = read_some(ends[0], WallClock::now() + std::chrono::milliseconds(200), text);
+    const bool has_ended = child.read_all([&] {
       if (text.size() > kStoryBytesMax) text.erase(0, text.size() - kStoryBytesMax);
-    }
-    close(ends[0]);
-    if (pid < 0) return {false, text};
-    if (read != Read::kClosed) kill(pid, SIGKILL);
-    int status = 0;
-    while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
-    }
-    if (read != Read::kClosed) return {false, activity + " has taken too long\n"};
+      return WallClock::now() < until && goes_on();
+    });
+    if (!has_ended) return {false, activity + " has taken too long\n"};
+    const int status = child.join();
     if (status != 0 && text.empty()) text = activity + " has ended its process\n";
     return {status == 0, printable_lines(text)};
   }
@@ -109,38 +97,38 @@ class StoryTeller {
     return shrink_command(options_.choice, shrink);
   }
 
-  int explain_file(const std::string& path, int fd) const {
+  int explain_file(const std::string& path, Channel& parent) const {
     LoadedRun loaded;
     sim::RunSpec spec;
     std::string error = load_for(options_.subject, path, loaded);
     if (error.empty()) error = spec_of(loaded, seed_of({}, loaded.scenario), {}, spec);
-    return error.empty() ? write_story(loaded.scenario, spec, fd) : load_error(loaded, error);
+    return error.empty() ? write_story(loaded.scenario, spec, parent) : load_error(loaded, error);
   }
 
-  int explain_seed(int fd) const {
+  int explain_seed(Channel& parent) const {
     sim::RunSpec spec;
     const std::string error =
         make_run_spec(options_.subject, options_.scenario, run_.seed, options_.assignments, spec);
-    return error.empty() ? write_story(options_.scenario, spec, fd) : usage_error(error);
+    return error.empty() ? write_story(options_.scenario, spec, parent) : usage_error(error);
   }
 
-  static int write_story(const sim::Scenario& scenario, sim::RunSpec& spec, int fd) {
+  static int write_story(const sim::Scenario& scenario, sim::RunSpec& spec, Channel& parent) {
     constexpr size_t kStoryLinesMax = 60;
     spec.explain = true;
     dup2(STDOUT_FILENO, STDERR_FILENO);  // what the code under test prints is no part of the story
-    return run_in_this_process(spec, [&](const sim::World& world, sim::RunResult& result,
-                                         uint64_t) {
-      if (result.violation) {
-        write_to_parent(fd, explain_text(spec, result, world.story(), kStoryLinesMax));
-        return kExitOk;
-      }
-      sim::apply_expectations(scenario, result);
-      write_to_parent(fd, result.violation ? fmt::format("an expectation does not hold: {}\n",
-                                                         result.violation->message)
-                                           : fmt::format("repeated, the run has the verdict {}\n",
-                                                         sim::to_string(result.verdict)));
-      return result.violation ? kExitOk : kExitUndecided;
-    });
+    return run_in_this_process(
+        spec, [&](const sim::World& world, sim::RunResult& result, uint64_t) {
+          if (result.violation) {
+            parent.write(explain_text(spec, result, world.story(), kStoryLinesMax));
+            return kExitOk;
+          }
+          sim::apply_expectations(scenario, result);
+          parent.write(result.violation ? fmt::format("an expectation does not hold: {}\n",
+                                                      result.violation->message)
+                                        : fmt::format("repeated, the run has the verdict {}\n",
+                                                      sim::to_string(result.verdict)));
+          return result.violation ? kExitOk : kExitUndecided;
+        });
   }
 
   const SweepOptions& options_;
@@ -155,8 +143,7 @@ void add_stories(const SweepOptions& options, const StoryHeartbeat& heartbeat,
                  sim::SweepRecord& record) {
   constexpr size_t kStoriesMax = 10;
   std::vector<FailureKind> kinds = kinds_of(record);
-  std::erase_if(kinds,
-                [](const FailureKind& runs) { return runs.front()->verdict != "violation"; });
+  std::erase_if(kinds, [](const FailureKind& runs) { return !is_violation(runs); });
   kinds.resize(std::min(kinds.size(), kStoriesMax));
   const auto until = WallClock::now() + std::chrono::nanoseconds(options.shrink_ns);
   for (auto left = std::ssize(kinds); const FailureKind& runs : kinds) {

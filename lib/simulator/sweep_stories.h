@@ -6,7 +6,7 @@
 #include <string>
 
 #include "lib/simulator/sweep.h"
-#include "sim/replay/sweep_report.h"
+#include "sim/replay/sweep_record.h"
 
 namespace tally::tools {
 

@@ -7,13 +7,14 @@
 #include <map>
 #include <set>
 #include <tuple>
-#include <utility>
 
 #include "core/text.h"
 #include "lib/simulator/output.h"
 
 namespace tally::tools {
 namespace {
+
+using Verdict = sim::RunResult::Verdict;
 
 std::vector<std::string> never_seen(const sim::SweepRecord& record) {
   std::vector<std::string> names;
@@ -24,19 +25,6 @@ std::vector<std::string> never_seen(const sim::SweepRecord& record) {
 }
 
 }  // namespace
-
-std::vector<FailureKind> kinds_of(const sim::SweepRecord& record) {
-  std::map<std::string, FailureKind> by_name;
-  for (const sim::FailedRun& run : record.failures) by_name[run.kind].push_back(&run);
-  std::vector<FailureKind> kinds;
-  for (auto& [name, runs] : by_name) {
-    std::ranges::sort(
-        runs, {}, [](const sim::FailedRun* run) { return std::pair(run->event_count, run->seed); });
-    kinds.push_back(std::move(runs));
-  }
-  std::ranges::stable_sort(kinds, std::greater(), &FailureKind::size);
-  return kinds;
-}
 
 const sim::FailedRun& shown_run(const sim::SweepRecord& record, const FailureKind& runs) {
   const auto told = record.stories.find(runs.front()->kind);
@@ -62,25 +50,26 @@ std::vector<std::string> missing_shards(const sim::SweepRecord& record) {
   return missing;
 }
 
-std::vector<std::string> shortfalls_of(const sim::SweepRecord& record, SweepScope scope) {
-  std::vector<std::string> all;
-  if (record.seed_count == 0) all.emplace_back("no seed has finished");
-  if (record.is_interrupted) all.emplace_back("a signal has interrupted the sweep");
-  if (scope == SweepScope::kShard) return all;
-  for (const std::string& shard : missing_shards(record))
-    all.push_back(fmt::format("shard {} is missing", shard));
-  for (const std::string& name : never_seen(record)) {
-    if (record.required.contains(name)) all.push_back("no run has reached the required " + name);
+SweepVerdict verdict_of(const sim::SweepRecord& record, SweepScope scope) {
+  std::vector<std::string> shortfalls;
+  if (record.seed_count == 0) shortfalls.emplace_back("no seed has finished");
+  if (record.is_interrupted) shortfalls.emplace_back("a signal has interrupted the sweep");
+  if (scope == SweepScope::kWhole) {
+    for (const std::string& shard : missing_shards(record))
+      shortfalls.push_back(fmt::format("shard {} is missing", shard));
+    for (const std::string& name : never_seen(record)) {
+      if (record.required.contains(name))
+        shortfalls.push_back("no run has reached the required " + name);
+    }
   }
-  return all;
-}
-
-int exit_code(const sim::SweepRecord& record, SweepScope scope) {
-  if (record.violation_count > 0) return kExitViolation;
-  if (record.unsupported_count > 0) return kExitUnsupported;
-  return record.ok_count == record.seed_count && shortfalls_of(record, scope).empty()
-             ? kExitOk
-             : kExitUndecided;
+  if (record.failures.empty() && record.count(Verdict::kOk) < record.seed_count)
+    shortfalls.emplace_back("some runs are not ok, but their lines are missing");
+  for (const Verdict worst : {Verdict::kViolation, Verdict::kUnsupported}) {
+    if (record.count(worst) > 0 ||
+        std::ranges::count(record.failures, worst, &sim::FailedRun::verdict) > 0)
+      return {exit_code(worst), shortfalls};
+  }
+  return {record.failures.empty() && shortfalls.empty() ? kExitOk : kExitUndecided, shortfalls};
 }
 
 void add_totals(const sim::SweepRecord& record, Json& summary) {
@@ -95,13 +84,9 @@ void add_totals(const sim::SweepRecord& record, Json& summary) {
                                {"story", story.text},
                                {"explain", Json::null_if_empty(story.explain)}}));
   }
-  summary.add({{"seeds", record.seed_count},
-               {"ok", record.ok_count},
-               {"violations", record.violation_count},
-               {"vacuous", record.vacuous_count},
-               {"undecided", record.undecided_count},
-               {"unsupported", record.unsupported_count},
-               {"interrupted", record.is_interrupted},
+  summary.add("seeds", record.seed_count);
+  for (const auto& [verdict, key] : sim::kVerdictKeys) summary.add(key, record.count(verdict));
+  summary.add({{"interrupted", record.is_interrupted},
                {"events", record.event_count},
                {"wall_ns", record.wall_ns},
                {"cpu_ns", record.cpu_ns},
@@ -119,11 +104,11 @@ void add_totals(const sim::SweepRecord& record, Json& summary) {
 
 std::string verdicts_text(const sim::SweepRecord& record, bool always_shows_unsupported) {
   return fmt::format("{}: {} ok, {}, {} vacuous, {} undecided{}\n",
-                     counted(record.seed_count, "seed"), record.ok_count,
-                     counted(record.violation_count, "violation"), record.vacuous_count,
-                     record.undecided_count,
-                     always_shows_unsupported || record.unsupported_count > 0
-                         ? fmt::format(", {} unsupported", record.unsupported_count)
+                     counted(record.seed_count, "seed"), record.count(Verdict::kOk),
+                     counted(record.count(Verdict::kViolation), "violation"),
+                     record.count(Verdict::kVacuous), record.count(Verdict::kUndecided),
+                     always_shows_unsupported || record.count(Verdict::kUnsupported) > 0
+                         ? fmt::format(", {} unsupported", record.count(Verdict::kUnsupported))
                          : "");
 }
 

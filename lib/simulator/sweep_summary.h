@@ -6,14 +6,12 @@
 #include <vector>
 
 #include "sim/replay/json.h"
-#include "sim/replay/sweep_report.h"
+#include "sim/replay/sweep_record.h"
 
 namespace tally::tools {
 
-// The failed runs that have one FailedRun::kind, the shortest first.
-using FailureKind = std::vector<const sim::FailedRun*>;
-// The most frequent kind comes first. The pointers lead into `record`.
-std::vector<FailureKind> kinds_of(const sim::SweepRecord& record);
+using sim::FailureKind;
+
 // Returns the run whose story `record` has, or else the shortest.
 const sim::FailedRun& shown_run(const sim::SweepRecord& record, const FailureKind& runs);
 
@@ -22,9 +20,14 @@ enum class SweepScope : uint8_t { kShard, kWhole };
 
 // Returns texts such as "3/8 of seeds 1..1000".
 std::vector<std::string> missing_shards(const sim::SweepRecord& record);
-// Returns why the sweep is no success even if all its runs are ok, such as a missing shard.
-std::vector<std::string> shortfalls_of(const sim::SweepRecord& record, SweepScope scope);
-int exit_code(const sim::SweepRecord& record, SweepScope scope);
+
+// The exit code is 0 exactly if there are neither shortfalls nor SweepRecord::failures.
+struct SweepVerdict {
+  int exit_code = 0;
+  // Why the sweep is no success even without a failed run, such as a missing shard.
+  std::vector<std::string> shortfalls = {};
+};
+SweepVerdict verdict_of(const sim::SweepRecord& record, SweepScope scope);
 
 // Adds the fields that the summaries of a sweep and of a merge share.
 void add_totals(const sim::SweepRecord& record, sim::Json& summary);

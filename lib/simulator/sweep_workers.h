@@ -10,7 +10,7 @@
 namespace tally::tools {
 
 struct WorkerHooks {
-  std::function<void(const sim::SeedReport&)> on_report;
+  std::function<void(const sim::RunResult&)> on_result;
   std::function<bool()> should_stop;
   std::function<void()> on_tick;  // at least five times a second
 };

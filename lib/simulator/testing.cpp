@@ -11,11 +11,12 @@
 #include <utility>
 
 #include "core/text.h"
-#include "lib/simulator/child.h"
+#include "lib/simulator/child_runs.h"
 #include "lib/simulator/crash_reports.h"
 #include "lib/simulator/load.h"
 #include "lib/simulator/random_plan.h"
 #include "lib/simulator/run.h"
+#include "lib/simulator/supervisor.h"
 #include "sim/plan/params.h"
 #include "sim/replay/explain.h"
 #include "tally_commit.h"
@@ -23,13 +24,11 @@
 namespace tally {
 namespace {
 
-using Verdict = SimulationResult::Verdict;
-
 constexpr size_t kStoryLinesMax = 40;
 
 SimulationResult invalid(std::string text) {
   SimulationResult result;
-  result.verdict = Verdict::kInvalid;
+  result.verdict = SimulationResult::Verdict::kInvalid;
   result.text = std::move(text);
   return result;
 }
@@ -40,28 +39,19 @@ void limit_time(const sim::RunSpec& spec) {
   setitimer(ITIMER_VIRTUAL, &limit, nullptr);
 }
 
-// `noexcept` keeps an exception from reaching the test framework's copy in the child process.
-tools::ChildOutput in_child(const std::function<void(int pipe_fd)>& work) {
-  // NOLINTNEXTLINE(bugprone-exception-escape): CrashReports turns std::terminate() into a report
-  const auto guarded = [&](int pipe_fd) noexcept {
-    const tools::CrashReports crash_reports;
-    work(pipe_fd);
-  };
-  return tools::run_in_child(guarded, tools::kNoWallLimitNs);
-}
-
 std::string story_of(sim::RunSpec spec) {
   spec.explain = true;
-  const auto explain = [&](int pipe_fd) {
+  const auto explain = [&](tools::Channel& parent) {
+    const tools::CrashReports crash_reports;
     limit_time(spec);
-    tools::run_in_this_process(spec, [&](const sim::World& world, sim::RunResult& result,
-                                         uint64_t) {
-      if (!result.violation) return 0;
-      tools::write_to_parent(pipe_fd, explain_text(spec, result, world.story(), kStoryLinesMax));
-      return 0;
-    });
+    return tools::run_in_this_process(
+        spec, [&](const sim::World& world, sim::RunResult& result, uint64_t) {
+          if (result.violation)
+            parent.write(explain_text(spec, result, world.story(), kStoryLinesMax));
+          return 0;
+        });
   };
-  return in_child(explain).bytes;
+  return tools::output_of_child(explain, tools::kNoWallLimitNs).value_or("");
 }
 
 // Returns one new folder for each process, or an empty string if there can be none.
@@ -75,21 +65,21 @@ std::string default_capsule_directory() {
 }
 
 void describe_violation(const sim::Scenario& scenario, const sim::RunSpec& spec,
-                        const sim::SeedReport& report, std::string directory,
+                        const sim::RunResult& run, std::string directory,
                         SimulationResult& result) {
-  result.verdict = Verdict::kViolation;
-  result.oracle = report.oracle();
-  result.clause = report.clause();
+  result.verdict = SimulationResult::Verdict::kViolation;
+  result.oracle = name_of(run.violation->oracle);
+  result.clause = run.violation->clause;
   // A run that has ended without a verdict would only do so again.
-  const std::string story = report.oracle() == "crash" ? "" : story_of(spec);
-  result.text = fmt::format("seed {}: violation: {}: {}\n{}", spec.seed, report.oracle(),
-                            report.clause(), story.empty() ? report.message() + "\n" : story);
+  const std::string story = run.violates(sim::Oracle::kCrash) ? "" : story_of(spec);
+  result.text = fmt::format("seed {}: violation: {}\n{}", spec.seed, fingerprint(run),
+                            story.empty() ? run.violation->message + "\n" : story);
   if (directory.empty()) directory = default_capsule_directory();
   std::error_code error;
   std::filesystem::create_directories(directory, error);
   const std::string path =
-      fmt::format("{}/seed-{}-{:08x}.capsule", directory, spec.seed, report.digest() >> 32);
-  const sim::Capsule capsule = sim::make_capsule(spec, report, commit_id(), scenario);
+      fmt::format("{}/seed-{}-{:08x}.capsule", directory, spec.seed, run.digest >> 32);
+  const sim::Capsule capsule = sim::make_capsule(spec, run, commit_id(), scenario);
   if (!directory.empty() && tools::write_text_file(path, capsule_text(capsule)))
     result.capsule = path;
   result.text +=
@@ -137,44 +127,46 @@ SimulationResult Simulation::run(const sim::Scenario& scenario, uint64_t first,
   sim::RunSpec spec;
   std::string error = sim::make_run_spec(subject, scenario, first, assignments_, spec);
   if (!error.empty()) return invalid(std::move(error));
-  tools::ChildOutput output = in_child([&](int pipe_fd) {
-    tools::install_check_handler(pipe_fd);
+  tools::Child child([&](tools::Channel& parent) {
+    const tools::CrashReports crash_reports;
+    tools::begin_runs_for(parent, subject);
     for (uint64_t seed = first; seed <= last; ++seed) {
-      sim::SeedReport report;
-      report.set_reason(sim::make_run_spec(subject, scenario, seed, assignments_, spec));
+      sim::RunResult run;
+      run.set_verdict(sim::RunResult::Verdict::kUndecided,
+                      sim::make_run_spec(subject, scenario, seed, assignments_, spec));
       limit_time(spec);
-      if (report.reason().empty()) report = tools::run_and_make_report(scenario, spec);
-      tools::write_report(pipe_fd, report);
-      if (report.verdict() == "violation") return;
+      if (run.reason.empty()) run = tools::run_here(scenario, spec);
+      parent.send(tools::packed(run));
+      if (run.violation) break;
     }
+    return 0;
   });
+  if (!child.error().empty()) return invalid(child.error());
   SimulationResult result;
   std::set<std::string> reached;
   std::string reason;
   for (result.seed = first;; ++result.seed) {
-    sim::SeedReport report;
-    if (!tools::take_report(output.bytes, report)) {
-      report = tools::report_of_dead_child(subject, result.seed, output.status);
-    }
-    result.digest = report.digest();
-    for (const sim::Reached& one : report.reached()) reached.insert(one.name());
-    if (report.verdict() == "violation") {
+    const std::optional<std::string> bytes = child.receive([] { return true; });
+    const sim::RunResult run =
+        bytes ? tools::unpack_result(*bytes) : tools::supervisor_of(subject).death(child.join());
+    result.digest = run.digest;
+    for (const auto& [state, count] : run.reached) reached.insert(state);
+    if (run.violation) {
       sim::make_run_spec(subject, scenario, result.seed, assignments_, spec);
-      describe_violation(scenario, spec, report, capsule_directory_, result);
+      describe_violation(scenario, spec, run, capsule_directory_, result);
       return result;
     }
-    ++(report.verdict() == "ok" ? result.ok_count : result.inconclusive_count);
-    if (report.verdict() != "ok")
-      reason = fmt::format("; seed {}: {}", result.seed, report.reason());
+    ++(run.is_ok() ? result.ok_count : result.inconclusive_count);
+    if (!run.is_ok()) reason = fmt::format("; seed {}: {}", result.seed, run.reason);
     if (result.seed == last) break;
   }
   result.text = fmt::format("{} ok, {} inconclusive{}", counted(result.ok_count, "run"),
                             result.inconclusive_count, reason);
-  if (result.ok_count == 0) result.verdict = Verdict::kInconclusive;
+  if (result.ok_count == 0) result.verdict = SimulationResult::Verdict::kInconclusive;
   if (first == last) return result;
   for (const std::string& state : subject.required_states) {
     if (reached.contains(state)) continue;
-    result.verdict = Verdict::kInconclusive;
+    result.verdict = SimulationResult::Verdict::kInconclusive;
     result.text += fmt::format("; no run has reached the {}", state);
   }
   return result;

@@ -12,7 +12,7 @@ namespace tally::tools {
 namespace {
 
 // In a line of the trace, the text begins at this column. The columns before it contain the time
-// and the node or client (see sim::trace_line()).
+// and the node or client (see sim::TraceLine).
 constexpr size_t kTextColumn = 25;
 // Long lines are wrapped only if the terminal has at least this many columns. In a narrower one,
 // wrapped lines would be harder to read than long ones.
@@ -80,27 +80,24 @@ TracePrinter::TracePrinter(const TraceFilter& filter, std::FILE* file)
       fmt::format("--grep '{}' is not a valid regular expression: {}", filter.pattern, why.data());
 }
 
-bool TracePrinter::is_selected(sim::VirtualTime at, std::string_view who,
-                               const std::string& line) const {
-  const int64_t ms = at.time_since_epoch().count() / 1'000'000;
+bool TracePrinter::is_selected(const sim::TraceLine& line, const std::string& text) const {
+  const int64_t ms = line.at.time_since_epoch().count() / 1'000'000;
   if (ms < filter_.from_ms || ms > filter_.to_ms) return false;
-  size_t end = 0;
-  const uint64_t node = node_at(who, 0, end);
-  const auto& nodes = filter_.nodes;
-  if (!nodes.empty() && (node != 0 || who.starts_with("client ")) &&
-      std::find(nodes.begin(), nodes.end(), node) == nodes.end()) {
+  const auto is_it = [&](uint64_t node) { return line.who == sim::Who::node(node); };
+  if (!filter_.nodes.empty() && line.who.is_endpoint() &&
+      std::ranges::none_of(filter_.nodes, is_it))
     return false;
-  }
-  return regex_ == nullptr || regexec(regex_.get(), line.c_str(), 0, nullptr, 0) == 0;
+  return regex_ == nullptr || regexec(regex_.get(), text.c_str(), 0, nullptr, 0) == 0;
 }
 
-void TracePrinter::print(sim::VirtualTime at, std::string_view who, std::string_view text) const {
-  std::string line = sim::trace_line(at, who, text);
-  if (!is_selected(at, who, line)) return;
+void TracePrinter::print(const sim::TraceLine& line) const {
+  std::string text = to_string(line);
+  if (!is_selected(line, text)) return;
   // Wrap long lines, so that the columns stay readable.
-  if (width_ > 0) line = wrap(line, width_, kTextColumn);
-  if (has_colours_) line = who == "fault" ? "\033[1;31m" + line + "\033[0m" : colour_nodes(line);
-  fmt::print(file_, "{}\n", line);
+  if (width_ > 0) text = wrap(text, width_, kTextColumn);
+  if (has_colours_)
+    text = line.who.kind == sim::Who::kFault ? "\033[1;31m" + text + "\033[0m" : colour_nodes(text);
+  fmt::print(file_, "{}\n", text);
 }
 
 }  // namespace tally::tools

@@ -12,7 +12,7 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/world/narrator.h"
+#include "sim/world/trace_line.h"
 
 namespace tally::tools {
 
@@ -35,10 +35,10 @@ class TracePrinter {
 
   // Returns an empty string if the filter is valid, and otherwise an error message.
   const std::string& error() const { return error_; }
-  void print(sim::VirtualTime at, std::string_view who, std::string_view text) const;
+  void print(const sim::TraceLine& line) const;
 
  private:
-  bool is_selected(sim::VirtualTime at, std::string_view who, const std::string& line) const;
+  bool is_selected(const sim::TraceLine& line, const std::string& text) const;
 
   struct FreeRegex {
     void operator()(regex_t* regex) const {

@@ -23,16 +23,16 @@ void ForeignHost::create_node() {
   has_stopped_ = false;
   random_count_ = 0;
   senders_.clear();
-  trace_text_.clear();
+  traced_.clear();
   notes_.clear();
-  step_text_.clear();
+  step_effects_.clear();
   node_ = system_.start_node(*this);
   CHECK(node_ != nullptr, "System::start_node() must return a node");
   log_.emplace(*node_, is_traced_);
   if (has_stopped_) {
     refusal_ = "the node stopped during startup";
     if (is_damaged() || is_crashing()) return;
-    oracles_.violate("durability", "recovery refuses its own directory",
+    oracles_.violate(Oracle::kDurability, "recovery refuses its own directory",
                      fmt::format("n{} stops during startup, although no fault has damaged its disk",
                                  id().value()));
     return;
@@ -63,7 +63,7 @@ void ForeignHost::receive(Packet&& packet) {
 
 void ForeignHost::run_node() {
   notes_.clear();
-  step_text_.clear();
+  step_effects_.clear();
   node_->wake();
   if (has_ended()) return;
   read_status();
@@ -147,11 +147,12 @@ void ForeignHost::answer(SystemAnswer answer) {
 }
 
 void ForeignHost::trace(std::string_view text) {
-  if (is_traced_) add_to_list(trace_text_, "; ", text);
+  if (is_traced_) add_effect(traced_, std::string(text));
 }
 
 void ForeignHost::violate(std::string_view rule, std::string details) {
-  if (!has_ended()) oracles_.violate("system", rule, fmt::format("n{}: {}", id().value(), details));
+  if (!has_ended())
+    oracles_.violate(Oracle::kSystem, rule, fmt::format("n{}: {}", id().value(), details));
 }
 
 bool ForeignHost::rare_branch(std::string_view name) {
@@ -166,7 +167,9 @@ bool ForeignHost::rare_branch(std::string_view name) {
   if (!percent_chance(draw(election_seed(), key, ++offered_[std::string(name)]), percent))
     return false;
   ++taken_count;
-  trace(fmt::format("takes the rare branch '{}'", printable(name)));
+  if (is_traced_)
+    add_effect(traced_, fmt::format("takes the rare branch '{}'", printable(name)),
+               Effect::kRareBranch);
   return true;
 }
 
@@ -184,7 +187,7 @@ std::string state_label(std::string_view state) {
 // describes it in the trace.
 void ForeignHost::note(NoteKind kind, std::string_view format, uint64_t a, uint64_t b) {
   notes_.push_back({kind, kNoNode, a, b});
-  if (is_traced_) add_to_list(step_text_, "; ", fmt::format(fmt::runtime(format), a, b));
+  if (is_traced_) add_effect(step_effects_, fmt::format(fmt::runtime(format), a, b));
 }
 
 // Called after the node has run. Finds out what the node has done, by comparing its new status with
@@ -192,7 +195,7 @@ void ForeignHost::note(NoteKind kind, std::string_view format, uint64_t a, uint6
 void ForeignHost::end_step(const NodeStatus& now) {
   note_role_changes(now);
   note_log_changes(now);
-  add_to_list(step_text_, "; ", std::exchange(trace_text_, {}));
+  for (Effect& effect : std::exchange(traced_, {})) step_effects_.push_back(std::move(effect));
   previous_status_ = now;
 }
 

@@ -67,7 +67,7 @@ class ForeignHost final : public RaftHost, private NodeEnv {
   }
   std::string entry_text(LogIndex index) const override { return log_->text(index); }
   const std::vector<Note>& last_notes() const override { return notes_; }
-  std::string step_text(const std::string& /*causes*/) const override { return step_text_; }
+  Effects step_effects(const std::string& /*causes*/) const override { return step_effects_; }
 
  private:
   void create_node() override;
@@ -129,12 +129,12 @@ class ForeignHost final : public RaftHost, private NodeEnv {
   NodeStatus previous_status_;
   // The events from the node's last step, such as "became leader", in two forms:
   // - notes_ is for the simulator, which can start a fault when a certain event happens.
-  // - step_text_ is for people, who read it in the trace.
+  // - step_effects_ is for people, who read it in the trace.
   std::vector<Note> notes_;
-  std::string step_text_;
+  Effects step_effects_;
   // The text that the node has written with trace() during its current step. It is added to the
   // trace when the step ends.
-  std::string trace_text_;
+  Effects traced_;
   // members() returns a reference to this object.
   mutable Members members_;
 };

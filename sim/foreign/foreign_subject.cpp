@@ -53,6 +53,7 @@ Subject foreign_subject(const MakeSystem& make, Requests requests, NodeHabits ha
   };
   subject.requests = std::move(requests);
   subject.planner = make_foreign_planner(make);
+  subject.infers_notes = true;
   declare_faults(*system, subject);
   declare_parameters(habits, subject);
   for (const NoteKind note : kGeneralNotes) {

@@ -40,7 +40,7 @@ void GeneralOracles::after_step(const RunningNode& running) {
   const NodeStatus before = std::exchange(previous.status, now);
   has_last_index_ = has_last_index_ || now.last_index > LogIndex(0);
   if (now.term < before.term) {
-    violate("monotone", "a term decreases",
+    violate(Oracle::kMonotone, "a term decreases",
             fmt::format("n{} goes from term {} to {}", running.id.value(), before.term.value(),
                         now.term.value()));
   }
@@ -81,7 +81,7 @@ void GeneralOracles::check_leader(const RunningNode& running, const NodeStatus& 
   if (status.term == Term(0)) return;
   if (first.node != running.id) {
     return violate(
-        "election safety", "two leaders in one term",
+        Oracle::kElectionSafety, "two leaders in one term",
         fmt::format("n{} becomes the leader of term {}, but n{} was already elected in that term{}",
                     running.id.value(), status.term.value(), first.node.value(),
                     hint(first.node, first.unsynced_start)));
@@ -92,7 +92,7 @@ void GeneralOracles::check_leader(const RunningNode& running, const NodeStatus& 
     if ((index <= status.last_index || !has_last_index_) && !differs_from_committed(running, index))
       continue;
     return violate(
-        "leader completeness", "a leader lacks a committed entry",
+        Oracle::kLeaderCompleteness, "a leader lacks a committed entry",
         fmt::format(
             "n{} becomes the leader of term {}, but lacks entry {}{}, which n{} "
             "committed in term {}{}",
@@ -110,7 +110,7 @@ void GeneralOracles::check_committed(const RunningNode& running, const NodeStatu
                                      LogIndex checked) {
   if (status.commit_index > status.last_index && has_last_index_) {
     return violate(
-        "state machine safety", "a commit index is beyond the end of the log",
+        Oracle::kStateMachineSafety, "a commit index is beyond the end of the log",
         fmt::format("n{} commits entry {}, but its log ends at entry {}", running.id.value(),
                     status.commit_index.value(), status.last_index.value()));
   }
@@ -127,7 +127,7 @@ void GeneralOracles::check_committed(const RunningNode& running, const NodeStatu
     }
     if (!differs_from_committed(running, index)) continue;
     return violate(
-        "state machine safety", "different entries are committed at one index",
+        Oracle::kStateMachineSafety, "different entries are committed at one index",
         fmt::format("n{} commits entry {} of term {}, but n{} has committed a different "
                     "entry, of term {}, at that index{}",
                     running.id.value(), index.value(), entry.term.value(), committed.node.value(),
@@ -140,7 +140,7 @@ void GeneralOracles::check_state(const RunningNode& running, LogIndex applied) {
   const uint64_t hash = running.node.state_hash().value_or(0);
   const State& first = states_.try_emplace(applied, State{running.id, hash}).first->second;
   if (first.hash == hash) return;
-  violate("state machine safety", "the same entries lead to different states",
+  violate(Oracle::kStateMachineSafety, "the same entries lead to different states",
           fmt::format("after entry {}, the state of n{} differs from the one that n{} had",
                       applied.value(), running.id.value(), first.node.value()),
           {}, {}, applied);

@@ -371,15 +371,12 @@ function showTab(id) {
 }
 
 function storyItem(row) {
-  const { event, at, who, text } = lineOf(row);
+  const { event, at, who, parts, text } = lineOf(row);
   if (!who) return element("li", text, "gap");
-  const [cause, ...effects] = text.split(" -> ");
+  const [cause, effects] = parts;
   const link = element("a", [
     element("div", [timeText(at), element("b", who)], "what"),
-    element(
-      "div",
-      effects.length ? [element("span", `${cause} → `, "cause"), effects.join(" → ")] : cause,
-    ),
+    element("div", effects ? [element("span", `${cause} → `, "cause"), effects] : cause),
   ]);
   link.href = `#s=e${event}`;
   const item = element("li", link, who === "fault" ? "fault" : "");

@@ -2,21 +2,16 @@
 // it sends to other nodes, and the bytes that a power loss could take.
 "use strict";
 
-const LOG_MARK = "| "; // kLogMark in sim/world/story.h
 const TRAFFIC_BAR = 4; // in pixels
 
 // For each node, in the order of time.
 const printedBy = Array.from({ length: run.nodes }, () => []);
 const sentBy = Array.from({ length: run.nodes }, () => []);
-if (run.has_programs) {
-  const errors = new Set(run.errors.flat());
-  run.lines.forEach((row, position) => {
-    const line = lineOf(row);
-    if (!line.text.startsWith(LOG_MARK)) return;
-    printedBy[endpointNames.get(line.who)]?.push({ ...line, isError: errors.has(position) });
-  });
-  for (const [at, from, to, bytes] of run.traffic) sentBy[from].push({ at, to, bytes });
+for (const [position, isError] of run.printed) {
+  const line = lineOf(run.lines[position]);
+  printedBy[endpointNames.get(line.who)]?.push({ ...line, isError });
 }
+for (const [at, from, to, bytes] of run.traffic) sentBy[from].push({ at, to, bytes });
 
 function stripsOf(node) {
   const top = endpointRows[node].bottom + 2;
@@ -106,8 +101,8 @@ function drawPrinted(lines, { top, size }) {
     pen.rect(x, top, end - x - 6, size);
     pen.clip();
     pen.fillStyle = colour(line.isError ? "bad" : "soft");
-    // Most lines begin with a time, which the axis shows too.
-    const text = line.text.slice(LOG_MARK.length, 300).replace(/^([^\s\d]*\d\S* +)+/, "");
+    // After their mark, most lines begin with a time, which the axis shows too.
+    const text = line.text.slice(2, 300).replace(/^([^\s\d]*\d\S* +)+/, "");
     pen.fillText(text, x + 5, top + size / 2 + 1);
     pen.restore();
   });

@@ -92,8 +92,8 @@ const messages = run.messages.map((row) => ({
 const messageText = (message) => textIn(message.row, 7);
 
 const lineOf = (row) => {
-  const [who, ...text] = textIn(row, 2).split("\t");
-  return { event: row[0], at: row[1], who, text: text.join(" ") };
+  const [who, ...parts] = textIn(row, 2).split("\t");
+  return { event: row[0], at: row[1], who, parts, text: parts.join(" -> ") };
 };
 const operations = run.operations
   .filter((row) => row[2] < 0 || row[2] >= pageBegin)

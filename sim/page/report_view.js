@@ -29,7 +29,9 @@ function chooseHighlights() {
   const matches = matcherOf(view.query);
   if (matches) {
     const times = new Map();
-    for (const row of run.lines) if (matches(textIn(row, 2))) times.set(row[0], row[1]);
+    for (const { event, at, who, text } of run.lines.map(lineOf)) {
+      if (matches(`${who}\t${text}`)) times.set(event, at);
+    }
     for (const message of messages) {
       const names = `${nameOf(message.from)} ${nameOf(message.to)}`;
       if (matches(`${names} ${messageText(message)} ${FATES[message.fate]}`)) {

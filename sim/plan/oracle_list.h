@@ -2,13 +2,63 @@
 // violation that they expect, and `tallysim explain` prints the rule.
 #pragma once
 
+#include <cstdint>
+#include <optional>
 #include <span>
 #include <string_view>
 #include <vector>
 
 namespace tally::sim {
 
+enum class Oracle : uint8_t {
+  kElectionSafety,
+  kMembers,
+  kLogMatching,
+  kLeaderCompleteness,
+  kLeaderAppendOnly,
+  kMonotone,
+  kDurability,
+  kService,
+  kAnswers,
+  kStateMachineSafety,
+  kLinearizability,
+  kExactlyOnce,
+  kReads,
+  kWitness,
+  kSessions,
+  kLifetimes,
+  kCatchingUp,
+  kLeadership,
+  kLogTime,
+  kLiveness,
+  kConvergence,
+  kReplies,
+  kErrors,
+  kPlannedStop,
+  kReadiness,
+  kResources,
+  kProcess,
+  kSetup,
+  kClient,
+  kLog,
+  kEventualConsistency,
+  kAssertion,
+  kRule,
+  kIdentity,
+  kCommands,
+  kRecovery,
+  kBackup,
+  kDrill,
+  kHang,
+  kCodec,
+  kSystem,
+  kCrash,
+  kCheck,
+  kExpectation,
+};
+
 struct OracleDescription {
+  Oracle oracle;
   std::string_view name;
   // A sentence for users that says what this oracle guarantees.
   std::string_view rule;
@@ -17,10 +67,10 @@ struct OracleDescription {
   std::vector<std::string_view> clauses;
 };
 
-// Returns the oracles that a scenario may name in its `expect` block. A test searches the source
-// code for any that are missing here.
+// Returns the oracles that a scenario may name in its `expect` block: all but kExpectation.
 std::span<const OracleDescription> all_oracles();
-// Returns the rule that the oracle with this name checks.
-std::string_view rule_of(std::string_view oracle);
+const OracleDescription& description_of(Oracle oracle);
+inline std::string_view name_of(Oracle oracle) { return description_of(oracle).name; }
+std::optional<Oracle> oracle_named(std::string_view name);
 
 }  // namespace tally::sim

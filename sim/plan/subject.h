@@ -3,6 +3,7 @@
 #pragma once
 
 #include <algorithm>
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -19,8 +20,12 @@ namespace tally::sim {
 
 class Cluster;
 class Planner;
+class Shrinker;
+class Story;
 class Workload;
+struct Outline;
 struct RunEnv;
+struct RunResult;
 
 // What a run tells about itself. It must not change what happens in the run.
 enum class Tracing : uint8_t {
@@ -42,7 +47,7 @@ struct Requests {
 struct ProgramForks {
   int (*with_programs)(std::string& problem) = nullptr;
   int (*without_programs)() = nullptr;
-  Duration (*running_cpu_time)() = nullptr;
+  Duration (*running_cpu_time)() = [] { return Duration(0); };
 };
 
 struct Subject {
@@ -51,7 +56,8 @@ struct Subject {
   std::function<std::unique_ptr<Cluster>(const RunEnv&)> make_cluster = {};
   Requests requests = {};
   std::shared_ptr<const Planner> planner = {};
-  ProgramForks forks = {};  // only if has_programs()
+  ProgramForks forks = {};      // only if has_programs()
+  uint64_t seeds_per_boot = 1;  // so many consecutive seeds can share their beginning
 
   // ---- What it has. Nothing else is drawn, shown, or accepted from --set.
 
@@ -62,6 +68,7 @@ struct Subject {
   // The notes that its nodes report. Random faults wait for no others, and aim at roles only if
   // became_leader is among them.
   std::vector<NoteKind> notes = {};
+  bool infers_notes = false;    // from the status of its nodes, whose fields are optional
   bool has_wall_clock = false;  // which CLOCK_JUMP can also set back
 
   // ---- Verdicts
@@ -72,6 +79,13 @@ struct Subject {
   std::string cluster_file = {};
   // What the cluster file may not mean as it is written, for the user.
   std::vector<std::string> warnings = {};
+
+  // ---- How a failure is made small, and told. Null stands for the usual way.
+
+  void (*shrink_steps)(Shrinker&) = nullptr;       // see sim/replay/shrinker.h
+  Duration shrink_time = std::chrono::minutes(1);  // unless the user gives another
+  // See outline_of() in sim/replay/explain.h.
+  Outline (*outline)(const RunResult&, const Story&, size_t line_count_max) = nullptr;
 
   bool reports(NoteKind note) const { return std::ranges::count(notes, note) > 0; }
   bool has_counters(const Params& params) const {

@@ -21,7 +21,7 @@ class MachineObserver {
   virtual void on_synced(uint64_t /*bytes*/) {}
   // A program tries to open a path below /data for reading. The file need not exist.
   virtual void on_opened(const std::string& /*path*/) {}
-  // A power loss has taken a change of these paths. MachineOptions::on_remark gets the same text.
+  // A power loss has taken a change of these paths. `text` says which.
   virtual void on_lost(const std::vector<std::string>& /*paths*/, const std::string& /*text*/) {}
   // A call has failed as unknown, unsupported or forbidden, such as "socket (EAFNOSUPPORT)".
   virtual void on_refused(const std::string& /*call*/) {}

@@ -61,12 +61,6 @@ uint64_t make_durable(Stored& file, uint64_t last_ordinal, SyncScope scope, bool
   return bytes;
 }
 
-void tell_loss(const Kernel& kernel, const std::vector<std::string>& paths,
-               const std::string& text) {
-  kernel.remark(text);
-  kernel.observer().on_lost(paths, text);
-}
-
 void fill_cache(const Inode& file, const SparseBytes& content) {
   must(file.data->resize(0), "empty a file");
   for (const auto& [at, page] : content.pages) file.data->write(at, page);
@@ -407,7 +401,7 @@ void Volume::lose_power(DiskLosses& losses) {
     for (const NameChange& change : entry.changes) {
       paths.push_back(change.directory->path() + "/" + change.name);
     }
-    tell_loss(kernel_, paths, "the power loss undoes " + entry.text);
+    kernel_.observer().on_lost(paths, "the power loss undoes " + entry.text);
   }
   restore_directory(kernel_.files.data_directory());
   for (const InodePtr& file : files()) {
@@ -495,22 +489,23 @@ void Volume::lose_changes(Inode& file, bool loses_all, DiskLosses& losses) {
   }
   durable.resize(size);
   if (lost_bytes > 0) {
-    tell_loss(kernel_, {file.path()},
-              fmt::format("the power loss takes {} unsynced bytes of {}, beginning at {}",
-                          lost_bytes, file.path(), first_lost));
+    kernel_.observer().on_lost(
+        {file.path()}, fmt::format("the power loss takes {} unsynced bytes of {}, beginning at {}",
+                                   lost_bytes, file.path(), first_lost));
   }
   // A block that is already on the disk needs no allocation, so its new length waits for no data.
   if (!is_harsh_ && kept < kept_max && draw_up_to(1, key, 3) == 0) {
     durable.resize(std::min(size + -size % kPageBytes, changes[kept_max - 1].size_after));
   }
   if (durable.size > size) {
-    tell_loss(kernel_, {file.path()},
-              fmt::format("the power loss leaves {} zeros at the end of {}, from offset {}",
-                          durable.size - size, file.path(), size));
+    kernel_.observer().on_lost(
+        {file.path()},
+        fmt::format("the power loss leaves {} zeros at the end of {}, from offset {}",
+                    durable.size - size, file.path(), size));
   } else if (size != file.size && size + lost_bytes != file.size) {
-    tell_loss(kernel_, {file.path()},
-              fmt::format("the power loss leaves {} with {} bytes instead of {}", file.path(), size,
-                          file.size));
+    kernel_.observer().on_lost({file.path()},
+                               fmt::format("the power loss leaves {} with {} bytes instead of {}",
+                                           file.path(), size, file.size));
   }
 }
 

@@ -12,7 +12,7 @@ namespace {
 
 std::string text_in(const Datum& object, std::string_view name) {
   const Datum* value = object.find(name);
-  return value == nullptr || value->is_atom("null") ? "" : value->text;
+  return value == nullptr ? "" : value->text;
 }
 
 // The SDKs write all fields. Lines that are made by hand may leave out those with a usual value.
@@ -70,7 +70,8 @@ bool read_assertion(Programs& programs, uint32_t number, const Datum& assertion)
       fmt::format("{} '{}' is {}{}", kind_name(*kind), message, has_condition ? "false" : "reached",
                   place_and_details(assertion));
   programs.say(number, fit_for_verdict(text));
-  programs.report({{"assertion", message, fmt::format("{}: {}", programs.who(number), text)}});
+  programs.report({{Oracle::kAssertion, message,
+                    fmt::format("{}: {}", to_string(programs.who(number)), text)}});
   return true;
 }
 
@@ -88,7 +89,7 @@ bool read_sdk_line(Programs& programs, uint32_t number, std::string_view line) {
       programs.oracles.give_up(
           fmt::format("{} reports an assertion that is no JSON, or lacks a known assert_type, or a "
                       "condition of true or false: {}",
-                      programs.who(number), fit_for_verdict(line)));
+                      to_string(programs.who(number)), fit_for_verdict(line)));
     }
     ++programs.remarks["a line for Antithesis is no object of JSON"];
     return false;

@@ -1,15 +1,12 @@
 #include "sim/programs/client_models.h"
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
-#include <algorithm>
 #include <charconv>
 #include <iterator>
 #include <sstream>
 #include <vector>
 
-#include "core/counter/operations.h"
 #include "core/draw.h"
 #include "sim/programs/log_judge.h"
 #include "sim/workload/call_workload.h"
@@ -137,19 +134,6 @@ std::optional<std::string> expected_instead(const ClientModel& model,
     }
   }
   return std::nullopt;
-}
-
-std::string reply_for(const ClientModel& model, const ClientOperation& operation,
-                      const std::string& answer) {
-  if (operation.has_counter()) {
-    std::string reply;
-    append_answer({.value = whole_number_in(answer).value_or(0)}, reply);
-    return reply;
-  }
-  if (model.sequential != &set_model()) return kCallReplyMark + answer;
-  std::vector<std::string> words = words_in(answer);
-  std::ranges::sort(words);
-  return fmt::format("{}{}", kCallReplyMark, fmt::join(words, " "));
 }
 
 }  // namespace tally::sim

@@ -50,9 +50,5 @@ Call call_for(const ClientOperation& operation);
 std::optional<std::string> expected_instead(const ClientModel& model,
                                             const ClientOperation& operation,
                                             const std::string& answer, const std::string* letters);
-// Returns `answer` as OperationResult::reply.
-// REQUIRES: !expected_instead(operation, answer)
-std::string reply_for(const ClientModel& model, const ClientOperation& operation,
-                      const std::string& answer);
 
 }  // namespace tally::sim

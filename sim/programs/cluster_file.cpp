@@ -249,8 +249,8 @@ class ClusterReader {
     std::vector<std::string> judged;
     for (const OracleDescription& oracle : all_oracles()) {
       built_in.insert(built_in.end(), oracle.clauses.begin(), oracle.clauses.end());
-      if ((oracle.name == "log" && has_log) ||
-          (oracle.name == "eventual consistency" && setup_.is_eventual))
+      if ((oracle.oracle == Oracle::kLog && has_log) ||
+          (oracle.oracle == Oracle::kEventualConsistency && setup_.is_eventual))
         judged.insert(judged.end(), oracle.clauses.begin(), oracle.clauses.end());
     }
     for (int i = 0; i < file_.admits_size(); ++i) {
@@ -544,14 +544,13 @@ Requests requests_of(const ClusterSetup& setup) {
   const ClientModel* model = setup.model;
   if (setup.is_linearizable()) {
     const Requests usual = requests_for(*model, setup.operations);
-    return setup.requests.empty() ? usual : template_requests(setup.requests, usual);
+    return setup.requests.empty() ? usual : template_requests(setup.requests, usual.error);
   }
   // Free clients ask the workload for nothing, so any will do.
   if (setup.has_free_clients) return requests_for(client_models().front(), {});
-  const Requests judge{
-      .error = [model](const std::string& line) { return request_error(model, line); }};
-  if (!setup.requests.empty()) return template_requests(setup.requests, judge);
-  return template_requests({{model->plain_command}, {model->reader + " {key}", 1, true}}, judge);
+  const auto error = [model](const std::string& line) { return request_error(model, line); };
+  if (!setup.requests.empty()) return template_requests(setup.requests, error);
+  return template_requests({{model->plain_command}, {model->reader + " {key}", 1, true}}, error);
 }
 
 std::string machine_name(size_t number, size_t node_count) {

@@ -10,17 +10,17 @@
 #include "sim/programs/driver.h"
 #include "sim/programs/eventual_judge.h"
 #include "sim/programs/final_requests.h"
+#include "sim/programs/linearizable_judge.h"
 #include "sim/programs/log_judge.h"
 #include "sim/programs/own_rules.h"
 #include "sim/programs/program_clients.h"
-#include "sim/workload/call_workload.h"
 
 namespace tally::sim {
 namespace {
 
 class DrivenClients final : public ProgramClients {
  public:
-  DrivenClients(Programs& programs, ClientSchedule& clients, Workload& workload)
+  DrivenClients(Programs& programs, ClientSchedule& clients, const Workload& workload)
       : programs_(programs), clients_(clients), workload_(workload) {
     const ClusterSetup& setup = programs.setup;
     const auto make = setup.clients.empty() ? make_redis_driver : make_line_driver;
@@ -53,7 +53,7 @@ class DrivenClients final : public ProgramClients {
     if (operation.has_lower() || operation.has_upper()) {
       programs_.oracles.give_up("the counters of real programs have no bounds");
     }
-    all_[client].requests.push_back({lane, operation});
+    all_[client].requests.push_back({all_[client].lanes[lane].id, operation});
     wake(client);
   }
 
@@ -68,33 +68,30 @@ class DrivenClients final : public ProgramClients {
     if (programs_.now() >= recovered_by_ && !is_done_) report_no_recovery();
   }
 
-  void judge(RunResult& result) override {
+  void judge(RunResult& result, Story* story) override {
     const ClusterSetup& setup = programs_.setup;
-    const HistoryText history = jepsen_history_of(programs_.exchanges, setup.model != nullptr,
-                                                  programs_.now().time_since_epoch().count());
-    result.jepsen_history = history.json;
+    for (uint32_t client = 0; client < prober(); ++client) {
+      if (all_[client].sent_at) clients_.count(Operation::Status::kUnknown);
+    }
+    const HistoryText text = jepsen_history_of(programs_.history, setup.model != nullptr,
+                                               programs_.now().time_since_epoch().count());
+    result.jepsen_history = text.json;
+    if (setup.is_linearizable())
+      judge_linearizable(*setup.model, programs_.history, programs_.oracles, result);
+    if (story != nullptr && result.history.empty()) add_calls_to(*story, programs_.history);
     if (programs_.oracles.violation() || programs_.oracles.limit()) return;
     remark_on_failing_requests();
     if (setup.is_eventual) {
-      programs_.report(judge_old_reads(*setup.model, programs_.exchanges));
+      programs_.report(judge_old_reads(*setup.model, programs_.history));
     } else if (setup.model != nullptr && !setup.is_linearizable()) {
-      programs_.report(judge_log(programs_.exchanges, /*allows_old_reads=*/false));
+      programs_.report(judge_log(programs_.history, /*allows_old_reads=*/false));
     }
-    run_check(programs_, history, result);
-  }
-
-  void finish() override {
-    for (uint32_t client = 0; client < prober(); ++client) {
-      for (const Request& request : all_[client].requests) {
-        clients_.leave_open(all_[client].lanes[request.lane],
-                            std::exchange(all_[client].sent_at, {}));
-      }
-    }
+    run_check(programs_, text, result);
   }
 
  private:
   struct Request {
-    uint64_t lane = 0;
+    OperationId id;
     ClientOperation operation;
   };
   struct Driven {
@@ -106,7 +103,7 @@ class DrivenClients final : public ProgramClients {
     std::vector<ClientSchedule::Lane> lanes;
     std::deque<Request> requests;
     std::optional<VirtualTime> sent_at;  // of the first request, while it is open
-    size_t exchange = 0;                 // its position in Programs::exchanges
+    size_t call = 0;                     // its position in Programs::history
     VirtualTime rests_until{};
     ClientAlarm alarm;
   };
@@ -143,18 +140,22 @@ class DrivenClients final : public ProgramClients {
   }
 
   void send_next(Driven& one) {
-    const ClientOperation& operation = one.requests.front().operation;
+    const auto& [id, operation] = one.requests.front();
     one.sent_at = programs_.now();
     programs_.say(programs_.node_count() + one.client, "asks: " + text_of(operation));
-    for (const std::string& argument : call_for(operation).arguments) {
+    ClientCall call{call_for(operation), id, line_of(operation), operation.get()};
+    for (const std::string& argument : call.arguments) {
       for (const char letter : argument) {
         if (sent_letters_.find(letter) == std::string::npos) sent_letters_ += letter;
       }
     }
-    one.driver->send(line_of(operation));
-    one.exchange = programs_.exchanges.size();
-    programs_.exchanges.push_back({one.client, line_of(operation),
-                                   programs_.now().time_since_epoch().count(), one.driver->node()});
+    one.driver->send(call.request);
+    call.client = one.client;
+    call.status = Call::Status::kUnknown;
+    call.invoke_time = programs_.now().time_since_epoch().count();
+    call.node = one.driver->node();
+    one.call = programs_.history.size();
+    programs_.history.push_back(std::move(call));
   }
 
   std::optional<std::string> expected_of(const Request& request,
@@ -168,44 +169,38 @@ class DrivenClients final : public ProgramClients {
 
   void end_request(Driven& one, const Driver::Answer& answer) {
     const uint32_t client = one.client;
-    const ClientModel* model = programs_.setup.model;
     const Request request = one.requests.front();
-    OperationResult result;
+    ClientCall& call = programs_.history[one.call];
     std::string outcome = excerpt(answer.text);
     if (answer.status != Call::Status::kOk) {
-      if (answer.status == Call::Status::kFailed) result.status = Operation::Status::kFailed;
+      call.status = answer.status;
       outcome = answer.status == Call::Status::kFailed ? "failed" : "unknown";
       add_to_list(outcome, ": ", answer.text);
     } else if (const auto expected = expected_of(request, answer)) {
       programs_.oracles.violate(
-          "client", "a client prints something that is no answer",
+          Oracle::kClient, "a client prints something that is no answer",
           fmt::format("client {} answers {} with {}; expected {}, or else 'failed' or 'unknown'",
-                      client, excerpt(line_of(request.operation)), outcome, *expected));
+                      client, excerpt(call.request), outcome, *expected));
     } else {
-      result = {.status = Operation::Status::kOk,
-                .reply = model != nullptr ? reply_for(*model, request.operation, answer.text)
-                                          : kCallReplyMark + answer.text};
+      call.status = Call::Status::kOk;
+      call.result = answer.text;
     }
-    Exchange& exchange = programs_.exchanges[one.exchange];
-    if (result.status != Operation::Status::kUnknown) exchange.status = answer.status;
-    exchange.answer = answer.text;
-    exchange.return_ns = programs_.now().time_since_epoch().count();
-    const bool names_node = programs_.setup.is_eventual && exchange.node;
+    if (!call.result) call.error = answer.text;
+    call.return_time = programs_.now().time_since_epoch().count();
+    const bool names_node = programs_.setup.is_eventual && call.node;
     const std::string text =
         fmt::format("{}{} -> {}", text_of(request.operation),
-                    names_node ? fmt::format(" at n{}", *exchange.node + 1) : "", outcome);
+                    names_node ? fmt::format(" at n{}", *call.node + 1) : "", outcome);
     programs_.say(programs_.node_count() + client, text);
-    const VirtualTime sent_at = *std::exchange(one.sent_at, {});
+    one.sent_at.reset();
     one.requests.pop_front();
-    if (client < prober()) return clients_.end(one.lanes[request.lane], sent_at, std::move(result));
+    if (client < prober())
+      return clients_.end_unrecorded(one.lanes[(request.id.lane - 1) % kLanesPerClient],
+                                     call.outcome());
     last_attempt_ = text;
-    if (exchange.is_answered())
+    if (call.is_answered())
       last_attempt_ += ". If the last reads only take that long, allow more time";
-    result.invoke_ns = exchange.invoke_ns;
-    result.return_ns = exchange.return_ns;
-    workload_.record({prober() * kLanesPerClient + 1, ++final_count_}, request.operation,
-                     std::move(result));
-    choose_final_request(one.exchange);
+    choose_final_request(one.call);
   }
 
   void choose_final_request(std::optional<size_t> last) {
@@ -214,7 +209,7 @@ class DrivenClients final : public ProgramClients {
     // Only one answer counts, so that final reads alone leave a run vacuous.
     if (!next) return clients_.count_answers(1);
     Driven& one = all_[prober() + next->reader];
-    one.requests.push_back({0, next->operation});
+    one.requests.push_back({{prober() * kLanesPerClient + 1, ++final_count_}, next->operation});
     one.rests_until = programs_.now() + next->pause;
     one.alarm.set(programs_.env.queue, prober(), due_at(one));
     if (last && !next->restarts_time) return;
@@ -226,7 +221,7 @@ class DrivenClients final : public ProgramClients {
   void remark_on_failing_requests() {
     constexpr int kAttemptCountMin = 10;  // fewer may all meet faults
     std::map<std::string, int> failure_counts;
-    for (const Exchange& one : programs_.exchanges) {
+    for (const ClientCall& one : programs_.history) {
       int& count = failure_counts[one.request.substr(0, one.request.find(' '))];
       count = one.is_answered() || count < 0 ? -1 : count + 1;
     }
@@ -243,7 +238,7 @@ class DrivenClients final : public ProgramClients {
       return programs_.report({*finding});
     }
     programs_.oracles.violate(
-        "liveness", "the healed nodes do not execute commands",
+        Oracle::kLiveness, "the healed nodes do not execute commands",
         fmt::format("client {} is not served within {} ms (recovers_within_ms), although no fault "
                     "is left. Its last attempt: {}{}",
                     prober(), programs_.setup.recovers_within / ms(1), printable(last_attempt_),
@@ -252,7 +247,7 @@ class DrivenClients final : public ProgramClients {
 
   Programs& programs_;
   ClientSchedule& clients_;
-  Workload& workload_;
+  const Workload& workload_;
   // From prober() on, they share the last client's machine, and make the final requests.
   std::deque<Driven> all_;
   std::unique_ptr<FinalRequests> final_requests_;
@@ -266,7 +261,7 @@ class DrivenClients final : public ProgramClients {
 }  // namespace
 
 std::unique_ptr<ProgramClients> make_driven_clients(Programs& programs, ClientSchedule& clients,
-                                                    Workload& workload) {
+                                                    const Workload& workload) {
   return std::make_unique<DrivenClients>(programs, clients, workload);
 }
 

@@ -23,21 +23,21 @@ struct EventualWrite {
 using EventualWrites = std::vector<EventualWrite>;
 
 std::map<std::string, EventualWrites> writes_by_key(const ClientModel& model,
-                                                    const Exchanges& all) {
+                                                    const CallHistory& all) {
   std::map<std::string, EventualWrites> writes;
   for (size_t index = 0; index < all.size(); ++index) {
-    const Call call = call_in(all[index].request);
+    const Call& call = all[index];
     if (call.function != model.reader) writes[call.key].push_back({index, call.arguments[0]});
   }
   return writes;
 }
 
-Finding inconsistency(const char* clause, std::string message, std::vector<size_t> exchanges) {
-  return {"eventual consistency", clause, std::move(message), std::move(exchanges)};
+Finding inconsistency(const char* clause, std::string message, std::vector<size_t> calls) {
+  return {Oracle::kEventualConsistency, clause, std::move(message), std::move(calls)};
 }
 
-Finding lost_write(std::string message, std::vector<size_t> exchanges) {
-  return inconsistency("an acknowledged write is lost", std::move(message), std::move(exchanges));
+Finding lost_write(std::string message, std::vector<size_t> calls) {
+  return inconsistency("an acknowledged write is lost", std::move(message), std::move(calls));
 }
 
 __int128 amount_in(const std::string& text) { return whole_number_in(text).value_or(0); }
@@ -56,9 +56,9 @@ std::set<std::string> values_in(const ClientModel& model, const std::string& ans
   return values;
 }
 
-std::optional<Finding> unwritten_in(const ClientModel& model, const Exchanges& all,
+std::optional<Finding> unwritten_in(const ClientModel& model, const CallHistory& all,
                                     const EventualWrites& writes, size_t read_index) {
-  const Exchange& read = all[read_index];
+  const ClientCall& read = all[read_index];
   const auto finding = [&](std::string message, const std::string& shown) {
     std::vector<size_t> involved = {read_index};
     for (const auto& [index, value] : writes) {
@@ -75,13 +75,13 @@ std::optional<Finding> unwritten_in(const ClientModel& model, const Exchanges& a
     (amount_in(value) < 0 ? least : most) += amount_in(value);
   }
   if (model.shape == Shape::kCounter) {
-    if (amount_in(read.answer) >= least && amount_in(read.answer) <= most) return std::nullopt;
+    if (amount_in(read.answer()) >= least && amount_in(read.answer()) <= most) return std::nullopt;
     return finding(fmt::format("the adds so far give between {} and {}", least, most), {});
   }
-  for (const std::string& value : values_in(model, read.answer)) {
+  for (const std::string& value : values_in(model, read.answer())) {
     if (!written.contains(value)) return finding(excerpt(value) + " was not written before", value);
   }
-  std::vector<std::string> words = words_in(read.answer);
+  std::vector<std::string> words = words_in(read.answer());
   std::ranges::sort(words);
   const auto twice = std::ranges::adjacent_find(words);
   if (model.shape != Shape::kSet || twice == words.end()) return std::nullopt;
@@ -89,7 +89,7 @@ std::optional<Finding> unwritten_in(const ClientModel& model, const Exchanges& a
 }
 
 // The value is the sum of all acknowledged adds, and of any of those that may have happened.
-std::optional<Finding> judge_sum(const Exchanges& all, const EventualWrites& writes,
+std::optional<Finding> judge_sum(const CallHistory& all, const EventualWrites& writes,
                                  const std::vector<size_t>& reads) {
   constexpr size_t kSumCountMax = 100'000;
   __int128 sure = 0;
@@ -101,7 +101,7 @@ std::optional<Finding> judge_sum(const Exchanges& all, const EventualWrites& wri
       for (const __int128 sum : std::set(more)) more.insert(sum + amount_in(value));
     }
   }
-  const std::string& answer = all[reads.back()].answer;
+  const std::string& answer = all[reads.back()].answer();
   if (more.size() >= kSumCountMax || more.contains(amount_in(answer) - sure)) return std::nullopt;
   return lost_write(
       fmt::format("the nodes agree on {}, but the acknowledged adds give {}{}", answer, sure,
@@ -109,7 +109,7 @@ std::optional<Finding> judge_sum(const Exchanges& all, const EventualWrites& wri
       {reads.back()});
 }
 
-std::optional<Finding> judge_members(const Exchanges& all, const EventualWrites& writes,
+std::optional<Finding> judge_members(const CallHistory& all, const EventualWrites& writes,
                                      const std::set<std::string>& shown, size_t read) {
   for (const auto& [index, value] : writes) {
     if (!all[index].is_answered_before(all[read]) || shown.contains(value)) continue;
@@ -120,11 +120,11 @@ std::optional<Finding> judge_members(const Exchanges& all, const EventualWrites&
 
 // Of writes at different nodes, any may win. But a write replaces the first value, and all that its
 // own node has acknowledged before.
-std::optional<Finding> judge_winner(const Exchanges& all, const EventualWrites& writes,
+std::optional<Finding> judge_winner(const CallHistory& all, const EventualWrites& writes,
                                     const std::set<std::string>& shown, size_t read) {
-  const auto successor_of = [&](const Exchange* earlier) {
+  const auto successor_of = [&](const ClientCall* earlier) {
     return std::ranges::find_if(writes, [&](const EventualWrite& write) {
-      const Exchange& later = all[write.index];
+      const ClientCall& later = all[write.index];
       return later.is_answered_before(all[read]) &&
              (earlier == nullptr ||
               (earlier->is_answered_before(later) && earlier->node == later.node));
@@ -133,7 +133,7 @@ std::optional<Finding> judge_winner(const Exchanges& all, const EventualWrites& 
   std::vector<size_t> involved = {read};
   auto successor = shown.empty() ? successor_of(nullptr) : writes.end();
   for (const auto& [index, value] : writes) {
-    if (value != all[read].answer || all[index].status == Call::Status::kFailed) continue;
+    if (value != all[read].answer() || all[index].status == Call::Status::kFailed) continue;
     successor = successor_of(&all[index]);
     involved = {index, read};
     if (successor == writes.end()) break;
@@ -141,27 +141,27 @@ std::optional<Finding> judge_winner(const Exchanges& all, const EventualWrites& 
   if (successor == writes.end()) return std::nullopt;
   involved.push_back(successor->index);
   return lost_write(fmt::format("the nodes agree on {}, which {} has replaced",
-                                excerpt(all[read].answer), excerpt(successor->value)),
+                                excerpt(all[read].answer()), excerpt(successor->value)),
                     involved);
 }
 
 }  // namespace
 
-std::vector<Finding> judge_old_reads(const ClientModel& model, const Exchanges& all) {
+std::vector<Finding> judge_old_reads(const ClientModel& model, const CallHistory& all) {
   if (model.shape == Shape::kLog) return judge_log(all, /*allows_old_reads=*/true);
   std::map<std::string, EventualWrites> writes = writes_by_key(model, all);
   for (size_t index = 0; index < all.size(); ++index) {
-    const Call call = call_in(all[index].request);
+    const Call& call = all[index];
     if (call.function != model.reader || !all[index].is_answered()) continue;
     if (auto finding = unwritten_in(model, all, writes[call.key], index)) return {*finding};
   }
   return {};
 }
 
-std::optional<Finding> judge_agreement(const ClientModel& model, const Exchanges& all,
+std::optional<Finding> judge_agreement(const ClientModel& model, const CallHistory& all,
                                        const std::vector<size_t>& reads) {
   const auto state_in = [&](size_t read) {
-    std::vector<std::string> words = words_in(all[read].answer);
+    std::vector<std::string> words = words_in(all[read].answer());
     if (model.shape == Shape::kSet) std::ranges::sort(words);
     return words;
   };
@@ -172,16 +172,16 @@ std::optional<Finding> judge_agreement(const ClientModel& model, const Exchanges
                                       all[other].node.value_or(0) + 1);
     if (model.shape == Shape::kSet || model.shape == Shape::kLog) {
       std::vector<std::string> values;
-      std::ranges::set_symmetric_difference(values_in(model, all[first].answer),
-                                            values_in(model, all[other].answer),
+      std::ranges::set_symmetric_difference(values_in(model, all[first].answer()),
+                                            values_in(model, all[other].answer()),
                                             std::back_inserter(values));
       if (!values.empty()) message += ", and only one has " + excerpt(values[0]);
     }
     return inconsistency("the healed nodes do not agree", message, {first, other});
   }
-  const EventualWrites writes = writes_by_key(model, all)[call_in(all[first].request).key];
+  const EventualWrites writes = writes_by_key(model, all)[all[first].key];
   if (model.shape == Shape::kCounter) return judge_sum(all, writes, reads);
-  const std::set<std::string> shown = values_in(model, all[first].answer);
+  const std::set<std::string> shown = values_in(model, all[first].answer());
   return (model.shape == Shape::kValue ? judge_winner : judge_members)(all, writes, shown, first);
 }
 

@@ -7,16 +7,16 @@
 #include <vector>
 
 #include "sim/programs/client_models.h"
-#include "sim/programs/exchanges.h"
+#include "sim/programs/finding.h"
 
 namespace tally::sim {
 
 // Finds reads that show something which was not written before.
-std::vector<Finding> judge_old_reads(const ClientModel& model, const Exchanges& all);
+std::vector<Finding> judge_old_reads(const ClientModel& model, const CallHistory& all);
 
 // `reads` are answered reads of one key, one at each node, oldest first. Says how they differ, or
 // else which acknowledged write their value has lost.
-std::optional<Finding> judge_agreement(const ClientModel& model, const Exchanges& all,
+std::optional<Finding> judge_agreement(const ClientModel& model, const CallHistory& all,
                                        const std::vector<size_t>& reads);
 
 }  // namespace tally::sim

@@ -17,8 +17,7 @@ constexpr Duration kLeastPause = us(1);
 std::set<std::string> changed_keys(const Programs& programs) {
   const ClientModel& model = *programs.setup.model;
   std::set<std::string> keys;
-  for (const Exchange& one : programs.exchanges) {
-    const Call call = call_in(one.request);
+  for (const Call& call : programs.history) {
     if (call.function != model.reader || model.reader_changes_state) keys.insert(call.key);
   }
   return keys;
@@ -58,7 +57,7 @@ class EachOnce final : public FinalRequests {
     const Duration timeout = programs_.setup.election_timeout;
     Next next{{}, timeout / 10};
     if (last) {
-      const Exchange& ended = programs_.exchanges[*last];
+      const ClientCall& ended = programs_.history[*last];
       if (ended.is_answered() && waiting_.empty()) return std::nullopt;
       if (ended.is_answered() && !has_more_to_read(ended)) waiting_.pop_front();
       next.pause = ended.is_answered() ? kLeastPause : timeout / 4;
@@ -72,9 +71,9 @@ class EachOnce final : public FinalRequests {
   }
 
  private:
-  bool has_more_to_read(const Exchange& ended) const {
-    return programs_.setup.model != nullptr && call_in(ended.request).function == "dequeue" &&
-           ended.answer != "nil";
+  bool has_more_to_read(const ClientCall& ended) const {
+    return programs_.setup.model != nullptr && ended.function == "dequeue" &&
+           ended.answer() != "nil";
   }
 
   const Programs& programs_;
@@ -89,7 +88,7 @@ class UntilAgreement final : public FinalRequests {
 
   std::optional<Next> next(std::optional<size_t> last) override {
     if (!last) return begin_pass();
-    const bool is_answered = programs_.exchanges[*last].is_answered();
+    const bool is_answered = programs_.history[*last].is_answered();
     if (keys_.empty()) {
       if (!is_answered) return command(programs_.setup.election_timeout / 4);
       return changed_keys(programs_).empty() ? std::nullopt : std::optional(begin_pass());
@@ -98,8 +97,8 @@ class UntilAgreement final : public FinalRequests {
     reads_.push_back(*last);
     if (reads_.size() < programs_.setup.data_nodes.size()) return read(kLeastPause);
     const ClientModel& model = *programs_.setup.model;
-    programs_.report(judge_old_reads(model, programs_.exchanges));
-    complaint_ = judge_agreement(model, programs_.exchanges, std::exchange(reads_, {}));
+    programs_.report(judge_old_reads(model, programs_.history));
+    complaint_ = judge_agreement(model, programs_.history, std::exchange(reads_, {}));
     judged_at_ = programs_.now();
     if (complaint_ && !programs_.is_admitted(*complaint_)) return read(longer_pause());
     if (complaint_) programs_.report({*std::exchange(complaint_, std::nullopt)});

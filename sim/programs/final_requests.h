@@ -20,7 +20,7 @@ class FinalRequests {
 
   virtual ~FinalRequests() = default;
 
-  // `last` is the position in Programs::exchanges of the previous final request, which has ended.
+  // `last` is the position in Programs::history of the previous final request, which has ended.
   // Returns nullopt if nothing more is needed.
   virtual std::optional<Next> next(std::optional<size_t> last) = 0;
   // What is wrong if the time is over now. Nullopt if it is only that a request gets no answer.

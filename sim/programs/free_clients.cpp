@@ -52,21 +52,21 @@ class FreeClients final : public ProgramClients {
     if (!machine.is_running()) return on_exit(client);
     if (!ended_by_ || programs_.now() < *ended_by_) return;
     programs_.oracles.violate(
-        "liveness", "a client does not finish",
+        Oracle::kLiveness, "a client does not finish",
         fmt::format("client {} still runs {} ms (recovers_within_ms) after the end of the faults "
                     "and of its input{}",
                     client, programs_.setup.recovers_within / ms(1), one.program->last_words()));
   }
 
-  void judge(RunResult& result) override {
+  void judge(RunResult& result, Story* /*story*/) override {
     if (programs_.oracles.violation() || programs_.oracles.limit()) return;
     if (programs_.setup.model != nullptr) judge_history(result);
     run_check(programs_, {history_, history_}, result);
-    if (result.verdict != RunResult::Verdict::kOk || programs_.oracles.violation()) return;
+    if (!result.is_ok() || programs_.oracles.violation()) return;
     if (all_.empty() || last_exit_event_ > result.first_fault_event) return;
-    result.verdict = RunResult::Verdict::kVacuous;
-    result.reason =
-        "all clients ended before the first fault; let them work until their input ends";
+    result.set_verdict(
+        RunResult::Verdict::kVacuous,
+        "all clients ended before the first fault; let them work until their input ends");
   }
 
  private:
@@ -96,7 +96,7 @@ class FreeClients final : public ProgramClients {
     const std::optional<ProgramExit> exit = program.machine().exit();
     if (!exit || (exit->code == 0 && exit->signal == 0)) return;
     programs_.oracles.violate(
-        "client", "a client fails",
+        Oracle::kClient, "a client fails",
         fmt::format("client {} {}{}", client, program.exit_text(), program.last_words()));
   }
 
@@ -107,7 +107,7 @@ class FreeClients final : public ProgramClients {
         check_history_text(history_, programs_.setup.model->name, options, "output");
     if (!check.error.empty()) {
       return programs_.oracles.violate(
-          "client", "the clients print no valid history",
+          Oracle::kClient, "the clients print no valid history",
           fmt::format("{}. If the clients only fail or succeed, write model: \"none\"",
                       printable(check.error)));
     }
@@ -115,12 +115,12 @@ class FreeClients final : public ProgramClients {
     std::string reason = check.result.reason;
     std::ranges::replace(reason, '\n', ' ');
     if (check.result.verdict == CheckResult::Verdict::kViolation) {
-      programs_.oracles.violate("linearizability", "no order explains what clients saw",
+      programs_.oracles.violate(Oracle::kLinearizability, "no order explains what clients saw",
                                 printable(reason));
     } else if (check.result.verdict == CheckResult::Verdict::kUnknown) {
-      result.verdict =
-          check.has_answers ? RunResult::Verdict::kUndecided : RunResult::Verdict::kVacuous;
-      result.reason = printable(reason);
+      result.set_verdict(
+          check.has_answers ? RunResult::Verdict::kUndecided : RunResult::Verdict::kVacuous,
+          printable(reason));
     }
   }
 

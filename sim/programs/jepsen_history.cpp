@@ -20,14 +20,14 @@ std::string take_word(std::string_view& text) {
 // No word gives nil, one gives itself, and more give a list. What is neither EDN nor JSON stays
 // text.
 Datum value_in(std::string_view text) {
-  std::optional<std::vector<Datum>> data = data_in(text, syntax_of(text));
+  std::optional<std::vector<Datum>> data = data_in(text);
   const bool has_comment = text.find(';') != std::string_view::npos;
   if (!data || has_comment) return {Datum::Kind::kString, std::string(text)};
   if (data->size() > 1) return {Datum::Kind::kList, {}, std::move(*data)};
   return data->empty() ? Datum() : std::move(data->front());
 }
 
-Datum event_of(const Exchange& exchange, bool is_end, bool has_keys, size_t index, int64_t at_ns,
+Datum event_of(const ClientCall& call, bool is_end, bool has_keys, size_t index, int64_t at_ns,
                uint64_t process) {
   Datum event{Datum::Kind::kMap};
   const auto add = [&](const char* name, Datum value) {
@@ -35,9 +35,9 @@ Datum event_of(const Exchange& exchange, bool is_end, bool has_keys, size_t inde
     event.items.push_back(std::move(value));
   };
   const auto number = [](auto value) { return Datum{Datum::Kind::kAtom, std::to_string(value)}; };
-  const char* outcome = exchange.status == Call::Status::kFailed ? "fail" : "info";
-  if (exchange.is_answered()) outcome = "ok";
-  std::string_view rest = trimmed(exchange.request);
+  const char* outcome = call.status == Call::Status::kFailed ? "fail" : "info";
+  if (call.is_answered()) outcome = "ok";
+  std::string_view rest = trimmed(call.request);
   const std::string function = take_word(rest);
   const bool is_keyword = value_in(":" + function).kind == Datum::Kind::kKeyword;
   add("index", number(index));
@@ -46,37 +46,38 @@ Datum event_of(const Exchange& exchange, bool is_end, bool has_keys, size_t inde
   add("process", number(process));
   add("f", {is_keyword ? Datum::Kind::kKeyword : Datum::Kind::kString, function});
   if (has_keys) add("key", {Datum::Kind::kString, take_word(rest)});
-  const bool has_result = is_end && exchange.is_answered() && exchange.answer != "ok";
-  add("value", value_in(has_result ? exchange.answer : rest));
-  add("client", number(exchange.client));
-  add("request", {Datum::Kind::kString, exchange.request});
+  const bool has_result = is_end && call.is_answered() && call.answer() != "ok";
+  add("value", value_in(has_result ? call.answer() : rest));
+  add("client", number(call.client));
+  add("request", {Datum::Kind::kString, call.request});
   if (is_end)
-    add(exchange.is_answered() ? "answer" : "error", {Datum::Kind::kString, exchange.answer});
+    add(call.is_answered() ? "answer" : "error",
+        {Datum::Kind::kString, call.result.value_or(call.error)});
   return event;
 }
 
 }  // namespace
 
-HistoryText jepsen_history_of(const Exchanges& all, bool has_keys, int64_t end_ns) {
+HistoryText jepsen_history_of(const CallHistory& all, bool has_keys, int64_t end_ns) {
   std::vector<std::tuple<int64_t, size_t, bool>> events;
   uint64_t client_count = 0;
   for (size_t i = 0; i < all.size(); ++i) {
-    events.emplace_back(all[i].invoke_ns, i, false);
-    events.emplace_back(all[i].return_ns.value_or(end_ns), i, true);
-    client_count = std::max<uint64_t>(client_count, all[i].client + 1);
+    events.emplace_back(all[i].invoke_time, i, false);
+    events.emplace_back(all[i].return_time.value_or(end_ns), i, true);
+    client_count = std::max(client_count, all[i].client + 1);
   }
   std::ranges::sort(events);
   // In Jepsen, a process whose outcome is unknown never acts again.
-  std::map<uint32_t, uint64_t> unknown_counts;
+  std::map<uint64_t, uint64_t> unknown_counts;
   HistoryText text;
   for (const auto& [at_ns, i, is_end] : events) {
     uint64_t& unknown_count = unknown_counts[all[i].client];
-    const Datum event = event_of(all[i], is_end, has_keys, text.exchanges.size(), at_ns,
+    const Datum event = event_of(all[i], is_end, has_keys, text.calls.size(), at_ns,
                                  all[i].client + unknown_count * client_count);
     if (is_end && all[i].status == Call::Status::kUnknown) ++unknown_count;
     text.json += datum_text(event, Syntax::kJson) + "\n";
     text.edn += datum_text(event, Syntax::kEdn) + "\n";
-    text.exchanges.push_back(i);
+    text.calls.push_back(i);
   }
   return text;
 }

@@ -69,7 +69,7 @@ class LineDriver final : public Driver {
         programs_.now() < programs_.calm_until()) {
       return;
     }
-    programs_.oracles.violate("client", "a client fails",
+    programs_.oracles.violate(Oracle::kClient, "a client fails",
                               fmt::format("no client has ever answered, and client {} again {}{}",
                                           client_, program_.exit_text(), program_.last_words()));
   }
@@ -79,7 +79,7 @@ class LineDriver final : public Driver {
     programs_.has_client_printed = true;
     if (!std::exchange(is_waiting_, false)) {
       return programs_.oracles.violate(
-          "client", "a client prints something that is no answer",
+          Oracle::kClient, "a client prints something that is no answer",
           fmt::format("client {} prints {}, although no request is open. Print one line for each "
                       "request, and all else to stderr; or give the clients `free: true`",
                       client_, excerpt(line)));

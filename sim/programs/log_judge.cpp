@@ -15,20 +15,22 @@ namespace {
 // earlier ones have shown.
 class LogJudge {
  public:
-  LogJudge(const Exchanges& all, bool allows_old_reads, std::vector<Finding>& findings)
+  LogJudge(const CallHistory& all, bool allows_old_reads, std::vector<Finding>& findings)
       : all_(all), allows_old_reads_(allows_old_reads), findings_(findings) {}
 
-  // Call this for all exchanges first.
-  void add(size_t index, const Call& call) {
+  // Call this for all calls first.
+  void add(size_t index) {
+    const Call& call = all_[index];
     if (call.function == "append") return appends_[call.arguments[0]].push_back(index);
     if (!all_[index].is_answered()) return;
-    reads_[index] = log_items_in(all_[index].answer).value_or(std::vector<LogItem>());
+    reads_[index] = log_items_in(all_[index].answer()).value_or(std::vector<LogItem>());
     for (const LogItem& item : reads_[index]) last_read_of_[item.value] = index;
   }
 
-  void judge(size_t index, const Call& call) {
+  void judge(size_t index) {
+    const Call& call = all_[index];
     if (call.function == "append") {
-      return see({whole_number_in(all_[index].answer).value_or(0), call.arguments[0]}, index);
+      return see({whole_number_in(all_[index].answer()).value_or(0), call.arguments[0]}, index);
     }
     const std::vector<LogItem>& items = reads_[index];
     if (!allows_old_reads_) check_for_missing(items, index);
@@ -43,16 +45,16 @@ class LogJudge {
  private:
   struct Sighting {
     LogItem item;
-    size_t by;  // the first exchange that has shown it
+    size_t by;  // the first call that has shown it
   };
 
   static std::string text_of(const LogItem& item) {
     return fmt::format("{}={}", item.position, item.value);
   }
 
-  void find(std::string_view clause, const std::string& message, std::vector<size_t> exchanges) {
+  void find(std::string_view clause, const std::string& message, std::vector<size_t> calls) {
     if (std::ranges::count(findings_, clause, &Finding::clause) > 0) return;
-    findings_.push_back({"log", std::string(clause), message, std::move(exchanges)});
+    findings_.push_back({Oracle::kLog, std::string(clause), message, std::move(calls)});
   }
 
   void see(const LogItem& item, size_t index) {
@@ -82,7 +84,7 @@ class LogJudge {
     }
     sightings_.push_back({item, index});
     for (const auto& [read, items] : reads_) {
-      if (all_[read].return_ns < all_[index].return_ns) check_for_skip({item, index}, read);
+      if (all_[read].return_time < all_[index].return_time) check_for_skip({item, index}, read);
     }
   }
 
@@ -133,7 +135,7 @@ class LogJudge {
          {appends_[sighting.item.value][0], sighting.by, read});
   }
 
-  const Exchanges& all_;
+  const CallHistory& all_;
   const bool allows_old_reads_;
   std::vector<Finding>& findings_;
   std::map<std::string, std::vector<size_t>> appends_;  // by their item
@@ -156,20 +158,16 @@ std::optional<std::vector<LogItem>> log_items_in(const std::string& answer) {
   return items;
 }
 
-std::vector<Finding> judge_log(const Exchanges& all, bool allows_old_reads) {
+std::vector<Finding> judge_log(const CallHistory& all, bool allows_old_reads) {
   std::vector<Finding> findings;
   std::map<std::string, LogJudge> judges;
   std::vector<size_t> answered;
   for (size_t index = 0; index < all.size(); ++index) {
-    const Call call = call_in(all[index].request);
-    judges.try_emplace(call.key, all, allows_old_reads, findings).first->second.add(index, call);
+    judges.try_emplace(all[index].key, all, allows_old_reads, findings).first->second.add(index);
     if (all[index].is_answered()) answered.push_back(index);
   }
-  std::ranges::stable_sort(answered, {}, [&](size_t index) { return all[index].return_ns; });
-  for (const size_t index : answered) {
-    const Call call = call_in(all[index].request);
-    judges.at(call.key).judge(index, call);
-  }
+  std::ranges::stable_sort(answered, {}, [&](size_t index) { return all[index].return_time; });
+  for (const size_t index : answered) judges.at(all[index].key).judge(index);
   return findings;
 }
 

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/programs/exchanges.h"
+#include "sim/programs/finding.h"
 
 namespace tally::sim {
 
@@ -21,6 +21,6 @@ std::optional<std::vector<LogItem>> log_items_in(const std::string& answer);
 // Returns the first breach of each rule, in the order in which the answers have shown them. With
 // `allows_old_reads`, it does not matter what a read lacks, or when positions were given.
 // REQUIRES: all requests and answers have the forms of the model.
-std::vector<Finding> judge_log(const Exchanges& all, bool allows_old_reads);
+std::vector<Finding> judge_log(const CallHistory& all, bool allows_old_reads);
 
 }  // namespace tally::sim

@@ -5,6 +5,9 @@
 #include "sim/programs/cluster_file.h"
 #include "sim/programs/process_cluster.h"
 #include "sim/programs/program_planner.h"
+#include "sim/programs/program_story.h"
+#include "sim/programs/shrink_programs.h"
+#include "sim/world/stages.h"
 
 namespace tally::sim {
 
@@ -23,6 +26,10 @@ std::optional<ClusterError> open_cluster(const std::string& path, Subject& subje
   subject.requests = requests_of(*setup);
   subject.warnings = {setup->warnings.begin(), setup->warnings.end()};
   subject.forks = {fork_with_machines, fork_without_machines, running_programs_cpu_time};
+  subject.seeds_per_boot = kSeedsPerBoot;
+  subject.shrink_steps = shrink_programs;
+  subject.shrink_time = std::chrono::minutes(5);
+  subject.outline = outline_of_programs;
   plan_for_programs(subject, setup);
   return std::nullopt;
 }

@@ -13,27 +13,27 @@ namespace tally::sim {
 namespace {
 
 Finding failed_check(std::string message) {
-  return {"client", "the check program fails", std::move(message)};
+  return {Oracle::kClient, "the check program fails", std::move(message)};
 }
 
 // The numbers in `operations` are indexes in `history`.
 std::optional<Finding> broken_rule_of(const Datum& object, const HistoryText& history) {
   const Datum* rule = object.find("broken");
   if (rule == nullptr || !rule->is_name() || trimmed(rule->text).empty()) return std::nullopt;
-  Finding finding{"rule", clause_from(rule->text), "this rule is broken"};
+  Finding finding{Oracle::kRule, clause_from(rule->text), "this rule is broken"};
   if (const Datum* details = object.find("details")) {
     finding.message = details->is_name() ? details->text : datum_text(*details, Syntax::kJson);
   }
   const Datum* operations = object.find("operations");
-  if (operations == nullptr || history.exchanges.empty()) return finding;
+  if (operations == nullptr || history.calls.empty()) return finding;
   for (const Datum& item :
        operations->is_collection() ? operations->items : std::vector{*operations}) {
     const int64_t index = item.integer().value_or(-1);
-    if (index < 0 || index >= std::ssize(history.exchanges)) {
+    if (index < 0 || index >= std::ssize(history.calls)) {
       return failed_check(fmt::format("it names the operation {}, but no event has that index",
                                       excerpt(item.canonical())));
     }
-    finding.exchanges.push_back(history.exchanges[static_cast<size_t>(index)]);
+    finding.calls.push_back(history.calls[static_cast<size_t>(index)]);
   }
   return finding;
 }
@@ -43,7 +43,7 @@ std::vector<Finding> findings_in(const std::string& output, const HistoryText& h
   const Finding nonsense = failed_check(fmt::format(
       R"(it prints {}, and not objects such as {{"broken": "RULE"}}. Print all else to stderr)",
       excerpt(trimmed(output))));
-  const std::optional<std::vector<Datum>> data = data_in(output, syntax_of(output));
+  const std::optional<std::vector<Datum>> data = data_in(output);
   if (!data) return {nonsense};
   std::vector<Finding> findings;
   for (const Datum& datum : *data) {
@@ -55,7 +55,7 @@ std::vector<Finding> findings_in(const std::string& output, const HistoryText& h
     }
     const Datum* types = datum.find("anomaly-types");
     const bool has_type = types != nullptr && !types->items.empty() && types->items[0].is_name();
-    findings.push_back({"rule",
+    findings.push_back({Oracle::kRule,
                         has_type ? clause_from(types->items[0].text) : "the history is valid",
                         datum_text(datum, Syntax::kJson)});
   }
@@ -101,7 +101,7 @@ void run_check(Programs& programs, const HistoryText& history, RunResult& result
   std::vector<Finding> findings = findings_in(output, history);
   // A check that has failed is better described by its end than by what it has printed.
   if (!has_succeeded)
-    std::erase_if(findings, [](const Finding& one) { return one.oracle != "rule"; });
+    std::erase_if(findings, [](const Finding& one) { return one.oracle != Oracle::kRule; });
   programs.report(findings);
   if (has_succeeded || programs.oracles.violation()) return;
   if (!machine.lacks().empty()) {

@@ -37,7 +37,7 @@ void ProcessCluster::after_step(Host& host) {
   }
   if (node.disk().io_error_count() > 0) run_.faults.count_failed_sync(node);
   if (!run_.narrator.is_enabled()) return;
-  run_.narrator.step(programs_.now(), node, node.step_text(), node.last_notes(),
+  run_.narrator.step(programs_.now(), node, node.step_effects(), node.last_notes(),
                      /*always=*/programs_.oracles.violation().has_value());
 }
 
@@ -160,11 +160,8 @@ void ProcessCluster::report_lacks() {
 
 void ProcessCluster::finish(Digest& /*digest*/) {
   RunResult& result = run_.result;
-  clients_->finish();
-  if (run_.story != nullptr) run_.workload.add_requests_to(*run_.story);
-  run_.workload.judge(nullptr, programs_.oracles, result);
+  clients_->judge(result, run_.story);
   if (!programs_.oracles.limit()) check_if_vacuous(!programs_.setup.has_free_clients);
-  clients_->judge(result);
   report_lacks();
   const auto can_lead = [](const Launch& node) { return !node.leads_when.empty(); };
   if (programs_.election_count == 0 && std::ranges::any_of(programs_.setup.nodes, can_lead)) {
@@ -172,7 +169,7 @@ void ProcessCluster::finish(Digest& /*digest*/) {
   }
   for (const Program* program : programs_.all) {
     if (!program->machine().is_restless()) continue;
-    ++programs_.remarks[programs_.who(program->number()) +
+    ++programs_.remarks[to_string(programs_.who(program->number())) +
                         " mostly polls or spins, which makes runs slow; let it wait or sleep if it "
                         "has an option for that"];
   }

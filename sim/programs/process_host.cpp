@@ -162,7 +162,7 @@ void ProcessHost::read_log(std::string_view line) {
   if (summary != std::string_view::npos &&
       line.substr(summary + 9, 28).find("Sanitizer: ") != std::string_view::npos) {
     programs_.oracles.violate(
-        "process", "a sanitizer reports an error",
+        Oracle::kProcess, "a sanitizer reports an error",
         fmt::format("n{} prints {}", id().value(), printable(line.substr(summary, 300))));
   }
   if (!life_.has_said_ready && line.find(launch.ready_when) != std::string_view::npos) {
@@ -173,10 +173,10 @@ void ProcessHost::read_log(std::string_view line) {
   notes_.push_back({NoteKind::became_leader, kNoNode, life_.election, 0});
 }
 
-std::string ProcessHost::step_text() const {
+Effects ProcessHost::step_effects() const {
   if (notes_.empty()) return {};
-  if (notes_.back().kind == NoteKind::became_leader) return "says that it leads";
-  return "runs " + printable(command().arguments[0]);
+  if (notes_.back().kind == NoteKind::became_leader) return {{"says that it leads"}};
+  return {{"runs " + printable(command().arguments[0])}};
 }
 
 // ---- Whether it works
@@ -253,7 +253,7 @@ void ProcessHost::judge_exit() {
     clause = start_count() == 1 ? "a server does not start" : "a server does not start again";
   }
   programs_.oracles.violate(
-      "process", with_symptom(clause, program_.symptom()),
+      Oracle::kProcess, with_symptom(clause, program_.symptom()),
       fmt::format("n{} {}, {} ms after its {}{}", id().value(), exit_text_, age / ms(1),
                   start_count() == 1 ? "start" : "restart", program_.last_words()));
 }

@@ -49,7 +49,7 @@ class ProcessHost final : public Host {
   bool leads() const { return life_.election != 0 && life_.election == programs_.election_count; }
   // What the node has reported when it last ran, and the same for the trace.
   const std::vector<Note>& last_notes() const { return notes_; }
-  std::string step_text() const;
+  Effects step_effects() const;
 
   // The class Host explains the following functions.
   void jump_clock(Duration by) override;

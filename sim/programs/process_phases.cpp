@@ -122,8 +122,8 @@ void ProcessCluster::enter(Phase phase) {
       clients_->boot();
       break;
     case Phase::kTest:
-      run_.narrator.write_line(now, "phase",
-                               "the cluster is ready; faults and operations count from here");
+      run_.narrator.write_line(
+          {now, {Who::kPhase}, "the cluster is ready; faults and operations count from here"});
       deadline_ = VirtualTime::max();
       if (has_stages(run_.spec.params)) return run_.hosts.queue.push(now, EventKind::kStage, 0);
       run_.faults.schedule();
@@ -194,8 +194,9 @@ void ProcessCluster::heal() {
     node->restart_after_disk_error();
     run_.faults.start_node(*node);
   }
-  run_.narrator.write_line(programs_.now(), "phase",
-                           "the liveness phase begins: all faults are over, and all nodes run");
+  run_.narrator.write_line({programs_.now(),
+                            {Who::kPhase},
+                            "the liveness phase begins: all faults are over, and all nodes run"});
 }
 
 void ProcessCluster::on_deadline() {
@@ -213,16 +214,17 @@ void ProcessCluster::on_deadline() {
   if (phase_ != Phase::kSetUp) why = fmt::format("n{} {}", node->id().value(), node->complaint());
   if (phase_ == Phase::kRejoin) {
     return programs_.oracles.violate(
-        "liveness", "a healed node does not work again",
+        Oracle::kLiveness, "a healed node does not work again",
         fmt::format("{} ms (recovers_within_ms) after the last fault, {}",
                     setup.recovers_within / ms(1), why));
   }
   why = fmt::format("after {} ms (starts_within_ms and recovers_within_ms), {}",
                     (setup.starts_within + setup.recovers_within) / ms(1), why);
   if (run_.faults.has_begun()) {
-    return programs_.oracles.violate("liveness", "faults in its first start stop the cluster", why);
+    return programs_.oracles.violate(Oracle::kLiveness,
+                                     "faults in its first start stop the cluster", why);
   }
-  programs_.oracles.violate("setup", "the set-up of the cluster file fails", why);
+  programs_.oracles.violate(Oracle::kSetup, "the set-up of the cluster file fails", why);
 }
 
 }  // namespace tally::sim

@@ -24,16 +24,14 @@ class ProgramClients {
   // The nodes are healed. The clients do their last work, and report it if that takes too long.
   virtual void probe() = 0;
   virtual bool is_done() const = 0;
-  // Records the operations that are still open at the end of the run.
-  virtual void finish() {}
-  // Called after the workload has judged the run.
-  virtual void judge(RunResult& /*result*/) {}
+  // Call this once, when the run has ended. `story` may be null.
+  virtual void judge(RunResult& result, Story* story) = 0;
 };
 
 // The simulator chooses and times the operations, and a Driver executes them. After the faults, one
 // more client makes the FinalRequests.
 std::unique_ptr<ProgramClients> make_driven_clients(Programs& programs, ClientSchedule& clients,
-                                                    Workload& workload);
+                                                    const Workload& workload);
 // Each client runs once, and does what it likes. Its input ends with the faults, and it must then
 // exit with 0. If there is a model, the output of all clients together is a history.
 std::unique_ptr<ProgramClients> make_free_clients(Programs& programs, ClientSchedule& clients);

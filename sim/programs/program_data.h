@@ -13,11 +13,9 @@ namespace tally::sim {
 using checker::Datum;
 using Syntax = checker::DatumReader::Syntax;
 
-// Returns all data in a text. JSON is read leniently, because real programs also write NaN, and
-// leave ends of lines in their strings.
-std::optional<std::vector<Datum>> data_in(std::string_view text, Syntax syntax);
-// Guesses by the way in which names are written.
-Syntax syntax_of(std::string_view text);
+// Returns all data in a text. Each may be JSON or EDN. JSON is mended first if it is not valid,
+// because real programs also write NaN, and leave ends of lines in their strings.
+std::optional<std::vector<Datum>> data_in(std::string_view text);
 // Returns the object of JSON that a line is, or nullopt.
 std::optional<Datum> object_in(std::string_view line);
 // Words become strings, unless they are numbers, truths or nil. Only EDN keeps keywords.

@@ -8,22 +8,21 @@
 #include "core/draw.h"
 #include "core/text.h"
 #include "core/user_text.h"
-#include "sim/checker/cell.h"
 #include "sim/plan/streams.h"
 #include "sim/programs/assertions.h"
 #include "sim/programs/own_rules.h"
+#include "sim/programs/program_data.h"
 #include "sim/world/fault_runner.h"
 #include "sim/world/sim_tcp.h"
 
 namespace tally::sim {
 
-std::string Programs::who(uint32_t number) const {
-  return number < node_count() ? fmt::format("n{}", number + 1)
-                               : fmt::format("client {}", number - node_count());
+Who Programs::who(uint32_t number) const {
+  return number < node_count() ? Who::node(number + 1) : Who::client(number - node_count());
 }
 
-void Programs::say(uint32_t number, std::string_view text) const {
-  if (narrator != nullptr) narrator->write_line(now(), who(number), printable(text));
+void Programs::say(uint32_t number, std::string_view text, TraceLine::Kind kind) const {
+  if (narrator != nullptr) narrator->write_line({now(), who(number), printable(text), kind});
 }
 
 std::string fit_for_verdict(std::string_view text) {
@@ -49,17 +48,17 @@ void Programs::report(const std::vector<Finding>& findings) {
     }
     std::string message = fit_for_verdict(finding.message);
     std::vector<InvolvedRequest> involved;
-    for (const size_t index : std::set(finding.exchanges.begin(), finding.exchanges.end())) {
-      const Exchange& one = exchanges[index];
-      involved.push_back({one.client, one.invoke_ns, one.return_ns, one.request});
+    for (const size_t index : std::set(finding.calls.begin(), finding.calls.end())) {
+      const ClientCall& one = history[index];
+      involved.push_back(
+          {static_cast<uint32_t>(one.client), one.invoke_time, one.return_time, one.request});
       if (involved.size() > kQuotedMax) continue;
       const char* outcome = one.status == Call::Status::kFailed ? "failed" : "unknown";
       message += printable(fmt::format(
           "{} client {}'s {}{} → {} ({} to {} ms)", involved.size() == 1 ? ":" : ";", one.client,
           one.request, setup.is_eventual && one.node ? fmt::format(" at n{}", *one.node + 1) : "",
-          one.is_answered() ? '"' + checker::abridged(one.answer) + '"' : outcome,
-          ms_text(one.invoke_ns),
-          ms_text(one.return_ns.value_or(now().time_since_epoch().count()))));
+          one.is_answered() ? answer_text(one.answer()) : outcome, ms_text(one.invoke_time),
+          ms_text(one.return_time.value_or(now().time_since_epoch().count()))));
     }
     return oracles.violate(finding.oracle, finding.clause, message, {}, std::move(involved));
   }
@@ -123,8 +122,14 @@ void Program::on_line(int descriptor, std::string_view line) {
   if (number_ >= programs_.node_count()) {
     if (std::optional<Finding> finding = broken_rule_in(line)) {
       programs_.say(number_, "finds a rule broken: " + finding->clause);
-      finding->message.insert(0, programs_.who(number_) + ": ");
+      finding->message.insert(0, to_string(programs_.who(number_)) + ": ");
       return programs_.report({*finding});
+    }
+    if (trimmed(line).starts_with(R"({"broken")") && trimmed(line).ends_with('}') &&
+        !object_in(line)) {
+      programs_.oracles.give_up(fmt::format("{} reports a broken rule that is no JSON: {}",
+                                            to_string(programs_.who(number_)),
+                                            fit_for_verdict(line)));
     }
   }
   if (!reader_(descriptor, line) || trimmed(line).empty()) return;
@@ -144,7 +149,8 @@ bool Program::start(const ProgramStart& command) {
 Time Program::run(Time now) {
   const Time next = machine_.run(now);
   if (!machine_.breakdown().empty()) {
-    programs_.oracles.give_up(fmt::format("{}: {}", programs_.who(number_), machine_.breakdown()));
+    programs_.oracles.give_up(
+        fmt::format("{}: {}", to_string(programs_.who(number_)), machine_.breakdown()));
   }
   return next;
 }

@@ -13,7 +13,7 @@
 #include "sim/plan/subject.h"
 #include "sim/process/machine.h"
 #include "sim/programs/cluster_file.h"
-#include "sim/programs/exchanges.h"
+#include "sim/programs/finding.h"
 #include "sim/programs/recorder.h"
 #include "sim/replay/program_log.h"
 #include "sim/replay/properties.h"
@@ -39,16 +39,16 @@ struct Programs {
   bool has_client_printed = false;
   bool has_damaged_file = false;
   VirtualTime test_begin{};  // when the cluster was ready
-  Exchanges exchanges = {};
+  CallHistory history = {};  // of driven clients, in the order in which they were sent
   Properties properties = {};
   bool has_seen_sdk = false;
   bool is_setup_complete = false;  // as a program has said through Antithesis's SDK
 
   VirtualTime now() const { return env.queue.now(); }
   uint32_t node_count() const { return static_cast<uint32_t>(setup.nodes.size()); }
-  // "n1" or "client 0", by the number of the machine.
-  std::string who(uint32_t number) const;
-  void say(uint32_t number, std::string_view text) const;
+  // `number` is that of the machine.
+  Who who(uint32_t number) const;
+  void say(uint32_t number, std::string_view text, TraceLine::Kind kind = TraceLine::kPlain) const;
   VirtualTime calm_until() const { return test_begin + setup.calm_start(env.params); }
   bool is_admitted(const Finding& finding) const;
   // The first finding that the cluster file does not admit ends the run. The others are remarks.

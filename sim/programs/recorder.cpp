@@ -40,6 +40,7 @@ void Recorder::on_opened(const std::string& path) {
 
 void Recorder::on_lost(const std::vector<std::string>& paths, const std::string& text) {
   if (programs_.narrator == nullptr) return;
+  programs_.say(number_, text, TraceLine::kFileLoss);
   record_.losses.push_back({programs_.now(), paths, printable(text)});
 }
 

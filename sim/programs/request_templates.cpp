@@ -8,11 +8,9 @@
 #include <utility>
 
 #include "core/draw.h"
-#include "sim/checker/cell.h"
 #include "sim/plan/streams.h"
 #include "sim/programs/command_text.h"
 #include "sim/world/client_schedule.h"
-#include "sim/world/story.h"
 
 namespace tally::sim {
 namespace {
@@ -23,8 +21,8 @@ constexpr uint64_t kSmallMax = 5;
 
 class TemplateWorkload final : public Workload {
  public:
-  TemplateWorkload(std::vector<RequestTemplate> templates, std::unique_ptr<Workload> judge)
-      : templates_(std::move(templates)), judge_(std::move(judge)) {
+  explicit TemplateWorkload(std::vector<RequestTemplate> templates)
+      : templates_(std::move(templates)) {
     for (const RequestTemplate& one : templates_) {
       uint64_t count = 0;
       fill_placeholders(one.text, names_, [&](const std::string& name) {
@@ -58,26 +56,13 @@ class TemplateWorkload final : public Workload {
            kFirstLateUnique + probe_count_ * uniques_per_request_, operation);
   }
 
-  Operation::Status record(const OperationId& id, const ClientOperation& operation,
+  // The clients of programs keep the history themselves.
+  Operation::Status record(const OperationId& /*id*/, const ClientOperation& /*operation*/,
                            OperationResult result) override {
-    requests_.push_back({.lane = id.lane,
-                         .is_read = operation.get(),
-                         .status = result.status,
-                         .begin_ns = result.invoke_ns,
-                         .end_ns = result.return_ns,
-                         .text = operation.request(),
-                         .answer = reply_text(result.reply)});
-    return judge_ ? judge_->record(id, operation, result) : result.status;
+    return result.status;
   }
-  void judge(const StateMachine* final_state, Oracles& oracles, RunResult& result) override {
-    if (judge_) judge_->judge(final_state, oracles, result);
-  }
-  void add_requests_to(Story& story) const override {
-    std::vector<Story::Request> requests = requests_;
-    std::ranges::stable_sort(requests, {}, &Story::Request::begin_ns);
-    for (Story::Request& request : requests) story.add_request(std::move(request));
-  }
-
+  void judge(const StateMachine* /*final_state*/, Oracles& /*oracles*/,
+             RunResult& /*result*/) override {}
   std::unique_ptr<StateMachine> make_machine() const override { return nullptr; }
   std::string request(const OperationId& /*id*/, const ClientOperation& operation) const override {
     return operation.request();
@@ -85,9 +70,7 @@ class TemplateWorkload final : public Workload {
   std::string forged_command(const ClientOperation& /*operation*/) const override { return {}; }
   std::string command_text(std::string_view command) const override { return std::string(command); }
   std::string query_text(std::string_view query) const override { return std::string(query); }
-  std::string reply_text(std::string_view reply) const override {
-    return reply.empty() ? "" : fmt::format("\"{}\"", checker::abridged(reply.substr(1)));
-  }
+  std::string reply_text(std::string_view reply) const override { return std::string(reply); }
 
  private:
   enum class Wanted : uint8_t { kAny, kRead, kCommand };
@@ -129,12 +112,11 @@ class TemplateWorkload final : public Workload {
 
   const Placeholders names_ = {{"key", ""}, {"small", ""}, {"unique", ""}};
   const std::vector<RequestTemplate> templates_;
-  const std::unique_ptr<Workload> judge_;
+
   uint64_t uniques_per_request_ = 1;
   uint64_t seed_ = 0;
   Params::Workload params_;
   mutable uint64_t probe_count_ = 0;
-  std::vector<Story::Request> requests_;
 };
 
 }  // namespace
@@ -144,15 +126,14 @@ CleanText final_request_from(const std::string& text, const std::string& key) {
       text, {{"key", key}, {"small", "1"}, {"unique", std::to_string(kFirstLateUnique)}});
 }
 
-Requests template_requests(std::vector<RequestTemplate> templates, const Requests& judge) {
-  const auto make = [all = std::move(templates), make_judge = judge.make_workload](
-                        uint64_t seed, const Params& params) {
-    auto made =
-        std::make_unique<TemplateWorkload>(all, make_judge ? make_judge(seed, params) : nullptr);
+Requests template_requests(std::vector<RequestTemplate> templates,
+                           decltype(Requests::error) error) {
+  const auto make = [all = std::move(templates)](uint64_t seed, const Params& params) {
+    auto made = std::make_unique<TemplateWorkload>(all);
     made->redraw(seed, params);
     return made;
   };
-  return {.make_workload = make, .error = judge.error};
+  return {.make_workload = make, .error = std::move(error)};
 }
 
 }  // namespace tally::sim

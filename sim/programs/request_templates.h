@@ -21,8 +21,8 @@ struct RequestTemplate {
 // Fills the placeholders as for a request at the end of a run, or says which is unknown.
 CleanText final_request_from(const std::string& text, const std::string& key);
 
-// `judge` makes the workload that records and judges the answers, or is empty. Its `error` is kept.
+// Their workload only draws. `error` is that of Requests.
 // REQUIRES: some template has a weight.
-Requests template_requests(std::vector<RequestTemplate> templates, const Requests& judge);
+Requests template_requests(std::vector<RequestTemplate> templates, decltype(Requests::error) error);
 
 }  // namespace tally::sim

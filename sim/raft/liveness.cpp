@@ -65,10 +65,11 @@ void LivenessPhase::continue_healing() {
   }
   const bool silent = env_.params.workload().silent_end() && env_.cluster.has_status();
   env_.narrator.write_line(
-      env_.queue.now(), "phase",
-      fmt::format("the liveness phase begins with the healed nodes {}{}{}", healed_text(),
-                  all ? "" : " (all others are frozen)",
-                  silent ? "; they must reach the same state without any clients" : ""));
+      {env_.queue.now(),
+       {Who::kPhase},
+       fmt::format("the liveness phase begins with the healed nodes {}{}{}", healed_text(),
+                   all ? "" : " (all others are frozen)",
+                   silent ? "; they must reach the same state without any clients" : "")});
   set_goal(silent ? Goal::kConvergeWithoutClients : Goal::kCommitTestCommand);
 }
 
@@ -196,8 +197,8 @@ void LivenessPhase::wait_for_progress() {
 }
 
 void LivenessPhase::next_goal() {
-  const auto say = [&](std::string_view text) {
-    env_.narrator.write_line(env_.queue.now(), "phase", text);
+  const auto say = [&](const char* text) {
+    env_.narrator.write_line({env_.queue.now(), {Who::kPhase}, text});
   };
   switch (goal_) {
     case Goal::kConvergeWithoutClients:
@@ -224,8 +225,9 @@ void LivenessPhase::send_test_command() {
   std::vector<NodeId> nodes;
   for (const uint32_t number : healed_) nodes.push_back(env_.hosts[number]->id());
   env_.narrator.write_line(
-      env_.queue.now(), "phase",
-      endpoint_text(kFirstClient + (env_.clients.client_count() - 1)) + " sends a test command");
+      {env_.queue.now(),
+       {Who::kPhase},
+       endpoint_text(kFirstClient + (env_.clients.client_count() - 1)) + " sends a test command"});
   env_.clients.probe(std::chrono::hours(1000), std::move(nodes));
 }
 
@@ -412,13 +414,14 @@ void LivenessPhase::on_deadline() {
   if (goal_ == Goal::kServeClients) return fail_last_round();
   if (goal_ == Goal::kStart) {
     return env_.oracles.violate(
-        "liveness", "a healed server does not start",
+        Oracle::kLiveness, "a healed server does not start",
         fmt::format("a server is still starting or stopping, {} ms after all faults have ended",
                     progress_time_max() / ms(1)));
   }
   if (goal_ == Goal::kConvergeWithoutClients && leads_without_entry()) {
-    env_.narrator.write_line(env_.queue.now(), "phase",
-                             "the leader appends no entry by itself; clients can reach it again");
+    env_.narrator.write_line({env_.queue.now(),
+                              {Who::kPhase},
+                              "the leader appends no entry by itself; clients can reach it again"});
     env_.network.set_clients_cut_off(false);
     return set_goal(Goal::kCommitTestCommand);
   }
@@ -468,7 +471,7 @@ void LivenessPhase::on_deadline() {
       return set_goal(has_stayed ? Goal::kKeepLeader : Goal::kConverge);
     }
     env_.oracles.violate(
-        "leadership", "a voter with a higher priority does not take over",
+        Oracle::kLeadership, "a voter with a higher priority does not take over",
         fmt::format("n{} is the leader of term {} with priority {}, although all nodes and "
                     "links are healed, and a voter with a higher priority has had {} election "
                     "timeouts to take over",
@@ -481,7 +484,7 @@ void LivenessPhase::on_deadline() {
     return set_goal(Goal::kConverge);
   }
   env_.oracles.violate(
-      "leadership", "the healed nodes replaced their leader",
+      Oracle::kLeadership, "the healed nodes replaced their leader",
       fmt::format("n{} was the leader of term {}, and all nodes and links were healed, but {} "
                   "election timeouts later, {}",
                   leader_.value(), leader_term_.value(), kKeepLeaderTimeouts,
@@ -515,7 +518,7 @@ void LivenessPhase::report_failure() {
       "although all faults were over and they could reach each other",
       progress_time_max() / ms(1), kProgressTimeouts);
   if (leader() == nullptr && env_.cluster.has_status()) {
-    env_.oracles.violate("liveness", "the healed nodes do not elect a leader", within);
+    env_.oracles.violate(Oracle::kLiveness, "the healed nodes do not elect a leader", within);
   } else if (goal_ == Goal::kCommitTestCommand) {
     const bool is_no_voter = leader() != nullptr && !leader()->members().list().empty() &&
                              !leader()->members().is_voter(leader()->id());
@@ -523,9 +526,10 @@ void LivenessPhase::report_failure() {
                                 ? ""
                                 : fmt::format(". n{} leads{}", leader()->id().value(),
                                               is_no_voter ? ", although it is no voter" : "");
-    env_.oracles.violate("liveness", "the healed nodes do not execute commands", within + who);
+    env_.oracles.violate(Oracle::kLiveness, "the healed nodes do not execute commands",
+                         within + who);
   } else {
-    env_.oracles.violate("convergence", "the healed nodes do not reach the same state",
+    env_.oracles.violate(Oracle::kConvergence, "the healed nodes do not reach the same state",
                          within + lag_text() + env_.cluster.other_groups_lag());
   }
 }

@@ -37,8 +37,9 @@ void LivenessPhase::make_ordinary() {
 }
 
 void LivenessPhase::begin_last_round() {
-  env_.narrator.write_line(env_.queue.now(), "phase",
-                           "the leader has stayed; every healed member must now serve clients");
+  env_.narrator.write_line({env_.queue.now(),
+                            {Who::kPhase},
+                            "the leader has stayed; every healed member must now serve clients"});
   std::vector<NodeId> nodes;
   for (const uint32_t number : healed_) {
     const RaftHost& host = *env_.hosts[number];
@@ -73,7 +74,7 @@ void LivenessPhase::continue_last_round() {
 
 void LivenessPhase::fail_last_round() {
   env_.oracles.violate(
-      "service", "a healed member does not serve its clients",
+      Oracle::kService, "a healed member does not serve its clients",
       fmt::format("all faults were over, and the nodes had the same state, but for {} ms {}",
                   answer_time_max(env_.params, election_timeout_max()) / ms(1),
                   env_.clients.open_question_count() > 0 ? env_.clients.open_question()

@@ -176,7 +176,10 @@ std::string MessageNarrator::arrival_text(const Packet& packet, Duration late_by
 void MessageNarrator::add_message_cause(const RaftHost& host, const Packet& packet,
                                         Duration late_by) {
   narrator_.add_cause(host, arrival_text(packet, late_by));
-  narrator_.pending(host.number()).has_news |= !is_routine(host, packet);
+  Narrator::Pending& node = narrator_.pending(host.number());
+  node.has_news |= !is_routine(host, packet);
+  if (std::holds_alternative<ClientResponse>(packet.message))
+    node.answered.insert(request_of(packet).text);
 }
 
 void MessageNarrator::on_sent(VirtualTime at, const Packet& packet) {
@@ -191,8 +194,8 @@ void MessageNarrator::on_sent(VirtualTime at, const Packet& packet) {
     // The lowest bits of a request id hold the number of the attempt: 1 for the first attempt, and
     // 2 or more for a retry.
     const bool again = (request->request_id & ((uint64_t{1} << kAttemptBits) - 1)) > 1;
-    narrator_.write_line(at, endpoint_text(packet.from),
-                         fmt::format("asks {}{}: {}", to, again ? " again" : "", text));
+    narrator_.write_line(
+        {at, Who::of(packet.from), fmt::format("asks {}{}: {}", to, again ? " again" : "", text)});
     return;
   }
   const auto* response = std::get_if<ClientResponse>(&packet.message);
@@ -204,11 +207,11 @@ void MessageNarrator::on_sent(VirtualTime at, const Packet& packet) {
   std::string text = fmt::format("answers {}: {}", to, result_text(*response, workload_));
   const bool told = node.causes.find(request) != std::string::npos;
   if (!told) text += for_request(request);
-  add_to_list(node.effects, "; ", text);
+  add_effect(node.effects, text);
   if (!is_query) return;
   // If the node has just received the leader's answer to this request, it is only passing that
   // answer on.
-  const bool is_forwarded = node.causes.find(for_request(request)) != std::string::npos;
+  const bool is_forwarded = node.answered.contains(request);
   // Record whether the node has answered the read from its own data.
   node.read |= !is_forwarded;
 }
@@ -230,44 +233,45 @@ void MessageNarrator::record_message_fate(VirtualTime at, const Packet& packet, 
 void MessageNarrator::on_lost(VirtualTime at, const Packet& packet, bool by_chance) {
   if (!by_chance && !is_client_message(packet.message)) return;
   const std::string text =
-      fmt::format("{} to {}: {}", kLostText, endpoint_text(packet.to), text_of(packet));
+      fmt::format("lost on the way to {}: {}", endpoint_text(packet.to), text_of(packet));
   if (is_client(packet.from)) {
-    narrator_.write_line(at, endpoint_text(packet.from), text, by_chance);
+    narrator_.write_line(
+        {.at = at, .who = Who::of(packet.from), .words = text, .is_noise = by_chance});
     return;
   }
   Narrator::Pending& node = narrator_.pending(packet.from.value() - 1);
-  add_to_list(node.effects, "; ", text);
+  add_effect(node.effects, text, Effect::kLostMessage);
   node.noise |= by_chance;
 }
 
 void MessageNarrator::on_lost_in_flight(VirtualTime at, const Packet& packet) {
   if (!is_client_message(packet.message)) return;
   narrator_.write_line(
-      at, endpoint_text(packet.to),
-      fmt::format("misses a message from {}, because the link was cut or reset: {}",
-                  endpoint_text(packet.from), text_of(packet)));
+      {at, Who::of(packet.to),
+       fmt::format("misses a message from {}, because the link was cut or reset: {}",
+                   endpoint_text(packet.from), text_of(packet))});
 }
 
 void MessageNarrator::on_ignored(VirtualTime at, const Packet& packet) {
   if (story_ != nullptr) story_->ignore_last_message();
   narrator_.write_line(
-      at, endpoint_text(packet.to),
-      fmt::format("ignores a message from {}, because one of the two nodes does not accept "
-                  "the other as a member: {}",
-                  endpoint_text(packet.from), text_of(packet)));
+      {at, Who::of(packet.to),
+       fmt::format("ignores a message from {}, because one of the two nodes does not accept "
+                   "the other as a member: {}",
+                   endpoint_text(packet.from), text_of(packet))});
 }
 
 void MessageNarrator::on_client_receive(VirtualTime at, const Packet& packet, Duration late_by) {
-  narrator_.write_line(at, endpoint_text(packet.to), arrival_text(packet, late_by));
+  narrator_.write_line({at, Who::of(packet.to), arrival_text(packet, late_by)});
 }
 
 void MessageNarrator::step(VirtualTime at, const RaftHost& host, bool always) {
   Narrator::Pending& node = narrator_.pending(host.number());
   if (node.read) {
-    node.effects +=
+    node.effects.back().text +=
         fmt::format(", from its state after entry {}", host.status().applied_index.value());
   }
-  narrator_.step(at, host, host.step_text(node.causes), host.last_notes(), always);
+  narrator_.step(at, host, host.step_effects(node.causes), host.last_notes(), always);
 }
 
 }  // namespace tally::sim

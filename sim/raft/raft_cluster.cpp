@@ -59,8 +59,9 @@ void RaftCluster::on_event(const Event& event) {
     case EventKind::kClientReceive: return deliver_to_client(event.who, event.a);
     case EventKind::kClientConnectionLost:
       if (run_.narrator.is_enabled()) {
-        run_.narrator.write_line(now(), fmt::format("client {}", event.who),
-                                 fmt::format("its connection to n{} breaks", event.a));
+        run_.narrator.write_line({now(), Who::client(event.who),
+                                  fmt::format("its connection to n{} breaks", event.a),
+                                  TraceLine::kConnectionEnd});
       }
       return sim_clients_->on_connection_lost(event.who, NodeId(event.a));
     case EventKind::kClientOperation: return sim_clients_->on_operation(event.who, event.a);
@@ -130,9 +131,10 @@ void RaftCluster::after_step(Host& stepped) {
   if (std::exchange(io_error_counts_[host.number()], error_count) != error_count) {
     count_note(host, NoteKind::disk_error);
     if (run_.narrator.is_enabled()) {
-      run_.narrator.write_line(now(), fmt::format("n{}", host.id().value()),
-                               note_text({.kind = NoteKind::disk_error, .peer = kNoNode}),
-                               /*noise=*/false, {NoteKind::disk_error});
+      run_.narrator.write_line({.at = now(),
+                                .who = Who::node(host.id().value()),
+                                .words = note_text({.kind = NoteKind::disk_error, .peer = kNoNode}),
+                                .notes = {NoteKind::disk_error}});
     }
   }
   // A node that shows its status stops after a failed sync, which FaultRunner then counts.

@@ -203,8 +203,8 @@ void RaftCluster::change_members(const Fault& fault, const std::vector<uint32_t>
     std::string refusal;
     if (host->request_members(std::move(*next), refusal)) after_step(*host);
     if (!refusal.empty()) {
-      run_.narrator.write_line(now(), fmt::format("n{}", host->id().value()),
-                               "refuses to change the members: " + refusal);
+      run_.narrator.write_line(
+          {now(), Who::node(host->id().value()), "refuses to change the members: " + refusal});
     }
     run_.faults.handle_node_exit(*host, host->take_exit_reason());
   }

@@ -13,6 +13,7 @@
 #include "core/state_machine.h"
 #include "sim/world/host.h"
 #include "sim/world/node_status.h"
+#include "sim/world/trace_line.h"
 
 namespace tally::sim {
 
@@ -72,7 +73,7 @@ class RaftHost : public Host {
   //
   // `causes` says what made the node act, such as "its timer went off". The result need not repeat
   // details from `causes`.
-  virtual std::string step_text(const std::string& causes) const = 0;
+  virtual Effects step_effects(const std::string& causes) const = 0;
 
  protected:
   // Gives a message to the node. The node may just queue the message, and handle it in the next

@@ -79,7 +79,7 @@ void ServiceOracle::on_end(uint32_t client, uint64_t lane, Outcome outcome, Reas
   }
   if (is_served || ended.may_fail) return;
   oracles_.violate(
-      "service", "a request fails in a healthy cluster",
+      Oracle::kService, "a request fails in a healthy cluster",
       fmt::format("all faults were over, but a {} of client {} ends with {} ({}), "
                   "although it has met no limit",
                   ended.is_read ? "read" : "write", client, to_string(outcome), to_string(reason)));
@@ -105,7 +105,7 @@ void ServiceOracle::judge_waits() {
   const Duration usual = waits[waits.size() / 4];
   for (const auto& [number, client] : clients_) {
     if (client.longest_refused_wait <= std::max(unnoticed_wait_, kWaitFactorMax * usual)) continue;
-    oracles_.violate("service", "a client waits far longer than the others",
+    oracles_.violate(Oracle::kService, "a client waits far longer than the others",
                      fmt::format("all faults were over, but all writes of client {} were refused "
                                  "for {} ms, while others never waited longer than {} ms",
                                  number, client.longest_refused_wait / ms(1), usual / ms(1)));

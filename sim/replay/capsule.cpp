@@ -39,9 +39,9 @@ bool parse_marks(std::string_view text, std::vector<uint16_t>& marks) {
 
 // Writes the 16-bit hashes in `marks` to `capsule` as text: four hex digits per hash, and
 // kMarksPerLine hashes per line.
-void print_marks(const google::protobuf::RepeatedField<uint32_t>& marks, Capsule& capsule) {
-  for (int i = 0; i < marks.size(); ++i) {
-    if (i % static_cast<int>(kMarksPerLine) == 0) capsule.add_marks();
+void print_marks(const std::vector<uint16_t>& marks, Capsule& capsule) {
+  for (size_t i = 0; i < marks.size(); ++i) {
+    if (i % kMarksPerLine == 0) capsule.add_marks();
     *capsule.mutable_marks(capsule.marks_size() - 1) += fmt::format("{:04x}", marks[i]);
   }
 }
@@ -76,14 +76,9 @@ std::string digests_error(const Capsule& capsule, const FieldLocations& location
   return {};
 }
 
-std::string fingerprint(std::string_view verdict, std::string_view oracle,
-                        std::string_view clause) {
-  if (verdict != "violation") return std::string(verdict);
-  return printable(fmt::format("{}: {}", oracle, clause));
-}
-
 bool lacks_its_expectation(const Capsule& capsule) {
-  return capsule.oracle() == "expectation" && capsule.scenario().expect().empty();
+  return oracle_named(capsule.oracle()) == Oracle::kExpectation &&
+         capsule.scenario().expect().empty();
 }
 
 }  // namespace
@@ -132,33 +127,37 @@ std::string parse_capsule(std::string_view text, std::string_view name, Capsule&
   return digests_error(capsule, locations);
 }
 
-Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_view commit,
+Capsule make_capsule(const RunSpec& spec, const RunResult& result, std::string_view commit,
                      const Scenario& origin) {
   Capsule capsule;
   capsule.set_format_version(kCapsuleVersion);
   capsule.set_commit(std::string(commit));
-  capsule.set_verdict(report.verdict());
-  if (report.verdict() == "violation") {
-    capsule.set_oracle(report.oracle());
-    capsule.set_clause(report.clause());
-    capsule.set_message(report.message());
-    capsule.set_violation_event(report.violation_event());
+  capsule.set_verdict(to_string(result.verdict));
+  if (result.violation) {
+    capsule.set_oracle(std::string(name_of(result.violation->oracle)));
+    capsule.set_clause(result.violation->clause);
+    capsule.set_message(result.violation->message);
+    capsule.set_violation_event(static_cast<int64_t>(result.violation->event));
   } else {
-    capsule.set_reason(report.reason());
+    capsule.set_reason(result.reason);
   }
-  capsule.set_events(report.events());
-  capsule.set_sim_ns(report.sim_ns());
-  capsule.set_first_fault_event(report.first_fault_event());
+  capsule.set_events(static_cast<int64_t>(result.event_count));
+  capsule.set_sim_ns(result.sim_time.count());
+  capsule.set_first_fault_event(static_cast<int64_t>(result.first_fault_event));
   Scenario& scenario = *capsule.mutable_scenario();
   scenario = explicit_scenario(spec);
-  if (capsule.oracle() == "expectation") *scenario.mutable_expect() = origin.expect();
+  if (result.violates(Oracle::kExpectation)) *scenario.mutable_expect() = origin.expect();
   scenario.set_name(fmt::format("seed-{}", spec.seed));
   scenario.set_story(fmt::format("Seed {}: {}", spec.seed, fingerprint(capsule)));
-  *capsule.mutable_input() = report.input();
-  if (!report.has_digest()) return capsule;
-  capsule.set_digest(fmt::format("{:016x}", report.digest()));
-  print_marks(report.mark(), capsule);
-  const auto count = static_cast<uint64_t>(report.checkpoint_size());
+  for (const auto& [name, hash] : result.inputs) {
+    RunInput& input = *capsule.add_input();
+    input.set_name(name);
+    input.set_hash(hash);
+  }
+  if (result.digest == 0) return capsule;
+  capsule.set_digest(fmt::format("{:016x}", result.digest));
+  print_marks(result.marks, capsule);
+  const uint64_t count = result.checkpoints.size();
   if (count == 0) return capsule;
   // We save every Nth checkpoint, where N is `stride`. Saving all checkpoints of a long run would
   // make the file too large.
@@ -168,7 +167,7 @@ Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_
   while (count / stride > kCheckpointCountMax) stride *= 2;
   capsule.set_checkpoint_interval(static_cast<int64_t>(stride * Digest::kCheckpointInterval));
   for (uint64_t i = stride; i <= count; i += stride) {
-    capsule.add_checkpoint(fmt::format("{:016x}", report.checkpoint(static_cast<int>(i - 1))));
+    capsule.add_checkpoint(fmt::format("{:016x}", result.checkpoints[i - 1]));
   }
   return capsule;
 }
@@ -181,25 +180,20 @@ std::string capsule_text(const Capsule& capsule) {
 }
 
 std::string fingerprint(const Capsule& capsule) {
-  return fingerprint(capsule.verdict(), capsule.oracle(), capsule.clause());
-}
-
-std::string fingerprint(const RunResult& result) {
-  if (!result.violation) return to_string(result.verdict);
-  return fingerprint("violation", result.violation->oracle, result.violation->clause);
+  if (verdict_named(capsule.verdict()) != RunResult::Verdict::kViolation) return capsule.verdict();
+  return printable(capsule.oracle() + ": " + capsule.clause());
 }
 
 std::vector<std::string> changed_inputs(const RunInputs& before, const RunInputs& now) {
-  std::map<std::string, uint64_t> hashes;
-  for (const RunInput& input : before) hashes[input.name()] = input.hash();
+  RunInputs hashes = before;
   std::vector<std::string> changed;
   std::vector<std::string> others;
-  for (const RunInput& input : now) {
-    const auto old = hashes.extract(input.name());
+  for (const auto& [name, hash] : now) {
+    const auto old = hashes.extract(name);
     if (old.empty()) {
-      others.push_back(printable(input.name()) + " was not used before");
-    } else if (old.mapped() != input.hash()) {
-      changed.push_back(printable(input.name()) + " has changed");
+      others.push_back(printable(name) + " was not used before");
+    } else if (old.mapped() != hash) {
+      changed.push_back(printable(name) + " has changed");
     }
   }
   for (const auto& [name, hash] : hashes)
@@ -208,13 +202,9 @@ std::vector<std::string> changed_inputs(const RunInputs& before, const RunInputs
   return changed.empty() && !before.empty() && !now.empty() ? others : changed;
 }
 
-RunInputs inputs_of(const RunResult& result) {
+RunInputs inputs_of(const Capsule& capsule) {
   RunInputs inputs;
-  for (const auto& [name, hash] : result.inputs) {
-    RunInput& input = *inputs.Add();
-    input.set_name(name);
-    input.set_hash(hash);
-  }
+  for (const RunInput& input : capsule.input()) inputs[input.name()] = input.hash();
   return inputs;
 }
 
@@ -284,7 +274,7 @@ ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result,
   }
   // The replay did not repeat the recorded failure, but it did not pass either. It found a
   // different failure, or it ended without a clear verdict.
-  if (result.verdict != RunResult::Verdict::kOk) return ReplayOutcome::kDiverged;
+  if (!result.is_ok()) return ReplayOutcome::kDiverged;
   if (lacks_its_expectation(capsule)) return ReplayOutcome::kDiverged;  // nothing was checked
   // The event at which the first fault, such as a crash, began in the original run. 0 if that run
   // had no faults.

@@ -27,23 +27,21 @@ bool looks_like_capsule(std::string_view text);
 std::string parse_capsule(std::string_view text, std::string_view name, Capsule& capsule,
                           FieldLocations* scenario_locations = nullptr);
 
-// Collects everything that is needed to repeat a failing run. `spec` describes the run, `report`
+// Collects everything that is needed to repeat a failing run. `spec` describes the run, `result`
 // says how it ended, and `commit` is the git commit from which the simulator was built.
 // `origin` is the scenario whose expectations were applied to the run.
-Capsule make_capsule(const RunSpec& spec, const SeedReport& report, std::string_view commit,
+Capsule make_capsule(const RunSpec& spec, const RunResult& result, std::string_view commit,
                      const Scenario& origin = {});
 // Converts `capsule` to text that parse_capsule() can read.
 std::string capsule_text(const Capsule& capsule);
 
-// Returns a short label for how a run ended, such as "election safety: two leaders in one term".
-// Runs with equal labels count as the same failure.
+// Returns the fingerprint of the run that the capsule has recorded.
 std::string fingerprint(const Capsule& capsule);
-std::string fingerprint(const RunResult& result);
 
 // Returns a sentence for each input that is not what it was, such as "/bin/sh has changed".
-using RunInputs = google::protobuf::RepeatedPtrField<RunInput>;
+using RunInputs = decltype(RunResult::inputs);
 std::vector<std::string> changed_inputs(const RunInputs& before, const RunInputs& now);
-RunInputs inputs_of(const RunResult& result);
+RunInputs inputs_of(const Capsule& capsule);
 
 // Says at which event two runs begin to differ. Events are numbered from 1. A difference in the
 // final state counts as one more event: after 100 identical events, it is reported as event 101.

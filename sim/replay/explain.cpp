@@ -13,8 +13,6 @@
 #include "core/counter/operations.h"
 #include "sim/plan/oracle_list.h"
 #include "sim/plan/plan.h"
-#include "sim/replay/lost_files.h"
-#include "sim/replay/program_story.h"
 #include "sim/replay/sides.h"
 #include "sim/world/client_schedule.h"
 
@@ -23,8 +21,8 @@ namespace {
 
 // Most checks fail because of one particular event or request. A few instead look at the state at
 // the end of the run. Returns true if `oracle` names one of those.
-bool checks_final_state(const std::string& oracle) {
-  return oracle == "liveness" || oracle == "convergence" || oracle == "hang";
+bool checks_final_state(Oracle oracle) {
+  return oracle == Oracle::kLiveness || oracle == Oracle::kConvergence || oracle == Oracle::kHang;
 }
 
 // Like find(), but "c1" is not found in "c10" or "c1.0".
@@ -64,12 +62,12 @@ std::string request_search_text(const Operation& operation, bool any_delta) {
 // state at that moment. Returns null if there is no such entry or commit.
 const Story::NodeState* commit_of_entry(const RunResult& result, const Story& story) {
   const LogIndex entry = result.violation->entry;
-  const std::string& oracle = result.violation->oracle;
+  const Oracle oracle = result.violation->oracle;
   // Index 0 means that the violation is not about a particular log entry.
   if (entry == LogIndex(0)) return nullptr;
   // These two checks detect wrong answers to clients, such as a read that missed a committed log
   // entry.
-  const bool is_wrong_answer = oracle == "witness" || oracle == "reads";
+  const bool is_wrong_answer = oracle == Oracle::kWitness || oracle == Oracle::kReads;
   // The time of an entry's commit matters only if a client has got a wrong answer.
   if (!is_wrong_answer) return nullptr;
   const std::vector<Story::NodeState>& states = story.node_states();
@@ -84,8 +82,8 @@ uint64_t event_of_client(const Story& story, uint32_t client, int64_t at_ns) {
   const VirtualTime at{Duration(at_ns)};
   if (const uint64_t event = story.client_event_at(client, at)) return event;
   // A client inside a node's process has lines, but the events are those of its host.
-  const std::string who = fmt::format("client {}", client);
-  for (const Story::Line& line : story.lines()) {
+  const Who who = Who::client(client);
+  for (const TraceLine& line : story.lines()) {
     if (line.at == at && line.who == who) return line.event;
   }
   return 0;
@@ -101,18 +99,21 @@ std::vector<uint64_t> root_events(const RunResult& result, const Story& story) {
     events.push_back(event_of_client(story, one.client, one.invoke_ns));
     if (one.return_ns) events.push_back(event_of_client(story, one.client, *one.return_ns));
   }
-  if (violation.oracle == "exactly-once" && !involved.empty()) {
-    const std::vector<uint64_t> told = story.events_containing(involved.front().words);
+  if (violation.oracle == Oracle::kExactlyOnce && !involved.empty()) {
+    const std::vector<uint64_t> told = story.events_with([&](const TraceLine& line) {
+      return line.text().find(involved.front().words) != std::string::npos;
+    });
     events.insert(events.end(), told.begin(), told.end());
   }
   if (checks_final_state(violation.oracle)) {
     events = story.last_events();
-    const std::vector<uint64_t> phases = story.events_about("phase");
+    const std::vector<uint64_t> phases =
+        story.events_with([](const TraceLine& line) { return line.who.kind == Who::kPhase; });
     events.insert(events.end(), phases.begin(), phases.end());
   }
   if (const Story::NodeState* commit = commit_of_entry(result, story)) {
     events.push_back(commit->event);
-    if (violation.oracle == "reads") events.push_back(violation.event);
+    if (violation.oracle == Oracle::kReads) events.push_back(violation.event);
   }
   std::erase(events, uint64_t{0});
   if (events.empty()) events.push_back(std::min(violation.event, story.event_count()));
@@ -129,29 +130,30 @@ struct RequestMatcher {
   // If this is not 0, the matcher finds the lines of this event instead (see sides_of()).
   uint64_t event = 0;
   // At the Redis and HTTP ports, a client has other words than the nodes. These are its own lines.
-  std::vector<Story::Line> own_lines = {};
+  std::vector<TraceLine> own_lines = {};
 };
 
-bool is_commit(const Story::Line& line) { return line.text.starts_with("commits entry "); }
+bool is_commit(const TraceLine& line) { return line.kind == TraceLine::kCommit; }
 
 // Returns what the client has sent to a port and got from it, or nothing if it has used none. If
 // the request has a counter's `name`, it may have several steps, and others may be beside it.
-std::vector<Story::Line> lines_at_port(const InvolvedRequest& request, const std::string& name,
-                                       std::vector<Story::Line> lines) {
-  const std::string client = fmt::format("client {}", request.client);
-  std::erase_if(lines, [&](const Story::Line& line) {
+std::vector<TraceLine> lines_at_port(const InvolvedRequest& request, const std::string& name,
+                                     std::vector<TraceLine> lines) {
+  const Who client = Who::client(request.client);
+  std::erase_if(lines, [&](const TraceLine& line) {
     const int64_t at_ns = line.at.time_since_epoch().count();
     if (line.who != client) return true;
     if (name.empty()) return at_ns != request.invoke_ns && at_ns != request.return_ns;
     // Without an answer, the connection has ended.
-    if (at_ns == request.return_ns && line.text.starts_with("its ")) return false;
+    if (at_ns == request.return_ns && line.kind == TraceLine::kConnectionEnd) return false;
     return at_ns < request.invoke_ns || at_ns > request.return_ns.value_or(INT64_MAX) ||
-           !has_words(line.text, name);
+           !has_words(line.text(), name);
   });
-  const auto is_question = [&](const Story::Line& line) {
-    return line.at.time_since_epoch().count() == request.invoke_ns && has_words(line.text, " over");
+  const auto is_question = [&](const TraceLine& line) {
+    return line.at.time_since_epoch().count() == request.invoke_ns &&
+           line.kind == TraceLine::kPortRequest;
   };
-  return std::ranges::any_of(lines, is_question) ? lines : std::vector<Story::Line>();
+  return std::ranges::any_of(lines, is_question) ? lines : std::vector<TraceLine>();
 }
 
 // Returns the requests that are involved in the violation, so that the explanation can show all
@@ -162,7 +164,7 @@ std::vector<RequestMatcher> request_matchers(const RunResult& result, const Stor
   const std::vector<InvolvedRequest> involved = involved_requests(result);
   std::vector<RequestMatcher> matchers;
   if (involved.size() > kRequestCountMax) return matchers;
-  const std::vector<Story::Line> lines = story.lines();
+  const std::vector<TraceLine> lines = story.lines();
   const Violation& violation = *result.violation;
   for (const InvolvedRequest& request : involved) {
     RequestMatcher one{request.words, request.invoke_ns, INT64_MAX};
@@ -172,17 +174,17 @@ std::vector<RequestMatcher> request_matchers(const RunResult& result, const Stor
           result.history[violation.operations[matchers.size() - violation.requests.size()]]);
     }
     one.own_lines = lines_at_port(request, name, lines);
-    if (violation.oracle != "exactly-once") {
+    if (violation.oracle != Oracle::kExactlyOnce) {
       one.to_ns = request.return_ns.value_or(INT64_MAX);
       // Find the trace line in which the client first sent this request. That line includes the
       // session and sequence number, which let us tell this request from similar ones.
-      const std::string client = fmt::format("client {}", request.client);
-      for (const Story::Line& line : lines) {
+      const Who client = Who::client(request.client);
+      for (const TraceLine& line : lines) {
         if (!one.own_lines.empty()) break;
-        const size_t at = find_words(line.text, one.words);
+        const size_t at = find_words(line.words, one.words);
         const bool first = line.at.time_since_epoch().count() == request.invoke_ns;
         if (!first || line.who != client || at == std::string::npos) continue;
-        one.words = line.text.substr(at);
+        one.words = line.words.substr(at);
         break;
       }
     }
@@ -191,26 +193,26 @@ std::vector<RequestMatcher> request_matchers(const RunResult& result, const Stor
   return matchers;
 }
 
-bool is_among(const std::vector<Story::Line>& lines, const Story::Line& line) {
-  return std::ranges::any_of(lines, [&](const Story::Line& one) {
-    return one.event == line.event && one.text == line.text;
+bool is_among(const std::vector<TraceLine>& lines, const TraceLine& line) {
+  return std::ranges::any_of(lines, [&](const TraceLine& one) {
+    return one.event == line.event && one.who == line.who && one.words == line.words;
   });
 }
 
-bool mentions_request(const std::vector<RequestMatcher>& matchers, const Story::Line& line) {
+bool mentions_request(const std::vector<RequestMatcher>& matchers, const TraceLine& line) {
   const int64_t at_ns = line.at.time_since_epoch().count();
   return std::any_of(matchers.begin(), matchers.end(), [&](const RequestMatcher& one) {
     if (one.event != 0) return line.event == one.event;
     return is_among(one.own_lines, line) ||
-           (at_ns >= one.from_ns && at_ns <= one.to_ns && has_words(line.text, one.words));
+           (at_ns >= one.from_ns && at_ns <= one.to_ns && has_words(line.text(), one.words));
   });
 }
 
-std::string line_text(const Story::Line& line) {
-  // A line with the event number 0 is only a placeholder, such as "... 12 lines in between". Print
-  // it without a time, and tell the user how to see the missing lines.
-  if (line.event == 0) return fmt::format("       {} (--all shows them)\n", line.text);
-  return trace_line(line.at, line.who, line.text) + "\n";
+std::string line_text(const TraceLine& line) {
+  // Such a line has no time. Tell the user how to see the missing lines.
+  if (line.kind == TraceLine::kOmission)
+    return fmt::format("       {} (--all shows them)\n", line.text());
+  return to_string(line) + "\n";
 }
 
 // Some names are padded to the longest that a port allows.
@@ -229,18 +231,16 @@ std::string port_requests_text(const RunResult& result, const Story& story) {
   std::vector<RequestMatcher> matchers = request_matchers(result, story);
   std::erase_if(matchers, [](const RequestMatcher& one) { return one.own_lines.empty(); });
   std::vector<bool> was_committed(matchers.size());
-  std::vector<Story::Line> lines = story.lines();
-  std::erase_if(lines, [&](const Story::Line& line) {
+  std::vector<TraceLine> lines = story.lines();
+  std::erase_if(lines, [&](const TraceLine& line) {
     bool is_shown = false;
     for (size_t i = 0; i < matchers.size(); ++i) {
-      const std::vector<Story::Line>& own = matchers[i].own_lines;
+      const std::vector<TraceLine>& own = matchers[i].own_lines;
       is_shown |= is_among(own, line);
       if (!is_commit(line) || line.at < own.front().at) continue;
-      const size_t begin = line.text.find("entry ");
-      const size_t end = line.text.find(':');
-      if (!has_words(line.text.substr(end), matchers[i].words)) continue;
+      if (!has_words(line.words, matchers[i].words)) continue;
       is_shown |= line.at <= own.back().at || !was_committed[i] ||
-                  has_words(result.violation->message, line.text.substr(begin, end - begin));
+                  has_words(result.violation->message, line.entry_text());
       was_committed[i] = true;
     }
     return !is_shown;
@@ -251,16 +251,16 @@ std::string port_requests_text(const RunResult& result, const Story& story) {
   for (auto line = lines.rbegin(); line != lines.rend(); ++line) {
     if (++counts[is_commit(*line) ? 1 : 0] > kLineCountMax / 2 && lines.size() > kLineCountMax)
       continue;
-    text.insert(0, trace_line(line->at, line->who, without_padding(line->text)) + "\n");
+    text.insert(0, without_padding(to_string(*line)) + "\n");
   }
   if (text.empty()) return text;
   return fmt::format("\nRequests, their commands in the log, and answers{}:\n{}",
                      lines.size() > kLineCountMax ? " (only the last)" : "", text);
 }
 
-bool is_election(const Story::Line& line) { return line.has_note(NoteKind::became_leader); }
+bool is_election(const TraceLine& line) { return line.has_note(NoteKind::became_leader); }
 
-bool is_step_down(const Story::Line& line) {
+bool is_step_down(const TraceLine& line) {
   return line.has_note(NoteKind::stepped_down_higher_term) ||
          line.has_note(NoteKind::stepped_down_no_quorum) ||
          line.has_note(NoteKind::stepped_down_slow_disk) ||
@@ -269,39 +269,38 @@ bool is_step_down(const Story::Line& line) {
 
 // Returns true if this trace line is a key event of the run, such as a crash or an election, and is
 // worth showing even if it is old.
-bool is_key_event(const std::vector<RequestMatcher>& matchers, const Story::Line& line) {
+bool is_key_event(const std::vector<RequestMatcher>& matchers, const TraceLine& line) {
   // A line is important if it reports a fault, a new phase of the run, a change of leader, or a
   // request involved in the failure.
-  return line.who == "fault" || line.who == "phase" || is_election(line) || is_step_down(line) ||
-         line.has_note(NoteKind::disk_error) || mentions_request(matchers, line);
+  return line.who.kind == Who::kFault || line.who.kind == Who::kPhase || is_election(line) ||
+         is_step_down(line) || line.has_note(NoteKind::disk_error) ||
+         mentions_request(matchers, line);
 }
 
 // A fault may matter only through what it has kept from happening, so that no event follows from
 // it. If a run has few faults, and none is among the `causes`, adds them all.
-void add_silent_faults(const Story& story, std::vector<Story::Line>& causes) {
+void add_silent_faults(const Story& story, std::vector<TraceLine>& causes) {
   constexpr ptrdiff_t kFaultCountMax = 3;
-  if (std::ranges::any_of(causes, &Story::Line::is_fault) ||
-      std::ranges::count_if(story.lines(), &Story::Line::is_fault) > kFaultCountMax) {
+  if (std::ranges::any_of(causes, &TraceLine::is_fault) ||
+      std::ranges::count_if(story.lines(), &TraceLine::is_fault) > kFaultCountMax) {
     return;
   }
-  for (const Story::Line& line : story.lines()) {
-    if (!line.is_fault) continue;
-    causes.insert(std::ranges::upper_bound(causes, line.event, {}, &Story::Line::event), line);
+  for (const TraceLine& line : story.lines()) {
+    if (!line.is_fault()) continue;
+    causes.insert(std::ranges::upper_bound(causes, line.event, {}, &TraceLine::event), line);
   }
 }
 
 // Shortens the explanation of a failed run: returns only the lines from the first fault onwards.
 // Two kinds of earlier lines are also kept: the last election before the fault, and the requests
 // that are involved in the violation.
-std::vector<Story::Line> from_first_fault(const std::vector<RequestMatcher>& matchers,
-                                          const std::vector<Story::Line>& lines) {
-  const auto fault = std::find_if(lines.begin(), lines.end(),
-                                  [](const Story::Line& line) { return line.is_fault; });
+std::vector<TraceLine> from_first_fault(const std::vector<RequestMatcher>& matchers,
+                                        const std::vector<TraceLine>& lines) {
+  const auto fault = std::ranges::find_if(lines, &TraceLine::is_fault);
   if (fault == lines.end()) return lines;
   const auto elected = std::find_if(std::make_reverse_iterator(fault), lines.rend(), is_election);
-  std::vector<Story::Line> kept;
-  std::vector<Story::Line>
-      effects;  // a fault is traced after what it does at once, such as a drill
+  std::vector<TraceLine> kept;
+  std::vector<TraceLine> effects;  // a fault is traced after what it does at once, such as a drill
   for (auto line = lines.begin(); line != fault; ++line) {
     const bool is_last_election = elected != lines.rend() && &*line == &*elected;
     if (line->event == fault->event) {
@@ -330,28 +329,19 @@ std::string mask_numbers(std::string_view text) {
 
 // Counts how often a host or client has done the same thing, so that `tallysim explain` can leave
 // out repetitions. The key is a pair: who did it, and the text that describes the action.
-using ActionCounts = std::map<std::pair<std::string, std::string>, int>;
+using ActionCounts = std::map<std::pair<Who, std::string>, int>;
 // If a node does the same thing again and again, `explain` prints only this many lines about it.
 constexpr int kRepeatsShownMax = 2;
 
 // Returns true if this trace line can be hidden, because earlier lines have already shown the same
 // actions several times. `action_counts` counts how often each action has appeared, and is updated
 // here.
-bool is_repeat(const Story::Line& line, ActionCounts& action_counts) {
-  // A trace line has the form "cause -> action; action".
-  constexpr std::string_view kArrow = " -> ";
-  std::string_view rest = line.text;
-  const size_t arrow = rest.find(kArrow);
+bool is_repeat(const TraceLine& line, ActionCounts& action_counts) {
+  bool repeat = line.who.kind != Who::kFault;
   // If a message has no effect, what matters is the message, which may be a refusal.
-  if (arrow != std::string_view::npos && !line.is_idle()) rest.remove_prefix(arrow + kArrow.size());
-  bool repeat = line.who != "fault";
-  while (!rest.empty()) {
-    const size_t end = std::min(rest.find("; "), rest.size());
+  for (const Effect& action : line.effects.empty() ? Effects{{line.text()}} : line.effects) {
     // Ignore numbers, so that "votes for n2" and "votes for n3" count as the same action.
-    if (++action_counts[{line.who, mask_numbers(rest.substr(0, end))}] <= kRepeatsShownMax) {
-      repeat = false;
-    }
-    rest.remove_prefix(std::min(end + 2, rest.size()));
+    repeat &= ++action_counts[{line.who, mask_numbers(action.text)}] > kRepeatsShownMax;
   }
   return repeat;
 }
@@ -359,25 +349,26 @@ bool is_repeat(const Story::Line& line, ActionCounts& action_counts) {
 // Returns true if a trace line should be hidden because it has already been shown twice. The count
 // starts again after each fault or change of leadership. With `masks_numbers`, lines that do not
 // concern the failure are equal if only their numbers differ.
-bool is_repeated_line(const std::vector<RequestMatcher>& matchers, const Story::Line& line,
+bool is_repeated_line(const std::vector<RequestMatcher>& matchers, const TraceLine& line,
                       bool masks_numbers, ActionCounts& action_counts) {
   if (is_key_event({}, line)) action_counts.clear();
   const bool is_about_failure = mentions_request(matchers, line);
   // Count the lines about a request that caused the failure separately from all other lines.
   // Otherwise, such a line could be hidden as a repeat of earlier, harmless lines with the same
   // text.
-  const std::string key = is_about_failure ? "involved " + line.who : line.who;
-  const std::string text = masks_numbers && !is_about_failure ? mask_numbers(line.text) : line.text;
-  return ++action_counts[{key, text}] > kRepeatsShownMax;
+  const std::string text = is_about_failure ? "involved " + line.text()
+                           : masks_numbers  ? mask_numbers(line.text())
+                                            : line.text();
+  return ++action_counts[{line.who, text}] > kRepeatsShownMax;
 }
 
 // Replaces each series of repeated lines with one line such as "... 5 more like those above".
 // `is_repeated` decides which lines are repetitions. A single repeated line is kept, because
 // replacing it would save nothing.
 template <class IsRepeated>
-std::vector<Story::Line> collapse_repeats(const std::vector<Story::Line>& lines,
-                                          IsRepeated is_repeated) {
-  std::vector<Story::Line> kept;
+std::vector<TraceLine> collapse_repeats(const std::vector<TraceLine>& lines,
+                                        IsRepeated is_repeated) {
+  std::vector<TraceLine> kept;
   size_t repeats = 0;
   for (size_t i = 0; i < lines.size(); ++i) {
     // Always show the last line, even if it repeats earlier ones, because it says how far the run
@@ -389,8 +380,10 @@ std::vector<Story::Line> collapse_repeats(const std::vector<Story::Line>& lines,
     }
     if (repeats > 0) kept.push_back(lines[i - 1]);
     if (repeats > 1) {
-      kept.back().who.clear();
-      kept.back().text = fmt::format("... {} more like those above", repeats);
+      kept.back().who = {};
+      kept.back().kind = TraceLine::kRepeats;
+      kept.back().effects.clear();
+      kept.back().count = repeats;
     }
     repeats = 0;
     kept.push_back(lines[i]);
@@ -401,7 +394,7 @@ std::vector<Story::Line> collapse_repeats(const std::vector<Story::Line>& lines,
 // Decides which of the first `end` trace lines to keep when an explanation must be shortened.
 // Element i of the result is true if line i is kept.
 std::vector<bool> key_events_to_keep(const std::vector<RequestMatcher>& matchers,
-                                     const std::vector<Story::Line>& lines, size_t end) {
+                                     const std::vector<TraceLine>& lines, size_t end) {
   constexpr size_t kKeyEventsMax = 20;
   constexpr size_t kRareBranchesMax = 3;
   std::vector<bool> told(end);
@@ -409,7 +402,7 @@ std::vector<bool> key_events_to_keep(const std::vector<RequestMatcher>& matchers
   size_t rare_count = 0;
   for (size_t i = end; i-- > 0;) {
     // A rare branch of a foreign system is a likely cause, but may be taken very often.
-    if (lines[i].text.find("takes the rare branch") != std::string::npos) {
+    if (lines[i].has_effect(Effect::kRareBranch)) {
       told[i] = ++rare_count <= kRareBranchesMax;
     }
     if (!is_key_event(matchers, lines[i])) continue;
@@ -424,41 +417,36 @@ std::vector<bool> key_events_to_keep(const std::vector<RequestMatcher>& matchers
 // important older lines, such as faults and elections. A note tells the user how many lines were
 // dropped.
 // REQUIRES: there are more than `line_count_max` lines.
-std::vector<Story::Line> last_lines(const std::vector<RequestMatcher>& matchers,
-                                    const std::vector<Story::Line>& lines, size_t line_count_max) {
+std::vector<TraceLine> last_lines(const std::vector<RequestMatcher>& matchers,
+                                  const std::vector<TraceLine>& lines, size_t line_count_max) {
   const size_t begin = lines.size() - line_count_max;
   const std::vector<bool> told = key_events_to_keep(matchers, lines, begin);
-  std::vector<Story::Line> kept;
+  std::vector<TraceLine> kept;
   for (size_t i = 0; i < begin; ++i) {
     if (told[i]) kept.push_back(lines[i]);
   }
   if (kept.size() < begin) {
-    Story::Line left_out;
-    left_out.at = lines[begin].at;
-    left_out.text = fmt::format("... {} lines in between", begin - kept.size());
-    kept.push_back(left_out);
+    kept.push_back(
+        {.at = lines[begin].at, .kind = TraceLine::kOmission, .count = begin - kept.size()});
   }
   kept.insert(kept.end(), lines.begin() + static_cast<ptrdiff_t>(begin), lines.end());
   return kept;
 }
 
-// A message that never came can be the cause, so this takes all lines up to the violation.
-Outline outline_of_programs(const RunResult& result, const Story& story, size_t line_count_max) {
-  std::vector<Story::Line> lines = story.lines();
-  const VirtualTime end{Duration(violation_ns(result, story))};
-  std::erase_if(lines, [&](const Story::Line& line) { return line.at > end; });
-  const size_t count = lines.size();
-  if (line_count_max > 0) fold_lost_files(result.programs, lines);
-  const std::vector<InvolvedRequest> involved = involved_requests(result);
-  const auto is_involved = [&](const Story::Line& line) {
-    const int64_t at_ns = line.at.time_since_epoch().count();
-    return std::ranges::any_of(involved, [&](const InvolvedRequest& one) {
-      return (at_ns == one.invoke_ns || at_ns == one.return_ns) &&
-             line.who == fmt::format("client {}", one.client);
-    });
-  };
-  return {program_story(lines, is_involved, line_count_max, result.violation->message), count,
-          count};
+std::string heading_for(size_t causal_count, size_t relevant_count, size_t shown_count) {
+  std::string text = fmt::format("Trace lines that led to the violation ({} of {}).",
+                                 relevant_count, causal_count);
+  if (relevant_count < causal_count) {
+    text +=
+        " Lines before the first relevant fault are left out,\n"
+        "except for the last election, and the steps and requests that the violation is about.";
+  }
+  if (shown_count >= relevant_count) return text + "\n";
+  return text + fmt::format(
+                    "\nThese {} lines are folded into {}: \"...\" stands for repeated or less "
+                    "important lines. "
+                    "--all unfolds them.\n",
+                    relevant_count, shown_count);
 }
 
 }  // namespace
@@ -470,7 +458,7 @@ std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
     const Operation& operation = result.history[index];
     // Unless the log shows why a counter's total is wrong, each of its increments is a suspect.
     const bool match_all_increments =
-        violation.oracle == "exactly-once" && violation.operations.size() > 1;
+        violation.oracle == Oracle::kExactlyOnce && violation.operations.size() > 1;
     involved.push_back({client_of_lane(operation.client), operation.invoke_ns, operation.return_ns,
                         request_search_text(operation, match_all_increments)});
   }
@@ -481,7 +469,7 @@ int64_t violation_ns(const RunResult& result, const Story& story) {
   // The "witness" check finds bad log entries only after the run has ended. The violation really
   // happened earlier, when the bad entry was committed, so return that time.
   const Story::NodeState* commit = commit_of_entry(result, story);
-  if (commit != nullptr && result.violation->oracle == "witness") {
+  if (commit != nullptr && result.violation->oracle == Oracle::kWitness) {
     return commit->at.time_since_epoch().count();
   }
   // A violation such as a stale read becomes visible only when all the client requests involved
@@ -501,50 +489,50 @@ Outline outline_of(const Subject& subject, const RunResult& result, const Story&
   Outline outline;
   if (!result.violation) {
     outline.lines = story.lines();
-    std::erase_if(outline.lines, [](const Story::Line& line) { return !is_key_event({}, line); });
+    std::erase_if(outline.lines, [](const TraceLine& line) { return !is_key_event({}, line); });
     return outline;
   }
-  if (subject.has_programs()) return outline_of_programs(result, story, line_count_max);
+  if (subject.outline != nullptr) return subject.outline(result, story, line_count_max);
   const bool is_stall = checks_final_state(result.violation->oracle);
-  std::vector<Story::Line> sides;
+  std::vector<TraceLine> sides;
   if (!is_stall) sides = sides_of(*result.violation, story);
   std::vector<uint64_t> roots = root_events(result, story);
-  for (const Story::Line& side : sides) roots.push_back(side.event);
-  std::vector<Story::Line> causal_lines = story.lines_leading_to(roots);
+  for (const TraceLine& side : sides) roots.push_back(side.event);
+  std::vector<TraceLine> causal_lines = story.lines_leading_to(roots);
   // Messages without an effect explain only why nothing happens.
-  if (!is_stall)
-    std::erase_if(causal_lines, [](const Story::Line& line) { return line.is_idle(); });
+  if (!is_stall) std::erase_if(causal_lines, [](const TraceLine& line) { return line.is_idle(); });
   add_silent_faults(story, causal_lines);
   std::vector<RequestMatcher> matchers = request_matchers(result, story);
-  std::erase_if(causal_lines, [&](const Story::Line& line) {
+  std::erase_if(causal_lines, [&](const TraceLine& line) {
     return is_commit(line) && !mentions_request(matchers, line);
   });
-  for (const Story::Line& side : sides) {
+  for (const TraceLine& side : sides) {
     matchers.push_back({"", 0, 0, side.event});
     // The trace need not have a line for this moment.
-    const auto later = std::ranges::upper_bound(causal_lines, side.event, {}, &Story::Line::event);
+    const auto later = std::ranges::upper_bound(causal_lines, side.event, {}, &TraceLine::event);
     if (later == causal_lines.begin() || later[-1].event != side.event)
       causal_lines.insert(later, side);
   }
   outline.lines = from_first_fault(matchers, causal_lines);
-  outline.causal_line_count = causal_lines.size();
-  outline.relevant_count = outline.lines.size();
+  const size_t relevant_count = outline.lines.size();
+  outline.heading = heading_for(causal_lines.size(), relevant_count, relevant_count);
   if (line_count_max == 0) return outline;
   const auto collapsed = [&](bool masks_numbers) {
     // The last steps show how the violation came about, however often they were seen before.
     constexpr ptrdiff_t kLastLineCount = 10;
     ActionCounts action_counts;
-    return collapse_repeats(outline.lines, [&](const Story::Line& line) {
+    return collapse_repeats(outline.lines, [&](const TraceLine& line) {
       if (is_stall) return is_repeat(line, action_counts);
       const bool is_last = &outline.lines.back() - &line < kLastLineCount;
       return is_repeated_line(matchers, line, masks_numbers && !is_last, action_counts);
     });
   };
-  std::vector<Story::Line> folded = collapsed(false);
+  std::vector<TraceLine> folded = collapsed(false);
   outline.lines = folded.size() > line_count_max ? collapsed(true) : std::move(folded);
   if (outline.lines.size() > line_count_max) {
     outline.lines = last_lines(matchers, outline.lines, line_count_max);
   }
+  outline.heading = heading_for(causal_lines.size(), relevant_count, outline.lines.size());
   return outline;
 }
 
@@ -552,31 +540,13 @@ std::string explain_text(const RunSpec& spec, const RunResult& result, const Sto
                          size_t line_count_max) {
   const Violation& violation = *result.violation;
   const Outline outline = outline_of(spec.subject, result, story, line_count_max);
-  std::string text = fmt::format("Trace lines that led to the violation ({} of {}).",
-                                 outline.relevant_count, outline.causal_line_count);
-  if (outline.relevant_count < outline.causal_line_count) {
-    text +=
-        " Lines before the first relevant fault are left out,\n"
-        "except for the last election, and the steps and requests that the violation is about.";
-  }
-  text += "\n";
-  if (spec.subject.has_programs()) {
-    text = fmt::format(
-        "{} of the {} lines up to the violation{}. The programs have printed those with '|'.\n",
-        outline.lines.size(), outline.relevant_count,
-        line_count_max == 0 ? "" : " (--all shows all)");
-  } else if (outline.lines.size() < outline.relevant_count) {
-    text += fmt::format(
-        "These {} lines are folded into {}: \"...\" stands for repeated or less important lines. "
-        "--all unfolds them.\n",
-        outline.relevant_count, outline.lines.size());
-  }
+  std::string text = outline.heading;
   for (const NoiseEvent& noise : spec.noise) text += "noise: " + noise_text(noise) + "\n";
-  for (const Story::Line& line : outline.lines) text += line_text(line);
-  if (!spec.subject.has_programs()) text += port_requests_text(result, story);
-  text +=
-      fmt::format("\noracle:    {}\nrule:      {}\nviolation: {}\ndetails:   {}\n",
-                  violation.oracle, rule_of(violation.oracle), violation.clause, violation.message);
+  for (const TraceLine& line : outline.lines) text += line_text(line);
+  text += port_requests_text(result, story);
+  text += fmt::format("\noracle:    {}\nrule:      {}\nviolation: {}\ndetails:   {}\n",
+                      name_of(violation.oracle), description_of(violation.oracle).rule,
+                      violation.clause, violation.message);
   return text;
 }
 

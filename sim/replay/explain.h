@@ -25,14 +25,10 @@ int64_t violation_ns(const RunResult& result, const Story& story);
 // happened.
 struct Outline {
   // The trace lines to show to the user, oldest first. Where lines were left out, there may be a
-  // placeholder such as "... 12 lines in between". In a placeholder, Line::who is empty.
-  std::vector<Story::Line> lines;
-  // To explain a violation, we collect all trace lines that led to it, and then shorten the list.
-  // This is the number of lines before shortening, or 0 if there was no violation.
-  size_t causal_line_count = 0;
-  // The first step of shortening drops most lines before the first fault. This is the number of
-  // lines that remain after that step, or 0 if there was no violation.
-  size_t relevant_count = 0;
+  // placeholder such as "... 12 lines in between". In a placeholder, `who` is nobody.
+  std::vector<TraceLine> lines;
+  // Says which lines these are, in whole lines. Empty if there was no violation.
+  std::string heading = {};
 };
 
 // Selects the trace lines that tell people what happened in a run.

@@ -20,14 +20,9 @@ namespace {
 
 bool arrives(const Story::Message& message) { return message.fate <= MessageFate::kDuplicate; }
 
-// Returns true if `who`, the subject of a trace line, is a node or a client, such as "n1" or
-// "client 0". Returns false for other subjects, such as "fault" or "phase".
-bool is_endpoint(std::string_view who) {
-  return !who.empty() && who.back() >= '0' && who.back() <= '9';
-}
-
-// Removes the spaces from a name, so that "client 0" becomes "client0".
-std::string without_spaces(std::string name) {
+// Returns a name without spaces, such as "client0".
+std::string id_text(Who who) {
+  std::string name = to_string(who);
   std::erase(name, ' ');
   return name;
 }
@@ -59,15 +54,10 @@ VectorClock& newest_clock(ClockHistory& history, VirtualTime at) {
 
 // Returns the nodes or clients that `line` is about, such as {"n1"}. Returns an empty list if the
 // line is about the whole run.
-std::vector<std::string> processes_of(const Story::Line& line, const Story& story) {
-  if (is_endpoint(line.who)) return {without_spaces(line.who)};
+std::vector<std::string> processes_of(const TraceLine& line) {
+  if (line.who.is_endpoint()) return {id_text(line.who)};
   std::vector<std::string> processes;
-  // If this trace line announces the start of a fault, return the names of the nodes that the fault
-  // affects.
-  for (const Story::FaultSpan& fault : story.faults()) {
-    if (fault.begin != line.at || fault.text != line.text) continue;
-    for (const uint32_t host : fault.targets) processes.push_back(fmt::format("n{}", host + 1));
-  }
+  for (const uint32_t host : line.targets) processes.push_back(id_text(Who::node(host + 1)));
   return processes;
 }
 
@@ -106,46 +96,29 @@ std::string mermaid_text(std::string_view text) {
 }
 
 // Keeps the diagram readable: if there are more than kLineCountMax lines, replaces those in the
-// middle with one line that says how many are missing. That line has the event number 0, which
-// marks it as a placeholder.
-void shorten(std::vector<Story::Line>& lines) {
+// middle with one line that says how many are missing.
+void shorten(std::vector<TraceLine>& lines) {
   if (lines.size() <= kLineCountMax) return;
   const auto begin = lines.begin() + kLineCountMax / 2;
   const auto end = lines.end() - kLineCountMax / 2;
-  Story::Line left_out;
-  left_out.text = fmt::format("... {} lines in between", end - begin);
+  const TraceLine left_out{.kind = TraceLine::kOmission, .count = lines.size() - kLineCountMax};
   lines.insert(lines.erase(begin, end), left_out);
-}
-
-// Removes the "lost on the way" items from `effects`, a list of the form "a; b; c". The diagram
-// already draws an arrow for each lost message, so the text need not mention it again.
-std::string without_losses(std::string_view effects) {
-  std::string kept;
-  while (!effects.empty()) {
-    const size_t end = std::min(effects.find("; "), effects.size());
-    const std::string_view effect = effects.substr(0, end);
-    if (!effect.starts_with(kLostText)) {
-      kept += (kept.empty() ? "" : "; ") + std::string(effect);
-    }
-    effects.remove_prefix(std::min(end + 2, effects.size()));
-  }
-  return kept;
 }
 
 class SequenceDiagram {
  public:
   // The diagram will show `lines`.
-  SequenceDiagram(const RunSpec& spec, const Story& story, const std::vector<Story::Line>& lines)
+  SequenceDiagram(const RunSpec& spec, const Story& story, const std::vector<TraceLine>& lines)
       : node_count_(spec.params.nodes()), messages_(story.messages()) {
     std::set<uint64_t> events;
-    for (const Story::Line& line : lines) events.insert(line.event);
+    for (const TraceLine& line : lines) events.insert(line.event);
     for (size_t position = 0; position < messages_.size(); ++position) {
       const Story::Message& message = messages_[position];
       if (!events.contains(message.event)) continue;
       messages_of_[message.event].push_back(position);
-      arrow_origins_.insert({endpoint_text(message.from), message.sent_at});
+      arrow_origins_.insert({Who::of(message.from), message.sent_at});
     }
-    for (const Story::Line& line : lines) add_line(line);
+    for (const TraceLine& line : lines) add_line(line);
   }
 
   void add_note_for_all(std::string_view text) {
@@ -158,46 +131,45 @@ class SequenceDiagram {
     for (int64_t node = 1; node <= node_count_; ++node) {
       out += fmt::format("    participant n{}\n", node);
     }
-    for (const auto& [size, client] : clients_) {
-      out += fmt::format("    actor {} as {}\n", without_spaces(client), client);
+    for (const Who client : clients_) {
+      out += fmt::format("    actor {} as {}\n", id_text(client), to_string(client));
     }
     return out + steps_;
   }
 
  private:
-  void add_line(const Story::Line& line) {
-    if (!is_endpoint(line.who)) return add_note_for_all(line.text);
+  void add_line(const TraceLine& line) {
+    if (!line.who.is_endpoint()) return add_note_for_all(line.text());
     bool has_arrow = false;
     for (const size_t position : messages_of_[line.event]) {
       const Story::Message& message = messages_[position];
-      if (!arrives(message) || endpoint_text(message.to) != line.who) continue;
+      if (!arrives(message) || Who::of(message.to) != line.who) continue;
       add_arrow(position);
       has_arrow = true;
     }
-    if (line.who.starts_with("client ")) {
+    if (line.who.kind == Who::kClient) {
       // If the diagram already shows the client's message as an arrow, do not repeat it as a text
       // note.
       has_arrow |= arrow_origins_.contains({line.who, line.at});
-      if (!has_arrow) add_note(line.who, line.text);
+      if (!has_arrow) add_note(line.who, line.text());
+    } else if (line.kind != TraceLine::kStep) {
+      add_note(line.who, line.text());
     } else {
-      constexpr std::string_view kArrow = " -> ";
-      const size_t arrow = line.text.find(kArrow);
-      const size_t end = arrow == std::string::npos ? 0 : arrow + kArrow.size();
-      const std::string effects = without_losses(std::string_view(line.text).substr(end));
-      // A trace line says what a node received and what it did, as "cause -> effects". If the
-      // diagram already has an arrow for the received message, print only the effects.
-      const std::string cause = has_arrow ? "" : line.text.substr(0, end);
-      if (!effects.empty()) add_note(line.who, cause + effects);
+      // Lost messages have arrows of their own. So may the cause, which is then left out too.
+      TraceLine shown = line;
+      std::erase_if(shown.effects,
+                    [](const Effect& one) { return one.kind == Effect::kLostMessage; });
+      if (!shown.effects.empty() || line.is_idle())
+        add_note(line.who, has_arrow ? shown.effects_text() : shown.text());
     }
     for (const size_t position : messages_of_[line.event]) {
       const Story::Message& message = messages_[position];
-      const bool is_own =
-          endpoint_text(message.from) == line.who || endpoint_text(message.to) == line.who;
+      const bool is_own = Who::of(message.from) == line.who || Who::of(message.to) == line.who;
       if (!arrives(message) && is_own) add_arrow(position);
     }
   }
 
-  void add_note(const std::string& who, std::string_view text) {
+  void add_note(Who who, std::string_view text) {
     steps_ += fmt::format("    Note over {}: {}\n", id_of(who), mermaid_text(text));
   }
 
@@ -206,15 +178,15 @@ class SequenceDiagram {
   void add_arrow(size_t position) {
     if (!shown_.insert(position).second) return;
     const Story::Message& message = messages_[position];
-    steps_ += fmt::format("    {}-{}{}: {}\n", id_of(endpoint_text(message.from)),
-                          arrives(message) ? ">>" : "x", id_of(endpoint_text(message.to)),
+    steps_ += fmt::format("    {}-{}{}: {}\n", id_of(Who::of(message.from)),
+                          arrives(message) ? ">>" : "x", id_of(Who::of(message.to)),
                           mermaid_text(message.text));
   }
 
   // Returns the name that the diagram uses for a node or client.
-  std::string id_of(const std::string& who) {
-    if (who.starts_with("client ")) clients_.insert({who.size(), who});
-    return without_spaces(who);
+  std::string id_of(Who who) {
+    if (who.kind == Who::kClient) clients_.insert(who);
+    return id_text(who);
   }
 
   const int64_t node_count_;
@@ -225,13 +197,11 @@ class SequenceDiagram {
   // The (sender, send time) of every message that is drawn as an arrow. Before we add a note such
   // as "client 1 sends a request", we check this set, so that the diagram does not show the same
   // message twice.
-  std::set<std::pair<std::string, VirtualTime>> arrow_origins_;
+  std::set<std::pair<Who, VirtualTime>> arrow_origins_;
   // The messages that already have an arrow, as positions in messages_. This keeps a message from
   // being drawn twice.
   std::set<size_t> shown_;
-  // The clients in the diagram, as pairs (length of the name, name). The length comes first so that
-  // "client 10" is sorted after "client 2".
-  std::set<std::pair<size_t, std::string>> clients_;
+  std::set<Who> clients_;
   std::string steps_;
 };
 
@@ -250,22 +220,20 @@ std::string shiviz_log(const Story& story) {
   std::string out = "(?<time>\\S+ ms) (?<event>.*)\\n(?<host>\\S*) (?<clock>{.*})\n\n";
   std::map<std::string, ClockHistory> clocks;
   auto next = arrived.begin();
-  for (const Story::Line& line : story.lines()) {
+  for (const TraceLine& line : story.lines()) {
     // When a message arrives, the receiver learns everything that the sender knew when it sent the
     // message. Vector clocks track this knowledge. So for each arrived message, merge the sender's
     // clock into the receiver's.
     for (; next != arrived.end() && (*next)->event <= line.event; ++next) {
       const Story::Message& message = **next;
-      const VectorClock sent =
-          clock_at(clocks[without_spaces(endpoint_text(message.from))], message.sent_at);
-      VectorClock& clock =
-          newest_clock(clocks[without_spaces(endpoint_text(message.to))], message.at);
+      const VectorClock sent = clock_at(clocks[id_text(Who::of(message.from))], message.sent_at);
+      VectorClock& clock = newest_clock(clocks[id_text(Who::of(message.to))], message.at);
       for (const auto& [process, count] : sent) clock[process] = std::max(clock[process], count);
     }
-    std::string text = line.text;
+    std::string text = line.text();
     std::replace_if(
         text.begin(), text.end(), [](char c) { return c == '\n' || c == '\r'; }, ' ');
-    for (const std::string& process : processes_of(line, story)) {
+    for (const std::string& process : processes_of(line)) {
       VectorClock& clock = newest_clock(clocks[process], line.at);
       ++clock[process];
       fmt::format_to(std::back_inserter(out), "{} ms {}\n{} {}\n",
@@ -277,15 +245,11 @@ std::string shiviz_log(const Story& story) {
 }
 
 std::string mermaid_diagram(const RunSpec& spec, const RunResult& result, const Story& story) {
-  std::vector<Story::Line> lines = outline_of(spec.subject, result, story, kLineCountMax / 2).lines;
+  std::vector<TraceLine> lines = outline_of(spec.subject, result, story, kLineCountMax / 2).lines;
   shorten(lines);
   SequenceDiagram diagram(spec, story, lines);
   if (result.violation) diagram.add_note_for_all("violation: " + result.violation->message);
-  // Omitted trace lines are replaced by a note such as "... 12 lines in between". Such a note has
-  // the event number 0.
-  const auto is_omission_note = [](const Story::Line& line) { return line.event == 0; };
-  const bool is_complete = std::none_of(lines.begin(), lines.end(), is_omission_note);
-  if (!is_complete) {
+  if (std::ranges::count(lines, TraceLine::kOmission, &TraceLine::kind) > 0) {
     diagram.add_note_for_all(
         "This run is too long for a diagram, so some of its events are missing here. If it fails, "
         "make it shorter with tallysim shrink.");

@@ -67,7 +67,7 @@ std::string_view role_of(const Story::NodeState& state) {
 Json violation_json(const RunResult& result, const Story& story) {
   if (!result.violation) return {};
   const Violation& violation = *result.violation;
-  return Json::object({{"oracle", violation.oracle},
+  return Json::object({{"oracle", sim::name_of(violation.oracle)},
                        {"message", violation.message},
                        {"event", violation.event},
                        {"fingerprint", fingerprint(result)},
@@ -95,8 +95,8 @@ class ChromeTrace {
 
   std::string json() {
     add_states();
-    for (const Story::Line& line : story_.lines()) {
-      add_instant(process_of(line.who), line.at, line.text, "t");
+    for (const TraceLine& line : story_.lines()) {
+      add_instant(process_of(line.who), line.at, line.text(), "t");
     }
     add_messages();
     add_faults();
@@ -141,7 +141,6 @@ class ChromeTrace {
   }
 
   void add_process(uint32_t process, const std::string& name) {
-    processes_[name] = process;
     add('M', process, kEvents, 0, "process_name", {{"args", Json::object({{"name", name}})}});
   }
 
@@ -175,9 +174,13 @@ class ChromeTrace {
     add('i', process, kEvents, ns_of(at), name, {{"s", scope}});
   }
 
-  uint32_t process_of(const std::string& who) const {
-    const auto found = processes_.find(who);
-    return found == processes_.end() ? kWholeRun : found->second;
+  // Clients within a node have no process of their own.
+  uint32_t process_of(Who who) const {
+    const auto number = static_cast<uint32_t>(who.number);
+    if (who.kind == Who::kNode) return number;
+    return who.kind == Who::kClient && number <= params_.workload().clients()
+               ? kFirstClientProcess + number
+               : kWholeRun;
   }
 
   // Adds two things to the Chrome trace for each node: its role over time, and curves that show the
@@ -225,7 +228,7 @@ class ChromeTrace {
   void add_messages() {
     size_t id = 0;
     for (const Story::Message& message : story_.messages()) {
-      add_overlapping_span(process_of(endpoint_text(message.from)), "message", ++id,
+      add_overlapping_span(process_of(Who::of(message.from)), "message", ++id,
                            ns_of(message.sent_at), ns_of(message.at), name_of(message.type),
                            {{"to", endpoint_text(message.to)},
                             {"text", message.text},
@@ -259,7 +262,7 @@ class ChromeTrace {
   const Params& params_;
   const RunResult& result_;
   const Story& story_;
-  std::map<std::string, uint32_t> processes_;
+
   // A trace viewer draws events in rows, grouped by process. The output must give each row a name
   // exactly once. This set holds the (process, row) pairs that already have a name.
   std::set<std::pair<uint32_t, uint32_t>> rows_;
@@ -281,8 +284,9 @@ std::string json_lines(const RunSpec& spec, const RunResult& result, const Story
        {"nodes", spec.params.nodes()},
        {"events", result.event_count},
        {"sim_ns", result.sim_time.count()}});
-  for (const Story::Line& line : story.lines()) {
-    add(ns_of(line.at), "trace", {{"event", line.event}, {"who", line.who}, {"text", line.text}});
+  for (const TraceLine& line : story.lines()) {
+    add(ns_of(line.at), "trace",
+        {{"event", line.event}, {"who", to_string(line.who)}, {"text", line.text()}});
   }
   for (const Story::Message& message : story.messages()) {
     add(ns_of(message.sent_at), "message",

@@ -9,15 +9,13 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/world/story.h"
+#include "sim/world/trace_line.h"
 
 namespace tally::sim {
 
 // True if a word such as "error" or "cannot" comes before any such as "info" or "warning".
 bool is_error_line(std::string_view line);
-inline bool is_error(const Story::Line& line) {
-  return line.is_log() && is_error_line(std::string_view(line.text).substr(kLogMark.size()));
-}
+inline bool is_error(const TraceLine& line) { return line.is_log() && is_error_line(line.words); }
 
 // Returns the words of a line, without those that differ between runs: numbers, dates, paths and
 // names in single quotes. Stored scenarios contain shapes, so a change can make them fail.

@@ -30,9 +30,10 @@
 //                      operations. The text has three parts, with tabs between them: the style of
 //                      the bar, its label, and a description.
 //   lines              [event, at, TEXT]: the lines of the trace. The text begins with the name of
-//                      what the line is about, and a tab.
+//                      what the line is about, and a tab. In the step of a node, another tab
+//                      follows the cause.
 //   traffic            [at, from, to, bytes]: what real programs have sent to other nodes
-//   errors             [position]: the rows of `lines` in which a program prints an error
+//   printed            [position, 1 if it is an error]: the rows of `lines` that programs print
 //   outline            the most important lines, in the same format as `lines`: see outline_of()
 //
 // All times are in microseconds. Nodes are numbered from 0, and the clients have the numbers after
@@ -41,6 +42,7 @@
 #include "sim/replay/report.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <map>
@@ -176,11 +178,15 @@ class Report {
     } else {
       append_requests();
     }
-    const auto write_line = [this](const Story::Line& line) {
+    const auto write_line = [this](const TraceLine& line) {
       append_moment(line.event, line.at);
-      texts_.append(line.who + '\t' + line.text, row_);
+      std::vector<std::string> parts = {to_string(line.who), line.text()};
+      if (line.kind == TraceLine::kStep)
+        parts = {to_string(line.who), line.words, line.effects_text()};
+      for (std::string& part : parts) std::ranges::replace(part, '\t', ' ');
+      texts_.append(fmt::to_string(fmt::join(parts, "\t")), row_);
     };
-    const std::vector<Story::Line> lines = visible_rows(lines_);
+    const std::vector<TraceLine> lines = visible_rows(lines_);
     append_rows("lines", lines, write_line);
     append_programs(lines);
     append_rows("outline", outline_of(spec_.subject, result_, story_, kOutlineCountMax).lines,
@@ -224,9 +230,9 @@ class Report {
     if (result_.violation) {
       // Show the events around the violation, most of them before it.
       const VirtualTime at{Duration(violation_ns(result_, story_))};
-      const auto next = std::upper_bound(
-          lines_.begin(), lines_.end(), at,
-          [](VirtualTime time, const Story::Line& line) { return time < line.at; });
+      const auto next =
+          std::upper_bound(lines_.begin(), lines_.end(), at,
+                           [](VirtualTime time, const TraceLine& line) { return time < line.at; });
       if (next != lines_.end()) last_event_ = next->event + kEventCountMax / 10;
     }
     last_event_ = std::clamp(last_event_, kEventCountMax, result_.event_count);
@@ -303,7 +309,7 @@ class Report {
     return state.is_member ? 4 : 6;
   }
 
-  void append_programs(const std::vector<Story::Line>& lines) {
+  void append_programs(const std::vector<TraceLine>& lines) {
     std::vector<std::pair<size_t, ProgramRecord::Traffic>> traffic;
     for (size_t from = 0; from < result_.programs.size(); ++from) {
       for (const ProgramRecord::Traffic& one : result_.programs[from].traffic) {
@@ -314,23 +320,24 @@ class Report {
     append_rows("traffic", traffic, [this](const auto& row) {
       append(us_of(row.second.at), row.first, row.second.to, row.second.bytes);
     });
-    std::vector<size_t> errors;
+    std::vector<size_t> printed;
     for (size_t i = 0; i < lines.size(); ++i) {
-      if (is_error(lines[i])) errors.push_back(i);
+      if (lines[i].is_log()) printed.push_back(i);
     }
-    append_rows("errors", errors, [this](size_t position) { append(position); });
+    append_rows("printed", printed,
+                [&](size_t position) { append(position, is_error(lines[position]) ? 1 : 0); });
   }
 
   Json violation_json() const {
     if (!result_.violation) return {};
     const Violation& violation = *result_.violation;
-    return Json::object(
-        {{"promise", rule_of(violation.oracle)},
-         {"message", violation.message},
-         {"at", violation_ns(result_, story_) / 1000},
-         {"entry", violation.entry.value()},
-         {"is_stall", violation.oracle == "liveness" || violation.oracle == "convergence"},
-         {"is_hang", violation.oracle == "hang"}});
+    return Json::object({{"promise", description_of(violation.oracle).rule},
+                         {"message", violation.message},
+                         {"at", violation_ns(result_, story_) / 1000},
+                         {"entry", violation.entry.value()},
+                         {"is_stall", violation.oracle == Oracle::kLiveness ||
+                                          violation.oracle == Oracle::kConvergence},
+                         {"is_hang", violation.oracle == Oracle::kHang}});
   }
 
   void append_operations() {
@@ -393,7 +400,7 @@ class Report {
   const RunSpec& spec_;
   const RunResult& result_;
   const Story& story_;
-  const std::vector<Story::Line> lines_;
+  const std::vector<TraceLine> lines_;
   // The page contains the events from first_event_ to last_event_.
   uint64_t first_event_ = 1;
   uint64_t last_event_ = 0;

@@ -432,7 +432,7 @@ std::string location_prefix(const ScenarioPart& part, const FieldLocations& loca
 }
 
 void apply_expectations(const Scenario& scenario, RunResult& result) {
-  if (result.verdict == RunResult::Verdict::kUnsupported) return;
+  if (result.is_unsupported()) return;
   std::string expected_violation;
   std::string expected_clause;
   for (const Expect& expect : scenario.expect()) {
@@ -442,22 +442,20 @@ void apply_expectations(const Scenario& scenario, RunResult& result) {
   }
   if (!expected_violation.empty()) {
     const bool fired =
-        result.violation && result.violation->oracle == expected_violation &&
+        result.violation && result.violation->oracle == oracle_named(expected_violation) &&
         (expected_clause.empty() ||
          is_expected_failure(expected_violation, expected_clause, result.violation->clause));
     // Some scenarios break a rule on purpose, and expect the simulator to report this violation. If
     // the simulator did report it, mark the run as ok, and keep the details of the violation in
     // `reason`.
     if (fired) {
-      result.verdict = RunResult::Verdict::kOk;
-      result.reason = fmt::format("violation, as expected: {}: {}: {}", result.violation->oracle,
-                                  result.violation->clause, result.violation->message);
-      result.violation.reset();
+      result.set_verdict(RunResult::Verdict::kOk,
+                         fmt::format("violation, as expected: {}: {}", fingerprint(result),
+                                     result.violation->message));
     } else if (!result.violation) {
-      result.verdict = RunResult::Verdict::kViolation;
-      result.violation = Violation{
-          "expectation", "an expected violation did not happen",
-          fmt::format("oracle {} reported no violation", expected_violation), result.event_count};
+      result.set_violation({Oracle::kExpectation, "an expected violation did not happen",
+                            fmt::format("oracle {} reported no violation", expected_violation),
+                            result.event_count});
     }
     return;
   }
@@ -465,10 +463,8 @@ void apply_expectations(const Scenario& scenario, RunResult& result) {
   for (const Expect& expect : scenario.expect()) {
     const std::string what = expectation_failure(expect, result);
     if (what.empty()) continue;
-    result.verdict = RunResult::Verdict::kViolation;
-    result.violation =
-        Violation{"expectation", "an expectation does not hold", what, result.event_count};
-    return;
+    return result.set_violation(
+        {Oracle::kExpectation, "an expectation does not hold", what, result.event_count});
   }
 }
 

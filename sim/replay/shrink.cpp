@@ -1,23 +1,19 @@
 #include "sim/replay/shrink.h"
 
-#define XXH_INLINE_ALL
 #include <fmt/format.h>
-#include <xxhash.h>
 
 #include <algorithm>
 #include <set>
 
-#include "sim/plan/failure_id.h"
 #include "sim/plan/levels.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
-#include "sim/replay/capsule.h"
 #include "sim/replay/shrink_cuts.h"
 #include "sim/replay/shrink_list.h"
 #include "sim/replay/shrink_numbers.h"
-#include "sim/replay/shrink_programs.h"
 #include "sim/replay/shrink_restage.h"
 #include "sim/replay/shrink_times.h"
+#include "sim/replay/shrinker.h"
 
 namespace tally::sim {
 namespace {
@@ -113,43 +109,36 @@ int64_t count_commands(const std::vector<ClientOperation>& operations) {
                        [](const ClientOperation& operation) { return !operation.get(); });
 }
 
-// Shrinks one failing run. Each step changes a copy of the smallest run found so far, and keeps the
-// copy if it still fails in the same way.
-class Shrinker {
+// The usual steps, for subjects whose runs are cheap. Each changes a copy of the smallest run found
+// so far, and keeps the copy if it still fails in the same way.
+class UsualSteps {
  public:
-  Shrinker(const RunSpec& spec, const ShrinkHooks& hooks) : hooks_(hooks), best_(spec) {}
+  explicit UsualSteps(Shrinker& shrinker) : shrinker_(shrinker) {}
 
-  ShrinkResult run(const std::string& expected) {
-    ShrinkResult result;
-    best_.record = true;
-    best_.trace = nullptr;
-    result.before = best_report_ = hooks_.run(best_);
-    best_.record = false;
-    run_count_ = 1;
-    fingerprint_ = fingerprint(result.before);
-    result.error = why_not_shrinkable(result.before, expected);
-    if (!result.error.empty()) return result;
-    const int64_t full_budget = best_.params.event_count_max();
-    const bool lowers_budget = is_hang() && best_report_.events() > kHangEvents;
-    if (lowers_budget) {
+  void run() {
+    const RunRecord record = best_result_.record;
+    shrinker_.prepare = [&best = best_result_](RunSpec& spec) {
+      if (best.violates(Oracle::kHang)) return;
+      const int64_t limit = count_of(best.event_count) * kEventFactorMax + kEventSlack;
+      spec.params.set_event_count_max(std::min(limit, spec.params.event_count_max()));
+    };
+    shrinker_.on_simulated = [this](const RunResult& result) { event_count_ += cost_of(result); };
+    if (is_hang() && count_of(best_result_.event_count) > kHangEvents) {
+      shrinker_.finish = [this, budget = best_.params.event_count_max()] {
+        return confirm_hang(budget);
+      };
       step_ = "event limit";
       accept_change([](RunSpec& spec) { spec.params.set_event_count_max(kHangEvents); });
     }
-    shrink_thoroughly(result.before.record());
-    result.minimal = reduce_to_minimum();
-    result.without = try_each_removal();
-    if (lowers_budget) result.warning = confirm_hang(full_budget);
-    result.after = best_report_;
-    result.spec = best_;
-    result.run_count = run_count_;
-    return result;
+    shrink_thoroughly(record);
+    reduce_to_minimum();
   }
 
  private:
   void shrink_thoroughly(const RunRecord& record) {
     if (is_server_level(best_.params)) cut_server_run(record);
     const bool has_changed = find_smaller_run() || is_server_level(best_.params);
-    replace_random_with_recorded(has_changed ? record_best_run() : record);
+    replace_random_with_recorded(has_changed ? shrinker_.record_best() : record);
     if (is_server_level(best_.params)) restage_culprits();
     reduce_nodes(kReseedCount);
     trim_start_and_end();
@@ -180,85 +169,42 @@ class Shrinker {
           &Server::clear_tallyctl_ms}) {
       accept_change([&](RunSpec& spec) { (spec.params.mutable_server()->*clear)(); });
     }
-    if (best_report_.culprit_ns().empty()) reduce_faults(Thoroughness::kCoarse);
+    if (!culprits_period(best_result_)) reduce_faults(Thoroughness::kCoarse);
   }
 
   // The requests that the verdict names rarely need what happened long before or after them. A run
   // of only their time is cheap, so it can be tried with many seeds.
   void restage_culprits() {
     step_ = "keep the culprits";
-    if (best_report_.culprit_ns().empty()) return;
+    const std::optional<Period> period = culprits_period(best_result_);
+    if (!period) return;
     const int64_t timeout_ms = best_.params.raft().election_timeout_ms();
-    const int64_t first_ms = std::ranges::min(best_report_.culprit_ns()) / kMillion;
-    const int64_t end_ms = best_report_.culprits_end_ns() / kMillion + 1;
     const int64_t last_event = event_count_ + kEndingSearchEventsMax / 2;
     for (uint64_t seed = 1; event_count_ < last_event && seed <= kReseedCountMax; ++seed) {
       RunSpec part = best_;
       part.seed = seed;
-      const int64_t begin_ms = first_ms - (timeout_ms << (seed % 4));
-      keep_only_period(part, begin_ms, end_ms, kStartTimeouts * timeout_ms);
+      const int64_t begin_ms = period->begin_ms - (timeout_ms << (seed % 4));
+      keep_only_period(part, begin_ms, period->end_ms, kStartTimeouts * timeout_ms);
       if (2 * part.params.duration_ms() > best_.params.duration_ms() || accept(part)) break;
     }
     reduce_faults(Thoroughness::kCoarse);
   }
 
-  int64_t cost_of(const SeedReport& report) const {
-    return std::max<int64_t>(1, report.events()) *
+  int64_t cost_of(const RunResult& result) const {
+    return std::max<int64_t>(1, count_of(result.event_count)) *
            (is_server_level(best_.params) ? kServerEventCost : 1);
   }
 
-  int64_t failed_at_ms() const { return best_report_.sim_ns() / 1'000'000 + 1; }
+  int64_t failed_at_ms() const { return best_result_.sim_time / ms(1) + 1; }
 
   // ---- Running smaller variants of the failing run
 
-  bool is_hang() const { return best_report_.oracle() == "hang"; }
+  bool is_hang() const { return best_result_.violates(Oracle::kHang); }
 
   std::string best_text() const { return scenario_text(explicit_scenario(best_)); }
 
-  // Simulates `candidate` and returns the report, or null if `candidate` is invalid or time is up.
-  // Sets `completed` to `candidate` with its missing fields filled in.
-  const SeedReport* run_candidate(const RunSpec& candidate, RunSpec& completed) {
-    const Scenario scenario = explicit_scenario(candidate);
-    if (!make_run_spec(best_.subject, scenario, candidate.seed, {}, completed).empty())
-      return nullptr;
-    const std::string bytes = scenario.SerializeAsString();
-    const XXH128_hash_t hash = XXH3_128bits(bytes.data(), bytes.size());
-    const std::pair<uint64_t, uint64_t> key(hash.high64, hash.low64);
-    // If we have already simulated exactly this run, return the cached result.
-    const auto known = tried_.find(key);
-    if (known != tried_.end()) return &known->second;
-    if (hooks_.out_of_time()) {
-      is_out_of_time_ = true;
-      return nullptr;
-    }
-    RunSpec limited = completed;
-    if (!is_hang()) {
-      const int64_t limit = best_report_.events() * kEventFactorMax + kEventSlack;
-      limited.params.set_event_count_max(std::min(limit, completed.params.event_count_max()));
-    }
-    ++run_count_;
-    hooks_.progress(step_, best_, run_count_);
-    SeedReport report = hooks_.run(limited);
-    event_count_ += cost_of(report);
-    // Clear the large fields that we do not need, to keep the cache of reports small. We fork()
-    // often (after every failing run), and fork() gets slower the more memory we use.
-    report.clear_record();
-    report.clear_notes();
-    report.clear_checkpoint();
-    report.clear_input();
-    return &tried_.emplace(key, std::move(report)).first->second;
-  }
-
-  // Runs `candidate`, a smaller variant of the failing run. If it still fails in the same way,
-  // keeps it as the smallest failing run so far (best_), and returns true.
-  bool accept(const RunSpec& candidate) {
-    RunSpec completed;
-    const SeedReport* report = run_candidate(candidate, completed);
-    if (report == nullptr || fingerprint(*report) != fingerprint_) return false;
-    best_ = std::move(completed);
-    best_report_ = *report;
-    return true;
-  }
+  bool accept(const RunSpec& candidate) { return shrinker_.accept(candidate); }
+  bool accept_change(const Shrinker::Change& change) { return shrinker_.accept_change(change); }
 
   // A simplified run may miss the bug just by chance. So if `candidate` does not show the bug,
   // retry it with up to `seeds` other seeds. Keeps the first run that shows the bug, and returns
@@ -266,34 +212,15 @@ class Shrinker {
   bool accept_with_any_seed(const RunSpec& candidate, uint64_t seeds) {
     if (accept(candidate)) return true;
     if (is_server_level(best_.params)) {
-      const auto affordable = static_cast<uint64_t>(4 * kReseedEventsMax / cost_of(best_report_));
+      const auto affordable = static_cast<uint64_t>(4 * kReseedEventsMax / cost_of(best_result_));
       seeds = std::min(seeds, std::max(kCostlyReseedCountMax, affordable));
     }
-    for (uint64_t other = 1; other <= seeds && !is_out_of_time_; ++other) {
+    for (uint64_t other = 1; other <= seeds && !shrinker_.is_out_of_time(); ++other) {
       RunSpec reseeded = candidate;
       reseeded.seed = other;
       if (accept(reseeded)) return true;
     }
     return false;
-  }
-
-  // Tries one change on a copy of the smallest failing run so far (best_). If the changed run still
-  // fails in the same way, it replaces best_, and the function returns true.
-  template <class Change>
-  bool accept_change(Change change) {
-    RunSpec candidate = best_;
-    change(candidate);
-    return accept(candidate);
-  }
-
-  // Repeats the smallest failing run found so far, and returns a record of what happened in it:
-  // which messages the network lost, delayed, repeated or corrupted, which operations the clients
-  // executed, and when each fault began.
-  RunRecord record_best_run() {
-    RunSpec recording_spec = best_;
-    recording_spec.record = true;
-    ++run_count_;
-    return hooks_.run(recording_spec).record();
   }
 
   // ---- Starting with a smaller run
@@ -333,7 +260,7 @@ class Shrinker {
       smaller.noise.clear();
       const int64_t last_event = event_count_ + kSmallerRunEventsMax;
       for (smaller.seed = 1; smaller.seed <= kSmallerRunSeedsMax; ++smaller.seed) {
-        if (event_count_ >= last_event || is_out_of_time_) break;
+        if (event_count_ >= last_event || shrinker_.is_out_of_time()) break;
         smaller.plan = best_.subject.planner->draw_faults(best_.subject, {}, smaller.seed, params);
         smaller.healed = draw_healed(smaller.seed, params);
         if (accept(smaller)) return true;
@@ -365,8 +292,7 @@ class Shrinker {
       }
     }
     // The run can end at the violation, because nothing that happens afterwards matters.
-    const int64_t end_ms =
-        std::min(best_report_.sim_ns() / 1'000'000 + 1, best_.params.duration_ms());
+    const int64_t end_ms = std::min(failed_at_ms(), best_.params.duration_ms());
     accept_change([&](RunSpec& spec) {
       restrict_to_period(spec, 0, end_ms);
       spec.params.set_duration_ms(end_ms);
@@ -385,11 +311,11 @@ class Shrinker {
     step_ = "remove noise";
     if (is_noise_free(best_.params.network())) return;
     const auto silent = [](RunSpec& spec) { disable_noise(*spec.params.mutable_network()); };
-    if (accept_change(silent) || hooks_.out_of_time()) return;
+    if (accept_change(silent) || shrinker_.is_out_of_time()) return;
     // Without random network errors, the bug disappeared, so at least one of them matters. Record
     // the errors and replay them from a fixed list. Later steps can then remove the unnecessary
     // ones.
-    const RunRecord record = record_best_run();
+    const RunRecord record = shrinker_.record_best();
     accept_change([&](RunSpec& spec) {
       silent(spec);
       spec.noise.assign(record.noise().begin(), record.noise().end());
@@ -479,7 +405,8 @@ class Shrinker {
   }
 
   uint64_t seeds_worth_trying() const {
-    const int64_t seeds = kReseedEventsMax / std::max<int64_t>(1, best_report_.events());
+    const int64_t seeds =
+        kReseedEventsMax / std::max<int64_t>(1, count_of(best_result_.event_count));
     // Always allow at least kReseedCount retries, however long each run takes to simulate.
     return std::clamp(static_cast<uint64_t>(seeds), kReseedCount, kReseedCountMax);
   }
@@ -553,7 +480,7 @@ class Shrinker {
   void make_operations_explicit() {
     if (!best_.operations.empty() || best_.params.workload().clients() == 0) return;
     step_ = "operations";
-    const RunRecord record = record_best_run();
+    const RunRecord record = shrinker_.record_best();
     RunSpec listed = best_;
     listed.operations.assign(record.operation().begin(), record.operation().end());
     // Replacing random operations with a fixed list changes the run's timing a little, which can
@@ -597,9 +524,8 @@ class Shrinker {
       for (const NumberInText& number : numbers_in(best_.operations[position].request())) {
         RunSpec changed = best_;
         add_to_number(changed.operations[position], number, 1);
-        RunSpec completed;
-        const SeedReport* report = run_candidate(changed, completed);
-        if (report == nullptr || fingerprint(*report) == fingerprint_) continue;
+        const RunResult* result = shrinker_.result_of(changed);
+        if (result == nullptr || shrinker_.fails_alike(*result)) continue;
         // This call may delete operations from the list that we are looping over. That would make
         // `position` invalid, so return in that case.
         if (reduce_operations_before(position, number)) return;
@@ -642,9 +568,8 @@ class Shrinker {
     if (is_hang()) return;
     step_ = "rebuild the run";
     int64_t last_event = event_count_ + event_count;
-    while (is_long() && event_count_ < last_event && !is_out_of_time_) {
-      accept(
-          draw_ending_variant(best_, best_report_.sim_ns() / 1'000'000, ++ending_variant_count_));
+    while (is_long() && event_count_ < last_event && !shrinker_.is_out_of_time()) {
+      accept(draw_ending_variant(best_, best_result_.sim_time / ms(1), ++ending_variant_count_));
       last_event -= kRunStartCostEvents;
     }
   }
@@ -931,10 +856,10 @@ class Shrinker {
   // renumbers its faults from 1. A change is kept only if the run still fails.
   void round_times() {
     step_ = "round times";
-    const size_t fields = time_fields(best_).size();
-    for (size_t field = 0; field < fields; ++field) {
-      const int64_t value = time_fields(best_)[field].get();
-      for (const int64_t rounded : rounder_values(value, time_fields(best_)[field].unit)) {
+    RunSpec before = best_;
+    const std::vector<TimeField> fields = time_fields(before);
+    for (size_t field = 0; field < fields.size(); ++field) {
+      for (const int64_t rounded : rounder_values(fields[field].get(), fields[field].unit)) {
         if (accept_change([&](RunSpec& spec) { time_fields(spec)[field].set(rounded); })) break;
       }
     }
@@ -948,16 +873,14 @@ class Shrinker {
   // ---- Final checks
 
   // Removes faults, operations and network errors (such as lost messages) from the failing run,
-  // until each remaining one is needed for the failure. Returns false if the time for shrinking ran
-  // out first.
-  bool reduce_to_minimum() {
+  // until each remaining one is needed for the failure, or the time is up.
+  void reduce_to_minimum() {
     bool reduced = true;
-    while (reduced && !is_out_of_time_) {
+    while (reduced && !shrinker_.is_out_of_time()) {
       reduced = reduce_faults(Thoroughness::kOneMinimal);
       reduced |= reduce_operations(Thoroughness::kOneMinimal);
       reduced |= reduce_noise(Thoroughness::kOneMinimal);
     }
-    return !is_out_of_time_;
   }
 
   // Checks that the run really hangs: it must not finish even after `budget` events. Returns "" if
@@ -973,70 +896,25 @@ class Shrinker {
         best_.params.event_count_max(), budget);
   }
 
-  // Finds out which faults and network errors the bug needs, by rerunning without each one in turn.
-  // Returns the result of each rerun.
-  std::vector<RemovalTrial> try_each_removal() {
-    std::vector<RemovalTrial> all;
-    const auto outcome_text = [&](const RunSpec& candidate) -> std::string {
-      RunSpec completed;
-      return removal_outcome(run_candidate(candidate, completed));
-    };
-    for (size_t i = 0; i < best_.plan.size(); ++i) {
-      RunSpec candidate = best_;
-      candidate.plan.erase(candidate.plan.begin() + static_cast<ptrdiff_t>(i));
-      all.push_back({fault_text(best_.plan[i]), outcome_text(candidate)});
-    }
-    for (size_t i = 0; i < best_.noise.size(); ++i) {
-      RunSpec candidate = best_;
-      candidate.noise.erase(candidate.noise.begin() + static_cast<ptrdiff_t>(i));
-      all.push_back({fmt::format("noise {}: {}", i + 1, noise_text(best_.noise[i])),
-                     outcome_text(candidate)});
-    }
-    return all;
-  }
-
-  const ShrinkHooks& hooks_;
-  RunSpec best_;
-  SeedReport best_report_;
-  std::string fingerprint_;
-  std::string_view step_;
-  uint64_t run_count_ = 0;
-  int64_t event_count_ = 0;      // the number of events in all runs so far
-  bool is_out_of_time_ = false;  // true if the time ran out, so that shrinking had to stop early
+  Shrinker& shrinker_;
+  const RunSpec& best_ = shrinker_.best();
+  const RunResult& best_result_ = shrinker_.best_result();
+  std::string_view& step_ = shrinker_.step;
+  int64_t event_count_ = 0;  // the cost of all runs so far
   uint64_t ending_variant_count_ = 0;
   int reset_params_failures_ = 0;
   int steady_tries_ = 0;
   int drop_most_failures_ = 0;
-  // The reports of all runs that have been tried, so that no run is repeated. The key is a hash of
-  // the run's description.
-  std::map<std::pair<uint64_t, uint64_t>, SeedReport> tried_;
 };
 
 }  // namespace
 
-std::string fingerprint(const SeedReport& report) {
-  if (report.verdict() != "violation") return report.verdict();
-  return fmt::format("{}: {}", report.oracle(), report.clause());
-}
-
-std::string why_not_shrinkable(const SeedReport& report, const std::string& expected) {
-  const std::string found = fingerprint(report);
-  if (report.verdict() != "violation") {
-    return fmt::format("the verdict of the run is {}, so there is no failure to shrink", found);
-  }
-  if (expected.empty() || is_expected_failure(expected, found)) return {};
-  return fmt::format("the run fails with '{}', not with the expected '{}'", found, expected);
-}
-
-std::string removal_outcome(const SeedReport* report) {
-  if (report == nullptr) return "not tried";
-  if (report->verdict() == "ok" || report->verdict() == "vacuous") return "passes";
-  return "ends differently: " + fingerprint(*report);
-}
-
 ShrinkResult shrink(const RunSpec& spec, const std::string& expected, const ShrinkHooks& hooks) {
-  if (spec.subject.has_programs()) return shrink_programs(spec, expected, hooks);
-  return Shrinker(spec, hooks).run(expected);
+  Shrinker shrinker(spec, hooks);
+  UsualSteps usual(shrinker);
+  return shrinker.run(expected, [&] {
+    spec.subject.shrink_steps != nullptr ? spec.subject.shrink_steps(shrinker) : usual.run();
+  });
 }
 
 }  // namespace tally::sim

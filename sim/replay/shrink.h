@@ -2,11 +2,11 @@
 // smaller run still fails with the same fingerprint: the same oracle reports that the same rule was
 // broken.
 //
-// First, shrinking looks for another random run that fails in the same way and is much smaller. If
-// it finds one, it continues with that run. Then it replaces everything random or conditional with
-// lists of what really happened in the run: the noise (such as lost messages), the operations of
-// clients, and the times at which faults began. After that, it repeats the following steps until
-// none of them helps any more:
+// A subject may have steps of its own. Usually, shrinking first looks for another random run that
+// fails in the same way and is much smaller. If it finds one, it continues with that run. Then it
+// replaces everything random or conditional with lists of what really happened in the run: the
+// noise (such as lost messages), the operations of clients, and the times at which faults began.
+// After that, it repeats the following steps until none of them helps any more:
 // - remove faults, nodes, operations and noise
 // - set parameters to calm defaults, which are typical values without faults and noise
 // - remove periods in which nothing is scheduled, and end the run earlier
@@ -22,7 +22,6 @@
 
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -34,14 +33,11 @@ namespace tally::sim {
 
 // The functions that the caller of shrink() provides.
 struct ShrinkHooks {
-  // Simulates the given run, and reports how it ended.
-  // REQUIRES: if the simulation crashes, this callback must return a report of the crash. It must
-  // not let the crash end the calling process.
-  std::function<SeedReport(const RunSpec&)> run;
-  // Only for real programs, and optional: simulates up to `job_count` runs at once, and returns
-  // their reports in order. They are variations of `base`, whose beginning they may share.
-  std::function<std::vector<SeedReport>(const std::vector<RunSpec>&, const RunSpec& base)>
-      run_together = nullptr;
+  // Simulates up to `job_count` runs at once, and returns their results in order. They are
+  // variations of `base`, whose beginning they may share. It is null for the first run.
+  // REQUIRES: if a simulation crashes, this callback must return that as its result. It must not
+  // let the crash end the calling process.
+  std::function<std::vector<RunResult>(const std::vector<RunSpec>&, const RunSpec* base)> run;
   size_t job_count = 1;
   // Called before each run, to ask whether the time is up. If it returns true, shrink() stops and
   // returns the simplest failing run that it has found so far.
@@ -64,9 +60,9 @@ struct ShrinkResult {
   // An error message if shrink() refused to simplify the run, for example because the run does not
   // fail at all. Empty on success.
   std::string error;
-  SeedReport before;  // how the original run ended
-  SeedReport after;   // how the shrunken run ended
-  RunSpec spec;       // the shrunken run
+  RunResult before;  // how the original run ended
+  RunResult after;   // how the shrunken run ended
+  RunSpec spec;      // the shrunken run
   // True if the failing run cannot be made any smaller: removing any one fault, operation or
   // network error makes the failure disappear. False if the time ran out before this was certain.
   bool minimal = false;
@@ -84,18 +80,10 @@ struct ShrinkResult {
 // returns an error. An empty `expected` accepts any failure.
 ShrinkResult shrink(const RunSpec& spec, const std::string& expected, const ShrinkHooks& hooks);
 
-// These give ShrinkResult::error and RemovalTrial::outcome. A run that was not tried has no report.
-std::string why_not_shrinkable(const SeedReport& report, const std::string& expected);
-std::string removal_outcome(const SeedReport* report);
-
 // Returns the text of a scenario file that reproduces the simplified failing run. The file lists
 // the failure as its expected result. `origin` says where the failure was found, such as "seed 9 at
 // commit 1a2b3c".
 std::string shrunken_scenario_text(const ShrinkResult& result, const std::string& name,
                                    const std::string& origin);
-
-// Summarizes `report` as a string, such as "ok" or "election safety: two leaders in one term". Two
-// failures count as the same bug if their strings are equal.
-std::string fingerprint(const SeedReport& report);
 
 }  // namespace tally::sim

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "sim/replay/explain.h"
 #include "sim/replay/shrink_times.h"
 
 namespace tally::sim {
@@ -29,6 +30,17 @@ bool renumber_condition(Fault& fault, Renumber renumber) {
 }
 
 }  // namespace
+
+std::optional<Period> culprits_period(const RunResult& result) {
+  const auto ms_of = [&](int64_t ns) { return (Duration(ns) - result.test_begin) / ms(1); };
+  std::optional<Period> period;
+  for (const InvolvedRequest& one : involved_requests(result)) {
+    if (!period) period = {ms_of(one.invoke_ns), 1};
+    period->begin_ms = std::min(period->begin_ms, ms_of(one.invoke_ns));
+    period->end_ms = std::max(period->end_ms, ms_of(one.return_ns.value_or(one.invoke_ns)) + 1);
+  }
+  return period;
+}
 
 void restrict_to_period(RunSpec& spec, int64_t begin_ms, int64_t end_ms) {
   const auto outside = [&](int64_t at_ms) { return at_ms < begin_ms || at_ms >= end_ms; };

@@ -2,11 +2,20 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "sim/world/run.h"
 
 namespace tally::sim {
+
+// Its times count like those of faults.
+struct Period {
+  int64_t begin_ms = 0;
+  int64_t end_ms = 0;
+};
+// Returns when the requests took place that the violation is about, if there are any.
+std::optional<Period> culprits_period(const RunResult& result);
 
 // Removes from `spec` the faults, operations and network errors that begin outside the interval
 // [begin_ms, end_ms). Faults that wait for a condition are always kept, because it is not known

@@ -142,10 +142,11 @@ std::string_view minimality_comment(const RunSpec& spec) {
 // it ends.
 std::string header_comment(const ShrinkResult& result, const std::string& origin) {
   const RunSpec& spec = result.spec;
-  std::string text = as_comment(fmt::format(
-      "Shrunk from {}, which had {} events. This run has {}. {}Result: {} ({}).", origin,
-      result.before.events(), result.after.events(), timeline_text(spec, result.after.message()),
-      result.after.message(), fingerprint(result.after)));
+  std::string text = as_comment(
+      fmt::format("Shrunk from {}, which had {} events. This run has {}. {}Result: {} ({}).",
+                  origin, result.before.event_count, result.after.event_count,
+                  timeline_text(spec, result.after.violation->message),
+                  result.after.violation->message, fingerprint(result.after)));
   text += "#\n";
   if (!result.warning.empty()) text += as_comment(result.warning) + "#\n";
   if (result.minimal) {
@@ -182,7 +183,9 @@ std::string shrunken_scenario_text(const ShrinkResult& result, const std::string
     const std::string kind = fault_name(fault.kind());
     if (faults.find(kind) == std::string::npos) faults += (faults.empty() ? "" : ", ") + kind;
   }
-  std::string story = result.after.clause() + " (" + result.after.oracle() +
+  const Violation& violation = *result.after.violation;
+  const std::string oracle(name_of(violation.oracle));
+  std::string story = violation.clause + " (" + oracle +
                       "): " + counted(static_cast<uint64_t>(spec.params.nodes()), "node");
   if (!faults.empty()) story += ", " + faults;
   if (!spec.noise.empty()) story += ", " + counted(spec.noise.size(), "network error");
@@ -197,8 +200,8 @@ std::string shrunken_scenario_text(const ShrinkResult& result, const std::string
   if (scenario.params().ByteSizeLong() == 0) scenario.clear_params();
   if (spec.healed == draw_healed(spec.seed, spec.params)) scenario.clear_healed();
   Expect& expect = *scenario.add_expect();
-  expect.set_violation(result.after.oracle());
-  expect.set_clause(result.after.clause());
+  expect.set_violation(oracle);
+  expect.set_clause(violation.clause);
   if (result.expectation) expect = *result.expectation;
   return header_comment(result, origin) + scenario_text(scenario);
 }

@@ -40,12 +40,12 @@ class Sides {
     for (const uint64_t term : terms) add_term(Term(term));
   }
 
-  std::vector<Story::Line> lines;
+  std::vector<TraceLine> lines;
 
  private:
   void add(uint64_t event, VirtualTime at, uint32_t host, std::string text) {
     lines.push_back(
-        {.event = event, .at = at, .who = fmt::format("n{}", host + 1), .text = std::move(text)});
+        {.at = at, .who = Who::node(host + 1), .words = std::move(text), .event = event});
   }
 
   // Adds the first state that `matches` of each named node. With `with_first_of_all`, also the
@@ -97,7 +97,7 @@ class Sides {
 
 }  // namespace
 
-std::vector<Story::Line> sides_of(const Violation& violation, const Story& story) {
+std::vector<TraceLine> sides_of(const Violation& violation, const Story& story) {
   return Sides(violation, story).lines;
 }
 

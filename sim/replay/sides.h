@@ -13,6 +13,6 @@ namespace tally::sim {
 // Returns the moments at which the entries, terms and nodes that `violation` names came about: an
 // entry was appended, committed or applied, a vote was cast, or a leader was elected. Each line
 // says this in a few words, and belongs to the event in which it happened.
-std::vector<Story::Line> sides_of(const Violation& violation, const Story& story);
+std::vector<TraceLine> sides_of(const Violation& violation, const Story& story);
 
 }  // namespace tally::sim

@@ -1,88 +1,13 @@
-// The record of a sweep, which is a series of many random runs: its reader, and its web page. The
-// page shows how many runs failed and in which ways, which faults were active at the same time, and
-// how often each kind of event occurred.
+// The web page of a sweep shows how many runs failed and in which ways, which faults were active at
+// the same time, and how often each kind of event occurred.
 #pragma once
 
-#include <cstdint>
-#include <map>
-#include <set>
 #include <string>
 #include <string_view>
-#include <vector>
 
-#include "sim/replay/properties.h"
+#include "sim/replay/sweep_record.h"
 
 namespace tally::sim {
-
-// A simulated run whose verdict is not "ok". It was found by a sweep, which runs many seeds.
-struct FailedRun {
-  uint64_t seed = 0;
-  uint64_t event_count = 0;
-  std::string verdict;
-  // The kind of failure, such as "election safety: two leaders in one term" or "undecided". The
-  // report groups runs by this text.
-  std::string kind;
-  std::string message;  // what has happened
-  // The commands that repeat and draw the run.
-  std::string replay;
-  std::string report;
-  // The relative URL of the page that draws this run. Empty if there is no such page.
-  std::string link;
-};
-
-// What has led to one kind of violation.
-struct FailureStory {
-  uint64_t seed = 0;
-  std::string text;
-  std::string explain;  // the command that repeats the shrunken run; empty if there is none
-};
-
-// What one or several sweeps have found.
-struct SweepRecord {
-  // Describes one sweep, that is, one series of simulated runs: its command-line flags, and the
-  // first and last random seed.
-  struct Part {
-    std::string flags;
-    uint64_t first_seed = 0;
-    uint64_t last_seed = 0;
-    std::string file;
-    // For shard 3/8, these are 3 and 8, and the seeds of all eight. Otherwise they are 0.
-    uint64_t shard = 0;
-    uint64_t shard_count = 0;
-    uint64_t whole_first_seed = 0;
-    uint64_t whole_last_seed = 0;
-  };
-  std::vector<Part> parts;
-  std::vector<FailedRun> failures;
-  std::map<std::string, FailureStory> stories;  // by FailedRun::kind
-  bool is_interrupted = false;
-  // The number of runs, and of those with each verdict.
-  uint64_t seed_count = 0;
-  uint64_t ok_count = 0;
-  uint64_t violation_count = 0;
-  uint64_t vacuous_count = 0;
-  uint64_t undecided_count = 0;
-  uint64_t unsupported_count = 0;
-  uint64_t event_count = 0;
-  uint64_t cpu_ns = 0;
-  uint64_t wall_ns = 0;  // of the slowest part
-  uint64_t answer_count = 0;
-  uint64_t judged_answer_count = 0;
-  // Maps the name of each kind of event or fault to how often it occurred in all runs together.
-  // Kinds that never occurred are included, with the count 0.
-  std::map<std::string, uint64_t> seen;
-  // For each pair of fault kinds, such as "crash+partition", the number of runs in which both were
-  // active at the same time.
-  std::map<std::string, uint64_t> coincided;
-  std::map<std::string, uint64_t> excused;  // by reason
-  std::map<std::string, uint64_t> remarks;
-  std::set<std::string> required;  // the names in `seen` that some run must reach
-  Properties properties;
-};
-
-// Adds the output of one or more `tallysim sweep --json` commands to `record`. Returns an empty
-// string on success, and otherwise an error message that uses `name` as the file's name.
-std::string read_sweep(std::string_view text, std::string_view name, SweepRecord& record);
 
 // Returns an HTML page that shows `record`. The function escapes the texts in `record`, so they may
 // contain any bytes. `program` is the simulator's name, for the commands on the page.

@@ -43,7 +43,7 @@ AnswerOracle::AnswerOracle(const Params& params, size_t group, RaftOracles& orac
       nodes_(static_cast<size_t>(params.nodes())) {}
 
 void AnswerOracle::violate(std::string_view clause, const std::string& message) {
-  oracles_.violate("answers", clause,
+  oracles_.violate(Oracle::kAnswers, clause,
                    group_ == 0 ? message : fmt::format("in group {}: {}", group_ + 1, message));
 }
 

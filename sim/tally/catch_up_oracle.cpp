@@ -30,7 +30,7 @@ void CatchUpOracle::after_step(const Node& node, RaftOracles& oracles) {
     if (before == LogIndex(0) || before < base_before || follower.is_silent) continue;
     if (match < before || match >= base) continue;
     oracles.violate(
-        "catching up", "a follower needs snapshot after snapshot",
+        Oracle::kCatchingUp, "a follower needs snapshot after snapshot",
         fmt::format("the leader n{} deletes its log up to entry {}, although n{} has "
                     "got a snapshot from it, answers, and has only reached entry {}",
                     raft.id().value(), base.value(), follower.id.value(), match.value()));

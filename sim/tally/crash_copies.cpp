@@ -95,7 +95,7 @@ std::string TallyOracles::crash_copy_error(const ObservedNode& observed,
 void TallyOracles::check_crash_copy(const TallyHost& host, const Recovered& found) {
   const std::string error = crash_copy_error(nodes_[host.number()], found);
   if (error.empty()) return;
-  violate("durability", "a crash after a disk call would do harm",
+  violate(Oracle::kDurability, "a crash after a disk call would do harm",
           fmt::format("if the disk of {} lost its power now, {}", name_of(host), error));
 }
 

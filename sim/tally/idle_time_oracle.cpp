@@ -53,7 +53,7 @@ void IdleTimeOracle::after_step(const Node& node, RaftOracles& oracles) {
   if (!is_idle_leader(node) || !is_late(node, work.longest_ns)) return work.late_after.reset();
   if (std::exchange(work.late_after, raft.log().last_index()) != raft.log().last_index()) return;
   oracles.violate(
-      "lifetimes", "time stands still while nobody writes",
+      Oracle::kLifetimes, "time stands still while nobody writes",
       fmt::format("the leader n{} has appended nothing for {} ms after entry {}, although a "
                   "counter or a key waits for the end of its lifetime",
                   raft.id().value(),

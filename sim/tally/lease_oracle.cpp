@@ -35,7 +35,7 @@ void LeaseOracle::after_step(const Node& node, TallyOracles& oracles) {
                           oracles.clock_jump_total() == Duration(0);
     if (lease_.term < raft.term() && is_valid) {
       oracles.violate(
-          "reads", kLeaseClause,
+          Oracle::kReads, kLeaseClause,
           fmt::format("n{} commits entry {} in term {}, but the lease of n{}, the leader of term "
                       "{}, lasts until {} ms",
                       raft.id().value(), raft.commit_index().value(), raft.term().value(),
@@ -53,7 +53,7 @@ void LeaseOracle::check_reads(const Node& node, TallyOracles& oracles) {
       std::ranges::count(node.last_notes(), NoteKind::read_by_lease, &Note::kind) == 0) {
     return;
   }
-  oracles.violate("reads", kLeaseClause,
+  oracles.violate(Oracle::kReads, kLeaseClause,
                   fmt::format("n{} uses its lease to answer reads in term {} with commit index {}, "
                               "but a newer leader has already committed entry {}",
                               node.raft().id().value(), node.raft().term().value(), known.value(),

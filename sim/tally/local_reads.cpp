@@ -129,7 +129,7 @@ void LocalReads::after_step(const TallyHost& host) {
 void LocalReads::check_rejection(uint32_t host, const ClientResponse& answer) {
   Reader& reader = readers_[host];
   if (has_counters_) {
-    oracles_.violate("reads", "a read is rejected",
+    oracles_.violate(Oracle::kReads, "a read is rejected",
                      fmt::format("n{} rejects a read: {}", host + 1, answer.error_msg));
     return;
   }
@@ -145,13 +145,13 @@ void LocalReads::check_answer(const Reader& reader, LogIndex index, Duration age
   const std::string who = fmt::format("n{} answers a read from the state after entry {}",
                                       reader.id.lane - readers_.front().id.lane + 1, index.value());
   if (index < reader.token.index) {
-    oracles_.violate("reads", "a token is ignored",
+    oracles_.violate(Oracle::kReads, "a token is ignored",
                      fmt::format("{}, but the client's token requires at least entry {}", who,
                                  reader.token.index.value()));
   }
   if (age != Duration(0) && !allows_old_data(reader)) {
     oracles_.violate(
-        "reads", "a read is stale although its client did not allow this",
+        Oracle::kReads, "a read is stale although its client did not allow this",
         fmt::format("{} and says that it may be stale, but the client needs an up-to-date answer",
                     who));
   }
@@ -160,7 +160,7 @@ void LocalReads::check_answer(const Reader& reader, LogIndex index, Duration age
   const LogIndex needed = age == Duration(0) ? reader.committed : committed_before(age);
   if (index < needed) {
     oracles_.violate(
-        "reads", "a read returns older data than it promises",
+        Oracle::kReads, "a read returns older data than it promises",
         fmt::format("{}, but the answer must include entry {}, which was committed {}", who,
                     needed.value(),
                     age == Duration(0) ? "before the read began"
@@ -205,7 +205,7 @@ void LocalReads::trace(const Reader& reader, const OperationResult* answer) cons
                        query, answer->index.value());
   }
   messages->narrator().write_line(
-      queue_.now(), fmt::format("client {}", client_of_lane(reader.id.lane)), printable(text));
+      {queue_.now(), Who::client(client_of_lane(reader.id.lane)), printable(text)});
 }
 
 void LocalReads::finish() {

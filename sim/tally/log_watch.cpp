@@ -69,7 +69,7 @@ uint64_t LogWatch::on_synced(std::string_view bytes) {
   // The first batch after a start is confirmed, and its marker covers the batch before it, too.
   const bool follows_marker = batch.position.offset > kSegmentRecordBytes && !has_unmarked_start_;
   if (follows_marker && marked_end_ < batch.position) {
-    oracles_.violate("durability", "a batch has no marker after the next sync",
+    oracles_.violate(Oracle::kDurability, "a batch has no marker after the next sync",
                      fmt::format("{} has synced batch {}, but no marker names the batch before it",
                                  name(), batch.number));
   }
@@ -98,7 +98,7 @@ void LogWatch::on_send(const Message& message) {
   const auto* vote = std::get_if<VoteReply>(&message);
   if ((append != nullptr && append->success && append->repair == 0) ||
       (vote != nullptr && vote->granted && !vote->pre_vote)) {
-    oracles_.violate("durability", "a restarted node relies on a batch without a marker",
+    oracles_.violate(Oracle::kDurability, "a restarted node relies on a batch without a marker",
                      fmt::format("{} votes or acknowledges entries, but no marker names the last "
                                  "batch that it found at its start",
                                  name()));
@@ -257,7 +257,7 @@ void LogWatch::on_vote_lost(uint64_t known_batch) {
     };
     if (!std::ranges::all_of(segment.markers, has_vote)) return;
     return oracles_.violate(
-        "durability", "recovery reports an intact term and vote as lost",
+        Oracle::kDurability, "recovery reports an intact term and vote as lost",
         fmt::format("{} has forgotten its vote, but a marker in {} has it", name(), *file));
   }
 }

@@ -110,7 +110,7 @@ void NeedlessElections::on_send(const TallyHost& host, const Envelope& envelope,
     const Candidacy candidacy(host.id(), request->term);
     if (request->transfer) {
       if (handover_candidacies_.contains(candidacy)) return;
-      oracles.violate("leadership", "a node takes over although no leader has asked it to",
+      oracles.violate(Oracle::kLeadership, "a node takes over although no leader has asked it to",
                       fmt::format("{} begins an election in term {} and claims that a leader asked "
                                   "it to take over, but no leader did",
                                   name_of(host), request->term.value()));
@@ -129,7 +129,7 @@ void NeedlessElections::on_send(const TallyHost& host, const Envelope& envelope,
     }
     if (!members.list().empty() && members.has_quorum(voters)) return;
     oracles.violate(
-        "leadership", "an election without the pre-votes of a quorum",
+        Oracle::kLeadership, "an election without the pre-votes of a quorum",
         fmt::format("{} begins an election in term {} without a quorum of pre-votes (pre-votes: "
                     "{}, voters: {})",
                     name_of(host), request->term.value(), voters.size(), members.voter_count()));
@@ -236,7 +236,7 @@ void NeedlessElections::check_vote(const TallyHost& host, const ObservedNode& no
       led && has_any_note(host, {NoteKind::stepped_down_full_disk, NoteKind::stepped_down_removed});
   if (led ? gave_up : !followed || is_silent) return;
   oracles.violate(
-      "leadership", "a node grants a vote although its leader is still active",
+      Oracle::kLeadership, "a node grants a vote although its leader is still active",
       fmt::format("{} grants n{} a {} for term {}, although {}", name_of(host),
                   candidacy.first.value(), kind, candidacy.second.value(),
                   led ? fmt::format("it is itself the leader of term {}", node.leading_term.value())
@@ -338,7 +338,7 @@ void NeedlessElections::check_step_down(const TallyHost& host, const ObservedNod
       has_any_note(host, {NoteKind::stepped_down_full_disk, NoteKind::stepped_down_removed})) {
     return;
   }
-  oracles.violate("leadership", "a leader steps down although a quorum answers it",
+  oracles.violate(Oracle::kLeadership, "a leader steps down although a quorum answers it",
                   fmt::format("{} steps down as the leader of term {}, although a quorum has "
                               "answered messages that it sent within the last {} ms",
                               name_of(host), node.leading_term.value(), in_ms(timeout_)));
@@ -356,7 +356,8 @@ void NeedlessElections::check_quorum_has_space(const TallyHost& host, const Obse
   // The leader was right to accept the write if a quorum of nodes still had disk space.
   if (has_room) return;
   const int full_count = std::popcount(node.full_before);
-  oracles.violate("leadership", "a leader accepts writes although no quorum has room for them",
+  oracles.violate(Oracle::kLeadership,
+                  "a leader accepts writes although no quorum has room for them",
                   fmt::format("{} accepts a write in term {}, although {} of {} nodes have told it "
                               "that their disks are full",
                               name_of(host), node.leading_term.value(), full_count, nodes_.size()));
@@ -372,7 +373,8 @@ void NeedlessElections::check_may_stay_leader(const TallyHost& host, const Obser
   const bool hears_quorum = has_quorum_contact(host, node, /*ignored=*/0, patience);
   // A leader must step down if no quorum has answered it in time.
   if (!hears_quorum) {
-    oracles.violate("leadership", "a leader does not step down although no quorum answers it",
+    oracles.violate(Oracle::kLeadership,
+                    "a leader does not step down although no quorum answers it",
                     fmt::format("{} remains the leader of term {}, although no quorum has answered "
                                 "the messages that it sent within the last {} ms",
                                 name_of(host), node.leading_term.value(), in_ms(patience)));
@@ -380,7 +382,7 @@ void NeedlessElections::check_may_stay_leader(const TallyHost& host, const Obser
   // A leader must also step down if its disk hangs, so that a healthy node can take over.
   if (!must_give_up_disk(host, node)) return;
   const Duration busy = host.clock() - node.pending_writes.front().second;
-  oracles.violate("leadership", "a leader does not step down although its disk hangs",
+  oracles.violate(Oracle::kLeadership, "a leader does not step down although its disk hangs",
                   fmt::format("{} remains the leader of term {}, although its disk has been busy "
                               "with one write for {} ms",
                               name_of(host), node.leading_term.value(), in_ms(busy)));

@@ -85,7 +85,7 @@ void ReadOracle::on_send(const TallyHost& host, const Envelope& envelope, RaftOr
   const bool vouches = !is_client(envelope.to) && read.vouched_term != Term(0);
   const NodeId voucher = vouches ? node_of(envelope.to) : kNoNode;
   if (read.arrived_at <= quorum_time(host, observed, voucher)) return;
-  oracles.violate("reads", "a read is answered without a fresh confirmation",
+  oracles.violate(Oracle::kReads, "a read is answered without a fresh confirmation",
                   fmt::format("n{} answers a read that arrived {} us ago, but neither a quorum nor "
                               "its leader has answered a message that it has sent since",
                               host.id().value(), (host.clock() - read.arrived_at).count() / 1000));

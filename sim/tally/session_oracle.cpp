@@ -73,14 +73,14 @@ void SessionOracle::after_apply(const Node& node, RaftOracles& oracles) {
   while (index_ < state.applied_index()) apply_entry(log.at(index_ + 1));
   if (state.key_count() != keys_.size()) {
     oracles.violate(
-        "sessions", "a key is remembered for too long, or not long enough",
+        Oracle::kSessions, "a key is remembered for too long, or not long enough",
         fmt::format(
             "after entry {}, the number of idempotency keys on n{} is {}, but should be {}{}",
             index_.value(), id, state.key_count(), keys_.size(), suspect_key_text(log, index_)));
   }
   if (state.session_count() == sessions_.size()) return;
   oracles.violate(
-      "sessions",
+      Oracle::kSessions,
       state.session_count() < sessions_.size() ? "a session ended although it was used in time"
                                                : "a session stays open although it has expired",
       fmt::format("after entry {}, the number of open sessions on n{} is {}, but should be {}",

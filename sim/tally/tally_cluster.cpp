@@ -97,7 +97,7 @@ void TallyCluster::check_step(RaftHost& stepped) {
   }
   const FeatureLevel level = host.node().state().feature_level();
   if (level > host.node().config().raft.feature_level && host.find_in(raft.members()) != nullptr) {
-    oracles_.violate("members", "a group uses a feature level that a member does not know",
+    oracles_.violate(Oracle::kMembers, "a group uses a feature level that a member does not know",
                      fmt::format("n{} runs an old release, but has applied entry {} at level {}",
                                  host.id().value(), host.status().applied_index.value(),
                                  static_cast<uint64_t>(level)));
@@ -111,7 +111,7 @@ void TallyCluster::check_step(RaftHost& stepped) {
     // send. The simulator never forges messages between nodes, so such a report means that there is
     // a bug.
     if (is_impossible(note.kind) || lost) {
-      oracles_.violate("check", kNoteNames[static_cast<size_t>(note.kind)],
+      oracles_.violate(Oracle::kCheck, kNoteNames[static_cast<size_t>(note.kind)],
                        fmt::format("n{} reports: {}", host.id().value(), note_text(note)));
     }
   }

@@ -191,7 +191,7 @@ void TallyHost::destroy_node() {
   // A full disk is no cause, and nothing else in a simulated run lets a node give up.
   if (!node_->running() && refusal_.empty() && disk_.io_error_count() == io_error_count_at_start_) {
     oracles_.violate(
-        "service", "a node stops without a cause",
+        Oracle::kService, "a node stops without a cause",
         fmt::format("n{} stops, although no disk call has failed with an I/O error: {}",
                     id().value(), node_->message()));
   }
@@ -264,7 +264,7 @@ bool TallyHost::request_members(std::vector<Member> members, std::string& refusa
   if (members == current) return false;
   if (outdated_members_ != current &&
       own_node_->change_members(outdated_members_, members).empty()) {
-    oracles_.violate("members", "a change is based on outdated members",
+    oracles_.violate(Oracle::kMembers, "a change is based on outdated members",
                      fmt::format("n{} accepts a change from an administrator who has missed the "
                                  "one before",
                                  id().value()));
@@ -272,7 +272,7 @@ bool TallyHost::request_members(std::vector<Member> members, std::string& refusa
   refusal = own_node_->change_members(current, members);
   if (!refusal.empty()) return false;
   if (promised_members_ && *promised_members_ != members) {
-    oracles_.violate("members", "two changes are accepted at once",
+    oracles_.violate(Oracle::kMembers, "two changes are accepted at once",
                      fmt::format("n{} accepts two different changes of the members for one step, "
                                  "and can begin only one",
                                  id().value()));
@@ -389,38 +389,36 @@ std::string TallyHost::entry_text(LogIndex index) const {
   return text;
 }
 
-// Returns a text for the trace about the entries that the node has just proposed, such as "proposes
+// Adds an effect for each of the entries that the node has just proposed, such as "proposes
 // entry 7", followed by the entry's commands.
-std::string TallyHost::proposals_text(const std::string& causes) const {
+void TallyHost::add_proposals(const std::string& causes, Effects& effects) const {
   const Log& log = node_->raft().log();
-  std::string text;
   for (const Output::Accepted& accepted : node_->last_output().accepted) {
     if (accepted.index <= log.base_index() || accepted.index > log.last_index()) continue;
-    add_to_list(text, "; ", fmt::format("proposes entry {}", accepted.index.value()));
+    add_effect(effects, fmt::format("proposes entry {}", accepted.index.value()));
     std::string unmentioned;
     for (const std::string& what : command_texts(log.at(accepted.index), env_.workload)) {
       // To keep the trace short, list only the commands that have not been mentioned yet.
       if (causes.find(what) == std::string::npos) add_to_list(unmentioned, ", ", what);
     }
-    if (!unmentioned.empty()) text += ": " + unmentioned;
+    if (!unmentioned.empty()) effects.back().text += ": " + unmentioned;
   }
-  return text;
 }
 
-std::string TallyHost::step_text(const std::string& causes) const {
-  std::string effects;
+Effects TallyHost::step_effects(const std::string& causes) const {
+  Effects effects;
   for (const Note& note : node_->last_notes()) {
-    add_to_list(effects, "; ", note_text(note));
+    add_effect(effects, note_text(note));
     // When the node grants a vote, show where its own log ends. A reader of the trace can then
     // check that the candidate's log is at least as new.
     if (note.kind == NoteKind::vote_granted || note.kind == NoteKind::pre_vote_granted) {
       const Log& log = node_->raft().log();
-      effects += fmt::format(" (this node's log ends at {}, term {})", log.last_index().value(),
-                             log.last_term().value());
+      effects.back().text += fmt::format(" (this node's log ends at {}, term {})",
+                                         log.last_index().value(), log.last_term().value());
     }
   }
-  add_to_list(effects, "; ", printable(node_->last_obstacle()));
-  add_to_list(effects, "; ", proposals_text(causes));
+  add_effect(effects, printable(node_->last_obstacle()));
+  add_proposals(causes, effects);
   return effects;
 }
 

@@ -74,7 +74,7 @@ class TallyHost : public RaftHost, private tally::Network {
   std::string followers_text() const override;
   std::string sessions_text() const override;
   const std::vector<Note>& last_notes() const override { return node_->last_notes(); }
-  std::string step_text(const std::string& causes) const override;
+  Effects step_effects(const std::string& causes) const override;
 
  protected:
   // A subclass that runs the node in another way tells this class about it with these functions.
@@ -109,7 +109,7 @@ class TallyHost : public RaftHost, private tally::Network {
 
   void choose_directory_id();
   NodeConfig node_config() const;
-  std::string proposals_text(const std::string& causes) const;
+  void add_proposals(const std::string& causes, Effects& effects) const;
 
   LocalReads* const local_reads_;
   // The node and its write-ahead log. Both are nullopt while the host is down.

@@ -70,7 +70,7 @@ std::string TallyOracles::name_of(const TallyHost& host) {
 
 void TallyOracles::on_session_expired(const SessionId& session, LogIndex index) {
   if (!answers().sessions().is_open(session, index)) return;
-  violate("sessions", "an open session is refused as expired",
+  violate(Oracle::kSessions, "an open session is refused as expired",
           fmt::format(
               "a client was told that its session {} has expired, but the session is still open",
               session.number));
@@ -121,7 +121,7 @@ void TallyOracles::on_start(const TallyHost& host) {
   // Forgetting the term or the vote is a bug, unless the node itself reports that disk damage
   // destroyed them.
   if (forgot && !raft.votes_lost()) {
-    violate("durability", "a restart forgot the term or the vote",
+    violate(Oracle::kDurability, "a restart forgot the term or the vote",
             fmt::format("{} starts with {}, but it had saved {} to disk", name_of(host),
                         hard_state_text(raft.hard_state()), hard_state_text(expected)));
   }
@@ -208,7 +208,7 @@ void TallyOracles::check_entries_recovered(const TallyHost& host, const DurableS
       continue;
     }
     violate(
-        "durability", "a restart lost a committed entry",
+        Oracle::kDurability, "a restart lost a committed entry",
         fmt::format("{} starts without entry {} of term {}, which is committed and was on its disk",
                     name_of(host), i, before.terms[i - 1].value()),
         {}, {}, LogIndex(i));
@@ -240,7 +240,7 @@ void TallyOracles::check_repair(const TallyHost& host, ObservedNode& observed) {
                                    observed.prefix_hashes[needs - 1] ==
                                        committed_entries_[needs - 1].prefix_hash);
   if (held) return;
-  violate("durability", "a node ends its repair without a committed entry",
+  violate(Oracle::kDurability, "a node ends its repair without a committed entry",
           fmt::format(
               "{} ends its repair without entry {}, which was committed before the repair began",
               name_of(host), needs));
@@ -274,7 +274,7 @@ void TallyOracles::reset_log_to_snapshot(const TallyHost& host, ObservedNode& ob
   }
   if (count > committed_entries_.size() ||
       (count > 0 && committed_entries_[count - 1].term != base.term)) {
-    violate("state machine safety", "a log begins after an entry that was never committed",
+    violate(Oracle::kStateMachineSafety, "a log begins after an entry that was never committed",
             fmt::format("{} has a log that begins after entry {} of term {}, but that entry was "
                         "never committed",
                         name_of(host), count, base.term.value()));
@@ -331,14 +331,14 @@ const TallyOracles::ObservedNode& TallyOracles::observed_node_of(const Member& m
 }
 
 void TallyOracles::on_start_refused(const TallyHost& host) {
-  violate("durability", "recovery refuses its own directory",
+  violate(Oracle::kDurability, "recovery refuses its own directory",
           fmt::format("{}: {}", name_of(host), host.refusal()));
 }
 
 // Reports a bug: at startup, the node found its disk damaged, although the simulator never damaged
 // it. Either the recovery code is wrong, or the node relied on data that it had never synced.
 void TallyOracles::report_false_damage(const TallyHost& host, const std::string& message) {
-  violate("durability", "recovery calls an undamaged disk damaged",
+  violate(Oracle::kDurability, "recovery calls an undamaged disk damaged",
           fmt::format("{}: {}", name_of(host), message));
 }
 
@@ -385,7 +385,7 @@ void TallyOracles::check_vote_really_lost(const TallyHost& host) {
     if (number && damage_end > 0 && LogPosition{*number, damage_end} > newest.position) return;
   }
   violate(
-      "durability", "recovery reports an intact term and vote as lost",
+      Oracle::kDurability, "recovery reports an intact term and vote as lost",
       fmt::format(
           "{}: {}; but the batch in {} at offset {} is intact, and nothing after it was damaged",
           name_of(host), host.node().message(), segment_name(newest.position.segment),
@@ -446,7 +446,7 @@ void TallyOracles::on_send(const TallyHost& host, const Envelope& envelope) {
   }
   if (sent_term > observed.on_disk.hard_state.term) {
     violate(
-        "durability", "a message contains a term that is not durable",
+        Oracle::kDurability, "a message contains a term that is not durable",
         fmt::format("{} sends a message with term {}, but the term on its disk is still {}",
                     name_of(host), sent_term.value(), observed.on_disk.hard_state.term.value()));
   }
@@ -460,12 +460,12 @@ void TallyOracles::check_sent_during_repair(const TallyHost& host, const Message
   const auto* reply = std::get_if<VoteReply>(&message);
   if (std::holds_alternative<VoteRequest>(message) || (reply != nullptr && reply->granted)) {
     violate(
-        "durability", "a damaged node votes",
+        Oracle::kDurability, "a damaged node votes",
         fmt::format("{} takes part in an election before its repair is complete", name_of(host)));
   }
   const auto* append = std::get_if<AppendReply>(&message);
   if (append != nullptr && append->success && append->repair == 0) {
-    violate("durability", "a damaged node acknowledges",
+    violate(Oracle::kDurability, "a damaged node acknowledges",
             fmt::format("{} acknowledges entries up to {} before its repair is complete",
                         name_of(host), append->match_index.value()));
   }
@@ -477,13 +477,13 @@ void TallyOracles::check_sent_vote(const TallyHost& host, ObservedNode& observed
                                    NodeId candidate) {
   const auto [vote, added] = observed.votes.emplace(term, candidate);
   if (!added && vote->second != candidate) {
-    violate("election safety", "a node votes twice in one term",
+    violate(Oracle::kElectionSafety, "a node votes twice in one term",
             fmt::format("{} votes for n{} in term {}, but has already voted for n{} in that term",
                         name_of(host), candidate.value(), term.value(), vote->second.value()));
   }
   const HardState& durable = observed.on_disk.hard_state;
   if (durable.term < term || (durable.term == term && durable.voted_for != candidate)) {
-    violate("durability", "a vote is sent before it is durable",
+    violate(Oracle::kDurability, "a vote is sent before it is durable",
             fmt::format("{} votes for n{} in term {}, but its disk still has {}", name_of(host),
                         candidate.value(), term.value(), hard_state_text(durable)));
   }
@@ -510,7 +510,7 @@ void TallyOracles::check_transfer(const TallyHost& host, NodeId to) {
   }
   // The node that should take over is missing log entries. Report this, because the handover could
   // fail or lose writes that clients are still waiting for.
-  violate("leadership", "a leader hands over to a node that lacks entries",
+  violate(Oracle::kLeadership, "a leader hands over to a node that lacks entries",
           fmt::format("{} asks n{} to take over, but its own last entry, {}, is not on the disk of "
                       "n{}, where the log ends at entry {}",
                       name_of(host), to.value(), end, to.value(), terms.size()));
@@ -531,13 +531,13 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const ObservedNode&
     // Until the log on disk names the snapshot, recovery could not notice that the file is lost.
     if (is_covered && match <= observed.on_disk.terms.size()) return;
     if (is_covered) {
-      return violate("durability", "an acknowledged snapshot is unknown to the log",
+      return violate(Oracle::kDurability, "an acknowledged snapshot is unknown to the log",
                      fmt::format("{} acknowledges entries up to {}, but the log on its disk ends "
                                  "at entry {}, and does not refer to its snapshot yet",
                                  name_of(host), match, observed.on_disk.terms.size()));
     }
     violate(
-        "durability", "an acknowledged snapshot is not durable",
+        Oracle::kDurability, "an acknowledged snapshot is not durable",
         fmt::format(
             "{} acknowledges entries up to {}, but its snapshot up to entry {} is not on its disk",
             name_of(host), match, snapshot->last.index.value()));
@@ -557,7 +557,7 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const ObservedNode&
   const bool is_durable =
       match <= observed.on_disk.terms.size() && observed.on_disk.terms[match - 1] == claimed;
   if (is_durable) return;
-  violate("durability", "an acknowledged entry is not durable",
+  violate(Oracle::kDurability, "an acknowledged entry is not durable",
           fmt::format("{} acknowledges entries up to {}, but that entry is not on its disk, where "
                       "the log ends at entry {}",
                       name_of(host), match, observed.on_disk.terms.size()));
@@ -583,7 +583,7 @@ void TallyOracles::after_step(const TallyHost& host) {
   // report a bug only if the node was a non-voter both before and after.
   if (!could_campaign && !may_campaign(host, observed)) {
     violate(
-        "members", "a node that is not a voter begins an election",
+        Oracle::kMembers, "a node that is not a voter begins an election",
         fmt::format("{} asks for votes in term {}, but according to its own log it is not a voter",
                     name_of(host), node.raft().term().value()));
   }
@@ -610,12 +610,12 @@ void TallyOracles::after_step(const TallyHost& host) {
 void TallyOracles::check_term_and_vote(const TallyHost& host, ObservedNode& observed) {
   const HardState& now = host.node().raft().hard_state();
   if (now.term < observed.hard_state.term) {
-    violate("monotone", "a term decreases",
+    violate(Oracle::kMonotone, "a term decreases",
             fmt::format("{} goes from term {} to {}", name_of(host),
                         observed.hard_state.term.value(), now.term.value()));
   }
   if (now.term == observed.hard_state.term && observed.hard_state.voted_for != kNoNode) {
-    violate("monotone", "a vote changed within its term",
+    violate(Oracle::kMonotone, "a vote changed within its term",
             fmt::format(
                 "{} changes its vote in term {} from n{} to {}", name_of(host), now.term.value(),
                 observed.hard_state.voted_for.value(),
@@ -630,7 +630,7 @@ void TallyOracles::check_log(const TallyHost& host, ObservedNode& observed, LogI
   const Log& log = host.node().raft().log();
   if (observed.leading_term == host.node().raft().term() && observed.leading_term != Term(0) &&
       first.value() <= observed.prefix_hashes.size()) {
-    violate("leader append-only", "a leader replaced an entry of its log",
+    violate(Oracle::kLeaderAppendOnly, "a leader replaced an entry of its log",
             fmt::format("{} replaces entry {} of its own log while it is the leader of term {}",
                         name_of(host), first.value(), observed.leading_term.value()));
   }
@@ -662,7 +662,8 @@ void TallyOracles::check_log(const TallyHost& host, ObservedNode& observed, LogI
       same_index.push_back({term, prefix_hash, entry.log_time, event_time(), clock_jump_total_});
       if (i > LogIndex(1)) check_log_time(host, i, same_index.back());
     } else if (known->prefix_hash != prefix_hash) {
-      violate("log matching", "two logs share an index and a term, but differ up to that entry",
+      violate(Oracle::kLogMatching,
+              "two logs share an index and a term, but differ up to that entry",
               fmt::format("{} has entry {} of term {}, but this entry or an earlier one differs "
                           "from a log in which the same index and term were seen before",
                           name_of(host), i.value(), term.value()),
@@ -685,7 +686,7 @@ void TallyOracles::on_members_entry(const TallyHost& host, ObservedNode& observe
   const Raft& raft = host.node().raft();
   if (!raft.is_leader() || entry.term != raft.term()) return;
   if (before.index > raft.commit_index()) {
-    violate("members", "a change begins before the last one is committed",
+    violate(Oracle::kMembers, "a change begins before the last one is committed",
             fmt::format("{} changes the members in entry {}, but the previous change, in entry {}, "
                         "is not committed yet",
                         name_of(host), entry.index.value(), before.index.value()));
@@ -694,7 +695,7 @@ void TallyOracles::on_members_entry(const TallyHost& host, ObservedNode& observe
   const Members expected = before.members.is_changing() ? before.members.without_previous()
                                                         : before.members.change_to(next->list());
   if (*next == expected) return;
-  violate("members", "old and new voters can decide without each other",
+  violate(Oracle::kMembers, "old and new voters can decide without each other",
           fmt::format("{} changes the members in entry {} in such a way that a quorum before the "
                       "change might not overlap with a quorum after it",
                       name_of(host), entry.index.value()));
@@ -748,7 +749,7 @@ bool TallyOracles::may_campaign(const TallyHost& host, const ObservedNode& obser
 void TallyOracles::check_members(const TallyHost& host, const ObservedNode& observed) {
   if (host.node().raft().members() == observed.member_lists.back().members) return;
   const LogIndex index = observed.member_lists.back().index;
-  violate("members", "a node uses a list of members that differs from its log",
+  violate(Oracle::kMembers, "a node uses a list of members that differs from its log",
           fmt::format("{} uses a list of members that differs from {}", name_of(host),
                       index == LogIndex(0)
                           ? "the initial one, although its log contains no newer list"
@@ -793,14 +794,14 @@ void TallyOracles::check_log_time(const TallyHost& host, LogIndex index, const S
         index.value() - 1, index.value(), name_of(host), advanced / kMillion, passed / kMillion);
   };
   if (advanced > passed + drift + (entry.clock_jump_total - before->clock_jump_total).count()) {
-    return violate("log time", "log time runs ahead of the clocks", describe());
+    return violate(Oracle::kLogTime, "log time runs ahead of the clocks", describe());
   }
   // If one leader wrote two entries 5 s apart, their timestamps must also be about 5 s apart.
   // Across a leader change the gap may be smaller, because time without a leader is not counted.
   const bool same_leader =
       entry.term == before->term && raft.is_leader() && raft.term() == entry.term;
   if (same_leader && advanced < passed - drift) {
-    violate("log time", "log time falls behind the clocks", describe());
+    violate(Oracle::kLogTime, "log time falls behind the clocks", describe());
   }
 }
 
@@ -827,7 +828,7 @@ void TallyOracles::check_elected(const TallyHost& host, const ObservedNode& obse
   }
   if (raft.members().has_quorum(voters)) return;
   violate(
-      "election safety", "a leader without the votes of a quorum",
+      Oracle::kElectionSafety, "a leader without the votes of a quorum",
       fmt::format("{} becomes the leader of term {} without a quorum (votes: {}, voters: {})",
                   name_of(host), raft.term().value(), voters.size(), raft.members().voter_count()));
 }
@@ -841,7 +842,7 @@ void TallyOracles::check_leader(const TallyHost& host, ObservedNode& observed) {
   const auto [leader, added] = leaders_.emplace(raft.term(), host.id());
   if (!added && leader->second != host.id()) {
     violate(
-        "election safety", "two leaders in one term",
+        Oracle::kElectionSafety, "two leaders in one term",
         fmt::format("{} becomes the leader of term {}, but n{} was already elected in that term",
                     name_of(host), raft.term().value(), leader->second.value()));
     return;
@@ -857,7 +858,7 @@ void TallyOracles::check_leader(const TallyHost& host, ObservedNode& observed) {
     return;
   }
   violate(
-      "leader completeness", "a leader lacks a committed entry",
+      Oracle::kLeaderCompleteness, "a leader lacks a committed entry",
       fmt::format(
           "{} becomes the leader of term {}, but lacks entry {}, which was committed in term {}",
           name_of(host), raft.term().value(), count,
@@ -910,20 +911,20 @@ void TallyOracles::check_commit(const TallyHost& host, ObservedNode& observed) {
   const Raft& raft = host.node().raft();
   const LogIndex commit = raft.commit_index();
   if (commit < observed.commit_index) {
-    violate("monotone", "a commit index decreases",
+    violate(Oracle::kMonotone, "a commit index decreases",
             fmt::format("{} goes from commit index {} to {}", name_of(host),
                         observed.commit_index.value(), commit.value()));
     return;
   }
   if (commit.value() > observed.prefix_hashes.size()) {
-    violate("state machine safety", "a commit index is beyond the end of the log",
+    violate(Oracle::kStateMachineSafety, "a commit index is beyond the end of the log",
             fmt::format("{} commits entry {}, but its log ends at entry {}", name_of(host),
                         commit.value(), observed.prefix_hashes.size()));
     return;
   }
   const uint64_t known = std::min<uint64_t>(commit.value(), committed_entries_.size());
   if (known > 0 && observed.prefix_hashes[known - 1] != committed_entries_[known - 1].prefix_hash) {
-    violate("state machine safety", "different entries are committed at one index",
+    violate(Oracle::kStateMachineSafety, "different entries are committed at one index",
             fmt::format("{} commits an entry at or before index {} that differs from the entry "
                         "that was first committed there",
                         name_of(host), known),
@@ -938,7 +939,7 @@ void TallyOracles::check_commit(const TallyHost& host, ObservedNode& observed) {
     }
     if (Change* change = find_change(LogIndex(i), term)) change->is_committed = true;
     if (!is_durable_on_quorum(observed, LogIndex(i), term)) {
-      violate("durability", "a committed entry is not on the disks of a quorum",
+      violate(Oracle::kDurability, "a committed entry is not on the disks of a quorum",
               fmt::format("{} commits entry {} of term {}, which is on disk on only {} of {} nodes",
                           name_of(host), i, term.value(),
                           nodes_storing_entry(LogIndex(i), term).size(), nodes_.size()),
@@ -955,7 +956,7 @@ void TallyOracles::check_applied(const TallyHost& host, ObservedNode& observed) 
   const ReplicatedState& state = host.node().state();
   const LogIndex applied = state.applied_index();
   if (applied < observed.applied_index || applied > host.node().raft().commit_index()) {
-    violate("monotone", "an applied index decreases or passes the commit index",
+    violate(Oracle::kMonotone, "an applied index decreases or passes the commit index",
             fmt::format("the applied index of {} goes from {} to {} while its commit index is {}; "
                         "it must never decrease or exceed the commit index",
                         name_of(host), observed.applied_index.value(), applied.value(),
@@ -978,7 +979,7 @@ void TallyOracles::check_applied(const TallyHost& host, ObservedNode& observed) 
   }
   if (known.state_hash == state_hash && known.history_hash == state.history_hash()) return;
   violate(
-      "state machine safety", "the same entries lead to different states",
+      Oracle::kStateMachineSafety, "the same entries lead to different states",
       fmt::format("{}'s state after entry {} differs from n{}'s, although both have applied the "
                   "same entries: {}",
                   name_of(host), applied.value(), known.node.value(), difference_text(host, known)),

@@ -100,6 +100,17 @@ std::string spell_out_operations(std::string reason, const History& history,
   return reason;
 }
 
+std::optional<Violation> disorder_in(const History& history, RunResult& result) {
+  const CheckResult checked = check_history(history, CheckOptions{});
+  if (checked.verdict == CheckResult::Verdict::kOk) return std::nullopt;
+  const std::string text = spell_out_operations(checked.reason, history, checked.culprits);
+  if (checked.verdict == CheckResult::Verdict::kViolation)
+    return Violation{Oracle::kLinearizability, "no order explains what clients saw", text, 0,
+                     checked.culprits};
+  result.set_verdict(RunResult::Verdict::kUndecided, text);
+  return std::nullopt;
+}
+
 Requests counter_requests() {
   return {.make_workload =
               [](uint64_t seed, const Params& params) {
@@ -239,18 +250,18 @@ bool CounterWorkload::blame_increment(const std::string& name, const std::string
   text += first == LogIndex(0) ? " was executed in"
           : first == second    ? " was executed twice in"
                                : fmt::format(" was executed twice, in entry {} and", first.value());
-  const auto report = [&](const char* oracle, const char* clause, const char* but) {
+  const auto report = [&](Oracle oracle, const char* clause, const char* but) {
     oracles.violate(oracle, clause,
                     fmt::format("{} entry {}{}. So {}", text, second.value(), but, symptom),
                     {extra->operation});
     return true;
   };
-  if (!denials_.contains(extra->operation)) return report("exactly-once", kWrongSum, "");
+  if (!denials_.contains(extra->operation)) return report(Oracle::kExactlyOnce, kWrongSum, "");
   if (denials_.at(extra->operation) == OperationResult::Denial::kError) {
-    return report("errors", "an increment is applied although its error denies this",
+    return report(Oracle::kErrors, "an increment is applied although its error denies this",
                   ", but got an error which says that it was not applied");
   }
-  return report("planned stop", "a planned stop drops the answer to an applied increment",
+  return report(Oracle::kPlannedStop, "a planned stop drops the answer to an applied increment",
                 ", but got no answer from a server that was asked to stop, which makes a client "
                 "library repeat it");
 }
@@ -295,35 +306,28 @@ void CounterWorkload::check_sums(const StateMachine& final_state, Oracles& oracl
         name, static_cast<int64_t>(value), static_cast<int64_t>(sum.certain),
         static_cast<int64_t>(sum.possible));
     if (blame_increment(name, message, oracles)) return;
-    return oracles.violate("exactly-once", kWrongSum, message, sum.operations);
+    return oracles.violate(Oracle::kExactlyOnce, kWrongSum, message, sum.operations);
   }
 }
 
 // The checker names the operations that have seen too much, and not the one that has caused it.
-void CounterWorkload::report_disorder(std::string message, std::vector<size_t> culprits,
-                                      Oracles& oracles) const {
+void CounterWorkload::report_disorder(Violation found, Oracles& oracles) const {
+  std::vector<size_t>& culprits = found.operations;
   const std::string name = culprits.empty() ? "" : history_[culprits[0]].counter;
   if (blame_increment(name, "no order explains the answers for " + name, oracles)) return;
   if (const auto failed =
           name.starts_with(kRecordPrefix) ? find_applied_failure(history_, name) : std::nullopt) {
-    message = fmt::format("{} would explain this if it was applied. {}",
-                          describe_operation(history_[*failed]), message);
+    found.message = fmt::format("{} would explain this if it was applied. {}",
+                                describe_operation(history_[*failed]), found.message);
     culprits.insert(culprits.begin(), *failed);
   }
-  oracles.violate("linearizability", "no order explains what clients saw", message, culprits);
+  oracles.violate(found.oracle, found.clause, found.message, culprits);
 }
 
 void CounterWorkload::judge(const StateMachine* final_state, Oracles& oracles, RunResult& result) {
   if (final_state != nullptr) check_sums(*final_state, oracles, result);
   if (!oracles.violation()) {
-    const CheckResult checked = check_history(history_, CheckOptions{});
-    if (checked.verdict == CheckResult::Verdict::kViolation) {
-      report_disorder(spell_out_operations(checked.reason, history_, checked.culprits),
-                      checked.culprits, oracles);
-    } else if (checked.verdict == CheckResult::Verdict::kUnknown) {
-      result.verdict = RunResult::Verdict::kUndecided;
-      result.reason = spell_out_operations(checked.reason, history_, checked.culprits);
-    }
+    if (const auto found = disorder_in(history_, result)) report_disorder(*found, oracles);
   }
   result.history = std::move(history_);
 }

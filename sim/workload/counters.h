@@ -20,6 +20,7 @@
 #include "core/counter/history.h"
 #include "sim/plan/subject.h"
 #include "sim/workload/extra_execution.h"
+#include "sim/world/oracles.h"
 #include "sim/world/workload.h"
 
 namespace tally::sim {
@@ -72,7 +73,7 @@ class CounterWorkload final : public Workload {
 
   uint64_t bits(uint64_t lane, uint64_t number, uint64_t aspect) const;
   bool blame_increment(const std::string& name, const std::string& symptom, Oracles& oracles) const;
-  void report_disorder(std::string message, std::vector<size_t> culprits, Oracles& oracles) const;
+  void report_disorder(Violation found, Oracles& oracles) const;
   void check_sums(const StateMachine& final_state, Oracles& oracles, RunResult& result) const;
 
   uint64_t seed_;
@@ -84,6 +85,10 @@ class CounterWorkload final : public Workload {
   Duration request_timeout_;
   FindExtra find_extra_;
 };
+
+// Returns the violation if `history` is not linearizable. If the checker cannot decide that, this
+// changes the verdict in `result`.
+std::optional<Violation> disorder_in(const History& history, RunResult& result);
 
 // Makes `reason`, an error message from the linearizability checker, easier to read. The message
 // mentions client operations in a terse notation, and this function spells them out in words.

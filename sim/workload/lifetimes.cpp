@@ -199,7 +199,7 @@ void LifetimeWorkload::judge_lifetimes(Oracles& oracles) {
             {client_of_lane(seen.id.lane), seen.result.invoke_ns, seen.result.return_ns, text});
       }
       return oracles.violate(
-          "lifetimes", "a change was executed more often than it was sent",
+          Oracle::kLifetimes, "a change was executed more often than it was sent",
           fmt::format(
               "entry {} executes '{}' once too often{}", index.value(), text,
               earlier == LogIndex(0) ? "" : fmt::format(", after entry {}", earlier.value())),
@@ -236,7 +236,7 @@ void LifetimeWorkload::report(const Seen& seen, const std::string& expected,
   };
   const std::string text = seen.is_query ? query_text(seen.request) : command_text(seen.request);
   const OperationResult& result = seen.result;
-  oracles.violate("lifetimes", "an answer differs from that of the model of lifetimes",
+  oracles.violate(Oracle::kLifetimes, "an answer differs from that of the model of lifetimes",
                   fmt::format("client {}'s '{}' got '{}' at entry {}, but the model answers '{}'",
                               client_of_lane(seen.id.lane), text, text_of(result.reply),
                               result.index.value(), text_of(expected)),

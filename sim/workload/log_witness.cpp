@@ -198,7 +198,7 @@ void LogWitness::check_answer(const RecordedOperation& seen, const OperationResu
   if (result.status == Operation::Status::kUnknown) return;
   if (result.status == Operation::Status::kFailed) {
     return oracles.violate(
-        "witness", "a failed command was executed",
+        Oracle::kWitness, "a failed command was executed",
         fmt::format("{} was reported as not applied, but it is in the log, and the model {}",
                     text_of(seen), answer_text(expected)),
         {}, {to_involved_request(seen)});
@@ -207,7 +207,7 @@ void LogWitness::check_answer(const RecordedOperation& seen, const OperationResu
       result.index == expected.index) {
     return;
   }
-  oracles.violate("witness", "an answer differs from that of the model",
+  oracles.violate(Oracle::kWitness, "an answer differs from that of the model",
                   fmt::format("{}, but the model {}", text_of(seen), answer_text(expected)), {},
                   {to_involved_request(seen)});
 }
@@ -221,7 +221,7 @@ void LogWitness::check_real_time(Oracles& oracles) const {
     const bool known = seen->result.status != Operation::Status::kUnknown;
     if (latest != nullptr && known && end_ns && *end_ns < latest->result.invoke_ns) {
       return oracles.violate(
-          "witness", "the log contradicts real time",
+          Oracle::kWitness, "the log contradicts real time",
           fmt::format("{} ended before {} began, but the log has them in the opposite order",
                       text_of(*seen), text_of(*latest)),
           {}, {to_involved_request(*seen), to_involved_request(*latest)});
@@ -238,13 +238,13 @@ void LogWitness::check_command(const OperationId& id, const OperationResult& exp
   const auto found = commands_.find(id);
   if (found == commands_.end()) {
     return oracles.violate(
-        "witness", "a command was executed that no client has sent",
+        Oracle::kWitness, "a command was executed that no client has sent",
         fmt::format("entry {} contains a command that no client has sent", expected.index.value()),
         {}, {}, expected.index);
   }
   RecordedOperation& seen = found->second;
   if (seen.executed) {
-    return oracles.violate("witness", "a command was executed twice",
+    return oracles.violate(Oracle::kWitness, "a command was executed twice",
                            fmt::format("{} was executed a second time at entry {}", text_of(seen),
                                        expected.index.value()),
                            {}, {to_involved_request(seen)});
@@ -283,7 +283,7 @@ void LogWitness::judge(const StateMachine* /*final_state*/, Oracles& oracles,
   }
   if (query != queries_.end()) {
     oracles.violate(
-        "witness", "an answer refers to an entry beyond the end of the log",
+        Oracle::kWitness, "an answer refers to an entry beyond the end of the log",
         fmt::format("{}, but the committed log ends at entry {}", text_of(*query), log_.size()), {},
         {to_involved_request(*query)});
   }
@@ -291,7 +291,7 @@ void LogWitness::judge(const StateMachine* /*final_state*/, Oracles& oracles,
     const bool answered = seen.result.status == Operation::Status::kOk ||
                           seen.result.status == Operation::Status::kRejected;
     if (answered && !seen.executed) {
-      oracles.violate("witness", "an answered command is not in the log",
+      oracles.violate(Oracle::kWitness, "an answered command is not in the log",
                       fmt::format("{} is not executed by any committed log entry", text_of(seen)),
                       {}, {to_involved_request(seen)});
     }

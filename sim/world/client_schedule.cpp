@@ -142,12 +142,16 @@ void ClientSchedule::begin_next(Lane& lane) {
 }
 
 void ClientSchedule::end(Lane& lane, std::optional<VirtualTime> sent_at, OperationResult result) {
-  lane.is_in_flight = false;
-  schedule_next(lane);
-  if (!sent_at) return count(Operation::Status::kFailed);
+  if (!sent_at) return end_unrecorded(lane, Operation::Status::kFailed);
   result.invoke_ns = sent_at->time_since_epoch().count();
   result.return_ns = queue_.now().time_since_epoch().count();
-  count(workload_.record(lane.id, lane.operation, std::move(result)));
+  end_unrecorded(lane, workload_.record(lane.id, lane.operation, std::move(result)));
+}
+
+void ClientSchedule::end_unrecorded(Lane& lane, Operation::Status status) {
+  lane.is_in_flight = false;
+  schedule_next(lane);
+  count(status);
 }
 
 void ClientSchedule::leave_open(Lane& lane, std::optional<VirtualTime> sent_at) {

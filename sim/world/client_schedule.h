@@ -136,6 +136,8 @@ class ClientSchedule {
   // schedules the next one.
   void end(Lane& lane, std::optional<VirtualTime> sent_at, OperationResult result);
   void leave_open(Lane& lane, std::optional<VirtualTime> sent_at);
+  // Like end(), for a cluster that keeps the history itself.
+  void end_unrecorded(Lane& lane, Operation::Status status);
   void count(Operation::Status status);
   // Counts answers to operations that no lane has made.
   void count_answers(uint64_t count) { counts_.ok += count; }

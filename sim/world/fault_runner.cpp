@@ -93,7 +93,10 @@ void FaultRunner::begin(size_t position) {
       text += "; no node leads, so the fault hits the node with the highest term";
     }
   }
-  env_.narrator.write_line(env_.queue.now(), "fault", text + (effective ? "" : " (had no effect)"));
+  env_.narrator.write_line({.at = env_.queue.now(),
+                            .who = {Who::kFault},
+                            .words = text + (effective ? "" : " (had no effect)"),
+                            .targets = effective ? state.targets : std::vector<uint32_t>()});
   if (!effective) {
     ++no_effect_count_;
     return;
@@ -175,7 +178,7 @@ void FaultRunner::end(size_t position) {
   record_affected_hosts(state);
   if (env_.story != nullptr) env_.story->end_fault(position, env_.queue.now());
   if (env_.narrator.is_enabled()) {
-    env_.narrator.write_line(env_.queue.now(), "fault", "ends: " + fault_text(fault));
+    env_.narrator.write_line({env_.queue.now(), {Who::kFault}, "ends: " + fault_text(fault)});
   }
   switch (traits_of(fault.kind()).scope) {
     case FaultScope::kMessages: env_.network.remove_filter(position); break;
@@ -316,9 +319,10 @@ void FaultRunner::trace_affected_messages() {
     state.hit = true;
     if (env_.story != nullptr) env_.story->mark_host_affected(affected.from);
     env_.narrator.write_line(
-        env_.queue.now(), "fault",
-        fmt::format("fault {} affects a message of type {} from n{} to n{}", fault.id(),
-                    affected.what, affected.from + 1, affected.to + 1));
+        {env_.queue.now(),
+         {Who::kFault},
+         fmt::format("fault {} affects a message of type {} from n{} to n{}", fault.id(),
+                     affected.what, affected.from + 1, affected.to + 1)});
   }
 }
 
@@ -393,8 +397,8 @@ void FaultRunner::trace_undone_names(const Host& host) {
   if (!env_.narrator.is_enabled()) return;
   const std::string undone = host.disk().undone_names_text();
   if (undone.empty()) return;
-  env_.narrator.write_line(env_.queue.now(), fmt::format("n{}", host.id().value()),
-                           "the loss of power undoes " + undone);
+  env_.narrator.write_line(
+      {env_.queue.now(), Who::node(host.id().value()), "the loss of power undoes " + undone});
 }
 
 // Applies a fault that corrupts or erases data on the host's disk. Returns false if the fault had
@@ -410,7 +414,7 @@ bool FaultRunner::damage_disk(const Fault& fault, Host& host) {
   const std::string what = host.damage(fault);
   if (what.empty()) return false;
   ++damage_count_;
-  env_.narrator.write_line(env_.queue.now(), fmt::format("n{}", host.id().value()), what);
+  env_.narrator.write_line({env_.queue.now(), Who::node(host.id().value()), what});
   return true;
 }
 
@@ -501,8 +505,8 @@ void FaultRunner::start_node(Host& host) {
     return;
   }
   if (!host.refusal().empty()) {
-    env_.narrator.write_line(env_.queue.now(), fmt::format("n{}", host.id().value()),
-                             "cannot start: " + host.refusal());
+    env_.narrator.write_line(
+        {env_.queue.now(), Who::node(host.id().value()), "cannot start: " + host.refusal()});
   }
   handle_node_exit(host, host.take_exit_reason());
 }
@@ -518,10 +522,10 @@ void FaultRunner::count_failed_sync(const Host& host) {
 void FaultRunner::handle_node_exit(Host& host, Host::ExitReason reason) {
   if (reason == Host::ExitReason::kNone) return;
   env_.narrator.forget_causes(host);
-  env_.narrator.write_line(env_.queue.now(), fmt::format("n{}", host.id().value()),
-                           reason == Host::ExitReason::kCrashPoint
-                               ? "crashes at the planned point in a disk call"
-                               : host.exit_text());
+  env_.narrator.write_line({env_.queue.now(), Who::node(host.id().value()),
+                            reason == Host::ExitReason::kCrashPoint
+                                ? "crashes at the planned point in a disk call"
+                                : host.exit_text()});
   if (reason == Host::ExitReason::kCrashPoint) trace_undone_names(host);
   env_.cluster.on_node_down(host, /*is_killed=*/false);
   for (size_t position = 0; position < fault_states_.size(); ++position) {

@@ -120,9 +120,10 @@ void FaultRunner::cancel_fault(size_t position, const std::string& reason) {
   if (!first_untriggered_) first_untriggered_ = position;
   if (!env_.narrator.is_enabled()) return;
   env_.narrator.write_line(
-      env_.queue.now(), "fault",
-      fmt::format("{} (never triggered): it would have begun {}, but that did not happen {}",
-                  fault_text(fault), trigger_text(fault.trigger()), reason));
+      {env_.queue.now(),
+       {Who::kFault},
+       fmt::format("{} (never triggered): it would have begun {}, but that did not happen {}",
+                   fault_text(fault), trigger_text(fault.trigger()), reason)});
 }
 
 // Some faults begin only when a condition holds, such as "a leader exists". This function returns

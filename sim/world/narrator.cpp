@@ -1,7 +1,5 @@
 #include "sim/world/narrator.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <string_view>
 #include <utility>
@@ -16,19 +14,8 @@ void add_to_list(std::string& list, std::string_view between, std::string_view i
   list += item;
 }
 
-std::string ms_text(int64_t ns) {
-  return fmt::format("{}.{:03}", ns / 1'000'000, ns / 1000 % 1000);
-}
-
-std::string trace_line(VirtualTime at, std::string_view who, std::string_view text) {
-  return fmt::format("{:>10} ms  {:<9} {}", ms_text(at.time_since_epoch().count()), who, text);
-}
-
-std::string endpoint_text(Endpoint endpoint) {
-  if (is_client(endpoint)) {
-    return fmt::format("client {}", endpoint.value() - kFirstClient.value());
-  }
-  return fmt::format("n{}", endpoint.value());
+void add_effect(Effects& effects, std::string text, Effect::Kind kind) {
+  if (!text.empty()) effects.push_back({std::move(text), kind});
 }
 
 Narrator::Pending& Narrator::pending(size_t number) {
@@ -37,55 +24,61 @@ Narrator::Pending& Narrator::pending(size_t number) {
 }
 
 void Narrator::add_cause(const Host& host, std::string text) {
-  std::string& causes = pending(host.number()).causes;
-  if (causes == kSocketsReadyText) causes.clear();
-  add_to_list(causes, " + ", text);
+  Pending& node = pending(host.number());
+  if (std::exchange(node.has_vague_cause, false)) node.causes.clear();
+  add_to_list(node.causes, " + ", text);
   running_host_ = host.number();
 }
 
-void Narrator::add_wake_cause(const Host& host, std::string_view text) {
-  if (pending(host.number()).causes.empty()) add_cause(host, std::string(text));
+void Narrator::add_wake_cause(const Host& host) {
   running_host_ = host.number();
+  if (pending(host.number()).causes.empty()) add_cause(host, "wakes up");
+}
+
+void Narrator::add_sockets_cause(const Host& host) {
+  running_host_ = host.number();
+  if (!pending(host.number()).causes.empty()) return;
+  add_cause(host, "its sockets are ready");
+  pending(host.number()).has_vague_cause = true;
 }
 
 void Narrator::forget_causes(const Host& host) { pending(host.number()) = Pending(); }
 
-void Narrator::step(VirtualTime at, const Host& host, std::string effects,
+void Narrator::step(VirtualTime at, const Host& host, Effects effects,
                     const std::vector<Note>& notes, bool always) {
-  const Pending collected = std::exchange(pending(host.number()), Pending());
-  add_to_list(effects, "; ", collected.effects);
-  if (effects.empty() && always) effects = "nothing to report";
-  if (effects.empty() && collected.has_news) effects = kIdleText;
-  if (effects.empty()) return;
-  std::vector<NoteKind> kinds;
-  for (const Note& note : notes) kinds.push_back(note.kind);
-  write_line(at, fmt::format("n{}", host.id().value()),
-             fmt::format("{} -> {}", collected.causes, effects), collected.noise, std::move(kinds));
+  Pending collected = std::exchange(pending(host.number()), Pending());
+  effects.insert(effects.end(), collected.effects.begin(), collected.effects.end());
+  if (effects.empty() && always) add_effect(effects, "nothing to report");
+  if (effects.empty() && !collected.has_news) return;
+  TraceLine line{at, Who::node(host.id().value()), std::move(collected.causes), TraceLine::kStep,
+                 std::move(effects)};
+  for (const Note& note : notes) line.notes.push_back(note.kind);
+  line.is_noise = collected.noise;
+  write_line(std::move(line));
 }
 
 void Narrator::on_check_failed(VirtualTime at, const std::string& why) {
-  if (running_host_ == kNoHost) {
-    write_line(at, "world", why);
-    return;
-  }
+  if (running_host_ == kNoHost) return write_line({at, {Who::kWorld}, why});
   Pending collected = std::exchange(pending(running_host_), Pending());
-  add_to_list(collected.effects, "; ", why);
-  write_line(at, fmt::format("n{}", running_host_ + 1),
-             fmt::format("{} -> {}", collected.causes, collected.effects), collected.noise);
+  add_effect(collected.effects, why);
+  write_line({at,
+              Who::node(running_host_ + 1),
+              collected.causes,
+              TraceLine::kStep,
+              collected.effects,
+              {},
+              collected.noise});
 }
 
-void Narrator::write_line(VirtualTime at, std::string_view who, std::string_view text, bool noise,
-                          std::vector<NoteKind> notes) {
-  if (story_ != nullptr) {
-    story_->add_line(at, who, text, noise || who == "fault", std::move(notes));
-  }
-  if (reader_ != nullptr) reader_(at, who, text);
+void Narrator::write_line(TraceLine line) {
+  if (reader_ != nullptr) reader_(line);
+  if (story_ != nullptr) story_->add_line(std::move(line));
 }
 
-void Narrator::write_log(VirtualTime at, std::string_view who, std::string_view line) {
+void Narrator::write_log(VirtualTime at, Who who, std::string_view line) {
   std::string text(line.substr(0, line.find_last_not_of(" \t\r") + 1));
   std::ranges::replace(text, '\t', ' ');
-  if (!text.empty()) write_line(at, who, std::string(kLogMark) + printable(text));
+  if (!text.empty()) write_line({at, who, printable(text), TraceLine::kLog});
 }
 
 }  // namespace tally::sim

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -14,25 +15,9 @@
 #include "sim/world/event_queue.h"
 #include "sim/world/host.h"
 #include "sim/world/story.h"
+#include "sim/world/trace_line.h"
 
 namespace tally::sim {
-
-// A function that receives each line of a trace, as soon as the described event has happened. `who`
-// is the node, client or other part of the world that the line is about, such as "n1", "client 0"
-// or "fault".
-using TraceReader =
-    std::function<void(VirtualTime at, std::string_view who, std::string_view text)>;
-// Formats a time in nanoseconds as milliseconds, such as "502.528".
-std::string ms_text(int64_t ns);
-// Formats one line of the trace in three columns: the time, who the line is about (such as "n1" or
-// "client 0"), and what happened.
-std::string trace_line(VirtualTime at, std::string_view who, std::string_view text);
-
-// In the trace, the report of a lost message begins with these words.
-inline constexpr std::string_view kLostText = "lost on the way";
-
-// The cause of a step for which nothing more exact is known.
-inline constexpr std::string_view kSocketsReadyText = "its sockets are ready";
 
 // Writes the trace: a readable account of what happens in a simulated run. The narrator only
 // observes, and never affects the run. When tracing is off, it costs almost nothing.
@@ -54,17 +39,18 @@ class Narrator {
   // The trace has lines such as "its timer went off -> became candidate". This function supplies
   // the text before the arrow.
   void add_cause(const Host& host, std::string text);
-  // A node's line in the trace has the form "cause -> effect". This function sets the cause to
-  // "wakes up", but only if no other cause has been recorded yet. Call it when the node wakes up to
-  // handle its input.
-  void add_wake_cause(const Host& host, std::string_view text = "wakes up");
+  // A node's line in the trace has the form "cause -> effect". These functions set the cause to
+  // "wakes up" or "its sockets are ready", but only if no other cause has been recorded yet. A more
+  // exact cause replaces the second.
+  void add_wake_cause(const Host& host);
+  void add_sockets_cause(const Host& host);
   // Call this when a node goes down. It discards the inputs that the node received but never
   // handled, so that they do not appear in the node's next trace line.
   void forget_causes(const Host& host);
   // Writes a trace line that says which inputs the node has just handled and what it did in
   // response. If the node did nothing worth reporting, the line is skipped, unless `always` is
   // true or the node has ignored a message.
-  void step(VirtualTime at, const Host& host, std::string effects, const std::vector<Note>& notes,
+  void step(VirtualTime at, const Host& host, Effects effects, const std::vector<Note>& notes,
             bool always);
   // Call this when a CHECK has failed. It writes the error message `why` to the trace, and names
   // the node that was running, if any.
@@ -73,25 +59,21 @@ class Narrator {
   // if a CHECK failed later, the trace would wrongly blame the node that ran last.
   void end_event() { running_host_ = kNoHost; }
 
-  // Adds a line to the trace.
-  // - `who`: whom the line is about, such as "client 0".
-  // - `noise`: true if the line reports a randomly lost message. `tallysim explain` then treats the
-  //   loss as a possible cause of a failure.
-  // - `notes`: the kinds of events that the line reports, such as "became leader".
-  void write_line(VirtualTime at, std::string_view who, std::string_view text, bool noise = false,
-                  std::vector<NoteKind> notes = {});
+  void write_line(TraceLine line);
   // Writes a line that a program has printed. It may have any bytes.
-  void write_log(VirtualTime at, std::string_view who, std::string_view line);
+  void write_log(VirtualTime at, Who who, std::string_view line);
 
   // The trace shows a node's inputs and its reactions on one line: "causes -> effects". The parts
   // become known one by one. This struct collects them until the line is printed.
   struct Pending {
     std::string causes;
+    bool has_vague_cause = false;
+    std::set<std::string> answered;  // the requests whose answers are among the causes
     // Describes the node's outgoing messages for the trace. Only two kinds of messages are
     // mentioned:
     // - Answers to requests, such as "answers client 0: 5".
     // - Messages that the network has lost, such as "lost on the way to n2: heartbeat ...".
-    std::string effects;
+    Effects effects;
     // True if this trace line reports a message that the network dropped at random. Messages that
     // are lost because of a cut link do not count.
     bool noise = false;
@@ -118,7 +100,7 @@ class Narrator {
 
 // Adds `item` to the end of the text `list`, with `between` as a separator. Ignores empty items.
 void add_to_list(std::string& list, std::string_view between, std::string_view item);
-// Returns the name of a node or client in the trace, such as "n1" or "client 0".
-std::string endpoint_text(Endpoint endpoint);
+// Ignores an empty text.
+void add_effect(Effects& effects, std::string text, Effect::Kind kind = Effect::kPlain);
 
 }  // namespace tally::sim

@@ -6,18 +6,18 @@
 
 namespace tally::sim {
 
-void Oracles::violate(std::string_view oracle, std::string_view clause, std::string message,
+std::string fingerprint(const Violation& violation) {
+  return printable(std::string(name_of(violation.oracle)) + ": " + violation.clause);
+}
+
+void Oracles::violate(Oracle oracle, std::string_view clause, std::string message,
                       std::vector<size_t> operations, std::vector<InvolvedRequest> requests,
                       LogIndex entry) {
   if (violation_) return;
   // Many messages end with the output of a program.
   if (message.ends_with('\n')) message.pop_back();
-  violation_ = Violation{std::string(oracle),
-                         std::string(clause),
-                         printable(message),
-                         event_,
-                         std::move(operations),
-                         std::move(requests),
+  violation_ = Violation{oracle, std::string(clause),   printable(message),
+                         event_, std::move(operations), std::move(requests),
                          entry};
 }
 

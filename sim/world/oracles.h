@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "core/types.h"
+#include "sim/plan/oracle_list.h"
 #include "sim/world/event_queue.h"
 #include "sim/world/excuses.h"
 
@@ -31,9 +32,9 @@ struct InvolvedRequest {
 
 // A rule that was broken in a run.
 struct Violation {
-  // The name of the oracle that found the violation. An oracle is a part of the simulator that
-  // checks certain rules.
-  std::string oracle;
+  // The oracle that found the violation. An oracle is a part of the simulator that checks certain
+  // rules.
+  Oracle oracle = Oracle::kCheck;
   // The kind of failure, such as "a leader replaced an entry of its log". It contains no names or
   // numbers, so that we can recognize the same failure in other runs. Two failures are the same if
   // both `oracle` and `clause` are equal.
@@ -50,6 +51,10 @@ struct Violation {
   // The index of the log entry that the violation is about, or 0 if it is not about a single entry.
   LogIndex entry = {};
 };
+
+// Returns a label such as "election safety: two leaders in one term". Violations with equal labels
+// count as the same failure.
+std::string fingerprint(const Violation& violation);
 
 // Counts the membership changes of a run by their outcome: committed, rolled back or abandoned.
 struct MemberChanges {
@@ -79,7 +84,7 @@ class Oracles {
   const std::optional<Violation>& violation() const { return violation_; }
   // Reports that a rule was broken. Only the first report of a run is kept. Marked `cold` because
   // it is rarely called.
-  [[gnu::cold]] void violate(std::string_view oracle, std::string_view clause, std::string message,
+  [[gnu::cold]] void violate(Oracle oracle, std::string_view clause, std::string message,
                              std::vector<size_t> operations = {},
                              std::vector<InvolvedRequest> requests = {}, LogIndex entry = {});
   // Ends the run with the verdict kUnsupported, even after a violation: the simulator has met a

@@ -8,6 +8,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -26,7 +27,7 @@ namespace tally::sim {
 // Everything that determines a simulated run, and the options for recording it.
 struct RunSpec {
   Subject subject;
-  // If you add a field that affects the simulation, add it to RunRequest in scenario.proto too.
+  // If you add a field that affects the simulation, add it to lib/simulator/packing.cpp too.
   // Otherwise, runs in child processes will not get it.
   uint64_t seed = 0;
   // The run's settings, such as the number of nodes.
@@ -80,7 +81,8 @@ struct RunSpec {
   uint64_t trail_last = 0;
 };
 
-// The verdict on a run, and what was recorded about it.
+// The verdict on a run, and what was recorded about it. lib/simulator/packing.cpp lists the fields
+// that a run in a child process sends back.
 struct RunResult {
   // How the run ended:
   // - kOk: the run has passed.
@@ -96,9 +98,9 @@ struct RunResult {
   // - The run passed because its scenario expected a rule to be broken. The text then describes
   //   that violation.
   std::string reason;
-  std::optional<Violation> violation;
+  std::optional<Violation> violation;  // exactly if the verdict is kViolation
   uint64_t seed = 0;
-  uint64_t digest = 0;
+  uint64_t digest = 0;  // 0 if the run's process has died
   // The value of the run's hash (`digest`) after every 64th event (Digest::kCheckpointInterval).
   // Comparing these values shows roughly where two runs begin to differ.
   std::vector<uint64_t> checkpoints;
@@ -168,8 +170,23 @@ struct RunResult {
   // The requests of the clients, and the answers that they received. Filled only if the run uses
   // the counter state machine.
   History history;
+  // These two are set only for runs in a child process: their processor time, and why they could
+  // not use a copy of a boot.
+  uint64_t cpu_ns = 0;
+  std::string sharing_problem;
+
+  bool is_ok() const { return verdict == Verdict::kOk; }
+  bool is_unsupported() const { return verdict == Verdict::kUnsupported; }
+  bool violates(Oracle oracle) const { return violation && violation->oracle == oracle; }
+  // These two replace the verdict.
+  void set_violation(Violation found);
+  // REQUIRES: `other` is not kViolation.
+  void set_verdict(Verdict other, std::string why);
 };
 
 std::string to_string(RunResult::Verdict verdict);
+std::optional<RunResult::Verdict> verdict_named(std::string_view name);
+// Returns the fingerprint of the violation, or else the name of the verdict.
+std::string fingerprint(const RunResult& result);
 
 }  // namespace tally::sim

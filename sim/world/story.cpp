@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "sim/world/narrator.h"
-
 namespace tally::sim {
 namespace {
 
@@ -56,11 +54,9 @@ void Story::mark_host_affected(uint32_t host) {
   if (!events_.empty()) link_to_previous_event(host);
 }
 
-void Story::add_line(VirtualTime at, std::string_view who, std::string_view text, bool is_fault,
-                     std::vector<NoteKind> notes) {
-  if (events_.empty()) return;
-  events_.back().lines.push_back(
-      {events_.size(), at, std::string(who), std::string(text), is_fault, std::move(notes)});
+void Story::add_line(TraceLine line) {
+  line.event = events_.size();
+  if (!events_.empty()) events_.back().lines.push_back(std::move(line));
 }
 
 void Story::add_message(Message message) {
@@ -141,15 +137,15 @@ void Story::end_fault(size_t position, VirtualTime at) {
   }
 }
 
-std::vector<Story::Line> Story::lines() const {
-  std::vector<Line> all;
+std::vector<TraceLine> Story::lines() const {
+  std::vector<TraceLine> all;
   for (const EventRecord& event : events_) {
     all.insert(all.end(), event.lines.begin(), event.lines.end());
   }
   return all;
 }
 
-std::vector<Story::Line> Story::lines_leading_to(const std::vector<uint64_t>& events) const {
+std::vector<TraceLine> Story::lines_leading_to(const std::vector<uint64_t>& events) const {
   std::vector<bool> is_ancestor(events_.size() + 1, false);
   std::vector<uint64_t> to_visit;
   for (const uint64_t event : events) {
@@ -162,33 +158,23 @@ std::vector<Story::Line> Story::lines_leading_to(const std::vector<uint64_t>& ev
     is_ancestor[event] = true;
     for (const uint64_t cause : events_[event - 1].causes) to_visit.push_back(cause);
   }
-  std::vector<Line> lines;
+  std::vector<TraceLine> lines;
   for (uint64_t event = 1; event <= events_.size(); ++event) {
     if (!is_ancestor[event]) continue;
-    const std::vector<Line>& told = events_[event - 1].lines;
+    const std::vector<TraceLine>& told = events_[event - 1].lines;
     lines.insert(lines.end(), told.begin(), told.end());
   }
   return lines;
 }
 
-// Returns the ids of the events that have a matching line in the trace. A line matches if
-// `matches(line)` is true. An event's id is its number in the run, counted from 1.
-template <class Matches>
-std::vector<uint64_t> Story::events_with(Matches matches) const {
+std::vector<uint64_t> Story::events_with(
+    const std::function<bool(const TraceLine&)>& matches) const {
   std::vector<uint64_t> events;
   for (uint64_t event = 1; event <= events_.size(); ++event) {
-    const std::vector<Line>& lines = events_[event - 1].lines;
+    const std::vector<TraceLine>& lines = events_[event - 1].lines;
     if (std::any_of(lines.begin(), lines.end(), matches)) events.push_back(event);
   }
   return events;
-}
-
-std::vector<uint64_t> Story::events_about(std::string_view who) const {
-  return events_with([&](const Line& line) { return line.who == who; });
-}
-
-std::vector<uint64_t> Story::events_containing(std::string_view text) const {
-  return events_with([&](const Line& line) { return line.text.find(text) != std::string::npos; });
 }
 
 uint64_t Story::client_event_at(uint32_t client, VirtualTime at) const {

@@ -14,7 +14,6 @@
 // Recording has no influence on the run.
 #pragma once
 
-#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <functional>
@@ -25,43 +24,16 @@
 #include <vector>
 
 #include "core/counter/history.h"
-#include "core/note.h"
 #include "sim/world/event_queue.h"
 #include "sim/world/host.h"
 #include "sim/world/node_status.h"
 #include "sim/world/sim_network.h"
+#include "sim/world/trace_line.h"
 
 namespace tally::sim {
 
-inline constexpr std::string_view kIdleText = "no effect";
-// Stands before a line that a program has printed.
-inline constexpr std::string_view kLogMark = "| ";
-
 class Story {
  public:
-  // One line of the trace, and the event to which it belongs.
-  struct Line {
-    // The number of the simulated event that produced this line of the trace. The first event of a
-    // run has the number 1.
-    uint64_t event = 0;
-    VirtualTime at;
-    std::string who;
-    std::string text;
-    // True if this line reports a fault, such as a crash or a random message loss. To keep its
-    // output short, the command `tallysim explain` skips most lines before the first fault.
-    bool is_fault = false;
-    // A node reports each important action, such as becoming leader, in a "note". This lists the
-    // kinds of notes in this trace line, if any.
-    std::vector<NoteKind> notes = {};
-
-    bool is_log() const { return text.starts_with(kLogMark); }
-    // True if the line only says that a message has arrived, and that the node did nothing.
-    bool is_idle() const { return !is_log() && text.ends_with(kIdleText); }
-    bool has_note(NoteKind kind) const {
-      return std::find(notes.begin(), notes.end(), kind) != notes.end();
-    }
-  };
-
   // A message between two nodes, or between a client and a node.
   struct Message {
     // The number of the simulator event in which the message was handled or lost. This can be later
@@ -156,10 +128,8 @@ class Story {
   // Records that the current event affects `host`. A fault can affect several hosts, so call this
   // once for each of them.
   void mark_host_affected(uint32_t host);
-  // Stores a line of the trace as part of the current event. `who` says what the line is about: the
-  // name of a node or a client, or a word such as "fault".
-  void add_line(VirtualTime at, std::string_view who, std::string_view text, bool is_fault,
-                std::vector<NoteKind> notes = {});
+  // Stores a line of the trace as part of the current event.
+  void add_line(TraceLine line);
   // Records that `message` arrived or was lost during the current event.
   void add_message(Message message);
   // Marks the most recently added message as ignored by its receiver.
@@ -190,19 +160,15 @@ class Story {
   const std::vector<LogEntry>& log_entries() const { return log_entries_; }
   const std::vector<Request>& requests() const { return requests_; }
   // Returns all lines of the trace.
-  std::vector<Line> lines() const;
+  std::vector<TraceLine> lines() const;
   // Returns the part of the trace that shows `events` and everything that led to them, oldest line
   // first.
-  std::vector<Line> lines_leading_to(const std::vector<uint64_t>& events) const;
+  std::vector<TraceLine> lines_leading_to(const std::vector<uint64_t>& events) const;
   // Returns the number of the event that happened on this client exactly at the time `at`, or 0 if
   // there is none. If there are several, returns the last one.
   uint64_t client_event_at(uint32_t client, VirtualTime at) const;
-  // Searches the trace for lines about `who`, and returns their event numbers. For example,
-  // events_about("n1") finds the events about node 1.
-  std::vector<uint64_t> events_about(std::string_view who) const;
-  // Searches the trace for lines that contain `text`. Returns the events that produced these lines,
-  // as a list of event numbers.
-  std::vector<uint64_t> events_containing(std::string_view text) const;
+  // Returns the numbers of the events that have a line which `matches`.
+  std::vector<uint64_t> events_with(const std::function<bool(const TraceLine&)>& matches) const;
   // The result has one element for each host, and then one for each client. Each element is the
   // number of the last event that happened there, or 0 if none did.
   const std::vector<uint64_t>& last_events() const { return last_events_; }
@@ -214,13 +180,11 @@ class Story {
     uint32_t endpoint = 0;
     // The numbers of the events that led directly to this event.
     std::vector<uint64_t> causes;
-    std::vector<Line> lines;
+    std::vector<TraceLine> lines;
   };
 
   void link_to_previous_event(uint32_t endpoint);
   VirtualTime now() const { return events_.empty() ? VirtualTime() : events_.back().at; }
-  template <class Matches>
-  std::vector<uint64_t> events_with(Matches matches) const;
 
   const uint32_t host_count_;
   // All events so far. The event with number N is at position N - 1.

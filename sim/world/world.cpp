@@ -23,17 +23,6 @@ uint64_t first_seed_of(const RunSpec& spec) {
 
 }  // namespace
 
-std::string to_string(RunResult::Verdict verdict) {
-  switch (verdict) {
-    case RunResult::Verdict::kOk: return "ok";
-    case RunResult::Verdict::kViolation: return "violation";
-    case RunResult::Verdict::kVacuous: return "vacuous";
-    case RunResult::Verdict::kUndecided: return "undecided";
-    case RunResult::Verdict::kUnsupported: return "unsupported";
-  }
-  return "?";
-}
-
 World::World(const RunSpec& spec)
     : spec_(spec),
       network_(first_seed_of(spec), spec.params.network(), spec.params.steady_ms(),
@@ -69,8 +58,9 @@ World::World(const RunSpec& spec)
                .story = story_.get()}) {
   network_.force_noise(spec.noise);
   if (narrator_.is_enabled()) {
-    oracles_.set_excuse_reader(
-        [this](const std::string& text) { narrator_.write_line(queue_.now(), "excuse", text); });
+    oracles_.set_excuse_reader([this](const std::string& text) {
+      narrator_.write_line({queue_.now(), {Who::kExcuse}, text});
+    });
   }
   if (story_ != nullptr) queue_.remember_origins();
   result_.seed = spec.seed;
@@ -123,10 +113,10 @@ void World::step(const Event& event) {
         "not stuck, raise the limit with --set event_count_max=N",
         event_count_);
     cluster_->on_breakdown(text);
-    oracles_.violate("hang", "the run has too many events", text);
+    oracles_.violate(Oracle::kHang, "the run has too many events", text);
   }
   if (!network_.codec_error().empty()) {
-    oracles_.violate("codec", "the wire codec failed", network_.codec_error());
+    oracles_.violate(Oracle::kCodec, "the wire codec failed", network_.codec_error());
   }
 }
 
@@ -224,7 +214,7 @@ void World::dispatch_to_host(const Event& event) {
       stepped = host.on_wake(event.a);
       break;
     case EventKind::kSocketsReady:
-      if (narrator_.is_enabled()) narrator_.add_wake_cause(host, kSocketsReadyText);
+      if (narrator_.is_enabled()) narrator_.add_sockets_cause(host);
       stepped = host.on_sockets_ready();
       break;
     default:
@@ -307,7 +297,7 @@ RunResult World::result_of_failed_check(const std::string& message) {
                             named == std::string::npos ? message : message.substr(named));
   print_trail();
   cluster_->on_breakdown("the simulator has failed: " + message);
-  give_verdict(Violation{"check", clause, message, event_count_});
+  give_verdict(Violation{Oracle::kCheck, clause, message, event_count_});
   result_.digest = digest_.value();
   result_.checkpoints = digest_.checkpoints();
   Digest with_this_event = digest_;
@@ -319,12 +309,9 @@ RunResult World::result_of_failed_check(const std::string& message) {
 
 void World::give_verdict(const std::optional<Violation>& violation) {
   if (oracles_.limit()) {
-    result_.verdict = RunResult::Verdict::kUnsupported;
-    result_.reason = *oracles_.limit();
+    result_.set_verdict(RunResult::Verdict::kUnsupported, *oracles_.limit());
   } else if (violation) {
-    result_.verdict = RunResult::Verdict::kViolation;
-    result_.violation = violation;
-    result_.reason.clear();
+    result_.set_violation(*violation);
   }
 }
 

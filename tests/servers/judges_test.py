@@ -169,6 +169,8 @@ for event in map(json.loads, sys.stdin):
 
     def test_a_check_may_answer_as_jepsen_does_or_over_several_lines(self):
         for output, outcome in [("{:valid? true}", "ok"), ('{\n"broken": "a"\n}', "rule: a"),
+                                ('{"valid?" : true}', "ok"), ('{:valid? true :a ":b"}', "ok"),
+                                ('{"valid?" : false, "anomaly-types" : ["G0"]}', "rule: G0"),
                                 ("{:valid? false, :anomaly-types (:G1c)}", "rule: G1c")]:
             self.write("output", output)
             cluster = REDIS + 'model: "kv" check: "cat {here}/output"'
@@ -185,6 +187,11 @@ for event in map(json.loads, sys.stdin):
         cluster = IDLE + 'model: "none" clients { free: true run: "sh {here}/client.sh" }'
         self.assertEqual(self.outcome(cluster), "rule: no overdraft")
         self.assertRegex(self.result["violation"]["message"], "client .: -5")
+
+    def test_an_unreadable_broken_rule_is_no_success(self):
+        self.write("client.sh", "echo '{\"broken\": \"a\" \"details\": 1}'; cat")
+        cluster = IDLE + 'model: "none" clients { free: true run: "sh {here}/client.sh" }'
+        self.assertEqual(self.outcome(cluster, codes=(5,)), "unsupported")
 
     def test_mistakes_are_named(self):
         for text, words in [

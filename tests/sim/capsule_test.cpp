@@ -29,25 +29,7 @@ RunSpec spec_of(const std::string& text) {
   return spec;
 }
 
-SeedReport report_of(const RunResult& result) {
-  SeedReport report;
-  report.set_verdict(to_string(result.verdict));
-  if (result.violation) {
-    report.set_oracle(result.violation->oracle);
-    report.set_clause(result.violation->clause);
-    report.set_violation_event(static_cast<int64_t>(result.violation->event));
-  }
-  report.set_events(static_cast<int64_t>(result.event_count));
-  report.set_digest(result.digest);
-  report.set_first_fault_event(static_cast<int64_t>(result.first_fault_event));
-  for (const uint64_t checkpoint : result.checkpoints) report.add_checkpoint(checkpoint);
-  for (const uint16_t mark : result.marks) report.add_mark(mark);
-  return report;
-}
-
-Capsule capsule_of(const RunSpec& spec) {
-  return make_capsule(spec, report_of(run(spec)), "abc123");
-}
+Capsule capsule_of(const RunSpec& spec) { return make_capsule(spec, run(spec), "abc123"); }
 
 Capsule read_back(const Capsule& capsule) {
   Capsule read;

@@ -58,7 +58,7 @@ TEST_F(BlameTest, NamesTheIncrementThatWasExecutedTwice) {
   add(5, answered_, 5);
   commit(5);
   const Violation violation = judge();
-  EXPECT_EQ(violation.oracle, "exactly-once");
+  EXPECT_EQ(violation.oracle, Oracle::kExactlyOnce);
   EXPECT_THAT(violation.operations, testing::ElementsAre(3));
   EXPECT_THAT(violation.message, testing::HasSubstr("executed twice, in entry 3 and entry 4"));
 }
@@ -70,14 +70,14 @@ TEST_F(BlameTest, NamesTheDeniedIncrementThatWasExecuted) {
   add(4, answered_, 3);
   commit(3);
   const Violation violation = judge();
-  EXPECT_EQ(violation.oracle, "errors");
+  EXPECT_EQ(violation.oracle, Oracle::kErrors);
   EXPECT_THAT(violation.operations, testing::ElementsAre(2));
 }
 
 TEST_F(BlameTest, BlamesNoIncrementForAnAnswerThatIsNotInTheLog) {
   add(1, answered_, 7);
   commit(2);
-  EXPECT_EQ(judge().oracle, "linearizability");
+  EXPECT_EQ(judge().oracle, Oracle::kLinearizability);
 }
 
 TEST_F(BlameTest, NamesTheFailedWriteOfARecordThatHasWaitedLongest) {

@@ -135,7 +135,7 @@ class ForeignSystem : public testing::Test {
     const RunResult result = world.run();
     if (result.violation) return explain_text(spec_, result, world.story(), 10);
     std::string text;
-    for (const Story::Line& line : world.story().lines()) text += line.text + "\n";
+    for (const TraceLine& line : world.story().lines()) text += line.text() + "\n";
     return text;
   }
 
@@ -290,7 +290,7 @@ TEST_F(ForeignSystem, DifferentCountersAfterTheSameEntryAreReported) {
 TEST_F(ForeignSystem, ASystemCanBringItsOwnRules) {
   EXPECT_EQ(verdict_with_bug([](Puppet& node) { node.env.violate("my rule", "details"); }),
             "my rule");
-  EXPECT_EQ(result_.violation->oracle, "system");
+  EXPECT_EQ(result_.violation->oracle, Oracle::kSystem);
   EXPECT_EQ(result_.violation->message, "n3: details");
 }
 

@@ -258,11 +258,11 @@ class OraclesTest : public ::testing::Test {
 
   void expect_no_violation() {
     EXPECT_FALSE(oracles_.violation().has_value())
-        << oracles_.violation()->oracle << ": " << oracles_.violation()->message;
+        << fingerprint(*oracles_.violation()) << ": " << oracles_.violation()->message;
   }
   void expect_violation(const std::string& oracle, const std::string& clause) {
     ASSERT_TRUE(oracles_.violation().has_value()) << "nothing fired; wanted " << clause;
-    EXPECT_EQ(oracles_.violation()->oracle, oracle);
+    EXPECT_EQ(name_of(oracles_.violation()->oracle), oracle);
     EXPECT_EQ(oracles_.violation()->clause, clause);
     EXPECT_FALSE(oracles_.violation()->message.empty());
   }
@@ -1105,9 +1105,9 @@ TEST_F(OraclesTest, LogTimeThatFallsBehindTheClocksIsReported) {
 
 TEST_F(OraclesTest, TheFirstViolationIsKeptWithItsEvent) {
   oracles_.begin_event(41, VirtualTime());
-  oracles_.violate("hang", "first", "a");
+  oracles_.violate(Oracle::kHang, "first", "a");
   oracles_.begin_event(42, VirtualTime());
-  oracles_.violate("codec", "second", "b");
+  oracles_.violate(Oracle::kCodec, "second", "b");
   EXPECT_EQ(oracles_.violation()->clause, "first");
   EXPECT_EQ(oracles_.violation()->event, 41u);
 }

@@ -5,8 +5,9 @@
 
 #include "sim/plan/failure_id.h"
 #include "sim/plan/oracle_list.h"
-#include "sim/replay/lost_files.h"
-#include "sim/replay/program_story.h"
+#include "sim/programs/lost_files.h"
+#include "sim/programs/program_story.h"
+#include "tests/sim/trace_lines.h"
 
 namespace tally::sim {
 namespace {
@@ -22,9 +23,9 @@ ProgramLog printed_log(const std::vector<std::pair<int64_t, std::string>>& lines
   return log;
 }
 
-std::vector<std::string> story_texts(const std::vector<Story::Line>& lines) {
+std::vector<std::string> story_texts(const std::vector<TraceLine>& lines) {
   std::vector<std::string> texts;
-  for (const Story::Line& line : lines) texts.push_back(line.text);
+  for (const TraceLine& line : lines) texts.push_back(line.text());
   return texts;
 }
 
@@ -95,15 +96,15 @@ TEST(Symptom, NoListedClauseSeemsToHaveOne) {
 
 TEST(LostFiles, ComplaintsAndReadsComeFirst) {
   std::vector<ProgramRecord> programs(2);
-  std::vector<Story::Line> lines;
+  std::vector<TraceLine> lines;
   for (const std::string name : {"a", "b", "log", "read", "read-last", "log.1"}) {
     programs[1].losses.push_back({moment_ms(5), {"/data/" + name}, "cuts " + name});
-    lines.push_back({1, moment_ms(5), "n2", "cuts " + name});
+    lines.push_back(told(1, Who::node(2), "cuts " + name, TraceLine::kFileLoss, moment_ms(5)));
   }
   programs[1].losses[3].read_at = moment_ms(6);
   programs[1].losses[4].read_at = moment_ms(7);
-  lines.push_back({2, moment_ms(8), "n1", "| error in b"});
-  lines.push_back({3, moment_ms(8), "n2", "| error in ./log.1."});
+  lines.push_back(printed(2, 1, "error in b"));
+  lines.push_back(printed(3, 2, "error in ./log.1."));
   fold_lost_files(programs, lines);
   EXPECT_THAT(
       story_texts(lines),
@@ -115,11 +116,11 @@ TEST(LostFiles, ComplaintsAndReadsComeFirst) {
 }
 
 TEST(ProgramStory, KeepsTheErrorThatTheVerdictQuotes) {
-  std::vector<Story::Line> lines = {{1, {}, "fault", "crash", true}, {2, {}, "n1", "| error: log"}};
+  std::vector<TraceLine> lines = {told(1, {Who::kFault}, "crash"), printed(2, 1, "error: log")};
   for (uint64_t event = 3; event < 100; ++event) {
-    lines.push_back({event, {}, "n1", "| error: " + std::string(event, 'x')});
+    lines.push_back(printed(event, 1, "error: " + std::string(event, 'x')));
   }
-  const auto none = [](const Story::Line& /*line*/) { return false; };
+  const auto none = [](const TraceLine& /*line*/) { return false; };
   EXPECT_THAT(story_texts(program_story(lines, none, 4, "n1 exits: error: log")),
               Contains("| error: log"));
 }

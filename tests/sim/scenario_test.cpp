@@ -57,7 +57,7 @@ RunResult run_scenario(const Scenario& scenario, uint64_t seed) {
 
 std::string describe_result(const RunResult& result) {
   if (!result.violation) return to_string(result.verdict) + " " + result.reason;
-  return result.violation->oracle + ": " + result.violation->message;
+  return std::string(name_of(result.violation->oracle)) + ": " + result.violation->message;
 }
 
 bool expects_violation(const Scenario& scenario) {
@@ -525,13 +525,24 @@ std::string source_of(const std::filesystem::path& path) {
 // rules.
 TEST(ScenarioText, AnExpectationCanNameAnyRuleOfAnyOracle) {
   const std::regex literal("\"([^\"]*)\"");
+  std::map<std::string, std::string_view> names;  // by their form in the code
+  for (const OracleDescription& oracle : all_oracles()) {
+    std::string camel;
+    for (char before = ' '; const char c : oracle.name) {
+      const bool begins_word = std::isalpha(std::exchange(before, c)) == 0;
+      if (std::isalpha(c) != 0) camel += begins_word ? static_cast<char>(std::toupper(c)) : c;
+    }
+    names[camel] = oracle.name;
+    EXPECT_EQ(oracle_named(oracle.name), static_cast<Oracle>(names.size() - 1)) << oracle.name;
+  }
+  EXPECT_EQ(names.size(), static_cast<size_t>(Oracle::kExpectation)) << "one has no description";
   int clauses = 0;
   for (const auto& entry : std::filesystem::recursive_directory_iterator(TALLY_SOURCE_DIR "/sim")) {
     if (!entry.is_regular_file()) continue;
     const std::string source = source_of(entry.path());
     // The simulator reports a broken rule by calling violate(check, rule, message). So we can find
     // the names of all rules by searching its source code for these calls.
-    const std::regex call("violate\\(\\s*\"([^\"]*)\",");
+    const std::regex call("violate\\(\\s*Oracle::k(\\w+),");
     for (std::sregex_iterator one(source.begin(), source.end(), call), end; one != end; ++one) {
       // We have matched the start of a violate() call. Now get the source text that follows,
       // because it contains the name of the violated rule. Stop at the fmt::format() that builds
@@ -545,7 +556,7 @@ TEST(ScenarioText, AnExpectationCanNameAnyRuleOfAnyOracle) {
            ++word) {
         ++clauses;
         EXPECT_EQ(spec_error(fmt::format("expect {{ violation: \"{}\" clause: \"{}\" }}",
-                                         (*one)[1].str(), (*word)[1].str())),
+                                         names.at((*one)[1].str()), (*word)[1].str())),
                   "");
       }
     }
@@ -610,7 +621,7 @@ RunResult run_scenario_text(const std::string& text) {
 void expect_unmet(const std::string& text, const std::string& error_part) {
   const RunResult result = run_scenario_text(text);
   ASSERT_EQ(result.verdict, RunVerdict::kViolation) << text;
-  EXPECT_EQ(result.violation->oracle, "expectation");
+  EXPECT_EQ(result.violation->oracle, Oracle::kExpectation);
   EXPECT_NE(result.violation->message.find(error_part), std::string::npos)
       << result.violation->message;
 }
@@ -666,7 +677,7 @@ TEST(Expectations, AViolationOtherThanTheExpectedOneIsStillReported) {
   const RunResult result =
       run_scenario_text(std::string(kHangs) + "expect { violation: 'durability' }");
   ASSERT_EQ(result.verdict, RunVerdict::kViolation);
-  EXPECT_EQ(result.violation->oracle, "hang");
+  EXPECT_EQ(result.violation->oracle, Oracle::kHang);
 }
 
 // ---- tests for saving a random run as a scenario file

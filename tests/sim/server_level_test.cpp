@@ -49,9 +49,7 @@ class ServerLevelTest : public testing::Test {
                        spec),
               "");
     std::string trace;
-    spec.trace = [&](VirtualTime /*at*/, std::string_view /*who*/, std::string_view text) {
-      trace += std::string(text) + "\n";
-    };
+    spec.trace = [&](const TraceLine& line) { trace += line.text() + "\n"; };
     const RunResult result = run(spec);
     EXPECT_FALSE(result.violation) << result.violation->message;
     return trace;
@@ -79,7 +77,7 @@ TEST_F(ServerLevelTest, AStoryEndsWithTheRequestItsCommandInTheLogAndItsAnswer) 
   World world(spec);
   RunResult result = world.run();
   const auto summary_of = [&](size_t operation) {
-    result.violation = Violation{"linearizability", "a clause", "a message", 1, {operation}};
+    result.violation = Violation{Oracle::kLinearizability, "a clause", "a message", 1, {operation}};
     const std::string text = explain_text(spec, result, world.story(), 10);
     return text.substr(std::min(text.size(), text.find("\nRequests, ")));
   };
@@ -181,9 +179,7 @@ TEST_F(ServerLevelTest, ARunBuildsOnTheOperationsOfARestoredOrRecoveredCluster) 
                        spec),
               "");
     std::string trace;
-    spec.trace = [&](VirtualTime /*at*/, std::string_view /*who*/, std::string_view text) {
-      trace += std::string(text) + "\n";
-    };
+    spec.trace = [&](const TraceLine& line) { trace += line.text() + "\n"; };
     const RunResult result = run(spec);
     ASSERT_FALSE(result.violation) << result.violation->message;
     EXPECT_THAT(trace, HasSubstr(sign));

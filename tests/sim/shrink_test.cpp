@@ -14,6 +14,7 @@
 #include "sim/plan/plan.h"
 #include "sim/replay/shrink_list.h"
 #include "sim/replay/shrink_times.h"
+#include "sim/replay/shrinker.h"
 
 namespace tally::sim {
 namespace {
@@ -154,21 +155,30 @@ TEST(Times, ScalingAppliesToAllTimesAndTheRunDuration) {
 
 // ---- Helpers and tests for shrink(), which makes a failing simulation as small as possible
 
-SeedReport report(const std::string& verdict, const std::string& clause) {
-  SeedReport report;
-  report.set_verdict(verdict);
-  report.set_oracle(verdict == "violation" ? "gravity" : "");
-  report.set_clause(clause);
-  report.set_events(100);
-  report.set_sim_ns(5'000'000'000);
-  return report;
+RunResult report(const std::string& verdict, const std::string& clause) {
+  RunResult result;
+  if (verdict == "violation") result.set_violation({Oracle::kSystem, clause, ""});
+  result.event_count = 100;
+  result.sim_time = ms(5000);
+  return result;
 }
+
+struct OneByOne : ShrinkHooks {
+  OneByOne() {
+    run = [this](const std::vector<RunSpec>& specs, const RunSpec* /*base*/) {
+      std::vector<RunResult> results;
+      for (const RunSpec& spec : specs) results.push_back(run_one(spec));
+      return results;
+    };
+  }
+  std::function<RunResult(const RunSpec&)> run_one;
+};
 
 // A fake simulator with a made-up bug. The bug appears only if `spec` contains all three of these:
 // - a crash of node 1
 // - the loss of one specific message, or random message loss
 // - one specific client operation, or random operations
-SeedReport fake_run(const RunSpec& spec) {
+RunResult fake_run(const RunSpec& spec) {
   const bool crash = std::any_of(spec.plan.begin(), spec.plan.end(), [](const Fault& fault) {
     return fault.kind() == CRASH && fault.target(0).node() == 1;
   });
@@ -180,22 +190,22 @@ SeedReport fake_run(const RunSpec& spec) {
       drawn_operations || std::any_of(spec.operations.begin(), spec.operations.end(),
                                       [](const ClientOperation& one) { return one.add() == 42; });
   const bool fails = crash && operation && (loss || drawn_loss) && spec.params.nodes() > 1;
-  SeedReport made = report(fails ? "violation" : "ok", fails ? "things fall up" : "");
+  RunResult made = report(fails ? "violation" : "ok", fails ? "things fall up" : "");
   if (spec.record) {
     for (int i = 1; i <= 200; ++i) {
-      NoiseEvent& noise = *made.mutable_record()->add_noise();
+      NoiseEvent& noise = *made.record.add_noise();
       noise.set_from(1);
       noise.set_to(2);
       noise.set_ordinal(i);
       noise.set_effect(NoiseEvent::LOSE);
-      ClientOperation& one = *made.mutable_record()->add_operation();
+      ClientOperation& one = *made.record.add_operation();
       one.set_client(i % 3);
       one.set_at_us(i * 10'000);
       one.set_counter("a");
       one.set_add(i);
     }
     for (size_t i = 0; i < spec.plan.size(); ++i) {
-      made.mutable_record()->add_begun_ns(1'500'000'000);
+      made.record.add_begun_ns(1'500'000'000);
     }
   }
   return made;
@@ -208,12 +218,12 @@ constexpr const char* kFakeBugScenario =
     "fault { kind: PAUSE trigger { at_ms: 2000 } target { node: 5 } } ";
 
 TEST(Shrink, KeepsOnlyWhatIsNeededToReproduceTheFailure) {
-  ShrinkHooks hooks;
-  hooks.run = fake_run;
+  OneByOne hooks;
+  hooks.run_one = fake_run;
   const ShrinkResult result = shrink(spec_of(kFakeBugScenario), "", hooks);
   EXPECT_EQ(result.error, "");
   EXPECT_TRUE(result.minimal);
-  EXPECT_EQ(fingerprint(result.after), "gravity: things fall up");
+  EXPECT_EQ(fingerprint(result.after), "system: things fall up");
   ASSERT_EQ(result.spec.plan.size(), 1u);
   EXPECT_EQ(result.spec.plan[0].kind(), CRASH);
   EXPECT_TRUE(result.spec.plan[0].trigger().has_at_ms()) << "the condition became a time";
@@ -229,15 +239,12 @@ TEST(Shrink, KeepsOnlyWhatIsNeededToReproduceTheFailure) {
 }
 
 TEST(Shrink, WritesAScenarioThatReadsBackAsTheSameRun) {
-  ShrinkHooks hooks;
-  hooks.run = fake_run;
+  OneByOne hooks;
+  hooks.run_one = fake_run;
   const ShrinkResult result = shrink(spec_of(kFakeBugScenario), "", hooks);
   const std::string text = shrunken_scenario_text(result, "things-fall-up", "seed 9");
   Scenario scenario;
   ASSERT_EQ(parse_scenario(text, "scenario", scenario), "") << text;
-  // A saved scenario names the violation that it is expected to cause. Here that is "gravity", a
-  // name that this test made up. make_run_spec() rejects unknown names, so clear the field.
-  scenario.clear_expect();
   RunSpec read;
   ASSERT_EQ(make_run_spec(scenario, static_cast<uint64_t>(scenario.seed()), {}, read), "");
   EXPECT_EQ(scenario_text(explicit_scenario(read)), scenario_text(explicit_scenario(result.spec)));
@@ -255,7 +262,7 @@ TEST(Shrink, WritesAScenarioThatReadsBackAsTheSameRun) {
 
 // A fake simulator that reports a bug whenever node 1 crashes and message 77 is lost, no matter
 // what the clients do.
-SeedReport fake_run_ignoring_clients(const RunSpec& spec) {
+RunResult fake_run_ignoring_clients(const RunSpec& spec) {
   RunSpec any = spec;
   any.operations.clear();
   any.params.mutable_workload()->set_clients(1);
@@ -272,8 +279,8 @@ std::string unwrapped(std::string text) {
 }
 
 TEST(Shrink, RemovesAllClientsIfTheFailureNeedsNoOperations) {
-  ShrinkHooks hooks;
-  hooks.run = fake_run_ignoring_clients;
+  OneByOne hooks;
+  hooks.run_one = fake_run_ignoring_clients;
   const ShrinkResult result = shrink(spec_of(kFakeBugScenario), "", hooks);
   EXPECT_EQ(result.error, "");
   EXPECT_TRUE(result.spec.operations.empty());
@@ -285,8 +292,8 @@ TEST(Shrink, RemovesAllClientsIfTheFailureNeedsNoOperations) {
 }
 
 TEST(Shrink, TheScenarioSaysSoIfOperationsRemainRandom) {
-  ShrinkHooks hooks;
-  hooks.run = [](const RunSpec& spec) {
+  OneByOne hooks;
+  hooks.run_one = [](const RunSpec& spec) {
     return spec.operations.empty() ? fake_run(spec) : report("ok", "");
   };
   const ShrinkResult result = shrink(spec_of(kFakeBugScenario), "", hooks);
@@ -301,7 +308,7 @@ TEST(Shrink, TheSummaryListsOperationsNamedInTheViolation) {
   ShrinkResult result;
   result.spec = spec_of("seed: 1");
   result.after = report("violation", "things fall up");
-  result.after.set_message("client 0's read of c25 (answered 1) came first");
+  result.after.violation->message = "client 0's read of c25 (answered 1) came first";
   for (int i = 1; i <= 26; ++i) {
     ClientOperation operation;
     operation.set_at_us(i * 1000);
@@ -317,7 +324,7 @@ TEST(Shrink, TheSummaryListsOperationsNamedInTheViolation) {
   EXPECT_NE(summary().find("client 0 reads c25"), std::string::npos) << summary();
   EXPECT_NE(summary().find("And 5 more operations."), std::string::npos) << summary();
   result.spec.operations.resize(22);
-  result.after.set_message("client 0's increment of c22 by 1 came first");
+  result.after.violation->message = "client 0's increment of c22 by 1 came first";
   EXPECT_NE(summary().find("And 1 more operation."), std::string::npos) << summary();
   result.spec.operations.resize(20);
   EXPECT_NE(summary().find("client 0 increments c20 by 1"), std::string::npos) << summary();
@@ -355,8 +362,8 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   ASSERT_TRUE(spec.operations.empty());
   ASSERT_GT(spec.params.duration_ms(), 2 * short_ms);
   std::vector<int64_t> durations_ms;
-  ShrinkHooks hooks;
-  hooks.run = [&](const RunSpec& candidate) {
+  OneByOne hooks;
+  hooks.run_one = [&](const RunSpec& candidate) {
     durations_ms.push_back(candidate.params.duration_ms());
     // The original run always fails, but a shorter run fails for only one seed in 20. This forces
     // shrink() to try several seeds.
@@ -393,8 +400,8 @@ TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {
   // Use a fake simulator with an invented bug. A run fails if its Nth request creates the record
   // h2, and its last request deletes h2 with a version from 1 to N. For example, if the 3rd request
   // creates h2, a run that ends with "delete hosts h2@3" fails.
-  ShrinkHooks hooks;
-  hooks.run = [](const RunSpec& spec) {
+  OneByOne hooks;
+  hooks.run_one = [](const RunSpec& spec) {
     bool fails = false;
     bool created = false;
     for (size_t i = spec.operations.size(); i > 0; --i) {
@@ -421,8 +428,8 @@ TEST(Shrink, TriesManySeedsToShrinkARareFailure) {
   // This fake simulator has a bug that is hard to reproduce. If any of the 100 operations is
   // removed, the run fails only when its seed is a multiple of 500. So shrink() must try many seeds
   // to find a smaller run that still fails.
-  ShrinkHooks hooks;
-  hooks.run = [&](const RunSpec& candidate) {
+  OneByOne hooks;
+  hooks.run_one = [&](const RunSpec& candidate) {
     const bool is_lucky = candidate.operations.size() == 100 || candidate.seed % 500 == 0;
     const bool fails = is_lucky && candidate.plan.size() == 1;
     return report(fails ? "violation" : "ok", fails ? "things fall up" : "");
@@ -443,8 +450,8 @@ TEST(Shrink, AShortRunCanUseOneClientAndRandomNoise) {
   // The original run has 100 operations from 20 clients. We fake a bug that also appears with just
   // eight operations from one client, if messages are delayed at random. shrink() must find this
   // much smaller run.
-  ShrinkHooks hooks;
-  hooks.run = [](const RunSpec& spec) {
+  OneByOne hooks;
+  hooks.run_one = [](const RunSpec& spec) {
     const auto is_first = [](const ClientOperation& each) { return each.client() == 0; };
     const bool is_original = spec.operations.size() == 100 && spec.noise.size() == 1;
     const bool is_similar = std::ranges::count_if(spec.operations, is_first) >= 8 &&
@@ -459,8 +466,8 @@ TEST(Shrink, AShortRunCanUseOneClientAndRandomNoise) {
 TEST(Shrink, TriesSeveralSeedsWhenReplayingRecordedOperations) {
   // Even with a fixed list of operations, the seed still decides the timing of a run. We pretend
   // that only seed 3 gives the timing that triggers the bug. So shrink() has to try several seeds.
-  ShrinkHooks hooks;
-  hooks.run = [](const RunSpec& spec) {
+  OneByOne hooks;
+  hooks.run_one = [](const RunSpec& spec) {
     return spec.operations.empty() || spec.seed == 3 ? fake_run(spec) : report("ok", "");
   };
   const ShrinkResult result = shrink(spec_of(kFakeBugScenario), "", hooks);
@@ -474,8 +481,8 @@ TEST(Shrink, TriesSeveralSeedsWhenReplayingRecordedOperations) {
 TEST(Shrink, LowersTheLogIndexThatAFaultWaitsFor) {
   // This fake simulator fails a run only if its last operation is "add 40", and a node crashes just
   // when that operation is committed.
-  ShrinkHooks hooks;
-  hooks.run = [](const RunSpec& spec) {
+  OneByOne hooks;
+  hooks.run_one = [](const RunSpec& spec) {
     const bool fails = spec.plan.size() == 1 && !spec.operations.empty() &&
                        spec.operations.back().add() == 40 &&
                        spec.plan[0].trigger().when().committed() == std::ssize(spec.operations);
@@ -495,13 +502,13 @@ TEST(Shrink, GivesTheFullEventBudgetOnlyToTheFirstAndTheLastRunOfAHang) {
   const RunSpec spec = spec_of(kFakeBugScenario);
   const int64_t budget = spec.params.event_count_max();
   int long_runs = 0;
-  ShrinkHooks hooks;
-  hooks.run = [&](const RunSpec& candidate) {
-    SeedReport made = fake_run(candidate);
-    if (made.verdict() != "violation") return made;
-    made.set_oracle("hang");
-    made.set_events(candidate.params.event_count_max());
-    if (made.events() == budget) ++long_runs;
+  OneByOne hooks;
+  hooks.run_one = [&](const RunSpec& candidate) {
+    RunResult made = fake_run(candidate);
+    if (!made.violation) return made;
+    made.violation->oracle = Oracle::kHang;
+    made.event_count = static_cast<uint64_t>(candidate.params.event_count_max());
+    if (candidate.params.event_count_max() == budget) ++long_runs;
     return made;
   };
   const ShrinkResult result = shrink(spec, "", hooks);
@@ -514,14 +521,13 @@ TEST(Shrink, GivesTheFullEventBudgetOnlyToTheFirstAndTheLastRunOfAHang) {
 TEST(Shrink, WarnsIfTheShrunkenRunIsLongButDoesNotHang) {
   // shrink() stops its trial runs after 200,000 events, so it can mistake a long run for a hang.
   // Check that it warns the user when this happens.
-  ShrinkHooks hooks;
-  hooks.run = [](const RunSpec& spec) {
+  OneByOne hooks;
+  hooks.run_one = [](const RunSpec& spec) {
     const int64_t budget = spec.params.event_count_max();
     const bool hangs = spec.plan.size() == 3 || budget < 300'000;
-    SeedReport made =
-        report(hangs ? "violation" : "ok", hangs ? "the run has too many events" : "");
-    if (hangs) made.set_oracle("hang");
-    made.set_events(hangs ? budget : 300'000);
+    RunResult made = report(hangs ? "violation" : "ok", hangs ? "the run has too many events" : "");
+    if (hangs) made.violation->oracle = Oracle::kHang;
+    made.event_count = static_cast<uint64_t>(hangs ? budget : 300'000);
     return made;
   };
   const ShrinkResult result = shrink(spec_of(kFakeBugScenario), "", hooks);
@@ -530,41 +536,64 @@ TEST(Shrink, WarnsIfTheShrunkenRunIsLongButDoesNotHang) {
             std::string::npos);
 }
 
+TEST(Shrink, TakesTheStepsOfTheSubjectWithAnyNumberOfJobs) {
+  RunSpec spec = spec_of(kFakeBugScenario);
+  spec.subject.shrink_steps = [](Shrinker& shrinker) {
+    const auto without = [](FaultKind kind) -> Shrinker::Change {
+      return [kind](RunSpec& one) {
+        std::erase_if(one.plan, [&](const Fault& fault) { return fault.kind() == kind; });
+      };
+    };
+    const std::vector changes = {without(KILL), without(CRASH), without(PAUSE), without(RING)};
+    EXPECT_EQ(shrinker.accept_first(changes), 2U) << "the first changes nothing, the second passes";
+  };
+  for (const size_t job_count : {1U, 3U}) {
+    OneByOne hooks;
+    hooks.run_one = fake_run;
+    hooks.job_count = job_count;
+    const ShrinkResult result = shrink(spec, "", hooks);
+    ASSERT_EQ(result.spec.plan.size(), 2U);
+    EXPECT_EQ(result.spec.plan[0].kind(), RING);
+    EXPECT_EQ(result.spec.params.nodes(), 5) << "the usual steps have not run";
+    EXPECT_EQ(result.run_count, job_count == 1 ? 5U : 6U);
+  }
+}
+
 TEST(Shrink, RejectsARunThatPassesOrFailsDifferently) {
-  ShrinkHooks hooks;
-  hooks.run = fake_run;
+  OneByOne hooks;
+  hooks.run_one = fake_run;
   EXPECT_NE(shrink(spec_of("seed: 1"), "", hooks).error.find("the verdict of the run is ok"),
             std::string::npos);
-  EXPECT_NE(shrink(spec_of(kFakeBugScenario), "gravity: off", hooks)
-                .error.find("not with the expected 'gravity: off'"),
+  EXPECT_NE(shrink(spec_of(kFakeBugScenario), "system: off", hooks)
+                .error.find("not with the expected 'system: off'"),
             std::string::npos);
 }
 
 TEST(Shrink, KeepsAFaultIfRemovingItChangesTheFailure) {
   // shrink() may remove a fault only if the run still fails in the same way. Here, the run fails
   // differently without the PAUSE fault, so this fault must stay.
-  ShrinkHooks hooks;
-  hooks.run = [](const RunSpec& spec) {
-    SeedReport made = fake_run(spec);
+  OneByOne hooks;
+  hooks.run_one = [](const RunSpec& spec) {
+    RunResult made = fake_run(spec);
     const bool pause = std::any_of(spec.plan.begin(), spec.plan.end(),
                                    [](const Fault& fault) { return fault.kind() == PAUSE; });
-    if (made.verdict() == "violation" && !pause) made.set_clause("things fall sideways");
+    if (made.violation && !pause) made.violation->clause = "things fall sideways";
     return made;
   };
   const ShrinkResult result = shrink(spec_of(kFakeBugScenario), "", hooks);
   EXPECT_EQ(result.spec.plan.size(), 2u);
   ASSERT_GE(result.without.size(), 2u);
-  EXPECT_EQ(result.without[1].outcome, "ends differently: gravity: things fall sideways");
+  EXPECT_EQ(result.without[1].outcome, "ends differently: system: things fall sideways");
 }
 
 TEST(Shrink, ATimeoutReturnsAPartialResultMarkedNotMinimal) {
-  ShrinkHooks hooks;
+  OneByOne hooks;
   int left = 5;
-  hooks.run = fake_run;
+  hooks.run_one = fake_run;
   hooks.out_of_time = [&] { return left-- <= 0; };
   const ShrinkResult result = shrink(spec_of(kFakeBugScenario), "", hooks);
   EXPECT_FALSE(result.minimal);
-  EXPECT_EQ(fingerprint(result.after), "gravity: things fall up");
+  EXPECT_EQ(fingerprint(result.after), "system: things fall up");
   EXPECT_NE(shrunken_scenario_text(result, "x", "y").find("Not minimal"), std::string::npos);
 }
 
@@ -574,27 +603,15 @@ TEST(Shrink, ARealRunStillFailsTheSameOracleAfterShrinking) {
   Scenario scenario = swarm_scenario();
   RunSpec spec;
   ASSERT_EQ(make_run_spec(scenario, 3, {"event_count_max=1000"}, spec), "");
-  ShrinkHooks hooks;
-  hooks.run = [](const RunSpec& candidate) {
-    RunResult result = run(candidate);
-    SeedReport made;
-    made.set_verdict(to_string(result.verdict));
-    if (result.violation) {
-      made.set_oracle(result.violation->oracle);
-      made.set_clause(result.violation->clause);
-    }
-    made.set_events(static_cast<int64_t>(result.event_count));
-    made.set_sim_ns(result.sim_time.count());
-    *made.mutable_record() = result.record;
-    return made;
-  };
+  OneByOne hooks;
+  hooks.run_one = run;
   int runs = 0;
   hooks.out_of_time = [&] { return ++runs > 150; };
   const ShrinkResult result = shrink(spec, "", hooks);
   ASSERT_EQ(result.error, "");
   const RunResult again = run(result.spec);
   ASSERT_TRUE(again.violation.has_value());
-  EXPECT_EQ(again.violation->oracle, "hang");
+  EXPECT_EQ(again.violation->oracle, Oracle::kHang);
   EXPECT_LT(result.spec.plan.size(), spec.plan.size());
 }
 

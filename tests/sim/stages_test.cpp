@@ -69,10 +69,10 @@ TEST(Stages, ARunThatGoesOnFromAnotherIsTheRunAlone) {
     change(spec);
     EXPECT_EQ(last_common_stage(base, spec), stage) << digests.size();
     shared.begin(spec, stage.value_or(0));
-    const SeedReport report = shared.finish(spec);
-    EXPECT_EQ(report.sharing_problem(), "");
-    EXPECT_EQ(report.digest(), alone.run(spec).digest()) << digests.size();
-    EXPECT_TRUE(digests.insert(report.digest()).second) << report.reason();
+    const RunResult report = shared.finish(spec);
+    EXPECT_EQ(report.sharing_problem, "");
+    EXPECT_EQ(report.digest, alone.run(spec).digest) << digests.size();
+    EXPECT_TRUE(digests.insert(report.digest).second) << report.reason;
   }
 }
 

@@ -24,9 +24,9 @@ Event event(EventKind kind, uint32_t who, int64_t at_ms) {
   return Event{VirtualTime(std::chrono::milliseconds(at_ms)), 0, kind, who, 0};
 }
 
-std::vector<std::string> texts(const std::vector<Story::Line>& lines) {
+std::vector<std::string> texts(const std::vector<TraceLine>& lines) {
   std::vector<std::string> all;
-  for (const Story::Line& line : lines) all.push_back(line.text);
+  for (const TraceLine& line : lines) all.push_back(line.text());
   return all;
 }
 
@@ -36,16 +36,16 @@ TEST(Story, LinesLeadingToAnEventIncludeOnlyItsCauses) {
   Story story(3, 1);
   // Event 1: a timer of n1.
   story.begin_event(event(EventKind::kTimer, 0, 1), 0);
-  story.add_line(VirtualTime(), "n1", "n1 sends", false);
+  story.add_line({{}, Who::node(1), "n1 sends"});
   // Event 2: a timer fires on node n2. This event is unrelated to all the others.
   story.begin_event(event(EventKind::kTimer, 1, 2), 0);
-  story.add_line(VirtualTime(), "n2", "n2 alone", false);
+  story.add_line({{}, Who::node(2), "n2 alone"});
   // Event 3: a message that was sent in event 1 arrives at n3.
   story.begin_event(event(EventKind::kDeliver, 2, 3), 1);
-  story.add_line(VirtualTime(), "n3", "n3 receives", false);
+  story.add_line({{}, Who::node(3), "n3 receives"});
   // Event 4: a later timer of n3.
   story.begin_event(event(EventKind::kTimer, 2, 4), 0);
-  story.add_line(VirtualTime(), "n3", "n3 goes on", false);
+  story.add_line({{}, Who::node(3), "n3 goes on"});
   EXPECT_EQ(texts(story.lines_leading_to({4})), (Texts{"n1 sends", "n3 receives", "n3 goes on"}));
   EXPECT_EQ(texts(story.lines_leading_to({3})), (Texts{"n1 sends", "n3 receives"}));
   EXPECT_EQ(texts(story.lines_leading_to({2})), (Texts{"n2 alone"}));
@@ -57,7 +57,7 @@ TEST(Story, AFaultIsACauseOnlyForTheNodesItTargets) {
   Story story(2, 0);
   story.begin_event(event(EventKind::kFault, 0, 1), 0);
   story.mark_host_affected(1);
-  story.add_line(VirtualTime(), "fault", "crash n2", true);
+  story.add_line({{}, {Who::kFault}, "crash n2"});
   story.begin_event(event(EventKind::kTimer, 0, 2), 0);
   story.begin_event(event(EventKind::kTimer, 1, 3), 0);
   EXPECT_EQ(texts(story.lines_leading_to({2})), Texts{});
@@ -102,7 +102,7 @@ TEST(Story, AShortenedExplanationKeepsTheLatestFaults) {
   ASSERT_TRUE(result.violation.has_value());
   // Pretend that the run has failed for another reason than a hang. explain_text() lists the causes
   // of a failure, but for a hang it would describe only the end of the run.
-  result.violation->oracle = "durability";
+  result.violation->oracle = Oracle::kDurability;
   const std::string text = explain_text(spec, result, world.story(), 10);
   EXPECT_LE(std::count(text.begin(), text.end(), '\n'), 40) << text;
   EXPECT_NE(text.find("fault 50: "), std::string::npos) << text;
@@ -150,7 +150,7 @@ TEST(Explain, ShowsTheFailedCallOfADisk) {
       "params { duration_ms: 3000 } "
       "fault { kind: SYNC_FAILS target { node: 2 } trigger { at_ms: 1000 } duration_ms: 500 }");
   expect_contains_all(
-      explain_with_violation(spec, {.oracle = "durability", .clause = "", .message = ""}),
+      explain_with_violation(spec, {.oracle = Oracle::kDurability, .clause = "", .message = ""}),
       {"n2        a call to its disk fails"});
 }
 
@@ -158,7 +158,7 @@ TEST(Explain, FoldsRoutineThatDiffersOnlyInNumbers) {
   const RunSpec spec =
       spec_with_explain("params { nodes: 1 duration_ms: 3000 workload { clients: 1 } }");
   const std::string text =
-      explain_with_violation(spec, {.oracle = "durability", .clause = "", .message = ""});
+      explain_with_violation(spec, {.oracle = Oracle::kDurability, .clause = "", .message = ""});
   expect_contains_all(text, {"proposes entry 3\n", "more like those above"});
 }
 
@@ -329,19 +329,19 @@ TEST(Explain, FindsTheTimeAtWhichAViolationBecomesVisible) {
     result.violation = violation;
     return violation_ns(result, world.story());
   };
-  EXPECT_EQ(seen_at({"durability", "", "", 0}), result.sim_time.count());
+  EXPECT_EQ(seen_at({Oracle::kDurability, "", "", 0}), result.sim_time.count());
   // Make up a violation that involves two client requests. The first is sent at 10 ns and answered
   // at 30 ns. The second is sent at 20 ns and never answered. The violation becomes visible with
   // the last answer, so seen_at() must return 30.
-  EXPECT_EQ(seen_at({"witness", "", "", 0, {}, {{0, 10, 30, ""}, {0, 20, {}, ""}}}), 30);
+  EXPECT_EQ(seen_at({Oracle::kWitness, "", "", 0, {}, {{0, 10, 30, ""}, {0, 20, {}, ""}}}), 30);
   // If the simulator finds a wrong log entry, it must report the time at which this entry was first
   // committed. Look up that time for entry 1 in the run's trace.
-  const std::vector<Story::Line> lines = world.story().lines();
-  const auto commit = std::find_if(lines.begin(), lines.end(), [](const Story::Line& line) {
-    return line.text.find("committed up to 1") != std::string::npos;
+  const std::vector<TraceLine> lines = world.story().lines();
+  const auto commit = std::find_if(lines.begin(), lines.end(), [](const TraceLine& line) {
+    return line.text().find("committed up to 1") != std::string::npos;
   });
   ASSERT_NE(commit, lines.end());
-  EXPECT_EQ(seen_at({"witness", "", "", 0, {}, {}, LogIndex(1)}),
+  EXPECT_EQ(seen_at({Oracle::kWitness, "", "", 0, {}, {}, LogIndex(1)}),
             commit->at.time_since_epoch().count());
 }
 
@@ -353,7 +353,7 @@ TEST(Explain, ALivenessFailureIsShownWithRepeatedLinesCollapsed) {
   World world(spec);
   const RunResult result = world.run();
   ASSERT_TRUE(result.violation.has_value());
-  EXPECT_EQ(result.violation->oracle, "liveness");
+  EXPECT_EQ(result.violation->oracle, Oracle::kLiveness);
   const std::string text = explain_text(spec, result, world.story(), 200);
   expect_contains_all(text, {"the liveness phase begins", "asks for pre-votes for term 1",
                              "pre-vote for n", "more like those above"});
@@ -374,7 +374,7 @@ constexpr const char* kLostAnswer =
 
 TEST(Explain, FollowsARequestThroughLossAndRetry) {
   const std::string text = explain_with_violation(
-      spec_with_explain(kLostAnswer), {"exactly-once", "a clause", "a message", 0, {0, 2}});
+      spec_with_explain(kLostAnswer), {Oracle::kExactlyOnce, "a clause", "a message", 0, {0, 2}});
   // The explanation must show what happened to both requests involved in the failure: the increment
   // by 100 and the increment by 10.
   expect_contains_all(
@@ -396,7 +396,7 @@ TEST(Explain, ShowsAReadsAnswerAndTheLogIndexItWasReadAt) {
       "operation { client: 0 at_us: 600000 counter: 'c0' get: true } "
       "fault { trigger { at_ms: 550 } kind: CLOCK_JUMP target { node: 1 } by_ms: 1 }");
   const std::string text =
-      explain_with_violation(spec, {"linearizability", "a clause", "a message", 0, {0, 1}});
+      explain_with_violation(spec, {Oracle::kLinearizability, "a clause", "a message", 0, {0, 1}});
   expect_contains_all(text, {"asks n", ": increment c0 by 1 (session 2, sequence 1)", "fault 1",
                              ": get c0", "from its state after entry 3", "answer: 1 for 'get c0'"});
 }

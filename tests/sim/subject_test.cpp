@@ -16,10 +16,11 @@
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "sim/programs/program_planner.h"
+#include "sim/programs/program_story.h"
 #include "sim/replay/capsule.h"
-#include "sim/replay/program_story.h"
 #include "sim/replay/shrink.h"
 #include "sim/tally/server/server_level.h"
+#include "tests/sim/trace_lines.h"
 
 namespace tally::sim {
 namespace {
@@ -161,7 +162,7 @@ TEST(Subject, ALimitIsNeitherAViolationNorAsExpected) {
   RunSpec spec = drawn_for(default_subject(), 1);
   spec.subject.make_cluster = [](const RunEnv& env) {
     auto cluster = default_subject().make_cluster(env);
-    cluster->oracles().violate("liveness", "a clause", "a message");
+    cluster->oracles().violate(Oracle::kLiveness, "a clause", "a message");
     cluster->oracles().give_up("no mq_open");
     return cluster;
   };
@@ -173,17 +174,15 @@ TEST(Subject, ALimitIsNeitherAViolationNorAsExpected) {
   EXPECT_EQ(result.reason, "no mq_open");
 }
 
-SeedReport ending_with(const std::string& verdict, uint64_t digest, uint64_t input_hash = 0) {
-  SeedReport report;
-  report.set_verdict(verdict);
-  report.set_digest(digest);
+RunResult ending_with(const std::string& verdict, uint64_t digest, uint64_t input_hash = 0) {
   RunResult result;
+  if (verdict == "violation") result.set_violation({});
+  result.digest = digest;
   result.inputs = {{"/bin/a", input_hash}, {"/bin/b", 1}};
-  *report.mutable_input() = inputs_of(result);
-  return report;
+  return result;
 }
 
-SeedReport confirmed_by(const std::vector<SeedReport>& endings, const std::string& harsh) {
+RunResult confirmed_by(const std::vector<RunResult>& endings, const std::string& harsh) {
   size_t count = 0;
   return tools::run_confirmed(drawn_for(some_programs(), 1, {"disk.harsh=" + harsh}),
                               [&](const RunSpec& spec) {
@@ -193,42 +192,42 @@ SeedReport confirmed_by(const std::vector<SeedReport>& endings, const std::strin
 }
 
 TEST(Subject, AFailureOfProgramsMustRepeat) {
-  const SeedReport failed = ending_with("violation", 1);
-  EXPECT_EQ(confirmed_by({failed, failed}, "false").verdict(), "violation");
-  const SeedReport report = confirmed_by({failed, ending_with("violation", 2, 7)}, "false");
-  EXPECT_EQ(report.verdict(), "unsupported");
-  EXPECT_THAT(report.reason(), HasSubstr("/bin/a has changed"));
+  const RunResult failed = ending_with("violation", 1);
+  EXPECT_EQ(confirmed_by({failed, failed}, "false").verdict, RunResult::Verdict::kViolation);
+  const RunResult report = confirmed_by({failed, ending_with("violation", 2, 7)}, "false");
+  EXPECT_EQ(report.verdict, RunResult::Verdict::kUnsupported);
+  EXPECT_THAT(report.reason, HasSubstr("/bin/a has changed"));
 }
 
 TEST(Subject, AFailureSaysWhetherItNeedsTheHarshDisk) {
-  const SeedReport failed = ending_with("violation", 1);
-  EXPECT_THAT(confirmed_by({failed, failed, failed}, "true").message(), HasSubstr("does not need"));
-  EXPECT_THAT(confirmed_by({failed, failed, ending_with("ok", 2)}, "true").message(),
+  const RunResult failed = ending_with("violation", 1);
+  EXPECT_THAT(confirmed_by({failed, failed, failed}, "true").violation->message,
+              HasSubstr("does not need"));
+  EXPECT_THAT(confirmed_by({failed, failed, ending_with("ok", 2)}, "true").violation->message,
               HasSubstr("[needs disk.harsh"));
 }
 
 TEST(Subject, AChangedInputHidesThoseThatAreOnlyNew) {
-  const RunInputs before = ending_with("ok", 1).input();
+  const RunInputs before = ending_with("ok", 1).inputs;
   RunInputs now = before;
   EXPECT_THAT(changed_inputs(before, now), ElementsAre());
-  now.Add()->set_name("/bin/c");
+  now["/bin/c"] = 0;
   EXPECT_THAT(changed_inputs(before, now), ElementsAre("/bin/c was not used before"));
-  now[1].set_hash(9);
+  now["/bin/b"] = 9;
   EXPECT_THAT(changed_inputs(before, now), ElementsAre("/bin/b has changed"));
 }
 
 TEST(ProgramStory, KeepsFaultsAndUnusualLogLinesAmongMany) {
-  std::vector<Story::Line> lines = {{1, {}, "n1", "| 10:00 ready"},
-                                    {2, {}, "n1", "loses 5 bytes"},
-                                    {2, {}, "fault", "crash", true},
-                                    {3, {}, "n1", "| 10:01 log is short"}};
+  std::vector<TraceLine> lines = {
+      printed(1, 1, "10:00 ready"), told(2, Who::node(1), "loses 5 bytes"),
+      told(2, {Who::kFault}, "crash"), printed(3, 1, "10:01 log is short")};
   for (uint64_t event = 4; event < 100; ++event) {
-    lines.push_back({event, {}, "n1", "| 10:" + std::to_string(event) + " ready"});
-    lines.push_back({event, {}, "client 0", event == 50 ? "get k1" : "get k0"});
+    lines.push_back(printed(event, 1, "10:" + std::to_string(event) + " ready"));
+    lines.push_back(told(event, Who::client(0), event == 50 ? "get k1" : "get k0"));
   }
-  const auto is_involved = [](const Story::Line& line) { return line.text == "get k1"; };
+  const auto is_involved = [](const TraceLine& line) { return line.text() == "get k1"; };
   std::vector<std::string> texts;
-  for (const Story::Line& line : program_story(lines, is_involved, 4)) texts.push_back(line.text);
+  for (const TraceLine& line : program_story(lines, is_involved, 4)) texts.push_back(line.text());
   EXPECT_THAT(texts, ElementsAre("crash", "loses 5 bytes", "| 10:01 log is short", "get k1"));
   EXPECT_EQ(program_story(lines, is_involved, 0).size(), lines.size());
 }

@@ -49,9 +49,7 @@ RunSpec spec_of(const std::string& text, uint64_t seed = 1) {
 TracedRun run_and_trace(const std::string& text, uint64_t seed = 1) {
   RunSpec spec = spec_of(text, seed);
   TracedRun traced;
-  spec.trace = [&](VirtualTime at, std::string_view who, std::string_view line) {
-    traced.lines.push_back(trace_line(at, who, line));
-  };
+  spec.trace = [&](const TraceLine& line) { traced.lines.push_back(to_string(line)); };
   traced.result = run(spec);
   EXPECT_NE(traced.result.verdict, RunResult::Verdict::kViolation)
       << traced.result.violation->message;

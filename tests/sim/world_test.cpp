@@ -106,7 +106,7 @@ uint64_t note_count(const RunResult& result, NoteKind kind) {
 
 std::string describe_result(const RunResult& result) {
   if (!result.violation) return to_string(result.verdict) + " " + result.reason;
-  return result.violation->oracle + ": " + result.violation->message;
+  return std::string(name_of(result.violation->oracle)) + ": " + result.violation->message;
 }
 
 void expect_ok(const RunResult& result) {
@@ -117,9 +117,7 @@ void expect_ok(const RunResult& result) {
 // contains.
 std::string run_and_trace(RunSpec spec, RunResult* result = nullptr) {
   std::string trace;
-  spec.trace = [&](VirtualTime at, std::string_view who, std::string_view text) {
-    trace += trace_line(at, who, text) + "\n";
-  };
+  spec.trace = [&](const TraceLine& line) { trace += to_string(line) + "\n"; };
   RunResult ran = run(spec);
   if (result != nullptr) *result = std::move(ran);
   return trace;
@@ -436,7 +434,7 @@ TEST(Vacuity, ARunWithNoPlannedFaultsIsNotVacuous) { expect_ok(run(short_spec(""
 TEST(Hang, IsAViolation) {
   const RunResult result = run(short_spec("params { event_count_max: 1000 }"));
   ASSERT_EQ(result.verdict, RunVerdict::kViolation);
-  EXPECT_EQ(result.violation->oracle, "hang");
+  EXPECT_EQ(result.violation->oracle, Oracle::kHang);
   EXPECT_EQ(result.event_count, 1000u);
 }
 
@@ -482,7 +480,7 @@ TEST(Liveness, HealedNodesThatElectNobodyAreAViolation) {
   };
   const RunResult result = run(spec);
   ASSERT_EQ(result.verdict, RunVerdict::kViolation);
-  EXPECT_EQ(result.violation->oracle, "liveness");
+  EXPECT_EQ(result.violation->oracle, Oracle::kLiveness);
   EXPECT_EQ(result.violation->clause, "the healed nodes do not elect a leader");
 }
 

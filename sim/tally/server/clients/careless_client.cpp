@@ -113,7 +113,7 @@ void CarelessClient::continue_flood() {
   flood_reply_bytes_ += std::exchange(flood_->in, {}).size();
   if (flood_reply_bytes_ > replies_allowed() + kReplyBlockBytes) {
     machine_.oracles().violate(
-        "resources", "a server keeps more unread replies than its limit allows",
+        Oracle::kResources, "a server keeps more unread replies than its limit allows",
         fmt::format(
             "n{} has kept executing the commands of a client that read nothing: it has sent "
             "{} bytes of replies, but server.unread_bytes is {}",

@@ -88,7 +88,7 @@ std::string LastRound::try_counter(const tools::ClusterFlags& flags,
   if (done.outcome != Outcome::kOk) return tools::describe_failure(runner.client(), done.reason);
   if (const int64_t value = first_answer(done.reply).value; value != 1) {
     machine_.oracles().violate(
-        "linearizability", "no order explains what clients saw",
+        Oracle::kLinearizability, "no order explains what clients saw",
         fmt::format("{} in {} is {} after its first increment by 1", name, cluster.group, value));
   }
   return {};

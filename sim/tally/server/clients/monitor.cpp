@@ -58,7 +58,7 @@ void Monitor::check_answer(uint32_t number, const HttpConnection::Response& resp
   if (response.code != 200 || host(number).able_at() >= question.asked_at) return;
   machine_.trace(fmt::format("from n{}: ready", number + 1));
   machine_.oracles().violate(
-      "readiness", "a server says that it is ready, but cannot answer",
+      Oracle::kReadiness, "a server says that it is ready, but cannot answer",
       fmt::format(
           "n{} answers /readyz with 200, but since the question at {} ms it has been "
           "starting, stopping or seconds behind, or has had no leader, no data or a full disk",
@@ -82,7 +82,7 @@ void Monitor::check_sockets() {
       abandoned_[socket] = seen_at;
       if (machine_.now() - std::max(seen_at, host(number).running_since()) <= allowed) continue;
       machine_.oracles().violate(
-          "resources", "a socket is not closed",
+          Oracle::kResources, "a socket is not closed",
           fmt::format("n{} still has a connection at its port {}, although the other end has been "
                       "gone since {} ms",
                       number + 1, tcp.local_address(socket).port,

@@ -112,7 +112,8 @@ void QuotaClient::put(std::vector<std::string> words) {
   batch_.push_back({std::move(words), fastest_clock_ms(), date_ms()});
   if (!machine_.is_traced()) return;
   machine_.trace(
-      fmt::format("asks n{} over Redis: {}", connection_->host() + 1, text_of(batch_.back())));
+      fmt::format("asks n{} over Redis: {}", connection_->host() + 1, text_of(batch_.back())),
+      TraceLine::kPortRequest);
 }
 
 void QuotaClient::put_transaction() {
@@ -229,7 +230,7 @@ bool QuotaClient::judge_batch() {
     } else {
       const std::string& prefix = generator_.prefix();
       machine_.oracles().violate(
-          "commands", "no state of a counter and its lifetime explains a reply",
+          Oracle::kCommands, "no state of a counter and its lifetime explains a reply",
           fmt::format("n{} replies '{}' to '{}', but the specification allows only {}", node,
                       shortened(reply.type == '-' ? reply.describe() : reply.notation()),
                       text_of(request), shortened(allowed)),

@@ -121,7 +121,7 @@ bool SentinelClient::has_led(const std::string& address, LogIndex since) const {
 
 void SentinelClient::demand(bool holds, std::string_view clause, std::string_view what) const {
   if (holds) return;
-  machine_.oracles().violate("commands", clause,
+  machine_.oracles().violate(Oracle::kCommands, clause,
                              fmt::format("n{} {}", connection_->host() + 1, what));
 }
 

@@ -57,9 +57,10 @@ void TableClient::send_request() {
   }
   asked_ = generator_.draw(model_.known_versions());
   if (machine_.is_traced()) {
-    machine_.trace(fmt::format("asks n{} over HTTP{}: {}", connection_->host() + 1,
-                               may_write_ ? "" : ", with the permission to read",
-                               shortened(asked_->bytes)));
+    machine_.trace(
+        fmt::format("asks n{} over HTTP{}: {}", connection_->host() + 1,
+                    may_write_ ? "" : ", with the permission to read", shortened(asked_->bytes)),
+        TraceLine::kPortRequest);
   }
   connection_->out += asked_->bytes;
   connection_->send();
@@ -94,7 +95,7 @@ void TableClient::judge(const HttpConnection::Response& response) {
     machine_.oracles().count_answer(/*is_judged=*/true);
   } else {
     machine_.oracles().violate(
-        "commands", "the model of a table does not explain a response",
+        Oracle::kCommands, "the model of a table does not explain a response",
         fmt::format("n{} answers '{}' with {}, but the specification allows only {}", node,
                     shortened(asked_->bytes), given(), shortened(allowed)),
         {}, {machine_.request_since(sent_at_, generator_.table())});

@@ -209,7 +209,7 @@ void TallyctlClient::judge() {
                                    process->exit_code().value_or(0), complaint_in(process->said()),
                                    question_.exit ? std::to_string(*question_.exit) : "an error");
   if (!question_.reason.empty()) wrong += fmt::format(", because {}", question_.reason);
-  machine_.oracles().violate("commands", "tallyctl gives a wrong result in a calm cluster",
+  machine_.oracles().violate(Oracle::kCommands, "tallyctl gives a wrong result in a calm cluster",
                              fmt::format("'tallyctl {}' {}", question_.words, wrong));
 }
 

@@ -43,11 +43,11 @@ void ClientMachine::on_wake() {
   poller_.poll(ready_);
 }
 
-void ClientMachine::trace(std::string_view text) const {
+void ClientMachine::trace(std::string text, TraceLine::Kind kind) const {
   if (!is_traced()) return;
   narrator_of(env_.network)
       ->narrator()
-      .write_line(now(), endpoint_text(kFirstClient + client_), text);
+      .write_line({now(), Who::client(client_), std::move(text), kind});
 }
 
 ByteConnection::ByteConnection(ClientMachine& machine, uint32_t host, uint16_t port,

@@ -14,6 +14,7 @@
 #include "sim/raft/raft_host.h"
 #include "sim/raft/raft_oracles.h"
 #include "sim/tally/server/platform/sim_platform.h"
+#include "sim/world/trace_line.h"
 
 namespace tally::sim {
 
@@ -42,7 +43,7 @@ class ClientMachine {
 
   bool is_traced() const { return narrator_of(env_.network) != nullptr; }
   // Writes a line about this client to the trace.
-  void trace(std::string_view text) const;
+  void trace(std::string text, TraceLine::Kind kind = TraceLine::kPlain) const;
   // For a verdict: a request that ends now. Its commands in the log contain `words`.
   InvolvedRequest request_since(VirtualTime sent_at, std::string words) const {
     return {client_, sent_at.time_since_epoch().count(), now().time_since_epoch().count(),

@@ -93,7 +93,8 @@ void Conversation::send_next() {
   if (!script_.is_http()) connection_->set_waiting_count(sent_count_ - answered_count_);
   if (!machine_.is_traced()) return;
   machine_.trace(fmt::format("asks n{} over {}: {}", connection_->host() + 1,
-                             script_.is_http() ? "HTTP" : "Redis", printable(text)));
+                             script_.is_http() ? "HTTP" : "Redis", printable(text)),
+                 TraceLine::kPortRequest);
 }
 
 std::optional<Conversation::Reply> Conversation::take_next_reply() {
@@ -135,7 +136,7 @@ bool Conversation::judge(const Reply& reply) {
   machine_.oracles().count_answer(/*is_judged=*/true);
   if (matches(reply.text, with_name(step.reply))) return true;
   machine_.oracles().violate(
-      "commands", "a reply differs from that of the script",
+      Oracle::kCommands, "a reply differs from that of the script",
       fmt::format("n{} replies '{}' to '{}', but should say {}", node, shortened(reply.text),
                   shortened(request()), first_difference(reply.text, with_name(step.reply))),
       {}, {machine_.request_since(sent_at_, name_)});

@@ -58,7 +58,8 @@ void RecordClient::begin(const OperationId& id, const ClientOperation& operation
     connection_.emplace(machine_, next_host_++ % host_count, kHttpPort);
   }
   if (machine_.is_traced()) {
-    machine_.trace(fmt::format("asks n{} over HTTP: GET {}", connection_->host() + 1, path()));
+    machine_.trace(fmt::format("asks n{} over HTTP: GET {}", connection_->host() + 1, path()),
+                   TraceLine::kPortRequest);
   }
   connection_->send("GET " + path());
   machine_.wake_at(begun_at_ + ms(machine_.env().params.workload().operation_timeout_ms()));
@@ -129,8 +130,9 @@ void RecordClient::write(int64_t version) {
   }
   const std::string body = fmt::format(R"({{"labels":{{"value":"v{}"}}}})", new_value_);
   if (machine_.is_traced()) {
-    machine_.trace(fmt::format("asks n{} over HTTP: {} {} {}", connection_->host() + 1, line, body,
-                               condition));
+    machine_.trace(
+        fmt::format("asks n{} over HTTP: {} {} {}", connection_->host() + 1, line, body, condition),
+        TraceLine::kPortRequest);
   }
   if (!condition.empty()) condition += "\r\n";
   const std::string rest =

@@ -110,7 +110,8 @@ void RedisClient::disconnect(std::string_view why, bool has_server_ended_it) {
                           host.owes_answers(SimTcp::other_end(connection_->socket()));
   if (machine_.is_traced()) {
     machine_.trace(fmt::format("its Redis connection to n{} {}; commands without a reply: {}",
-                               host.id().value(), why, sent_.size()));
+                               host.id().value(), why, sent_.size()),
+                   TraceLine::kConnectionEnd);
   }
   if (has_server_ended_it && !has_had_error_ && !sent_.empty() &&
       !tcp.was_disturbed(connection_->socket())) {
@@ -242,7 +243,8 @@ void RedisClient::put(const std::vector<std::string>& words, std::optional<uint6
   connection_->set_waiting_count(sent_.size());
   if (lane && machine_.is_traced()) {
     machine_.trace(fmt::format("asks n{} over Redis: {}", connection_->host() + 1,
-                               whole_request(sent_.back().text, open_.at(*lane).operation)));
+                               whole_request(sent_.back().text, open_.at(*lane).operation)),
+                   TraceLine::kPortRequest);
   }
 }
 
@@ -274,7 +276,7 @@ void RedisClient::on_reply(const RespReply& reply) {
   const bool fits = sent.lane ? on_result(*sent.lane, reply)
                               : reply.type == '-' || reply.describe().starts_with(sent.expected);
   if (fits) return;
-  machine_.oracles().violate("replies", "a reply does not belong to its command",
+  machine_.oracles().violate(Oracle::kReplies, "a reply does not belong to its command",
                              fmt::format("n{} replies '{}' to '{}' from client {}", node,
                                          reply.describe(), answered_, machine_.client()));
   if (sent.lane) on_unknown(*sent.lane);
@@ -333,7 +335,7 @@ void RedisClient::on_value(uint64_t lane, int64_t value) {
     auto& [command, seen] = last_seen_[open.operation.counter()];
     if (magnitude(value) < magnitude(seen) + magnitude(open.operation.add()) && !command.empty()) {
       machine_.oracles().violate(
-          "replies", "commands of one connection take effect in another order",
+          Oracle::kReplies, "commands of one connection take effect in another order",
           fmt::format("client {} has sent '{}' and then '{}' to n{}, but the replies are {} and {}",
                       machine_.client(), command, answered_, connection_->host() + 1, seen, value));
     }

@@ -107,7 +107,8 @@ class ServerClients::Programs final : private ClientNetworkOwner {
 
   void on_node_broken(NodeId node, const std::string& why, bool maybe_arrived) override {
     if (machine.is_traced() && !why.empty()) {
-      machine.trace(fmt::format("its connection to n{} fails: {}", node.value(), why));
+      machine.trace(fmt::format("its connection to n{} fails: {}", node.value(), why),
+                    TraceLine::kConnectionEnd);
     }
     clients_.on_connection_ended(machine.client(), node, maybe_arrived);
   }

@@ -60,7 +60,7 @@ void Drill::trace(std::string_view text) const {
       fmt::format("drill, at {} ms: {}", ms_text(queue_.now().time_since_epoch().count()), text));
 }
 
-bool Drill::violate(std::string_view oracle, std::string_view clause, std::string message) const {
+bool Drill::violate(Oracle oracle, std::string_view clause, std::string message) const {
   machine_.oracles().violate(oracle, clause, std::move(message));
   return false;
 }
@@ -101,7 +101,7 @@ bool Drill::expect(std::string_view what, const std::function<bool()>& is_done) 
     if (computer->failure().empty()) continue;
     ends += fmt::format("; n{} has ended: {}", computer->id().value(), computer->failure());
   }
-  return violate("drill", "a step of the manual fails",
+  return violate(Oracle::kDrill, "a step of the manual fails",
                  fmt::format("the operator waits in vain until {}{}", what, ends));
 }
 
@@ -153,7 +153,7 @@ bool Drill::expect_tallyctl(std::string_view words, const std::vector<uint32_t>&
   if (said.exit == tools::kExitDone && said.text.find(part) != std::string::npos) {
     return !has_failed();
   }
-  return violate("drill", "a step of the manual fails",
+  return violate(Oracle::kDrill, "a step of the manual fails",
                  fmt::format("'tallyctl {}' should exit with 0{}, but exits with {}: {}", words,
                              part.empty() ? "" : fmt::format(" and print '{}'", part), said.exit,
                              complaint_in(said.text)));

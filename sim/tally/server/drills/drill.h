@@ -42,7 +42,7 @@ class Drill {
   uint64_t pick(uint64_t count);
   void trace(std::string_view text) const;
   // Reports a violation. Returns false, so that a step can end with it.
-  bool violate(std::string_view oracle, std::string_view clause, std::string message) const;
+  bool violate(Oracle oracle, std::string_view clause, std::string message) const;
   RaftOracles& oracles() const { return machine_.oracles(); }
   bool has_failed() const { return machine_.oracles().violation().has_value(); }
 

@@ -123,7 +123,7 @@ class GrowthDrill {
       size_t problem_count = 0;
       const std::string text = dump_file(name, bytes, owner, problem_count);
       if (problem_count == 0) continue;
-      drill_.violate("drill", "a step of the manual fails",
+      drill_.violate(Oracle::kDrill, "a step of the manual fails",
                      fmt::format("'tallyctl log dump' finds fault with {} of n{}: {}", name,
                                  number + 1, text.substr(text.find("!!"), 200)));
     }

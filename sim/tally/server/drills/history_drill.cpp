@@ -173,7 +173,7 @@ class HistoryDrill {
     for (const uint32_t number : {1u, 2u}) {
       at(number).on_node_step = [this, who](const Node& node) {
         if (!node.raft().is_leader()) return;
-        drill_.violate("identity", "nodes that were turned away elect a leader",
+        drill_.violate(Oracle::kIdentity, "nodes that were turned away elect a leader",
                        fmt::format("two {} elect a leader, although n1 has answered them", who));
       };
       start(number, kThree, "bootstrap");
@@ -264,7 +264,7 @@ class HistoryDrill {
   bool learn_identity() {
     const std::string said = drill_.tallyctl("identity", members_, tools::identity_command).text;
     identity_ = parse_identity_word(said.substr(0, said.find('\n')));
-    return identity_ || drill_.violate("drill", "a step of the manual fails", said);
+    return identity_ || drill_.violate(Oracle::kDrill, "a step of the manual fails", said);
   }
 
   // ---- The client, and the oracle: each acknowledged value is above the one before.
@@ -290,7 +290,7 @@ class HistoryDrill {
   bool count_if_possible(const Computers& peers) {
     const std::optional<int64_t> value = increment(peers);
     if (value && *value <= value_) {
-      return drill_.violate("identity", "a cluster has two histories",
+      return drill_.violate(Oracle::kIdentity, "a cluster has two histories",
                             fmt::format("an increment returns {}, although the cluster has "
                                         "acknowledged {} before",
                                         *value, value_));
@@ -302,7 +302,7 @@ class HistoryDrill {
   bool count(const Computers& peers) {
     const int64_t before = value_;
     if (!count_if_possible(peers)) return false;
-    return value_ > before || drill_.violate("drill", "a step of the manual fails",
+    return value_ > before || drill_.violate(Oracle::kDrill, "a step of the manual fails",
                                              "an increment is not acknowledged");
   }
 

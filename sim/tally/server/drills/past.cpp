@@ -132,7 +132,7 @@ class PastDrill {
       const std::string words = fmt::format("--group {} unsafe-recover --accept-data-loss", name);
       const Drill::Said said = drill_.tallyctl(words, members_, command, &survivor);
       if (said.exit == tools::kExitDone) continue;
-      return drill_.violate("recovery", "unsafe-recover refuses a survivor", said.text);
+      return drill_.violate(Oracle::kRecovery, "unsafe-recover refuses a survivor", said.text);
     }
     survivor.lose_power();
     past_.survivor = survivor.disk().copy();

@@ -123,7 +123,8 @@ class RecoveryDrill {
                               is_settled(survivor_) && survivor_.members().voter_count() > 1 &&
                               leader->raft().members() == survivor_.members();
     if (has_majority && unsafe_recover(group_names().front(), false, false).exit == 0) {
-      return drill_.violate("recovery", "unsafe-recover accepts a group that has its majority",
+      return drill_.violate(Oracle::kRecovery,
+                            "unsafe-recover accepts a group that has its majority",
                             fmt::format("unsafe-recover offers to recover n{}, although the other "
                                         "nodes run and have a leader",
                                         own_.id().value()));
@@ -178,7 +179,8 @@ class RecoveryDrill {
     if (drill_.pick(2) == 0) unsafe_recover(groups.front(), false, /*json=*/false);
     own_.disk().lock();
     if (own_.disk().copy() != before) {
-      return drill_.violate("recovery", "unsafe-recover changes files without --accept-data-loss",
+      return drill_.violate(Oracle::kRecovery,
+                            "unsafe-recover changes files without --accept-data-loss",
                             fmt::format("the files of n{} have changed", own_.id().value()));
     }
     if (plan.exit != 0) {
@@ -221,7 +223,7 @@ class RecoveryDrill {
     start_recovered();
     drill_.run_until([&] { return !own_.has_process() || own_.node() != nullptr; });
     if (own_.has_process()) {
-      return drill_.violate("recovery",
+      return drill_.violate(Oracle::kRecovery,
                             "a survivor starts with a file NODE from before its recovery",
                             fmt::format("n{} runs with its old identity", own_.id().value()));
     }
@@ -249,7 +251,7 @@ class RecoveryDrill {
   }
 
   bool report_refusal(const Drill::Said& said) {
-    return drill_.violate("recovery", "unsafe-recover refuses a survivor",
+    return drill_.violate(Oracle::kRecovery, "unsafe-recover refuses a survivor",
                           fmt::format("n{} has a usable log, but unsafe-recover exits with {}: {}",
                                       own_.id().value(), said.exit, said.text));
   }
@@ -260,7 +262,7 @@ class RecoveryDrill {
     drill_.run_until([&] { return !own_.has_process() || own_.node() != nullptr; });
     if (contains(own_.failure(), wrong.error)) return true;
     return drill_.violate(
-        "drill", "a server starts although its options are wrong",
+        Oracle::kDrill, "a server starts although its options are wrong",
         fmt::format("with {}={}, n{} should end with '{}', but says '{}'", flag_of(wrong.name),
                     wrong.value, own_.id().value(), wrong.error, own_.failure()));
   }
@@ -282,12 +284,12 @@ class RecoveryDrill {
 
   void check_start(const Raft& raft) {
     if (const LogIndex lost = first_lost_entry(raft.log()); lost != LogIndex(0)) {
-      drill_.violate("recovery", "unsafe-recover loses entries of the survivor",
+      drill_.violate(Oracle::kRecovery, "unsafe-recover loses entries of the survivor",
                      fmt::format("n{} had entry {} on its disk, but starts without it",
                                  own_.id().value(), lost.value()));
     } else if (raft.log().last_term() <= old_term_) {
       drill_.violate(
-          "recovery", "the new group uses a term of the old one",
+          Oracle::kRecovery, "the new group uses a term of the old one",
           fmt::format("n{} forms its group in term {}, but the old one has reached {}",
                       own_.id().value(), raft.log().last_term().value(), old_term_.value()));
     }
@@ -307,7 +309,7 @@ class RecoveryDrill {
 
   bool report_former(NodeId id, std::string_view what) {
     return drill_.violate(
-        "recovery", "a former member is not shut out",
+        Oracle::kRecovery, "a former member is not shut out",
         fmt::format("n{} has come back with its old data after n{} was recovered, "
                     "and {}",
                     id.value(), own_.id().value(), what));

@@ -60,7 +60,7 @@ class RestoreDrill {
     const ReplicatedState& state = node.state();
     if (state.applied_index() == index && SavedState(state) == saved) return;
     drill_.violate(
-        "backup", "a restored node has another state than the backup",
+        Oracle::kBackup, "a restored node has another state than the backup",
         fmt::format("n{} begins group {} after entry {}, and not with the state that the "
                     "old cluster had after entry {}",
                     number + 1, group + 1, state.applied_index().value(), index.value()));
@@ -71,7 +71,7 @@ class RestoreDrill {
     drill_.run_until([&] { return !computer.has_process() || computer.node() != nullptr; });
     if (contains(computer.failure(), "--restore")) return true;
     return drill_.violate(
-        "backup", "a server accepts a wrong backup",
+        Oracle::kBackup, "a server accepts a wrong backup",
         fmt::format("n{} gets {}, and should name --restore in its error, but {}", number + 1, what,
                     computer.has_process() ? "runs" : computer.failure()));
   }
@@ -129,7 +129,7 @@ void run_restore_drill(Drill& drill, const std::string& file,
       continue;
     }
     drill.violate(
-        "backup", "a backup lacks committed entries",
+        Oracle::kBackup, "a backup lacks committed entries",
         fmt::format(
             "entry {} of the group '{}' was committed when the backup began, but the file {}",
             states.committed.value(), name,

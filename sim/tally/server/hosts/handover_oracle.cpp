@@ -50,7 +50,7 @@ void HandoverOracle::on_stop(const Node& node, Time now) {
 
 void HandoverOracle::judge_exit(NodeId id, size_t group, Time now, RaftOracles& oracles) const {
   if (!debt_ || now >= debt_->until) return;
-  oracles.violate("planned stop", "a leader stops without a handover",
+  oracles.violate(Oracle::kPlannedStop, "a leader stops without a handover",
                   fmt::format("n{} exits as the leader of group {}, and has asked nobody to take "
                               "over, although n{} has just answered it",
                               id.value(), group + 1, debt_->successor.value()));

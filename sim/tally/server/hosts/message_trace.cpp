@@ -112,9 +112,12 @@ void MessageTrace::on_node_step(size_t group, const Node& node) {
           one.kind == LogCommand::Kind::kExecuteOnce
               ? fmt::format("key {:04x}", one.key.high >> 48)
               : fmt::format("session {}, sequence {}", one.session.number, one.sequence);
-      narrator.write_line(env_.queue.now(), endpoint_text(endpoint_of(raft.id())),
-                          fmt::format("commits entry {}{}: {} ({})", last.value(),
-                                      group == 0 ? "" : " of the records", printable(what), whose));
+      narrator.write_line({.at = env_.queue.now(),
+                           .who = Who::node(raft.id().value()),
+                           .words = fmt::format("{} ({})", printable(what), whose),
+                           .kind = TraceLine::kCommit,
+                           .entry = last,
+                           .is_of_records = group != 0});
     }
   }
 }

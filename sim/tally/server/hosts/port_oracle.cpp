@@ -50,7 +50,7 @@ bool PortOracle::must_serve(const PortRequest& request, size_t group) const {
 void PortOracle::demand(bool has_cause, const PortRequest& request, std::string_view reply) {
   oracles_.count_answer();
   if (has_cause) return;
-  oracles_.violate("answers", "a port fails without a cause",
+  oracles_.violate(Oracle::kAnswers, "a port fails without a cause",
                    fmt::format("n{} answers '{}' with {}, but no fault, no limit and no refusal of "
                                "its node explains that",
                                request.host + 1, printable(request.text), printable(reply)));

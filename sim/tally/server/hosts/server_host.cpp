@@ -193,13 +193,13 @@ void ServerHost::check_node_file() {
   const std::vector<Member> stored = file.members().members;
   for (const Member& member : members().list()) {
     if (std::ranges::count(stored, member) > 0) continue;
-    oracles_.violate("members", "the file NODE lacks a committed member",
+    oracles_.violate(Oracle::kMembers, "the file NODE lacks a committed member",
                      fmt::format("the file NODE of n{} does not have n{} as its log does{}",
                                  id().value(), member.id.value(), error));
   }
   for (const Member& member : stored) {
     if (members().find(member.id) != nullptr) continue;
-    oracles_.violate("members", "the file NODE keeps a removed member",
+    oracles_.violate(Oracle::kMembers, "the file NODE keeps a removed member",
                      fmt::format("the file NODE of n{} still has n{}, which its log has removed",
                                  id().value(), member.id.value()));
   }
@@ -224,7 +224,7 @@ void ServerHost::judge_exit() {
     if (failure.empty()) handover.judge_exit(id(), group, clock(), oracles_);
   }
   if (has_cause) return;
-  oracles_.violate("process", "a process ends without a cause",
+  oracles_.violate(Oracle::kProcess, "a process ends without a cause",
                    fmt::format("n{} {}", id().value(), exit_text_));
 }
 
@@ -292,10 +292,10 @@ void ServerHost::check_undamaged_start(size_t group, const Node& node) {
   const uint64_t last = node.raft().log().last_index().value();
   if (node.raft().is_repairing()) {
     if (group == 0) return;  // TallyOracles knows more about it
-    oracles_.violate("durability", "recovery calls an undamaged disk damaged",
+    oracles_.violate(Oracle::kDurability, "recovery calls an undamaged disk damaged",
                      fmt::format("in group {}: n{}: {}", group + 1, id().value(), node.message()));
   } else if (!options_.restore.empty() && last < past.logs[group].size()) {
-    oracles_.violate("backup", "a restored node has another state than the backup",
+    oracles_.violate(Oracle::kBackup, "a restored node has another state than the backup",
                      fmt::format("n{} begins group {} after entry {}, but the backup ends at {}",
                                  id().value(), group + 1, last, past.logs[group].size()));
   }
@@ -309,7 +309,7 @@ void ServerHost::on_start(size_t position, const Node& node) {
   if (!is_watched(group)) return;
   if (starts_with_damaged_node_file_) {
     oracles_.violate(
-        "identity", "a server starts with a damaged file NODE",
+        Oracle::kIdentity, "a server starts with a damaged file NODE",
         fmt::format("n{} has read a damaged file NODE, and goes on to read its log", id().value()));
   }
   if (files_before_loss_ && node.running() && !node.raft().votes_lost()) {
@@ -423,13 +423,13 @@ void ServerHost::on_log(std::string_view lines) {
            .second) {
     return;
   }
-  add_to_list(logged_, "; ", fmt::format("logs '{}'", text));
+  add_effect(logged_, fmt::format("logs '{}'", text));
 }
 
-std::string ServerHost::step_text(const std::string& causes) const {
-  std::string text = has_stepped_ ? TallyHost::step_text(causes) : "";
-  add_to_list(text, "; ", logged_);
-  return text;
+Effects ServerHost::step_effects(const std::string& causes) const {
+  Effects effects = has_stepped_ ? TallyHost::step_effects(causes) : Effects();
+  effects.insert(effects.end(), logged_.begin(), logged_.end());
+  return effects;
 }
 
 // ---- What the administrator asks for

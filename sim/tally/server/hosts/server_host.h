@@ -100,7 +100,7 @@ class ServerHost final : public TallyHost, private GroupObserver {
   // NOLINTNEXTLINE(bugprone-parent-virtual-call): TallyHost would look for a node of its own.
   void set_seed(uint64_t seed) override { Host::set_seed(seed); }
   const std::vector<Note>& last_notes() const override;
-  std::string step_text(const std::string& causes) const override;
+  Effects step_effects(const std::string& causes) const override;
 
  private:
   void create_node() override;
@@ -167,7 +167,7 @@ class ServerHost final : public TallyHost, private GroupObserver {
   std::set<TcpSocket> stopped_sockets_;
   std::vector<TcpSocket> sockets_at_stop_;  // those of `stopped_sockets_` that this process had
   std::set<std::string> traced_refusals_;   // the errors for which this process has refused peers
-  std::string logged_;                      // for the trace: the text log of the last turn
+  Effects logged_;                          // for the trace: the text log of the last turn
   std::string exit_text_;
 
   // The files that an old copy has replaced. Empty once the node has noticed the loss for good.

@@ -69,7 +69,7 @@ void ServerHost::watch_batches(std::string_view synced) {
 void ServerHost::check_exposure(Witnesses::Position started) {
   const NodeId witness = witnesses_.find(started);
   if (witness == kNoNode) return;
-  oracles_.violate("identity", "an old copy is not exposed",
+  oracles_.violate(Oracle::kIdentity, "an old copy is not exposed",
                    fmt::format("n{} runs on an old copy, and notices nothing, although it has "
                                "reached n{}, which has heard from it after a later write",
                                id().value(), witness.value()));

@@ -100,7 +100,7 @@ void StatusModel::check(std::string_view text, const std::string& prefix, const 
 }
 
 void StatusModel::violate(const std::string& what, RaftOracles& oracles) const {
-  oracles.violate("commands", "a server describes its node wrongly",
+  oracles.violate(Oracle::kCommands, "a server describes its node wrongly",
                   fmt::format("n{} {}", host_.id().value(), what));
 }
 

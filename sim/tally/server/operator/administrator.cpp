@@ -76,7 +76,7 @@ void Administrator::on_node_step(size_t group, const Node& node) {
 void Administrator::check(const std::string& words, const Job& job) const {
   if (!job.goal || !job.process->has_succeeded()) return;
   machine_.oracles().violate(
-      "commands", "tallyctl reports a success that has not happened",
+      Oracle::kCommands, "tallyctl reports a success that has not happened",
       fmt::format("'tallyctl {}' exits with 0 and says '{}', but no node has shown this result "
                   "while the command ran",
                   words, job.process->first_line()));
@@ -265,7 +265,7 @@ void Administrator::check(Mistake& mistake) {
   if (mistake.fault->kind() == FOREIGN_NODE) {
     if (!mistake.outsiders.front()->has_executed_command()) return;
     return machine_.oracles().violate(
-        "identity", "a client's command is executed in another cluster",
+        Oracle::kIdentity, "a client's command is executed in another cluster",
         fmt::format("a node of another cluster has got the address of n{}, and has executed a "
                     "command that was meant for this cluster",
                     id));
@@ -282,7 +282,7 @@ void Administrator::check(Mistake& mistake) {
   for (const auto& outsider : mistake.outsiders) {
     if (!outsider->has_led() || !mistake.could_be_told) continue;
     machine_.oracles().violate(
-        "identity", "a second bootstrap founds a second cluster",
+        Oracle::kIdentity, "a second bootstrap founds a second cluster",
         fmt::format("two new nodes with --bootstrap have elected a leader, although n{} in their "
                     "--peers was there to tell them that it already has a cluster",
                     id));

@@ -107,7 +107,7 @@ void Inspector::check_status(const std::string& said) {
     const std::pair claim(NodeId(static_cast<uint64_t>(id)), Term(static_cast<uint64_t>(term)));
     if (may_meet_foreign_node_ || leaders_.contains(claim)) return;
     machine_.oracles().violate(
-        "commands", "tallyctl status names a leader that was never elected",
+        Oracle::kCommands, "tallyctl status names a leader that was never elected",
         fmt::format("tallyctl status says that n{} leads in term {}", id, term));
   };
   const std::string_view json = said;

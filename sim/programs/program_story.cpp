@@ -1,4 +1,6 @@
-#include "sim/replay/program_story.h"
+#include "sim/programs/program_story.h"
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cstdint>
@@ -8,6 +10,7 @@
 #include <string>
 #include <string_view>
 
+#include "sim/programs/lost_files.h"
 #include "sim/replay/program_log.h"
 
 namespace tally::sim {
@@ -15,18 +18,17 @@ namespace {
 
 enum class Interest : uint8_t { kEssential, kEffect, kNewError, kNewLog, kKnownLog, kNone };
 
-bool is_quoted(const Story::Line& line, std::string_view verdict) {
+bool is_quoted(const TraceLine& line, std::string_view verdict) {
   constexpr size_t kComparedBytes = 200;  // verdicts shorten lines
-  return is_error(line) &&
-         verdict.find(line.text.substr(kLogMark.size(), kComparedBytes)) != verdict.npos;
+  return is_error(line) && verdict.find(line.words.substr(0, kComparedBytes)) != verdict.npos;
 }
 
-bool is_request_line(const Story::Line& line) {
-  return !line.is_log() && line.who.starts_with("client ");
+bool is_request_line(const TraceLine& line) {
+  return !line.is_log() && line.who.kind == Who::kClient;
 }
 
 // Returns where the last lines begin. A stack trace among them stays whole.
-size_t begin_of_ending(const std::vector<Story::Line>& lines) {
+size_t begin_of_ending(const std::vector<TraceLine>& lines) {
   constexpr size_t kEndingMin = 8;
   constexpr size_t kEndingMax = 60;
   size_t begin = lines.size() - std::min(lines.size(), kEndingMin);
@@ -37,27 +39,27 @@ size_t begin_of_ending(const std::vector<Story::Line>& lines) {
   return begin;
 }
 
-std::vector<Interest> interests_of(const std::vector<Story::Line>& lines,
-                                   const std::function<bool(const Story::Line&)>& is_involved) {
+std::vector<Interest> interests_of(const std::vector<TraceLine>& lines,
+                                   const std::function<bool(const TraceLine&)>& is_involved) {
   constexpr int kRequestLinesMax = 16;
   constexpr int kAlikeMax = 2;
   const bool has_few_requests = std::ranges::count_if(lines, is_request_line) <= kRequestLinesMax;
   const size_t ending =
       std::ranges::any_of(lines, is_involved) ? lines.size() : begin_of_ending(lines);
-  bool is_calm = std::ranges::any_of(lines, &Story::Line::is_fault);
+  bool is_calm = std::ranges::any_of(lines, &TraceLine::is_fault);
   std::set<std::string> calm_shapes;
-  std::map<std::string, int> counts;  // since the last fault
+  std::map<std::pair<Who, std::string>, int> counts;  // since the last fault
   std::vector<Interest> interests;
-  for (const Story::Line& line : lines) {
-    if (line.is_fault) {
+  for (const TraceLine& line : lines) {
+    if (line.is_fault()) {
       is_calm = false;
       counts.clear();
     }
-    const std::string shape = shape_of_line(line.text);
-    const int count = ++counts[line.who + shape];
+    const std::string shape = shape_of_line(line.text());
+    const int count = ++counts[{line.who, shape}];
     const bool is_last = interests.size() >= ending;
     Interest& interest = interests.emplace_back(Interest::kNone);
-    if (line.is_fault || line.who == "phase" || is_involved(line) || is_last) {
+    if (line.is_fault() || line.who.kind == Who::kPhase || is_involved(line) || is_last) {
       interest = Interest::kEssential;
     } else if (is_request_line(line)) {
       if (has_few_requests) interest = Interest::kEssential;
@@ -74,7 +76,7 @@ std::vector<Interest> interests_of(const std::vector<Story::Line>& lines,
 }
 
 void shorten_log(std::string& text) {
-  size_t size = 300;
+  size_t size = 298;
   if (text.size() <= size) return;
   while ((text[size] & 0xC0) == 0x80) --size;  // within a character of UTF-8
   text.replace(size, std::string::npos, "...");
@@ -82,11 +84,11 @@ void shorten_log(std::string& text) {
 
 }  // namespace
 
-std::vector<Story::Line> program_story(std::vector<Story::Line> lines,
-                                       const std::function<bool(const Story::Line&)>& is_involved,
-                                       size_t count_max, std::string_view verdict) {
+std::vector<TraceLine> program_story(std::vector<TraceLine> lines,
+                                     const std::function<bool(const TraceLine&)>& is_involved,
+                                     size_t count_max, std::string_view verdict) {
   std::ranges::stable_sort(
-      lines, {}, [](const Story::Line& line) { return std::pair(line.event, !line.is_fault); });
+      lines, {}, [](const TraceLine& line) { return std::pair(line.event, !line.is_fault()); });
   if (count_max == 0) return lines;
   std::vector<Interest> interests = interests_of(lines, is_involved);
   for (size_t i = lines.size(); i-- > 0;) {
@@ -104,12 +106,35 @@ std::vector<Story::Line> program_story(std::vector<Story::Line> lines,
   const size_t with_some_logs = essential + std::min(effects, count_max) + count_max / 3;
   chosen.resize(std::min(chosen.size(), std::max(count_max, with_some_logs)));
   std::ranges::sort(chosen);
-  std::vector<Story::Line> story;
+  std::vector<TraceLine> story;
   for (const size_t i : chosen) {
     story.push_back(std::move(lines[i]));
-    if (story.back().is_log()) shorten_log(story.back().text);
+    if (story.back().is_log()) shorten_log(story.back().words);
   }
   return story;
+}
+
+// A message that never came can be the cause, so this takes all lines up to the violation.
+Outline outline_of_programs(const RunResult& result, const Story& story, size_t line_count_max) {
+  std::vector<TraceLine> lines = story.lines();
+  const VirtualTime end{Duration(violation_ns(result, story))};
+  std::erase_if(lines, [&](const TraceLine& line) { return line.at > end; });
+  const size_t count = lines.size();
+  if (line_count_max > 0) fold_lost_files(result.programs, lines);
+  const std::vector<InvolvedRequest> involved = involved_requests(result);
+  const auto is_involved = [&](const TraceLine& line) {
+    const int64_t at_ns = line.at.time_since_epoch().count();
+    return std::ranges::any_of(involved, [&](const InvolvedRequest& one) {
+      return (at_ns == one.invoke_ns || at_ns == one.return_ns) &&
+             line.who == Who::client(one.client);
+    });
+  };
+  lines = program_story(std::move(lines), is_involved, line_count_max, result.violation->message);
+  return {
+      lines,
+      fmt::format(
+          "{} of the {} lines up to the violation{}. The programs have printed those with '|'.\n",
+          lines.size(), count, line_count_max == 0 ? "" : " (--all shows all)")};
 }
 
 }  // namespace tally::sim

@@ -7,15 +7,18 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/world/story.h"
+#include "sim/replay/explain.h"
 
 namespace tally::sim {
 
 // Returns about `count_max` of `lines`, with long ones shortened, or all of them if that is 0. Each
 // fault stands before its effects. `is_involved` selects the requests that the violation is about.
 // An error that `verdict` quotes is always among the lines.
-std::vector<Story::Line> program_story(std::vector<Story::Line> lines,
-                                       const std::function<bool(const Story::Line&)>& is_involved,
-                                       size_t count_max, std::string_view verdict = {});
+std::vector<TraceLine> program_story(std::vector<TraceLine> lines,
+                                     const std::function<bool(const TraceLine&)>& is_involved,
+                                     size_t count_max, std::string_view verdict = {});
+
+// See Subject::outline.
+Outline outline_of_programs(const RunResult& result, const Story& story, size_t line_count_max);
 
 }  // namespace tally::sim

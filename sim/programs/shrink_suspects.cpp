@@ -1,4 +1,4 @@
-#include "sim/replay/shrink_suspects.h"
+#include "sim/programs/shrink_suspects.h"
 
 #include <algorithm>
 #include <map>
@@ -6,6 +6,8 @@
 #include <string>
 
 #include "sim/plan/plan.h"
+#include "sim/replay/explain.h"
+#include "sim/replay/shrink_cuts.h"
 #include "sim/workload/model_workload.h"
 #include "sim/world/stages.h"
 
@@ -19,21 +21,20 @@ std::string key_of_operation(const ClientOperation& operation) {
 
 }  // namespace
 
-int64_t failed_at_ms(const SeedReport& report) {
-  const int64_t end_ns = report.sim_ns() - report.test_begin_ns();
-  return (report.has_culprits_end_ns() ? report.culprits_end_ns() : end_ns) / kMillion + 1;
+int64_t failed_at_ms(const RunResult& result) {
+  const std::optional<Period> period = culprits_period(result);
+  return period ? period->end_ms : (result.sim_time - result.test_begin) / ms(1) + 1;
 }
 
 // A listed operation begins late if its client is busy, so only the record has the true times.
-std::vector<ClientOperation> named_operations(const RunSpec& spec, const SeedReport& report) {
+std::vector<ClientOperation> named_operations(const RunSpec& spec, const RunResult& result) {
   std::set<std::pair<int64_t, ptrdiff_t>> ranks;  // among the operations of a client
-  for (int i = 0; i < report.culprit_ns_size(); ++i) {
+  for (const InvolvedRequest& culprit : involved_requests(result)) {
     const auto has_begun = [&](const ClientOperation& one) {
-      return one.client() == report.culprit_client(i) &&
-             one.at_us() * 1000 + one.plus_ns() <= report.culprit_ns(i);
+      return one.client() == culprit.client &&
+             one.at_us() * 1000 + one.plus_ns() <= culprit.invoke_ns - result.test_begin.count();
     };
-    ranks.emplace(report.culprit_client(i),
-                  std::ranges::count_if(report.record().operation(), has_begun));
+    ranks.emplace(culprit.client, std::ranges::count_if(result.record.operation(), has_begun));
   }
   std::vector<ClientOperation> named;
   std::map<int64_t, ptrdiff_t> counts;
@@ -44,9 +45,9 @@ std::vector<ClientOperation> named_operations(const RunSpec& spec, const SeedRep
 }
 
 std::vector<std::vector<ClientOperation>> suspect_operations(const RunSpec& spec,
-                                                             const SeedReport& report) {
+                                                             const RunResult& result) {
   if (spec.operations.empty()) return {};
-  const std::vector<ClientOperation> named = named_operations(spec, report);
+  const std::vector<ClientOperation> named = named_operations(spec, result);
   if (named.empty()) return {{spec.operations.front()}, {spec.operations.back()}};
   std::set<std::string> keys;
   for (const ClientOperation& one : named) keys.insert(key_of_operation(one));
@@ -60,10 +61,10 @@ std::vector<std::vector<ClientOperation>> suspect_operations(const RunSpec& spec
   return {named, later, all};
 }
 
-std::vector<std::vector<Fault>> suspect_faults(const RunSpec& spec, const SeedReport& report) {
-  const int64_t end_ms = std::min(failed_at_ms(report), spec.params.duration_ms());
+std::vector<std::vector<Fault>> suspect_faults(const RunSpec& spec, const RunResult& result) {
+  const int64_t end_ms = std::min(failed_at_ms(result), spec.params.duration_ms());
   int64_t begin_ms = end_ms - spec.params.raft().election_timeout_ms();
-  for (const int64_t ns : report.culprit_ns()) begin_ms = std::min(begin_ms, ns / kMillion);
+  if (const auto period = culprits_period(result)) begin_ms = std::min(begin_ms, period->begin_ms);
   std::vector<Fault> last;
   std::vector<Fault> acting;
   for (const Fault& fault : spec.plan) {

@@ -1,16 +1,14 @@
-#include "sim/replay/shrink_programs.h"
+#include "sim/programs/shrink_programs.h"
 
 #include <algorithm>
 #include <functional>
-#include <map>
 #include <optional>
-#include <set>
 #include <span>
 #include <utility>
 
 #include "sim/plan/plan.h"
+#include "sim/programs/shrink_suspects.h"
 #include "sim/replay/shrink_cuts.h"
-#include "sim/replay/shrink_suspects.h"
 #include "sim/replay/shrink_times.h"
 #include "sim/world/stages.h"
 
@@ -18,7 +16,7 @@ namespace tally::sim {
 namespace {
 
 // A change must fit whatever earlier ones of its list have done, so it names no positions.
-using Change = std::function<void(RunSpec&)>;
+using Change = Shrinker::Change;
 using Changes = std::vector<Change>;
 using Operations = std::vector<ClientOperation>;
 
@@ -137,17 +135,12 @@ void remove_idle_clients(RunSpec& spec) {
   spec.params.mutable_workload()->set_clients(count);
 }
 
-class ProgramShrinker {
+class ProgramSteps {
  public:
-  ProgramShrinker(const RunSpec& spec, const ShrinkHooks& hooks) : hooks_(hooks), best_(spec) {}
+  explicit ProgramSteps(Shrinker& shrinker) : shrinker_(shrinker) {}
 
-  ShrinkResult run(const std::string& expected) {
-    ShrinkResult result;
-    best_.record = true;
-    best_.trace = nullptr;
-    result.before = best_report_ = simulate({best_}).front();
-    result.error = why_not_shrinkable(result.before, expected);
-    if (!result.error.empty()) return result;
+  void run() {
+    shrinker_.prepare = [](RunSpec& spec) { spec.record = true; };
     list_what_happened();
     try_suspects();
     reduce_faults();
@@ -158,86 +151,13 @@ class ProgramShrinker {
     tidy_up();
     change_boot();
     reduce_to_minimum();
-    result.minimal = !is_out_of_time_;
-    for (const Fault& fault : best_.plan) {
-      const std::optional<RunSpec> spec = changed(without(std::vector{fault}));
-      const auto known = spec ? tried_.find(key_of(*spec)) : tried_.end();
-      result.without.push_back(
-          {fault_text(fault), removal_outcome(known == tried_.end() ? nullptr : &known->second)});
-    }
-    result.after = best_report_;
-    result.spec = best_;
-    result.spec.record = false;
-    result.run_count = run_count_;
-    return result;
   }
 
  private:
   // ---- Trying changes
 
-  static std::string key_of(const RunSpec& spec) {
-    return explicit_scenario(spec).SerializeAsString();
-  }
-
-  // Returns nullopt if the result is invalid, or no change at all.
-  std::optional<RunSpec> changed(const Change& change) const {
-    RunSpec spec = best_;
-    change(spec);
-    RunSpec completed;
-    completed.record = true;
-    if (!make_run_spec(spec.subject, explicit_scenario(spec), spec.seed, {}, completed).empty() ||
-        key_of(completed) == key_of(best_)) {
-      return std::nullopt;
-    }
-    return completed;
-  }
-
-  std::vector<SeedReport> simulate(const std::vector<RunSpec>& specs) {
-    run_count_ += specs.size();
-    hooks_.progress(step_, best_, run_count_);
-    if (hooks_.run_together) return hooks_.run_together(specs, best_);
-    return {hooks_.run(specs.front())};
-  }
-
-  // Simulates the next changes whose outcomes are not known, as many as there are jobs.
-  void look_ahead(std::span<const Change> changes) {
-    std::vector<RunSpec> specs;
-    std::set<std::string> keys;
-    for (const Change& change : changes) {
-      std::optional<RunSpec> spec = changed(change);
-      if (!spec || tried_.contains(key_of(*spec)) || !keys.insert(key_of(*spec)).second) continue;
-      specs.push_back(std::move(*spec));
-      if (specs.size() == hooks_.job_count) break;
-    }
-    std::vector<SeedReport> reports = simulate(specs);
-    for (size_t i = 0; i < specs.size(); ++i) {
-      // The end of the time cancels runs, which then say nothing.
-      if (reports[i].verdict() == "unsupported" && hooks_.out_of_time()) continue;
-      reports[i].clear_input();
-      reports[i].clear_mark();
-      reports[i].clear_checkpoint();
-      tried_[key_of(specs[i])] = std::move(reports[i]);
-    }
-  }
-
-  // Keeps the first change with which the run fails in the same way, and returns its position.
   std::optional<size_t> try_first(std::span<const Change> changes) {
-    for (size_t i = 0; i < changes.size(); ++i) {
-      std::optional<RunSpec> spec = changed(changes[i]);
-      if (!spec) continue;
-      const std::string key = key_of(*spec);
-      if (!tried_.contains(key) && !hooks_.out_of_time()) look_ahead(changes.subspan(i));
-      const auto known = tried_.find(key);
-      if (known == tried_.end()) {
-        is_out_of_time_ = true;
-        return std::nullopt;
-      }
-      if (fingerprint(known->second) != fingerprint(best_report_)) continue;
-      best_ = std::move(*spec);
-      best_report_ = known->second;
-      return i;
-    }
-    return std::nullopt;
+    return shrinker_.accept_first(changes);
   }
 
   // Keeps every change that works, and returns true if there is one.
@@ -266,8 +186,8 @@ class ProgramShrinker {
 
   void list_what_happened() {
     step_ = "record choices";
-    const RunRecord record = best_report_.record();
-    const int64_t end_ms = failed_at_ms(best_report_);
+    const RunRecord record = best_result_.record;
+    const int64_t end_ms = failed_at_ms(best_result_);
     const Change listed = only(Operations(record.operation().begin(), record.operation().end()));
     const Change begun = [&](RunSpec& spec) { keep_begun_faults(spec, record, end_ms); };
     const Change timed = [&](RunSpec& spec) {
@@ -295,9 +215,9 @@ class ProgramShrinker {
 
   void try_suspects() {
     step_ = "only the suspects";
-    const std::vector<Operations> operations = suspect_operations(best_, best_report_);
+    const std::vector<Operations> operations = suspect_operations(best_, best_result_);
     Changes changes;
-    for (const std::vector<Fault>& plan : suspect_faults(best_, best_report_)) {
+    for (const std::vector<Fault>& plan : suspect_faults(best_, best_result_)) {
       changes.push_back(operations.empty() ? only(plan) : both(only(plan), only(operations[0])));
     }
     for (const Operations& some : operations) changes.push_back(only(some));
@@ -307,7 +227,7 @@ class ProgramShrinker {
 
   void end_early() {
     step_ = "end earlier";
-    try_first(Changes{ending_at(failed_at_ms(best_report_))});
+    try_first(Changes{ending_at(failed_at_ms(best_result_))});
     try_first(Changes{ending_after(timeout_ms() / 10), ending_after(timeout_ms())});
   }
 
@@ -322,7 +242,7 @@ class ProgramShrinker {
     step_ = "operations";
     const auto unnamed = [&] {
       Operations rest = best_.operations;
-      const Operations named = named_operations(best_, best_report_);
+      const Operations named = named_operations(best_, best_result_);
       std::erase_if(rest, [&](const ClientOperation& one) { return is_among(one, named); });
       return rest;
     };
@@ -379,26 +299,20 @@ class ProgramShrinker {
   void change_boot() {
     step_ = "parameters";
     const Change mild = [](RunSpec& spec) { spec.params.mutable_disk()->set_harsh(false); };
-    if (best_.operations.size() <= 1 && named_operations(best_, best_report_).empty()) {
+    if (best_.operations.size() <= 1 && named_operations(best_, best_result_).empty()) {
       try_first(Changes{remove_clients});
     }
     try_first(Changes{both(remove_idle_clients, calm_down_world), mild});
   }
 
-  const ShrinkHooks& hooks_;
-  RunSpec best_;
-  SeedReport best_report_;
-  std::string_view step_ = "the first run";
-  uint64_t run_count_ = 0;
-  bool is_out_of_time_ = false;
-  std::map<std::string, SeedReport> tried_;  // by key_of()
+  Shrinker& shrinker_;
+  const RunSpec& best_ = shrinker_.best();
+  const RunResult& best_result_ = shrinker_.best_result();
+  std::string_view& step_ = shrinker_.step;
 };
 
 }  // namespace
 
-ShrinkResult shrink_programs(const RunSpec& spec, const std::string& expected,
-                             const ShrinkHooks& hooks) {
-  return ProgramShrinker(spec, hooks).run(expected);
-}
+void shrink_programs(Shrinker& shrinker) { ProgramSteps(shrinker).run(); }
 
 }  // namespace tally::sim

@@ -1,4 +1,4 @@
-#include "sim/replay/lost_files.h"
+#include "sim/programs/lost_files.h"
 
 #include <fmt/format.h>
 
@@ -74,21 +74,19 @@ std::vector<std::string> loss_texts(std::span<const FileLoss> losses,
   return texts;
 }
 
-void fold_power_loss(const std::string& who, std::span<const FileLoss> losses,
-                     std::vector<Story::Line>& lines) {
-  const auto is_loss = [&](const Story::Line& line) {
-    return line.at == losses.front().at && line.who == who &&
-           std::ranges::count(losses, line.text, &FileLoss::text) > 0;
+void fold_power_loss(Who who, std::span<const FileLoss> losses, std::vector<TraceLine>& lines) {
+  const auto is_loss = [&](const TraceLine& line) {
+    return line.kind == TraceLine::kFileLoss && line.at == losses.front().at && line.who == who;
   };
   const auto first = std::ranges::find_if(lines, is_loss);
   if (first == lines.end()) return;
   std::vector<std::string_view> errors;
-  for (const Story::Line& line : std::span(first, lines.end())) {
-    if (line.who == who && is_error(line)) errors.push_back(line.text);
+  for (const TraceLine& line : std::span(first, lines.end())) {
+    if (line.who == who && is_error(line)) errors.push_back(line.words);
   }
-  std::vector<Story::Line> folded;
+  std::vector<TraceLine> folded;
   for (std::string& text : loss_texts(losses, errors)) {
-    folded.emplace_back(*first).text = std::move(text);
+    folded.emplace_back(*first).words = std::move(text);
   }
   const auto place = first - lines.begin();
   std::erase_if(lines, is_loss);
@@ -97,12 +95,12 @@ void fold_power_loss(const std::string& who, std::span<const FileLoss> losses,
 
 }  // namespace
 
-void fold_lost_files(const std::vector<ProgramRecord>& programs, std::vector<Story::Line>& lines) {
+void fold_lost_files(const std::vector<ProgramRecord>& programs, std::vector<TraceLine>& lines) {
   for (size_t node = 0; node < programs.size(); ++node) {
     const std::vector<FileLoss>& losses = programs[node].losses;
     for (auto begin = losses.begin(); begin != losses.end();) {
       const auto end = std::ranges::upper_bound(losses, begin->at, {}, &FileLoss::at);
-      fold_power_loss(fmt::format("n{}", node + 1), {begin, end}, lines);
+      fold_power_loss(Who::node(node + 1), {begin, end}, lines);
       begin = end;
     }
   }

@@ -1,0 +1,45 @@
+// What the clients of a run have asked and heard, as calls. All judges of real programs read this
+// one history, and so does that of a ModelWorkload.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "sim/checker/calls.h"
+#include "sim/world/workload.h"
+
+namespace tally::sim {
+
+// Its times are nanoseconds. If a request is only a line of text, the call may have no function.
+struct ClientCall : Call {
+  OperationId id = {};
+  std::string request = {};  // as it was sent
+  bool is_read = false;
+  bool is_refused = false;            // by the state machine
+  std::optional<uint32_t> node = {};  // the number of the host, if the client stays with one
+  std::string error = {};             // why there is no result
+
+  bool is_answered() const { return status == Status::kOk; }
+  // REQUIRES: is_answered()
+  const std::string& answer() const { return *result; }
+  bool is_answered_before(const Call& other) const {
+    return is_answered() && return_time < other.invoke_time;
+  }
+  bool can_affect(const Call& other) const {
+    return status != Status::kFailed && invoke_time <= other.return_time;
+  }
+  Operation::Status outcome() const;
+};
+using CallHistory = std::vector<ClientCall>;
+
+// Reports a violation if the history is not linearizable, or changes the verdict if it proves
+// nothing.
+void judge_calls(const CallHistory& history, const SequentialModel& model, Oracles& oracles,
+                 RunResult& result);
+void add_calls_to(Story& story, CallHistory history);
+// Quotes an answer for the trace.
+std::string answer_text(std::string_view answer);
+
+}  // namespace tally::sim

@@ -1,0 +1,40 @@
+#include "sim/world/run.h"
+
+#include <algorithm>
+#include <array>
+
+namespace tally::sim {
+namespace {
+
+constexpr std::array<std::string_view, 5> kVerdictNames = {"ok", "violation", "vacuous",
+                                                           "undecided", "unsupported"};
+
+}  // namespace
+
+void RunResult::set_violation(Violation found) {
+  verdict = Verdict::kViolation;
+  violation = std::move(found);
+  reason.clear();
+}
+
+void RunResult::set_verdict(Verdict other, std::string why) {
+  verdict = other;
+  violation.reset();
+  reason = std::move(why);
+}
+
+std::string to_string(RunResult::Verdict verdict) {
+  return std::string(kVerdictNames[static_cast<size_t>(verdict)]);
+}
+
+std::optional<RunResult::Verdict> verdict_named(std::string_view name) {
+  const auto* found = std::ranges::find(kVerdictNames, name);
+  if (found == kVerdictNames.end()) return std::nullopt;
+  return static_cast<RunResult::Verdict>(found - kVerdictNames.begin());
+}
+
+std::string fingerprint(const RunResult& result) {
+  return result.violation ? fingerprint(*result.violation) : to_string(result.verdict);
+}
+
+}  // namespace tally::sim

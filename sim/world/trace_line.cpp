@@ -1,0 +1,57 @@
+#include "sim/world/trace_line.h"
+
+#include <fmt/format.h>
+
+#include "sim/world/sim_network.h"
+
+namespace tally::sim {
+
+Who Who::of(Endpoint endpoint) {
+  return is_client(endpoint) ? client(endpoint.value() - kFirstClient.value())
+                             : node(endpoint.value());
+}
+
+std::string to_string(Who who) {
+  switch (who.kind) {
+    case Who::kNobody: break;
+    case Who::kNode: return fmt::format("n{}", who.number);
+    case Who::kClient: return fmt::format("client {}", who.number);
+    case Who::kFault: return "fault";
+    case Who::kPhase: return "phase";
+    case Who::kExcuse: return "excuse";
+    case Who::kWorld: return "world";
+  }
+  return {};
+}
+
+std::string TraceLine::entry_text() const {
+  return fmt::format("entry {}{}", entry.value(), is_of_records ? " of the records" : "");
+}
+
+std::string TraceLine::effects_text() const {
+  std::string all;
+  for (const Effect& effect : effects) all.append(all.empty() ? "" : "; ").append(effect.text);
+  return effects.empty() ? "no effect" : all;
+}
+
+std::string TraceLine::text() const {
+  switch (kind) {
+    case kStep: return words + " -> " + effects_text();
+    case kLog: return "| " + words;
+    case kCommit: return fmt::format("commits {}: {}", entry_text(), words);
+    case kRepeats: return fmt::format("... {} more like those above", count);
+    case kOmission: return fmt::format("... {} lines in between", count);
+    default: return words;
+  }
+}
+
+std::string to_string(const TraceLine& line) {
+  return fmt::format("{:>10} ms  {:<9} {}", ms_text(line.at.time_since_epoch().count()),
+                     to_string(line.who), line.text());
+}
+
+std::string ms_text(int64_t ns) {
+  return fmt::format("{}.{:03}", ns / 1'000'000, ns / 1000 % 1000);
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,96 @@
+// One line of the trace of a run, as data. It becomes a sentence only when it is printed.
+#pragma once
+
+#include <algorithm>
+#include <compare>
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/note.h"
+#include "core/types.h"
+#include "core/wire/message.h"
+#include "sim/world/event_queue.h"
+
+namespace tally::sim {
+
+// Whom a line is about.
+struct Who {
+  enum Kind : uint8_t { kNobody, kNode, kClient, kFault, kPhase, kExcuse, kWorld };
+
+  static Who node(uint64_t id) { return {kNode, id}; }
+  static Who client(uint64_t number) { return {kClient, number}; }
+  static Who of(Endpoint endpoint);
+
+  bool is_endpoint() const { return kind == kNode || kind == kClient; }
+  friend auto operator<=>(const Who&, const Who&) = default;
+
+  Kind kind = kNobody;
+  uint64_t number = 0;
+};
+
+// Returns a name such as "n1", "client 0" or "fault".
+std::string to_string(Who who);
+inline std::string endpoint_text(Endpoint endpoint) { return to_string(Who::of(endpoint)); }
+
+// One thing that a node has done in a step.
+struct Effect {
+  enum Kind : uint8_t { kPlain, kLostMessage, kRareBranch };
+
+  std::string text;
+  Kind kind = kPlain;
+};
+using Effects = std::vector<Effect>;
+
+struct TraceLine {
+  // Unless a kind says otherwise, `words` is the whole text.
+  enum Kind : uint8_t {
+    kPlain,
+    kStep,           // a node has handled the inputs in `words`, with `effects`
+    kLog,            // a program has printed `words`
+    kCommit,         // a server has committed the command `words` in `entry`
+    kPortRequest,    // a client sends a request to the port for Redis or HTTP
+    kConnectionEnd,  // a client loses a connection
+    kFileLoss,       // see ProgramRecord::Loss
+    kRepeats,        // stands for `count` lines like earlier ones
+    kOmission,       // stands for `count` other lines
+  };
+
+  VirtualTime at{};
+  Who who = {};
+  std::string words = {};
+  Kind kind = kPlain;
+  Effects effects = {};
+  std::vector<NoteKind> notes = {};    // what the node has reported
+  bool is_noise = false;               // the network has lost a message at random
+  std::vector<uint32_t> targets = {};  // the hosts on which a fault begins to act
+  LogIndex entry = {};
+  bool is_of_records = false;  // `entry` is in the log of the records
+  size_t count = 0;
+  uint64_t event = 0;  // the number of the simulated event, from 1 on; only a Story sets it
+
+  bool is_fault() const { return is_noise || who.kind == Who::kFault; }
+  bool is_log() const { return kind == kLog; }
+  // True if it only says that a message has arrived, and that the node did nothing.
+  bool is_idle() const { return kind == kStep && effects.empty(); }
+  bool has_note(NoteKind note) const { return std::ranges::count(notes, note) > 0; }
+  bool has_effect(Effect::Kind wanted) const {
+    return std::ranges::count(effects, wanted, &Effect::kind) > 0;
+  }
+  // Such as "entry 7 of the records".
+  std::string entry_text() const;
+  std::string effects_text() const;
+  std::string text() const;
+};
+
+// Formats a line in three columns: the time, whom it is about, and its text.
+std::string to_string(const TraceLine& line);
+// Formats a time in nanoseconds as milliseconds, such as "502.528".
+std::string ms_text(int64_t ns);
+
+// Receives each line of a trace, as soon as the described event has happened.
+using TraceReader = std::function<void(const TraceLine&)>;
+
+}  // namespace tally::sim
