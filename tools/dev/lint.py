@@ -3,15 +3,22 @@
 
 Without arguments, checks all files except those in tools/dev/lint_exempt.txt. mypy leaves out
 tests/. The exit code is 1 if there are findings.
+
+A run of a linter that has found nothing is remembered in ~/.cache/tally/lint, for all checkouts. It
+is repeated only if the linter, its configuration, or a file that it reads has changed.
 """
 
 import argparse
+import contextlib
+import functools
+import hashlib
 import json
 import os
 import pathlib
 import re
 import subprocess
 import sys
+from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
@@ -20,6 +27,14 @@ TOP = pathlib.Path(__file__).resolve().parents[2]
 BATCH_FILES = 16
 DIAGNOSTIC = re.compile(r"^(\S+?):\d+:\d+: (warning|error|fatal error): .*\n"
                         r"(?:(?!\S+:\d+:\d+: (?:warning|error|fatal error): ).*\n)*", re.M)
+INCLUDE = re.compile(rb'^\s*#\s*include\s*["<]([^">]+)', re.M)
+MEMORY = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"),
+                      "tally", "lint")
+CONFIGURATION = [TOP / name for name in ("tools/dev/lint.py", ".clang-tidy", ".flake8",
+                                         ".eslintrc.json")]
+# mypy and shellcheck look for these in the tree.
+SETTINGS = ("mypy.ini", ".mypy.ini", "pyproject.toml", "setup.cfg", ".shellcheckrc", "shellcheckrc",
+            ".eslintignore")
 
 
 def files_below(top: pathlib.Path) -> list[str]:
@@ -43,11 +58,21 @@ def language_of(path: pathlib.Path) -> str | None:
     return "python" if interpreter[1] == b"python" else "shell"
 
 
+@functools.cache
+def installed_headers() -> str:
+    """Returns a text that changes with the headers of the system and of its libraries."""
+    paths = sorted(os.path.join(directory, name) for root in ("/usr/include", "/usr/local/include")
+                   for directory, _, names in os.walk(root) for name in names)
+    return "".join(f"{path} {os.lstat(path).st_mtime_ns}\n" for path in paths)
+
+
 class Linter:
     def __init__(self, top: pathlib.Path, jobs: int) -> None:
         self.top = top
         self.jobs = jobs
         self.work = top / "build" / "lint"
+        self.tree = files_below(top)
+        self.checked: set[str] = set()  # the files that were given to a linter
         # The examples include the headers by their installed paths, such as <tally/simulate.h>.
         (self.work / "tally").mkdir(parents=True, exist_ok=True)
         for source in (top / "core", top / "sim", *(top / "lib").glob("*.h")):
@@ -67,6 +92,52 @@ class Linter:
             return []
         code, output = self.run(*command, *files)
         return [output or f"{command[0]} has failed with exit code {code}\n"] if code else []
+
+    def unless_known(self, tool: str, files: list[str], inputs: Iterable[pathlib.Path],
+                     check: Callable[[], list[str]]) -> list[str]:
+        """Returns the findings of `check`, which gives `files` to `tool` and reads `inputs`."""
+        if not files:
+            return []
+        system = self.run(tool, "--version"), tool == "clang-tidy" and installed_headers()
+        paths = sorted(inputs)
+
+        def key() -> str:
+            contents = [hashlib.sha256(path.read_bytes()).digest()
+                        for path in (*CONFIGURATION, *paths)]
+            names = [os.path.relpath(path, self.top) for path in paths]
+            return hashlib.sha256(repr((tool, system, files, names, contents)).encode()).hexdigest()
+
+        before = key()
+        if os.path.exists(MEMORY / before):
+            return []
+        self.checked.update(files)
+        findings = check()
+        if not findings and key() == before:  # a file may have been saved meanwhile
+            with contextlib.suppress(OSError):  # the next run then only takes longer
+                MEMORY.mkdir(parents=True, exist_ok=True)
+                (MEMORY / before).touch()
+        return findings
+
+    def check_scripts(self, command: list[str], files: list[str], language: str) -> list[str]:
+        """A script can import any other of its language."""
+        inputs = [path for name in self.tree if (path := self.top / name).is_file()
+                  and (path.name in SETTINGS or language_of(path) == language)]
+        return self.unless_known(command[0], files, {*inputs, *(self.top / name for name in files)},
+                                 lambda: self.findings(command, files))
+
+    def with_headers(self, files: list[str]) -> set[pathlib.Path]:
+        """Returns the files and all that they may include, except for the installed headers."""
+        found = {self.top / name for name in files}
+        unread = list(found)
+        while unread:
+            path = unread.pop()
+            for name in INCLUDE.findall(path.read_bytes()):
+                for folder in path.parent, self.top, self.work:
+                    header = pathlib.Path(os.path.normpath(folder / os.fsdecode(name)))
+                    if header not in found and header.is_file():
+                        found.add(header)
+                        unread.append(header)
+        return found
 
     def tidy_batch(self, files: list[str]) -> list[str]:
         """Files may define the same private names, and so fail to compile together. Those are
@@ -92,36 +163,43 @@ class Linter:
     def tidy(self, files: list[str]) -> list[str]:
         if not files:
             return []
-        protos = [name for name in files_below(self.top) if name.endswith(".proto")]
+        protos = [name for name in self.tree if name.endswith(".proto")]
         failed = self.findings(["protoc", "--proto_path=.", f"--cpp_out={self.work}"], protos)
         (self.work / "tally_commit.h").write_bytes(
             (TOP / "tools/dev/tally_commit.h.in").read_bytes())
         # A header costs almost nothing beside its source file, so only sources fill a batch.
-        batches: list[list[str]] = [[]]
+        # Each folder at the top has its own batches, so that a new file changes no others.
+        batches: list[list[str]] = []
         for name in files:
-            if name.endswith(".cpp") and sum(
-                    one.endswith(".cpp") for one in batches[-1]) == BATCH_FILES:
+            if (not batches or batches[-1][0].split("/")[0] != name.split("/")[0]
+                    or name.endswith(".cpp")
+                    and sum(one.endswith(".cpp") for one in batches[-1]) == BATCH_FILES):
                 batches.append([])
             batches[-1].append(name)
-        with ThreadPoolExecutor(self.jobs) as pool:
-            return failed + [one for found in pool.map(self.tidy_batch, batches) for one in found]
 
-    def mypy(self, files: list[str]) -> list[str]:
-        return self.findings(
-            ["mypy", "--disallow-untyped-defs", "--ignore-missing-imports", "--no-error-summary",
-             "--follow-imports=silent", "--explicit-package-bases",
-             f"--cache-dir={self.work / 'mypy'}"],
-            [name for name in files if not name.startswith("tests/")])
+        # What clang-tidy finds in a file can depend on the others, so whole batches are remembered.
+        def check(batch: list[str]) -> list[str]:
+            return self.unless_known("clang-tidy", batch, self.with_headers(batch),
+                                     lambda: self.tidy_batch(batch))
+
+        with ThreadPoolExecutor(self.jobs) as pool:
+            return failed + [one for found in pool.map(check, batches) for one in found]
 
     def lint(self, files: list[str]) -> list[str]:
         def written_in(language: str) -> list[str]:
             return [name for name in files if language_of(self.top / name) == language]
 
-        return (self.findings(["flake8", f"--config={TOP / '.flake8'}"], written_in("python"))
-                + self.mypy(written_in("python"))
-                + self.findings(["eslint", "--no-eslintrc", "--config", str(TOP / ".eslintrc.json"),
-                                 "--format", "unix"], written_in("javascript"))
-                + self.findings(["shellcheck", "--format=gcc"], written_in("shell"))
+        python = written_in("python")
+        mypy = ["mypy", "--disallow-untyped-defs", "--ignore-missing-imports", "--no-error-summary",
+                "--follow-imports=silent", "--explicit-package-bases",
+                f"--cache-dir={self.work / 'mypy'}"]
+        eslint = ["eslint", "--no-eslintrc", "--config", str(TOP / ".eslintrc.json"), "--format",
+                  "unix"]
+        return (self.check_scripts(["flake8", f"--config={TOP / '.flake8'}"], python, "python")
+                + self.check_scripts(mypy, [name for name in python
+                                            if not name.startswith("tests/")], "python")
+                + self.check_scripts(eslint, written_in("javascript"), "javascript")
+                + self.check_scripts(["shellcheck", "--format=gcc"], written_in("shell"), "shell")
                 + self.tidy(written_in("c++")))
 
 
@@ -140,9 +218,11 @@ def main() -> int:
     files = (sorted({path.resolve().relative_to(top).as_posix() for path in arguments.files})
              or [name for name in files_below(top) if name not in exempt])
     files = [name for name in files if language_of(top / name)]
-    findings = Linter(top, arguments.jobs).lint(files)
+    linter = Linter(top, arguments.jobs)
+    findings = linter.lint(files)
     print("".join(findings), end="")
-    print(f"lint: {len(files)} files, {'with' if findings else 'no'} findings", file=sys.stderr)
+    print(f"lint: {len(files)} files, {len(files) - len(linter.checked)} of them remembered, "
+          f"{'with' if findings else 'no'} findings", file=sys.stderr)
     return 1 if findings else 0
 
 
