@@ -7,13 +7,31 @@ import unittest
 
 from simulated import EXAMPLES, ClusterTest
 
+# With several clients, a conditional write of NATS 2.9 can overwrite a concurrent write.
+KILLED_LEADER = """params { duration_ms: 20000 workload { clients: 1 think_us_max: 500000 } }
+fault { kind: KILL trigger { at_ms: 3000 } duration_ms: 12000 target { role: LEADER } }"""
+
 
 class ServersTest(ClusterTest):
-    def sweep(self, name, seeds, codes=(0,)):
+    def sweep(self, name, seeds, *more, codes=(0,)):
         # A sweep also checks that a run without faults passes and repeats.
-        summary = self.results("sweep", "--cluster", EXAMPLES / f"{name}.txtpb", "--seeds", seeds,
-                               codes=codes)[-1]
-        self.assertEqual(summary["unsupported"], 0)
+        lines = self.results("sweep", "--cluster", EXAMPLES / f"{name}.txtpb", "--seeds", seeds,
+                             *more, codes=codes)
+        self.assertEqual(lines[-1]["unsupported"], 0)
+        return lines
+
+    def check_lossy_server(self, name):
+        """Such a server must survive the kill of its leader. With all faults, it may fail, but its
+        set-up and its clients may not.
+        """
+        summary = self.sweep(name, "1..1", "--scenario", self.write("k.txtpb", KILLED_LEADER))[-1]
+        self.assertEqual((summary["ok"], summary["seen"]["fault_kill"]), (1, 1))
+        self.assertGreaterEqual(summary["seen"]["became_leader"], 2)
+        *failures, summary = self.sweep(name, "1..1", codes=(0, 1))
+        self.assertEqual(summary["ok"] + summary["violations"], 1)
+        for failure in failures:
+            self.assertIn(failure["violation"]["oracle"],
+                          ("linearizability", "process", "liveness"))
 
     def test_a_lost_write_of_redis_is_found_shrunk_and_explained(self):
         story = self.shrunken_loss(EXAMPLES / "redis/cluster.txtpb", "1..12", "100s")
@@ -34,7 +52,7 @@ class ServersTest(ClusterTest):
         self.assertIn("read → 1", output)
 
     def test_nats(self):
-        self.sweep("nats/cluster", "1..1", codes=(0, 1))
+        self.check_lossy_server("nats/cluster")
 
     def test_the_power_loss_of_nats(self):
         output = self.sim("run", "--scenario", EXAMPLES / "nats/one-power-loss.txtpb")
@@ -53,7 +71,7 @@ class ServersTest(ClusterTest):
         self.sweep("redis/sentinel", "1..2")
 
     def test_pysyncobj(self):
-        self.sweep("pysyncobj/cluster", "1..1", codes=(0, 1))
+        self.check_lossy_server("pysyncobj/cluster")
 
     @unittest.skipIf(os.environ.get("TALLY_SANITIZE"), "sanitizers need the real /proc")
     def test_tallyd(self):
