@@ -19,6 +19,8 @@ import unittest
 import urllib.error
 import urllib.request
 
+from compiler_cache import compiler_cache
+
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "cluster"))
 from cluster import free_ports, wait_for  # noqa: E402
 
@@ -26,10 +28,7 @@ TOP = pathlib.Path(__file__).resolve().parent.parent
 EXAMPLE = TOP / "examples" / "locks"
 OTHER_SYSTEM = TOP / "examples" / "single"
 BUILD = pathlib.Path(os.environ["TALLY_BIN_DIR"]).parent
-# Most tests change the example and then restore it. With ccache, the second build costs nothing.
-if shutil.which("ccache"):
-    os.environ.update(CMAKE_CXX_COMPILER_LAUNCHER="ccache",
-                      CCACHE_SLOPPINESS="include_file_mtime,include_file_ctime")
+os.environ.update(compiler_cache())
 
 # A program that uses only Tally::core.
 CORE_PROJECT = """
@@ -110,17 +109,22 @@ class LibraryTest(unittest.TestCase):
         cls.example = cls.home / "locks"
         shutil.copytree(EXAMPLE, cls.example)
         run("cmake", "-B", "build", f"-DCMAKE_PREFIX_PATH={cls.prefix}", cwd=cls.example)
+        # The programs of the unchanged example are built once, and kept.
+        cls.original = cls.home / "original"
+        cls.original.mkdir()
+        run("cmake", "--build", "build", "--parallel", os.cpu_count(), cwd=cls.example)
+        for program in "lockd", "lockctl", "locksim":
+            shutil.copy(cls.example / "build" / program, cls.original)
 
-    def setUp(self):
-        # Build the example again, because the previous test may have built it with a deliberate
-        # bug.
-        self.build()
-
-    def build(self):
-        run("cmake", "--build", "build", "--parallel", os.cpu_count(), cwd=self.example)
+    @classmethod
+    def build(cls, *programs):
+        """Builds only these programs, from the example as it is now. Returns their paths."""
+        run("cmake", "--build", "build", "--parallel", os.cpu_count(), "--target", *programs,
+            cwd=cls.example)
+        return [cls.example / "build" / program for program in programs]
 
     def test_the_lock_example_passes_a_sweep(self):
-        summary = json.loads(run(self.example / "build" / "locksim", "sweep", "--seeds", "1..300",
+        summary = json.loads(run(self.original / "locksim", "sweep", "--seeds", "1..300",
                                  "--json").splitlines()[-1])
         self.assertEqual(summary["ok"], 300)
 
@@ -131,8 +135,7 @@ class LibraryTest(unittest.TestCase):
         patch = EXAMPLE / "mistakes" / f"{name}.patch"
         run("patch", "-p1", "-i", patch, cwd=self.example)
         try:
-            self.build()
-            locksim = self.example / "build" / "locksim"
+            [locksim] = self.build("locksim")
             lines = run(locksim, "sweep", "--seeds", "1..1000", "--stop-at-first", "--json", code=1)
             found = next(failure for failure in map(json.loads, lines.splitlines())
                          if failure.get("violation"))
@@ -157,7 +160,7 @@ class LibraryTest(unittest.TestCase):
 
     def test_the_lock_example_runs_as_a_real_node(self):
         address = f"1=127.0.0.1:{free_ports(1)[0]}"
-        node = subprocess.Popen([self.example / "build" / "lockd", "--id", "1", "--data",
+        node = subprocess.Popen([self.original / "lockd", "--id", "1", "--data",
                                  self.home / "data", "--peers", address, "--bootstrap"],
                                 stderr=subprocess.DEVNULL)
         try:
@@ -194,7 +197,7 @@ class LibraryTest(unittest.TestCase):
         run(*tallyctl, "get", "door", code=2)
 
     def check_the_example_client(self, address):
-        lockctl = self.example / "build" / "lockctl"
+        lockctl = self.original / "lockctl"
         self.assertRegex(run(lockctl, address, "gate", "bob"), r"^taken at log index \d+\n$")
         self.assertEqual(run(lockctl, address, "gate", "eve", code=1), "the lock belongs to bob\n")
         for peers, lock, error in ((address, "two words", "write 'take LOCK OWNER MS'"),
@@ -207,20 +210,20 @@ class LibraryTest(unittest.TestCase):
         source = self.example / "lockctl.cpp"
         self.addCleanup(source.write_text, source.read_text(encoding="utf-8"), encoding="utf-8")
         source.write_text(INTERACTIVE_CLIENT, encoding="utf-8")
-        self.build()
+        [lockctl] = self.build("lockctl")
         address = f"1=127.0.0.1:{free_ports(1)[0]}"
 
         def start(program, *arguments, **streams):
             process = self.enterContext(subprocess.Popen(
-                [self.example / "build" / program, *arguments], text=True, **streams))
+                [program, *arguments], text=True, **streams))
             self.addCleanup(process.kill)
             return process
 
         def start_node():
-            return start("lockd", "--id", "1", "--data", self.home / "restart", "--peers", address,
-                         "--bootstrap", stderr=subprocess.DEVNULL)
+            return start(self.original / "lockd", "--id", "1", "--data", self.home / "restart",
+                         "--peers", address, "--bootstrap", stderr=subprocess.DEVNULL)
 
-        client = start("lockctl", address, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        client = start(lockctl, address, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
         def ask(request):
             print(request, file=client.stdin, flush=True)
@@ -265,8 +268,7 @@ class LibraryTest(unittest.TestCase):
             self.edit_example(name, "owner;\n    return true;",
                               'owner;\n    if (lock == "all") reply.resize(200000);\n'
                               "    return true;")
-        self.build()
-        run(self.example / "build" / "locksim", "sweep", "--seeds", "1..20", "--set",
+        run(*self.build("locksim"), "sweep", "--seeds", "1..20", "--set",
             "workload.keyed_percent=30")
 
     def test_a_run_with_binary_commands_can_be_shrunk_and_explained(self):
@@ -276,8 +278,7 @@ class LibraryTest(unittest.TestCase):
 
     def test_the_trace_says_why_a_snapshot_cannot_be_loaded(self):
         self.edit_example("locks.h", 'lease;\n    return "";', 'lease;\n    return "out of luck";')
-        self.build()
-        trace = subprocess.run([self.example / "build" / "locksim", "run", "--trace", "text",
+        trace = subprocess.run([*self.build("locksim"), "run", "--trace", "text",
                                 "--scenario", self.write_lagging_follower()],
                                text=True, capture_output=True, check=False).stdout
         self.assertRegex(trace, r"n3 .*snapshot up to entry \d+ cannot be loaded: .*out of luck")
@@ -291,10 +292,8 @@ class LibraryTest(unittest.TestCase):
         return path
 
     def test_a_node_says_that_it_does_not_know_a_command(self):
-        old = self.home / "old-lockd"
-        shutil.copy(self.example / "build" / "lockd", old)
         self.edit_example("locks.h", '(verb == "free" && words)', '(verb != "take" && words)')
-        self.build()
+        old, [new] = self.original / "lockd", self.build("lockd")
         *ports, metrics_port = free_ports(4)
         peers = ",".join(f"{node}=127.0.0.1:{port}" for node, port in enumerate(ports, 1))
         tallyctl = [self.prefix / "bin" / "tallyctl", "--timeout-ms", "30000", "--peers", peers]
@@ -305,8 +304,8 @@ class LibraryTest(unittest.TestCase):
                  "--bootstrap", *more], stderr=subprocess.DEVNULL))
             self.addCleanup(process.kill)
 
-        start(self.example / "build" / "lockd", 1)
-        start(self.example / "build" / "lockd", 2)
+        start(new, 1)
+        start(new, 2)
         run(*tallyctl, "execute", "drop door ann")
         start(old, 3, "--metrics-listen", f"127.0.0.1:{metrics_port}")
         wait_for(lambda: "node 3: cannot catch up" in run(*tallyctl, "status"), "a warning")
@@ -316,29 +315,26 @@ class LibraryTest(unittest.TestCase):
 
     def test_a_state_machine_needs_a_name(self):
         self.edit_example("locks.h", 'return "locks";', 'return "";')
-        self.build()
-        run("timeout", 30, self.example / "build" / "lockd", "--id", "1", "--data",
+        run("timeout", 30, *self.build("lockd"), "--id", "1", "--data",
             self.home / "nameless", "--peers", f"1=127.0.0.1:{free_ports(1)[0]}", "--bootstrap",
             code=2)
 
     def test_the_simulator_compares_refused_queries_with_the_model(self):
         # Change the state machine so that it refuses queries about free locks. The simulator must
         # notice that the reference implementation still answers them.
-        sweep = (self.example / "build" / "locksim", "sweep", "--seeds", "1..20")
+        sweep = ("sweep", "--seeds", "1..20")
         end_of_read = "owner;\n    return true;"
         self.edit_example("locks.h", end_of_read, "owner;\n    return lease != leases_.end();")
-        self.build()
-        self.assertRegex(run(*sweep, code=1), r"refused at entry \d+.*model answered 'nobody'")
+        self.assertRegex(run(*self.build("locksim"), *sweep, code=1),
+                         r"refused at entry \d+.*model answered 'nobody'")
         self.edit_example("locks_workload.h", end_of_read, 'owner;\n    return reply != "nobody";')
-        self.build()
-        run(*sweep)
+        run(*self.build("locksim"), *sweep)
 
     def test_a_leader_listener_is_notified_of_the_new_leader(self):
         source = self.example / "lockd.cpp"
         self.addCleanup(source.write_text, source.read_text(encoding="utf-8"), encoding="utf-8")
         source.write_text(LISTENING_SERVER, encoding="utf-8")
-        self.build()
-        run("timeout", 30, self.example / "build" / "lockd", "--id", "1", "--data",
+        run("timeout", 30, *self.build("lockd"), "--id", "1", "--data",
             self.home / "listener", "--peers", f"1=127.0.0.1:{free_ports(1)[0]}", "--bootstrap",
             code=42)
 
@@ -420,11 +416,12 @@ class LibraryTest(unittest.TestCase):
 
     def test_an_exception_in_python_stops_the_node(self):
         with self.python_node("raises", "states[state].save()", "1 / 0") as (node, tallyctl):
-            subprocess.run([*tallyctl, "execute", "take door ann 60000"], capture_output=True,
-                           check=False, timeout=60)
-            with subprocess.Popen([*tallyctl, "snapshot"], stdout=subprocess.DEVNULL) as snapshot:
-                self.assertEqual(node.wait(timeout=30), -signal.SIGABRT)
-                snapshot.kill()
+            for words in ("execute", "take door ann 60000"), ("snapshot",):
+                # A client would wait for the dead node until its time is over.
+                with subprocess.Popen([*tallyctl, *words], stdout=subprocess.DEVNULL) as client:
+                    wait_for(lambda: (client.poll(), node.poll()) != (None, None), "an end", 60)
+                    client.kill()
+            self.assertEqual(node.wait(timeout=30), -signal.SIGABRT)
 
     def test_long_commands_and_replies(self):
         # Patch the example program so that it repeats the text of each reply ten times. This
@@ -498,9 +495,7 @@ class LibraryTest(unittest.TestCase):
         run(*hasty, "replay", re.search(r"capsule: +(.*)", said)[1], code=1)
 
     def test_the_unit_tests_of_the_lock_example_pass(self):
-        run("cmake", "--build", "build", "--target", "locks_test", cwd=self.example)
-        self.assertIn("3 tests", run("env", "RC_PARAMS=max_success=10",
-                                     self.example / "build" / "locks_test"))
+        self.assertIn("3 tests", run("env", "RC_PARAMS=max_success=10", *self.build("locks_test")))
 
     def test_the_core_is_usable_without_tls_json_or_cli_packages(self):
         project = self.home / "core"
@@ -515,7 +510,7 @@ class LibraryTest(unittest.TestCase):
 
     def test_programs_show_their_version(self):
         for program in (self.prefix / "bin" / "tallyd", self.prefix / "bin" / "tallyctl",
-                        self.prefix / "bin" / "tallysim", self.example / "build" / "locksim"):
+                        self.prefix / "bin" / "tallysim", self.original / "locksim"):
             self.assertRegex(run(program, "--version"), rf"^{program.name}: Tally \d+\.\d+\.\d+")
 
 

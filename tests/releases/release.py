@@ -9,6 +9,7 @@ import re
 import socket
 import subprocess
 import sys
+import tarfile
 import urllib.request
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -31,6 +32,11 @@ def releases():
 
 def facts_of(release):
     return json.loads((release / "release.json").read_text(encoding="utf-8"))
+
+
+def unpack(archive, folder):
+    with tarfile.open(archive) as packed:
+        packed.extractall(folder)
 
 
 def run(*command, codes=(0,), cwd=None):

@@ -8,15 +8,14 @@ import os
 import pathlib
 import shutil
 import socket
-import subprocess
 import sys
 import tarfile
 import tempfile
 from xml.etree import ElementTree
 
 from release import (NET_HEADER_BYTES, RUNS_PROGRAMS, RecordedCluster, all_flags, expect, facts_of,
-                     net_frame, releases, run, simulator_json_keys)
-from cluster import Cluster, free_ports, run_tests, wait_for
+                     net_frame, releases, run, simulator_json_keys, unpack)
+from cluster import Cluster, run_tests, wait_for
 from native_client import fields
 
 BINARIES = pathlib.Path(os.environ["TALLY_BIN_DIR"]).resolve()
@@ -24,11 +23,6 @@ PATIENT = ("--timeout-ms", "60000")
 COMPLETE = "the sweep is complete"
 RARE_SERVERS = ("consul", "counter_server", "dqlite-demo", "etcd-3.4.16", "nomad",
                 "redis-server-8.8.0", "weed")
-
-
-def unpack(archive, folder):
-    with tarfile.open(archive) as packed:
-        packed.extractall(folder)
 
 
 def expect_all_kept(release, recorded, present):
@@ -151,12 +145,16 @@ def test_json_keys_of_the_simulator_are_kept():
 
 
 def test_scenarios_run():
+    known = set()  # most scenarios are the same in several releases
     for release in releases():
         with tempfile.TemporaryDirectory() as folder:
             unpack(release / "scenarios.tar.xz", folder)
             scenarios = sorted(pathlib.Path(folder).iterdir())
             expect(len(scenarios) > 50, f"{release.name} has only {len(scenarios)} scenarios")
             for scenario in scenarios:
+                if (text := scenario.read_bytes()) in known:
+                    continue
+                known.add(text)
                 done = run(BINARIES / "tallysim", "run", "--scenario", scenario, "--json",
                            codes=(0, 1, 4))
                 # The run of a seed may change, so a scenario may miss the events that it expects.
@@ -310,45 +308,6 @@ def test_histories_are_checked():
         result = json.loads(run(BINARIES / "tallysim", "check", release / "history.jsonl",
                                 "--json").stdout)
         expect((result["verdict"], result["ops"]) == ("ok", 40), f"{release.name}: {result}")
-
-
-def check_lock_server(server, home, *client):
-    """Starts a node of the lock service, and takes a lock."""
-    peers = f"1=127.0.0.1:{free_ports(1)[0]}"
-    with subprocess.Popen([*server, "--id", "1", "--data", home, "--peers", peers, "--bootstrap"],
-                          stderr=subprocess.DEVNULL) as node:
-        try:
-            taken = run(BINARIES / "tallyctl", *PATIENT, "--peers", peers, "execute",
-                        "take door a 600000").stdout
-            expect(taken == "a\n", f"{server} says {taken}")
-            if client:
-                refused = run(*client, peers, "door", "b", codes=(1,)).stdout
-                expect(refused == "the lock belongs to a\n", f"{client} says {refused}")
-        finally:
-            node.kill()
-
-
-def test_examples_build_and_run():
-    if "TALLY_SANITIZE" in os.environ:
-        return  # the examples would have to be built with the same sanitizers
-    with tempfile.TemporaryDirectory() as folder:
-        prefix = pathlib.Path(folder) / "prefix"
-        run("cmake", "--install", BINARIES.parent, "--prefix", prefix)
-        for release in (each for each in releases() if (each / "examples.tar.xz").exists()):
-            home = pathlib.Path(folder) / release.name
-            unpack(release / "examples.tar.xz", home / "source")
-            for example in ("locks", "single"):
-                run("cmake", "-S", home / "source" / example, "-B", home / example,
-                    f"-DCMAKE_PREFIX_PATH={prefix}")
-                run("cmake", "--build", home / example, "--parallel", 2)
-            python = ("env", f"TALLY_LIBRARY={prefix / 'lib' / 'libtally.so'}", sys.executable,
-                      "-B", home / "source/locks/locks.py")
-            for simulator in ([home / "locks/locksim"], [home / "single/singlesim"],
-                              [*python, "simulate"]):
-                summary = run(*simulator, "sweep", "--seeds", "1..3", "--json").stdout
-                expect(json.loads(summary.splitlines()[-1])["ok"] == 3, f"{simulator}: {summary}")
-            check_lock_server([home / "locks/lockd"], home / "data", home / "locks/lockctl")
-            check_lock_server([*python, "serve"], home / "python-data")
 
 
 if __name__ == "__main__":
