@@ -9,6 +9,14 @@ include(GoogleTest)
 
 set(test_environment TALLY_BIN_DIR=${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 
+# These scripts get the label "slow", and so run in `./dev check`. `./dev test` runs all the rest.
+set(slow_scripts real_cluster redis_clients strangers tls tools slow_disks
+  library old_examples subproject build check_files servers life linux boot play)
+
+# Tests with real clusters depend on real time. They run one after the other, and all other tests
+# run beside them with a lower priority.
+set(beside_clusters nice -n 5)
+
 # The tests are numerous and large, so they are compiled with -O0, which saves compile time. The
 # tests themselves need not be fast.
 add_library(tally_test_flags INTERFACE)
@@ -25,10 +33,13 @@ tally_precompile(test HEADERS ${common_headers} gmock/gmock.h gtest/gtest.h rapi
 function(tally_test_program name)
   add_executable(${name})
   tally_sources(${name} HEADERS test SOURCES ${ARGN} tests/property_seed.cpp)
-  target_compile_definitions(${name} PRIVATE TALLY_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
+  # With an absolute path, ccache would compile all tests again in each checkout.
+  target_compile_definitions(${name} PRIVATE TALLY_SOURCE_DIR=".")
   target_link_libraries(${name} PRIVATE
     tally_sim tally_net tally_commit CLI11::CLI11 tally_test_flags)
   tally_link_hot_first(${name} tally_core tally_storage tally_sim)
+  # ctest puts these words before the program.
+  set_target_properties(${name} PROPERTIES CROSSCOMPILING_EMULATOR "${beside_clusters}")
   if(TALLY_SANITIZE)
     # In sanitizer builds, programs start slowly. If each test had its own process, starting the
     # processes would take longer than the tests.
@@ -121,19 +132,22 @@ endif()
 file(GLOB_RECURSE scripts CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *_test.py)
 foreach(script IN LISTS scripts)
   string(REGEX REPLACE "^(.*/)?(.*)_test\\.py$" "\\2" name ${script})
-  add_test(NAME ${name}
-    COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${script}
-    WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
-  # These scripts take the longest time. A high COST makes ctest start them first, so that the other
-  # tests can run at the same time.
-  set_tests_properties(${name} PROPERTIES TIMEOUT 600 COST 1000 ENVIRONMENT "${test_environment}")
+  set(command ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${script})
+  # ctest starts the tests with the highest COST first, so that no long one is left for the end.
+  if(script MATCHES "^cluster/" OR name STREQUAL releases)
+    set(schedule COST 2000 RESOURCE_LOCK cluster)
+  else()
+    set(schedule COST 1000)
+    list(PREPEND command ${beside_clusters})
+  endif()
+  add_test(NAME ${name} COMMAND ${command} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
+  set_tests_properties(${name} PROPERTIES TIMEOUT 600 ${schedule} ENVIRONMENT "${test_environment}")
+  if(name IN_LIST slow_scripts)
+    set_property(TEST ${name} APPEND PROPERTY LABELS slow)
+  endif()
   # With sanitizers, programs are so slow that `./dev check` would take too long with all scripts.
   # So it runs only the two that send bad data to real nodes. `./dev check --full` runs them all.
   if(NOT name MATCHES "^(strangers|tls)$")
-    set_tests_properties(${name} PROPERTIES LABELS full)
+    set_property(TEST ${name} APPEND PROPERTY LABELS full)
   endif()
 endforeach()
-# The tests with real nodes would disturb each other, so they run one after the other.
-set_tests_properties(real_cluster redis_clients ports records groups strangers tls monitoring watch
-  log_end releases expiry system identity history backup redis_failover redis_tools tools
-  PROPERTIES RESOURCE_LOCK cluster)

@@ -1,0 +1,307 @@
+# The verbs `test` and `check` of ./dev, which reads this file. Its functions and lists of packages
+# are used here.
+# shellcheck shell=bash disable=SC2154
+
+# The function check_NAME is the step NAME. Each installs and builds what it needs, so that it can
+# run alone. CI runs the first list, and --full both.
+steps_of_ci=(format lint tests asan digests bugs seeds chaos)
+steps_of_full=(
+  asan_full update debian13 archive frameworks alerts packages clang tsan oracle mutants seeds_full
+  slurm libraft servers fuzz bugs_full chaos_full bench
+)
+
+# Runs a command in a subshell, and prints its time. If it fails, says ADVICE and exits as it did.
+timed() {  # NAME ADVICE COMMAND...
+  local began=$SECONDS code
+  step "$1"
+  # Within a condition, bash would ignore -e, and go on after a failed command.
+  set +e
+  (
+    set -e
+    "${@:3}"
+  )
+  code=$?
+  set -e
+  ((code == 0)) || fail "$code" "$1 has failed after $(clock $((SECONDS - began)))${2:+; $2}"
+  step "$1 took $(clock $((SECONDS - began)))"
+}
+
+# ---- ./dev test ---------------------------------------------------------------------------------
+
+need_suite() {
+  need_node_clients
+  need "test web pages" "${packages_browser[@]}"
+  need_servers "compare with other servers, and simulate them" "${packages_servers[@]}"
+}
+
+run_suite() {  # PRESET [CTEST_ARGUMENT...]
+  local report=(--output-on-failure --no-label-summary)
+  need_suite
+  [[ -t 1 ]] && report+=(--progress)
+  # One more job is for the scripts with real clusters, which take turns and mostly wait.
+  ctest --test-dir "build/$1" -j $((jobs + 1)) --no-tests=error "${report[@]}" "${@:2}" \
+    </dev/null && return
+  # ctest ends with only the names of the scripts. Their messages are a thousand lines further up.
+  grep -aE -A2 '^(FAILED test_|FAIL: |ERROR: |[A-Za-z.]*(Error|Expired|Failure): )|: Failure$' \
+    "build/$1/Testing/Temporary/LastTest.log" | cut -c1-500 | tail -n 30 >&2 || true
+  fail 1 "tests have failed; their output is in build/$1/Testing/Temporary/LastTest.log"
+}
+
+run_named() {  # NAME
+  need_suite
+  python3 -B tools/dev/named_test.py build/release "$jobs" "$1"
+}
+
+verb_test() {
+  local again="\`./dev test NAME\` repeats a test" slow
+  [[ $# -le 1 && ${1-quick} =~ ^(--all$|[^-]) ]] || fail 2 "test takes one name, or --all"
+  need "build and test" "${packages_build[@]}" "${packages_test[@]}"
+  timed build '' build release
+  case ${1:-} in
+    '')
+      slow=$(ctest --test-dir build/release --show-only --label-regex slow |
+        sed -n 's/^ *Test *#[0-9]*: //p' | paste -sd ' ')
+      timed "the quick tier" "$again" run_suite release --label-exclude slow
+      echo "left to ./dev check: the scripts $slow; and its other steps"
+      ;;
+    --all) timed "the whole suite" "$again" run_suite release ;;
+    *) timed "$1" '' run_named "$1" ;;
+  esac
+}
+
+# ---- ./dev check --------------------------------------------------------------------------------
+
+verb_check() {
+  local all=("${steps_of_ci[@]}" "${steps_of_full[@]}") steps=("${steps_of_ci[@]}") full='' name
+  if [[ ${1:-} == --full ]]; then
+    steps=("${all[@]}") full=' --full'
+    shift
+  fi
+  case $#$full:${1:-} in
+    0*) ;;
+    2*:--from)
+      while ((${#steps[@]})) && [[ ${steps[0]} != "$2" ]]; do steps=("${steps[@]:1}"); done
+      ((${#steps[@]})) || no_such_step "check$full" "$2"
+      ;;
+    1:--debian13 | 1:--archive | 1:[!-]*)
+      for name in "${all[@]}"; do
+        [[ $name == "${1#--}" ]] || continue
+        timed "$name" '' "check_$name"
+        return
+      done
+      no_such_step check "$1"
+      ;;
+    *) fail 2 "check takes a step, or [--full] [--from STEP]" ;;
+  esac
+  for name in "${steps[@]}"; do
+    timed "$name" "to go on there: ./dev check$full --from $name" "check_$name"
+  done
+  step "check: these steps have passed: ${steps[*]}"
+}
+
+no_such_step() {  # COMMAND NAME
+  fail 2 "$1 has no step '$2'; the steps are: ${steps_of_ci[*]}; with --full: ${steps_of_full[*]}"
+}
+
+check_format() {
+  need "check the format" "${packages_format[@]}"
+  format_sources --dry-run -Werror || fail 1 "\`./dev fmt\` formats the sources"
+}
+
+check_lint() {
+  verb_lint
+  python3 -B tests/linters.py
+  lint_workflow
+}
+
+# Debian has no package of actionlint, but conda-forge has one.
+lint_workflow() {
+  if ! command -v actionlint >/dev/null && command -v micromamba >/dev/null; then
+    need_conda actionlint actionlint
+  fi
+  if command -v actionlint >/dev/null; then
+    actionlint examples/ci/tally.yml
+  else
+    step "NOT CHECKED: examples/ci/tally.yml, because neither actionlint nor micromamba is there"
+  fi
+}
+
+check_tests() {
+  build release
+  run_suite release --label-regex slow
+}
+
+check_asan() {
+  build asan tally_tests tallyd tallyctl tallyproxy tallysim
+  # With sanitizers, the other tests would take too long for every change.
+  run_suite asan --label-exclude full
+}
+
+# gcc, and clang with sanitizers, must give equal runs.
+check_digests() {
+  need "compare digests" python3
+  build release tallysim
+  build asan tallysim
+  python3 -B tools/dev/digests.py --seeds 1..50 --jobs "$jobs" \
+    release=build/release/bin/tallysim again=build/release/bin/tallysim \
+    asan=build/asan/bin/tallysim
+}
+
+check_bugs() { verb_bugs --smoke --no-shrink --jobs "$jobs"; }
+
+check_seeds() {
+  # A commit that changes only pages or tests cannot draw other seeds.
+  local seeds=sources+1000000
+  build release tallysim
+  build asan tallysim
+  build/release/bin/tallysim sweep --seeds "$seeds" --shard 1/2 --for 100s --jobs "$jobs" \
+    --out build/sweep
+  # This build also has the assertions of the standard library.
+  build/asan/bin/tallysim sweep --seeds "$seeds" --shard 2/2 --for 20s --jobs "$jobs" \
+    --out build/sweep
+}
+
+check_chaos() { verb_chaos --rounds 1; }
+
+# ---- The steps that take too long to be repeated for every change -------------------------------
+
+check_asan_full() {
+  build asan
+  run_suite asan --label-regex full
+}
+
+# Updates a cluster from earlier releases. TALLY_OLD_BIN_DIR can name the ready-built programs of
+# one release instead.
+check_update() {
+  local commit programs=()
+  need "update a cluster" python3
+  build release tallyd tallyctl
+  if [[ -n ${TALLY_OLD_BIN_DIR:-} ]]; then
+    programs=("$TALLY_OLD_BIN_DIR")
+  else
+    for commit in 1d7198a1 75526544 79de9c4f b0e2216e; do
+      build_commit "$commit" "release-$commit" tallyd tallyctl
+      programs+=("build/release-$commit/tree/build/release/bin")
+    done
+  fi
+  local old
+  for old in "${programs[@]}"; do
+    step "updating a cluster from $old, one node at a time"
+    TALLY_OLD_BIN_DIR=$old TALLY_BIN_DIR=build/release/bin python3 -B tests/releases/update.py
+  done
+}
+
+# Builds and tests with Debian 13's own packages, and compares digests with those of this system.
+check_debian13() {
+  local inside=(as_root tools/dev/debian13.sh run env "TALLY_JOBS=$jobs" TALLY_WERROR=ON)
+  local digests=(python3 -B tools/dev/digests.py --json --seeds 1..200 --jobs "$jobs"
+    release=build/release/bin/tallysim)
+  can_be_root || fail 3 "only root can make a Debian 13 with debootstrap"
+  need "make a Debian 13" debootstrap rsync python3
+  need_node_clients
+  build release tallysim
+  quietly "making a Debian 13 in build/debian13" as_root tools/dev/debian13.sh prepare \
+    "${packages_build[@]}" "${packages_test[@]}" "${packages_browser[@]}" nodejs \
+    "${packages_servers[@]}"
+  step "./dev sim in Debian 13"
+  "${inside[@]}" ./dev sim --seed 1 --trace off
+  step "digests of seeds 1..200 from this system and from Debian 13"
+  "${digests[@]}" >build/digests.jsonl
+  "${inside[@]}" "${digests[@]}" | diff build/digests.jsonl - ||
+    fail 1 "the digests differ between this system (<) and Debian 13 (>)"
+  step "./dev test --all in Debian 13"
+  "${inside[@]}" ./dev test --all
+}
+
+check_archive() {
+  local archive digest suite
+  can_be_root || fail 3 "only root can make a bare Debian with debootstrap"
+  need "try the archive" debootstrap python3 patchelf
+  build release tallysim
+  archive=$(python3 -B packaging/archive.py build/release build/package)
+  digest=$(build/release/bin/tallysim sweep --seeds 1..20 --jobs "$jobs" --json |
+    sed -n 's/.*"digest":"\([0-9a-f]*\)".*/\1/p')
+  for suite in bookworm trixie; do
+    step "$archive in a bare Debian ($suite)"
+    as_root tests/bare_debian.sh "$suite" "$archive" "$digest"
+  done
+}
+
+check_frameworks() {
+  need_servers "test with frameworks" "${packages_test[@]}" "${packages_frameworks[@]}"
+  need_node_clients
+  build release tallyd tallyctl tallyproxy
+  TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/cluster/redis_frameworks.py
+}
+
+check_alerts() {
+  need_servers "check the alert rules" prometheus
+  promtool test rules tests/monitoring/alerts.yml
+}
+
+check_packages() {
+  need "check the packages" systemd lintian
+  build release
+  TALLY_LINTIAN=1 TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/package_test.py
+  python3 -B tests/subproject_test.py --build
+}
+
+check_clang() {
+  build clang
+  build debug tallysim
+  build release tallysim
+  python3 -B tools/dev/digests.py --seeds 1..200 --jobs "$jobs" \
+    release=build/release/bin/tallysim debug=build/debug/bin/tallysim \
+    clang=build/clang/bin/tallysim
+  run_suite clang
+}
+
+check_tsan() {
+  build tsan
+  run_suite tsan
+}
+
+check_oracle() {
+  build release sim_tests
+  TALLY_CHECKER_HISTORIES=1000000 build/release/bin/sim_tests --gtest_filter='CheckerOracle.*' \
+    </dev/null
+}
+
+check_mutants() { verb_mutants --jobs "$jobs"; }
+
+check_seeds_full() {
+  build release tallysim
+  build/release/bin/tallysim sweep --seeds 1..100000 --jobs "$jobs" --out build/sweep
+}
+
+check_slurm() {
+  need_servers "try a sweep with Slurm" "${packages_slurm[@]}"
+  build release
+  TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/slurm.py
+}
+
+check_libraft() { verb_foreign; }
+
+check_servers() {
+  need_servers "simulate more servers" "${packages_test[@]}" "${packages_servers[@]}" \
+    "${packages_zookeeper[@]}" "${packages_postgresql[@]}" "${packages_dqlite[@]}"
+  if command -v micromamba >/dev/null; then need_conda_servers "${examples_conda[@]}"; fi
+  build release tallysim tallyd tallyctl
+  [[ -n ${TALLY_OLD_BIN_DIR:-} ]] || build_commit 75526544 release-75526544 tallyd
+  TALLY_OLD_BIN_DIR=${TALLY_OLD_BIN_DIR:-$top/build/release-75526544/tree/build/release/bin} \
+    python3 -B tests/servers/full.py
+}
+
+check_fuzz() {
+  (verb_fuzz recovery 600)
+  (verb_fuzz peer 600)
+}
+
+check_bugs_full() { verb_bugs --jobs "$jobs" --ranges 5; }
+
+check_chaos_full() { verb_chaos; }
+
+check_bench() {
+  bench_parts
+  verb_bench
+}
