@@ -90,6 +90,14 @@ class Buffers {
 int64_t write_all(const Call& call, const FilePtr& file, std::string bytes, int send_flags,
                   std::function<int64_t(std::string_view)> write);
 
+// What poll() reports.
+inline uint32_t wanted_events(OpenFile& file, uint32_t wanted) {
+  uint32_t all = file.events();
+  if (all & POLLIN) all |= POLLRDNORM;
+  if (all & POLLOUT) all |= POLLWRNORM;
+  return all & (wanted | POLLERR | POLLHUP);
+}
+
 inline timespec to_timespec(int64_t ns) { return {ns / kSecondNs, ns % kSecondNs}; }
 inline timeval to_timeval(int64_t ns) { return {ns / kSecondNs, ns % kSecondNs / 1000}; }
 // These throw EINVAL, and limit the result so that sums cannot overflow.

@@ -1,11 +1,23 @@
 // The part of Socket that sends and takes datagrams, within a machine and over SimUdp.
 #include <netinet/in.h>
 
+#include <bit>
+
 #include "sim/process/kernel.h"
 #include "sim/process/socket.h"
 #include "sim/world/sim_udp.h"
 
 namespace tally::sim::os {
+namespace {
+
+// Linux charges a receive buffer for all the memory that holds a datagram: a descriptor, and a
+// block with room for headers. Only large datagrams get pages instead.
+size_t charge_of(const Parcel& datagram) {
+  const size_t block = datagram.bytes.size() + 380;
+  return 256 + (block <= 576 ? 576 : block <= 16384 ? std::bit_ceil(block) : block + 196);
+}
+
+}  // namespace
 
 void Sockets::receive_datagrams() {
   SimUdp& udp = kernel_.options.tcp->udp();
@@ -15,32 +27,67 @@ void Sockets::receive_datagrams() {
     const auto any = std::ranges::find_if(all_, &Socket::has_udp_port);
     Socket* receiver = any == all_.end() ? nullptr : (*any)->find_receiver(to, from);
     if (receiver == nullptr) {
-      if (!one.is_refusal) udp.send({one.to, one.from, {}, /*is_refusal=*/true});
+      udp.refuse(one);
     } else if (one.is_refusal) {
-      receiver->take_refusal();
+      receiver->take_back({std::move(one.bytes), {}, from, to.ip}, ECONNREFUSED);
     } else {
       kernel_.observer().on_received(one.from.ip);
-      receiver->take_datagram({std::move(one.bytes), {}, from, to.ip});
+      receiver->take_datagram({std::move(one.bytes), {}, from, to.ip, 0, one.ttl, one.tos});
     }
   }
 }
 
-// UDP drops what finds no room.
-void Socket::take_datagram(Parcel parcel) {
-  parcel.wall_ns = kernel_.wall_ns();
-  if (incoming_->room() > 0) incoming_->push(std::move(parcel));
+bool Socket::has_room_for(const Parcel& datagram) const {
+  size_t used = 0;
+  for (const Parcel& one : incoming_->parcels) used += charge_of(one);
+  for (const Parcel& one : returned_datagrams_) used += charge_of(one);
+  return used == 0 || used + charge_of(datagram) <= buffer_bytes(SO_RCVBUF);
 }
 
-void Socket::take_refusal() {
-  if (!peer && option(IPPROTO_IP, IP_RECVERR) == 0) return;
-  error_ = ECONNREFUSED;
+void Socket::take_datagram(Parcel parcel) {
+  parcel.wall_ns = kernel_.wall_ns();
+  if (has_room_for(parcel)) incoming_->push(std::move(parcel));
+}
+
+// A refusal is also the error of the next call. EMSGSIZE is that of the current one.
+void Socket::take_back(Parcel datagram, int error) {
+  const bool keeps_errors = option(IPPROTO_IP, IP_RECVERR) != 0;
+  const bool is_refusal = error == ECONNREFUSED;
+  if (!keeps_errors && !(peer && is_refusal)) return;
+  if (is_refusal) error_ = error;
+  datagram.bytes.resize(std::min(datagram.bytes.size(), is_refusal ? SimUdp::kQuotedBytes : 0));
+  datagram.wall_ns = kernel_.wall_ns();
+  datagram.ttl = 64;
+  datagram.tos = 0;
+  datagram.error = error;
+  if (keeps_errors && has_room_for(datagram)) returned_datagrams_.push_back(std::move(datagram));
   ++own_edges_;
 }
 
+std::optional<Parcel> Socket::take_returned_datagram() {
+  if (returned_datagrams_.empty()) return std::nullopt;
+  Parcel first = std::move(returned_datagrams_.front());
+  returned_datagrams_.erase(returned_datagrams_.begin());
+  if (first.error == ECONNREFUSED) error_ = 0;
+  if (returned_datagrams_.empty()) return first;
+  if (returned_datagrams_.front().error == ECONNREFUSED) error_ = ECONNREFUSED;
+  ++own_edges_;
+  return first;
+}
+
+// UDP keeps only those parts of its name that the program has chosen.
+void Socket::disconnect() {
+  peer.reset();
+  if (!has_udp_port()) return;
+  if (asked_name_.port == 0) {
+    kernel_.options.tcp->udp().unbind({kernel_.options.number, local.port});
+  }
+  local = asked_name_;
+}
+
 int64_t Socket::send_datagram(Parcel parcel, const SocketName* to) {
-  constexpr size_t kUdpBytesMax = 65'507;
   const int64_t count = std::ssize(parcel.bytes);
-  if (family != AF_UNIX && local.port == 0) bind({});
+  if (family != AF_UNIX && local.port == 0) bind({local.ip});
   if (family == AF_NETLINK) {
     for (std::string& answer : answer_netlink(kernel_, parcel.bytes, local.port)) {
       incoming_->push({std::move(answer)});
@@ -48,33 +95,56 @@ int64_t Socket::send_datagram(Parcel parcel, const SocketName* to) {
     return count;
   }
   require(to != nullptr || peer, family == AF_UNIX ? ENOTCONN : EDESTADDRREQ);
-  require(parcel.bytes.size() <= (family == AF_UNIX ? buffer_bytes(SO_SNDBUF) : kUdpBytesMax),
-          EMSGSIZE);
   const SocketName& name = to != nullptr ? *to : *peer;
+  if (family == AF_INET) {
+    send_udp(std::move(parcel), name);
+    return count;
+  }
+  require(parcel.bytes.size() <= buffer_bytes(SO_SNDBUF), EMSGSIZE);
+  std::shared_ptr<Queue> queue = outgoing_;
+  if (const Socket* other = queue ? nullptr : find_receiver(name)) queue = other->incoming_;
+  if (!queue || queue->reader_count == 0) return -ECONNREFUSED;
+  if (queue->room() == 0) return -EAGAIN;
   parcel.sender = local;
-  if (family == AF_UNIX) {
-    std::shared_ptr<Queue> queue = outgoing_;
-    if (const Socket* other = queue ? nullptr : find_receiver(name)) queue = other->incoming_;
-    if (!queue || queue->reader_count == 0) return -ECONNREFUSED;
-    if (queue->room() == 0) return -EAGAIN;
-    parcel.wall_ns = kernel_.wall_ns();
-    queue->push(std::move(parcel));
-    return count;
-  }
-  require(name.port != 0, EINVAL);
-  require(name.ip == 0 || name.ip >> 24 == 127, ENETUNREACH);
-  if (!is_on_this_machine(name.ip)) {
-    const uint32_t machine = name.ip - kFirstMachineIp;
-    kernel_.observer().on_sent(machine, parcel.bytes.size());
-    kernel_.options.tcp->udp().send(
-        {{kernel_.options.number, local.port}, {machine, name.port}, std::move(parcel.bytes)});
-    return count;
-  }
-  parcel.to_ip = name.ip == 0 ? INADDR_LOOPBACK : name.ip;
-  if (local.ip == 0) parcel.sender.ip = parcel.to_ip == own_ip() ? own_ip() : INADDR_LOOPBACK;
-  Socket* receiver = find_receiver(name, parcel.sender);
-  receiver != nullptr ? receiver->take_datagram(std::move(parcel)) : take_refusal();
+  parcel.wall_ns = kernel_.wall_ns();
+  queue->push(std::move(parcel));
   return count;
+}
+
+void Socket::send_udp(Parcel datagram, SocketName to) {
+  constexpr int kHeaderBytes = 28;
+  require(to.port != 0, EINVAL);
+  if (to.ip == 0) to.ip = local.ip != 0 ? local.ip : INADDR_LOOPBACK;
+  if (IN_MULTICAST(to.ip) || to.ip == INADDR_BROADCAST) {
+    throw Errno{-kernel_.refuse("broadcast and multicast", ENETUNREACH)};
+  }
+  require(to.ip >> 24 == 127 && is_on_this_machine(datagram.sender.ip), ENETUNREACH);
+  const int discovery = option(IPPROTO_IP, IP_MTU_DISCOVER);
+  const bool stays_whole = discovery >= IP_PMTUDISC_DO && discovery != IP_PMTUDISC_OMIT;
+  if (std::ssize(datagram.bytes) + kHeaderBytes > (stays_whole ? mtu_towards(to.ip) : 65535)) {
+    take_back({.sender = {to.ip, peer.value_or(SocketName()).port}}, EMSGSIZE);
+    throw Errno{EMSGSIZE};
+  }
+  if (datagram.ttl < 0) datagram.ttl = option(IPPROTO_IP, IP_TTL);
+  if (datagram.tos < 0) datagram.tos = option(IPPROTO_IP, IP_TOS);
+  if (!is_on_this_machine(to.ip)) {
+    const uint32_t machine = to.ip - kFirstMachineIp;
+    kernel_.observer().on_sent(machine, datagram.bytes.size());
+    return kernel_.options.tcp->udp().send({.from = {kernel_.options.number, local.port},
+                                            .to = {machine, to.port},
+                                            .bytes = std::move(datagram.bytes),
+                                            .ttl = datagram.ttl,
+                                            .tos = datagram.tos});
+  }
+  SocketName from{datagram.sender.ip != 0 ? datagram.sender.ip : local.ip, local.port};
+  if (from.ip == 0) from.ip = to.ip == own_ip() ? own_ip() : INADDR_LOOPBACK;
+  if (Socket* receiver = find_receiver(to, from)) {
+    datagram.sender = from;
+    datagram.to_ip = to.ip;
+    receiver->take_datagram(std::move(datagram));
+  } else if (Socket* sender = find_receiver(from, to)) {
+    sender->take_back({std::move(datagram.bytes), {}, to, from.ip}, ECONNREFUSED);
+  }
 }
 
 }  // namespace tally::sim::os

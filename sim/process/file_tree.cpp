@@ -5,6 +5,7 @@
 
 #include <climits>
 #include <cstdlib>
+#include <cstring>
 
 #include "core/check.h"
 #include "sim/process/kernel.h"
@@ -30,6 +31,19 @@ bool link_keeps_meaning(const std::string& target, const std::string& resolved,
     if (target.starts_with(hidden)) return false;
   }
   return !target.starts_with("/data/");
+}
+
+// Returns 0 if there is no such file.
+int64_t real_time_ns(const std::string& path) {
+  struct stat facts {};
+  if (stat(path.c_str(), &facts) != 0) return 0;
+  return facts.st_mtim.tv_sec * kSecondNs + facts.st_mtim.tv_nsec;
+}
+
+std::shared_ptr<RealFd> file_with(std::string_view bytes) {
+  auto file = std::make_shared<RealFd>(RealFd::in_memory());
+  file->write(0, bytes);
+  return file;
 }
 
 uint64_t hash_real_file(const std::string& path) {
@@ -217,26 +231,48 @@ const std::map<std::string, InodePtr>& FileTree::list(const InodePtr& directory)
   closedir(real);
   uint64_t hash = 0;
   for (const auto& each : directory->entries) hash = hash_bytes(each.first, hash);
-  real_listings_read_[directory == root_ ? "/" : directory->path() + "/"] = hash;
+  real_hashes_read_[directory == root_ ? "/" : directory->path() + "/"] = hash;
   return directory->entries;
+}
+
+// Python's bytecode records the time of its source, which a mounted folder hides. So this puts the
+// shown time there if the real one fits, and 0 otherwise. No real time gets into the run.
+std::string FileTree::bytecode(const Inode& file, std::string bytes) {
+  struct {
+    uint32_t magic, flags, source_seconds;
+  } head{};
+  if (bytes.size() < sizeof head) return bytes;
+  std::memcpy(&head, bytes.data(), sizeof head);
+  if (head.flags != 0) return bytes;  // it records a hash instead
+  const std::string name = file.name.substr(0, file.name.find('.')) + ".py";
+  const InodePtr source = find(file.parent.lock(), "../" + name).inode;
+  const int64_t source_ns = source ? real_time_ns(source->real_path) : 0;
+  // Python itself would miss a change within the same second.
+  const bool is_fresh = source && head.source_seconds == source_ns / kSecondNs &&
+                        source_ns <= real_time_ns(file.real_path);
+  head.source_seconds = is_fresh ? static_cast<uint32_t>(source->modified_ns / kSecondNs) : 0;
+  return bytes.replace(0, sizeof head, bytes_of(head));
 }
 
 std::shared_ptr<RealFd> FileTree::content(const Inode& file) {
   if (file.data) return file.data;
-  if (file.text) {
-    auto generated = std::make_shared<RealFd>(RealFd::in_memory());
-    generated->write(0, file.text());
-    return generated;
-  }
+  if (file.text) return file_with(file.text());
   const int number = open(file.real_path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
   require(number >= 0 || errno == EMFILE, errno);
   must(number, "open a file");
-  real_files_read_[file.path()] = file.real_path;
+  const std::string path = file.path();
+  if (!file.real_mount.empty() && path.ends_with("/__pycache__/" + file.name) &&
+      path.ends_with(".pyc")) {
+    const std::string bytes = bytecode(file, RealFd(number).read(0, file.size));
+    real_hashes_read_[path] = hash_bytes(bytes, 0);
+    return file_with(bytes);
+  }
+  real_files_read_[path] = file.real_path;
   return std::make_shared<RealFd>(number);
 }
 
 std::map<std::string, uint64_t> FileTree::inputs() const {
-  std::map<std::string, uint64_t> all = real_listings_read_;
+  std::map<std::string, uint64_t> all = real_hashes_read_;
   for (const auto& [path, real_path] : real_files_read_) all[path] = hash_real_file(real_path);
   return all;
 }

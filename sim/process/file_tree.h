@@ -55,6 +55,7 @@ class FileTree {
   InodePtr entry(const InodePtr& directory, const std::string& name);
   InodePtr add_real(const InodePtr& directory, const std::string& name, const std::string& path,
                     const std::string& mount);
+  std::string bytecode(const Inode& file, std::string bytes);
   Found make_way(const std::string& path);
   void add_given_files(bool is_for_disk);
   void set_entry(const Found& at, const InodePtr& inode);
@@ -65,7 +66,8 @@ class FileTree {
   uint64_t inode_count_ = 1;
   uint64_t written_bytes_ = 0;
   std::map<std::string, std::string> real_files_read_;  // the real path for each simulated one
-  std::map<std::string, uint64_t> real_listings_read_;
+  std::map<std::string, uint64_t>
+      real_hashes_read_;  // of listings and bytecode, as they were shown
 };
 
 // The only user owns all that is writable.

@@ -21,7 +21,6 @@ struct Interface {
   uint16_t hardware;
   std::string mac;
 };
-constexpr int kMtu = 1500;
 
 std::vector<Interface> interfaces_of(const Kernel& kernel) {
   const uint32_t ip = kFirstMachineIp + kernel.options.number;

@@ -291,7 +291,7 @@ void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& p
              std::vector<std::string> arguments, const std::vector<std::string>& environment);
 
 // ---- aio_calls.cpp
-void complete_requests(AioContext& context);
+void complete_requests(Kernel& kernel);
 
 // ---- memory_limit.cpp
 // Kills the largest processes while the machine needs more memory than it has. The current thread

@@ -20,6 +20,9 @@ struct Parcel {
   SocketName sender{};
   uint32_t to_ip = 0;   // of a datagram
   int64_t wall_ns = 0;  // when it has arrived
+  int ttl = -1;         // if negative, the sender's option decides
+  int tos = -1;         // the same
+  int error = 0;        // of a datagram that has come back; `sender` is where it was sent
 };
 
 struct Queue {

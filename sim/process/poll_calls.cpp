@@ -8,13 +8,6 @@
 namespace tally::sim::os {
 namespace {
 
-uint32_t wanted_events(OpenFile& file, uint32_t wanted) {
-  uint32_t all = file.events();
-  if (all & POLLIN) all |= POLLRDNORM;
-  if (all & POLLOUT) all |= POLLWRNORM;
-  return all & (wanted | POLLERR | POLLHUP);
-}
-
 int64_t deadline_of_ms(const Call& call, int timeout_ms) {
   return timeout_ms < 0 ? kForeverNs : call.after_ns(int64_t{timeout_ms} * 1'000'000);
 }

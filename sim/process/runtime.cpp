@@ -6,6 +6,7 @@
 #include <initializer_list>
 #include <string_view>
 
+#include "core/check.h"
 #include "sim/process/tracee.h"
 
 // This code is copied to kGateAddress, so ClockPage lies 0x800 bytes behind its beginning. It is
@@ -80,6 +81,8 @@ tally_gate_end:
 
   .globl tally_sdk_message, tally_sdk_random, tally_sdk_nothing, tally_sdk_end
   .hidden tally_sdk_message, tally_sdk_random, tally_sdk_nothing, tally_sdk_end
+  .globl tally_sdk_byte, tally_sdk_coin, tally_sdk_bytes, tally_sdk_exit
+  .hidden tally_sdk_byte, tally_sdk_coin, tally_sdk_bytes, tally_sdk_exit
 tally_sdk_message:
   mov %rsi, %rdx
   mov %rdi, %rsi
@@ -98,6 +101,26 @@ tally_sdk_random:
   pop %rax
   ret
 
+tally_sdk_byte:
+  call tally_sdk_random
+  movzbl %al, %eax
+  ret
+
+tally_sdk_coin:
+  call tally_sdk_random
+  and $1, %eax
+  ret
+
+tally_sdk_bytes:
+  xor %edx, %edx
+  mov $318, %eax  # getrandom
+  syscall
+  ret
+
+tally_sdk_exit:
+  mov $231, %eax  # exit_group
+  syscall
+
 tally_sdk_nothing:
   xor %eax, %eax
   ret
@@ -105,24 +128,26 @@ tally_sdk_end:
   .popsection
 )");
 extern "C" const char tally_gate[], tally_gettime[], tally_gettimeofday[], tally_time[],
-    tally_gate_end[], tally_sdk_message[], tally_sdk_random[], tally_sdk_nothing[], tally_sdk_end[];
+    tally_gate_end[], tally_sdk_message[], tally_sdk_random[], tally_sdk_nothing[], tally_sdk_end[],
+    tally_sdk_byte[], tally_sdk_coin[], tally_sdk_bytes[], tally_sdk_exit[];
 
 namespace tally::sim::os {
 namespace {
 
 constexpr uint64_t kGateOffset = kGateAddress - kRuntimeAddress;
 static_assert(kClockAddress - kGateAddress == 0x800);
+constexpr size_t kFunctionsMax = 19;
 
 // The least shared library that glibc, musl and Go accept.
 struct Library {
   Elf64_Ehdr header;
   Elf64_Phdr segments[3];
   Elf64_Dyn dynamic[10];
-  Elf64_Sym symbols[6];
-  Elf64_Versym symbol_versions[6];
+  Elf64_Sym symbols[1 + kFunctionsMax];
+  Elf64_Versym symbol_versions[1 + kFunctionsMax];
   Elf64_Verdef version;
   Elf64_Verdaux version_name;
-  Elf32_Word hash[9];
+  Elf32_Word hash[4 + kFunctionsMax];
 };
 
 struct Function {
@@ -131,9 +156,9 @@ struct Function {
 };
 
 // Returns a page with the code from `begin` to `end` at kGateOffset.
-// REQUIRES: there are at most five functions.
 std::string make_library(std::string_view soname, const char* begin, const char* end,
                          std::initializer_list<Function> functions) {
+  CHECK(functions.size() <= kFunctionsMax);
   std::string names(1, '\0');
   const auto name = [&](std::string_view text) {
     const auto offset = static_cast<Elf64_Word>(names.size());
@@ -193,6 +218,7 @@ std::string make_library(std::string_view soname, const char* begin, const char*
     ++index;
   }
   std::string page = std::string(bytes_of(head)) + names;
+  CHECK(page.size() <= kGateOffset);
   page.resize(kGateOffset);
   page.append(begin, offset_of(end)).resize(kPageBytes);
   return page;
@@ -209,12 +235,28 @@ const std::string& runtime_code() {
 }
 
 const std::string& voidstar_library() {
-  static const std::string code = make_library("libvoidstar.so", tally_sdk_message, tally_sdk_end,
-                                               {{"fuzz_json_data", tally_sdk_message},
-                                                {"fuzz_get_random", tally_sdk_random},
-                                                {"fuzz_flush", tally_sdk_nothing},
-                                                {"init_coverage_module", tally_sdk_nothing},
-                                                {"notify_coverage", tally_sdk_nothing}});
+  static const std::string code =
+      make_library("libvoidstar.so", tally_sdk_message, tally_sdk_end,
+                   {{"fuzz_json_data", tally_sdk_message},
+                    {"fuzz_get_random", tally_sdk_random},
+                    {"fuzz_getchar", tally_sdk_byte},
+                    {"fuzz_coin_flip", tally_sdk_coin},
+                    {"fuzz_getblob", tally_sdk_bytes},
+                    {"fuzz_exit", tally_sdk_exit},
+                    {"fuzz_flush", tally_sdk_nothing},
+                    {"fuzz_set_source_name", tally_sdk_nothing},
+                    {"fuzz_info_message", tally_sdk_nothing},
+                    {"fuzz_info_data", tally_sdk_nothing},
+                    {"fuzz_error_message", tally_sdk_nothing},
+                    {"fuzz_error_data", tally_sdk_nothing},
+                    {"fuzz_png", tally_sdk_nothing},
+                    {"fuzz_bytes", tally_sdk_nothing},
+                    {"fuzz_kv32_pairs", tally_sdk_nothing},
+                    {"__sanitizer_cov_trace_pc_guard_init", tally_sdk_nothing},
+                    {"__sanitizer_cov_trace_pc_guard", tally_sdk_nothing},
+
+                    {"init_coverage_module", tally_sdk_nothing},
+                    {"notify_coverage", tally_sdk_nothing}});
   return code;
 }
 

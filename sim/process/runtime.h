@@ -25,8 +25,9 @@ struct ClockPage {
 
 // The page at kRuntimeAddress.
 const std::string& runtime_code();
-// A shared library with the five functions of Antithesis's libvoidstar.so. It passes each message
-// to prctl(kSdkMessageOption, text, size), and gets random numbers from getrandom().
+// A shared library with the functions of Antithesis's libvoidstar.so. It passes JSON to
+// prctl(kSdkMessageOption, text, size), gets random numbers from getrandom(), and ignores coverage
+// and all other messages.
 const std::string& voidstar_library();
 inline constexpr int kSdkMessageOption = 0x54414c59;
 // From now on, the calling task stops at its tracer for every call that could reach beyond its own

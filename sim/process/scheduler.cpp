@@ -89,11 +89,9 @@ int64_t find_ready_threads(Kernel& kernel, std::vector<Thread*>& ready) {
     std::erase_if(kernel.threads, [](const auto& thread) { return !thread->task; });
     ready.clear();
     kernel.sockets->poll();
-    for (const auto& [pid, process] : kernel.processes) {
-      for (const auto& [id, context] : process->aio_contexts) complete_requests(*context);
-    }
     int64_t next_ns = expire_timers(kernel);
     const uint64_t moved_before = kernel.moved_count;
+    complete_requests(kernel);
     bool has_signalled = false;
     for (const auto& thread : kernel.threads) {
       if (!thread->task) continue;

@@ -147,6 +147,7 @@ bool Socket::has_udp_port() const {
 void Socket::bind(SocketName name) {
   require(local.port == 0 && local.path.empty(), EINVAL);
   require(is_on_this_machine(name.ip) || option(IPPROTO_IP, IP_FREEBIND) != 0, EADDRNOTAVAIL);
+  asked_name_ = name;
   if (is_file_name(name)) {
     const Process& process = *kernel_.current->process;
     const Found at = kernel_.files.find(process.directory, name.path, false);
@@ -163,7 +164,10 @@ void Socket::bind(SocketName name) {
     if (family == AF_UNIX) name = {.path = '\0' + std::to_string(name.port)};
   }
   local = std::move(name);
-  if (has_udp_port()) kernel_.options.tcp->udp().bind({kernel_.options.number, local.port});
+  if (!has_udp_port()) return;
+  kernel_.options.tcp->udp().bind({kernel_.options.number, local.port});
+  std::erase(kernel_.sockets->all_, this);
+  kernel_.sockets->all_.push_back(this);
 }
 
 Socket* Socket::find_receiver(const SocketName& name, const SocketName& from) const {
@@ -171,14 +175,23 @@ Socket* Socket::find_receiver(const SocketName& name, const SocketName& from) co
   if (is_file_name(name)) {
     bound = kernel_.files.existing(kernel_.current->process->directory, name.path)->socket.lock();
   }
+  // As in Linux, a peer counts most, then an address other than 0, and then being bound last.
+  const auto rank = [](const Socket* one) { return one->peer ? 2 : one->local.ip != 0 ? 1 : 0; };
+  std::vector<Socket*> best;
   for (Socket* other : kernel_.sockets->all_) {
     if (other->family != family || other->kind != kind) continue;
     if (has_connections() && !other->is_listening) continue;
     // A connected socket of UDP hears only its peer.
     if (family == AF_INET && other->peer && !names_overlap(*other->peer, from)) continue;
-    if (is_file_name(name) ? other == bound.get() : names_overlap(other->local, name)) return other;
+    if (is_file_name(name) ? other != bound.get() : !names_overlap(other->local, name)) continue;
+    if (family != AF_INET) return other;
+    if (!best.empty() && rank(other) > rank(best[0])) best.clear();
+    if (best.empty() || rank(other) == rank(best[0])) best.push_back(other);
   }
-  return nullptr;
+  if (best.empty()) return nullptr;
+  if (best.back()->peer || best.back()->option(SOL_SOCKET, SO_REUSEPORT) == 0) return best.back();
+  // Not by the seed, which changes after a shared boot: a sender must stay with its socket.
+  return best[scale(draw(from.ip, from.port), best.size())];
 }
 
 // ---- Connections
@@ -220,12 +233,19 @@ void Socket::listen(int backlog) {
   backlog_max_ = std::min(static_cast<uint32_t>(backlog), kBacklogMax) + 1;
   if (is_listening) return apply_options();
   if (family == AF_INET && local.port == 0) bind({});
-  // Of several listeners at one port, the first gets all connections.
-  const bool is_first = family != AF_INET || find_receiver(local) == nullptr;
-  require(is_first || option(SOL_SOCKET, SO_REUSEPORT) != 0, EADDRINUSE);
+  const bool shares = option(SOL_SOCKET, SO_REUSEPORT) != 0;
+  const bool needs_wire = family == AF_INET && (local.ip == 0 || local.ip == own_ip());
+  for (const Socket* other : kernel_.sockets->all_) {
+    if (family != AF_INET || !other->is_listening || !names_overlap(other->local, local)) continue;
+    require(shares && other->option(SOL_SOCKET, SO_REUSEPORT) != 0, EADDRINUSE);
+    if (needs_wire && other->has_wire() && other->local.ip != local.ip) {
+      kernel_.lack("listeners that share a port at different addresses", EADDRINUSE);
+    }
+  }
   is_listening = true;
-  if (!is_first || family != AF_INET || (local.ip != 0 && local.ip != own_ip())) return;
-  const SimTcp::Opened opened = kernel_.options.tcp->listen(kernel_.options.number, local.port);
+  if (!needs_wire) return;
+  const SimTcp::Opened opened =
+      kernel_.options.tcp->listen(kernel_.options.number, local.port, shares);
   require(opened.status == TcpStatus::kOk, errno_of(opened.status));
   use_wire(opened.socket);
 }
@@ -266,7 +286,7 @@ bool Socket::begin_connecting(const SocketName& name) {
 }
 
 bool Socket::connect_locally(const SocketName& name) {
-  Socket* listener = find_receiver(name);
+  Socket* listener = find_receiver(name, local);
   if (listener == nullptr) {
     error_ = ECONNREFUSED;
     ++own_edges_;
@@ -291,7 +311,7 @@ int Socket::connect(SocketName name) {
       if (name.ip == 0) name.ip = INADDR_LOOPBACK;
       require(name.ip >> 24 == 127, ENETUNREACH);
       has_ephemeral_port_ |= local.port == 0;
-      if (local.port == 0) bind({});
+      if (local.port == 0) bind({local.ip});
       if (local.ip == 0) local.ip = name.ip >> 16 == own_ip() >> 16 ? own_ip() : INADDR_LOOPBACK;
     }
     if (!has_connections()) {
@@ -377,7 +397,7 @@ int Socket::take_error() {
 
 // ---- Bytes
 
-int64_t Socket::send(std::string_view bytes, std::vector<FilePtr> files, const SocketName* to) {
+int64_t Socket::send(std::string_view bytes, Parcel extras, const SocketName* to) {
   if (has_wire() && peer) {
     if (is_connected()) is_connecting_ = false;
     const SimTcp::Moved moved = kernel_.options.tcp->send(wire_, bytes);
@@ -389,7 +409,10 @@ int64_t Socket::send(std::string_view bytes, std::vector<FilePtr> files, const S
   if (knocks_at_) return -EAGAIN;
   if (has_stopped_sending_) return -EPIPE;
   if (const int error = family == AF_INET ? take_error() : 0) return -error;
-  if (!has_connections()) return send_datagram({std::string(bytes), std::move(files)}, to);
+  if (!has_connections()) {
+    extras.bytes = bytes;
+    return send_datagram(std::move(extras), to);
+  }
   if (!outgoing_) return family == AF_UNIX ? -ENOTCONN : -EPIPE;
   if (outgoing_->writer_count == 0) return -EPIPE;
   if (outgoing_->reader_count == 0) {
@@ -402,7 +425,7 @@ int64_t Socket::send(std::string_view bytes, std::vector<FilePtr> files, const S
   }
   if (outgoing_->room() == 0) return -EAGAIN;
   if (kind == SOCK_STREAM) bytes = bytes.substr(0, outgoing_->room());
-  if (!bytes.empty()) outgoing_->push({std::string(bytes), std::move(files)});
+  if (!bytes.empty()) outgoing_->push({std::string(bytes), std::move(extras.files)});
   return std::ssize(bytes);
 }
 
@@ -416,6 +439,8 @@ int64_t Socket::receive(size_t count_max, bool peeks, Parcel& out) {
       return std::ssize(out.bytes);
     return status == TcpStatus::kWouldBlock ? -EAGAIN : -take_error();
   }
+  // UDP reports an error before what has arrived.
+  if (has_udp_port() && error_ != 0) return -take_error();
   if (!incoming_->parcels.empty()) {
     out = kind == SOCK_STREAM ? incoming_->take_bytes(count_max, peeks)
                               : incoming_->take_parcel(peeks);
@@ -468,7 +493,7 @@ uint32_t Socket::events() {
 
 uint32_t Socket::raw_events() {
   if (knocks_at_) return 0;
-  uint32_t all = pending_error() != 0 ? POLLERR : 0;
+  uint32_t all = pending_error() != 0 || !returned_datagrams_.empty() ? POLLERR : 0;
   if (!backlog_.empty() || !incoming_->parcels.empty()) all |= POLLIN;
   if (has_wire()) {
     const TcpEvents ready = kernel_.options.tcp->readiness(wire_);

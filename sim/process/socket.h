@@ -23,6 +23,7 @@ inline constexpr uint32_t kFirstMachineIp = 0x7f01'0001;
 std::string ip_text(uint32_t ip);
 // The default of Linux for the buffers of sockets within a machine, and its limit for all.
 inline constexpr size_t kSocketBufferBytes = 212'992;
+inline constexpr int kMtu = 1500;  // between machines
 
 // All sockets of a machine.
 class Sockets {
@@ -64,15 +65,20 @@ class Socket final : public OpenFile, public std::enable_shared_from_this<Socket
   void shutdown(int how);
   // As the call does without blocking. So it is repeated to learn the outcome.
   int connect(SocketName name);
-  // `to` is null for the peer. These return a count of bytes, or a negative errno. A datagram
-  // arrives whole, even if it is longer than `count_max`.
-  int64_t send(std::string_view bytes, std::vector<FilePtr> files, const SocketName* to);
+  void disconnect();  // of a socket for datagrams
+  // `extras` has what control messages ask for, and `to` is null for the peer. These return a count
+  // of bytes, or a negative errno. A datagram arrives whole, even if it is longer than `count_max`.
+  int64_t send(std::string_view bytes, Parcel extras, const SocketName* to);
   int64_t receive(size_t count_max, bool peeks, Parcel& out);
+  int pending_error() const;
   int take_error();
+  // The oldest entry of the queue of IP_RECVERR.
+  std::optional<Parcel> take_returned_datagram();
   bool is_connected() const;
   // Returns true if a stream has some bytes but fewer than `count`, and more may come.
   bool lacks_bytes(size_t count);
   size_t unsent_bytes() const;
+  int mtu_towards(uint32_t ip) const { return is_on_this_machine(ip) ? 65535 : kMtu; }
 
   // ---- socket_options.cpp
   void set_option(int level, int name, const std::string& bytes);
@@ -118,9 +124,10 @@ class Socket final : public OpenFile, public std::enable_shared_from_this<Socket
   bool connect_locally(const SocketName& name);
   bool begin_connecting(const SocketName& name);
   void take_datagram(Parcel parcel);
-  void take_refusal();
+  bool has_room_for(const Parcel& datagram) const;
+  void take_back(Parcel datagram, int error);
+  void send_udp(Parcel datagram, SocketName to);
   int64_t send_datagram(Parcel parcel, const SocketName* to);
-  int pending_error() const;
 
   Kernel& kernel_;
   TcpSocket wire_{};
@@ -131,6 +138,8 @@ class Socket final : public OpenFile, public std::enable_shared_from_this<Socket
   std::deque<std::shared_ptr<Socket>> backlog_;
   size_t backlog_max_ = 0;
   std::optional<SocketName> knocks_at_;
+  SocketName asked_name_;  // as bind() got it
+  std::vector<Parcel> returned_datagrams_;
   bool has_ephemeral_port_ = false;
   bool has_ended_first_ = false;
   // After shutdown(), where no queue or wire knows of it.

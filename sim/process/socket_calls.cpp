@@ -1,4 +1,5 @@
 // The calls for sockets: they translate between the program's memory and the class Socket.
+#include <linux/errqueue.h>
 #include <linux/netlink.h>
 #include <netinet/in.h>
 #include <sys/un.h>
@@ -100,7 +101,7 @@ int64_t sys_accept4(const Call& call, int number, Address name, Address size, in
 int64_t sys_connect(const Call& call, int number, Address address, uint32_t size) {
   const auto socket = socket_of(call, number);
   if (socket->kind == SOCK_DGRAM && call.task.get<sa_family_t>(address) == AF_UNSPEC) {
-    socket->peer.reset();
+    socket->disconnect();
     return 0;
   }
   const SocketName name = read_name(call, *socket, address, size);
@@ -121,7 +122,7 @@ int64_t sys_connect(const Call& call, int number, Address address, uint32_t size
 // ---- Bytes
 
 int64_t send_buffers(const Call& call, int number, const Buffers& buffers, int flags, Address name,
-                     uint32_t size, std::vector<FilePtr> files) {
+                     uint32_t size, Parcel extras) {
   const auto socket = socket_of(call, number);
   if (flags & (MSG_OOB | MSG_FASTOPEN)) call.kernel.lack("MSG_OOB and MSG_FASTOPEN", EOPNOTSUPP);
   if ((flags & MSG_MORE) != 0 && socket->kind == SOCK_DGRAM)
@@ -130,39 +131,84 @@ int64_t send_buffers(const Call& call, int number, const Buffers& buffers, int f
   if (name != 0 && size != 0 && socket->kind == SOCK_DGRAM)
     to = read_name(call, *socket, name, size);
   return write_all(call, socket, buffers.gather(call), flags, [=](std::string_view bytes) mutable {
-    const int64_t result = socket->send(bytes, files, to ? &*to : nullptr);
-    if (result > 0) files.clear();
+    const int64_t result = socket->send(bytes, extras, to ? &*to : nullptr);
+    if (result > 0) extras.files.clear();
     return result;
   });
 }
 
+// Reads a control message of the level IPPROTO_IP.
+void read_ip_control(const Call& call, int type, Address data, size_t size, Parcel& extras) {
+  if (type == IP_PKTINFO) {
+    require(size == sizeof(in_pktinfo), EINVAL);
+    extras.sender.ip = ntohl(call.task.get<in_pktinfo>(data).ipi_spec_dst.s_addr);
+    return;
+  }
+  if (type == IP_RETOPTS) call.kernel.lack("options in the header of IP", EINVAL);
+  require(type == IP_TTL || type == IP_TOS, EINVAL);
+  require(size == sizeof(int) || (size == 1 && type == IP_TOS), EINVAL);
+  const int value = size == 1 ? call.task.get<uint8_t>(data) : call.task.get<int>(data);
+  require(value >= (type == IP_TTL ? 1 : 0) && value <= 255, EINVAL);
+  (type == IP_TTL ? extras.ttl : extras.tos) = value;
+}
+
 int64_t sys_sendmsg(const Call& call, int number, Address address, int flags) {
+  const auto socket = socket_of(call, number);
   const auto header = call.task.get<MessageHeader>(address);
-  std::vector<FilePtr> files;
+  Parcel extras;
   for (size_t at = 0; at + sizeof(cmsghdr) <= header.control_size;) {
     const auto size = call.task.get<size_t>(header.control + at);
     require(size >= sizeof(cmsghdr) && size <= header.control_size - at, EINVAL);
     const auto [level, type] = call.task.get<std::array<int, 2>>(header.control + at + 8);
     if (level == IPPROTO_UDP) return call.kernel.refuse("UDP_SEGMENT", EINVAL);
-    for (size_t i = sizeof(cmsghdr); level == SOL_SOCKET && type == SCM_RIGHTS && i < size;
-         i += 4) {
-      files.push_back(call.file(call.task.get<int>(header.control + at + i)));
+    if (level == IPPROTO_IP && socket->family == AF_INET && socket->kind == SOCK_DGRAM) {
+      read_ip_control(call, type, header.control + at + sizeof(cmsghdr), size - sizeof(cmsghdr),
+                      extras);
+    }
+    const bool has_files = level == SOL_SOCKET && type == SCM_RIGHTS && socket->family == AF_UNIX;
+    for (size_t i = sizeof(cmsghdr); has_files && i < size; i += 4) {
+      extras.files.push_back(call.file(call.task.get<int>(header.control + at + i)));
     }
     at += CMSG_ALIGN(size);
   }
   return send_buffers(call, number, Buffers(call, header.vector, header.vector_size), flags,
-                      header.name, header.name_size, std::move(files));
+                      header.name, header.name_size, std::move(extras));
 }
 
-// Sends only the first message, which the call is allowed to do.
+// An error after the first message only ends the call.
 int64_t sys_sendmmsg(const Call& call, int number, Address address, uint32_t count, int flags) {
-  if (count == 0) return 0;
-  const int64_t result = sys_sendmsg(call, number, address, flags | MSG_DONTWAIT);
-  if (result == -EAGAIN && call.file(number)->blocks())
-    call.kernel.lack("sendmmsg that waits", EAGAIN);
-  if (result < 0) return result;
-  call.give(address + sizeof(MessageHeader), static_cast<uint32_t>(result));
-  return 1;
+  const bool blocks = socket_of(call, number)->blocks() && (flags & MSG_DONTWAIT) == 0;
+  int64_t done = 0;
+  for (; done < std::min<int64_t>(count, UIO_MAXIOV); address += sizeof(mmsghdr)) {
+    try {
+      const auto header = call.task.get<MessageHeader>(address);
+      const size_t size = Buffers(call, header.vector, header.vector_size).size();
+      const int64_t result = sys_sendmsg(call, number, address, flags | MSG_DONTWAIT);
+      const bool is_short = result == -EAGAIN || (result >= 0 && std::cmp_less(result, size));
+      if (is_short && blocks) call.kernel.lack("sendmmsg that waits", EAGAIN);
+      require(result >= 0, static_cast<int>(-result));
+      call.give(address + sizeof(MessageHeader), static_cast<uint32_t>(result));
+      ++done;
+      if (is_short) break;
+    } catch (const Errno& error) {
+      return done > 0 ? done : -error.value;
+    }
+  }
+  return done;
+}
+
+// The error of a datagram that has come back, and who has reported it.
+std::string error_bytes(const Socket& socket, const Parcel& parcel) {
+  sock_extended_err error{};
+  error.ee_errno = static_cast<uint32_t>(parcel.error);
+  if (parcel.error == EMSGSIZE) {
+    error.ee_origin = SO_EE_ORIGIN_LOCAL;
+    error.ee_info = static_cast<uint32_t>(socket.mtu_towards(parcel.sender.ip));
+    return std::string(bytes_of(error)).append(sizeof(sockaddr_in), '\0');
+  }
+  error.ee_origin = SO_EE_ORIGIN_ICMP;
+  error.ee_type = error.ee_code = 3;  // the destination is unreachable, namely its port
+  return std::string(bytes_of(error)) + name_bytes(socket, {parcel.sender.ip});
 }
 
 // Completes the msghdr at `address`.
@@ -191,8 +237,12 @@ void give_control(const Call& call, const Socket& socket, Address address, const
   // The interfaces lo and eth0 have the numbers 1 and 2.
   add_if(IPPROTO_IP, IP_PKTINFO, IP_PKTINFO,
          in_pktinfo{parcel.to_ip >> 16 == kFirstMachineIp >> 16 ? 2 : 1, to, to});
-  add_if(IPPROTO_IP, IP_RECVTTL, IP_TTL, 64);
-  add_if(IPPROTO_IP, IP_RECVTOS, IP_TOS, uint8_t{0});  // as after a router that clears it
+  add_if(IPPROTO_IP, IP_RECVTTL, IP_TTL, parcel.ttl);
+  add_if(IPPROTO_IP, IP_RECVTOS, IP_TOS, static_cast<uint8_t>(parcel.tos));
+  if (parcel.error != 0) {
+    result_flags |= MSG_ERRQUEUE;
+    add(IPPROTO_IP, IP_RECVERR, error_bytes(socket, parcel));
+  }
   std::string numbers;
   for (const FilePtr& file : parcel.files) {
     if (!fits(numbers.size() + sizeof(int))) break;
@@ -204,11 +254,11 @@ void give_control(const Call& call, const Socket& socket, Address address, const
   call.give(address + offsetof(MessageHeader, flags), result_flags);
 }
 
-// `header` is the address of a msghdr, or 0. With `is_of_many`, it is that of a mmsghdr.
-int64_t receive_buffers(const Call& call, int number, const Buffers& buffers, int flags,
-                        Address name, Address name_size, Address header, bool is_of_many) {
-  const auto socket = socket_of(call, number);
-  if (flags & (MSG_OOB | MSG_ERRQUEUE)) return flags & MSG_OOB ? -EINVAL : -EAGAIN;
+// `header` is the address of a msghdr, or 0.
+int64_t receive_buffers(const Call& call, const std::shared_ptr<Socket>& socket,
+                        const Buffers& buffers, int flags, Address name, Address name_size,
+                        Address header) {
+  if (flags & MSG_OOB) return -EINVAL;
   const bool blocks = socket->blocks() && (flags & MSG_DONTWAIT) == 0;
   const bool is_stream = socket->kind == SOCK_STREAM;
   const bool wants_all = blocks && is_stream && (flags & (MSG_WAITALL | MSG_PEEK)) == MSG_WAITALL;
@@ -223,10 +273,12 @@ int64_t receive_buffers(const Call& call, int number, const Buffers& buffers, in
     give_name(call, !is_named ? "" : name_bytes(*socket, got->sender), name, name_size);
     if (header != 0)
       give_control(call, *socket, header, *got, flags, count < std::ssize(got->bytes));
-    const int64_t length = flags & MSG_TRUNC ? std::ssize(got->bytes) : count;
-    if (is_of_many) call.give(header + sizeof(MessageHeader), static_cast<uint32_t>(length));
-    return is_of_many ? 1 : length;
+    return flags & MSG_TRUNC ? std::ssize(got->bytes) : count;
   };
+  if (flags & MSG_ERRQUEUE) {
+    *got = socket->take_returned_datagram().value_or(Parcel());
+    return finish(got->error != 0 ? 0 : -EAGAIN);
+  }
   const int64_t result = call.repeat(blocks, socket->read_timeout_ns, [=]() -> int64_t {
     if (blocks && !wants_all && socket->lacks_bytes(least)) return -EAGAIN;
     for (;;) {
@@ -245,21 +297,38 @@ int64_t receive_buffers(const Call& call, int number, const Buffers& buffers, in
   return result;
 }
 
-int64_t receive_message(const Call& call, int number, Address address, int flags, bool is_of_many) {
+int64_t receive_message(const Call& call, const std::shared_ptr<Socket>& socket, Address address,
+                        int flags) {
   const auto header = call.task.get<MessageHeader>(address);
-  return receive_buffers(call, number, Buffers(call, header.vector, header.vector_size), flags,
-                         header.name, address + offsetof(MessageHeader, name_size), address,
-                         is_of_many);
+  return receive_buffers(call, socket, Buffers(call, header.vector, header.vector_size), flags,
+                         header.name, address + offsetof(MessageHeader, name_size), address);
 }
 
-// Takes only one message, which the call may do unless it is to wait for all.
+// As in Linux, the timeout is looked at only after each message, and an error after the first one
+// stays for the next call.
 int64_t sys_recvmmsg(const Call& call, int number, Address address, uint32_t count, int flags,
                      Address timeout) {
-  const bool blocks = call.file(number)->blocks() && (flags & MSG_DONTWAIT) == 0;
-  if (blocks && (timeout != 0 || (count > 1 && (flags & MSG_WAITFORONE) == 0))) {
-    call.kernel.lack("recvmmsg that waits for several messages", ENOSYS);
-  }
-  return count == 0 ? 0 : receive_message(call, number, address, flags, true);
+  const auto socket = socket_of(call, number);
+  const bool blocks = socket->blocks() && (flags & (MSG_DONTWAIT | MSG_ERRQUEUE)) == 0;
+  const int64_t end_ns = call.deadline_ns(timeout);
+  const auto done = std::make_shared<uint32_t>(0);
+  const auto finish = [done](int64_t otherwise) { return *done > 0 ? *done : otherwise; };
+  const int64_t result = call.repeat(blocks, socket->read_timeout_ns, [=]() -> int64_t {
+    while (*done < count) {
+      if (*done > 0 && (flags & MSG_ERRQUEUE) == 0 && socket->pending_error() != 0) break;
+      const Address next = address + *done * sizeof(mmsghdr);
+      const int64_t length = receive_message(call, socket, next, flags | MSG_DONTWAIT);
+      if (length == -EAGAIN && blocks && (flags & MSG_WAITFORONE) == 0) return length;
+      if (length < 0) return finish(length);
+      call.give(next + sizeof(MessageHeader), static_cast<uint32_t>(length));
+      ++*done;
+      call.give(timeout, to_timespec(std::max<int64_t>(0, end_ns - call.kernel.now_ns())));
+      if (call.kernel.now_ns() >= end_ns) break;
+    }
+    return *done;
+  });
+  if (result == kWaits) call.thread.wait->on_give_up = finish;
+  return result;
 }
 
 }  // namespace
@@ -304,10 +373,10 @@ void add_socket_calls(CallTable& table) {
   table.add("sendmmsg", sys_sendmmsg);
   table.add("recvfrom", [](const Call& call, int number, Address out, size_t count, int flags,
                            Address name, Address size) {
-    return receive_buffers(call, number, {out, count}, flags, name, size, 0, false);
+    return receive_buffers(call, socket_of(call, number), {out, count}, flags, name, size, 0);
   });
   table.add("recvmsg", [](const Call& call, int number, Address address, int flags) {
-    return receive_message(call, number, address, flags, false);
+    return receive_message(call, socket_of(call, number), address, flags);
   });
   table.add("recvmmsg", sys_recvmmsg);
   table.add("setsockopt",

@@ -2,6 +2,7 @@
 // refused by its name.
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <netinet/udp.h>
 
 #include <climits>
 #include <cstring>
@@ -47,37 +48,37 @@ constexpr NumberOption kNumberOptions[] = {
     flag(IPPROTO_IP, IP_RECVERR),
     flag(IPPROTO_IP, IP_RECVTOS),
     flag(IPPROTO_IP, IP_RECVTTL),
+    {IPPROTO_IP, IP_TOS},
+    {IPPROTO_IP, IP_TTL, 64, 1, 255},
+    {IPPROTO_IP, IP_MTU_DISCOVER, IP_PMTUDISC_WANT, IP_PMTUDISC_DONT, IP_PMTUDISC_OMIT},
     // These only decide when bytes travel, and in which packets. The seed decides that here.
     {SOL_SOCKET, SO_PRIORITY},
-    {SOL_SOCKET, SO_BUSY_POLL},
+    {SOL_SOCKET, SO_BUSY_POLL, 0, 0},
     {SOL_SOCKET, SO_INCOMING_CPU},
     {SOL_SOCKET, SO_MAX_PACING_RATE, -1},
     flag(IPPROTO_TCP, TCP_NODELAY),
     flag(IPPROTO_TCP, TCP_CORK),
     flag(IPPROTO_TCP, TCP_QUICKACK, 1),
     {IPPROTO_TCP, TCP_DEFER_ACCEPT},
-    {IPPROTO_TCP, TCP_MAXSEG, 1460},
+    {IPPROTO_TCP, TCP_MAXSEG, 1460, 88, 32767},
     {IPPROTO_TCP, TCP_WINDOW_CLAMP},
     {IPPROTO_TCP, TCP_NOTSENT_LOWAT},
     {IPPROTO_TCP, TCP_LINGER2, 60},
-    {IPPROTO_TCP, TCP_FASTOPEN},
-    {IPPROTO_TCP, TCP_FASTOPEN_CONNECT},
-    {IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS},
-    {IPPROTO_IP, IP_TOS},
+    {IPPROTO_TCP, TCP_FASTOPEN, 0, 0},
+    {IPPROTO_TCP, TCP_FASTOPEN_CONNECT, 0, 0, 1},
+    {IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, 0, 0, 1},
     flag(IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT),
-    // These concern what the network does not have: routers, small links, checksums that fail,
-    // broadcast, multicast and urgent data.
+    // These concern what the network does not have: routers, checksums that fail, broadcast,
+    // multicast and urgent data.
     flag(SOL_SOCKET, SO_DONTROUTE),
     flag(SOL_SOCKET, SO_NO_CHECK),
     flag(SOL_SOCKET, SO_BROADCAST),
     flag(SOL_SOCKET, SO_OOBINLINE),
     {SOL_SOCKET, SO_BSDCOMPAT},
-    {IPPROTO_IP, IP_TTL, 64, -1, 255},
-    {IPPROTO_IP, IP_MINTTL},
-    {IPPROTO_IP, IP_MTU_DISCOVER, IP_PMTUDISC_WANT, IP_PMTUDISC_DONT, IP_PMTUDISC_OMIT},
-    {IPPROTO_IP, IP_MULTICAST_TTL, 1},
+    {IPPROTO_IP, IP_MINTTL, 0, 0, 255},
+    {IPPROTO_IP, IP_MULTICAST_TTL, 1, 0, 255},
     flag(IPPROTO_IP, IP_MULTICAST_LOOP, 1),
-    {IPPROTO_IP, IP_MULTICAST_ALL, 1},
+    {IPPROTO_IP, IP_MULTICAST_ALL, 1, 0, 1},
     {IPPROTO_IP, IP_MULTICAST_IF},
 };
 
@@ -181,6 +182,10 @@ void Socket::set_option(int level, int name, const std::string& bytes) {
     // The options of IP also take a single byte.
     const bool is_short = level == IPPROTO_IP && bytes.size() < sizeof(int);
     int value = is_short ? value_in<uint8_t>(bytes) : value_in<int>(bytes);
+    const bool is_ttl = is(IPPROTO_IP, IP_TTL) || is(IPPROTO_IP, IP_MULTICAST_TTL);
+    if (is_ttl ? value == -1 : is(IPPROTO_TCP, TCP_MAXSEG) && value == 0) value = known->initial;
+    if (is(IPPROTO_IP, IP_TOS)) value &= has_connections() ? 0xfc : 0xff;  // TCP owns two bits
+    if (is(IPPROTO_IP, IP_RECVERR) && value == 0) returned_datagrams_.clear();
     require(value >= known->least && value <= known->most, EINVAL);
     if (is(SOL_SOCKET, SO_SNDBUF) || is(SOL_SOCKET, SO_RCVBUF)) {
       // Linux doubles the size, between its own least one and twice its limit.
@@ -192,7 +197,16 @@ void Socket::set_option(int level, int name, const std::string& bytes) {
     kept = text_of(value_in<linger>(bytes));
   } else if (is(SOL_SOCKET, SO_RCVTIMEO) || is(SOL_SOCKET, SO_SNDTIMEO)) {
     kept = text_of(to_timeval(to_ns(value_in<timeval>(bytes))));
-  } else if (!is(IPPROTO_TCP, TCP_CONGESTION) && !(is(IPPROTO_IP, IP_OPTIONS) && bytes.empty())) {
+  } else if (is(IPPROTO_TCP, TCP_CONGESTION)) {
+    require(!bytes.empty(), EINVAL);
+    kept = bytes.substr(0, bytes.find('\0'));
+    if (kept != "cubic" && kept != "reno") {
+      throw Errno{-kernel_.refuse("congestion control beyond cubic and reno", ENOENT)};
+    }
+    kept.resize(16);
+  } else if (is(IPPROTO_UDP, UDP_CORK) && !has_connections()) {
+    if (value_in<int>(bytes) != 0) kernel_.lack("UDP_CORK", ENOPROTOOPT);
+  } else if (!is(IPPROTO_IP, IP_OPTIONS) || !bytes.empty()) {
     refuse_option(kernel_, level, name);
   }
   options_[{level, name}] = kept;
@@ -224,9 +238,14 @@ std::string Socket::option_bytes(int level, int name) {
     }
   }
   require(level == SOL_SOCKET || (family == AF_INET && level != IPPROTO_IPV6), EOPNOTSUPP);
+  require(level != IPPROTO_TCP || has_connections(), EOPNOTSUPP);
   if (const NumberOption* known = number_option(level, name)) return text_of(known->initial);
   if (level == IPPROTO_IP && name == IP_OPTIONS) return {};
-  if (level == IPPROTO_IP && name == IP_MTU) return text_of(65535);
+  if (level == IPPROTO_IP && name == IP_MTU) {
+    require(peer.has_value(), ENOTCONN);
+    return text_of(mtu_towards(peer->ip));
+  }
+  if (level == IPPROTO_UDP && name == UDP_CORK && !has_connections()) return text_of(0);
   if (level == IPPROTO_TCP && name == TCP_CONGESTION) return "cubic" + std::string(11, '\0');
   if (level != IPPROTO_TCP || name != TCP_INFO) refuse_option(kernel_, level, name);
   return static_cast<char>(tcp_state()) + std::string(231, '\0');  // there are no statistics

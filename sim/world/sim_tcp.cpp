@@ -54,12 +54,12 @@ SimTcp::Opened SimTcp::open_socket(uint32_t machine, End::State state) {
   return {TcpStatus::kOk, socket};
 }
 
-SimTcp::Opened SimTcp::listen(uint32_t machine, uint16_t port) {
-  if (machines_[machine].listeners.contains(port)) return {TcpStatus::kAddressInUse};
+SimTcp::Opened SimTcp::listen(uint32_t machine, uint16_t port, bool shares) {
+  if (!shares && !machines_[machine].listeners[port].empty()) return {TcpStatus::kAddressInUse};
   const Opened opened = open_socket(machine, End::State::kListening);
   if (opened.status != TcpStatus::kOk) return opened;
   end(opened.socket).address = {machine, port};
-  machines_[machine].listeners[port] = opened.socket;
+  machines_[machine].listeners[port].push_back(opened.socket);
   return opened;
 }
 
@@ -163,7 +163,9 @@ void SimTcp::release_descriptor(TcpSocket socket) {
     if (connection(socket).silence && --owner.silent_count == 0)
       owner.silence_ended_at = queue_.now();
   }
-  if (own.state == End::State::kListening) machines_[own.machine].listeners.erase(own.address.port);
+  if (own.state == End::State::kListening) {
+    std::erase(machines_[own.machine].listeners[own.address.port], socket);
+  }
 }
 
 void SimTcp::close(TcpSocket socket) {
@@ -396,13 +398,21 @@ bool SimTcp::can_reach(uint32_t from, uint32_t to) const {
   return from != kNoMachine && to != kNoMachine && !network_.is_cut(from, to);
 }
 
+// Returns kNone if nobody listens at the port of this end.
+TcpSocket SimTcp::listener_for(TcpSocket to) const {
+  const auto& listeners = machines_[end(to).machine].listeners;
+  const auto group = listeners.find(end(to).address.port);
+  if (group == listeners.end() || group->second.empty()) return TcpSocket::kNone;
+  const TcpAddress from = remote_address(to);
+  return group->second[scale(draw(from.ip, from.port), group->second.size())];
+}
+
 // Linux drops the opening of a connection while the listener's backlog is full.
 bool SimTcp::is_refused_for_now(TcpSocket to, const Segment& segment) const {
   if (segment.kind != Segment::Kind::kOpen) return false;
-  const auto& listeners = machines_[end(to).machine].listeners;
-  const auto listener = listeners.find(end(to).address.port);
-  return listener != listeners.end() &&
-         end(listener->second).backlog.size() >= end(listener->second).options.backlog_max;
+  const TcpSocket listener = listener_for(to);
+  return listener != TcpSocket::kNone &&
+         end(listener).backlog.size() >= end(listener).options.backlog_max;
 }
 
 bool SimTcp::on_segment(const Event& event) {
@@ -517,15 +527,13 @@ void SimTcp::arrive(TcpSocket to, const Segment& segment) {
 }
 
 void SimTcp::on_open(TcpSocket to) {
-  End& own = end(to);
-  const auto& listeners = machines_[own.machine].listeners;
-  const auto listener = listeners.find(own.address.port);
-  if (listener == listeners.end()) return transmit(to, Segment::Kind::kReset);
-  own.state = End::State::kOpen;
-  set_options(to, end(listener->second).options);
+  const TcpSocket listener = listener_for(to);
+  if (listener == TcpSocket::kNone) return transmit(to, Segment::Kind::kReset);
+  end(to).state = End::State::kOpen;
+  set_options(to, end(listener).options);
   transmit(to, Segment::Kind::kAccepted);
-  end(listener->second).backlog.push_back(to);
-  notify(listener->second);
+  end(listener).backlog.push_back(to);
+  notify(listener);
 }
 
 // Something has changed at this socket, so its poller must look at it.

@@ -112,8 +112,9 @@ class SimTcp {
 
   // ---- For programs. Every socket counts as a descriptor of its machine until close().
 
-  // Listens at `port` of every IP address that leads to `machine`.
-  Opened listen(uint32_t machine, uint16_t port);
+  // Listens at `port` of every IP address that leads to `machine`. With `shares`, the port may have
+  // listeners already. The address of its opener then decides which of them gets a connection.
+  Opened listen(uint32_t machine, uint16_t port, bool shares = false);
   Opened accept(TcpSocket listener);
   // Begins to connect. The socket becomes writable when this has succeeded or failed. error() says
   // which. With `from_port` 0, the simulator chooses a port.
@@ -263,7 +264,7 @@ class SimTcp {
     bool has_power = true;
     bool is_out_of_descriptors = false;
     std::vector<TcpSocket> sockets;
-    std::map<uint16_t, TcpSocket> listeners;
+    std::map<uint16_t, std::vector<TcpSocket>> listeners;
     uint64_t connect_count = 0;
     size_t silent_count = 0;  // of `sockets`
     VirtualTime silence_ended_at = VirtualTime::min();
@@ -279,6 +280,7 @@ class SimTcp {
   void transmit(TcpSocket from, Segment::Kind kind, size_t bytes = 0);
   void schedule(TcpSocket to, VirtualTime at, Due what = Due::kSegment);
   bool can_reach(uint32_t from, uint32_t to) const;
+  TcpSocket listener_for(TcpSocket to) const;
   bool is_refused_for_now(TcpSocket to, const Segment& segment) const;
   size_t capacity_of(uint32_t opener) const;
   size_t receive_buffer_bytes(TcpSocket socket) const;

@@ -30,6 +30,11 @@ void SimUdp::send(const Datagram& datagram) {
   if (std::cmp_less(scale(bits, 1'000'000), duplicate_ppm_)) transmit(datagram);
 }
 
+void SimUdp::refuse(const Datagram& datagram) {
+  if (datagram.is_refusal) return;
+  transmit({datagram.to, datagram.from, datagram.bytes.substr(0, kQuotedBytes), true});
+}
+
 void SimUdp::transmit(const Datagram& datagram) {
   const uint64_t number = kFirstEvent + ++sent_count_;
   if (network_.is_cut(datagram.from.ip, datagram.to.ip)) return;
@@ -47,7 +52,7 @@ bool SimUdp::on_event(const Event& event) {
   Machine& machine = machines_[datagram.to.ip];
   if (!machine.has_power || network_.is_cut(datagram.from.ip, datagram.to.ip)) return false;
   if (!machine.ports.contains(datagram.to.port)) {
-    if (!datagram.is_refusal) transmit({datagram.to, datagram.from, {}, /*is_refusal=*/true});
+    refuse(datagram);
     return false;
   }
   if (machine.arrived.size() == kArrivedMax) return false;

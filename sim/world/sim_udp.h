@@ -20,8 +20,13 @@ class SimUdp {
     TcpAddress from;
     TcpAddress to;
     std::string bytes = {};
-    bool is_refusal = false;  // ICMP: `from` has no socket for what `to` has sent
+    bool is_refusal = false;  // ICMP: `from` has no socket for the bytes that `to` has sent
+    int ttl = 0;
+    int tos = 0;
   };
+
+  // So much of a datagram comes back in its refusal.
+  static constexpr size_t kQuotedBytes = 520;
 
   SimUdp(uint64_t seed, const Params& params, EventQueue& queue, SimNetwork& network);
 
@@ -29,6 +34,8 @@ class SimUdp {
   void bind(TcpAddress address) { machines_[address.ip].ports.insert(address.port); }
   void unbind(TcpAddress address);
   void send(const Datagram& datagram);
+  // Answers a datagram for which there is no socket.
+  void refuse(const Datagram& datagram);
   // Returns what has arrived at the machine since the last call.
   std::vector<Datagram> take(uint32_t machine) {
     return std::exchange(machines_[machine].arrived, {});

@@ -4,8 +4,10 @@ import ctypes
 import fcntl
 import mmap
 import os
+import select
 import struct
 import termios
+import threading
 import time
 
 from probe import HERE, attempt, call, run_all, show, start, status_of, words
@@ -193,6 +195,63 @@ def probe_asynchronous_calls():
     show(submit(1, 2, 0, 99), submit(1, 2, -1), call("io_cancel", context[0], words(), words()))
     show(call("io_getevents", context[0], 1, 1, words(), words(0, 1000)))
     show(call("io_destroy", context[0]), call("io_destroy", context[0]))
+
+
+class Requests:
+    """A context of AIO."""
+
+    def __init__(self):
+        context = words()
+        call("io_setup", 4, context)
+        self.id = context[0]
+
+    def submit(self, command, file, buffer=0, count=0, flags=0, priority=None):
+        self.block = words(0, 9 | flags << 32, command | (priority or 0) << 16 | file << 32, buffer,
+                           count, 0, 0, 0 if priority is None else 2)
+        return call("io_submit", self.id, 1, words(ctypes.addressof(self.block)))
+
+    def results(self, least=1, timeout=0):
+        events = words()
+        count = call("io_pgetevents", self.id, least, 4, events, timeout)
+        return count if isinstance(count, str) else events[2:4 * count:4]
+
+
+def probe_asynchronous_flags():
+    requests, file, data = Requests(), make("a", b"abc"), words(0x4241)
+    for flags, priority in (os.RWF_APPEND, None), (1 << 20, None), (0, 2 << 13), (0, 7 << 13):
+        done = requests.submit(1, file, ctypes.addressof(data), 2, flags, priority)
+        show(done, done == 1 and requests.results(), os.pread(file, 9, 0))
+    show(requests.submit(0, os.open(".", 0), ctypes.addressof(data), 2), requests.submit(6, file))
+    show(requests.submit(2, os.pipe()[1]), requests.submit(2, file, flags=os.RWF_SYNC))
+    show(requests.submit(2, os.open("a", os.O_PATH)), requests.results(5), requests.results(0))
+
+
+def probe_asynchronous_polls():
+    requests, counter, timer = Requests(), os.eventfd(0), call("timerfd_create", 1)
+    show(requests.submit(5, counter, select.POLLIN), requests.results(1, words(0, 10**7)))
+    show(os.eventfd_write(counter, 1), requests.results())
+    show(requests.submit(5, counter, select.POLLIN | select.POLLOUT), requests.results())
+    call("timerfd_settime", timer, 0, words(0, 0, 0, 10**7))
+    show(requests.submit(5, timer, select.POLLIN), requests.results())
+    show(requests.submit(5, counter, 1 << 16), requests.submit(5, counter, 1, 1))
+    show(requests.submit(5, os.pipe()[0], select.POLLIN), requests.results(0))
+    show(call("io_cancel", requests.id, requests.block, words()), requests.results())
+    show(call("io_cancel", requests.id, requests.block, words()), call("io_cancel", requests.id))
+
+
+def probe_the_end_of_a_context():
+    for has_event, has_poll in (False, False), (True, False), (False, True):
+        requests, got = Requests(), []
+        if has_event:
+            requests.submit(5, os.eventfd(1), select.POLLIN)
+        if has_poll:
+            requests.submit(5, os.eventfd(0), select.POLLIN)
+        waiters = [threading.Thread(target=lambda: got.append(str(requests.results(2))))
+                   for _ in range(0 if has_poll else 2)]
+        for waiter in waiters:
+            waiter.start()
+        show(time.sleep(0.3), call("io_destroy", requests.id), requests.results())
+        show([waiter.join() for waiter in waiters], sorted(got))
 
 
 run_all(globals())

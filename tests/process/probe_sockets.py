@@ -153,8 +153,15 @@ def probe_options():
     for level, name, value in [(tcp, socket.TCP_KEEPIDLE, 0), (tcp, socket.TCP_KEEPCNT, 3),
                                (1, socket.SO_SNDBUF, 1), (1, socket.SO_RCVBUF, 50000),
                                (1, socket.SO_KEEPALIVE, 300), (0, socket.IP_TTL, 300),
-                               (1, socket.SO_SNDLOWAT, 2), (1, 999, 1), (tcp, 999, 1)]:
+                               (1, socket.SO_SNDLOWAT, 2), (1, 999, 1), (tcp, 999, 1),
+                               (0, socket.IP_TTL, 0), (0, socket.IP_TTL, -1),
+                               (0, socket.IP_TOS, 0x113), (tcp, socket.TCP_FASTOPEN, -1),
+                               (tcp, socket.TCP_MAXSEG, 87), (tcp, socket.TCP_MAXSEG, 40000),
+                               (tcp, socket.TCP_MAXSEG, 1000)]:
         show(attempt(one.setsockopt, level, name, value) or one.getsockopt(level, name))
+    for name in b"reno", b"unheard-of", b"":
+        show(attempt(one.setsockopt, tcp, socket.TCP_CONGESTION, name),
+             one.getsockopt(tcp, socket.TCP_CONGESTION, 16))
     one = connect(b"l")
     show(attempt(one.recv, 1))
     one = connect(b"e")
@@ -189,6 +196,21 @@ def probe_a_full_backlog():
     clients = [socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
                for _ in range(2)]
     show([attempt(one.connect, "s") for one in clients])
+
+
+def probe_listeners_that_share_a_port():
+    def who_serves():
+        clients = [socket.create_connection(("127.0.0.1", port)) for _ in range(40)]
+        served = []
+        for _ in clients:
+            served.append(ready := select.select(group, [], [])[0][0])
+            ready.accept()
+        return [one in served for one in group]
+
+    group = [socket.create_server(("127.0.0.1", 0), reuse_port=True)]
+    port = group[0].getsockname()[1]
+    group.append(socket.create_server(("127.0.0.1", port), reuse_port=True))
+    show(who_serves(), group.pop(0).close(), who_serves())
 
 
 def probe_time_wait():

@@ -69,7 +69,7 @@ class Conformance(unittest.TestCase):
     def test_every_call_answers_as_linux_does(self):
         made = self.compare([PROGRAMS / "static_probe", "faults"], ["/static", "faults"])
         for name, peer in (("files", ""), ("processes", ""), ("sockets", "127.0.0.1"),
-                           ("sockets", "n2")):
+                           ("sockets", "n2"), ("datagrams", "")):
             made |= self.compare([*PYTHON, HERE / f"probe_{name}.py", "127.0.0.1"],
                                  [*PYTHON, f"/probes/probe_{name}.py", peer],
                                  "machines=2" if peer == "n2" else "machines=1")
@@ -104,6 +104,18 @@ class Conformance(unittest.TestCase):
         result = python("print(call('mq_open'))")
         self.assertEqual(result.stdout, "ENOSYS\n")
         self.assertIn("lacks the system call mq_open", result.stderr)
+
+    def test_what_sockets_and_aio_lack(self):
+        result = python("""
+            import ctypes, socket
+            from probe import words
+            attempt(socket.socket(type=socket.SOCK_DGRAM).setsockopt, socket.IPPROTO_UDP, 1, 1)
+            kept = [attempt(socket.create_server, (ip, 7000), reuse_port=True) for ip in ("", "n1")]
+            context, block = words(), words(0, 0, os.pipe()[0] << 32)
+            call("io_setup", 1, context)
+            call("io_submit", context[0], 1, words(ctypes.addressof(block)))""")
+        for lack in "UDP_CORK", "listeners that share a port at", "AIO that reads or writes a pipe":
+            self.assertIn("lacks " + lack, result.stderr)
 
 
 class NothingGetsOut(unittest.TestCase):

@@ -99,6 +99,22 @@ class Connections(LinuxTest):
                 time.sleep(2)
                 tell(lambda: listener.accept()[1][1])"""), ["1 s n1 11", "2 s n2 5555"])
 
+    def test_listeners_share_a_port_and_outlive_each_other(self):
+        self.assertEqual(self.told("""
+            import select
+            if FIRST:
+                for pause in 0.1, 1:
+                    time.sleep(pause)
+                    kept = [socket.create_connection(("n2", 7000)) for _ in range(30)]
+            else:
+                group = [socket.create_server(("", 7000), reuse_port=True) for _ in range(3)]
+                for _ in range(2):
+                    served = set()
+                    for _ in range(30):
+                        served.add(ready := select.select(group, [], [])[0][0])
+                        ready.accept()
+                    tell(len, served), group.pop(0).close()"""), ["0 s n2 3", "1 s n2 2"])
+
     def test_a_killed_server_needs_so_reuseaddr(self):
         program = """
             if not FIRST and os.path.exists("ran"):
@@ -160,6 +176,87 @@ class Datagrams(LinuxTest):
             one = socket.socket(type=socket.SOCK_DGRAM)
             one.connect(("n2", 7000))
             if FIRST: one.send(b"x"), tell(one.recv, 1)"""), ["0 s n1 ECONNREFUSED"])
+
+    def test_a_refusal_brings_the_datagram_back(self):
+        self.assertEqual(self.told("""
+            one = socket.socket(type=socket.SOCK_DGRAM)
+            one.setsockopt(0, 11, 1)  # IP_RECVERR
+            if FIRST:
+                one.sendto(b"back", ("n2", 7000)), time.sleep(0.5)
+                tell(lambda: one.recvmsg(9, 99, socket.MSG_ERRQUEUE)[::3])"""),
+                         ["0 s n1 (b'back', ('127.1.0.2', 7000))"])
+
+    def test_a_peer_has_its_own_socket_with_its_own_buffer(self):
+        self.assertEqual(self.told("""
+            group = [socket.socket(type=socket.SOCK_DGRAM) for _ in range(3)]
+            for one in group:
+                one.setsockopt(1, socket.SO_REUSEADDR, 1), one.bind(("", 7000))
+                one.setsockopt(0, socket.IP_TTL, 255), one.setsockopt(0, 12, 1)  # IP_RECVTTL
+            one = group[1]
+            one.connect(("n2" if FIRST else "n1", 7000)), time.sleep(0.2)
+            if FIRST:
+                one.setsockopt(0, 10, 2)  # IP_MTU_DISCOVER, which forbids fragments
+                tell(one.send, bytes(1473))
+                for _ in range(50): one.send(bytes(1472))
+            else:
+                one.setsockopt(1, socket.SO_RCVBUF, 3000), time.sleep(1)
+                for one in group + [one, one]:
+                    tell(lambda: one.recvmsg(9, 99, socket.MSG_DONTWAIT)[1][0][2][0])"""),
+                         ["0 s n1 EMSGSIZE"] + [f"1 s n2 {text}" for text in (
+                             "EAGAIN", 255, "EAGAIN", 255, "EAGAIN")])
+
+
+class Libraries(LinuxTest):
+    def test_a_program_that_is_linked_with_libvoidstar(self):
+        self.write("main.c", """
+            #include <stdio.h>
+            void __sanitizer_cov_trace_pc_guard_init(), __sanitizer_cov_trace_pc_guard(),
+                fuzz_set_source_name(), fuzz_info_message(), fuzz_exit();
+            int fuzz_getchar(), fuzz_coin_flip();
+            long fuzz_getblob(char*, long);
+            int main() {
+              char bytes[9];
+              int guard = 0, all = 0, heads = 0;
+              __sanitizer_cov_trace_pc_guard_init(&guard, &guard + 1);
+              __sanitizer_cov_trace_pc_guard(&guard);
+              fuzz_set_source_name("a"), fuzz_info_message("b");
+              for (int i = 0; i < 99; ++i) all |= fuzz_getchar(), heads |= fuzz_coin_flip();
+              fprintf(stderr, "= %d %d %ld\\n", all, heads, fuzz_getblob(bytes, 9));
+              fuzz_exit(7);
+            }""")
+        names = re.findall(r"\b((?:fuzz|__san)\w+)\(", (self.folder / "main.c").read_text())
+        self.write("stub.c", "".join(f"void {name}() {{}}\n" for name in set(names)))
+        subprocess.run("gcc -shared stub.c -o libvoidstar.so && gcc -std=c99 main.c -o main -L. "
+                       "-lvoidstar && rm libvoidstar.so", shell=True, cwd=self.folder, check=True)
+        self.assertEqual(self.told("if FIRST: tell(lambda: os.system('/cluster/main') >> 8)"),
+                         ["0 s n1 255 1 9", "0 s n1 7"])
+
+    def test_python_uses_bytecode_only_while_it_is_fresh(self):
+        def save(text, at):
+            os.utime(self.write("lib/word.py", f"WORD = '{text}'"), (at, at))
+
+        def compile_at(at):
+            subprocess.run(["/usr/bin/python3", "-m", "compileall", "-qf", self.folder / "lib"],
+                           check=True, env={})
+            os.utime(next(self.folder.glob("lib/__pycache__/*")), (at, at))
+
+        def outcome():
+            told = self.told("""
+                opened = []
+                sys.addaudithook(lambda event, what: event == "open" and opened.append(what[0]))
+                from lib.word import WORD
+                if FIRST: print("=", WORD, "compiled" * ("/cluster/lib/word.py" in opened))""")
+            return told[0].split()[3:], re.search(r"digest \w+", self.trace)[0]
+
+        save("one", 1000.25), compile_at(1000.5)
+        first = outcome()
+        self.assertEqual(first[0], ["one"])
+        save("one", 2000.25), compile_at(2000.5)
+        self.assertEqual(outcome(), first)
+        # In the same second, which Python itself would miss; later; and an older file.
+        for at in 2000.75, 3000, 1000:
+            save("two", at)
+            self.assertEqual(outcome()[0], ["two", "compiled"])
 
 
 class Guards(LinuxTest):
