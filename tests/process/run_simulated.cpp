@@ -13,12 +13,19 @@
 #include "sim/plan/params.h"
 #include "sim/process/calls.h"
 #include "sim/process/machine.h"
+#include "sim/process/machine_observer.h"
 #include "sim/world/sim_disk.h"
 #include "sim/world/sim_network.h"
 #include "sim/world/sim_tcp.h"
 
 namespace tally::sim {
 namespace {
+
+class LossPrinter final : public MachineObserver {
+  void on_lost(const std::vector<std::string>& /*paths*/, const std::string& text) override {
+    fmt::print(stderr, "{}\n", text);
+  }
+};
 
 class Computer final : private SimDiskHost {
  public:
@@ -112,6 +119,8 @@ int run_simulated(std::vector<std::string> words) {
   options.processor_count = numbers["processors"];
   options.on_remark = [](const std::string& text) { fmt::print(stderr, "{}\n", text); };
   if (numbers["calls"] != 0) options.on_call = options.on_remark;
+  LossPrinter losses;
+  options.observer = &losses;
   std::deque<Computer> computers;
   for (; options.number < numbers["machines"]; ++options.number) {
     computers.emplace_back(queue, options, ProgramStart{words});
